@@ -150,7 +150,7 @@ static struct recovery_plan judge(const struct explore *x, const struct explore_
             greetings[i] = greeting_of(
                 words[i] != 0 ? words[i] : explore_component_at(x, state->components[i])->word);
     }
-    return recovery_decide(&x->eras[0], place, greetings);
+    return recovery_decide(&x->eras[0], place, greetings, 0);
 }
 
 member_set explore_may_meet(const struct explore *x, const struct explore_state *state,

@@ -368,6 +368,31 @@ static void find_state(const struct view *view, uint32_t place, struct cluster_v
             name, member->lag_slots, member->lag_slots == 1 ? "" : "s", member->lag_s, name);
 }
 
+static void find_lost_writes(const struct view *view, uint32_t place,
+                             struct cluster_verdict *verdict)
+{
+    const struct view_member *member = &view->members[place];
+    add(verdict, "lost writes", PLACE(place),
+        "%s has writes that the cluster has lost, up to its revision %" PRIu64
+        ": a member ran on an old copy of its disk, and the majority continued from there\n"
+        "%s has stopped serving. Save its state with `synod snapshot save FILE --endpoints %s`, "
+        "and repeat the writes that you need. Then stop it, move its data directory aside and keep "
+        "it, and start it with an empty one, " TO_JOIN ".",
+        member->name, member->report.revision, member->name, member->client_url);
+}
+
+static void find_doubt(const struct view *view, uint32_t place, struct cluster_verdict *verdict)
+{
+    const struct view_member *member = &view->members[place];
+    if (member->report.doubtful_slot != 0 && !has_diverged(view, place))
+        add(verdict, "lost writes", PLACE(place),
+            "%s had writes that the cluster may have lost, up to slot %" PRIu64
+            ": a member ran on an old copy of its disk\n"
+            "Check the writes from around the time when that copy was restored. Then restart %s "
+            "to clear this warning.",
+            member->name, member->report.doubtful_slot, member->name);
+}
+
 /* A clock is off unless most clocks agree with it; the judge's own is no better than another. */
 static void find_clock(const struct view *view, uint32_t place, struct cluster_verdict *verdict)
 {
@@ -422,10 +447,12 @@ static void find_quota(const struct view *view, struct cluster_verdict *verdict)
 void verdict_find(const struct view *view, struct cluster_verdict *verdict)
 {
     static void (*const checks[])(const struct view *, uint32_t, struct cluster_verdict *) = {
-        find_disk, find_speed, find_state, find_clock, find_log};
+        find_disk, find_speed, find_state, find_doubt, find_clock, find_log};
     for (uint32_t i = 0; i < view->configuration->count; i++) {
         verdict->differing |= has_diverged(view, i) ? PLACE(i) : 0;
-        if (has_diverged(view, i) && view->configuration->count == 1)
+        if (view->members[i].reported && view->members[i].report.abandoned)
+            find_lost_writes(view, i, verdict);
+        else if (has_diverged(view, i) && view->configuration->count == 1)
             add(verdict, "corrupt", PLACE(i),
                 "%s has diverged: the CORRUPT alarm is raised\n"
                 "It is the only member, so keep its data directory. Restore a backup into a new "

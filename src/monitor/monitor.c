@@ -107,6 +107,8 @@ static void observe(struct monitor *m)
     own->catching_up = status->catching_up;
     own->diverged = status->diverged;
     own->starved = status->starved;
+    own->abandoned = status->abandoned;
+    own->doubtful_slot = status->doubtful_slot;
     own->disk_full = status->journal.full;
     own->disk_wait_ms = status->disk_wait_ns / MILLISECOND;
     own->stalled_ms = ms_since(m, m->progress_ns);
@@ -262,7 +264,9 @@ static void monitor_judge(struct monitor *m, const struct monitor_question *ques
     view->no_space = machine_alarmed(machine, ALARM_NO_SPACE, 0);
     view->corrupt = 0;
     for (uint32_t i = 0; i < view->configuration->count; i++) {
-        if (view->members[i].reported)
+        if (m->status.diverged) /* its slots belong to another history */
+            view->members[i].lag_slots = 0;
+        else if (view->members[i].reported)
             view_lag(m, &view->members[i]);
         if (machine_alarmed(machine, ALARM_CORRUPT, view->configuration->members[i].id))
             view->corrupt |= PLACE(i);
@@ -517,7 +521,8 @@ static void take_sample(struct monitor *m)
         const struct report *report = &m->view.members[i].report;
         if (!m->view.members[i].reported)
             continue;
-        sample.slot = max_u64(sample.slot, report->slot);
+        if (!report->diverged)
+            sample.slot = max_u64(sample.slot, report->slot);
         sample.writes += report->writes;
         sample.write_p99_us = max_u64(sample.write_p99_us, report->write_p99_us);
     }

@@ -17,7 +17,8 @@ static const struct {
     {FIGURE(digest)},          {FIGURE(state_digest)},   {FIGURE(checkpoint_digest)},
     {FIGURE(differing_peers)}, {FIGURE(logical_bytes)},  {FIGURE(installing)},
     {FIGURE(catching_up)},     {FIGURE(majority_slot)},  {FIGURE(majority_digest)},
-    {FIGURE(starved)},         {FIGURE(log_blocked)},
+    {FIGURE(starved)},         {FIGURE(log_blocked)},    {FIGURE(abandoned)},
+    {FIGURE(doubtful_slot)},
 };
 
 const char *report_figure(const struct report *report, size_t index, uint64_t *ret_value)

@@ -234,30 +234,18 @@ def old_image(scene):
         put(m1, b"b%d" % number)
     scene.check.equal("m1 has lost a write", local_value(m1, b"k"), b"old")
     m2.start()
-    headline = "Degraded: m2 has (another state|diverged)"
-
-    def accepts_writes():
-        with contextlib.suppress(grpc.RpcError):
-            return m1.api.Put(api.PutRequest(key=b"probe"), timeout=10, wait_for_ready=True)
-    cluster.wait_until("a finding", lambda: any(re.match(headline, "Degraded: " + one["text"]) for one in scene.verdict()["findings"]))
-    # With Raft and Zab, m2 cannot follow the other history, so m1 may never get its vote back.
-    if scene.run.engine in ("raft", "zab") and not (accepts_writes() and re.match(headline, scene.verdict()["text"])):
-        verdict = scene.verdict()
-        cluster.say(verdict["text"])
-        scene.check("the status is not healthy", verdict["health"] != "healthy", verdict)
-        scene.made.stop()
-        code, output = command(scene.run, scene.run.binary, "recover", m2.data, "--force")
-        scene.check("m2 is recovered", code == 0, output)
-        m2.start()
-        put(m2, b"after")
-        scene.check.equal("with the writes that the others lost", local_value(m2, b"k"), b"new")
-        return
+    headline = "Degraded: m2 has writes that the cluster has lost"
+    scene.wait_for(headline)
     with scene.trickle(m1):
-        scene.wait_for(headline)
         scene.stays_reported(headline)
     m2.stop()
-    scene.synod("alarm", "disarm", members=[m1])
+    m2.start()
+    scene.wait_for(headline)
+    scene.check("m2 stays stopped after a restart", not m2.healthy() and "writes that the cluster has lost" in m2.log_tail(20))
+    scene.save(m2)
+    scene.check("the backup has the lost writes", b"a19" in pathlib.Path(scene.made.folder, "m2.db").read_bytes())
     scene.replace(m2)
+    scene.check.equal("the majority's history continues", local_value(m2, b"k"), b"old")
 
 
 def split(scene):

@@ -128,7 +128,8 @@ static void print_members(const json_t *members, const json_t *answers, FILE *ou
     for (; count < MEMBERS_MAX && count < json_array_size(members); count++) {
         sorted[count] = json_array_get(members, count);
         const json_t *report = json_object_get(sorted[count], "report");
-        furthest = figure(report, "slot") > furthest ? figure(report, "slot") : furthest;
+        if (figure(report, "diverged") == 0 && figure(report, "slot") > furthest)
+            furthest = figure(report, "slot");
         aged |= figure(report, "state_age_ms") > 0;
     }
     qsort(sorted, count, sizeof *sorted, by_name);

@@ -39,7 +39,7 @@ static void learner_take_chosen(struct raft *p, uint64_t slot, uint64_t term, st
 {
     if (term > p->term)
         raft_adopt_term(p, term, fx);
-    if (!term_log_chosen(&p->history, slot, term))
+    if (!term_log_chosen(&p->history, slot, term, entry))
         return;
     raft_give_way(p);
     if (!term_log_make_room(&p->history, slot))

@@ -121,11 +121,14 @@ bool term_log_refuses(const struct term_log *t, uint64_t slot, struct effects *f
     return settled;
 }
 
-bool term_log_chosen(struct term_log *t, uint64_t slot, uint64_t term)
+bool term_log_chosen(struct term_log *t, uint64_t slot, uint64_t term, const struct blob *entry)
 {
     if (slot <= t->commit)
         return false;
-    if (term_log_holds(t, slot, term)) {
+    /* A member on an old disk can lead a term for the second time, with other entries. */
+    const struct window_cell *cell = window_find(t->log, slot);
+    bool differs = cell != NULL && !bytes_equal(blob_bytes(cell->entry), blob_bytes(entry));
+    if (!differs && term_log_holds(t, slot, term)) {
         t->commit = slot; /* the same entry, so the same log up to here */
         return false;
     }

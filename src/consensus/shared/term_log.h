@@ -62,7 +62,7 @@ void term_log_verify(struct term_log *t, uint64_t slot);
 bool term_log_refuses(const struct term_log *t, uint64_t slot, struct effects *fx);
 /* An entry was fetched. If it is here, it is committed now. True if it is not, and comes next: then
  * the caller appends and commits it. */
-bool term_log_chosen(struct term_log *t, uint64_t slot, uint64_t term);
+bool term_log_chosen(struct term_log *t, uint64_t slot, uint64_t term, const struct blob *entry);
 /* INPUT_SNAPSHOT. True if the log begins anew behind it: the caller records a jump. */
 bool term_log_snapshot(struct term_log *t, const struct input *input);
 

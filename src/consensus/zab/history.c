@@ -87,7 +87,7 @@ void zab_on_chosen(void *engine, const struct input *input, struct effects *fx)
     z->missing.arriving = true;
     if (!z->my.started || !head_decode(&zab_records, input->head, &head) || head.epoch == 0) {
         z->my.counters.dropped++;
-    } else if (term_log_chosen(&z->history, input->slot, head.epoch)) {
+    } else if (term_log_chosen(&z->history, input->slot, head.epoch, input->entry)) {
         if (zab_leads(z))
             zab_step_down(z); /* a later leader has committed it */
         zab_accept_epoch(z, head.epoch, fx);

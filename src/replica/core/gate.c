@@ -33,6 +33,9 @@ static void transmit(struct replica *r, uint16_t to, struct message *message, st
     uint8_t raw[MESSAGE_HEAD_MAX + ENGINE_HEAD_MAX];
     if (!replica_check_entry(r, payload))
         return;
+    int index = r->withheld != 0 && message->kind == MESSAGE_ENGINE ? members_index(r, to) : -1;
+    if (index >= 0 && (r->withheld >> index & 1) != 0)
+        return;
     message->start = r->incarnation;
     message->log = min_u64(r->claimed, journal_durable(r->journal));
     r->world->ops->send(r->world, to, message_encode(message, raw, sizeof raw), payload);

@@ -97,7 +97,12 @@ void dispatch_message(void *owner, uint16_t from, struct bytes head, struct blob
         probes_on_message(r, index, &message, blob_bytes(entry));
     else if (report)
         status_on_report(r, index, &message);
-    if (status != STATUS_OK || r->failed || message.kind == MESSAGE_REPORT)
+    if (status != STATUS_OK || message.kind == MESSAGE_REPORT)
+        return;
+    bool handshake = message.kind == MESSAGE_GREET && index >= 0;
+    if (r->failed && !(handshake && r->diverged))
+        return;
+    if (!handshake && index >= 0 && !history_admits(r, index, &message))
         return;
     /* Any peer may fetch chosen entries, because it may be too far behind for a handshake. The end
      * of an answer also counts if this member joined in the middle of it. */
@@ -110,9 +115,9 @@ void dispatch_message(void *owner, uint16_t from, struct bytes head, struct blob
         return;
     }
     bool met = metadata_of(r, from).start == message.start;
-    if (message.kind == MESSAGE_GREET) {
-        voter_on_handshake(r, index, &message);
-        if (!met && members_outside(r)) /* the peer now has a link back, and can answer */
+    if (handshake) {
+        voter_on_handshake(r, index, &message, entry);
+        if (!met && members_outside(r) && !r->failed) /* the peer now has a link back */
             fetch_on_reachable(r, from);
         return;
     }

@@ -67,6 +67,7 @@ static void on_record(void *owner, const struct journal_record *record)
     struct replica *r = owner;
     metadata_replay(r, record);
     bootstrap_replay(r, record);
+    doubt_replay(r, record);
     if (!replay_configuration(r, record))
         return;
     replica_step(r, (struct input){.kind = INPUT_RECORD,

@@ -83,7 +83,8 @@ void configuration_switch(struct replica *r, bool delivered);
 
 /* --- voter.c: acting on changes of the voter status ------------------------------------------- */
 
-void voter_on_handshake(struct replica *r, int index, const struct message *message);
+void voter_on_handshake(struct replica *r, int index, const struct message *message,
+                        struct blob *summary);
 /* MESSAGE_FOUNDING. */
 void voter_on_bootstrap(struct replica *r, uint16_t from, struct bytes head, struct blob *charter);
 /* A peer is in a later configuration, so the cluster exists. */

@@ -124,6 +124,8 @@ void replica_status(struct replica *r, struct replica_status *ret_status)
         .diverged = r->diverged,
         .votes = voter_can_vote(r) && !r->diverged,
         .bootstrapping = voter_is_new(r),
+        .abandoned = (history_abandoned(r) >> members_index(r, r->self) & 1) != 0,
+        .doubtful_slot = doubt_slot(r),
         .engine = r->ops->name,
         .slot_proposed = engine.next_slot > 0 ? engine.next_slot - 1 : 0,
         .slot_chosen = engine.delivered_upto,

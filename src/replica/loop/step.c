@@ -127,6 +127,7 @@ static void effect_deliver(struct replica *r, const struct effect *fx)
     }
     snapshots_on_applied(r, entry.size);
     compaction_on_applied(r);
+    doubt_on_applied(r);
     compression_on_applied(r, max_u64(entry.size, store_counts(store).put_bytes - put_before));
     if (fx->slot % MACHINE_DIGEST_INTERVAL == 0 && !fetch_active(r)) {
         uint64_t slot;

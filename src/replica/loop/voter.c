@@ -4,6 +4,7 @@
  * the gate and tells the engine, all before the engine gets any other input. */
 #include "replica/loop/loop.h"
 
+#include "replica/catchup/catchup.h"
 #include "replica/membership/membership.h"
 #include "replica/proposals/proposals.h"
 #include "replica/recovery/recovery.h"
@@ -68,18 +69,50 @@ void voter_on_later_configuration(struct replica *r)
         lose(r, -1, 0);
 }
 
-void voter_on_handshake(struct replica *r, int index, const struct message *m)
+/* The loop retires the member at the end of this iteration. */
+static void stop_if_abandoned(struct replica *r)
 {
+    if (!history_must_stop(r))
+        return;
+    r->diverged = true;
+    r->loop->retire_ns = replica_now(r);
+    journal_flush(r->journal);
+}
+
+/* A member that has stopped still compares and answers, because a peer's vote may depend on it. */
+static void answer_after_stop(struct replica *r, int index, const struct message *m,
+                              struct blob *summary)
+{
+    history_compare(r, index, m, summary);
+    stop_if_abandoned(r);
+    if (m->ask)
+        handshake_reply(r, index);
+    handshake_flush(r);
+}
+
+void voter_on_handshake(struct replica *r, int index, const struct message *m, struct blob *summary)
+{
+    uint16_t node = r->era.configuration.members[index].node;
     if (!handshake_is_valid(r, index, m))
         return;
-    if (recovery_has_forgotten(r, m->voted, m->met_log))
-        lose(r, index, m->met);
-    else if (m->met > r->incarnation)
-        renumber(r, m->met);
-    if (handshake_record_peer(r, index, m) && m->voter_status == VOTER_LOST && r->engine_started) {
-        uint16_t node = r->era.configuration.members[index].node;
-        replica_step(r, (struct input){.kind = INPUT_PEER, .from = node, .up = true, .anew = true});
+    if (r->diverged) {
+        answer_after_stop(r, index, m, summary);
+        return;
     }
+    if (recovery_has_forgotten(r, m->voted, m->met_log)) {
+        history_on_rollback(r, index);
+        lose(r, index, m->met);
+    } else if (m->met > r->incarnation) {
+        renumber(r, m->met);
+    }
+    history_compare(r, index, m, summary);
+    bool restarted = handshake_record_peer(r, index, m);
+    if (restarted)
+        history_recheck(r, ~((member_set)1 << index));
+    if (restarted && m->voter_status == VOTER_LOST && r->engine_started)
+        replica_step(r, (struct input){.kind = INPUT_PEER, .from = node, .up = true, .anew = true});
+    if (history_is_behind(r, index))
+        fetch_from(r, node, machine_slot(r->machine) + 1);
     handshake_keep_report(r, index, m);
     if (bootstrap_needs(r, m->inner) && !bootstrap_adopt(r, m->inner))
         lose(r, index, 0);
@@ -92,6 +125,9 @@ void voter_on_handshake(struct replica *r, int index, const struct message *m)
 
 void voter_tick(struct replica *r, uint64_t now)
 {
+    stop_if_abandoned(r);
+    if (r->diverged && now >= r->loop->retire_ns)
+        return;
     recovery_expire_lease(r, now);
     /* The log also remembers incarnations, even when all peers that knew them were removed. Under a
      * lower number, every batch of this member would be dropped as a duplicate. */

@@ -73,7 +73,12 @@ static void send_handshake(struct replica *r, uint32_t index, bool ask)
                         .level = r->config.level,
                         .slot = engine.next_slot > 0 ? engine.next_slot - 1 : 0,
                         .inner = handshake_charter(r, disks)};
-    replica_send(r, r->era.configuration.members[index].node, &m, NULL);
+    if (r->diverged) /* what it remembers belongs to a history that has ended */
+        m = (struct message){MESSAGE_GREET, .voter_status = VOTER_LOST, .disk = m.disk,
+                             .level = m.level, .inner = m.inner};
+    struct blob *summary = history_summary(r, index);
+    replica_send(r, r->era.configuration.members[index].node, &m, summary);
+    blob_drop(summary);
 }
 
 void handshake_flush(struct replica *r)
@@ -88,12 +93,6 @@ void handshake_flush(struct replica *r)
         if (owed >> i & 1)
             send_handshake(r, i, asks >> i & 1);
     }
-}
-
-void handshake_request(struct replica *r, member_set peers)
-{
-    r->handshakes->owed |= peers;
-    r->handshakes->asks |= peers;
 }
 
 void handshake_reply(struct replica *r, int index)
@@ -117,7 +116,8 @@ member_set handshake_missing(const struct replica *r)
     if (r->metadata->voter_status != VOTER_INTACT)
         return others(r);
     member_set lost = reported(r, VOTER_LOST) & configuration_voters(configuration);
-    return others(r) & (~handshakes_ready(r->handshakes->of, configuration->count) | lost);
+    member_set ready = handshakes_ready(r->handshakes->of, configuration->count);
+    return others(r) & (~ready | lost | history_missing(r));
 }
 
 bool handshake_retry(struct replica *r, uint64_t now)

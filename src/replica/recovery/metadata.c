@@ -9,7 +9,7 @@
 
 #define METADATA_SIZE_MAX                                                                          \
     (8 + 8 + 4 + MEMBERS_MAX * (2 + 5 * 8) + INCARNATIONS_MAX * 2 * 8 + 1 + 8 * MEMBERS_MAX + 1 +  \
-     4 * MEMBERS_MAX + 8)
+     4 * MEMBERS_MAX + 8 + 1)
 
 /* The upper half counts. The lower half is random, so that incarnations from two copies of one disk
  * differ. */
@@ -166,6 +166,10 @@ static void code_metadata(struct codec *c, struct replica *r)
         code_u64(c, &metadata->lease_ns);
     else
         metadata->lease_ns = LEASE_NS_BEFORE;
+    if (code_more(c, metadata->rollback != ROLLBACK_NONE))
+        code_byte(c, &metadata->rollback, ROLLBACK_ABANDONED);
+    else
+        metadata->rollback = ROLLBACK_NONE;
 }
 
 uint64_t metadata_write(struct replica *r)

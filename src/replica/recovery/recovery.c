@@ -115,6 +115,8 @@ static void become_intact(struct replica *r, uint64_t reach)
 {
     struct metadata *metadata = r->metadata;
     metadata->voter_status = VOTER_INTACT;
+    if (metadata->rollback == ROLLBACK_FOUND)
+        metadata->rollback = ROLLBACK_NONE;
     metadata->reach = reach;
     metadata->incarnations[0] = metadata->incarnations[metadata->incarnations_count - 1];
     metadata->incarnations_count = 1;
@@ -129,7 +131,8 @@ bool recovery_advance(struct replica *r, struct recovery_plan *ret_plan)
     if (!voter_is_lost(r) || !r->metadata->founded || !members_vote(r) ||
         replica_now(r) < r->voter->quiet_ns)
         return false;
-    *ret_plan = recovery_decide(&r->era.configuration, self_index(r), r->handshakes->of);
+    member_set abandoned = r->metadata->rollback == ROLLBACK_FOUND ? history_abandoned(r) : 0;
+    *ret_plan = recovery_decide(&r->era.configuration, self_index(r), r->handshakes->of, abandoned);
     if (ret_plan->prepares && !r->handshakes->preparing) {
         r->handshakes->preparing = true;
         handshake_request(r, others(r));
@@ -192,6 +195,7 @@ static void take_vote(struct replica *r)
 void recovery_on_reconfigured(struct replica *r)
 {
     void_outdated_vote(r);
+    history_on_reconfigured(r);
     handshake_restart(r);
     take_vote(r);
 }
@@ -228,6 +232,7 @@ void recovery_start(struct replica *r)
         metadata_lose(r);
     if (r->config.alone) { /* no peer is left that remembers more */
         r->metadata->voter_status = VOTER_INTACT;
+        r->metadata->rollback = ROLLBACK_NONE;
         r->metadata->founded = true;
         r->metadata->reach = 0;
     }
@@ -236,6 +241,8 @@ void recovery_start(struct replica *r)
     r->voter->patience_ns = now + PATIENCE * r->config.heartbeat_ns;
     r->handshakes->warn_ns = now + (origin_unconfirmed(r) ? 2 * SECOND : SECOND);
     r->voter->listen_ns = now + LISTEN_NS;
+    history_start(r);
+    doubt_start(r);
     handshake_request(r, others(r));
 }
 
@@ -260,6 +267,8 @@ void recovery_tick(struct replica *r, uint64_t now)
     if (metadata->grown && now >= metadata->written_ns + MARKS_NS)
         metadata_write(r);
     handshake_announce_caught_up(r);
+    history_tick(r, now);
+    doubt_tick(r);
     if (!r->voter->damage_discarded && metadata->voter_status == VOTER_INTACT &&
         machine_slot(r->machine) >= metadata->reach) {
         r->voter->damage_discarded = true;

@@ -62,6 +62,33 @@ bool peer_keeps_up(const struct replica *r, uint16_t node);
 /* The members of `configuration` that are up, intact and caught up, as seen from this member. */
 member_set voters_healthy(const struct replica *r, const struct configuration *configuration);
 
+/* --- history.c: histories that have forked on an old disk ------------------------------------- */
+
+/* Takes the summary that came with a peer's handshake; NULL from an earlier release. */
+void history_compare(struct replica *r, int index, const struct message *message,
+                     struct blob *payload);
+/* That peer has shown that this member has forgotten something. Call it before the vote is lost. */
+void history_on_rollback(struct replica *r, int witness);
+/* A member has started, so the histories of these peers must be compared again. */
+void history_recheck(struct replica *r, member_set peers);
+/* False if this message, which is no handshake, may belong to another history. */
+bool history_admits(struct replica *r, int index, const struct message *message);
+/* After a rollback: has this peer applied more of the same history? Engines may not find out. */
+bool history_is_behind(const struct replica *r, int index);
+/* True once in each incarnation of a member whose history the cluster does not continue. */
+bool history_must_stop(struct replica *r);
+/* The peers whose history conflicts with this member's. */
+member_set history_conflicts(const struct replica *r);
+/* The members that have stopped for good with their history, possibly including this one. */
+member_set history_abandoned(const struct replica *r);
+
+/* --- doubt.c: writes that a fork may have replaced unnoticed ---------------------------------- */
+
+void doubt_replay(struct replica *r, const struct journal_record *record);
+void doubt_on_applied(struct replica *r);
+/* The slot up to which acknowledged writes may be lost; 0 if there is no reason to think so. */
+uint64_t doubt_slot(const struct replica *r);
+
 /* --- handshake.c: what members tell each other about their incarnations ----------------------- */
 
 void handshake_init(struct replica *r);

@@ -46,24 +46,39 @@ bool recovery_possible(const struct configuration *configuration,
     return enough_remember(configuration, whole, &at_once);
 }
 
+/* Is one of the intact members in every quorum that the remaining voters can form? */
+static bool in_every_quorum(const struct quorum_system *quorums, member_set remaining,
+                            member_set whole)
+{
+    for (member_set left = whole & remaining; left != 0; left &= left - 1) {
+        member_set rest = remaining & ~((member_set)1 << __builtin_ctzll(left));
+        if (!quorum_phase1(quorums, rest) && !quorum_phase2(quorums, rest))
+            return true;
+    }
+    return false;
+}
+
 struct recovery_plan recovery_decide(const struct configuration *configuration, uint32_t self,
-                                     const struct handshake *handshakes)
+                                     const struct handshake *handshakes, member_set abandoned)
 {
     uint32_t count = configuration->count;
-    member_set whole = handshakes_with(handshakes, count, VOTER_INTACT);
+    member_set whole = handshakes_with(handshakes, count, VOTER_INTACT) & ~abandoned;
+    member_set remaining = configuration_voters(configuration) & ~abandoned;
     member_set needed = configuration_voters(configuration) & ~((member_set)1 << self);
+    needed &= remaining;
     struct recovery_plan recall = {0};
     for (const struct handshake *handshake = handshakes; handshake < handshakes + count;
          handshake++) {
         /* The longest log of an intact peer covers all that this member has forgotten. */
-        if (handshake->known && handshake->voter_status == VOTER_INTACT &&
-            handshake->slot > recall.slot)
+        if ((whole >> (handshake - handshakes) & 1) != 0 && handshake->slot > recall.slot)
             recall.slot = handshake->slot;
         if (handshake->known && ballot_compare(handshake->ballot, recall.ballot) > 0)
             recall.ballot = handshake->ballot;
     }
     bool met = (needed & ~handshakes_with(handshakes, count, VOTER_UNKNOWN)) == 0;
     bool enough = met && enough_remember(configuration, whole, &recall.at_once);
+    if (met && !enough && abandoned != 0)
+        enough = recall.at_once = in_every_quorum(&configuration->quorums, remaining, whole);
     recall.prepares = enough;
     recall.complete = enough && (needed & ~handshakes_ready(handshakes, count)) == 0;
     return recall;
@@ -75,7 +90,7 @@ enum copy_verdict recovery_decide_copy(const struct configuration *configuration
     member_set whole = handshakes_with(handshakes, configuration->count, VOTER_INTACT);
     member_set needed = configuration_voters(configuration) & ~((member_set)1 << self);
     if (needed != 0 && (quorum_suffices(&configuration->quorums, whole) ||
-                        recovery_decide(configuration, self, handshakes).prepares))
+                        recovery_decide(configuration, self, handshakes, 0).prepares))
         return COPY_RECOVERS;
     for (uint32_t i = 0; i < configuration->count; i++) {
         if ((needed >> i & 1) != 0 && (!handshakes[i].ready || handshakes[i].lost))

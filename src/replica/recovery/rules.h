@@ -55,8 +55,10 @@ bool handshake_is_final(const struct handshake *handshake);
 /* Are enough peers intact to make up for what the others have forgotten? */
 bool recovery_possible(const struct configuration *configuration,
                        const struct handshake *handshakes);
+/* `abandoned`: members that have stopped for good with the history that this member's old disk has
+ * forgotten. They are in no quorum of the history that continues, so they are not asked. */
 struct recovery_plan recovery_decide(const struct configuration *configuration, uint32_t self,
-                                     const struct handshake *handshakes);
+                                     const struct handshake *handshakes, member_set abandoned);
 /* What a member does whose data directory is a copy. Recovery is preferred, because it also covers
  * the last second before a copy of a running member, which peers may not have recorded. It is
  * impossible when too many directories were copied, as in a move of the whole cluster. */

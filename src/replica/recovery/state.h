@@ -20,9 +20,17 @@ enum legacy {
     LEGACY_MISREAD, /* only records of 0.2.0 have followed it, which wrongly say "lost" */
 };
 
+/* The values are stored in the log and sent to peers. */
+enum rollback {
+    ROLLBACK_NONE,
+    ROLLBACK_FOUND,     /* the member has lost its vote because its disk is an old one */
+    ROLLBACK_ABANDONED, /* the cluster continues with another history: it has stopped for good */
+};
+
 struct metadata {
     uint64_t start_lsn; /* of the first record with the current incarnation */
     enum voter_status voter_status;
+    enum rollback rollback;
     bool gap;       /* replay found that the log lacks records */
     uint64_t reach; /* after a recovery: no peer relies on this member's log before this slot */
     bool founded;   /* the cluster is known to exist */
@@ -44,6 +52,35 @@ struct origin {
     bool recorded;     /* the file describes this directory */
 };
 
+/* What the summaries of a peer have shown (history.c). */
+struct peer_history {
+    uint64_t start; /* the highest incarnation that sent one */
+    enum rollback rollback;
+    uint64_t slot;     /* the last that it has applied */
+    uint64_t conflict; /* its highest incarnation whose history conflicts with this one; 0: none */
+    bool matches;      /* one history was a prefix of the other when they were last compared */
+    bool witness;      /* it has shown that this member's disk is an old one */
+    uint64_t
+        release_ns;   /* while it is unchecked: if nothing can be compared, it stays so till then */
+    uint64_t awaited; /* while it is unchecked: its answer must cover this slot; 0: unset */
+    uint64_t heard_ns;   /* while it is unchecked: its last message */
+    uint64_t foreign_ns; /* while it is suspended: its first from another configuration */
+};
+
+struct last_batch {
+    uint16_t node;
+    uint64_t incarnation;
+    uint64_t sequence;
+};
+
+/* Writes that this member had, and that the cluster has not confirmed (doubt.c). */
+struct doubt {
+    uint64_t slot;           /* of the last of them; 0: none */
+    struct last_batch batch; /* applying it confirms them; all zeros: nothing can */
+    bool rollback;           /* a member has turned out to be on an old disk meanwhile */
+    bool reported;
+};
+
 struct handshakes {
     member_set owed;  /* peers to which a handshake is to be sent */
     member_set asks;  /* those of them that are asked to reply */
@@ -52,6 +89,12 @@ struct handshakes {
     bool preparing;   /* peers are asked to record this incarnation as a voting one */
     bool told_behind; /* peers were told that this member is behind, and must hear when it is not */
     struct handshake of[MEMBERS_MAX];
+    uint64_t first_start; /* the incarnation with which this process began */
+    member_set
+        unchecked; /* peers whose history was not compared since the last start of a member */
+    member_set suspended; /* those of them that have been silent */
+    struct peer_history histories[MEMBERS_MAX];
+    struct doubt doubt;
 };
 
 struct voter {
@@ -78,6 +121,13 @@ static inline member_set reported(const struct replica *r, enum voter_status vot
     return handshakes_with(r->handshakes->of, r->era.configuration.count, voter_status);
 }
 
+/* Schedules a handshake that asks for a reply. */
+static inline void handshake_request(struct replica *r, member_set peers)
+{
+    r->handshakes->owed |= peers;
+    r->handshakes->asks |= peers;
+}
+
 /* legacy.c. Takes a record of the type RECORD_HOST. */
 void legacy_replay(struct replica *r, const struct journal_record *record);
 /* After a newer record was read: goes back to `before` if that record is a misreading by 0.2.0. */
@@ -95,9 +145,23 @@ bool metadata_is_durable(const struct replica *r);
 /* voters.c. Intact on record, and not an unconfirmed copy. */
 bool voter_is_intact(const struct replica *r);
 
-/* handshake.c. Schedules a handshake that asks for a reply. */
-void handshake_request(struct replica *r, member_set peers);
-/* The peers whose report is still needed. */
+/* doubt.c. After replay. */
+void doubt_start(struct replica *r);
+/* This member is about to follow a longer history that it could not compare with its own. */
+void doubt_on_uncompared(struct replica *r);
+void doubt_on_rollback(struct replica *r);
+void doubt_tick(struct replica *r);
+
+/* history.c. The caller drops the summary. */
+struct blob *history_summary(const struct replica *r, uint32_t index);
+/* The peers whose summary is needed. */
+member_set history_missing(const struct replica *r);
+/* Suspends all peers. */
+void history_start(struct replica *r);
+void history_tick(struct replica *r, uint64_t now);
+void history_on_reconfigured(struct replica *r);
+
+/* handshake.c. The peers whose report is still needed. */
 member_set handshake_missing(const struct replica *r);
 /* Tells the peers when this member is no longer behind. */
 void handshake_announce_caught_up(struct replica *r);

@@ -24,9 +24,15 @@ static void chosen(struct solo *s, uint64_t slot, uint64_t term)
 {
     uint8_t buffer[HEAD_SIZE_MAX];
     struct raft_record record = {.term = term};
+    uint8_t value[16]; /* as in solo_append */
+    store_u64(value, term);
+    store_u64(value + 8, slot);
+    struct blob *entry = blob_copy(&s->mem, bytes_of(value, sizeof value));
     solo_step(s, (struct input){.kind = INPUT_CHOSEN,
                                 .slot = slot,
-                                .head = head_encode(&raft_records, &record, buffer)});
+                                .head = head_encode(&raft_records, &record, buffer),
+                                .entry = entry});
+    blob_drop(entry);
 }
 
 static void a_snapshot_keeps_what_continues_it(void **state)

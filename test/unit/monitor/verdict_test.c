@@ -354,7 +354,7 @@ static void the_largest_report_fits_and_no_part_of_it_is_taken(void **state)
     (void)state;
     memset(&report, 'x', sizeof report);
     report.votes = report.diverged = report.disk_full = report.directory_lost = 1;
-    report.installing = report.catching_up = 1;
+    report.installing = report.catching_up = report.abandoned = 1;
     report.state_digest = report.checkpoint_digest = report.majority_digest = UINT32_MAX;
     report.starved = report.log_blocked = 1;
     report.version[sizeof report.version - 1] = '\0';

@@ -163,6 +163,22 @@ void cluster_without(struct cluster *c, const char *oracle)
     c->sim.options.without = oracle;
 }
 
+void cluster_allow_fork(struct cluster *c)
+{
+    for (struct sim_member *m = c->sim.members; m < c->sim.members + c->sim.options.members; m++) {
+        m->observer = (struct replica_observer){0};
+        if (m->replica != NULL)
+            m->replica->observer = m->observer;
+    }
+}
+
+void cluster_submit(struct cluster *c, uint32_t member, struct request *request,
+                    const struct command *command)
+{
+    replica_submit(cluster_replica(c, member), request, command);
+    member_want_turn(&c->sim.members[member]);
+}
+
 void cluster_run(struct cluster *c, uint64_t ns)
 {
     struct sim *sim = &c->sim;

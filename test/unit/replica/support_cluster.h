@@ -80,6 +80,12 @@ void cluster_break_disk(struct cluster *cluster, uint32_t member);
 bool cluster_damage_snapshot(struct cluster *cluster, uint32_t member);
 /* That oracle is not asked any more. */
 void cluster_without(struct cluster *cluster, const char *oracle);
+/* The history may fork from now on, so no oracle watches it. Use only cluster_submit as a client.
+ */
+void cluster_allow_fork(struct cluster *cluster);
+/* Submits the test's own request at a live member. */
+void cluster_submit(struct cluster *cluster, uint32_t member, struct request *request,
+                    const struct command *command);
 /* What a live member has written to its log so far cannot be read back. */
 void cluster_damage_log(struct cluster *cluster, uint32_t member);
 

@@ -1,0 +1,63 @@
+/* Reports writes that a fork may have replaced without a conflict that history.c could prove.
+ *
+ * That happens in two ways, both of which are ordinary unless a disk was rolled back. The last
+ * entries before a restart may have been acknowledged, but replay cannot know that they were
+ * chosen. And a member may catch up from a peer that no longer has a digest to compare. So the
+ * member notes the slot, and reports it only when a rollback comes to light. */
+#include "replica/recovery/state.h"
+
+void doubt_replay(struct replica *r, const struct journal_record *record)
+{
+    struct doubt *doubt = &r->handshakes->doubt;
+    struct batch_header header;
+    if (record->type != RECORD_ENTRY || record->slot < doubt->slot ||
+        batch_header_load(blob_bytes(record->entry), &header) != STATUS_OK)
+        return;
+    doubt->slot = record->slot;
+    doubt->batch = (struct last_batch){header.origin, header.incarnation, header.sequence};
+}
+
+void doubt_start(struct replica *r)
+{
+    if (r->handshakes->doubt.slot <= machine_slot(r->machine))
+        r->handshakes->doubt = (struct doubt){0};
+}
+
+void doubt_on_applied(struct replica *r)
+{
+    struct doubt *doubt = &r->handshakes->doubt;
+    const struct last_batch *batch = &doubt->batch;
+    if (batch->sequence != 0 &&
+        machine_session(r->machine, batch->node, batch->incarnation) >= batch->sequence)
+        *doubt = (struct doubt){0};
+}
+
+void doubt_on_uncompared(struct replica *r)
+{
+    struct doubt *doubt = &r->handshakes->doubt;
+    doubt->slot = max_u64(doubt->slot, machine_slot(r->machine));
+    doubt->batch = (struct last_batch){0};
+}
+
+void doubt_on_rollback(struct replica *r)
+{
+    r->handshakes->doubt.rollback |= r->handshakes->doubt.slot != 0;
+}
+
+void doubt_tick(struct replica *r)
+{
+    struct doubt *doubt = &r->handshakes->doubt;
+    if (!doubt->rollback || doubt->reported || machine_slot(r->machine) <= doubt->slot)
+        return;
+    doubt->reported = true;
+    replica_log_with(r, LOG_WARN,
+                     "acknowledged writes may be lost: a member ran on an old copy of its disk, "
+                     "and the cluster could not confirm the last writes that this member had "
+                     "before it caught up; check the writes from around the restore",
+                     ",\"slot\":%" PRIu64, doubt->slot);
+}
+
+uint64_t doubt_slot(const struct replica *r)
+{
+    return r->handshakes->doubt.reported ? r->handshakes->doubt.slot : 0;
+}

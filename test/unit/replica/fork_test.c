@@ -1,0 +1,333 @@
+/* An old disk image of one member, and peers that missed the same writes, can fork the history.
+ *
+ * The simulator's oracles know only one history, so these runs have their own checks. Each seed
+ * draws the size of the cluster, the kinds of absence, the length of both histories and the timing.
+ * SYNOD_FORK_SEED runs one seed, and SYNOD_FORK_SEEDS that many. */
+#include "replica/recovery/recovery.h"
+#include "replica/support_cluster.h"
+#include "test.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#define SEEDS 40
+#define WRITES_MAX 2000
+
+enum absence {
+    CRASHED,
+    CUT,
+    PAUSED
+};
+enum period {
+    COMMON,
+    ORIGINAL,
+    ON_IMAGE,
+    LATER
+};
+
+struct write {
+    struct request request;
+    enum period period;
+    bool acknowledged;
+    char key[16];
+};
+
+static struct run {
+    struct cluster *c;
+    struct prng prng;
+    uint64_t seed;
+    uint32_t members;
+    bool snapshots;
+    uint32_t old;       /* gets the old image */
+    member_set stale;   /* miss the original writes */
+    member_set knowing; /* hold them, and are absent while the image runs */
+    uint32_t count;
+    struct write writes[WRITES_MAX];
+} run;
+
+#define each_member(i, set)                                                                        \
+    for (uint32_t i = 0; (i) < run.members; (i)++)                                                 \
+        if ((set) >> (i)&1)
+#define check(condition)                                                                           \
+    do {                                                                                           \
+        if (!(condition))                                                                          \
+            fail_msg("seed %" PRIu64 ": %s", run.seed, #condition);                                \
+    } while (0)
+
+static uint32_t below(uint32_t bound)
+{
+    return (uint32_t)prng_below(&run.prng, bound);
+}
+
+static struct replica *replica(uint32_t member)
+{
+    return cluster_replica(run.c, member);
+}
+
+static void on_written(struct request *request, enum status status, const struct result *result)
+{
+    container_of(request, struct write, request)->acknowledged =
+        status == STATUS_OK && result->refusal == REFUSAL_NONE;
+}
+
+static bool put(uint32_t member, enum period period, uint64_t wait_ns)
+{
+    check(run.count < WRITES_MAX);
+    struct write *w = &run.writes[run.count];
+    *w = (struct write){.period = period};
+    (void)snprintf(w->key, sizeof w->key, "%u", run.count++);
+    struct command command = {.kind = COMMAND_PUT};
+    command.put.key = command.put.value = bytes_text(w->key);
+    request_init(&w->request, on_written);
+    cluster_submit(run.c, member, &w->request, &command);
+    for (uint64_t ns = 0; ns < wait_ns && !w->acknowledged; ns += MILLISECOND)
+        cluster_run(run.c, MILLISECOND);
+    return w->acknowledged;
+}
+
+static bool holds(uint32_t member, const struct write *w)
+{
+    struct kv kv;
+    return store_get(machine_store(replica(member)->machine), bytes_text(w->key), NULL, &kv);
+}
+
+static void restart(uint32_t member)
+{
+    cluster_crash(run.c, member, false);
+    cluster_restart(run.c, member);
+}
+
+static void set_absent(member_set set, enum absence absence, bool absent)
+{
+    each_member (i, set) {
+        if (absence == CRASHED && absent)
+            cluster_crash(run.c, i, false);
+        else if (absence == CRASHED)
+            cluster_restart(run.c, i);
+        else if (absence == PAUSED)
+            cluster_pause(run.c, i, absent);
+        each_member (k, absence == CUT ? ~(set | (member_set)1 << i) : 0) {
+            cluster_cut(run.c, i, k, absent);
+            cluster_cut(run.c, k, i, absent);
+        }
+    }
+}
+
+static uint32_t any_of(member_set set)
+{
+    for (;;) {
+        uint32_t member = below(run.members);
+        if (set >> member & 1)
+            return member;
+    }
+}
+
+static uint32_t some_writes(void)
+{
+    return 1 + below(below(3) == 0 ? 300 : 10);
+}
+
+/* Ends with the old image running beside the stale members. Returns how the others are absent. */
+static enum absence roll_back(uint64_t seed)
+{
+    run = (struct run){.seed = seed, .members = seed % 4 == 3 ? 5 : 3};
+    run.prng = prng_seed(seed);
+    run.snapshots = below(3) == 0;
+    run.c = cluster_new_with(seed, run.members, run.snapshots ? 20 : 0, 0);
+    cluster_allow_fork(run.c);
+    run.old = below(run.members);
+    for (uint32_t i = 1; i < run.members; i++)
+        *(i % 2 ? &run.stale : &run.knowing) |= (member_set)1 << (run.old + i) % run.members;
+    cluster_run(run.c, 3 * SECOND);
+    check(put(run.old, COMMON, 10 * SECOND));
+    cluster_run(run.c, SECOND);
+
+    enum absence stale = below(2) ? CRASHED : CUT;
+    set_absent(run.stale, stale, true);
+    check(put(run.old, COMMON, 10 * SECOND));
+    cluster_keep_disk(run.c, run.old);
+    for (uint32_t i = below(3); i > 0; i--) {
+        restart(run.old);
+        check(put(run.old, ORIGINAL, 10 * SECOND));
+    }
+    member_set writers = (member_set)1 << run.old | (below(2) ? run.knowing : 0);
+    for (uint32_t i = some_writes(); i > 0; i--)
+        check(put(any_of(writers), ORIGINAL, 10 * SECOND));
+    cluster_run(run.c, 1500 * MILLISECOND); /* peers record the length of a log once per second */
+
+    cluster_crash(run.c, run.old, false);
+    enum absence knowing = (enum absence)below(3);
+    set_absent(run.knowing, knowing, true);
+    cluster_run(run.c, 10 * MILLISECOND);
+    set_absent(run.stale, stale, false);
+    if (knowing == CUT)
+        set_absent(run.knowing, CUT, true);
+    cluster_put_disk_back(run.c, run.old);
+    return knowing;
+}
+
+/* The cluster must serve again, from one history. Returns the members that have stopped. */
+static member_set check_outcome(void)
+{
+    member_set stopped = 0;
+    cluster_run(run.c, 10 * SECOND);
+    each_member (i, ~UINT64_C(0))
+        stopped |= (member_set)(replica_serving(replica(i)) != STATUS_OK) << i;
+    check(2 * (uint32_t)__builtin_popcountll(stopped) < run.members);
+    each_member (i, ~stopped)
+        check(cluster_votes(run.c, i) && put(i, LATER, 5 * SECOND));
+    cluster_run(run.c, SECOND);
+    uint32_t sound = any_of(~stopped);
+    each_member (i, ~stopped)
+        check(machine_digest(replica(i)->machine) == machine_digest(replica(sound)->machine));
+    for (const struct write *w = run.writes; w < run.writes + run.count; w++) {
+        bool kept = holds(sound, w);
+        bool last = w->period == ORIGINAL && w[1].period != ORIGINAL;
+        each_member (i, w->period != COMMON ? stopped : 0) {
+            /* After a restart, the last entry is in the log, but not known to be chosen. */
+            bool unapplied = replica_engine(replica(i)).next_slot > cluster_slot(run.c, i) + 1;
+            kept |= holds(i, w) || (last && unapplied);
+        }
+        /* No digest of the fork may be left if a member has restarted from a snapshot. */
+        each_member (i, last || (run.snapshots && w->period != COMMON) ? ~stopped : 0)
+            kept |= doubt_slot(replica(i)) != 0;
+        if (w->acknowledged && !kept)
+            fail_msg("seed %" PRIu64 ": write %s of period %d is gone", run.seed, w->key,
+                     w->period);
+    }
+    check(cluster_violation(run.c) == NULL);
+    return stopped;
+}
+
+/* A supervisor restarts the stopped members in a loop, and then the operator replaces their data.
+ */
+static void check_remedy(member_set stopped)
+{
+    uint32_t sound = any_of(~stopped);
+    uint64_t round = replica(sound)->ballot.round;
+    for (uint32_t n = 0; n < 4; n++) {
+        each_member (i, stopped) {
+            restart(i);
+            check(replica_serving(replica(i)) == STATUS_CORRUPT);
+        }
+        cluster_run(run.c, below(300) * MILLISECOND);
+        check(put(any_of(~stopped), LATER, 100 * MILLISECOND));
+    }
+    check(replica(sound)->ballot.round == round);
+    each_member (i, stopped) {
+        check(!holds(i, &run.writes[run.count - 1]));
+        cluster_wipe(run.c, i);
+    }
+    for (struct write *w = run.writes; w < run.writes + run.count; w++)
+        w->acknowledged &= w->period != ORIGINAL;
+    check(check_outcome() == 0);
+}
+
+static void majority_continues(uint64_t seed)
+{
+    enum absence absence = roll_back(seed);
+    member_set running = ~run.knowing;
+    member_set writers = below(2) ? running : (member_set)1 << run.old;
+    for (uint32_t i = 2 + some_writes(); i > 0; i--)
+        check(put(any_of(writers), ON_IMAGE, 10 * SECOND));
+    if (below(2)) {
+        restart(any_of(running));
+        cluster_run(run.c, below(2000) * MILLISECOND);
+    }
+    bool late = below(3) == 0; /* the other members meet before any of them hears of the rollback */
+    if (late)
+        cluster_crash(run.c, run.old, false);
+    set_absent(run.knowing, absence, false);
+    uint64_t end = 0; /* of the original history */
+    each_member (i, run.knowing)
+        end = max_u64(end, replica_engine(replica(i)).next_slot);
+    cluster_set_loss(run.c, below(2) * 400000); /* so that handshakes are not always first */
+    for (uint32_t i = below(30); i > 0; i--)
+        (void)put(any_of(run.stale), LATER, 100 * MILLISECOND);
+    cluster_run(run.c, below(1000) * MILLISECOND);
+    cluster_set_loss(run.c, 0);
+    if (late)
+        cluster_restart(run.c, run.old);
+    member_set stopped = check_outcome();
+    check((stopped & running) == 0);
+    check(stopped == run.knowing || (run.snapshots && late) || run.writes[3].period != ORIGINAL);
+    each_member (i, stopped)
+        check(cluster_slot(run.c, i) < end);
+    each_member (i, running) {
+        check(history_abandoned(replica(i)) == stopped);
+        for (const struct write *w = run.writes; w < run.writes + run.count; w++)
+            check(w->period == LATER || holds(i, w) == (w->period != ORIGINAL));
+    }
+    if (stopped != 0)
+        check_remedy(stopped);
+}
+
+static void nothing_is_lost_without_a_conflict(uint64_t seed)
+{
+    enum absence absence = roll_back(seed);
+    bool apart = absence != CRASHED || below(2); /* other links take a while to come back */
+    set_absent((member_set)apart << run.old, CUT, true);
+    cluster_run(run.c, below(apart ? 2000 : 50) * MILLISECOND);
+    set_absent(run.knowing, absence, false);
+    each_member (i, apart ? run.knowing : 0) {
+        cluster_cut(run.c, i, run.old, false);
+        cluster_cut(run.c, run.old, i, false);
+    }
+    cluster_run(run.c, (500 + below(1000)) * MILLISECOND);
+    cluster_heal(run.c);
+    check(check_outcome() == 0);
+    each_member (i, run.knowing)
+        check(doubt_slot(replica(i)) == 0);
+}
+
+/* The other members return while the old image and the stale members elect a leader. */
+static void one_history_survives_a_race(uint64_t seed)
+{
+    enum absence absence = roll_back(seed);
+    uint32_t watched = any_of(~run.knowing);
+    for (uint32_t i = 0; i < 50000 && replica(watched)->role != ROLE_CANDIDATE &&
+                         (replica(watched)->leader == NODE_NONE ||
+                          run.knowing >> (replica(watched)->leader - 1) & 1);
+         i++)
+        cluster_run(run.c, MILLISECOND / 10);
+    (void)put(watched, LATER, 0);
+    cluster_run(run.c, below(80) * MILLISECOND / 10);
+    set_absent(run.knowing, absence, false);
+    (void)check_outcome();
+}
+
+static void with_seeds(void **state)
+{
+    void (*const *scenario)(uint64_t seed) = *state;
+    const char *one = getenv("SYNOD_FORK_SEED");
+    const char *many = getenv("SYNOD_FORK_SEEDS");
+    uint64_t first = one != NULL ? strtoull(one, NULL, 10) : 1;
+    uint64_t count = many != NULL ? strtoull(many, NULL, 10) : one != NULL ? 1 : SEEDS;
+    for (uint64_t seed = first; seed < first + count; seed++) {
+        (*scenario)(seed);
+        cluster_free(run.c);
+    }
+}
+
+#define seeded_test(f)                                                                             \
+    {                                                                                              \
+#f, with_seeds, NULL, NULL, &(void (*)(uint64_t))                                          \
+        {                                                                                          \
+            f                                                                                      \
+        }                                                                                          \
+    }
+
+int main(void)
+{
+    int failed = 0;
+    const struct CMUnitTest tests[] = {
+        seeded_test(majority_continues),
+        seeded_test(nothing_is_lost_without_a_conflict),
+        seeded_test(one_history_survives_a_race),
+    };
+    for (uint32_t i = 0; engines_all[i] != NULL; i++) {
+        cluster_use_engine(engines_all[i]);
+        failed += cmocka_run_group_tests_name(engines_all[i]->name, tests, NULL, NULL);
+    }
+    return failed;
+}
