@@ -24,6 +24,11 @@ static uint32_t machines_healthy(const struct sim *sim)
     return set;
 }
 
+bool sim_sick(const struct sim *sim)
+{
+    return sim->nemesis.phase == PHASE_SICKNESS;
+}
+
 /* --- Falling sick ---------------------------------------------------------------------------- */
 
 static void starve(void *owner, uint64_t argument)

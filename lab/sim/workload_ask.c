@@ -441,7 +441,8 @@ static uint32_t overdue(const struct workload *w, uint32_t instead_of)
     uint32_t missing = sim_unchanged(w->sim);
     bool era = (missing & (CHANGE_ENGINE | CHANGE_QUORUMS)) != 0;
     bool member = (missing & (CHANGE_MEMBERS | CHANGE_ADDRESS)) != 0;
-    if (missing == 0 || sim_now(w->sim) < o->safety_ns / 4 || !draw_percent(w->prng, 20))
+    if (missing == 0 || sim_sick(w->sim) || sim_now(w->sim) < o->safety_ns / 4 ||
+        !draw_percent(w->prng, 20))
         return instead_of;
     if (member && draw_percent(w->prng, era ? 50 : 80)) /* members may wait for other quorums */
         return o->weight_member > 0 ? KIND_MEMBER : instead_of;

@@ -117,10 +117,30 @@ void fetch_on_reachable(struct replica *r, uint16_t node)
     fetch_from(r, node, machine_slot(r->machine) + 1);
 }
 
-void fetch_start(struct replica *r, uint64_t slot)
+static bool is_sick(const struct replica *r, uint16_t node)
+{
+    int index = members_index(r, node);
+    return index >= 0 && (r->sick >> index & 1) != 0;
+}
+
+/* NODE_NONE if only sick peers have the next slot. */
+static uint16_t sound_source(const struct replica *r)
 {
     struct engine_status status = replica_engine(r);
-    fetch_from(r, engine_source(&status, r->catchup->unhelpful), slot);
+    for (uint32_t i = 0; i < status.peers_count; i++)
+        status.peers[i].up &= !is_sick(r, status.peers[i].node);
+    return engine_source(&status, r->catchup->unhelpful);
+}
+
+/* A sick peer is asked only if no other has the slot, or the last one could not help. */
+void fetch_start(struct replica *r, uint64_t slot)
+{
+    uint16_t from = sound_source(r);
+    if (from == NODE_NONE || from == r->catchup->unhelpful) {
+        struct engine_status status = replica_engine(r);
+        from = engine_source(&status, r->catchup->unhelpful);
+    }
+    fetch_from(r, from, slot);
 }
 
 static bool fetch_expects(const struct replica *r, uint16_t from, const struct message *m)
@@ -162,7 +182,7 @@ static void fetch_on_end(struct replica *r, const struct message *m)
         r->catchup->unhelpful = f->from;
         fetch_end(r);
         fetch_start(r, next);
-    } else if (m->more && m->slot == f->slot && f->slot == next) {
+    } else if (m->more && m->slot == f->slot && f->slot == next && !is_sick(r, f->from)) {
         f->held = true;
         f->deadline = TIME_NEVER;
         fetch_resume(r);
@@ -222,7 +242,8 @@ void fetch_tick(struct replica *r, uint64_t now)
     download_tick(r, now);
     if (f->from == NODE_NONE || now < f->deadline)
         return;
-    if (fetch_may_be_arriving(r)) {
+    /* On the link from a sick peer, something may always be arriving. */
+    if (fetch_may_be_arriving(r) && !(is_sick(r, f->from) && sound_source(r) != NODE_NONE)) {
         /* At a fixed interval, every check could meet a heartbeat that is just arriving. */
         f->deadline = now + CATCHUP_TIMEOUT_NS + replica_random(r) % r->config.heartbeat_ns;
         return;
