@@ -80,11 +80,11 @@ def zookeeper(run, options):
 def failover(run, options):
     table = Table("failover", "Longest time without a successful write, with default timings", [
         ("signal", "THE LEADER GETS", ""), ("median", "MEDIAN MS", ",.0f"), ("lowest", "LOWEST", ",.0f"),
-        ("highest", "HIGHEST", ",.0f"), ("count", "OF", "d")])
+        ("highest", "HIGHEST", ",.0f"), ("prompt", "WITHIN 400 MS", "d"), ("count", "OF", "d")])
     system = systems.start(run, "synod")
-    for number, pauses in failover_test.lose_leaders(system.cluster, 5 * options.rounds, options.rounds).items():
+    for number, pauses in failover_test.lose_leaders(system.cluster, 5 * options.rounds, 7 * options.rounds - 1).items():
         table.add(signal=signal.Signals(number).name, median=1000 * statistics.median(pauses), lowest=1000 * min(pauses),
-                  highest=1000 * max(pauses), count=len(pauses))
+                  highest=1000 * max(pauses), prompt=sum(pause <= 0.4 for pause in pauses), count=len(pauses))
     system.stop()
     return [table]
 

@@ -62,8 +62,6 @@ def hurt(made, writers, done, number):
         return later if len(later) > 30 and later[-1] - began > 0.5 else None
     try:
         later = cluster.wait_until("writes again", resumed, 60)
-        if number == signal.SIGSTOP:  # members take a shorter silence for a delay, and then wait longer
-            time.sleep(max(0, began + 1.5 - time.monotonic()))
     finally:
         leader.send(signal.SIGCONT)
     before = max((t for t in list(done) if t <= began), default=began)
@@ -73,7 +71,7 @@ def hurt(made, writers, done, number):
         leader.start()
     made.wait_healthy()
     # Its first election timeouts, so that the next leader's loss is that of a settled cluster.
-    time.sleep(1.5 if number == signal.SIGSTOP else 0.5)
+    time.sleep(max(1.5, began + 4.7 - time.monotonic()) if number == signal.SIGSTOP else 0.5)
     return pause
 
 

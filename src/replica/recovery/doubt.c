@@ -47,6 +47,8 @@ void doubt_on_rollback(struct replica *r)
 void doubt_tick(struct replica *r)
 {
     struct doubt *doubt = &r->handshakes->doubt;
+    if (doubt->rollback && !doubt->reported)
+        doubt_on_applied(r); /* the batch may have come with a snapshot */
     if (!doubt->rollback || doubt->reported || machine_slot(r->machine) <= doubt->slot)
         return;
     doubt->reported = true;
