@@ -3,7 +3,8 @@
  * That happens in two ways, both of which are ordinary unless a disk was rolled back. The last
  * entries before a restart may have been acknowledged, but replay cannot know that they were
  * chosen. And a member may catch up from a peer that no longer has a digest to compare. So the
- * member notes the slot, and reports it only when a rollback comes to light. */
+ * member notes the slot, and reports it only when a rollback comes to light. It forgets the slot
+ * once every peer has shown that its disk is current. */
 #include "replica/recovery/state.h"
 
 void doubt_replay(struct replica *r, const struct journal_record *record)
@@ -23,32 +24,56 @@ void doubt_start(struct replica *r)
         r->handshakes->doubt = (struct doubt){0};
 }
 
-void doubt_on_applied(struct replica *r)
+void doubt_on_batch(struct replica *r, struct last_batch batch)
 {
     struct doubt *doubt = &r->handshakes->doubt;
-    const struct last_batch *batch = &doubt->batch;
-    if (batch->sequence != 0 &&
-        machine_session(r->machine, batch->node, batch->incarnation) >= batch->sequence)
+    if (doubt->batch.sequence != 0 && batch.node == doubt->batch.node &&
+        batch.incarnation == doubt->batch.incarnation && batch.sequence >= doubt->batch.sequence)
         *doubt = (struct doubt){0};
+}
+
+void doubt_on_applied(struct replica *r)
+{
+    struct last_batch batch = r->handshakes->doubt.batch;
+    if (batch.sequence == 0)
+        return;
+    batch.sequence = machine_session(r->machine, batch.node, batch.incarnation);
+    doubt_on_batch(r, batch);
+}
+
+/* Has every peer answered this incarnation, from an incarnation that this member accepts? */
+static bool peers_are_current(const struct replica *r)
+{
+    for (uint32_t i = 0; i < r->era.configuration.count; i++) {
+        if (i != self_index(r) && (!r->handshakes->of[i].known ||
+                                   r->handshakes->histories[i].latest != r->metadata->met[i].start))
+            return false;
+    }
+    return true;
 }
 
 void doubt_on_uncompared(struct replica *r)
 {
     struct doubt *doubt = &r->handshakes->doubt;
+    if (doubt->rollback) /* the member on the old disk has already reported any conflict */
+        return;
     doubt->slot = max_u64(doubt->slot, machine_slot(r->machine));
     doubt->batch = (struct last_batch){0};
 }
 
-void doubt_on_rollback(struct replica *r)
+/* This member's own rollback cannot have replaced an entry that the old disk holds. */
+void doubt_on_rollback(struct replica *r, uint32_t index)
 {
-    r->handshakes->doubt.rollback |= r->handshakes->doubt.slot != 0;
+    struct doubt *doubt = &r->handshakes->doubt;
+    doubt->rollback |= doubt->slot != 0 && (index != self_index(r) || doubt->batch.sequence == 0);
 }
 
 void doubt_tick(struct replica *r)
 {
     struct doubt *doubt = &r->handshakes->doubt;
-    if (doubt->rollback && !doubt->reported)
-        doubt_on_applied(r); /* the batch may have come with a snapshot */
+    if (doubt->slot != 0 && !doubt->rollback && peers_are_current(r))
+        *doubt = (struct doubt){0};
+    doubt_on_applied(r); /* the batch may have come with a snapshot */
     if (!doubt->rollback || doubt->reported || machine_slot(r->machine) <= doubt->slot)
         return;
     doubt->reported = true;

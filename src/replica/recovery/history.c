@@ -135,7 +135,7 @@ void history_recheck(struct replica *r, member_set peers)
     for (uint32_t i = 0; i < r->era.configuration.count; i++) {
         if (peers >> i & 1) {
             h->histories[i].heard_ns = replica_now(r);
-            h->histories[i].awaited = h->histories[i].release_ns = 0;
+            h->histories[i].awaited = h->histories[i].release_ns = h->histories[i].latest = 0;
             h->histories[i].matches = false;
         }
     }
@@ -348,13 +348,18 @@ void history_compare(struct replica *r, int index, const struct message *m, stru
     if (m->start > peer->start || (m->start == peer->start && peer->rollback != ROLLBACK_ABANDONED))
         peer->rollback = (enum rollback)s.rollback;
     peer->start = max_u64(peer->start, m->start);
+    peer->latest = m->start;
     peer->slot = s.applied.slot;
     if (peer->awaited == 0)
         peer->awaited = machine_slot(r->machine);
     compare(r, index, m->start, &s);
     publish_withheld(r);
-    if (rollback_is_known(r))
-        doubt_on_rollback(r);
+    for (uint32_t i = 0; i < s.count; i++)
+        doubt_on_batch(r, s.batches[i]);
+    if (peer->rollback == ROLLBACK_FOUND)
+        doubt_on_rollback(r, (uint32_t)index);
+    if (r->metadata->rollback == ROLLBACK_FOUND)
+        doubt_on_rollback(r, self_index(r));
 }
 
 void history_on_rollback(struct replica *r, int witness)

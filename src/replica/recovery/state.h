@@ -54,15 +54,16 @@ struct origin {
 
 /* What the summaries of a peer have shown (history.c). */
 struct peer_history {
-    uint64_t start; /* the highest incarnation that sent one */
+    uint64_t start;  /* the highest incarnation that sent one */
+    uint64_t latest; /* the incarnation that sent the latest; 0: none since a member started */
     enum rollback rollback;
     uint64_t slot;     /* the last that it has applied */
     uint64_t conflict; /* its highest incarnation whose history conflicts with this one; 0: none */
     bool matches;      /* one history was a prefix of the other when they were last compared */
     bool witness;      /* it has shown that this member's disk is an old one */
-    uint64_t
-        release_ns;   /* while it is unchecked: if nothing can be compared, it stays so till then */
-    uint64_t awaited; /* while it is unchecked: its answer must cover this slot; 0: unset */
+    /* While it is unchecked: if nothing can be compared, it stays so until then. */
+    uint64_t release_ns;
+    uint64_t awaited;    /* while it is unchecked: its answer must cover this slot; 0: unset */
     uint64_t heard_ns;   /* while it is unchecked: its last message */
     uint64_t foreign_ns; /* while it is suspended: its first from another configuration */
 };
@@ -90,8 +91,8 @@ struct handshakes {
     bool told_behind; /* peers were told that this member is behind, and must hear when it is not */
     struct handshake of[MEMBERS_MAX];
     uint64_t first_start; /* the incarnation with which this process began */
-    member_set
-        unchecked; /* peers whose history was not compared since the last start of a member */
+    /* Peers whose history was not compared since the last start of a member. */
+    member_set unchecked;
     member_set suspended; /* those of them that have been silent */
     struct peer_history histories[MEMBERS_MAX];
     struct doubt doubt;
@@ -149,7 +150,10 @@ bool voter_is_intact(const struct replica *r);
 void doubt_start(struct replica *r);
 /* This member is about to follow a longer history that it could not compare with its own. */
 void doubt_on_uncompared(struct replica *r);
-void doubt_on_rollback(struct replica *r);
+/* The member with that index is on an old disk. */
+void doubt_on_rollback(struct replica *r, uint32_t index);
+/* A peer has applied that batch. */
+void doubt_on_batch(struct replica *r, struct last_batch batch);
 void doubt_tick(struct replica *r);
 
 /* history.c. The caller drops the summary. */

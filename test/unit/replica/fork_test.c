@@ -12,6 +12,7 @@
 
 #define SEEDS 40
 #define WRITES_MAX 2000
+#define LARGE 16384 /* 60 such values fill several log segments */
 
 enum absence {
     CRASHED,
@@ -38,6 +39,7 @@ static struct run {
     uint64_t seed;
     uint32_t members;
     bool snapshots;
+    size_t value_size;  /* 0: the value is the key */
     uint32_t old;       /* gets the old image */
     member_set stale;   /* miss the original writes */
     member_set knowing; /* hold them, and are absent while the image runs */
@@ -78,6 +80,9 @@ static bool put(uint32_t member, enum period period, uint64_t wait_ns)
     (void)snprintf(w->key, sizeof w->key, "%u", run.count++);
     struct command command = {.kind = COMMAND_PUT};
     command.put.key = command.put.value = bytes_text(w->key);
+    static const uint8_t zeros[LARGE];
+    if (run.value_size != 0)
+        command.put.value = bytes_of(zeros, run.value_size);
     request_init(&w->request, on_written);
     cluster_submit(run.c, member, &w->request, &command);
     for (uint64_t ns = 0; ns < wait_ns && !w->acknowledged; ns += MILLISECOND)
@@ -127,8 +132,7 @@ static uint32_t some_writes(void)
     return 1 + below(below(3) == 0 ? 300 : 10);
 }
 
-/* Ends with the old image running beside the stale members. Returns how the others are absent. */
-static enum absence roll_back(uint64_t seed)
+static void begin(uint64_t seed)
 {
     run = (struct run){.seed = seed, .members = seed % 4 == 3 ? 5 : 3};
     run.prng = prng_seed(seed);
@@ -136,10 +140,16 @@ static enum absence roll_back(uint64_t seed)
     run.c = cluster_new_with(seed, run.members, run.snapshots ? 20 : 0, 0);
     cluster_allow_fork(run.c);
     run.old = below(run.members);
-    for (uint32_t i = 1; i < run.members; i++)
-        *(i % 2 ? &run.stale : &run.knowing) |= (member_set)1 << (run.old + i) % run.members;
     cluster_run(run.c, 3 * SECOND);
     check(put(run.old, COMMON, 10 * SECOND));
+}
+
+/* Ends with the old image running beside the stale members. Returns how the others are absent. */
+static enum absence roll_back(uint64_t seed)
+{
+    begin(seed);
+    for (uint32_t i = 1; i < run.members; i++)
+        *(i % 2 ? &run.stale : &run.knowing) |= (member_set)1 << (run.old + i) % run.members;
     cluster_run(run.c, SECOND);
 
     enum absence stale = below(2) ? CRASHED : CUT;
@@ -280,6 +290,32 @@ static void nothing_is_lost_without_a_conflict(uint64_t seed)
         check(doubt_slot(replica(i)) == 0);
 }
 
+/* A snapshot with a later incarnation of the origin no longer shows its earlier batches. */
+static void bury_last_write(uint32_t origin)
+{
+    restart(origin);
+    run.value_size = run.snapshots ? LARGE : 0;
+    for (uint32_t i = 0; i < 60; i++)
+        check(put(origin, COMMON, 10 * SECOND));
+    run.value_size = 0;
+    cluster_run(run.c, 1500 * MILLISECOND);
+}
+
+static void a_rollback_with_all_peers_up_loses_nothing(uint64_t seed)
+{
+    begin(seed);
+    uint32_t other = (run.old + 1) % run.members;
+    cluster_keep_disk(run.c, run.old);
+    cluster_crash(run.c, other, false);
+    bury_last_write(run.old);
+    cluster_restart(run.c, other); /* an ordinary restart, which must leave no doubt behind */
+    cluster_run(run.c, 5 * SECOND);
+    cluster_put_disk_back(run.c, run.old);
+    check(check_outcome() == 0);
+    each_member (i, ~UINT64_C(0))
+        check(doubt_slot(replica(i)) == 0);
+}
+
 /* The other members return while the old image and the stale members elect a leader. */
 static void one_history_survives_a_race(uint64_t seed)
 {
@@ -323,6 +359,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         seeded_test(majority_continues),
         seeded_test(nothing_is_lost_without_a_conflict),
+        seeded_test(a_rollback_with_all_peers_up_loses_nothing),
         seeded_test(one_history_survives_a_race),
     };
     for (uint32_t i = 0; engines_all[i] != NULL; i++) {
