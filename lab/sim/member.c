@@ -683,8 +683,9 @@ void member_note(struct sim_member *m)
     /* It was started again just before its first vote, and needs the word of all others now; or has
      * got that word since the last look, which holds only until an era begins within its reach. */
     bool recalled = !m->voted && machine_slot(r->machine) < r->metadata->reach;
-    if (!m->lost && !m->aged && (r->metadata->voter_status == VOTER_LOST || recalled) &&
-        members_vote(r)) {
+    bool abandoned = r->metadata->rollback == ROLLBACK_ABANDONED; /* after another's rollback */
+    if (!m->lost && !m->aged && !abandoned &&
+        (r->metadata->voter_status == VOTER_LOST || recalled) && members_vote(r)) {
         if (m->voted && m->lost_life == 0 && !m->boot_struck)
             sim_violation(m->sim, "boot", "member %u has forgotten its vote, and its disk is sound",
                           m->place + 1);

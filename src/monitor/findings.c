@@ -345,16 +345,18 @@ static void find_state(const struct view *view, uint32_t place, struct cluster_v
             name, view_names(view, missing, " and ").text);
     else if (voter && !report->votes)
         add(verdict, "no vote", PLACE(place),
-            "%s has no vote yet: its data directory is new, or was lost, damaged or copied\n"
-            "%s If the directory was only moved, restart the member once with --data-dir-moved. "
-            "If half or more of the voters have lost their data for good, see `synod help "
+            "%s has no vote yet: its data directory is %s\n"
+            "%s%s If half or more of the voters have lost their data for good, see `synod help "
             "recover`.",
-            name,
+            name, report->rolled_back ? "an old copy" : "new, or was lost, damaged or copied",
             has_intact_quorum(view, verdict)
                 ? "Keep all other members running: it recovers from them and then votes. Start or "
                   "remove any voter that is down."
                 : "Keep all members running, start any voter that is down, and do not empty any "
-                  "data directory.");
+                  "data directory.",
+            report->rolled_back ? ""
+                                : " If the directory was only moved, restart the member once with "
+                                  "--data-dir-moved.");
     else if (report->catching_up && !voter)
         add(verdict, "catching up", PLACE(place),
             "%s is catching up: it serves no data until it has received the cluster's\n"
@@ -375,9 +377,11 @@ static void find_lost_writes(const struct view *view, uint32_t place,
     add(verdict, "lost writes", PLACE(place),
         "%s has writes that the cluster has lost, up to its revision %" PRIu64
         ": a member ran on an old copy of its disk, and the majority continued from there\n"
-        "%s has stopped serving. Save its state with `synod snapshot save FILE --endpoints %s`, "
-        "and repeat the writes that you need. Then stop it, move its data directory aside and keep "
-        "it, and start it with an empty one, " TO_JOIN ".",
+        "%s has stopped serving. Save its state with `synod snapshot save FILE --endpoints %s`. "
+        "Then stop it, move its data directory aside and keep it, and start it with an empty "
+        "one, " TO_JOIN ". The backup may lack the last writes. To read them all, run `synod "
+        "recover` on a copy of the kept directory, and start that copy on an "
+        "isolated machine. Repeat the writes that you need.",
         member->name, member->report.revision, member->name, member->client_url);
 }
 

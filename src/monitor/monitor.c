@@ -108,6 +108,7 @@ static void observe(struct monitor *m)
     own->diverged = status->diverged;
     own->starved = status->starved;
     own->abandoned = status->abandoned;
+    own->rolled_back = status->rolled_back;
     own->doubtful_slot = status->doubtful_slot;
     own->disk_full = status->journal.full;
     own->disk_wait_ms = status->disk_wait_ns / MILLISECOND;

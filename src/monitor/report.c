@@ -18,7 +18,7 @@ static const struct {
     {FIGURE(differing_peers)}, {FIGURE(logical_bytes)},  {FIGURE(installing)},
     {FIGURE(catching_up)},     {FIGURE(majority_slot)},  {FIGURE(majority_digest)},
     {FIGURE(starved)},         {FIGURE(log_blocked)},    {FIGURE(abandoned)},
-    {FIGURE(doubtful_slot)},
+    {FIGURE(doubtful_slot)},   {FIGURE(rolled_back)},
 };
 
 const char *report_figure(const struct report *report, size_t index, uint64_t *ret_value)

@@ -38,8 +38,9 @@ struct report {
     uint64_t majority_digest; /* their slot_digests.state there */
     uint64_t starved;         /* 0 or 1: it is often kept waiting for a CPU */
     uint64_t log_blocked;     /* 0 or 1: it has dropped log lines in the last minute */
-    uint64_t abandoned;       /* this and the next: see replica_status */
+    uint64_t abandoned;       /* this and the next two: see replica_status */
     uint64_t doubtful_slot;
+    uint64_t rolled_back;
     char version[32];
     char metrics_url[128];
     uint32_t peers_count;

@@ -262,6 +262,7 @@ struct replica_status {
     bool votes;         /* false while it is new, a learner, or recovering */
     bool bootstrapping; /* it is a new initial member, and does not know of a cluster yet */
     bool abandoned;     /* it has diverged for good: the cluster continues with another history */
+    bool rolled_back;   /* it has no vote, because a peer has seen a later state of its disk */
     uint64_t doubtful_slot; /* writes up to this slot may have been lost to an old disk; 0: none */
     const char *engine;
     uint64_t slot_proposed;

@@ -125,6 +125,7 @@ void replica_status(struct replica *r, struct replica_status *ret_status)
         .votes = voter_can_vote(r) && !r->diverged,
         .bootstrapping = voter_is_new(r),
         .abandoned = (history_abandoned(r) >> members_index(r, r->self) & 1) != 0,
+        .rolled_back = history_is_rolled_back(r),
         .doubtful_slot = doubt_slot(r),
         .engine = r->ops->name,
         .slot_proposed = engine.next_slot > 0 ? engine.next_slot - 1 : 0,

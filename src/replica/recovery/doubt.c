@@ -4,8 +4,11 @@
  * entries before a restart may have been acknowledged, but replay cannot know that they were
  * chosen. And a member may catch up from a peer that no longer has a digest to compare. So the
  * member notes the slot, and reports it only when a rollback comes to light. It forgets the slot
- * once every peer has shown that its disk is current. */
+ * once all peers have been up for a while without one. */
 #include "replica/recovery/state.h"
+
+#define EXPIRY                                                                                     \
+    50 /* heartbeats; a rollback may be visible only to another member, which needs time */
 
 void doubt_replay(struct replica *r, const struct journal_record *record)
 {
@@ -68,10 +71,14 @@ void doubt_on_rollback(struct replica *r, uint32_t index)
     doubt->rollback |= doubt->slot != 0 && (index != self_index(r) || doubt->batch.sequence == 0);
 }
 
-void doubt_tick(struct replica *r)
+void doubt_tick(struct replica *r, uint64_t now)
 {
     struct doubt *doubt = &r->handshakes->doubt;
-    if (doubt->slot != 0 && !doubt->rollback && peers_are_current(r))
+    if (doubt->slot == 0 || doubt->rollback || !peers_are_current(r))
+        doubt->expiry_ns = 0;
+    else if (doubt->expiry_ns == 0)
+        doubt->expiry_ns = now + EXPIRY * r->config.heartbeat_ns;
+    else if (now >= doubt->expiry_ns)
         *doubt = (struct doubt){0};
     doubt_on_applied(r); /* the batch may have come with a snapshot */
     if (!doubt->rollback || doubt->reported || machine_slot(r->machine) <= doubt->slot)

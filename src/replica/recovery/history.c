@@ -99,10 +99,15 @@ member_set history_abandoned(const struct replica *r)
     return set;
 }
 
+bool history_is_rolled_back(const struct replica *r)
+{
+    return r->metadata->rollback == ROLLBACK_FOUND;
+}
+
 /* Is a member known to be on an old disk, and still without its vote? */
 static bool rollback_is_known(const struct replica *r)
 {
-    bool known = r->metadata->rollback == ROLLBACK_FOUND;
+    bool known = history_is_rolled_back(r);
     for (uint32_t i = 0; i < r->era.configuration.count; i++)
         known |= r->handshakes->histories[i].rollback == ROLLBACK_FOUND;
     return known;
@@ -189,6 +194,9 @@ bool history_admits(struct replica *r, int index, const struct message *m)
         peer->foreign_ns = now;
     if (m->era != r->era.number && now >= peer->foreign_ns + PATIENCE * r->config.heartbeat_ns)
         release(r, index);
+    /* A peer that has not noticed the fork yet would append this history to its own. */
+    if (m->kind == MESSAGE_FETCH && rollback_is_known(r))
+        return (r->withheld >> index & 1) == 0;
     return (r->withheld >> index & 1) == 0 ||
            (m->kind != MESSAGE_ENGINE && m->kind != MESSAGE_LOG && m->kind != MESSAGE_SNAPSHOT);
 }
@@ -243,6 +251,13 @@ static bool rollback_is_likely(const struct replica *r, uint16_t peer, const str
     return rollback_is_known(r);
 }
 
+/* The number alone does not tell: the incarnations of a wiped or forgotten disk may be higher. */
+static bool is_of_this_process(const struct replica *r, uint64_t start)
+{
+    uint64_t first = r->handshakes->first_start;
+    return start == first || (start > first && metadata_incarnation(r, start) != NULL);
+}
+
 /* Has the peer found a conflict with this member, or with one whose history matches this one's? */
 static bool conflict_is_reported(const struct replica *r, const struct summary *s)
 {
@@ -251,7 +266,7 @@ static bool conflict_is_reported(const struct replica *r, const struct summary *
         if (index < 0 || s->conflicts[i] == 0)
             continue;
         const struct peer_history *third = &r->handshakes->histories[index];
-        if (s->batches[i].node == r->self ? s->conflicts[i] >= r->handshakes->first_start
+        if (s->batches[i].node == r->self ? is_of_this_process(r, s->conflicts[i])
                                           : third->matches && s->conflicts[i] == third->start)
             return true;
     }
@@ -324,14 +339,19 @@ static void compare(struct replica *r, int index, uint64_t start, const struct s
     bool likely = rollback_is_likely(r, r->era.configuration.members[index].node, s);
     bool inferred = complete && !matches &&
                     (conflict_is_reported(r, s) || (peer->witness && grew_on_old_disk(r, s)));
-    if (shorter_has_more(r, s) || (compared && !matches && likely) || inferred) {
+    bool proven = shorter_has_more(r, s) || (compared && !matches && likely);
+    bool disproven = compared && !peer->proven && common.slot == min_u64(slot, s->applied.slot);
+    if (proven || inferred) {
+        peer->proven |= proven;
         note_conflict(r, index, start);
         release(r, index);
     } else if (complete && start == peer->start) {
         peer->matches = matches;
         peer->witness &= !matches;
-        if (matches && start > peer->conflict) /* it has started with other data */
+        if (matches && (disproven || start > peer->conflict)) { /* or restarted with other data */
             peer->conflict = 0;
+            peer->proven = false;
+        }
         release_when_settled(r, index, likely);
     }
 }
@@ -345,6 +365,9 @@ void history_compare(struct replica *r, int index, const struct message *m, stru
         code_summary(&c, &s);
     if (payload != NULL && c.in.failed)
         return;
+    if (payload == NULL && m->slot != 0 &&
+        (peer->conflict != 0 || peer->rollback == ROLLBACK_ABANDONED))
+        return; /* it was downgraded, and still has its log */
     if (m->start > peer->start || (m->start == peer->start && peer->rollback != ROLLBACK_ABANDONED))
         peer->rollback = (enum rollback)s.rollback;
     peer->start = max_u64(peer->start, m->start);
@@ -358,7 +381,7 @@ void history_compare(struct replica *r, int index, const struct message *m, stru
         doubt_on_batch(r, s.batches[i]);
     if (peer->rollback == ROLLBACK_FOUND)
         doubt_on_rollback(r, (uint32_t)index);
-    if (r->metadata->rollback == ROLLBACK_FOUND)
+    if (history_is_rolled_back(r))
         doubt_on_rollback(r, self_index(r));
 }
 
@@ -383,10 +406,11 @@ static void log_abandoned(const struct replica *r)
     replica_log_with(r, LOG_ERROR,
                      "this member has writes that the cluster has lost, because a member ran on an "
                      "old copy of its disk and the majority continued from there; it has stopped "
-                     "serving, and keeps its data directory. Save the lost writes with `synod "
-                     "snapshot save FILE` against this member, move its data directory away, and "
-                     "restart it with all members in --initial-cluster and "
-                     "--initial-cluster-state existing",
+                     "serving, and keeps its data directory. Stop it, move the directory away and "
+                     "keep it, and restart it with all members in --initial-cluster and "
+                     "--initial-cluster-state existing. To read the lost writes, run `synod "
+                     "recover` on a copy of that directory, and start the copy on an isolated "
+                     "machine; a backup from this member may lack the last ones",
                      ",\"slot\":%" PRIu64 ",\"revision\":%" PRId64, machine_slot(r->machine),
                      store_revision(machine_store(r->machine)));
 }
@@ -403,6 +427,7 @@ bool history_must_stop(struct replica *r)
     if (!outvoted && !(conflicts != 0 && r->diverged))
         return false;
     r->metadata->rollback = ROLLBACK_ABANDONED;
+    recovery_mark_lost(r); /* an earlier release ignores `rollback` */
     metadata_write(r);
     log_abandoned(r);
     publish_withheld(r);

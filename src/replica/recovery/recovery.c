@@ -268,7 +268,7 @@ void recovery_tick(struct replica *r, uint64_t now)
         metadata_write(r);
     handshake_announce_caught_up(r);
     history_tick(r, now);
-    doubt_tick(r);
+    doubt_tick(r, now);
     if (!r->voter->damage_discarded && metadata->voter_status == VOTER_INTACT &&
         machine_slot(r->machine) >= metadata->reach) {
         r->voter->damage_discarded = true;

@@ -75,6 +75,8 @@ void history_recheck(struct replica *r, member_set peers);
 bool history_admits(struct replica *r, int index, const struct message *message);
 /* After a rollback: has this peer applied more of the same history? Engines may not find out. */
 bool history_is_behind(const struct replica *r, int index);
+/* Has this member lost its vote because a peer has seen a later state of its disk? */
+bool history_is_rolled_back(const struct replica *r);
 /* True once in each incarnation of a member whose history the cluster does not continue. */
 bool history_must_stop(struct replica *r);
 /* The peers whose history conflicts with this member's. */

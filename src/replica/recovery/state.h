@@ -59,6 +59,7 @@ struct peer_history {
     enum rollback rollback;
     uint64_t slot;     /* the last that it has applied */
     uint64_t conflict; /* its highest incarnation whose history conflicts with this one; 0: none */
+    bool proven;       /* that conflict was found in a summary, and not inferred */
     bool matches;      /* one history was a prefix of the other when they were last compared */
     bool witness;      /* it has shown that this member's disk is an old one */
     /* While it is unchecked: if nothing can be compared, it stays so until then. */
@@ -78,6 +79,7 @@ struct last_batch {
 struct doubt {
     uint64_t slot;           /* of the last of them; 0: none */
     struct last_batch batch; /* applying it confirms them; all zeros: nothing can */
+    uint64_t expiry_ns;      /* set while every peer's disk appears current; else 0 */
     bool rollback;           /* a member has turned out to be on an old disk meanwhile */
     bool reported;
 };
@@ -154,7 +156,7 @@ void doubt_on_uncompared(struct replica *r);
 void doubt_on_rollback(struct replica *r, uint32_t index);
 /* A peer has applied that batch. */
 void doubt_on_batch(struct replica *r, struct last_batch batch);
-void doubt_tick(struct replica *r);
+void doubt_tick(struct replica *r, uint64_t now);
 
 /* history.c. The caller drops the summary. */
 struct blob *history_summary(const struct replica *r, uint32_t index);

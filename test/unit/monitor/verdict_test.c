@@ -160,6 +160,24 @@ static void a_bootstrap_names_the_missing_members_and_no_data_loss(void **state)
     }
 }
 
+static void advice_after_a_rollback_names_only_remedies_that_work(void **state)
+{
+    (void)state;
+    begin(3, "majority");
+    view.members[1].report.votes = 0;
+    (void)headline();
+    assert_non_null(strstr(verdict.findings[0].advice, "--data-dir-moved"));
+    view.members[1].report.rolled_back = 1;
+    (void)headline();
+    assert_string_equal(verdict.findings[0].text,
+                        "m2 has no vote yet: its data directory is an old copy");
+    assert_null(strstr(verdict.findings[0].advice, "--data-dir-moved"));
+    view.members[1].report.diverged = view.members[1].report.abandoned = 1;
+    (void)headline();
+    assert_non_null(strstr(verdict.findings[0].advice, "`synod recover` on a copy"));
+    assert_non_null(strstr(verdict.findings[0].advice, "Repeat the writes that you need."));
+}
+
 static void a_member_that_runs_may_still_be_of_no_use(void **state)
 {
     (void)state;
@@ -354,7 +372,7 @@ static void the_largest_report_fits_and_no_part_of_it_is_taken(void **state)
     (void)state;
     memset(&report, 'x', sizeof report);
     report.votes = report.diverged = report.disk_full = report.directory_lost = 1;
-    report.installing = report.catching_up = report.abandoned = 1;
+    report.installing = report.catching_up = report.abandoned = report.rolled_back = 1;
     report.state_digest = report.checkpoint_digest = report.majority_digest = UINT32_MAX;
     report.starved = report.log_blocked = 1;
     report.version[sizeof report.version - 1] = '\0';
@@ -378,6 +396,7 @@ int main(void)
         cmocka_unit_test(links_count_as_members_do),
         cmocka_unit_test(a_death_is_no_cut_while_the_others_have_not_reported_it),
         cmocka_unit_test(a_bootstrap_names_the_missing_members_and_no_data_loss),
+        cmocka_unit_test(advice_after_a_rollback_names_only_remedies_that_work),
         cmocka_unit_test(a_member_that_runs_may_still_be_of_no_use),
         cmocka_unit_test(states_that_differ_at_one_slot_are_not_healthy),
         cmocka_unit_test(a_reported_difference_names_the_smaller_side),

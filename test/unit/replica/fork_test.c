@@ -3,7 +3,7 @@
  * The simulator's oracles know only one history, so these runs have their own checks. Each seed
  * draws the size of the cluster, the kinds of absence, the length of both histories and the timing.
  * SYNOD_FORK_SEED runs one seed, and SYNOD_FORK_SEEDS that many. */
-#include "replica/recovery/recovery.h"
+#include "replica/recovery/state.h"
 #include "replica/support_cluster.h"
 #include "test.h"
 
@@ -209,6 +209,17 @@ static member_set check_outcome(void)
     return stopped;
 }
 
+/* An earlier release knows no abandoned histories, and sends no summary. */
+static void check_downgrade(uint32_t stopped, uint32_t sound)
+{
+    struct replica *r = replica(sound);
+    struct message m = {MESSAGE_GREET, .start = replica(stopped)->incarnation + 1,
+                        .slot = cluster_slot(run.c, stopped)};
+    check(voter_is_lost(replica(stopped)));
+    history_compare(r, (int)stopped, &m, NULL);
+    check((history_abandoned(r) & r->withheld) >> stopped & 1);
+}
+
 /* A supervisor restarts the stopped members in a loop, and then the operator replaces their data.
  */
 static void check_remedy(member_set stopped)
@@ -226,6 +237,8 @@ static void check_remedy(member_set stopped)
     check(replica(sound)->ballot.round == round);
     each_member (i, stopped) {
         check(!holds(i, &run.writes[run.count - 1]));
+        cluster_run(run.c, SECOND);
+        check_downgrade(i, sound);
         cluster_wipe(run.c, i);
     }
     for (struct write *w = run.writes; w < run.writes + run.count; w++)
@@ -261,8 +274,18 @@ static void majority_continues(uint64_t seed)
     member_set stopped = check_outcome();
     check((stopped & running) == 0);
     check(stopped == run.knowing || (run.snapshots && late) || run.writes[3].period != ORIGINAL);
-    each_member (i, stopped)
+    /* Of five members, one that lags matches both histories, and is a quorum with either side. */
+    each_member (i, run.members == 3 ? stopped : 0)
         check(cluster_slot(run.c, i) < end);
+    for (const struct write *w = run.writes; w < run.writes + run.count; w++) {
+        each_member (i, w->period == ON_IMAGE ? stopped : 0)
+            check(!holds(i, w));
+    }
+    /* If the fork cannot be proven, the longer history continues, and that may be the original. */
+    each_member (i, stopped == 0 && run.snapshots && late ? run.stale : 0) {
+        if (doubt_slot(replica(i)) != 0)
+            return;
+    }
     each_member (i, running) {
         check(history_abandoned(replica(i)) == stopped);
         for (const struct write *w = run.writes; w < run.writes + run.count; w++)
@@ -309,7 +332,7 @@ static void a_rollback_with_all_peers_up_loses_nothing(uint64_t seed)
     cluster_crash(run.c, other, false);
     bury_last_write(run.old);
     cluster_restart(run.c, other); /* an ordinary restart, which must leave no doubt behind */
-    cluster_run(run.c, 5 * SECOND);
+    cluster_run(run.c, 10 * SECOND);
     cluster_put_disk_back(run.c, run.old);
     check(check_outcome() == 0);
     each_member (i, ~UINT64_C(0))
@@ -330,6 +353,37 @@ static void one_history_survives_a_race(uint64_t seed)
     cluster_run(run.c, below(80) * MILLISECOND / 10);
     set_absent(run.knowing, absence, false);
     (void)check_outcome();
+}
+
+/* Hands over a summary that reports a conflict with that incarnation of the receiver. */
+static void report_conflict(uint32_t from, uint32_t to, uint64_t start, bool with_digests)
+{
+    struct replica *r = replica(from);
+    struct peer_history *peer = &r->handshakes->histories[to];
+    peer->conflict = start;
+    r->installing = !with_digests;
+    struct blob *summary = history_summary(r, to);
+    r->installing = false;
+    peer->conflict = 0;
+    history_compare(replica(to), (int)from, &(struct message){.start = r->incarnation}, summary);
+    blob_drop(summary);
+}
+
+static void a_reported_conflict_ends_with_a_wipe_or_equal_digests(uint64_t seed)
+{
+    begin(seed);
+    uint32_t peer = (run.old + 1) % run.members;
+    restart(run.old);
+    check(put(run.old, COMMON, 10 * SECOND));
+    uint64_t former = replica(run.old)->incarnation;
+    cluster_wipe(run.c, run.old);
+    check(check_outcome() == 0);
+    report_conflict(peer, run.old, former, false);
+    check(history_conflicts(replica(run.old)) == 0);
+    report_conflict(peer, run.old, replica(run.old)->incarnation, false);
+    check(history_conflicts(replica(run.old)) == (member_set)1 << peer);
+    check(check_outcome() == 0);
+    check(history_conflicts(replica(run.old)) == 0);
 }
 
 static void with_seeds(void **state)
@@ -360,6 +414,7 @@ int main(void)
         seeded_test(majority_continues),
         seeded_test(nothing_is_lost_without_a_conflict),
         seeded_test(a_rollback_with_all_peers_up_loses_nothing),
+        seeded_test(a_reported_conflict_ends_with_a_wipe_or_equal_digests),
         seeded_test(one_history_survives_a_race),
     };
     for (uint32_t i = 0; engines_all[i] != NULL; i++) {
