@@ -427,7 +427,7 @@ bool history_must_stop(struct replica *r)
     if (!outvoted && !(conflicts != 0 && r->diverged))
         return false;
     r->metadata->rollback = ROLLBACK_ABANDONED;
-    recovery_mark_lost(r); /* an earlier release ignores `rollback` */
+    r->metadata->voter_status = VOTER_LOST; /* an earlier release ignores `rollback` */
     metadata_write(r);
     log_abandoned(r);
     publish_withheld(r);
