@@ -386,6 +386,21 @@ static void a_reported_conflict_ends_with_a_wipe_or_equal_digests(uint64_t seed)
     check(history_conflicts(replica(run.old)) == 0);
 }
 
+static void a_suspended_peer_cannot_fetch_during_a_rollback(void **state)
+{
+    (void)state;
+    begin(1);
+    int peer = (int)((run.old + 1) % run.members);
+    cluster_crash(run.c, (uint32_t)peer, false);
+    restart(run.old);
+    struct replica *r = replica(run.old);
+    struct message fetch = {MESSAGE_FETCH, .era = r->era.number};
+    check(history_admits(r, peer, &fetch));
+    history_on_rollback(r, peer);
+    check(!history_admits(r, peer, &fetch));
+    cluster_free(run.c);
+}
+
 static void with_seeds(void **state)
 {
     void (*const *scenario)(uint64_t seed) = *state;
@@ -415,6 +430,7 @@ int main(void)
         seeded_test(nothing_is_lost_without_a_conflict),
         seeded_test(a_rollback_with_all_peers_up_loses_nothing),
         seeded_test(a_reported_conflict_ends_with_a_wipe_or_equal_digests),
+        cmocka_unit_test(a_suspended_peer_cannot_fetch_during_a_rollback),
         seeded_test(one_history_survives_a_race),
     };
     for (uint32_t i = 0; engines_all[i] != NULL; i++) {
