@@ -198,7 +198,12 @@ struct sick {
     uint64_t began_ns;   /* 0: no member has fallen sick yet */
     uint64_t steady_ns;  /* since when the healthy members serve without a fault */
     uint64_t drained_ns; /* when throttled links will have sent what they held at the cure */
+    uint64_t served_ns;  /* when they had first been steady for long enough; 0: not yet */
+    bool long_run;
+    uint32_t ticks; /* since then */
+    uint32_t unsteady_ticks;
     const struct sim_member *leader;
+    struct ballot ballot;
     struct sick_write writes[SIM_MEMBERS_MAX];
 };
 

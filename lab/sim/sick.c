@@ -1,17 +1,25 @@
 /* Lasting sickness. A minority of a working cluster, usually with the leader, falls sick and stays
  * so until the healthy members have shown that they serve all the same.
  *
- * The demand: within SETTLE election timeouts, STEADY of them begin in which the leader does not
- * change, and every write through every healthy member is prompt. */
+ * The demand, in periods of the health rule: within SETTLE, STEADY begin in which no leader is
+ * elected, and every write through every healthy member is prompt. Some runs last until a deposed
+ * leader may return, and must be steady for three quarters of that time. */
 #include "replica/internal.h"
 #include "sim/internal.h"
 
 #define SETTLE 60
 #define STEADY 8
+#define LONG_RUN 80
+#define LONG_RUN_PERCENT 4
 
 static struct prng *prng_of(struct sim *sim)
 {
     return &sim->streams[STREAM_NEMESIS];
+}
+
+static uint64_t period_of(const struct sim *sim)
+{
+    return max_u64(sim->options.election_ns, SECONDS);
 }
 
 static uint32_t machines_healthy(const struct sim *sim)
@@ -116,6 +124,7 @@ bool sickness_begin(struct sim *sim)
     if (sim->options.sickness == SICK_NONE || sim->sick.began_ns != 0)
         return false;
     sim->sick.began_ns = sim->sick.steady_ns = sim->now;
+    sim->sick.long_run = draw_percent(prng_of(sim), LONG_RUN_PERCENT);
     for (uint32_t i = 0; i < 3; i++) {
         struct sim_member *m = &sim->members[prng_below(prng_of(sim), sim->options.members)];
         if (i == 0 && leader != NULL && draw_percent(prng_of(sim), 75))
@@ -183,7 +192,7 @@ static bool writes_promptly(struct sim *sim, struct sim_member *m)
 {
     const struct sim_options *o = &sim->options;
     struct sick_write *write = &sim->sick.writes[m->place];
-    uint64_t prompt = o->election_ns + 20 * (o->delay_ns + o->disk_ns) + (o->regions > 0) * SECONDS;
+    uint64_t prompt = period_of(sim) + 20 * (o->delay_ns + o->disk_ns) + (o->regions > 0) * SECONDS;
     if (m->state != MEMBER_UP)
         return false;
     if (write->since_ns != 0 && write->life == m->life)
@@ -192,7 +201,7 @@ static bool writes_promptly(struct sim *sim, struct sim_member *m)
     if (sim->now < write->next_ns)
         return !failed;
     *write = (struct sick_write){
-        .life = m->life, .since_ns = sim->now, .next_ns = sim->now + o->election_ns / 2};
+        .life = m->life, .since_ns = sim->now, .next_ns = sim->now + period_of(sim) / 2};
     struct command command = members_own(m->replica);
     request_init(&write->request, on_written);
     sim->running = m;
@@ -209,8 +218,13 @@ enum sick_outcome sickness_watch(struct sim *sim)
     uint32_t healthy = machines_healthy(sim);
     if (!machines_decide(sim, healthy))
         return SICK_SERVED; /* a reconfiguration that was under way has changed the quorums */
-    bool steady = leader != NULL && leader == sick->leader;
+    /* Mencius takes a new ballot whenever it revokes an owner. */
+    struct ballot ballot = leader != NULL ? leader->replica->ballot : (struct ballot){0};
+    bool steady =
+        leader != NULL && leader == sick->leader &&
+        (leader->replica->ops->owner != NULL || ballot_compare(ballot, sick->ballot) == 0);
     sick->leader = leader;
+    sick->ballot = ballot;
     for (uint32_t i = 0; i < sim->options.members; i++) {
         struct sim_member *m = &sim->members[i];
         if ((healthy >> i & 1) != 0 && !writes_promptly(sim, m))
@@ -218,9 +232,16 @@ enum sick_outcome sickness_watch(struct sim *sim)
     }
     if (!steady)
         sick->steady_ns = sim->now;
-    uint64_t settled = (sick->steady_ns - sick->began_ns) / sim->options.election_ns;
-    if (sim->now - sick->steady_ns < STEADY * sim->options.election_ns)
-        return settled < SETTLE ? SICK_WAITING : SICK_UNSERVED;
-    sim_trace(sim, 0, "the healthy members serve", settled, 0);
-    return SICK_SERVED;
+    uint64_t period = period_of(sim);
+    if (sick->served_ns == 0 && sim->now - sick->steady_ns < STEADY * period)
+        return sick->steady_ns - sick->began_ns < SETTLE * period ? SICK_WAITING : SICK_UNSERVED;
+    if (sick->served_ns == 0) {
+        sick->served_ns = sim->now;
+        sim_trace(sim, 0, "the healthy members serve", (sick->steady_ns - sick->began_ns) / MS, 0);
+    }
+    sick->ticks++;
+    sick->unsteady_ticks += sim->now - sick->steady_ns < period;
+    if (sick->long_run && sim->now - sick->served_ns < LONG_RUN * period)
+        return SICK_WAITING;
+    return sick->unsteady_ticks <= sick->ticks / 4 ? SICK_SERVED : SICK_UNSERVED;
 }

@@ -480,7 +480,7 @@ void verdict_find(const struct view *view, struct cluster_verdict *verdict)
         const struct view_member *member = &view->members[i];
         if (member->trouble == LINK_TLS || member->trouble == LINK_REJECTED)
             find_refusal(view, i, verdict);
-        else if (member->restarts > 0)
+        else if (member->restarts > 0 && verdict->silent_ms[i] < SILENT_MS)
             add(verdict, "restarting", PLACE(i),
                 "%s keeps restarting: it has restarted %" PRIu32 " times in a row\n"
                 "Read the end of its log from before a restart. If that ends abruptly, look for an "

@@ -6,14 +6,21 @@
 
 #include "replica/internal.h"
 
-#define PROBES_PER_TIMEOUT 4 /* rounds of probes in an election timeout, on average */
+#define PROBES_PER_PERIOD 4 /* on average */
+
+/* The unit of all times here. A short election timeout does not make disks or machines faster. */
+static inline uint64_t health_period(const struct replica *r)
+{
+    return max_u64(r->config.election_ns, SECOND);
+}
 
 /* --- probes.c: what each member measures and tells the others --------------------------------- */
 
 /* One member's measurements. Sets and arrays use the indexes of r->era. */
 struct probe {
-    bool current; /* it arrived within the last two election timeouts */
+    bool current; /* it arrived within the sender's last two periods */
     bool busy;    /* its clients keep its CPU or its links busy */
+    uint64_t period_ns;
     uint64_t disk_wait_ns;
     member_set unheard; /* nothing arrives from these */
     member_set outdone; /* its judgement */
@@ -53,7 +60,9 @@ bool health_tick(struct replica *r, uint64_t now);
 void health_on_reconfigured(struct replica *r);
 /* The voters that clearly outdo this member, if it is outdone; otherwise none. */
 member_set health_better(const struct replica *r);
-/* The members that are outdone, were so when they last led, or restart in a loop. */
+/* The members that are outdone, by this member's judgement or by their own. */
+member_set health_outdone(const struct replica *r);
+/* Those, and the members that were outdone when they last led, or restart in a loop. */
 member_set health_suspects(const struct replica *r);
 bool health_leader_outdone(const struct replica *r);
 /* Has the leader been outdone for long enough to have handed over? */

@@ -1,11 +1,9 @@
 /* The one rule for leadership: a member should not lead if another voter has clearly outdone it for
- * a while. From the probes, every member computes what each would cost clients as the leader:
+ * a while. From the probes, every member computes what each would cost clients as the leader: the
+ * time that a quorum would add to a write, or the wait for its own disk. A voter outdoes a member
+ * if it costs much less, or if it reaches more members and does not cost much more.
  *
- *  - the time that a quorum would add to a write, through late answers and waiting disks;
- *  - or the wait for its own disk, if that is longer;
- *  - and a penalty if it reaches fewer members than the voter with which it is compared.
- *
- * An outdone member is sick, unless only the penalty counts against it: a cut link has two ends.
+ * An outdone member is sick, unless only its reach counts against it: a cut link has two ends.
  * The rule compares members with each other, so a fault that all of them share changes nothing. */
 #include "replica/health/health.h"
 
@@ -13,19 +11,13 @@
 
 #define NO_QUORUM UINT64_MAX /* the cost of a member that reaches none; elections deal with it */
 #define CLEARLY 4            /* an outdone member costs more than this many times as much */
-#define HANG_NS SECOND /* a shorter sync is only slow, however short the election timeout is */
-/* In election timeouts, which are 1 s by default. */
+/* In periods, which are 1 s by default. */
 #define EVIDENCE_MIN 2   /* a member is outdone from this much evidence on */
 #define EVIDENCE_MAX 4   /* a leader has had time to hand over */
 #define BUSY_ALLOWANCE 2 /* the delay that the load of a busy member explains */
 #define COST_MAX 16
-#define HOLD                                                                                       \
-    30 /* for how long an outdone leader's cost is remembered; it doubles with each relapse        \
-        */
-#define RELAPSES_MAX 6
-#define PENALTY(r)                                                                                 \
-    ((r)->config.election_ns / 4) /* for reaching fewer members, or for restarting                 \
-                                   */
+#define HOLD 30        /* an outdone leader's cost is remembered for this long, */
+#define RELAPSES_MAX 6 /* doubled with each relapse */
 
 struct record {
     uint64_t evidence_ns;
@@ -50,6 +42,7 @@ struct survey {
     member_set voters;     /* that have their data */
     member_set sick;       /* after the last round */
     member_set candidates; /* that could be elected now */
+    member_set reliable;   /* those of them without a recent restart or a remembered cost */
     member_set reach[MEMBERS_MAX];
     uint64_t expected_ns[MEMBERS_MAX]; /* the cost of a candidate, judged by its recent past */
 };
@@ -68,8 +61,14 @@ void health_on_reconfigured(struct replica *r)
         same = configuration->members[i].node == r->previous.members[i].node;
     if (same)
         return;
-    probes_reset(r);
+    struct health before = *r->health;
     *r->health = (struct health){0};
+    for (uint32_t i = 0; i < configuration->count; i++) {
+        int index = configuration_place(&r->previous, configuration->members[i].node);
+        if (index >= 0)
+            r->health->of[i] = before.of[index];
+    }
+    probes_reset(r);
     r->sick = 0;
 }
 
@@ -80,9 +79,10 @@ static uint64_t beyond(uint64_t value, uint64_t allowance)
     return value - min_u64(value, allowance);
 }
 
-static uint64_t hang_ns(const struct replica *r)
+/* What it is worth to reach more members, or not to restart. */
+static uint64_t penalty(const struct replica *r)
 {
-    return max_u64(r->config.election_ns, HANG_NS);
+    return health_period(r) / 4;
 }
 
 static uint64_t disk_wait(const struct replica *r, uint32_t index)
@@ -93,7 +93,7 @@ static uint64_t disk_wait(const struct replica *r, uint32_t index)
 /* Healthy disks have short stalls too, for example while a snapshot is written. */
 static uint64_t disk_cost(const struct replica *r, uint32_t index)
 {
-    return beyond(disk_wait(r, index), hang_ns(r) / 4);
+    return beyond(disk_wait(r, index), health_period(r) / 4);
 }
 
 /* If neither end sends probes, the link counts as working while this member hears both. */
@@ -113,12 +113,12 @@ static uint64_t link_delay(const struct replica *r, uint32_t a, uint32_t b)
     const struct probe *to = probes_of(r, b);
     uint64_t delay =
         max_u64(from->current ? from->delay_ns[b] : 0, to->current ? to->delay_ns[a] : 0);
-    return min_u64(delay, COST_MAX * r->config.election_ns);
+    return min_u64(delay, COST_MAX * health_period(r));
 }
 
 static uint64_t load_allowance(const struct replica *r, uint32_t index)
 {
-    return probes_of(r, index)->busy ? BUSY_ALLOWANCE * r->config.election_ns : 0;
+    return probes_of(r, index)->busy ? BUSY_ALLOWANCE * health_period(r) : 0;
 }
 
 /* The shortest time in which the member would get a quorum. Each link may take `allowance`. A
@@ -148,14 +148,7 @@ static uint64_t cost_of(const struct replica *r, const struct survey *s, uint32_
                         uint64_t allowance)
 {
     uint64_t cost = max_u64(quorum_time(r, s, index, allowance, true), disk_cost(r, index));
-    return cost == NO_QUORUM ? cost : min_u64(cost, COST_MAX * r->config.election_ns);
-}
-
-static uint64_t penalty(const struct replica *r, const struct survey *s, uint32_t index,
-                        uint32_t other)
-{
-    bool fewer = __builtin_popcountll(s->reach[index]) < __builtin_popcountll(s->reach[other]);
-    return fewer ? PENALTY(r) : 0;
+    return cost == NO_QUORUM ? cost : min_u64(cost, COST_MAX * health_period(r));
 }
 
 /* A slow link often shows only under a leader's traffic. So a member that was outdone as the leader
@@ -178,9 +171,11 @@ static void survey_take(struct replica *r, uint64_t now, struct survey *ret_surv
         uint64_t cost = candidate ? cost_of(r, s, i, 0) : 0;
         s->candidates |= (member_set)candidate << i;
         record->recent_ns = max_u64(cost, record->recent_ns * 3 / 4);
+        bool held = now < record->held_until;
+        bool unsettled = probes_unsettled(r, i);
+        s->reliable |= (member_set)(candidate && !held && !unsettled) << i;
         s->expected_ns[i] =
-            max_u64(record->recent_ns, now < record->held_until ? record->held_ns : 0) +
-            (probes_unsettled(r, i) ? PENALTY(r) : 0);
+            max_u64(record->recent_ns, held ? record->held_ns : 0) + (unsettled ? penalty(r) : 0);
     }
 }
 
@@ -189,7 +184,7 @@ static void survey_take(struct replica *r, uint64_t now, struct survey *ret_surv
 /* By how much `cost` is clearly above `other`; 0 if it is not. */
 static uint64_t excess(const struct replica *r, uint64_t cost, uint64_t other)
 {
-    return beyond(cost, CLEARLY * other + r->config.election_ns / 100);
+    return beyond(cost, CLEARLY * other + health_period(r) / 100);
 }
 
 /* A follower is also sick if it answers a healthy leader much later than a quorum does. */
@@ -208,26 +203,44 @@ static uint64_t follower_excess(const struct replica *r, const struct survey *s,
 static void weigh(struct replica *r, uint32_t index, uint64_t gap, uint64_t elapsed)
 {
     struct record *record = &r->health->of[index];
-    uint64_t election = r->config.election_ns;
+    uint64_t period = health_period(r);
     if (gap == 0) {
         record->evidence_ns = beyond(record->evidence_ns, elapsed / 4);
         return;
     }
-    record->evidence_ns += elapsed / 100 * min_u64(gap / (election / 500 + 1), 100);
-    if (disk_wait(r, index) >= hang_ns(r))
-        record->evidence_ns = max_u64(record->evidence_ns, EVIDENCE_MIN * election);
-    record->evidence_ns = min_u64(record->evidence_ns, EVIDENCE_MAX * election);
+    record->evidence_ns += elapsed / 100 * min_u64(gap / (period / 500 + 1), 100);
+    if (disk_wait(r, index) >= health_period(r))
+        record->evidence_ns = max_u64(record->evidence_ns, EVIDENCE_MIN * period);
+    record->evidence_ns = min_u64(record->evidence_ns, EVIDENCE_MAX * period);
 }
 
-static void hold(const struct replica *r, struct record *record, uint64_t cost, uint64_t now)
+static void hold(const struct replica *r, struct record *record, uint64_t now)
 {
-    uint64_t period = HOLD * r->config.election_ns;
+    uint64_t period = HOLD * health_period(r);
     if (record->held_until == 0 || now > record->held_until + (period << RELAPSES_MAX))
         record->relapses = 0;
     else if (now >= record->held_until && record->relapses < RELAPSES_MAX)
         record->relapses++;
-    record->held_ns = cost;
+    record->held_ns = record->recent_ns;
     record->held_until = now + (period << record->relapses);
+}
+
+static int reach_lead(const struct survey *s, uint32_t index, uint32_t other)
+{
+    return __builtin_popcountll(s->reach[index]) - __builtin_popcountll(s->reach[other]);
+}
+
+/* Does the other voter reach more members, without being much slower? */
+static bool reaches_more(const struct replica *r, const struct survey *s, uint32_t other,
+                         uint32_t index)
+{
+    return (s->reliable >> other & 1) != 0 && reach_lead(s, other, index) > 0 &&
+           excess(r, s->expected_ns[other], r->health->of[index].recent_ns) < penalty(r);
+}
+
+static bool admits_it(const struct replica *r, uint32_t index)
+{
+    return probes_of(r, index)->current && (probes_of(r, index)->outdone >> index & 1) != 0;
 }
 
 static void judge(struct replica *r, const struct survey *s, uint32_t index, uint64_t now)
@@ -238,34 +251,34 @@ static void judge(struct replica *r, const struct survey *s, uint32_t index, uin
     uint64_t with_links = cost_of(r, s, index, load_allowance(r, index));
     uint64_t without_links = node == r->leader ? cost_of(r, s, index, UINT64_MAX) : with_links;
     uint64_t gap = 0;
-    uint64_t worst = 0;
     bool slow = false;
     member_set better = 0;
     for (uint32_t i = 0; i < r->era.configuration.count && with_links != NO_QUORUM; i++) {
+        if ((s->candidates >> i & 1) == 0)
+            continue;
         uint64_t cost =
             with_links == without_links || probes_fast(r, i) ? with_links : without_links;
-        uint64_t own = cost + penalty(r, s, index, i);
-        uint64_t above = excess(r, own, s->expected_ns[i] + penalty(r, s, i, index));
-        if ((s->candidates >> i & 1) == 0 || above == 0)
-            continue;
-        better |= (member_set)1 << i;
+        uint64_t above =
+            excess(r, cost, s->expected_ns[i] + (reach_lead(s, index, i) > 0 ? penalty(r) : 0));
+        slow |= above > 0;
+        if (reaches_more(r, s, i, index))
+            above += penalty(r);
+        better |= (member_set)(above > 0) << i;
         gap = max_u64(gap, above);
-        worst = max_u64(worst, own);
-        slow |= excess(r, cost, s->expected_ns[i]) > 0;
     }
     uint64_t late = follower_excess(r, s, index);
     /* After a stall of its own, this member has seen nothing that would count as evidence. */
-    uint64_t elapsed = min_u64(now - h->judged_ns, 2 * r->config.election_ns / PROBES_PER_TIMEOUT);
+    uint64_t elapsed = min_u64(now - h->judged_ns, 2 * health_period(r) / PROBES_PER_PERIOD);
     weigh(r, index, max_u64(gap, late), elapsed);
     if (gap > 0 || late > 0) {
         record->slow = slow || late > 0;
         record->delay_ns = max_u64(late, slow ? quorum_time(r, s, index, 0, false) : 0);
     }
-    bool outdone = record->evidence_ns >= EVIDENCE_MIN * r->config.election_ns;
+    bool outdone = record->evidence_ns >= EVIDENCE_MIN * health_period(r);
     /* A leader may hand over before this member has as much evidence. */
-    bool admits = probes_of(r, index)->current && (probes_of(r, index)->outdone >> index & 1) != 0;
-    if ((node == r->leader || node == h->leader) && (admits || (outdone && better != 0)))
-        hold(r, record, max_u64(worst, record->recent_ns), now);
+    if ((node == r->leader || node == h->leader) &&
+        (admits_it(r, index) || (outdone && better != 0)))
+        hold(r, record, now);
     if (!outdone)
         return;
     h->outdone |= (member_set)1 << index;
@@ -297,9 +310,17 @@ member_set health_better(const struct replica *r)
     return r->health->better;
 }
 
-member_set health_suspects(const struct replica *r)
+member_set health_outdone(const struct replica *r)
 {
     member_set set = r->health->outdone;
+    for (uint32_t i = 0; i < r->era.configuration.count; i++)
+        set |= (member_set)admits_it(r, i) << i;
+    return set;
+}
+
+member_set health_suspects(const struct replica *r)
+{
+    member_set set = health_outdone(r);
     for (uint32_t i = 0; i < r->era.configuration.count; i++) {
         bool held = replica_now(r) < r->health->of[i].held_until;
         set |= (member_set)(held || probes_restarts(r, i) >= RESTART_LOOP) << i;
@@ -316,7 +337,7 @@ bool health_leader_outdone(const struct replica *r)
 bool health_leader_overdue(const struct replica *r)
 {
     int leader = members_index(r, r->leader);
-    return leader >= 0 && r->health->of[leader].evidence_ns >= EVIDENCE_MAX * r->config.election_ns;
+    return leader >= 0 && r->health->of[leader].evidence_ns >= EVIDENCE_MAX * health_period(r);
 }
 
 member_set health_confirm(const struct replica *r, member_set members)

@@ -1,5 +1,5 @@
 /* Probes. Every member measures its disk and its links, and sends the result to all others a few
- * times per election timeout. So each member also knows the links between the others.
+ * times per period. So each member also knows the links between the others.
  *
  * A probe travels in the same queue as entries, so its round trip includes the backlog of the link
  * and the time for which either process did not run. It is the payload of a REPORT without a
@@ -12,10 +12,10 @@
 
 #include "replica/recovery/recovery.h"
 
-#define PROBE_SIZE_MAX (32 + 16 * MEMBERS_MAX) /* without padding */
+#define PROBE_SIZE_MAX (40 + 16 * MEMBERS_MAX) /* without padding */
 #define TRIAL_BYTES_MIN 8192
 #define TRIAL_BYTES_MAX 65536
-#define TRIAL_PAUSE 4 /* election timeouts; four times as many after a failure */
+#define TRIAL_PAUSE 4 /* periods; four times as many after a failure */
 #define DELAY_US_MAX UINT32_MAX
 #define LATE_NS (20 * MILLISECOND)
 #define STARVED_FROM 10 /* late rounds among the last 16 that make a member starved, */
@@ -25,9 +25,9 @@
 /* The usual round trip is the shortest one. It rises by 12 ms per minute with default timings, so
  * that a longer route becomes usual. */
 #define USUAL_RISE_DIVISOR 20000
-#define SETTLE 10 /* election timeouts for which a single restart counts */
-/* A supervisor may wait this long before it starts a crashed process again. */
-#define RESTART_INTERVAL_MAX_NS (360 * SECOND)
+#define SETTLE 10 /* periods for which a single restart counts */
+/* A member that a supervisor starts less often is mostly reported as down. */
+#define RESTART_INTERVAL_MAX_NS (90 * SECOND)
 
 enum {
     FLAG_BUSY = 1
@@ -61,8 +61,8 @@ struct probes {
     uint64_t busy_until;
     uint64_t leader_bytes; /* exchanged with the leader, per round */
     uint64_t trial_ns;     /* when the last one was sent; 0: never */
-    uint16_t
-        late; /* a bit for each of the last rounds: it began late, and load was not the reason */
+    /* A bit for each of the last rounds: it began late, and load was not the reason. */
+    uint16_t late;
     bool starved;
     struct probed_peer peers[MEMBERS_MAX];
     struct probe of[MEMBERS_MAX];
@@ -108,8 +108,7 @@ bool probes_unsettled(const struct replica *r, uint32_t index)
 {
     const struct probed_peer *peer = &r->probes->peers[index];
     return probes_restarts(r, index) > 1 ||
-           (peer->restarts > 0 &&
-            replica_now(r) - peer->started_ns < SETTLE * r->config.election_ns);
+           (peer->restarts > 0 && replica_now(r) - peer->started_ns < SETTLE * health_period(r));
 }
 
 uint32_t probes_restarts(const struct replica *r, uint32_t index)
@@ -141,17 +140,17 @@ static void measure_disk(struct replica *r, uint64_t now)
 static uint64_t measure_link(struct replica *r, const struct engine_peer *seen, struct probe *own)
 {
     uint64_t now = replica_now(r);
-    uint64_t election = r->config.election_ns;
     int index = members_index(r, seen->node);
+    uint64_t period = max_u64(health_period(r), r->probes->of[index].period_ns);
     struct probed_peer *peer = &r->probes->peers[index];
     struct world_link link = links_state(r, seen->node);
     uint64_t heard = max_u64(max_u64(link.heard_ns, seen->heard_ns), peer->arrived_ns);
     bool probed = peer->incarnation != 0 && peer->incarnation == metadata_of(r, seen->node).start;
-    r->probes->of[index].current = probed && now - peer->arrived_ns < 2 * election;
-    if (heard == 0 || now > heard + election + election / 2)
+    r->probes->of[index].current = probed && now - peer->arrived_ns < 2 * period;
+    if (heard == 0 || now > heard + period + period / 2)
         own->unheard |= (member_set)1 << index;
     /* If other bytes arrive and no probe does, the next probe is waiting behind them. */
-    uint64_t due = peer->arrived_ns + 2 * election / PROBES_PER_TIMEOUT;
+    uint64_t due = peer->arrived_ns + 2 * period / PROBES_PER_PERIOD;
     own->delay_ns[index] = probed ? max_u64(peer->delay_ns, max_u64(heard, due) - due) : 0;
     own->fast |= (member_set)(now < peer->fast_until) << index;
     uint64_t before = peer->bytes;
@@ -166,13 +165,14 @@ bool probes_measure(struct replica *r, uint64_t now)
     measure_disk(r, now);
     if (now < probes_wake(r))
         return false;
-    uint64_t interval = r->config.election_ns / PROBES_PER_TIMEOUT;
+    uint64_t interval = health_period(r) / PROBES_PER_PERIOD;
     uint64_t elapsed = now - p->round_ns;
     uint64_t cpu = r->world->ops->cpu_ns != NULL ? r->world->ops->cpu_ns(r->world) : 0;
     uint64_t bytes = 0;
     struct engine_status engine = replica_engine(r);
     struct probe *own = &p->of[members_index(r, r->self)];
-    *own = (struct probe){.current = true, .disk_wait_ns = p->disk_wait_ns};
+    *own = (struct probe){
+        .current = true, .period_ns = health_period(r), .disk_wait_ns = p->disk_wait_ns};
     for (uint32_t i = 0; i < engine.peers_count; i++) {
         uint64_t exchanged = measure_link(r, &engine.peers[i], own);
         bytes += exchanged;
@@ -181,7 +181,7 @@ bool probes_measure(struct replica *r, uint64_t now)
     }
     if (cpu - p->cpu_ns > elapsed / 100 * BUSY_CPU_PERCENT ||
         bytes > elapsed / MILLISECOND * BUSY_BYTES_PER_MS)
-        p->busy_until = now + 2 * r->config.election_ns;
+        p->busy_until = now + 2 * health_period(r);
     own->busy = now < p->busy_until;
     p->late = (uint16_t)(p->late << 1 | (now - p->next_ns >= LATE_NS && !own->busy));
     p->starved = __builtin_popcount(p->late) >= (p->starved ? STARVED_UNTIL : STARVED_FROM);
@@ -194,9 +194,9 @@ bool probes_measure(struct replica *r, uint64_t now)
 /* Distance is no sickness, and neither is jitter of up to the distance. */
 static void measure_round_trip(const struct replica *r, struct probed_peer *peer, uint64_t sample)
 {
-    uint64_t election = r->config.election_ns;
-    uint64_t risen = peer->usual_ns != 0 ? peer->usual_ns + election / USUAL_RISE_DIVISOR : sample;
-    peer->usual_ns = min_u64(min_u64(sample, risen), election / 4) | 1;
+    uint64_t period = health_period(r);
+    uint64_t risen = peer->usual_ns != 0 ? peer->usual_ns + period / USUAL_RISE_DIVISOR : sample;
+    peer->usual_ns = min_u64(min_u64(sample, risen), period / 4) | 1;
     peer->delay_ns = sample - min_u64(sample, 2 * peer->usual_ns);
 }
 
@@ -211,6 +211,7 @@ static struct blob *encode(const struct replica *r, const struct probe *own, uin
     buffer_init(&out, r->mem, PROBE_SIZE_MAX + TRIAL_BYTES_MAX + sizeof(struct blob));
     blob_begin(&out, PROBE_SIZE_MAX + padding);
     buffer_u8(&out, own->busy ? FLAG_BUSY : 0);
+    buffer_varint(&out, own->period_ns / 1000);
     buffer_varint(&out, own->disk_wait_ns / 1000);
     buffer_varint(&out, (limit_ns + 999) / 1000);
     buffer_u8(&out, (uint8_t)configuration->count);
@@ -231,18 +232,18 @@ static struct blob *encode(const struct replica *r, const struct probe *own, uin
 static struct blob *encode_trial(struct replica *r, const struct probe *own)
 {
     struct probes *p = r->probes;
-    uint64_t election = r->config.election_ns;
+    uint64_t period = health_period(r);
     int leader = members_index(r, r->leader);
-    if (leader < 0 || own->delay_ns[leader] < election / 100 || !members_vote(r))
+    if (leader < 0 || own->delay_ns[leader] < period / 100 || !members_vote(r))
         return NULL;
     uint64_t pause =
-        TRIAL_PAUSE * election * (probes_fast(r, (uint32_t)members_index(r, r->self)) ? 1 : 4);
+        TRIAL_PAUSE * period * (probes_fast(r, (uint32_t)members_index(r, r->self)) ? 1 : 4);
     if (p->trial_ns != 0 && p->round_ns - p->trial_ns < pause)
         return NULL;
     p->trial_ns = p->round_ns;
     uint64_t size = min_u64(max_u64(p->leader_bytes / 2, TRIAL_BYTES_MIN), TRIAL_BYTES_MAX);
     uint64_t demanded = 4 * max_u64(p->leader_bytes, 2 * TRIAL_BYTES_MIN); /* per round */
-    return encode(r, own, election / PROBES_PER_TIMEOUT / 1000 * size / demanded * 1000 + 1, size);
+    return encode(r, own, period / PROBES_PER_PERIOD / 1000 * size / demanded * 1000 + 1, size);
 }
 
 void probes_send(struct replica *r, member_set outdone)
@@ -257,10 +258,9 @@ void probes_send(struct replica *r, member_set outdone)
         uint16_t node = configuration->members[i].node;
         struct message message = {.kind = MESSAGE_REPORT, .id = replica_now(r)};
         uint64_t held = message.id - peer->arrived_ns;
-        if (peer->incarnation != 0 && held < r->config.election_ns)
+        if (peer->incarnation != 0 && held < max_u64(own->period_ns, r->probes->of[i].period_ns))
             message.echo = peer->stamp + held;
-        bool tried =
-            trial != NULL && node != r->leader && own->delay_ns[i] < r->config.election_ns / 4;
+        bool tried = trial != NULL && node != r->leader && own->delay_ns[i] < health_period(r) / 4;
         if (node != r->self && metadata_of(r, node).level >= REPORT_LEVEL)
             replica_send(r, node, &message, tried ? trial : plain);
     }
@@ -280,6 +280,7 @@ static bool decode(const struct replica *r, struct bytes payload, struct probe *
     struct reader in = reader_of(payload);
     *ret_probe = (struct probe){.current = true, .unheard = ~(member_set)0};
     ret_probe->busy = (read_u8(&in) & FLAG_BUSY) != 0;
+    ret_probe->period_ns = read_microseconds(&in);
     ret_probe->disk_wait_ns = read_microseconds(&in);
     *ret_limit_ns = read_microseconds(&in);
     for (uint32_t count = read_u8(&in); count > 0 && !in.failed; count--) {
@@ -330,7 +331,7 @@ void probes_on_message(struct replica *r, int index, const struct message *messa
     if (limit_ns == 0)
         measure_round_trip(r, peer, sample);
     else if (sample <= 2 * peer->usual_ns + peer->delay_ns + limit_ns)
-        peer->fast_until = now + 2 * TRIAL_PAUSE * r->config.election_ns;
+        peer->fast_until = now + 2 * TRIAL_PAUSE * health_period(r);
     else
         peer->fast_until = 0;
 }

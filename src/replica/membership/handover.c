@@ -53,13 +53,28 @@ static member_set able(const struct replica *r)
            disks_with_space(r, replica_now(r)) & ~((member_set)1 << self);
 }
 
+static bool is_witness(const struct replica *r, uint16_t node)
+{
+    return r->era.configuration.members[members_index(r, node)].rank == 0;
+}
+
+/* The highest rank in the set. Suspects come after the others, but before a witness, unless they
+ * are outdone now. */
+static uint16_t best_of(const struct replica *r, member_set set)
+{
+    const struct configuration *configuration = &r->era.configuration;
+    uint16_t best = members_highest_rank(configuration, set & ~health_suspects(r));
+    if (best == NODE_NONE || is_witness(r, best))
+        best = members_highest_rank(configuration, set & ~health_outdone(r));
+    return best != NODE_NONE ? best : members_highest_rank(configuration, set);
+}
+
 uint16_t handover_successor(const struct replica *r)
 {
     const struct member *members = r->era.configuration.members;
     member_set set = able(r);
-    member_set sound = set & ~health_suspects(r);
-    uint16_t highest = members_highest_rank(&r->era.configuration, sound != 0 ? sound : set);
-    if (sound != 0 && sound != set)
+    uint16_t highest = best_of(r, set);
+    if ((set & health_suspects(r)) != 0)
         return highest;
     for (uint32_t i = 0; i < r->era.configuration.count; i++) {
         if ((set >> i & 1) != 0 && members[i].rank < members[members_index(r, highest)].rank)
@@ -112,7 +127,8 @@ static member_set who_kept_up(struct replica *r, uint64_t now)
 static bool lead_by_rank(struct replica *r, uint64_t now, uint16_t *ret_node)
 {
     struct handover *h = r->handover;
-    member_set kept = who_kept_up(r, now) & ~health_suspects(r);
+    member_set unfit = is_witness(r, r->self) ? health_outdone(r) : health_suspects(r);
+    member_set kept = who_kept_up(r, now) & ~unfit;
     if (kept == 0 || now < h->rank_ns || !list_empty(&r->handover->asked))
         return false;
     h->rank_ns = now + 2 * r->config.election_ns; /* the transfer may take that long */
@@ -158,10 +174,9 @@ static bool try_now(struct replica *r, uint64_t now, uint64_t duration)
 static bool resign(struct replica *r, uint64_t now, uint16_t *ret_node)
 {
     member_set better = health_better(r) & able(r);
-    member_set sound = better & ~health_suspects(r);
     if (better == 0 || !list_empty(&r->handover->asked) || !try_now(r, now, r->config.lease_ns))
         return false;
-    *ret_node = members_highest_rank(&r->era.configuration, sound != 0 ? sound : better);
+    *ret_node = best_of(r, better);
     members_log(r, LOG_WARN,
                 "transferring leadership, because this member's disk has stalled, or its network "
                 "or CPU is much worse than another member's; run `synod status`",

@@ -217,7 +217,7 @@ static void a_sick_member_is_named_with_the_cause(void **state)
     view.members[2].restarts = 3;
     assert_string_equal(headline(), "Degraded: m3 keeps restarting, no further failure is safe");
     stop(3);
-    assert_string_equal(headline(), "Degraded: m3 keeps restarting, no further failure is safe");
+    assert_string_equal(headline(), SILENT("m3") "no further failure is safe");
 }
 
 static void divergence_is_said_before_silence(void **state)

@@ -110,6 +110,36 @@ static void the_member_that_reaches_all_leads_despite_its_rank(void **state)
     finish(&s);
 }
 
+static void a_witness_that_alone_reaches_all_keeps_the_leadership(void **state)
+{
+    struct scene s = begin(11);
+    (void)state;
+    cluster_change_rank(s.c, s.first, s.last, 0);
+    cluster_run(s.c, 3 * SECONDS);
+    prefer_first(&s);
+    cluster_cut(s.c, s.first, s.next, true);
+    cluster_cut(s.c, s.next, s.first, true);
+    run(&s, s.last, 60);
+    assert_int_equal(s.leader, s.last);
+    assert_int_equal(s.changes, 1);
+    cluster_heal(s.c);
+    run(&s, s.last, 15);
+    assert_int_not_equal(s.leader, s.last);
+    finish(&s);
+}
+
+static void members_with_different_timeouts_find_each_other_healthy(void **state)
+{
+    struct scene s = begin(12);
+    (void)state;
+    s.sim->options.election_ns = 8 * SECONDS;
+    cluster_crash(s.c, s.next, false);
+    cluster_restart(s.c, s.next);
+    run(&s, s.last, 40);
+    assert_int_equal(health_outdone(cluster_replica(s.c, s.last)), 0);
+    finish(&s);
+}
+
 static void a_leader_on_a_slow_link_is_replaced_and_named(void **state)
 {
     struct scene s = begin(3);
@@ -239,7 +269,8 @@ static void a_distant_leader_stays(void **state)
 
 static void a_malformed_probe_is_dropped(void **state)
 {
-    static const uint8_t probe[] = {1, 0xe8, 7, 0, 2, 99, 0, 3, 5, 1, 0, 3, 0xff, 0xff, 0x7f, 42};
+    static const uint8_t probe[] = {1, 9, 0xe8, 7, 0,    2,    99,   0, 3,
+                                    5, 1, 0,    3, 0xff, 0xff, 0x7f, 42};
     struct scene s = begin(9);
     struct replica *r = cluster_replica(s.c, 0);
     struct message message = {.kind = MESSAGE_REPORT, .echo = UINT64_MAX, .id = UINT64_MAX};
@@ -259,6 +290,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_leader_whose_disk_hangs_is_replaced_after_a_follower_s_restart),
         cmocka_unit_test(the_member_that_reaches_all_leads_despite_its_rank),
+        cmocka_unit_test(a_witness_that_alone_reaches_all_keeps_the_leadership),
+        cmocka_unit_test(members_with_different_timeouts_find_each_other_healthy),
         cmocka_unit_test(a_leader_on_a_slow_link_is_replaced_and_named),
         cmocka_unit_test(a_follower_on_a_slow_link_does_not_slow_writes_for_long),
         cmocka_unit_test(a_leader_that_relapses_is_tried_less_and_less_often),
