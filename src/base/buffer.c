@@ -1,5 +1,4 @@
 #include "base/buffer.h"
-#include "base/hash.h"
 #include "base/status.h"
 
 #include <string.h>
@@ -185,21 +184,4 @@ void blob_drop(struct blob *blob)
 struct bytes blob_bytes(const struct blob *blob)
 {
     return blob == NULL ? BYTES_EMPTY : bytes_of(blob->data, blob->size);
-}
-
-void blob_seal(struct blob *blob)
-{
-    if (blob != NULL && blob->seal == 0)
-        blob_seal_with(blob, crc32c(0, blob_bytes(blob)));
-}
-
-void blob_seal_with(struct blob *blob, uint32_t checksum)
-{
-    if (blob != NULL)
-        blob->seal = UINT64_C(1) << 32 | checksum;
-}
-
-bool blob_intact(const struct blob *blob)
-{
-    return blob == NULL || blob->seal == 0 || (uint32_t)blob->seal == crc32c(0, blob_bytes(blob));
 }
