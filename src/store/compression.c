@@ -149,6 +149,7 @@ static void visit(struct store *store, struct version *v, struct arena *arena)
         const struct kv next = version_kv(v);
         bool became_delta = has_suitable_size(compression, v) &&
                             version_may_be_delta(prev, &next) &&
+                            !value_loaded_damaged(store, prev) && !value_loaded_damaged(store, v) &&
                             compress_version(store, prev, v, true, arena);
         if (!became_delta && prev->form == VALUE_PLAIN)
             (void)compress_version(store, prev, v, false, arena);

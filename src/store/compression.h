@@ -59,6 +59,9 @@ struct store_compressor {
      * does not. The host must stop before it answers anyone or finishes a snapshot. If this
      * returns, the reader gets zeros. NULL: panic. */
     void (*on_damage)(void *owner, int64_t revision);
+    /* This value was already damaged in the snapshot from which the store was loaded, so a restart
+     * cannot repair it. A reader of the value calls on_damage next. May be NULL. */
+    void (*on_old_damage)(void *owner, struct bytes key, int64_t revision);
 };
 
 /* Call on an empty store. It can then load compressed values, but does not create any yet. */

@@ -103,7 +103,8 @@ static uint64_t hash_visit(const struct store *store, struct store_hasher *h,
         h->living -= !version_tombstone(v->prev);
     }
     h->living += !version_tombstone(v);
-    hash_version(h, v, store_kv(store, v, arena));
+    /* Every compaction is hashed first, including the one that removes a damaged value. */
+    hash_version(h, v, value_loaded_damaged(store, v) ? version_kv(v) : store_kv(store, v, arena));
     arena_reset(arena);
     return cost + v->key->size +
            version_value_size(v) * (v->form == VALUE_PLAIN ? 1 : DECOMPRESS_COST);

@@ -13,7 +13,8 @@
 #define LOAD_BACKLOG_MAX ((uint64_t)64 * 1024 * 1024)
 #define RECORD_MAX (VERSION_VALUE_MAX * 2) /* more than a key and a value can be */
 #define SLICE_BYTES ((size_t)128 * 1024)
-#define VERIFIED_PER_BYTE 8U /* a slice may verify this many times its size */
+#define VERIFIED_PER_BYTE 8U       /* a slice may verify this many times its size */
+#define OLD_DAMAGE_REPORTS_MAX 32U /* for each snapshot */
 #define COMPACTION_SLICE 16384u
 
 enum record_kind {
@@ -129,7 +130,8 @@ struct store_saver {
     bool rewinds;   /* it will go back to the first change */
     bool cancelled; /* `store` is NULL for that reason */
     uint64_t versions;
-    uint64_t content; /* the store's at the start, less the hashes of the versions seen since */
+    uint64_t content;    /* the store's at the start, less the hashes of the versions seen since */
+    uint32_t old_damage; /* how often it has been reported */
     uint64_t decompressed; /* bytes that were decompressed for the current slice */
     int64_t mod;           /* the walk goes on at this place */
     uint32_t sub;
@@ -228,12 +230,16 @@ bool store_save_ready(struct store_saver *saver)
     return saver->ready;
 }
 
-/* Returns the cost, in bytes of a slice. */
-static size_t saver_verify(const struct store_saver *saver, const struct version *v)
+/* Returns the cost, in bytes of a slice. Damage that was loaded is copied, because the previous
+ * snapshot has it too, and a member that receives this one verifies it. */
+static size_t saver_verify(struct store_saver *saver, const struct version *v)
 {
     uint64_t decompressed = 0;
-    if (!value_verify(saver->store, v, &decompressed))
+    bool damaged = !value_verify(saver->store, v, &decompressed);
+    if (damaged && !version_is_as_loaded(v))
         store_report_damage(saver->store, v->mod);
+    else if (damaged && saver->old_damage++ < OLD_DAMAGE_REPORTS_MAX)
+        value_report_old_damage(saver->store, v);
     return decompressed / VERIFIED_PER_BYTE;
 }
 
@@ -521,6 +527,8 @@ static bool load_change(struct store_loader *loader, const struct store_change *
     if (!change_fits(loader, before, change) || !form_fits(loader, before, change))
         return false;
     const struct version *v = store_append(store, key, &path, change);
+    if (v->form != VALUE_PLAIN && !store->compression.distrusts)
+        version_mark_loaded(v);
     loader->damaged = store->compression.distrusts && !chain_intact(store, v);
     loader->versions++;
     loader->mod = mod;

@@ -89,6 +89,11 @@ struct bytes store_value(const struct store *store, const struct version *v, str
  * it and its bases, and adds their sizes to `*decompressed`. */
 bool value_verify(const struct store *store, const struct version *v,
                   uint64_t *decompressed) MUST_CHECK;
+/* Whether the value was already damaged when it was loaded. Background work must not read such a
+ * value, or the member would stop again after every restart. */
+bool value_loaded_damaged(const struct store *store, const struct version *v);
+/* Calls on_old_damage. */
+void value_report_old_damage(const struct store *store, const struct version *v);
 /* version_kv with store_value. */
 struct kv store_kv(const struct store *store, const struct version *v, struct arena *arena);
 

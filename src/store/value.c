@@ -108,6 +108,18 @@ bool value_verify(const struct store *store, const struct version *v, uint64_t *
     return intact;
 }
 
+bool value_loaded_damaged(const struct store *store, const struct version *v)
+{
+    return version_is_as_loaded(v) && !value_verify(store, v, &(uint64_t){0});
+}
+
+void value_report_old_damage(const struct store *store, const struct version *v)
+{
+    const struct store_compressor *host = &store->compression.host;
+    if (host->on_old_damage != NULL)
+        host->on_old_damage(host->owner, key_bytes(v->key), v->mod);
+}
+
 struct bytes store_value(const struct store *store, const struct version *v, struct arena *arena)
 {
     size_t size = version_value_size(v);
@@ -119,6 +131,8 @@ struct bytes store_value(const struct store *store, const struct version *v, str
     struct bytes value = bytes_of(out, size);
     if (decompress_version(store, v, out, false) && matches(v, out))
         return value;
+    if (value_loaded_damaged(store, v))
+        value_report_old_damage(store, v);
     store_report_damage(store, v->mod);
     memset(out, 0, size);
     return value;

@@ -103,11 +103,16 @@ uint32_t version_checksum(const struct version *version)
     return (uint32_t)(version->words[version_words(version->flags)] >> 32);
 }
 
+static uint64_t stored_hash(const struct version *version)
+{
+    return hash_fold(version->words[version_words(version->flags)],
+                     pair_checksum(key_bytes(version->key), version_stored(version)));
+}
+
 /* A base enters by its logical checksum, which stays the same when the base is compressed. */
 static uint64_t seal_of(const struct version *version)
 {
-    uint64_t seal = hash_fold(version->words[version_words(version->flags)],
-                              pair_checksum(key_bytes(version->key), version_stored(version)));
+    uint64_t seal = stored_hash(version);
     if (version->form == VALUE_DELTA)
         seal = hash_fold(seal, version_checksum(version_base(version)));
     return seal | 1;
@@ -124,7 +129,28 @@ bool version_sealed(const struct version *version)
 {
     ensure(version->form != VALUE_PLAIN);
     uint64_t seal = version->words[version_words(version->flags) + 1];
-    return seal != 0 && seal == seal_of(version);
+    return (seal & 1) != 0 && seal == seal_of(version);
+}
+
+/* The mark uses the seal's word. A seal is odd, and a mark is even. */
+static uint64_t mark_of(const struct version *version)
+{
+    return stored_hash(version) << 2 | 2;
+}
+
+void version_mark_loaded(const struct version *version)
+{
+    ensure(version->form != VALUE_PLAIN);
+    ((struct version *)(uintptr_t)version)->words[version_words(version->flags) + 1] =
+        mark_of(version);
+}
+
+bool version_is_as_loaded(const struct version *version)
+{
+    if (version->form == VALUE_PLAIN)
+        return false;
+    uint64_t mark = version->words[version_words(version->flags) + 1];
+    return (mark & 3) == 2 && mark == mark_of(version);
 }
 
 struct kv version_kv(const struct version *version)

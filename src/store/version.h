@@ -82,6 +82,10 @@ uint32_t version_checksum(const struct version *version);
 void version_seal(const struct version *version);
 /* False if the compressed value was never sealed, or if it or a plain base has changed since. */
 bool version_sealed(const struct version *version);
+/* Records the stored bytes of a compressed value that was loaded without being checked. */
+void version_mark_loaded(const struct version *version);
+/* True if it has that mark, has not been sealed since, and still has those bytes. */
+bool version_is_as_loaded(const struct version *version);
 /* Everything but the value, which is empty. */
 struct kv version_kv(const struct version *version);
 /* The version as it is stored. */

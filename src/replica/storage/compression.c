@@ -8,6 +8,7 @@
 #define IDLE_NS (5 * MILLISECOND)
 #define SLICE_BYTES (UINT64_C(256) * 1024) /* takes under a millisecond */
 #define SLICE_PAUSE_NS MILLISECOND
+#define LOGGED_KEY_MAX 160U
 
 struct compression_pace {
     uint64_t next_ns;      /* no slice runs before */
@@ -35,10 +36,28 @@ static void on_damage(void *owner, int64_t revision)
     replica_fail(owner, line);
 }
 
+static void on_old_damage(void *owner, struct bytes key, int64_t revision)
+{
+    char line[1024];
+    struct text text = text_of(line, sizeof line);
+    text_print(&text, "revision %" PRId64 " of the key \"", revision);
+    for (size_t i = 0; i < min_u64(key.size, LOGGED_KEY_MAX); i++) {
+        uint8_t c = key.data[i];
+        bool plain = c >= ' ' && c <= '~' && c != '"' && c != '\\';
+        text_print(&text, plain ? "%c" : "\\x%02x", c);
+    }
+    text_add(&text, key.size > LOGGED_KEY_MAX ? "...\"" : "\"");
+    text_add(&text, " is damaged in this member's snapshot, so reading it or taking a backup stops "
+                    "the member, and a restart does not repair it: overwrite or delete the key, "
+                    "and then run `synod compact` with the current revision");
+    replica_log(owner, LOG_ERROR, line);
+}
+
 void compression_attach(struct replica *r, struct store *store)
 {
     if (r->config.compressor != NULL)
-        store_use_compressor(store, &(struct store_compressor){r->config.compressor, r, on_damage});
+        store_use_compressor(
+            store, &(struct store_compressor){r->config.compressor, r, on_damage, on_old_damage});
 }
 
 bool compression_active(const struct replica *r)

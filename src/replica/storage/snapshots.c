@@ -67,9 +67,10 @@ enum status snapshots_load_piece(void *owner, struct bytes piece)
         return STATUS_STOPPED;
     enum status status = machine_load_piece(load->loader, piece);
     if (status == STATUS_CORRUPT)
-        replica_log(load->replica, LOG_ERROR,
-                    "the received snapshot has a damaged value: check the memory of its source, "
-                    "and restart that member with an empty data directory");
+        replica_log(
+            load->replica, LOG_ERROR,
+            "the received snapshot has a damaged value: the log of its source names the key "
+            "and the remedy, once that member runs this release and has taken a snapshot");
     return status;
 }
 

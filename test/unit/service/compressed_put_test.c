@@ -39,7 +39,7 @@ static void begin(struct feed *feed, uint16_t level)
     machine_free(feed->machine);
     feed->machine = machine_new(&feed->mem, &era);
     store_use_compressor(machine_store(feed->machine),
-                         &(struct store_compressor){&compressor, NULL, on_damage});
+                         &(struct store_compressor){&compressor, NULL, on_damage, NULL});
 }
 
 /* The value has runs of a repeated 8-byte word. Editions differ in their first byte. */

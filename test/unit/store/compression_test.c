@@ -20,6 +20,7 @@ struct fixture {
     unsigned decompressions;
     int64_t damaged;
     unsigned reports;
+    unsigned old_reports;
     bool faulty; /* the compressor flips a bit of its output */
 };
 
@@ -54,10 +55,17 @@ static void on_damage(void *owner, int64_t revision)
     ((struct fixture *)owner)->reports++;
 }
 
+static void on_old_damage(void *owner, struct bytes key, int64_t revision)
+{
+    assert_true(key.size > 0 && revision > 1);
+    ((struct fixture *)owner)->old_reports++;
+}
+
 static struct store *new_store(struct fixture *f)
 {
     struct store *store = store_new(&f->mem);
-    store_use_compressor(store, &(struct store_compressor){&f->counting, f, on_damage});
+    store_use_compressor(store,
+                         &(struct store_compressor){&f->counting, f, on_damage, on_old_damage});
     return store;
 }
 
@@ -545,11 +553,63 @@ static void a_received_snapshot_with_a_damaged_value_is_refused(void **state)
         assert_int_equal(store_load_piece(loader, saved), STATUS_CORRUPT);
         assert_int_equal(store_load_end(loader), STATUS_INVALID);
         store_free(copy);
-
-        copy = new_store(&f); /* from the member's own disk, it loads but is not saved again */
-        assert_true(load(copy, saved) && snapshot_reports(&f, store_save(copy)));
-        store_free(copy);
     }
+    fixture_release(&f);
+}
+
+static void restart(struct fixture *f)
+{
+    struct bytes saved = finish_saving(f, store_save(f->store));
+    store_free(f->store);
+    f->store = new_store(f);
+    assert_true(load(f->store, saved));
+    f->reports = f->old_reports = 0;
+}
+
+static void damage_in_the_own_snapshot_is_named_and_can_be_removed(void **state)
+{
+    (void)state;
+    for (unsigned variant = 0; variant < 4; variant++) {
+        struct fixture f;
+        fixture_init(&f);
+        put(&f, f.store, 0, 0);
+        put(&f, f.store, 0, 1);
+        drain(f.store);
+        flip_stored(&f, 2 + variant % 2); /* the delta, or its base */
+        restart(&f);
+        assert_false(snapshot_reports(&f, store_save(f.store)));
+        assert_true(f.old_reports > 0);
+        if (variant < 2) {
+            put(&f, f.store, 0, 2);
+        } else {
+            store_begin(f.store);
+            assert_int_equal(store_delete(f.store, &(struct key_range){.key = key_of(&f.arena, 0)}),
+                             1);
+            (void)store_commit(f.store);
+        }
+        drain(f.store);
+        assert_int_equal(store_compact(f.store, store_revision(f.store)), REFUSAL_NONE);
+        while (store_work(f.store, 100))
+            continue;
+        assert_int_equal(f.reports, 0);
+        f.old_reports = 0;
+        assert_false(snapshot_reports(&f, store_save(f.store)) || backup_reports(&f, BYTES_EMPTY));
+        assert_int_equal(f.old_reports, 0);
+        fixture_release(&f);
+    }
+}
+
+static void damage_after_loading_is_the_members_own(void **state)
+{
+    (void)state;
+    struct fixture f;
+    fixture_init(&f);
+    put(&f, f.store, 0, 0);
+    drain(f.store);
+    restart(&f);
+    flip_stored(&f, 2);
+    assert_true(snapshot_reports(&f, store_save(f.store)));
+    assert_int_equal(f.old_reports, 0);
     fixture_release(&f);
 }
 
@@ -608,6 +668,8 @@ int main(void)
         cmocka_unit_test(no_snapshot_or_backup_takes_a_damaged_value),
         cmocka_unit_test(no_snapshot_takes_the_output_of_a_faulty_compressor),
         cmocka_unit_test(a_received_snapshot_with_a_damaged_value_is_refused),
+        cmocka_unit_test(damage_in_the_own_snapshot_is_named_and_can_be_removed),
+        cmocka_unit_test(damage_after_loading_is_the_members_own),
         cmocka_unit_test(the_fast_format_waits_for_a_snapshot_that_has_begun),
         cmocka_unit_test(a_compaction_without_its_hash_decompresses_nothing),
     };
