@@ -13,6 +13,7 @@
 struct compression_pace {
     uint64_t next_ns;      /* no slice runs before */
     const char *announced; /* the algorithm that was last logged */
+    bool damaged;          /* on_fatal has been called for a damaged value */
 };
 
 void compression_init(struct replica *r)
@@ -22,7 +23,10 @@ void compression_init(struct replica *r)
 
 static void on_damage(void *owner, int64_t revision)
 {
+    struct replica *r = owner;
     char line[384];
+    if (r->compression->damaged)
+        return;
     struct text text = text_of(line, sizeof line);
     if (revision != 0)
         text_print(&text, "the compressed value of revision %" PRId64, revision);
@@ -33,7 +37,10 @@ static void on_damage(void *owner, int64_t revision)
              "this machine's memory and restart the member; if this recurs, move its data "
              "directory away and restart it with an empty one, or restore a backup if it has no "
              "peers");
-    replica_fail(owner, line);
+    /* replica_fail ignores a member that has retired, but that one still serves backups. */
+    r->compression->damaged = r->failed = true;
+    replica_log(r, LOG_ERROR, line);
+    r->config.on_fatal(r->config.owner, line);
 }
 
 static void on_old_damage(void *owner, struct bytes key, int64_t revision)

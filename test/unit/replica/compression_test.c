@@ -120,6 +120,30 @@ static void a_put_that_its_proposer_damaged_fails_and_stops_no_member(void **sta
     cluster_free(c);
 }
 
+static unsigned fatal_calls;
+
+static void count_fatal(void *owner, const char *what)
+{
+    (void)owner;
+    fatal_calls += strstr(what, "does not match its checksum") != NULL;
+}
+
+static void a_diverged_member_exits_when_it_reads_a_damaged_value(void **state)
+{
+    (void)state;
+    struct cluster *c = cluster_new_compressing(1, 3, 0, 0);
+    cluster_run(c, 5000 * MS);
+    struct replica *r = cluster_replica(c, 0);
+    replica_diverge(r, 1);
+    cluster_run(c, 5000 * MS);
+    assert_true(r->failed && cluster_alive(c, 0));
+    r->config.on_fatal = count_fatal;
+    store_report_damage(machine_store(r->machine), 2);
+    store_report_damage(machine_store(r->machine), 3);
+    assert_int_equal(fatal_calls, 1);
+    cluster_free(c);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -127,6 +151,7 @@ int main(void)
         cmocka_unit_test(the_backlog_does_not_use_up_the_quota),
         cmocka_unit_test(replay_compresses_as_it_goes),
         cmocka_unit_test(a_put_that_its_proposer_damaged_fails_and_stops_no_member),
+        cmocka_unit_test(a_diverged_member_exits_when_it_reads_a_damaged_value),
     };
     cluster_use_engine(engines_all[0]);
     return cmocka_run_group_tests(tests, NULL, NULL);
