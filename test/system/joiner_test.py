@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 """A member with an empty data directory serves no data, in any protocol, until it has caught up."""
 import json
+import os
 import shutil
 import signal
 import struct
@@ -49,6 +50,22 @@ def answers(probes):
     return dict(zip(probes, cluster.side_by_side(list(probes.values())), strict=True))
 
 
+def restored_member(run, check, source):
+    backup = os.path.join(run.folder, "backup.db")
+    assert command(run, run.binary, "snapshot", "save", backup, "--endpoints", source.endpoint)[0] == 0
+    made = run.cluster(name="restored")
+    member = made.members[0]
+    done = command(run, run.binary, "snapshot", "restore", backup, "--data-dir", member.data, "--name", member.name,
+                   "--initial-cluster", ",".join(f"{one.name}={one.peer_url}" for one in made.members),
+                   "--initial-advertise-peer-urls", member.peer_url, "--initial-cluster-token", made.token)
+    assert done[0] == 0, done
+    member.start()
+    found = member.api.Range(api.RangeRequest(key=b"k", serializable=True), timeout=60, wait_for_ready=True)
+    check.equal("a restored member answers without a quorum",
+                (found.count, member.api.Status(api.StatusRequest(), timeout=60).header.revision), (1, found.header.revision))
+    member.stop()
+
+
 def test(run):
     check = cluster.Checks()
     made = run.cluster(extra=["--heartbeat-interval", "50", "--election-timeout", "500"]).start()
@@ -84,6 +101,7 @@ def test(run):
     made.wait_ready()
     cluster.wait_until("DNS has started", lambda: fronts.dns() == "right")
     check.equal("then every request is answered", answers(probes), dict.fromkeys(probes, "right"))
+    restored_member(run, check, wiped)
     check.finish()
 
 

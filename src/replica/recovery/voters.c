@@ -26,12 +26,18 @@ bool voter_can_vote(const struct replica *r)
 /* Every incarnation proposes a batch when it starts, which follows all earlier writes in the log.
  * The state names the last incarnation whose batch was applied, so the answer survives a restart.
  * After a wipe, that incarnation may be one of the lost disk. An intact member no longer lists all
- * of its own, but has caught up once it is at `reach`. */
+ * of its own, but has caught up once it is at `reach`.
+ *
+ * A restore or an import sets a generation, and gives each initial member the whole state before
+ * its first batch. An empty directory in such a cluster is at slot 0 until it is lost. */
 bool voter_has_data(const struct replica *r)
 {
     uint64_t logged = machine_incarnation(r->machine, r->self);
     bool recovered =
         r->metadata->voter_status == VOTER_INTACT && machine_slot(r->machine) >= r->metadata->reach;
+    if (r->config.identity->generation != 0 && machine_slot(r->machine) > 0 &&
+        (recovered || voter_is_new(r)))
+        return true;
     return logged != 0 && (recovered || metadata_incarnation(r, logged) != NULL);
 }
 
