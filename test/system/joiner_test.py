@@ -83,6 +83,10 @@ def test(run):
     _, output = command(run, run.binary, "status", "--json", "--endpoints", wiped.endpoint)
     reports = [one["report"] for one in json.loads(output)["members"] if one["name"] == wiped.name]
     check("synod status shows it", reports[0]["catching_up"] == 1, output)
+    urls = [wiped.client_url + "/version"]
+    urls += [f"{fronts.consul_url}/v1/{path}" for path in ("status/leader", "status/peers", "agent/self", "catalog/datacenters")]
+    check.equal("what reads no data is answered", [cluster.http_get(url, 60)[0] for url in urls], [200] * len(urls))
+    check.equal("also by Redis", [exchange(fronts.redis_port, word)[:1] for word in (b"PING\r\n", b"INFO\r\n")], [b"+", b"$"])
     probes = data_probes(fronts)
     wiped.api = api.Api(wiped.endpoint)
     check.equal("every request is refused", answers(probes), dict.fromkeys(probes, "refused"))

@@ -96,6 +96,7 @@ struct endpoint {
     uint64_t (*index)(const struct query *query); /* NULL: it has none, and does not block */
     enum consul_topic topic;
     bool local;        /* it describes this member, so it needs no leader */
+    bool early;        /* it is also answered while the member is catching up */
     bool anonymous;    /* it needs no token */
     bool reads_by_put; /* `put` may start a read, which then gets the body; GET is not allowed */
 };
@@ -111,6 +112,7 @@ extern const struct endpoint consul_status_endpoints[];
 
 /* dispatch.c: the handler of every route. */
 void consul_dispatch(struct call *call, const struct route_request *request);
+bool consul_needs_data(struct bytes raw_path);
 
 /* --- query.c ---------------------------------------------------------------------------------- */
 

@@ -203,7 +203,8 @@ static void put_deregister(struct query *query, struct decoder *d)
 }
 
 const struct endpoint consul_catalog_endpoints[] = {
-    {"catalog/datacenters", .get = get_datacenters, .local = true, .anonymous = true},
+    {"catalog/datacenters", .get = get_datacenters, .local = true, .early = true,
+     .anonymous = true},
     {"catalog/nodes", .get = get_nodes, SELECTION(CONSUL_TOPIC_NODES)},
     {"catalog/services", .get = get_services, SELECTION(CONSUL_TOPIC_SERVICES)},
     {"catalog/service/", "Missing service name", get_service, SELECTION(CONSUL_TOPIC_SERVICE)},

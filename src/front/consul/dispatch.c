@@ -221,19 +221,30 @@ static void serve(struct call *call, const struct route_request *request, const 
     }
 }
 
-void consul_dispatch(struct call *call, const struct route_request *request)
+static struct bytes after_version(struct bytes path)
 {
     static const char version[] = "/v1/";
+    return bytes_begin(path, bytes_text(version)) ? bytes_from(path, strlen(version)) : BYTES_EMPTY;
+}
+
+bool consul_needs_data(struct bytes raw_path)
+{
+    const struct endpoint *endpoint = find_endpoint(after_version(raw_path)).endpoint;
+    return endpoint == NULL || !endpoint->early;
+}
+
+void consul_dispatch(struct call *call, const struct route_request *request)
+{
     struct bytes path = request->path;
     if (!is_printable(path)) {
         respond(call, 400, NULL, NULL, BYTES_EMPTY);
         return;
     }
-    if (!call_require_store(call))
+    /* While the member is catching up, the router passes only the early endpoints. */
+    if (front_readable(call->front) != STATUS_CATCHING_UP && !call_require_store(call))
         return;
     struct bytes clean = clean_path(&call->front->arena, path);
-    struct bytes rest =
-        bytes_begin(path, bytes_text(version)) ? bytes_from(path, strlen(version)) : BYTES_EMPTY;
+    struct bytes rest = after_version(path);
     struct match match = find_endpoint(rest);
     if (!bytes_equal(clean, path))
         redirect(call, clean, "", request->query);

@@ -69,7 +69,7 @@ struct consul_front *consul_front_new(struct mem *mem, const struct consul_confi
              config->value_bytes_max);
     struct http_route route = {.path = "*",
                                .handle = consul_dispatch,
-                               .needs_data = true,
+                               .needs_data = consul_needs_data,
                                .decodes_path = true,
                                .woken = query_woken};
     api->routes[0] = api->routes[1] = route;

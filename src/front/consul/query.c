@@ -217,7 +217,8 @@ static void answer(struct query *query)
 {
     const struct endpoint *endpoint = query->endpoint;
     struct call *call = query->call;
-    if (!call_require_store(call) || (!endpoint->anonymous && !query_identify(query)) ||
+    bool early = endpoint->early && front_readable(call->front) == STATUS_CATCHING_UP;
+    if ((!early && !call_require_store(call)) || (!endpoint->anonymous && !query_identify(query)) ||
         (endpoint->admits != NULL && !endpoint->admits(query)))
         return;
     uint64_t index = endpoint->index != NULL ? max_u64(endpoint->index(query), 1) : 0;

@@ -145,9 +145,9 @@ static unsigned get_self(struct query *query, struct buffer *out)
 }
 
 const struct endpoint consul_status_endpoints[] = {
-    {"status/leader", .get = get_leader, .local = true, .anonymous = true},
-    {"status/peers", .get = get_peers, .local = true, .anonymous = true},
-    {"agent/self", .get = get_self, .local = true},
+    {"status/leader", .get = get_leader, .local = true, .early = true, .anonymous = true},
+    {"status/peers", .get = get_peers, .local = true, .early = true, .anonymous = true},
+    {"agent/self", .get = get_self, .local = true, .early = true},
     {"agent/members", .get = get_members, .local = true},
     {"operator/raft/configuration", .get = get_configuration, .local = true},
     {0},

@@ -71,7 +71,8 @@ static void on_request(struct call *call, struct bytes message)
     request.headers = read_sized(&r);
     request.body = read_rest(&r);
     ensure(!r.failed);
-    if (route_of(call)->needs_data && front_readable(call->front) == STATUS_CATCHING_UP)
+    if (front_readable(call->front) == STATUS_CATCHING_UP && route_of(call)->needs_data != NULL &&
+        route_of(call)->needs_data(request.raw_path))
         call_put_off(call, message);
     else if (!route_of(call)->decodes_path ||
              percent_decode(&call->front->arena, request.raw_path, false, &request.path))

@@ -43,8 +43,9 @@ struct http_route {
     void (*handle)(struct call *call, const struct route_request *request);
     size_t body_max;   /* a larger body gets status 413. If 0, the body is ignored. */
     bool waits;        /* it may wait for minutes, so a shutdown fails it with status 503 */
-    bool needs_data;   /* it waits while the member is catching up (front_readable) */
     bool decodes_path; /* a malformed escape in the path then gets status 400 */
+    /* Optional. Whether a request for this path waits while the member is catching up. */
+    bool (*needs_data)(struct bytes raw_path);
     /* These two are optional, and run only for a call that has a state (call_state).
      * The call has ended: it was answered, it failed, or the client has gone. */
     void (*over)(struct call *call);
