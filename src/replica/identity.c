@@ -241,6 +241,19 @@ static bool lists_other_cluster(const struct identity *found, const struct ident
     return wanted->members_count > 1;
 }
 
+/* Do the flags list peers, none of which has an address that the directory knows? */
+static bool lists_other_addresses(const struct identity *found, const struct identity *wanted)
+{
+    for (uint32_t i = 0; i < wanted->members_count; i++) {
+        for (uint32_t k = 0; k < found->members_count; k++) {
+            if (wanted->members[i].node != wanted->self && found->members[k].node != found->self &&
+                same_address(&wanted->members[i], &found->members[k]))
+                return false;
+        }
+    }
+    return wanted->members_count > 1;
+}
+
 static bool is_renamed(const struct identity *found, const struct identity *wanted)
 {
     return wanted->members_count > 0 &&
@@ -257,7 +270,7 @@ bool identity_in_doubt(const struct identity *found, const struct identity *want
 {
     if (is_renamed(found, wanted))
         return wanted->members_count > 1;
-    return lists_other_cluster(found, wanted) && !was_recovered(found);
+    return lists_other_addresses(found, wanted) && !was_recovered(found);
 }
 
 static void name_owner(const struct identity *found, const struct identity *wanted,

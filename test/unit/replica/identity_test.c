@@ -144,6 +144,10 @@ static void peers_are_asked_only_about_a_new_name_or_an_unknown_cluster(void **s
         found = cluster_of(1, count, 1);
         assert_int_equal(identity_in_doubt(&found, &wanted), count == 1);
     }
+    found = cluster_of(7, 3, 1); /* the same names at other addresses */
+    for (uint32_t i = 0; i < 3; i++)
+        memcpy(found.members[i].name, wanted.members[i].name, sizeof found.members[i].name);
+    assert_true(identity_in_doubt(&found, &wanted));
     found = cluster_of(1, 1, 1);
     found.generation = 1; /* restored */
     assert_false(identity_in_doubt(&found, &wanted));
