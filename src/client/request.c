@@ -302,6 +302,22 @@ void task_refuse(struct synod_task *task, int code, const char *why)
     refuse(task, &status);
 }
 
+/* A member that has diverged refuses a request before it submits it, so another may be asked. */
+static void judge_corrupt(struct synod_task *task, const struct grpc_status *status)
+{
+    struct grpc_connection *connection = &task->cluster->connection;
+    if (++task->corrupt >= members(task) || half_read(task) ||
+        task_now(task) >= task->deadline_ms) {
+        refuse(task, status);
+        return;
+    }
+    if (task->epoch == connection->epoch)
+        grpc_connection_fail(connection, status->message);
+    task->retry_ms = 0;
+    task->expired = 0;
+    task_again(task);
+}
+
 static void judge(struct synod_task *task, const struct grpc_status *status)
 {
     const struct task_method *method = task->method;
@@ -316,6 +332,8 @@ static void judge(struct synod_task *task, const struct grpc_status *status)
     } else if (passes(task, status) && task_now(task) + RETRY_MS < task->deadline_ms) {
         task->retry_ms = task_now(task) + RETRY_MS;
         task_again(task);
+    } else if (status->code == GRPC_DATA_LOSS && says(status, "etcdserver: corrupt cluster")) {
+        judge_corrupt(task, status);
     } else if (unanswered(method, status)) {
         judge_unanswered(task, status);
     } else if (!begins(status, GRPC_PREFIX_MOVED_HEAD) || half_read(task) || !route_follow(task)) {
@@ -331,6 +349,7 @@ static void hear_first(struct synod_task *task)
     list_move(&unclaimed, &parcel->link);
     task->answered = true;
     task->leaderless = 0;
+    task->corrupt = 0;
     (task->method->hear != NULL ? task->method->hear : task_conclude)(task, parcel);
     if (!list_empty(&unclaimed))
         parcel_free(parcel);

@@ -104,6 +104,7 @@ struct synod_task {
     uint64_t retry_ms;
     uint64_t epoch;    /* of the connection, at the last try */
     uint64_t login;    /* which one it was made under */
+    size_t corrupt;    /* refusals in a row by members that have diverged */
     size_t tries;      /* that have failed, */
     size_t expired;    /* and those for their token */
     size_t leaderless; /* or for want of a leader */

@@ -196,6 +196,11 @@ def altered_value(scene):
     scene.stays_reported(headline)
     scene.show(m1, headline + ".*")
     scene.save(m2)
+    scene.check("/health names the cause", "ALARM CORRUPT" in cluster.http_get(m2.client_url + "/health", 60)[1])
+    for words in (["put", "skipped", "v"], ["get", "skipped"]):
+        codes = [command(scene.run, scene.run.binary, *words, "--endpoints", f"{m2.endpoint},{other.endpoint}")[0]
+                 for other in (m1, m2)]
+        scene.check.equal(f"{words[0]} goes to the next endpoint, unless all have diverged", codes, [0, 1])
     scene.check.equal("the others stay healthy", [m.healthy() for m in scene.members], [True, False, True])
 
     for member in (m1, m3):  # so that m2 is not repaired by a snapshot

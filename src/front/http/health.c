@@ -119,12 +119,14 @@ static unsigned write_health(struct http_pages *pages, struct bytes query, enum 
     struct replica_status status;
     replica_status(pages->front->replica, &status);
     const char *problem = alarm_problem(pages, query);
+    if (problem == NULL && status.diverged)
+        problem = "ALARM CORRUPT";
     if (problem == NULL && status.leader == 0 && !http_query_has(query, "serializable", "true"))
         problem = "RAFT NO LEADER";
     if (status.installing || status.catching_up)
         read = front_readable(pages->front);
-    if (read == STATUS_OK && (status.diverged || !status.serving))
-        read = status.diverged ? STATUS_CORRUPT : STATUS_STOPPED;
+    if (read == STATUS_OK && !status.serving)
+        read = STATUS_STOPPED;
     count_check(&pages->health, problem == NULL && read == STATUS_OK);
     if (problem != NULL)
         buffer_print(out, "{\"health\":\"false\",\"reason\":\"%s\"}\n", problem);

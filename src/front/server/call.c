@@ -553,8 +553,10 @@ struct call *call_done(struct request *request, enum status status)
     struct call *call = container_of(request, struct call, request);
     /* A read was authorized on an older state, so it is authorized again. */
     enum refusal refusal = call->written ? REFUSAL_NONE : call_admitted(call);
-    if (call_readable(call) == STATUS_CORRUPT)
-        status = STATUS_CORRUPT; /* it has diverged while the request was pending */
+    /* The member has diverged while the request was pending. A write may have taken effect, and
+     * clients repeat a request that fails with CORRUPT. */
+    if (call_readable(call) == STATUS_CORRUPT && status != STATUS_CORRUPT)
+        status = call->written ? STATUS_STOPPED : STATUS_CORRUPT;
     if (status == STATUS_OK)
         return call_passes(call, refusal) ? call : NULL;
     call_fail(call, call_failure(call, status, REFUSAL_NONE));
