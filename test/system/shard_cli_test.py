@@ -248,7 +248,9 @@ def one_home_for_each_lease(run):
             member.api.LeaseGrant(api.LeaseGrantRequest(ID=lease, TTL=600), timeout=30)
         for member in users:
             put(member, (PREFIX if member is b else b"") + b"%d" % lease, lease=lease)
-    ends("repair reports a lease with keys in both", synod(run, *repairing(a, b)), 1, "0000000000000004 has keys in both")
+    ends("repair lists the leases and asks", synod(run, *repairing(a, b)), 1, "0000000000000003 at the source")
+    check.equal("before it revokes any", homes(1, 3), [[a, front]] * 2)
+    ends("repair reports a lease with keys in both", synod(run, *repairing(a, b), "--force"), 1, "0000000000000004 has keys in both")
     check.equal("and revokes the unused copies of the others", homes(1, 2, 3, direct, proxied), [[a], [a], [front], [a], [front]])
     front.stop()
 
@@ -275,7 +277,8 @@ def going_back(run):
     put(first, PREFIX + b"later")
     ends("a split", synod(run, *splitting(a, b)), 0)
     put(first, PREFIX + b"k", b"new")
-    ends("one owner is healthy", synod(run, "status", *both), 0)
+    done = synod(run, "status", *both)
+    check("one owner is healthy", done.returncode == 0 and "No status" not in done.stdout, done)
     for what, token in (("the same ID", a.cluster.token), ("a new ID", "another")):
         a.cluster.token = token
         done = restore(run, a, old_source)
@@ -290,8 +293,10 @@ def going_back(run):
         check.equal("so does shard list, with the repair", (done.returncode, repair), (1, repairing(a, b)))
         ends("split points to it", synod(run, *splitting(a, b)), 1, "synod shard repair")
         ends("it asks first", synod(run, *repair), 1, "use --force")
+        ends("and says how to keep a copy", synod(run, *repair), 1, "synod get /app/ --prefix --json")
+        ends("shard list does not deny the move", synod(run, "shard", "list", *both), 1, "no record of a move")
         ends("it refuses swapped clusters", synod(run, *repairing(b, a), "--force"), 1, "has not received")
-        ends("it repairs", synod(run, *repair, "--force"), 0, "only owner")
+        ends("it repairs", synod(run, *repair, "--force"), 0, "synod shard drop /app/")
         ends("and may be repeated", synod(run, *repair, "--json"), 0, '"source_repaired":false')
         check.equal("both proxies use the target", [shards.get(one.api, PREFIX + b"k") for one in (first, second)], [b"new"] * 2)
         cluster.wait_until("the proxy reports one owner", lambda: first.metric("synod_proxy_two_owners") == 0)

@@ -242,12 +242,13 @@ static void add_row(struct table *table, const Synod__V1__ShardRecord *record,
     table_cell(table, "%s", record->endpoints[0] != '\0' ? record->endpoints : "-");
 }
 
-static void print_records(const Synod__V1__ShardResponse *found)
+static void print_records(const Synod__V1__ShardResponse *found, bool two_owners)
 {
     static const char *const titles[] = {"PREFIX",  "STATE",     ">KEYS HERE", ">REVISION",
                                          "CLUSTER", "ENDPOINTS", NULL};
     if (found->own == NULL && found->n_moves == 0) {
-        puts("no prefix has moved to or from this cluster");
+        puts(two_owners ? "this cluster has no record of a move"
+                        : "no prefix has moved to or from this cluster");
         return;
     }
     struct table table;
@@ -274,7 +275,7 @@ static enum exit_code list(struct session *session)
     if (session->json)
         print_json(session_response(session), conflicts);
     else
-        print_records(session_response(session));
+        print_records(session_response(session), json_array_size(conflicts) > 0);
     for (size_t i = 0; !session->json && i < json_array_size(conflicts); i++)
         print_safely(stdout, "\n! %s\n  %s\n", survey_text(json_array_get(conflicts, i), "text"),
                      survey_text(json_array_get(conflicts, i), "advice"));

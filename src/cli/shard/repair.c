@@ -47,13 +47,15 @@ static void describe_loss(struct mover *m, uint64_t source_id)
         copier_ask(&m->copier, m->source, &rpc_shard_range, &request.base);
     if (found == NULL)
         return;
+    struct bytes argument = shard_prefix_argument(bytes_text(m->prefix));
     print_safely(stderr,
                  "The prefix \"%s\" has two owners. Cluster %" PRIx64 " will keep it.\n"
                  "Cluster %" PRIx64 " will refuse it permanently, and refer clients to %s.\n"
                  "Its keys under the prefix (%" PRId64 ") are not copied, so what clients wrote "
-                 "there since it went back\nis lost. To keep a copy, first run `synod get --prefix "
-                 "--json` there.\n",
-                 m->prefix, m->target_id, m->source_id, m->endpoints, found->count);
+                 "there since it went back\nis lost. To keep a copy, first run `synod get %.*s "
+                 "--prefix --json` there.\n",
+                 m->prefix, m->target_id, m->source_id, m->endpoints, found->count,
+                 (int)argument.size, (const char *)argument.data);
     if (source_id != m->source_id)
         (void)fprintf(
             stderr,
@@ -62,7 +64,7 @@ static void describe_loss(struct mover *m, uint64_t source_id)
             source_id);
 }
 
-static void confirm(struct mover *m)
+static void confirm(struct mover *m, const char *otherwise)
 {
     char answer[16] = "";
     if (!mover_good(m))
@@ -74,7 +76,7 @@ static void confirm(struct mover *m)
     }
     (void)fputs("\nType yes to continue: ", stderr);
     if (fgets(answer, sizeof answer, stdin) == NULL || strcmp(answer, "yes\n") != 0)
-        import_fail(&m->import, EXIT_CODE_FAILED, "not confirmed; nothing was changed");
+        import_fail(&m->import, EXIT_CODE_FAILED, "not confirmed; %s", otherwise);
 }
 
 static void fence_source(struct mover *m, uint64_t source_id)
@@ -105,7 +107,7 @@ static void repair_prefix(struct repair *r, bool force)
                     "owner: see `synod shard list`");
     describe_loss(m, source_id);
     if (!force)
-        confirm(m);
+        confirm(m, "nothing was changed");
     fence_source(m, source_id);
     r->fenced = true;
 }
@@ -123,15 +125,14 @@ static int64_t keys_on(struct mover *m, struct session *side, int64_t id)
     return lease != NULL && lease->ttl >= 0 ? (int64_t)lease->n_keys : -1;
 }
 
-/* Revokes a copy without keys, so that a holder that renews there is told. */
-static void repair_lease(struct repair *r, int64_t id)
+/* The cluster whose copy of a duplicate lease has no keys. NULL: there is none. */
+static struct session *unused_copy(struct repair *r, int64_t id)
 {
     struct mover *m = r->m;
-    Etcdserverpb__LeaseRevokeRequest request = ETCDSERVERPB__LEASE_REVOKE_REQUEST__INIT;
     int64_t at_source = keys_on(m, m->source, id);
     int64_t at_target = at_source < 0 ? -1 : keys_on(m, m->target, id);
     if (at_target < 0)
-        return;
+        return NULL;
     if (at_source > 0 && at_target > 0) {
         (void)fprintf(stderr,
                       "synod shard: lease %016" PRIx64
@@ -139,9 +140,19 @@ static void repair_lease(struct repair *r, int64_t id)
                       "or run `synod lease revoke` in both\n",
                       (uint64_t)id);
         r->undecided++;
-        return;
+        return NULL;
     }
-    struct session *side = at_target > 0 ? m->source : m->target;
+    return at_target > 0 ? m->source : m->target;
+}
+
+/* A holder that renews there is then told. Keys may have been attached since the list was shown. */
+static void revoke_unused_copy(struct repair *r, int64_t id)
+{
+    struct mover *m = r->m;
+    Etcdserverpb__LeaseRevokeRequest request = ETCDSERVERPB__LEASE_REVOKE_REQUEST__INIT;
+    struct session *side = unused_copy(r, id);
+    if (side == NULL)
+        return;
     request.id = id;
     enum exit_code code = session_try(side, &rpc_lease_revoke, &request.base);
     if (side->rpc.status.code != GRPC_NOT_FOUND)
@@ -158,16 +169,30 @@ static Synod__V1__ShardLeases *list_leases(struct mover *m, struct session *side
     return session_take_response(side);
 }
 
-static void repair_leases(struct repair *r)
+static void repair_leases(struct repair *r, bool force)
 {
     Synod__V1__ShardLeases *source = list_leases(r->m, r->m->source);
     Synod__V1__ShardLeases *target = list_leases(r->m, r->m->target);
+    size_t listed = 0; /* their IDs are moved to the front of the source's list */
     for (size_t i = 0, k = 0; target != NULL && i < source->n_ids && mover_good(r->m); i++) {
         while (k < target->n_ids && target->ids[k] < source->ids[i])
             k++;
-        if (k < target->n_ids && target->ids[k] == source->ids[i])
-            repair_lease(r, source->ids[i]);
+        int64_t id = source->ids[i];
+        const struct session *side =
+            k < target->n_ids && target->ids[k] == id ? unused_copy(r, id) : NULL;
+        if (side == NULL)
+            continue;
+        if (listed == 0)
+            (void)fputs("Both clusters renew these leases. A copy without keys will be revoked:\n",
+                        stderr);
+        (void)fprintf(stderr, "  %016" PRIx64 " at the %s\n", (uint64_t)id,
+                      side == r->m->source ? "source" : "target");
+        source->ids[listed++] = id;
     }
+    if (listed > 0 && !force)
+        confirm(r->m, "no lease was revoked");
+    for (size_t i = 0; i < listed && mover_good(r->m); i++)
+        revoke_unused_copy(r, source->ids[i]);
     if (source != NULL)
         synod__v1__shard_leases__free_unpacked(source, NULL);
     if (target != NULL)
@@ -188,16 +213,19 @@ static void report(const struct repair *r)
     }
     printf("The target is the only owner of the prefix. Duplicate leases revoked: %" PRIu64 ".\n",
            r->revoked);
+    struct bytes argument = shard_prefix_argument(bytes_text(r->m->prefix));
     if (r->fenced)
-        puts("Restart the clients that have used the source's copy, and back up the source. Then\n"
-             "delete that copy with `synod shard drop PREFIX`.");
+        printf(
+            "Restart the clients that have used the source's copy, and back up the source. Then\n"
+            "delete that copy with `synod shard drop %.*s`.\n",
+            (int)argument.size, (const char *)argument.data);
 }
 
 enum exit_code mover_repair(struct mover *m, bool force)
 {
     struct repair r = {.m = m};
     repair_prefix(&r, force);
-    repair_leases(&r);
+    repair_leases(&r, force);
     if (!mover_good(m))
         return mover_explain(m);
     report(&r);

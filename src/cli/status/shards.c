@@ -73,6 +73,9 @@ void shards_compare(struct survey *survey, struct session *session)
     if (json_array_size(findings) > 0) {
         json_array_extend(findings, json_object_get(verdict, "findings"));
         json_object_set(verdict, "findings", findings);
+    }
+    if (json_array_size(findings) > 0 &&
+        strcmp(survey_text(verdict, "health"), "unavailable") != 0) {
         json_object_set_new(verdict, "health", json_string("degraded"));
         json_object_set_new(verdict, "text", json_string("Degraded: a prefix has two owners"));
     }

@@ -208,7 +208,8 @@ static void print_unanswered(const struct survey *survey, const json_t *members,
         const char *why = json_string_value(json_object_iter_value(at));
         bool named = strncmp(why, endpoint, strlen(endpoint)) == 0;
         char line[640];
-        if (is_explained(members, endpoint))
+        if (is_explained(members, endpoint) ||
+            (survey->other_shard && strcmp(why, SURVEY_OTHER_CLUSTER) == 0))
             continue;
         snprintf(line, sizeof line, "No status from %s%s%s", named ? "" : endpoint,
                  named ? "" : ": ", why);

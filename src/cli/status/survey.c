@@ -102,8 +102,11 @@ void survey_add(struct survey *survey, const char *endpoint, const struct rpc *r
         survey->unanswered = json_object();
     }
     if (problem == NULL && survey->best != NULL &&
-        strcmp(survey_text(document, "cluster"), survey_text(survey->best, "cluster")) != 0)
+        strcmp(survey_text(document, "cluster"), survey_text(survey->best, "cluster")) != 0) {
         problem = SURVEY_OTHER_CLUSTER;
+        survey->other_shard |= json_is_object(json_object_get(document, "shards")) ||
+                               json_is_object(json_object_get(survey->best, "shards"));
+    }
     if (rpc->status.code == GRPC_UNIMPLEMENTED) {
         survey->older = true;
         problem = "it runs etcd or an older version of Synod";

@@ -21,6 +21,7 @@ struct survey {
     json_t *earlier;    /* the last best before this round: whom to ask if nobody answers */
     json_t *split[2];   /* answers from two separate clusters; NULL: there are none */
     bool older;         /* some endpoint answers, and knows no such question */
+    bool other_shard;   /* another cluster has answered, and one of the two took part in a split */
     char query[96];
 };
 

@@ -133,5 +133,7 @@ bool shard_serves(const struct shard *own, enum shard_phase move, struct bytes p
  */
 void shard_repair_command(struct text *text, struct bytes prefix, const char *source,
                           const char *target);
+/* The prefix for a suggested command, or a placeholder if it would need quoting. */
+struct bytes shard_prefix_argument(struct bytes prefix);
 
 #endif

@@ -19,11 +19,15 @@ static bool is_shell_word(struct bytes word)
     return word.size > 0 && word.data[0] != '-';
 }
 
+struct bytes shard_prefix_argument(struct bytes prefix)
+{
+    return is_shell_word(prefix) ? prefix : bytes_text(prefix.size > 0 ? "PREFIX" : "''");
+}
+
 void shard_repair_command(struct text *text, struct bytes prefix, const char *source,
                           const char *target)
 {
     text_add(text, "synod shard repair ");
-    text_bytes(text,
-               is_shell_word(prefix) ? prefix : bytes_text(prefix.size > 0 ? "PREFIX" : "''"));
+    text_bytes(text, shard_prefix_argument(prefix));
     text_print(text, " --endpoints %s --to %s", source, target);
 }
