@@ -232,12 +232,14 @@ def one_home_for_each_lease(run):
     direct, proxied, outside, torn = grant(a), grant(front), grant(a), grant(front)
     put(a, b"outside", lease=outside)
     put(a, b"torn", lease=torn)
+    ends("a proxy's lease with keys outside the prefix", synod(run, *splitting(a, b)), 1, f"lease {torn:016x} was granted")
+    put(a, b"torn", lease=outside)
     ends("a split", synod(run, *splitting(a, b)), 0)
 
     def homes(*ids):
         return [[member for member in (a, front) if shards.renew(member.api, lease) > 0] for lease in ids]
 
-    check.equal("at most one cluster renews a lease", homes(direct, proxied, outside, torn), [[a], [front], [a], []])
+    check.equal("exactly one cluster renews a lease", homes(direct, proxied, outside, torn), [[a], [front], [a], [front]])
     check.equal("and only that one attaches keys to it",
                 [refusal(lambda: put(front, PREFIX, lease=direct)), refusal(lambda: put(front, PREFIX, lease=proxied)),
                  refusal(lambda: put(a, b"k", lease=direct)), "prefix moved" in refusal(lambda: put(a, b"k", lease=proxied))],

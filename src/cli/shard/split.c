@@ -74,6 +74,8 @@ static void begin(struct mover *m)
 {
     Synod__V1__ShardRecord request = mover_record(m);
     mover_check_target(m);
+    /* Fails if a lease could live in neither cluster. */
+    (void)copier_ask(&m->copier, m->source, &rpc_shard_leases, &request.base);
     (void)copier_ask(&m->copier, m->source, &rpc_prepare, &request.base);
     (void)mover_receive(m, m->source_id);
 }

@@ -100,10 +100,24 @@ static void call_list(struct call *call, struct bytes message)
     reply_view(call, &(struct view){.all = true, .count = true});
 }
 
+/* After the move, neither cluster would renew this lease. FREEZE cannot refuse it, because earlier
+ * releases apply the same entry. The mover lists the leases before and during the freeze. */
+static void refuse_torn_lease(struct call *call, int64_t id)
+{
+    char text[256];
+    snprintf(text, sizeof text,
+             "synod: lease %016" PRIx64 " was granted through the prefix's proxy, but has keys "
+             "outside the prefix: give those keys a lease that is granted directly, or revoke it",
+             (uint64_t)id);
+    call_fail_text(call, GRPC_FAILED_PRECONDITION,
+                   arena_string(&call->front->arena, bytes_text(text)));
+}
+
 static void call_leases(struct call *call, const void *message)
 {
     const Synod__V1__ShardRecord *request = message;
     struct arena *arena = &call->front->arena;
+    struct bytes prefix = message_bytes(request->prefix);
     Synod__V1__ShardLeases response = SYNOD__V1__SHARD_LEASES__INIT;
     uint32_t count;
     if (!call_passes(call, call_standing(call)))
@@ -113,8 +127,12 @@ static void call_leases(struct call *call, const void *message)
     response.ids = arena_alloc(arena, count * sizeof *response.ids);
     response.ttls = arena_alloc(arena, count * sizeof *response.ttls);
     for (uint32_t i = 0; i < count; i++) {
-        if (!shard_lease_moves(front_machine(call->front), leases[i].id,
-                               message_bytes(request->prefix)))
+        bool moves = shard_lease_moves(front_machine(call->front), leases[i].id, prefix);
+        if (!moves && fence_has_mark(leases[i].id, prefix)) {
+            refuse_torn_lease(call, leases[i].id);
+            return;
+        }
+        if (!moves)
             continue;
         response.ids[response.n_ids++] = leases[i].id;
         response.ttls[response.n_ttls++] = leases[i].ttl;
