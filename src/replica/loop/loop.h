@@ -6,6 +6,10 @@
 
 #include "replica/internal.h"
 
+#define DIVERGED_TEXT                                                                              \
+    "this member's state differs from the majority's, so it has stopped serving; "                 \
+    "run `synod status` for the steps to replace its data"
+
 /* What a peer's reports have shown. */
 struct contact {
     uint16_t node;  /* indexes change with the configuration, so this identifies the peer */

@@ -74,10 +74,7 @@ void replica_diverge(struct replica *r, uint64_t slot)
 {
     if (r->diverged || r->failed)
         return;
-    replica_log_with(r, LOG_ERROR,
-                     "this member's state differs from the majority's, so it has stopped serving; "
-                     "run `synod status` for the steps to replace its data",
-                     ",\"slot\":%" PRIu64, slot);
+    replica_log_with(r, LOG_ERROR, DIVERGED_TEXT, ",\"slot\":%" PRIu64, slot);
     r->diverged = true;
     r->loop->armed = replica_now(r);
     r->loop->retire_ns =

@@ -52,10 +52,7 @@ static void on_divergence(void *owner, uint64_t slot, uint64_t own, uint64_t oth
     struct replica *r = owner;
     if (r->diverged)
         return;
-    replica_log_with(r, LOG_ERROR,
-                     "this member's state differs from the majority's, so it has stopped serving; "
-                     "move its data directory away and keep it, check the data on the other "
-                     "members, and restart this one with an empty directory",
+    replica_log_with(r, LOG_ERROR, DIVERGED_TEXT,
                      ",\"slot\":%" PRIu64 ",\"own-digest\":\"%" PRIx64
                      "\",\"others-digest\":\"%" PRIx64 "\"",
                      slot, own, others);
