@@ -44,6 +44,7 @@ struct survey {
     member_set candidates; /* that could be elected now */
     member_set reliable;   /* those of them without a recent restart or a remembered cost */
     member_set reach[MEMBERS_MAX];
+    int served[MEMBERS_MAX];           /* how many of those it could serve */
     uint64_t expected_ns[MEMBERS_MAX]; /* the cost of a candidate, judged by its recent past */
 };
 
@@ -151,6 +152,22 @@ static uint64_t cost_of(const struct replica *r, const struct survey *s, uint32_
     return cost == NO_QUORUM ? cost : min_u64(cost, COST_MAX * health_period(r));
 }
 
+/* Is the leader's link to this member so late that it is of no use, although the member has a link
+ * that is fast in both directions? */
+static bool badly_served(const struct replica *r, uint32_t leader, uint32_t index)
+{
+    uint64_t allowance = max_u64(load_allowance(r, index), load_allowance(r, leader));
+    const struct probe *probe = probes_of(r, index);
+    if (!probe->current || link_delay(r, leader, index) < allowance + health_period(r) / 2)
+        return false;
+    for (uint32_t i = 0; i < r->era.configuration.count; i++) {
+        const struct probe *other = probes_of(r, i);
+        if (other->current && (probe->fast >> i & other->fast >> index & 1) != 0)
+            return true;
+    }
+    return false;
+}
+
 /* A slow link often shows only under a leader's traffic. So a member that was outdone as the leader
  * keeps that cost for a while, and the leadership does not go back and forth. */
 static void survey_take(struct replica *r, uint64_t now, struct survey *ret_survey)
@@ -161,8 +178,12 @@ static void survey_take(struct replica *r, uint64_t now, struct survey *ret_surv
     member_set able = voters_healthy(r, configuration) & s->voters;
     for (uint32_t a = 0; a < configuration->count; a++) {
         s->voters &= ~((member_set)peer_is_lost(r, configuration->members[a].node) << a);
-        for (uint32_t b = 0; b < configuration->count; b++)
-            s->reach[a] |= (member_set)(a == b || linked(r, a, b)) << b;
+        bool leads = configuration->members[a].node == r->leader;
+        for (uint32_t b = 0; b < configuration->count; b++) {
+            bool reached = a == b || linked(r, a, b);
+            s->reach[a] |= (member_set)reached << b;
+            s->served[a] += reached && !(leads && badly_served(r, a, b));
+        }
     }
     for (uint32_t i = 0; i < configuration->count; i++) {
         struct record *record = &r->health->of[i];
@@ -225,16 +246,11 @@ static void hold(const struct replica *r, struct record *record, uint64_t now)
     record->held_until = now + (period << record->relapses);
 }
 
-static int reach_lead(const struct survey *s, uint32_t index, uint32_t other)
-{
-    return __builtin_popcountll(s->reach[index]) - __builtin_popcountll(s->reach[other]);
-}
-
 /* Does the other voter reach more members, without being much slower? */
 static bool reaches_more(const struct replica *r, const struct survey *s, uint32_t other,
                          uint32_t index)
 {
-    return (s->reliable >> other & 1) != 0 && reach_lead(s, other, index) > 0 &&
+    return (s->reliable >> other & 1) != 0 && s->served[other] > s->served[index] &&
            excess(r, s->expected_ns[other], r->health->of[index].recent_ns) < penalty(r);
 }
 
@@ -259,7 +275,7 @@ static void judge(struct replica *r, const struct survey *s, uint32_t index, uin
         uint64_t cost =
             with_links == without_links || probes_fast(r, i) ? with_links : without_links;
         uint64_t above =
-            excess(r, cost, s->expected_ns[i] + (reach_lead(s, index, i) > 0 ? penalty(r) : 0));
+            excess(r, cost, s->expected_ns[i] + (s->served[index] > s->served[i] ? penalty(r) : 0));
         slow |= above > 0;
         if (reaches_more(r, s, i, index))
             above += penalty(r);

@@ -227,15 +227,26 @@ static struct blob *encode(const struct replica *r, const struct probe *own, uin
     return blob_end(&out);
 }
 
+/* Does this member or that peer find the leader late? */
+static bool needs_trial(const struct replica *r, uint32_t index)
+{
+    int leader = members_index(r, r->leader);
+    const struct probe *own = probes_of(r, (uint32_t)members_index(r, r->self));
+    const struct probe *peer = probes_of(r, index);
+    uint64_t period = health_period(r);
+    if (leader < 0 || r->leader == r->self || peer == own || index == (uint32_t)leader ||
+        own->delay_ns[index] >= period / 4)
+        return false;
+    return own->delay_ns[leader] >= period / 100 ||
+           (peer->current && peer->delay_ns[leader] >= period / 2);
+}
+
 /* A trial demands four times the rate of the link with the leader, and at least 256 kB/s with
  * default timings. NULL if none is due. */
 static struct blob *encode_trial(struct replica *r, const struct probe *own)
 {
     struct probes *p = r->probes;
     uint64_t period = health_period(r);
-    int leader = members_index(r, r->leader);
-    if (leader < 0 || own->delay_ns[leader] < period / 100 || !members_vote(r))
-        return NULL;
     uint64_t pause =
         TRIAL_PAUSE * period * (probes_fast(r, (uint32_t)members_index(r, r->self)) ? 1 : 4);
     if (p->trial_ns != 0 && p->round_ns - p->trial_ns < pause)
@@ -252,7 +263,10 @@ void probes_send(struct replica *r, member_set outdone)
     struct probe *own = &r->probes->of[members_index(r, r->self)];
     own->outdone = outdone;
     struct blob *plain = encode(r, own, 0, 0);
-    struct blob *trial = encode_trial(r, own);
+    member_set tried = 0;
+    for (uint32_t i = 0; i < configuration->count; i++)
+        tried |= (member_set)needs_trial(r, i) << i;
+    struct blob *trial = tried != 0 ? encode_trial(r, own) : NULL;
     for (uint32_t i = 0; i < configuration->count; i++) {
         const struct probed_peer *peer = &r->probes->peers[i];
         uint16_t node = configuration->members[i].node;
@@ -260,9 +274,8 @@ void probes_send(struct replica *r, member_set outdone)
         uint64_t held = message.id - peer->arrived_ns;
         if (peer->incarnation != 0 && held < max_u64(own->period_ns, r->probes->of[i].period_ns))
             message.echo = peer->stamp + held;
-        bool tried = trial != NULL && node != r->leader && own->delay_ns[i] < health_period(r) / 4;
         if (node != r->self && metadata_of(r, node).level >= REPORT_LEVEL)
-            replica_send(r, node, &message, tried ? trial : plain);
+            replica_send(r, node, &message, trial != NULL && (tried >> i & 1) != 0 ? trial : plain);
     }
     blob_drop(plain);
     blob_drop(trial);

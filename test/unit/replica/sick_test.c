@@ -77,6 +77,16 @@ static void prefer_first(struct scene *s)
     assert_int_equal(cluster_run_until_leader(s->c, SECONDS), s->first);
 }
 
+static void a_leader_whose_disk_hangs_transfers_before_it_is_ignored(void **state)
+{
+    struct scene s = begin(13);
+    (void)state;
+    cluster_hang_disk(s.c, s.first);
+    run(&s, s.last, 2);
+    assert_int_equal(s.changes, 1);
+    finish(&s);
+}
+
 /* The leader cannot record the new incarnation, so it has no quorum for a transfer. */
 static void a_leader_whose_disk_hangs_is_replaced_after_a_follower_s_restart(void **state)
 {
@@ -153,6 +163,19 @@ static void a_leader_on_a_slow_link_is_replaced_and_named(void **state)
     assert_in_range(health_delay(cluster_replica(s.c, s.next), (uint16_t)(s.first + 1)), 100 * MS,
                     60 * SECONDS);
     assert_int_equal(health_delay(cluster_replica(s.c, s.next), (uint16_t)(s.last + 1)), 0);
+    finish(&s);
+}
+
+/* The leader still has a prompt quorum. */
+static void one_late_link_counts_like_a_cut(void **state)
+{
+    struct scene s = begin(14);
+    (void)state;
+    for (uint32_t i = 0; i < 20; i++) {
+        s.sim->links[s.first][s.next].busy_until = cluster_now(s.c) + 2 * SECONDS;
+        run(&s, s.last, 1);
+    }
+    assert_int_equal(s.changes, 1);
     finish(&s);
 }
 
@@ -288,11 +311,13 @@ int main(void)
 {
     int failed = 0;
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_leader_whose_disk_hangs_transfers_before_it_is_ignored),
         cmocka_unit_test(a_leader_whose_disk_hangs_is_replaced_after_a_follower_s_restart),
         cmocka_unit_test(the_member_that_reaches_all_leads_despite_its_rank),
         cmocka_unit_test(a_witness_that_alone_reaches_all_keeps_the_leadership),
         cmocka_unit_test(members_with_different_timeouts_find_each_other_healthy),
         cmocka_unit_test(a_leader_on_a_slow_link_is_replaced_and_named),
+        cmocka_unit_test(one_late_link_counts_like_a_cut),
         cmocka_unit_test(a_follower_on_a_slow_link_does_not_slow_writes_for_long),
         cmocka_unit_test(a_leader_that_relapses_is_tried_less_and_less_often),
         cmocka_unit_test(a_member_that_keeps_restarting_does_not_attract_the_leadership),
