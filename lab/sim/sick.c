@@ -117,6 +117,15 @@ static struct sim_member *leader_of(struct sim *sim)
     return found;
 }
 
+/* One of two voters is no minority, even if the other is a quorum by its weight: nobody can tell
+ * which end of their only link is slow. */
+static bool sick_are_minority(const struct sim *sim, uint32_t healthy)
+{
+    uint32_t voters = machines_voting(sim);
+    return machines_decide(sim, healthy) &&
+           ((voters & ~healthy) == 0 || __builtin_popcount(voters & healthy) >= 2);
+}
+
 bool sickness_begin(struct sim *sim)
 {
     struct sim_member *leader = leader_of(sim);
@@ -130,7 +139,7 @@ bool sickness_begin(struct sim *sim)
         if (i == 0 && leader != NULL && draw_percent(prng_of(sim), 75))
             m = leader;
         uint32_t healthy = machines_healthy(sim);
-        if ((healthy >> m->place & 1) != 0 && machines_decide(sim, healthy & ~(1U << m->place)))
+        if ((healthy >> m->place & 1) != 0 && sick_are_minority(sim, healthy & ~(1U << m->place)))
             sicken(m);
     }
     if (machines_healthy(sim) == before)
@@ -216,7 +225,7 @@ enum sick_outcome sickness_watch(struct sim *sim)
     struct sick *sick = &sim->sick;
     const struct sim_member *leader = leader_of(sim);
     uint32_t healthy = machines_healthy(sim);
-    if (!machines_decide(sim, healthy))
+    if (!sick_are_minority(sim, healthy))
         return SICK_SERVED; /* a reconfiguration that was under way has changed the quorums */
     /* Mencius takes a new ballot whenever it revokes an owner. */
     struct ballot ballot = leader != NULL ? leader->replica->ballot : (struct ballot){0};

@@ -329,11 +329,13 @@ bool missing_asked(const struct missing *missing, const struct local *my)
 }
 
 /* Data is arriving from a peer whose messages do not show the slot as delivered yet. The entry may
- * be among that data, so fetching it would send it twice. */
+ * be among that data, so fetching it would send it twice. From a sick peer, data may be arriving
+ * forever. */
 static bool may_be_arriving(const struct local *my, uint64_t slot)
 {
     peers_each (peer, my)
-        if (peer->delivered_upto < slot && peer_arriving(my, peer))
+        if (peer->delivered_upto < slot && peer_arriving(my, peer) &&
+            (my->sick >> peer->place & 1) == 0)
             return true;
     return false;
 }
