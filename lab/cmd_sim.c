@@ -65,9 +65,9 @@ static const struct options_spec spec = {
         "Each seed determines a cluster, its clients, and its network, disk, clock and process\n"
         "faults. The members run the same code as `synod serve`, in one thread and in virtual\n"
         "time. Oracles check the invariants continuously.\n\n"
-        "A run has three phases. First, anything may fail. Then a random quorum is healed and\n"
-        "must make progress. Finally, all members must converge. A seed gives the same run on\n"
-        "every machine.\n\n"
+        "In a run, first anything may fail. Then a random quorum is healed and must make\n"
+        "progress. In some runs a minority then stays sick, and the others must keep serving.\n"
+        "Finally, all members must converge. A seed gives the same run on every machine.\n\n"
         "Exit codes: 0 all seeds passed, 1 a seed failed, 2 usage error.\n",
     .examples = "  synod sim --seeds 1000\n"
                 "  synod sim --engine multipaxos --minutes 10 --jobs 2\n"

@@ -191,6 +191,22 @@ static void a_follower_on_a_slow_link_does_not_slow_writes_for_long(void **state
     finish(&s);
 }
 
+static void missed_entries_are_fetched_while_a_sick_peer_is_sending(void **state)
+{
+    struct scene s = begin_in(cluster_new(14, 5));
+    (void)state;
+    sicken(&s, 4, SICK_THROTTLED, 500);
+    run(&s, s.first, 20);
+    for (uint32_t round = 0; round < 5; round++) {
+        cluster_cut(s.c, s.first, s.next, true);
+        run(&s, s.first, 1);
+        cluster_cut(s.c, s.first, s.next, false);
+        run(&s, s.first, 3);
+        assert_prompt(&s, s.next);
+    }
+    finish(&s);
+}
+
 /* The preferred member is well whenever it does not lead. */
 static void a_leader_that_relapses_is_tried_less_and_less_often(void **state)
 {
@@ -319,6 +335,7 @@ int main(void)
         cmocka_unit_test(a_leader_on_a_slow_link_is_replaced_and_named),
         cmocka_unit_test(one_late_link_counts_like_a_cut),
         cmocka_unit_test(a_follower_on_a_slow_link_does_not_slow_writes_for_long),
+        cmocka_unit_test(missed_entries_are_fetched_while_a_sick_peer_is_sending),
         cmocka_unit_test(a_leader_that_relapses_is_tried_less_and_less_often),
         cmocka_unit_test(a_member_that_keeps_restarting_does_not_attract_the_leadership),
         cmocka_unit_test(a_slow_leader_is_replaced_unless_its_clients_are_the_reason),
