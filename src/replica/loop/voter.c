@@ -100,7 +100,7 @@ void voter_on_handshake(struct replica *r, int index, const struct message *m, s
         return;
     }
     if (recovery_has_forgotten(r, m->voted, m->met_log)) {
-        history_on_rollback(r, index);
+        history_on_rollback(r, index, m->voted);
         lose(r, index, m->met);
     } else if (m->met > r->incarnation) {
         renumber(r, m->met);

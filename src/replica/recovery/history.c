@@ -275,14 +275,14 @@ static bool conflict_is_reported(const struct replica *r, const struct summary *
 
 /* Has this member's history grown on the old disk, without the peer that remembers the newer one?
  * If that peer is behind and no digest can be compared, it may only lag, but nothing can show it.
- */
-static bool grew_on_old_disk(const struct replica *r, const struct summary *s)
+ * A batch from an incarnation up to the forgotten one is no sign of growth. */
+static bool grew_on_old_disk(const struct replica *r, const struct summary *s, uint64_t forgotten)
 {
     uint64_t own = machine_incarnation(r->machine, r->self);
     for (const struct last_batch *b = s->batches; b < s->batches + s->count; b++) {
         if (b->node == r->self)
-            return own > b->incarnation ||
-                   (own < b->incarnation && own == r->handshakes->first_start);
+            return own > max_u64(b->incarnation, forgotten) ||
+                   (own != b->incarnation && own == r->handshakes->first_start);
     }
     return false;
 }
@@ -338,7 +338,8 @@ static void compare(struct replica *r, int index, uint64_t start, const struct s
     bool matches = compared ? own == common.digest : min_u64(slot, s->applied.slot) == 0;
     bool likely = rollback_is_likely(r, r->era.configuration.members[index].node, s);
     bool inferred = complete && !matches &&
-                    (conflict_is_reported(r, s) || (peer->witness && grew_on_old_disk(r, s)));
+                    (conflict_is_reported(r, s) ||
+                     (peer->forgotten != 0 && grew_on_old_disk(r, s, peer->forgotten)));
     bool proven = shorter_has_more(r, s) || (compared && !matches && likely);
     bool disproven = compared && !peer->proven && common.slot == min_u64(slot, s->applied.slot);
     if (proven || inferred) {
@@ -347,7 +348,7 @@ static void compare(struct replica *r, int index, uint64_t start, const struct s
         release(r, index);
     } else if (complete && start == peer->start) {
         peer->matches = matches;
-        peer->witness &= !matches;
+        peer->forgotten = matches ? 0 : peer->forgotten;
         if (matches && (disproven || start > peer->conflict)) { /* or restarted with other data */
             peer->conflict = 0;
             peer->proven = false;
@@ -385,12 +386,12 @@ void history_compare(struct replica *r, int index, const struct message *m, stru
         doubt_on_rollback(r, self_index(r));
 }
 
-void history_on_rollback(struct replica *r, int witness)
+void history_on_rollback(struct replica *r, int witness, uint64_t forgotten)
 {
     if (r->metadata->voter_status != VOTER_INTACT)
         return;
     r->metadata->rollback = ROLLBACK_FOUND;
-    r->handshakes->histories[witness].witness = true;
+    r->handshakes->histories[witness].forgotten = forgotten;
 }
 
 bool history_is_behind(const struct replica *r, int index)

@@ -68,7 +68,7 @@ member_set voters_healthy(const struct replica *r, const struct configuration *c
 void history_compare(struct replica *r, int index, const struct message *message,
                      struct blob *payload);
 /* That peer has shown that this member has forgotten something. Call it before the vote is lost. */
-void history_on_rollback(struct replica *r, int witness);
+void history_on_rollback(struct replica *r, int witness, uint64_t forgotten);
 /* A member has started, so the histories of these peers must be compared again. */
 void history_recheck(struct replica *r, member_set peers);
 /* False if this message, which is no handshake, may belong to another history. */

@@ -57,11 +57,11 @@ struct peer_history {
     uint64_t start;  /* the highest incarnation that sent one */
     uint64_t latest; /* the incarnation that sent the latest; 0: none since a member started */
     enum rollback rollback;
-    uint64_t slot;     /* the last that it has applied */
-    uint64_t conflict; /* its highest incarnation whose history conflicts with this one; 0: none */
-    bool proven;       /* that conflict was found in a summary, and not inferred */
-    bool matches;      /* one history was a prefix of the other when they were last compared */
-    bool witness;      /* it has shown that this member's disk is an old one */
+    uint64_t slot;      /* the last that it has applied */
+    uint64_t conflict;  /* its highest incarnation whose history conflicts with this one; 0: none */
+    bool proven;        /* that conflict was found in a summary, and not inferred */
+    bool matches;       /* one history was a prefix of the other when they were last compared */
+    uint64_t forgotten; /* an incarnation that it has shown this member to have forgotten, or 0 */
     /* While it is unchecked: if nothing can be compared, it stays so until then. */
     uint64_t release_ns;
     uint64_t awaited;    /* while it is unchecked: its answer must cover this slot; 0: unset */

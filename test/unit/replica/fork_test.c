@@ -396,7 +396,7 @@ static void a_suspended_peer_cannot_fetch_during_a_rollback(void **state)
     struct replica *r = replica(run.old);
     struct message fetch = {MESSAGE_FETCH, .era = r->era.number};
     check(history_admits(r, peer, &fetch));
-    history_on_rollback(r, peer);
+    history_on_rollback(r, peer, r->incarnation);
     check(!history_admits(r, peer, &fetch));
     cluster_free(run.c);
 }
