@@ -104,6 +104,7 @@ struct sim_member {
     bool in_turn;            /* its fronts look at it */
     bool resumed;            /* after a pause, its fronts come first */
     bool stopped;            /* the replica says that it may be halted */
+    bool old_disk;           /* an earlier disk was put back since the last wipe */
     bool born;               /* a log and an identity were made on this disk */
     bool founded;            /* it knows durably with which disks the cluster began */
     bool lost;               /* its disk was wiped, damaged or restored, and it cannot vote yet */
@@ -270,7 +271,8 @@ bool sickness_begin(struct sim *sim);
 /* Lets the healthy members write, and judges their service. */
 enum sick_outcome sickness_watch(struct sim *sim);
 /* A member that is cut from the leader need not be served if no healthy voter reaches more members
- * than the leader does. It could then just as well be the sick one. */
+ * than the leader does; it could then just as well be the sick one. Only a voter counts that can
+ * take over: by a transfer, or elected by members that all reach each other. */
 bool sickness_excuses(const struct sim *sim, const struct sim_member *m,
                       const struct sim_member *leader);
 /* Ends all but the cuts of its links, and a pause. */

@@ -447,7 +447,7 @@ void member_boot(struct sim_member *m)
     m->life++;
     if (m->alone) /* the operator accepts the loss of what it lacks */
         m->first_slot = 0;
-    else if (!m->born)
+    else if (!m->born && !m->old_disk)
         m->first_slot = oracle_complete_at(sim->oracle, sim->now);
     if (sim->options.old > 0 && m->life > 1 && draw_percent(prng_of(m), 40))
         member_upgrade(m);
@@ -614,7 +614,7 @@ void member_wipe(struct sim_member *m)
         m->backup_life = m->life;
         m->mislaid = true;
     }
-    m->born = false;
+    m->born = m->old_disk = false;
     disk_wipe(&m->disk);
     m->identity.disk = prng_next(prng_of(m)) | 1;
     m->identity.log = 0;
@@ -629,6 +629,7 @@ void member_find(struct sim_member *m)
     m->lost_life = m->life;
     m->aged = m->born; /* somebody may hold its start on the empty disk for one with a vote */
     m->first_slot = 0;
+    m->old_disk = true;
     disk_copy(&m->disk, &m->backup);
 }
 
@@ -638,6 +639,7 @@ void member_restore(struct sim_member *m)
     lose(m);
     m->aged = true;
     m->first_slot = 0;
+    m->old_disk = true;
     disk_copy(&m->disk, &m->backup);
 }
 

@@ -165,12 +165,28 @@ void sickness_cure(struct sim_member *m)
 
 /* --- The demand ------------------------------------------------------------------------------ */
 
+static bool cut_between(const struct sim *sim, uint32_t a, uint32_t b)
+{
+    return sim->links[a][b].cut || sim->links[b][a].cut;
+}
+
+/* Could these members agree to ignore the leader? */
+static bool connected_quorum(const struct sim *sim, uint32_t members)
+{
+    for (uint32_t a = 0; a < sim->options.members; a++) {
+        for (uint32_t b = 0; b < a; b++) {
+            if ((members >> a & members >> b & 1) != 0 && cut_between(sim, a, b))
+                return false;
+        }
+    }
+    return machines_decide(sim, members);
+}
+
 static uint32_t reach_of(const struct sim *sim, uint32_t place)
 {
     uint32_t reach = 0;
     for (uint32_t i = 0; i < sim->options.members; i++)
-        reach += member_belongs(&sim->members[i]) && !sim->links[place][i].cut &&
-                 !sim->links[i][place].cut &&
+        reach += member_belongs(&sim->members[i]) && !cut_between(sim, place, i) &&
                  (member_works(&sim->members[i]) || sim->members[i].sickness != SICK_NONE);
     return reach;
 }
@@ -179,10 +195,13 @@ bool sickness_excuses(const struct sim *sim, const struct sim_member *m,
                       const struct sim_member *leader)
 {
     uint32_t voters = machines_healthy(sim) & machines_voting(sim);
-    if (!sim->links[m->place][leader->place].cut && !sim->links[leader->place][m->place].cut)
+    bool transfers = leader->level == 0 || leader->level >= REPORT_LEVEL;
+    bool replaceable = connected_quorum(sim, voters & ~(1U << leader->place));
+    if (!cut_between(sim, m->place, leader->place))
         return false;
     for (uint32_t i = 0; i < sim->options.members; i++) {
-        if ((voters >> i & 1) != 0 && reach_of(sim, i) > reach_of(sim, leader->place))
+        if ((voters >> i & 1) != 0 && reach_of(sim, i) > reach_of(sim, leader->place) &&
+            (replaceable || (transfers && !cut_between(sim, i, leader->place))))
             return false;
     }
     return true;
