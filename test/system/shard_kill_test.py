@@ -23,6 +23,10 @@ from proxy import Proxy
 PREFIX = b"h/"  # of clients.Client
 
 
+def after_watch(_request, earlier):
+    return "Watch" in earlier
+
+
 def after_freeze(_request, earlier):
     return "Freeze" in earlier
 
@@ -30,7 +34,7 @@ def after_freeze(_request, earlier):
 # The mover's calls to the source, and whether the move is decided by then.
 STEPS = {
     "after RECEIVE": (("before", "Watch"), False),
-    "while copying": (("after", "Leases"), False),
+    "while copying": (("after", "Leases", after_watch), False),
     "before FREEZE": (("before", "Freeze"), False),
     "after FREEZE": (("after", "Freeze"), False),
     "while draining": (("after", "Leases", after_freeze), False),
