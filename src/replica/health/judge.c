@@ -31,7 +31,8 @@ struct record {
 
 struct health {
     uint64_t judged_ns;
-    uint16_t leader; /* the last one that was known at a round */
+    uint64_t blocked_until; /* a slow apply explains delays and silence until then */
+    uint16_t leader;        /* the last one that was known at a round */
     member_set outdone;
     member_set better; /* than this member, if it is outdone */
     struct record of[MEMBERS_MAX];
@@ -71,6 +72,11 @@ void health_on_reconfigured(struct replica *r)
     }
     probes_reset(r);
     r->sick = 0;
+}
+
+void health_on_slow_apply(struct replica *r)
+{
+    r->health->blocked_until = replica_now(r) + 2 * health_period(r);
 }
 
 /* --- Costs ----------------------------------------------------------------------------------- */
@@ -225,12 +231,13 @@ static void weigh(struct replica *r, uint32_t index, uint64_t gap, uint64_t elap
 {
     struct record *record = &r->health->of[index];
     uint64_t period = health_period(r);
-    if (gap == 0) {
+    bool hung = disk_wait(r, index) >= period;
+    if (gap == 0 || (replica_now(r) < r->health->blocked_until && !hung)) {
         record->evidence_ns = beyond(record->evidence_ns, elapsed / 4);
         return;
     }
     record->evidence_ns += elapsed / 100 * min_u64(gap / (period / 500 + 1), 100);
-    if (disk_wait(r, index) >= health_period(r))
+    if (hung)
         record->evidence_ns = max_u64(record->evidence_ns, EVIDENCE_MIN * period);
     record->evidence_ns = min_u64(record->evidence_ns, EVIDENCE_MAX * period);
 }
@@ -308,6 +315,8 @@ bool health_tick(struct replica *r, uint64_t now)
     struct survey survey;
     if (!probes_measure(r, now))
         return false;
+    if (engine_excused_silence(r->engine) > 0)
+        health_on_slow_apply(r);
     survey_take(r, now, &survey);
     r->sick = r->health->outdone = r->health->better = 0;
     for (uint32_t i = 0; i < r->era.configuration.count; i++)

@@ -8,6 +8,7 @@
 #include "replica/loop/loop.h"
 
 #include "replica/clock/clock.h"
+#include "replica/health/health.h"
 
 /* 20 times what deleting a key takes on an idle core. */
 #define KEY_ALLOWANCE_NS 4000u
@@ -92,6 +93,7 @@ void slow_after_step(struct replica *r)
     if (took < BLOCKED_MIN_NS)
         return;
     slow->pending.blocked = true;
+    health_on_slow_apply(r);
     expect_silence(r, machine_slot(r->machine), PEER_FACTOR * took);
     if (took >= CREDIT_MIN_NS)
         postpone_expiries(r, took);
