@@ -451,7 +451,7 @@ static void find_quota(const struct view *view, struct cluster_verdict *verdict)
 void verdict_find(const struct view *view, struct cluster_verdict *verdict)
 {
     static void (*const checks[])(const struct view *, uint32_t, struct cluster_verdict *) = {
-        find_disk, find_speed, find_state, find_doubt, find_clock, find_log};
+        find_disk, find_state, find_speed, find_doubt, find_clock, find_log};
     for (uint32_t i = 0; i < view->configuration->count; i++) {
         verdict->differing |= has_diverged(view, i) ? PLACE(i) : 0;
         if (view->members[i].reported && view->members[i].report.abandoned)

@@ -181,7 +181,8 @@ def notifies(run, check):
     for member in others:
         member.start()
     heard_until("READY=1")
-    check.equal("when it says that it is ready, it serves", cluster.http_get(first.client_url + "/health", 30)[0], 200)
+    # /health reports no leader for a moment, when a new cluster raises its version after the last member has started.
+    check.equal("when it says that it is ready, it serves", cluster.http_get(first.client_url + "/readyz", 30)[0], 200)
     process.terminate()
     heard_until("STOPPING=1")
 
