@@ -10,6 +10,9 @@
 /* An answer waits behind other messages on a slow link. When this many bytes have arrived without
  * it, the request was lost. */
 #define BYTES_BEFORE_ANSWER_MAX (UINT64_C(2) * ENTRY_BYTES_MAX)
+/* A link that carries less than this in so long is not worth waiting for. */
+#define TRICKLE_BYTES 32768
+#define TRICKLE_NS (10 * SECOND)
 
 struct fetch {
     uint16_t from; /* NODE_NONE: nothing is being fetched */
@@ -19,6 +22,7 @@ struct fetch {
     uint64_t deadline;   /* then the fetch ends, and the engine asks again */
     bool held;           /* the next request waits for this member's disk */
     uint64_t link_bytes; /* received from the source when the deadline first passed */
+    uint64_t link_ns;    /* when that was */
 };
 
 struct catchup {
@@ -231,8 +235,13 @@ static bool fetch_may_be_arriving(struct replica *r)
 {
     struct fetch *f = &r->catchup->fetch;
     uint64_t received = links_state(r, f->from).bytes_received;
-    f->link_bytes = min_u64(f->link_bytes, received);
+    if (received < f->link_bytes) {
+        f->link_bytes = received;
+        f->link_ns = replica_now(r);
+    }
+    uint64_t expected = (replica_now(r) - f->link_ns) / TRICKLE_NS * TRICKLE_BYTES;
     return links_receiving(r, f->from, CATCHUP_TIMEOUT_NS) &&
+           received - f->link_bytes >= expected &&
            received - f->link_bytes < BYTES_BEFORE_ANSWER_MAX;
 }
 
