@@ -688,7 +688,10 @@ void member_note(struct sim_member *m)
     bool abandoned = r->metadata->rollback == ROLLBACK_ABANDONED; /* after another's rollback */
     if (!m->lost && !m->aged && !abandoned &&
         (r->metadata->voter_status == VOTER_LOST || recalled) && members_vote(r)) {
-        if (m->voted && m->lost_life == 0 && !m->boot_struck)
+        /* A full list of incarnations may have dropped the one that a silent peer remembers. That
+         * looks exactly like an old disk, and the safe answer is to recover. */
+        bool overflowed = r->metadata->incarnations_count == INCARNATIONS_MAX;
+        if (m->voted && m->lost_life == 0 && !m->boot_struck && !overflowed)
             sim_violation(m->sim, "boot", "member %u has forgotten its vote, and its disk is sound",
                           m->place + 1);
         m->lost = true;

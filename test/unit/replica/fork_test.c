@@ -9,6 +9,7 @@
 
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #define SEEDS 40
 #define WRITES_MAX 2000
@@ -406,8 +407,10 @@ static void with_seeds(void **state)
     void (*const *scenario)(uint64_t seed) = *state;
     const char *one = getenv("SYNOD_FORK_SEED");
     const char *many = getenv("SYNOD_FORK_SEEDS");
+    const char *level = getenv("SYNOD_TEST_LEVEL");
+    uint64_t seeds = level != NULL && strcmp(level, "quick") == 0 ? SEEDS / 5 : SEEDS;
     uint64_t first = one != NULL ? strtoull(one, NULL, 10) : 1;
-    uint64_t count = many != NULL ? strtoull(many, NULL, 10) : one != NULL ? 1 : SEEDS;
+    uint64_t count = many != NULL ? strtoull(many, NULL, 10) : one != NULL ? 1 : seeds;
     for (uint64_t seed = first; seed < first + count; seed++) {
         (*scenario)(seed);
         cluster_free(run.c);
