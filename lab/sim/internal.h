@@ -201,7 +201,8 @@ struct sick {
     uint64_t drained_ns; /* when throttled links will have sent what they held at the cure */
     uint64_t served_ns;  /* when they had first been steady for long enough; 0: not yet */
     bool long_run;
-    uint32_t ticks; /* since then */
+    uint32_t starved; /* a bit for each machine that has had that sickness */
+    uint32_t ticks;   /* since then */
     uint32_t unsteady_ticks;
     const struct sim_member *leader;
     struct ballot ballot;

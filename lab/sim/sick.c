@@ -37,6 +37,11 @@ bool sim_sick(const struct sim *sim)
     return sim->nemesis.phase == PHASE_SICKNESS;
 }
 
+bool sim_was_starved(const struct sim *sim, uint32_t place)
+{
+    return (sim->sick.starved >> place & 1) != 0;
+}
+
 /* --- Falling sick ---------------------------------------------------------------------------- */
 
 static void starve(void *owner, uint64_t argument)
@@ -45,6 +50,7 @@ static void starve(void *owner, uint64_t argument)
     (void)argument;
     if (m->sickness != SICK_STARVED)
         return;
+    m->sim->sick.starved |= 1U << m->place;
     uint64_t percent = m->paused ? 3 : 97;
     sim_at(m->sim, m->sim->now + m->severity / 100 * percent, starve, m, 0);
     if (m->paused)

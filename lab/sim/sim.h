@@ -73,6 +73,8 @@ struct replica *sim_replica(struct sim *sim, uint32_t place);
 bool sim_paused(const struct sim *sim, uint32_t place);
 /* True while a minority is kept sick. A reconfiguration would then count as a change of leader. */
 bool sim_sick(const struct sim *sim);
+/* True once that member has been starved of CPU, which pauses it again and again. */
+bool sim_was_starved(const struct sim *sim, uint32_t place);
 /* The time that all members together have spent in slow applies. */
 uint64_t sim_blocked_ns(const struct sim *sim);
 /* The true time at which that member acts: in the rest of a slow step, the end of its apply. */

@@ -312,6 +312,7 @@ void tree_link_check(struct tree_link *link, const struct machine *machine)
     bool late =
         link->heard_ns > s->touched_ns &&
         sim_now(link->oracle->sim) - link->heard_ns > own->timeout_ms * WORKLOAD_MS / 8 * 7 &&
-        link->oracle->w->options->pause == 0 && sim_blocked_ns(link->oracle->sim) == 0;
+        link->oracle->w->options->pause == 0 && sim_blocked_ns(link->oracle->sim) == 0 &&
+        !sim_was_starved(link->oracle->sim, link->place);
     require(link, !late, "session", "what it sends neither keeps it alive nor ends the connection");
 }
