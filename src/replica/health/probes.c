@@ -191,13 +191,23 @@ bool probes_measure(struct replica *r, uint64_t now)
     return true;
 }
 
-/* Distance is no sickness, and neither is jitter of up to the distance. */
+static uint64_t farthest_voter(const struct replica *r)
+{
+    member_set voters = configuration_voters(&r->era.configuration);
+    uint64_t longest = 0;
+    for (uint32_t i = 0; i < r->era.configuration.count; i++)
+        longest = max_u64(longest, (voters >> i & 1) * r->probes->peers[i].usual_ns);
+    return longest;
+}
+
+/* Distance is no sickness, and neither is jitter of up to the distance. Nor is an answer late if it
+ * comes before that of a distant voter would. */
 static void measure_round_trip(const struct replica *r, struct probed_peer *peer, uint64_t sample)
 {
     uint64_t period = health_period(r);
     uint64_t risen = peer->usual_ns != 0 ? peer->usual_ns + period / USUAL_RISE_DIVISOR : sample;
     peer->usual_ns = min_u64(min_u64(sample, risen), period / 4) | 1;
-    peer->delay_ns = sample - min_u64(sample, 2 * peer->usual_ns);
+    peer->delay_ns = sample - min_u64(sample, max_u64(2 * peer->usual_ns, farthest_voter(r)));
 }
 
 /* --- Sending and receiving ------------------------------------------------------------------- */

@@ -306,6 +306,18 @@ static void a_distant_leader_stays(void **state)
     finish(&s);
 }
 
+static void jitter_below_the_distance_of_a_voter_is_no_sickness(void **state)
+{
+    static const char *const regions[] = {"dublin", "dublin", "tokyo"};
+    struct scene s = begin_in(cluster_new_far(regions, 3, 3, 0, 0));
+    (void)state;
+    s.sim->options.delay_ns = 15 * MS;
+    run(&s, 1, 60);
+    assert_int_equal(health_outdone(cluster_replica(s.c, 0)), 0);
+    assert_int_equal(s.changes, 0);
+    finish(&s);
+}
+
 static void a_malformed_probe_is_dropped(void **state)
 {
     static const uint8_t probe[] = {1, 9, 0xe8, 7, 0,    2,    99,   0, 3,
@@ -342,6 +354,7 @@ int main(void)
         cmocka_unit_test(disks_that_are_all_slow_change_no_leader),
         cmocka_unit_test(links_that_are_all_overloaded_change_no_leader),
         cmocka_unit_test(a_distant_leader_stays),
+        cmocka_unit_test(jitter_below_the_distance_of_a_voter_is_no_sickness),
         cmocka_unit_test(a_malformed_probe_is_dropped),
     };
     for (uint32_t i = 0; engines_all[i] != NULL; i++) {
