@@ -2,7 +2,7 @@
 # the architecture lets it include, so a forbidden call fails to link as well. The modules of lab/ are what proves it,
 # and a program of its own.
 cmake_minimum_required(VERSION 3.25)
-project(synod VERSION 0.3.0 LANGUAGES C)
+project(synod VERSION 0.4.0 LANGUAGES C)
 
 set(CMAKE_C_STANDARD 17)
 set(CMAKE_C_STANDARD_REQUIRED ON)
@@ -161,7 +161,12 @@ synod_module(proxy src/proxy synod_front_synod synod_client synod_world)
 synod_module(cli src/cli synod_proxy synod_terminal synod_client synod_plan synod_member)
 target_link_libraries(synod_cli PUBLIC PkgConfig::YAML ${RESOLV_LIBRARIES}) # for --config-file and --discovery-srv
 target_link_libraries(synod_cli PUBLIC PkgConfig::ZLIB ${SNAPPY_LINK}) # for ZooKeeper's compressed snapshots
-add_executable(synod src/cli/main.c)
+# The commit has a file of its own, so a new commit costs only a link.
+set(commit_source ${PROJECT_BINARY_DIR}/embedded/commit.c)
+add_custom_target(commit BYPRODUCTS ${commit_source} VERBATIM
+    COMMAND ${CMAKE_COMMAND} -DSOURCE=${commit_source} -P ${PROJECT_SOURCE_DIR}/script/commit.cmake)
+add_executable(synod src/cli/main.c ${commit_source})
+add_dependencies(synod commit)
 target_link_libraries(synod PRIVATE synod_cli)
 
 add_compile_options(-fno-lto) # what follows is not part of the program

@@ -10,16 +10,24 @@
 #include <limits.h>
 #include <unistd.h>
 
+extern const char synod_commit[]; /* from script/commit.cmake; empty if unknown */
+
+/* Scripts compare the output of `synod version` with a release, so only the flag adds the commit.
+ */
 static enum exit_code version(struct options *options)
 {
     (void)options;
-    printf("synod %s\n", SYNOD_VERSION);
+    if (cli_arguments[1][0] == '-' && synod_commit[0] != '\0')
+        printf("synod %s+%s\n", SYNOD_VERSION, synod_commit);
+    else
+        printf("synod %s\n", SYNOD_VERSION);
     return EXIT_CODE_OK;
 }
 
 static int help(int argc, char **argv);
 
-static const struct options_spec version_spec = {"version", .summary = "print the version"};
+static const struct options_spec version_spec = {
+    "version", .summary = "print the version; `synod --version` adds the commit"};
 static const struct options_spec help_spec = {"help", .summary = "show help for a command"};
 static const struct subcommand cmd_version = {&version_spec, .run = version};
 static const struct subcommand cmd_help = {&help_spec, .main = help};

@@ -5,6 +5,7 @@
 #include "monitor/compare.h"
 #include "monitor/shards.h"
 #include "monitor/verdict.h"
+#include "quorum/releases.h"
 #include "service/consul/census.h"
 #include "service/consul/local/consul.h"
 
@@ -496,6 +497,9 @@ void monitor_document(struct monitor *m, const struct monitor_question *question
     json_object_set_new(document, "cluster", id(m->status.cluster));
     json_object_set_new(document, "member", id(m->status.member));
     json_object_set_new(document, "version", string(SYNOD_VERSION));
+    uint16_t cluster_version = machine_era(replica_machine(m->config.replica))->level;
+    json_object_set_new(document, "cluster_version", number(cluster_version));
+    json_object_set_new(document, "oldest_release", string(oldest_release(cluster_version)));
     json_object_set_new(document, "era", number(agreement.era));
     json_object_set_new(document, "engine", string(agreement.engine));
     json_object_set_new(document, "quorums", string(agreement.quorums));

@@ -28,6 +28,7 @@ static const struct options_spec spec = {
         "  SYNC P99   disk sync latency over the last minute\n"
         "  AGE        how stale its state may be (with --max-staleness)\n"
         "  VERSION    its Synod version\n\n"
+        "The cluster version limits a rollback: releases before the one shown cannot run.\n"
         "Columns that do not fit are omitted; --json includes everything. Every member also\n"
         "serves this information as a web dashboard at its client URL.\n"
         "Exit codes: 0 healthy, 1 degraded, 2 usage error, 3 no quorum or no leader, 4 no\n"

@@ -146,6 +146,17 @@ static void print_members(const json_t *members, const json_t *answers, FILE *ou
     fputc('\n', out);
 }
 
+/* Members before 0.4 do not report it. */
+static void print_cluster_version(const json_t *document, FILE *out)
+{
+    char line[160];
+    if (json_object_get(document, "cluster_version") == NULL)
+        return;
+    snprintf(line, sizeof line, "Cluster version: %.0f (oldest release that can run: %s)",
+             figure(document, "cluster_version"), survey_text(document, "oldest_release"));
+    print_wrapped(out, "", line);
+}
+
 /* Of the member that has compressed the most; nothing if none has. */
 static void print_compression(const json_t *members, FILE *out)
 {
@@ -274,6 +285,7 @@ void survey_print(struct survey *survey, FILE *out)
     bool coloured = terminal_unicode() && getenv("NO_COLOR") == NULL;
     if (members != NULL)
         print_members(members, survey->answers, out);
+    print_cluster_version(survey->best, out);
     print_compression(members, out);
     shards_print(shards, COLUMNS, out);
     print_findings(json_object_get(shards, "findings"), out);

@@ -197,12 +197,27 @@ void survey_take(struct survey *survey, struct session *session)
         split_report(json_object_get(survey->best, "verdict"), survey->split[0], survey->split[1]);
 }
 
+static json_int_t cluster_version(const json_t *document)
+{
+    return json_integer_value(json_object_get(document, "cluster_version"));
+}
+
+/* The best answer may come from a member that lags, or whose release does not report this. */
+static void take_cluster_version(json_t *best, const json_t *answer)
+{
+    if (cluster_version(answer) <= cluster_version(best))
+        return;
+    json_object_set(best, "cluster_version", json_object_get(answer, "cluster_version"));
+    json_object_set(best, "oldest_release", json_object_get(answer, "oldest_release"));
+}
+
 json_t *survey_document(struct survey *survey)
 {
     json_t *member;
     for (size_t i = 0; (member = member_at(survey->best, i)) != NULL; i++) {
         json_t *own = survey_member(answer_of(survey, member), survey_text(member, "id"));
         json_object_set(member, "report", json_object_get(own, "report"));
+        take_cluster_version(survey->best, answer_of(survey, member));
     }
     json_object_set(survey->best, "unanswered", survey->unanswered);
     return survey->best;

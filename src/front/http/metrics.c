@@ -2,6 +2,7 @@
  * names for consensus, the log and the process. doc/operations/metrics.md says how to read each,
  * and a test keeps that page complete. */
 #include "front/http/internal.h"
+#include "quorum/releases.h"
 #include "service/kv/local/lessor.h"
 #include "service/stream/read.h"
 
@@ -74,6 +75,10 @@ static void write_members(const struct replica_status *status, struct machine *m
         out, "synod_era",
         "Configuration number; increases with each change of members, quorums or algorithm.",
         era->number);
+    metric_gauge(out, "synod_cluster_version",
+                 "The cluster version; rises with the first use of a new feature.", era->level);
+    metric_info(out, "synod_oldest_release", "The oldest release that can run in this cluster.",
+                "release", oldest_release(era->level));
     metric_head(out, METRIC_GAUGE, "synod_members", "Members of the cluster.");
     metric_sample(out, "synod_members", "role=\"voter\"", voters);
     metric_sample(out, "synod_members", "role=\"learner\"", members->count - voters);

@@ -121,7 +121,10 @@ function showCluster() {
   }).sort((a, b) => a.name.localeCompare(b.name, "en", {numeric: true}));
   const mute = members.filter(member => !answerOf(member)).map(member => member.name);
   const versions = new Set(members.flatMap(member => member.report?.version ?? []));
-  fill($("about"), `${shown.engine} · ${shown.quorums} · version ${[...versions].join(", ")}`);
+  const {cluster_version, oldest_release} = members.map(answerOf).reduce(  // members before 0.4 do not report them
+    (best, answer) => answer?.cluster_version > (best.cluster_version ?? 0) ? answer : best, shown);
+  fill($("about"), `${shown.engine} · ${shown.quorums} · version ${[...versions].join(", ")}`,
+    cluster_version ? ` · cluster version ${cluster_version} (oldest release that can run: ${oldest_release})` : "");
   fill($("source"), `Reported by ${selfOf(shown)?.name ?? shown.member} at ${shownAt.toLocaleTimeString("en-GB")}. `,
     mute.length ? `This browser cannot reach ${mute.join(", ")}.` : "This browser can reach all members.",
     mute.length && shown.verdict.health == "unavailable" ? " If they are running, check their own dashboards." : "");
