@@ -16,6 +16,8 @@
 #define RESET_EARLY_NS SECOND /* a call that has waited longer may be cancelled freely */
 #define ACKS_WAITING_MAX 1000U
 #define SETTINGS_ENTRIES_MAX 32U
+/* After the keepalive timeout, so that a loop that was stalled reads the answer first. */
+#define KEEPALIVE_GRACE_MS 10
 
 /* --- Abuse ------------------------------------------------------------------------------------*/
 
@@ -65,6 +67,53 @@ static void log_http2_error(struct http2 *http2, const char *error)
     struct text fields = text_of(line, sizeof line);
     describe_text(&fields, "error", bytes_text(error));
     limit_log_socket(http2->socket, LIMIT_PROTOCOL, line);
+}
+
+/* --- Keepalive --------------------------------------------------------------------------------*/
+
+/* The pings of http2_ping carry zeros. */
+static const uint8_t keepalive_payload[8] = {1};
+
+static void keepalive_restart(struct http2 *http2)
+{
+    struct io_thread *io = http2->socket->io;
+    http2->heard_ms = uv_now(io->loop);
+    http2->silence = SILENCE_NONE;
+    timer_set(&io->timers, &http2->keepalive, io->front->config.keepalive_interval_ms);
+}
+
+/* The client has sent something, or has taken output that had to wait. */
+static void keepalive_heard(struct front_socket *socket)
+{
+    struct http2 *http2 = socket->state;
+    http2->heard_ms = uv_now(socket->io->loop);
+    if (http2->silence != SILENCE_NONE)
+        keepalive_restart(http2);
+}
+
+static void on_keepalive(struct timer *timer)
+{
+    struct http2 *http2 = container_of(timer, struct http2, keepalive);
+    struct front_socket *socket = http2->socket;
+    struct io_thread *io = socket->io;
+    const struct front_config *config = &io->front->config;
+    uint64_t silent_ms = uv_now(io->loop) - http2->heard_ms;
+    if (socket->stream.writing || io->waiting) {
+        keepalive_restart(http2); /* the socket is not being read, so silence proves nothing */
+    } else if (silent_ms < config->keepalive_interval_ms) {
+        timer_set(&io->timers, timer, config->keepalive_interval_ms - silent_ms);
+    } else if (http2->silence == SILENCE_NONE) {
+        http2->silence = SILENCE_PINGED;
+        (void)nghttp2_submit_ping(http2->nghttp2, NGHTTP2_FLAG_NONE, keepalive_payload);
+        front_socket_touch(socket);
+        timer_set(&io->timers, timer, config->keepalive_timeout_ms);
+    } else if (http2->silence == SILENCE_PINGED) {
+        http2->silence = SILENCE_OVERDUE;
+        timer_set(&io->timers, timer, KEEPALIVE_GRACE_MS);
+    } else {
+        limit_log_socket(socket, LIMIT_KEEPALIVE, "");
+        front_socket_close(socket);
+    }
 }
 
 /* --- Callbacks: what came in ------------------------------------------------------------------*/
@@ -140,12 +189,24 @@ static int on_frame(nghttp2_session *nghttp2, const nghttp2_frame *frame, void *
     case NGHTTP2_PING:
         if (!(frame->hd.flags & NGHTTP2_FLAG_ACK))
             charge(http2, &http2->pings);
-        else
+        else if (frame->ping.opaque_data[0] != keepalive_payload[0])
             on_alive(http2);
         break;
     default:
         break;
     }
+    return 0;
+}
+
+/* When grpc-go closes a connection, its GOAWAY names its own last stream instead of the server's.
+ * nghttp2 would answer with PROTOCOL_ERROR, but keeps the code of an earlier termination. */
+static int on_invalid_frame(nghttp2_session *nghttp2, const nghttp2_frame *frame, int error,
+                            void *user)
+{
+    (void)error;
+    (void)user;
+    if (frame->hd.type == NGHTTP2_GOAWAY && frame->hd.stream_id == 0)
+        (void)nghttp2_session_terminate_session(nghttp2, NGHTTP2_NO_ERROR);
     return 0;
 }
 
@@ -278,6 +339,7 @@ static void set_callbacks(nghttp2_session_callbacks *callbacks)
     nghttp2_session_callbacks_set_on_begin_headers_callback(callbacks, on_begin_headers);
     nghttp2_session_callbacks_set_on_header_callback(callbacks, on_header);
     nghttp2_session_callbacks_set_on_frame_recv_callback(callbacks, on_frame);
+    nghttp2_session_callbacks_set_on_invalid_frame_recv_callback(callbacks, on_invalid_frame);
     nghttp2_session_callbacks_set_on_data_chunk_recv_callback(callbacks, on_data);
     nghttp2_session_callbacks_set_on_stream_close_callback(callbacks, on_stream_close);
     nghttp2_session_callbacks_set_send_data_callback(callbacks, on_send_data);
@@ -336,6 +398,8 @@ static void http2_open(struct front_socket *socket)
     http2->bucket_ms = uv_now(io->loop);
     buffer_init(&http2->fields, io->mem, (size_t)2 * HEADER_BYTES_MAX);
     list_init(&http2->pinged);
+    timer_init(&http2->keepalive, on_keepalive);
+    keepalive_restart(http2);
     create_session(http2);
     nghttp2_settings_entry settings[] = {
         {NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS, io->front->config.streams_max},
@@ -350,6 +414,7 @@ static void http2_open(struct front_socket *socket)
 static void http2_close(struct front_socket *socket)
 {
     struct http2 *http2 = socket->state;
+    timer_clear(&socket->io->timers, &http2->keepalive);
     nghttp2_session_del(http2->nghttp2);
     session_memory_close(&http2->memory);
     buffer_release(&http2->fields);
@@ -359,6 +424,7 @@ static void http2_close(struct front_socket *socket)
 static void http2_input(struct front_socket *socket, struct bytes bytes)
 {
     struct http2 *http2 = socket->state;
+    keepalive_heard(socket);
     ssize_t taken = nghttp2_session_mem_recv(http2->nghttp2, bytes.data, bytes.size);
     if (taken < 0)
         log_http2_error(http2, nghttp2_strerror((int)taken));
@@ -428,6 +494,7 @@ static const struct transport http2_transport = {.recognize = http2_recognize,
                                                  .output = http2_output,
                                                  .close = http2_close,
                                                  .check_uploads = http2_check_uploads,
-                                                 .stop = http2_stop};
+                                                 .stop = http2_stop,
+                                                 .written = keepalive_heard};
 
 const struct transport *const http_transports[] = {&http2_transport, &http1_transport, NULL};

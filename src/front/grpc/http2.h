@@ -37,6 +37,12 @@ void session_memory_close(struct session_memory *memory);
 
 /* --- Connections (http2.c) ---------------------------------------------------------------------*/
 
+enum silence {
+    SILENCE_NONE,
+    SILENCE_PINGED,  /* a keepalive ping is unanswered */
+    SILENCE_OVERDUE, /* and its timeout has passed */
+};
+
 struct http2 {
     struct front_socket *socket;
     nghttp2_session *nghttp2;
@@ -46,6 +52,9 @@ struct http2 {
     uint64_t bucket_ms;   /* when the allowances were last refilled */
     uint32_t resets;      /* the allowances that are left */
     uint32_t pings;
+    struct timer keepalive;
+    uint64_t heard_ms; /* the client's last sign of life */
+    enum silence silence;
     bool abused; /* an allowance ran out */
 };
 

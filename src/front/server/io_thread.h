@@ -103,6 +103,7 @@ enum limit {
     LIMIT_PIPELINE,
     LIMIT_RESETS,
     LIMIT_PINGS,
+    LIMIT_KEEPALIVE,
     LIMIT_PROTOCOL,
     LIMITS,
 };

@@ -31,6 +31,8 @@ static const struct {
                                        "right after starting them"},
     [LIMIT_PINGS] = {"pings", "closed a client connection: it sent too many pings; raise the "
                               "client's keepalive interval"},
+    [LIMIT_KEEPALIVE] = {"keepalive", "closed a client connection: the client did not answer a "
+                                      "keepalive ping in time"},
     [LIMIT_PROTOCOL] = {"http2", "closed a client connection: it broke a rule or limit of HTTP/2"},
 };
 

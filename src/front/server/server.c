@@ -197,6 +197,8 @@ static void config_complete(struct front_config *config)
     config->connections_max = (uint32_t)or_else(config->connections_max, 16384);
     config->progress_interval_ns = or_else(config->progress_interval_ns, 600 * SECOND);
     config->leaderless_ns_max = or_else(config->leaderless_ns_max, 3 * SECOND);
+    config->keepalive_interval_ms = or_else(config->keepalive_interval_ms, 7200000);
+    config->keepalive_timeout_ms = or_else(config->keepalive_timeout_ms, 20000);
     config->input_bytes_max = or_else(config->input_bytes_max, 256 * MIB);
     config->upload_stall_ms = or_else(config->upload_stall_ms, 15000);
     config->output_bytes_max = or_else(config->output_bytes_max, output_bytes(config->replica));

@@ -193,17 +193,19 @@ struct front_config {
     struct net_tls *tls;                    /* borrowed; NULL: no TLS */
     const struct net_tls *members_tls;      /* only for the certificate expiry metric; or NULL */
     /* Zero selects the default, which ends each comment. */
-    uint64_t request_bytes_max;    /* of a write; 1.5 MiB */
-    uint32_t txn_ops_max;          /* 128 */
-    uint32_t streams_max;          /* concurrent calls on a connection; 65536 */
-    uint32_t connections_max;      /* 16384 */
-    uint64_t progress_interval_ns; /* between notifications to idle watches; 10 minutes */
-    uint64_t leaderless_ns_max;    /* until calls that require a leader fail; 3 seconds */
-    uint64_t input_bytes_max;      /* the input budget; 256 MiB */
-    uint64_t upload_stall_ms;      /* an unfinished request expires after this silence; 15 s */
-    uint64_t output_bytes_max;     /* the output budget; 1/16 of the quota, from 16 to 256 MiB */
-    uint64_t token_ttl_s;          /* of an unused token; 300 */
-    const struct jwt *jwt;         /* NULL: simple tokens */
+    uint64_t request_bytes_max;     /* of a write; 1.5 MiB */
+    uint32_t txn_ops_max;           /* 128 */
+    uint32_t streams_max;           /* concurrent calls on a connection; 65536 */
+    uint32_t connections_max;       /* 16384 */
+    uint64_t progress_interval_ns;  /* between notifications to idle watches; 10 minutes */
+    uint64_t leaderless_ns_max;     /* until calls that require a leader fail; 3 seconds */
+    uint64_t input_bytes_max;       /* the input budget; 256 MiB */
+    uint64_t upload_stall_ms;       /* an unfinished request expires after this silence; 15 s */
+    uint64_t output_bytes_max;      /* the output budget; 1/16 of the quota, from 16 to 256 MiB */
+    uint64_t keepalive_interval_ms; /* a silent HTTP/2 client is pinged after this; 2 hours */
+    uint64_t keepalive_timeout_ms;  /* and dropped after this much more silence; 20 s */
+    uint64_t token_ttl_s;           /* of an unused token; 300 */
+    const struct jwt *jwt;          /* NULL: simple tokens */
     enum audit_mode audit;
     bool no_gateway;        /* disables the API's JSON gateway */
     uint32_t bcrypt_cost;   /* of new passwords; 10 */

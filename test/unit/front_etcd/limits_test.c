@@ -313,6 +313,62 @@ static void a_ping_flood_is_logged(void **state)
     rig_close(rig);
 }
 
+static void await_keepalive_check(struct rig *rig, const struct http2 *http2)
+{
+    uint64_t due = http2->keepalive.item.key;
+    while (!list_empty(&rig->io->sockets) && http2->keepalive.item.key == due)
+        uv_run(&rig->loop, UV_RUN_NOWAIT);
+}
+
+static void only_a_client_that_ignores_keepalive_pings_is_dropped(void **state)
+{
+    (void)state;
+    struct rig *rig =
+        open_logged((struct front_config){.keepalive_interval_ms = 5, .keepalive_timeout_ms = 5});
+    struct buffer unanswered;
+    buffer_init(&unanswered, fake_mem(), 4096);
+    rig_begin(rig, "/etcdserverpb.Watch/Watch", NULL, NULL);
+    rig_turn(rig);
+    const struct http2 *http2 = rig->socket->state;
+    for (int i = 0; i < 10; i++) {
+        await_keepalive_check(rig, http2);
+        rig_turn(rig);
+        assert_int_equal(http2->silence, SILENCE_NONE);
+    }
+    assert_string_equal(logged, "");
+    for (int i = 0; i < 10 && !list_empty(&rig->io->sockets); i++) {
+        front_socket_flush(rig->socket);
+        rig->socket->stream.writing = false; /* the kernel took it at once */
+        front_socket_take(rig->socket, &unanswered);
+        await_keepalive_check(rig, http2);
+    }
+    assert_int_equal(unanswered.size, 17);
+    assert_int_equal(unanswered.data[3], NGHTTP2_PING);
+    buffer_release(&unanswered);
+    rig_turn(rig);
+    assert_null(rig->socket);
+    assert_logged_once("keepalive");
+    rig_close(rig);
+}
+
+static void a_go_client_closes_without_a_warning(void **state)
+{
+    (void)state;
+    /* The last stream is 1, which is the client's own. */
+    static const uint8_t goaway[17] = {0, 0, 8, NGHTTP2_GOAWAY, [12] = 1};
+    static const uint8_t ping_on_a_stream[17] = {0, 0, 8, NGHTTP2_PING, [8] = 1};
+    for (int valid = 0; valid < 2; valid++) {
+        struct rig *rig = open_logged((struct front_config){0});
+        rig_wait(rig, begin_put(rig, 1, NULL));
+        front_socket_receive(rig->socket, bytes_of(valid ? goaway : ping_on_a_stream, 17));
+        rig_turn(rig);
+        assert_true(rig->went_away);
+        assert_int_equal(rig->went_away_code, valid ? NGHTTP2_NO_ERROR : NGHTTP2_PROTOCOL_ERROR);
+        assert_int_equal(logged[0] == '\0', valid);
+        rig_close(rig);
+    }
+}
+
 static void an_oversized_http_request_is_logged(void **state)
 {
     (void)state;
@@ -340,6 +396,8 @@ int main(void)
         cmocka_unit_test(a_header_behind_a_slow_body_has_a_timeout),
         cmocka_unit_test(only_unanswered_calls_count_against_the_reset_limit),
         cmocka_unit_test(a_ping_flood_is_logged),
+        cmocka_unit_test(only_a_client_that_ignores_keepalive_pings_is_dropped),
+        cmocka_unit_test(a_go_client_closes_without_a_warning),
         cmocka_unit_test(an_oversized_http_request_is_logged),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
