@@ -152,7 +152,7 @@ static void member_pairs(struct backup *backup, struct pairs *pairs)
     buffer_release(&json);
 }
 
-/* Where the log stood, and how far the history is compacted. */
+/* The log position, the storage version and the compacted revision. */
 static void meta_pairs(struct backup *backup, struct pairs *pairs)
 {
     struct replica_status status;
@@ -166,6 +166,7 @@ static void meta_pairs(struct backup *backup, struct pairs *pairs)
     pairs_add(pairs, bytes_text("consistent_index"), bytes_of(number, sizeof number));
     store_be64(number, status.term);
     pairs_add(pairs, bytes_text("term"), bytes_of(number, sizeof number));
+    pairs_add(pairs, bytes_text("storageVersion"), bytes_text(ETCD_API_VERSION));
     if (compacted == 0)
         return;
     revision_key(revision, compacted, 0);

@@ -83,6 +83,23 @@ void http_version(struct call *call, const struct route_request *request)
     http_respond_page(call, (struct http_response){200, .type = HTTP_TYPE_JSON}, &body);
 }
 
+/* etcd's own variables in Go's expvar format. The command line is left out: it can hold secrets. */
+static void debug_vars(struct call *call, const struct route_request *request)
+{
+    const struct replica_status *status = front_status(call->front);
+    struct buffer body;
+    (void)request;
+    buffer_init(&body, call->front->mem, PAGE_BYTES_MAX);
+    buffer_print(&body, "{\n\"file_descriptor_limit\": %" PRIu64 ",\n", process_descriptors().most);
+    buffer_print(&body, "\"raft.status\": {\"id\":\"%" PRIx64 "\",\"term\":%" PRIu64 ",",
+                 status->member, status->term);
+    buffer_print(&body, "\"commit\":%" PRIu64 ",\"lead\":\"%" PRIx64 "\",", status->slot_chosen,
+                 status->leader);
+    buffer_print(&body, "\"raftState\":\"%s\",\"applied\":%" PRIu64 "}\n}\n",
+                 status->leading ? "StateLeader" : "StateFollower", status->slot_applied);
+    http_respond_page(call, (struct http_response){200, .type = HTTP_TYPE_JSON}, &body);
+}
+
 void http_respond_metrics(struct call *call, struct http_pages *pages,
                           void (*write)(struct http_pages *pages, struct buffer *out))
 {
@@ -132,6 +149,7 @@ const struct http_route http_page_routes[] = {
     {"GET", "/dashboard.js", .handle = dashboard_file},
     {"GET", "/version", .handle = http_version},
     {"GET", "/health", .handle = http_health},
+    {"GET", "/debug/vars", .handle = debug_vars},
     {NULL, "/v1/*", .handle = wrong_port},
     {"GET", "*", .handle = http_probe},
     {NULL, "*", .handle = not_allowed},
