@@ -5,13 +5,14 @@
 
 #include <net/if.h>
 
-/* Of several default routes, the kernel lists the one with the lowest metric first. */
+/* Of several default routes, the kernel lists the one with the lowest metric first. The
+ * link /proc/net does not exist under systemd's ProcSubset=pid, but its target does. */
 static bool find_default_interface(char ret_name[IF_NAMESIZE])
 {
     char line[256];
     char mask[9];
     bool found = false;
-    FILE *routes = fopen("/proc/net/route", "re");
+    FILE *routes = fopen("/proc/self/net/route", "re");
     if (routes == NULL)
         return false;
     while (!found && fgets(line, sizeof line, routes) != NULL)
