@@ -103,7 +103,7 @@ static inline uv_buf_t net_vector(const void *data, size_t size)
 }
 /* Sends the bytes of `vectors`, which it may change. Returns 0: they have gone. 1: some wait, and
  * nothing may be written until `written` comes; they were copied if `copy`, otherwise they must
- * stay where they are. Negative: the stream is lost, which only this says. */
+ * stay where they are. Negative: the stream is lost. An empty vector ends a TLS record. */
 int net_stream_write(struct net_stream *stream, uv_buf_t *vectors, unsigned count, bool copy);
 /* Bytes that wait. */
 size_t net_stream_unsent(const struct net_stream *stream);

@@ -191,7 +191,8 @@ static bool encrypt_bytes(SSL *ssl, struct bytes bytes)
 }
 
 /* A record costs both sides more than copying its bytes, so vectors are gathered into full records.
- * Whole records within a vector, and the end of the last one, are encrypted without a copy. */
+ * An empty vector ends the record. Whole records within a vector, and the bytes before such an end,
+ * are encrypted without a copy. */
 static bool encrypt_vectors(SSL *ssl, const uv_buf_t *vectors, unsigned count)
 {
     uint8_t array[RECORD_SIZE];
@@ -200,13 +201,13 @@ static bool encrypt_vectors(SSL *ssl, const uv_buf_t *vectors, unsigned count)
         struct bytes rest = bytes_of(vectors[i].base, vectors[i].len);
         if (record.size > 0) {
             buffer_append(&record, bytes_take(&rest, RECORD_SIZE - record.size));
-            if (record.size < RECORD_SIZE)
+            if (record.size < RECORD_SIZE && vectors[i].len > 0)
                 continue;
             if (!encrypt_bytes(ssl, buffer_bytes(&record)))
                 return false;
             buffer_clear(&record);
         }
-        size_t kept = i + 1 < count ? rest.size % RECORD_SIZE : 0;
+        size_t kept = i + 1 < count && vectors[i + 1].len > 0 ? rest.size % RECORD_SIZE : 0;
         if (!encrypt_bytes(ssl, bytes_take(&rest, rest.size - kept)))
             return false;
         buffer_append(&record, rest);

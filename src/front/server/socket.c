@@ -235,12 +235,41 @@ static void on_written(struct net_stream *stream)
     front_socket_touch(socket);
 }
 
+/* Takes a packet that begins with its length in 4 bytes, as in ZooKeeper's protocol. Output of any
+ * other form is taken whole. */
+static struct bytes take_packet(struct bytes *rest)
+{
+    size_t size = rest->size;
+    if (size >= sizeof(uint32_t))
+        size = min_u64(size, sizeof(uint32_t) + (uint64_t)__builtin_bswap32(load_u32(rest->data)));
+    return bytes_take(rest, size);
+}
+
+/* Gives each packet its own TLS record. kazoo reads one packet and then polls the socket, so it
+ * would not notice a second packet that is already decrypted. */
+static int write_packets(struct front_socket *socket, struct bytes bytes)
+{
+    unsigned count = 0;
+    for (struct bytes rest = bytes; rest.size > 0; (void)take_packet(&rest))
+        count += 2;
+    uv_buf_t *vectors = mem_zero(socket->io->mem, count * sizeof *vectors);
+    for (unsigned i = 0; i < count; i += 2) {
+        struct bytes packet = take_packet(&bytes);
+        vectors[i] = net_vector(packet.data, packet.size);
+    }
+    int waits = net_stream_write(&socket->stream, vectors, count, true);
+    mem_free(socket->io->mem, vectors, count * sizeof *vectors);
+    return waits;
+}
+
 /* If the kernel takes only a part, reading pauses until the rest is written. */
 static bool socket_write(struct front_socket *socket, struct bytes bytes)
 {
     uv_buf_t buf = uv_buf_init((char *)(uintptr_t)bytes.data, (unsigned)bytes.size);
     io_count(socket->io, NULL, BYTES_SENT, bytes.size);
-    int waits = net_stream_write(&socket->stream, &buf, 1, true);
+    int waits = socket->transport == &raw_transport && socket->stream.secure != NULL
+                    ? write_packets(socket, bytes)
+                    : net_stream_write(&socket->stream, &buf, 1, true);
     if (waits > 0) {
         (void)net_stream_read(&socket->stream, false);
         front_socket_expire(socket, LIMIT_WRITE_STALL, WRITE_STALL_MS);
