@@ -9,6 +9,7 @@ import random
 import subprocess
 import sys
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 import cluster
 import consul_cluster
@@ -129,6 +130,34 @@ def znode_edits(check, api, zk):
     check.equal("without a login, ACLs apply", [api("browser/get-znode", path=b"/private"), write("SET", b"/private"),
                                                 api("browser/znodes", prefix=b"/private/")], [DENIED] * 3)
     check.equal("also in listings", api.pages("znodes", b"/priv", 9), [{"key": b64("/private"), "hidden": True}])
+
+
+def recreated_znodes(check, api, made):
+    """A client recreates a znode while an edit of it is under way. Some of the delays land between the check and the write."""
+    zk = jute.Connection(made.leader().zk_port)
+    zk("create", "/raced", b"new", jute.OPEN, 0)
+    outcomes, survivors = set(), []
+    with ThreadPoolExecutor(1) as pool:
+        for turn in range(60):
+            czxid = api.must("browser/get-znode", path=b"/raced")["czxid"]
+            verb = ("SET", "DELETE")[turn % 2]
+            edit = pool.submit(api, "browser/write-znode", verb=verb, path=b"/raced", data=b"edited", czxid=czxid)
+            time.sleep(turn * 0.0001)
+            zk.pipeline(("delete", "/raced", -1), ("create", "/raced", b"new", jute.OPEN, 0))
+            outcomes.add(edit.result() or 0)
+            survivors.append(zk.pipeline(("sync", "/"), ("getData", "/raced", False))[1].fields[:1])
+            zk.pipeline(("delete", "/raced", -1), ("create", "/raced", b"new", jute.OPEN, 0))
+        check.equal("an edit never changes a recreated znode", [one for one in survivors if one != [b"new"]], [])
+        check("it succeeds, or reports the conflict", outcomes <= {0, ABORTED, NOT_FOUND}, outcomes)
+        czxid, answers = api.must("browser/get-znode", path=b"/raced")["czxid"], []
+        for version in range(10):
+            edit = pool.submit(api, "browser/write-znode", path=b"/raced", version=version, czxid=czxid)
+            for _ in range(20):
+                zk("setData", "/", b"", -1)
+            answers.append(edit.result())
+    check.equal("writes to other znodes only delay an edit", answers, [{}] * 10)
+    zk.pipeline(("delete", "/raced", -1), ("close",))
+    check.equal("its attempts leave no session behind", api.pages("znode-sessions", b"", 9, "sessions"), [])
 
 
 def consul_edits(check, api):
@@ -287,6 +316,7 @@ def test(run):
     made = start(run)
     idle(check, made)
     follower = next(member for member in made.members if member is not made.leader())
+    recreated_znodes(check, Api(follower), made)
     api, zk = Api(follower), jute.Connection(follower.zk_port)
     znode_edits(check, api, zk)
     consul_edits(check, api)

@@ -1,16 +1,39 @@
 /* Changes znodes for the dashboard. A request opens a session, writes, and closes it, as a
  * ZooKeeper client would. So watches, quotas and ACLs work as usual, and members of every release
- * can apply it. If the call is cancelled in between, the session expires. */
+ * can apply it. If the call is cancelled in between, the session expires.
+ *
+ * No operation in the log can compare a czxid. A request with one is therefore *guarded*: the
+ * member compares it locally, and the write takes effect only if the tree has not changed since. A
+ * new session's ID contains the next zxid, so one batch opens a session and writes under the ID
+ * that it gets in that case. Otherwise the write is refused, and the member tries again. */
 #include "front/synod/browser.h"
 
 #include <openssl/rand.h>
 
 #define SESSION_TIMEOUT_MS 10000U
 #define DELETIONS_MAX 256U
+/* A guarded request gives up after this time, or after it has put this much data into the log. */
+#define GUARD_NS (3 * SECOND)
+#define GUARD_BYTES ((uint64_t)16 * 1024 * 1024)
 
 #define VERB(name) SYNOD__V1__WRITE_ZNODE_REQUEST__VERB__##name
 
+/* The commands of a guarded batch. RESEAT needs the password and takes the second seat, so WRITE
+ * and CLOSE cannot use a session that another client has opened under the predicted ID. */
+enum guard_step {
+    STEP_SEAT,
+    STEP_RESEAT,
+    STEP_WRITE,
+    STEP_CLOSE,
+    STEPS
+};
+
 struct znode_edit {
+    struct call *call;
+    struct request steps[STEPS]; /* STEP_SEAT uses the call's request instead */
+    uint64_t give_up_ns;
+    uint64_t bytes_logged;
+    bool unchanged; /* the session got the predicted ID */
     Synod__V1__WriteZnodeRequest__Verb verb;
     int32_t version;
     uint64_t czxid;
@@ -115,12 +138,8 @@ static struct command write_command(struct call *call)
                                  .ops_count = count)};
 }
 
-/* The write has been decided, whatever became of its session. */
-static void on_closed(struct request *request, enum status status, const struct result *result)
+static void reply_outcome(struct call *call)
 {
-    (void)status;
-    (void)result;
-    struct call *call = container_of(request, struct call, request);
     const struct znode_edit *edit = call->state;
     Synod__V1__WriteZnodeResponse reply = SYNOD__V1__WRITE_ZNODE_RESPONSE__INIT;
     reply.more = edit->more;
@@ -130,18 +149,39 @@ static void on_closed(struct request *request, enum status status, const struct 
         call_reply(call, &reply.base);
 }
 
-static void on_written(struct call *call, const struct result *result)
+static void note_outcome(struct znode_edit *edit, const struct result *result)
 {
-    struct znode_edit *edit = call->state;
-    const struct command close = {.kind = COMMAND_ZNODE_CLOSE,
-                                  .payload = ZNODE_PAYLOAD(.session = edit->session)};
     edit->error = ZNODE_RESULT(result)->error;
     if (edit->error == ZNODE_NO_NODE && ZNODE_RESULT(result)->failed > 0) {
         edit->error = ZNODE_OK; /* a client has deleted a descendant meanwhile */
         edit->more = true;
     }
-    call_ask(call, on_closed);
+}
+
+static void close_session(struct call *call, const struct znode_session *session,
+                          request_done_fn done)
+{
+    const struct command close = {.kind = COMMAND_ZNODE_CLOSE,
+                                  .payload = ZNODE_PAYLOAD(.session = *session)};
+    call_ask(call, done);
     replica_submit(call->front->replica, &call->request, &close);
+}
+
+/* --- Without a czxid -------------------------------------------------------------------------- */
+
+/* The write has been decided, whatever became of its session. */
+static void on_closed(struct request *request, enum status status, const struct result *result)
+{
+    (void)status;
+    (void)result;
+    reply_outcome(container_of(request, struct call, request));
+}
+
+static void on_written(struct call *call, const struct result *result)
+{
+    struct znode_edit *edit = call->state;
+    note_outcome(edit, result);
+    close_session(call, &edit->session, on_closed);
 }
 
 static void on_seated(struct call *call, const struct result *result)
@@ -152,6 +192,102 @@ static void on_seated(struct call *call, const struct result *result)
     const struct command command = write_command(call);
     call_submit(call, &command, on_written);
 }
+
+/* --- With a czxid ----------------------------------------------------------------------------- */
+
+static void on_ignored(struct request *request, enum status status, const struct result *result)
+{
+    (void)request;
+    (void)status;
+    (void)result;
+}
+
+static void on_guarded_written(struct request *request, enum status status,
+                               const struct result *result)
+{
+    struct znode_edit *edit = container_of(request - STEP_WRITE, struct znode_edit, steps);
+    if (!edit->unchanged)
+        return;
+    if (status != STATUS_OK) {
+        call_fail(edit->call, call_failure(edit->call, status, REFUSAL_NONE));
+    } else if (call_passes(edit->call, result->refusal)) {
+        note_outcome(edit, result);
+        reply_outcome(edit->call);
+    }
+}
+
+static void on_abandoned(struct request *request, enum status status, const struct result *result)
+{
+    (void)status;
+    (void)result;
+    call_wake(container_of(request, struct call, request));
+}
+
+static void on_guarded_seated(struct call *call, const struct result *result)
+{
+    struct znode_edit *edit = call->state;
+    const struct znode_session opened = {.id = ZNODE_RESULT(result)->session,
+                                         .seat = ZNODE_RESULT(result)->seat};
+    edit->unchanged = opened.id == edit->session.id;
+    if (!edit->unchanged)
+        close_session(call, &opened, on_abandoned);
+}
+
+static void submit_guarded(struct call *call)
+{
+    struct znode_edit *edit = call->state;
+    struct request *requests[STEPS];
+    struct znode_session fresh = edit->session;
+    fresh.id = fresh.seat = 0;
+    edit->session.id = znode_session_predict(front_machine(call->front));
+    edit->session.seat = 2;
+    const struct command commands[STEPS] = {
+        [STEP_SEAT] = {.kind = COMMAND_ZNODE_SEAT, .payload = ZNODE_PAYLOAD(.session = fresh)},
+        [STEP_RESEAT] = {.kind = COMMAND_ZNODE_SEAT,
+                         .payload = ZNODE_PAYLOAD(.session = edit->session)},
+        [STEP_WRITE] = write_command(call),
+        [STEP_CLOSE] = {.kind = COMMAND_ZNODE_CLOSE,
+                        .payload = ZNODE_PAYLOAD(.session = edit->session)}};
+    const struct znode_command *write = ZNODE_COMMAND(&commands[STEP_WRITE]);
+    if (write->ops[0].verb == ZNODE_FAIL) {
+        call_fail(call, failure_of_znode(write->ops[0].error));
+        return;
+    }
+    for (uint32_t i = 0; i < write->ops_count; i++)
+        edit->bytes_logged += write->ops[i].path.size + write->ops[i].data.size;
+    call->written = true;
+    requests[STEP_SEAT] = call_when_applied(call, on_guarded_seated);
+    for (size_t step = STEP_RESEAT; step < STEPS; step++) {
+        requests[step] = &edit->steps[step];
+        request_init(requests[step], step == STEP_WRITE ? on_guarded_written : on_ignored);
+        requests[step]->who = access_who(call);
+    }
+    replica_submit_together(call->front->replica, requests, commands, STEPS);
+}
+
+static void cancel_steps(struct call *call)
+{
+    struct znode_edit *edit = call->state;
+    for (size_t step = 0; edit != NULL && step < STEPS; step++) {
+        if (edit->steps[step].done != NULL)
+            replica_cancel(&edit->steps[step]);
+    }
+}
+
+/* Runs at the end of a loop iteration, when the local state is as recent as it gets. */
+static void retry_guarded(struct call *call)
+{
+    const struct znode_edit *edit = call->state;
+    cancel_steps(call);
+    if (replica_now(call->front->replica) >= edit->give_up_ns || edit->bytes_logged >= GUARD_BYTES)
+        call_fail_text(call, GRPC_RESOURCE_EXHAUSTED,
+                       "synod: nothing was written, because the tree changes too fast to rule out "
+                       "that the znode was recreated: retry, or use a ZooKeeper client");
+    else if (call_require_store(call))
+        submit_guarded(call);
+}
+
+/* --- The method ------------------------------------------------------------------------------- */
 
 static bool request_valid(struct call *call, const Synod__V1__WriteZnodeRequest *request)
 {
@@ -180,6 +316,8 @@ static void call_write_znode(struct call *call, const void *message)
         return;
     struct znode_edit *edit =
         call_state(call, sizeof *edit + request->path.len + request->data.len);
+    edit->call = call;
+    edit->give_up_ns = replica_now(call->front->replica) + GUARD_NS;
     edit->verb = request->verb;
     edit->version = request->version;
     edit->recursive = request->recursive;
@@ -193,12 +331,16 @@ static void call_write_znode(struct call *call, const void *message)
     const struct command seat = {.kind = COMMAND_ZNODE_SEAT,
                                  .payload = ZNODE_PAYLOAD(.session = edit->session)};
     /* A request that is going to be refused opens no session. */
-    if (call_may_submit(call, &write) && call_passes(call, access_command(call, &write)))
+    if (!call_may_submit(call, &write) || !call_passes(call, access_command(call, &write)))
+        return;
+    if (edit->czxid != 0)
+        submit_guarded(call);
+    else
         replica_submit(call->front->replica, call_when_applied(call, on_seated), &seat);
 }
 
 const struct method znode_editor_methods[] = {
     {"WriteZnode", "/synod/v1/browser/write-znode", ACCESS_USER, .fresh = true,
-     .request = call_write_znode},
+     .request = call_write_znode, .woken = retry_guarded, .over = cancel_steps},
     {0},
 };

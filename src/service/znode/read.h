@@ -85,6 +85,8 @@ bool znode_affords(struct znode_effort *effort);
 bool znode_session(const struct machine *machine, uint64_t id, struct znode_session *ret_session);
 /* Replaces the session by the one with the next id; begin with id 0. False: there is none. */
 bool znode_session_next(const struct machine *machine, struct znode_session *session);
+/* The ID that a new session gets if nothing changes the tree before it. */
+uint64_t znode_session_predict(const struct machine *machine);
 /* When it expires by the log's clock, unless it is touched or the leader changes. */
 uint64_t znode_session_due(const struct machine *machine, uint64_t id);
 /* What a member has announced, with its number filled in. False: nothing. */

@@ -40,6 +40,11 @@ bool znode_session_next(const struct machine *machine, struct znode_session *ses
            znode_session(machine, load_be64(row.key.data + 1), session);
 }
 
+uint64_t znode_session_predict(const struct machine *machine)
+{
+    return ID_SERVER | (znode_zxid(machine) + 1) % ID_SERVER;
+}
+
 uint64_t znode_session_due(const struct machine *machine, uint64_t id)
 {
     struct znode_key key;
