@@ -1,4 +1,4 @@
-/* Durations in Go's notation. */
+/* Durations in Go's notation, with days. */
 #include "base/text.h"
 
 #include <string.h>
@@ -10,8 +10,8 @@ struct duration_unit {
 
 /* Longer names first, so that "ms" is not read as "m". */
 static const struct duration_unit units[] = {
-    {"ns", 1},   {"us", 1e3}, {"\xc2\xb5s", 1e3}, {"\xce\xbcs", 1e3},
-    {"ms", 1e6}, {"s", 1e9},  {"m", 60e9},        {"h", 3600e9},
+    {"ns", 1},  {"us", 1e3}, {"\xc2\xb5s", 1e3}, {"\xce\xbcs", 1e3}, {"ms", 1e6},
+    {"s", 1e9}, {"m", 60e9}, {"h", 3600e9},      {"d", 86400e9},
 };
 
 static const struct duration_unit *unit_at(const char *text)

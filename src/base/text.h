@@ -41,7 +41,8 @@ size_t utf8_size(struct bytes bytes);
 #define SECOND (1000 * MILLISECOND)
 #define TIME_NEVER UINT64_MAX
 
-/* Reads Go's notation: "300ms", "-1.5h", "2h45m". False: it is none, or too long. */
+/* Reads Go's notation, and days of 24 hours: "300ms", "-1.5h", "1d2h". False: it is none, or too
+ * long. */
 bool duration_parse(const char *text, int64_t *ret_ns);
 
 #endif

@@ -79,7 +79,10 @@ def test(run):
         check.equal(f"a date, zone {zone}", value(f"{date:%Y-%m-%d %H:%M:%S.%f}{zone}"), "green")
     check.equal("a moment as it is printed", value(synod("moment", "3").split()[3]), "green")
     check.equal("the present", value("0"), "blue")
-    for when, words in (("1h", "no key"), ("2999-01-01T00:00:00Z", "is in the future"), ("soon", "takes a time"),
+    for when, words in (("1h", "no key"), ("1d12h", "no key"), ("2020-01-01", "no key"), ("2020-01-01 18:00 UTC", "no key"),
+                        ("2999-01-01t18:00z", "is in the future"), ("20-01-01", "takes a time"), ("+1h", "takes a time"),
+                        ("2020-01-01-18:00", "takes a time"), ("2020-01-01T18", "takes a time"), ("2020-02-30", "takes a time"),
+                        ("2999-01-01T00:00:00Z", "is in the future"), ("soon", "takes a time"),
                         ("2026-02-30T00:00:00Z", "takes a time"), ("@" + "9" * 18, "takes a time"),
                         ("@", "takes a time"), ("@1x", "takes a time"), ("2026-01-01T00:00:00+1", "takes a time"),
                         ("2026-01-01T00:00:00+01:60", "takes a time"), ("2026-01-01T00:00:00 ", "takes a time")):

@@ -2,6 +2,7 @@
 #include "cli/keys/keys.h"
 
 #include <ctype.h>
+#include <strings.h>
 #include <synod_clock.pb-c.h>
 #include <time.h>
 
@@ -15,7 +16,7 @@ static const struct rpc_method rpc_as_of = {"/synod.v1.Clock/AsOf",
 const struct option as_of_flags[] = {
     {"as-of", OPTION_STRING, .group = "Historical reads", .hint = "TIME",
      .help = "read as of this time: 2026-12-24T18:00:00.5Z (or +01:00; local time without a zone), "
-             "@SECONDS since 1970, or an age such as 10m"},
+             "2026-12-24 (its start), @SECONDS since 1970, or an age such as 10m or 1d"},
     {.name = NULL},
 };
 
@@ -47,7 +48,7 @@ static bool read_two_digits(const char **text, int *ret_value)
     return true;
 }
 
-/* Z, +01, +0100 or +01:00. musl's strptime has no %z, %s or %F. */
+/* Z, UTC, +01, +0100 or +01:00. musl's strptime has no %z, %s or %F. */
 static bool parse_zone(const char *text, int *ret_offset_s)
 {
     int hours = 0;
@@ -55,7 +56,7 @@ static bool parse_zone(const char *text, int *ret_offset_s)
     *ret_offset_s = 0;
     while (isspace((unsigned char)*text))
         text++;
-    if (strcmp(text, "Z") == 0)
+    if (strcasecmp(text, "Z") == 0 || strcasecmp(text, "UTC") == 0)
         return true;
     char sign = *text++;
     if ((sign != '+' && sign != '-') || !read_two_digits(&text, &hours))
@@ -78,14 +79,33 @@ static bool parse_epoch(const char *text, int64_t *ret_ms)
     return *text == '\0' && seconds < YEAR_10000_S;
 }
 
+/* Reads a date, and as much of a time of day as follows. Returns the rest, or NULL. */
+static const char *read_date(const char *text, struct tm *parts, int64_t *ret_ms)
+{
+    *ret_ms = 0;
+    if (strspn(text, "0123456789") != 4) /* %Y would take 24-12-26 for the year 24 */
+        return NULL;
+    const char *rest = strptime(text, "%Y-%m-%d", parts);
+    if (rest == NULL || (toupper((unsigned char)*rest) != 'T' && *rest != ' ') ||
+        !isdigit((unsigned char)rest[1]))
+        return rest;
+    rest = strptime(rest + 1, "%H:%M", parts);
+    if (rest == NULL || *rest != ':')
+        return rest;
+    rest = strptime(rest + 1, "%S", parts);
+    if (rest != NULL)
+        *ret_ms = read_fraction(&rest);
+    return rest;
+}
+
 static bool parse_date(const char *text, int64_t *ret_ms)
 {
     struct tm parts = {.tm_isdst = -1};
-    const char *format = strchr(text, 'T') != NULL ? "%Y-%m-%dT%T" : "%Y-%m-%d %T";
-    const char *rest = strlen(text) < 40 ? strptime(text, format, &parts) : NULL;
-    if (rest == NULL)
+    int64_t ms;
+    const char *rest = read_date(text, &parts, &ms);
+    /* 2026-12-24-18:00 is more likely a time of day than a zone. */
+    if (rest == NULL || (*rest == '-' && memchr(text, ':', (size_t)(rest - text)) == NULL))
         return false;
-    int64_t ms = read_fraction(&rest);
     int day = parts.tm_mday;
     int offset_s = 0;
     bool local = *rest == '\0';
@@ -101,7 +121,8 @@ static bool parse_time(const char *text, int64_t *ret_ms)
     int64_t ago_ns;
     if (text[0] == '@')
         return parse_epoch(text + 1, ret_ms);
-    if (!duration_parse(text + (text[0] == '-'), &ago_ns))
+    const char *age = text + (text[0] == '-');
+    if (*age == '+' || *age == '-' || !duration_parse(age, &ago_ns))
         return parse_date(text, ret_ms);
     clock_gettime(CLOCK_REALTIME, &now);
     *ret_ms = now.tv_sec * 1000 + now.tv_nsec / 1000000 - ago_ns / 1000000;
@@ -114,10 +135,10 @@ enum exit_code revision_as_of(struct session *session, const struct options *opt
     Synod__V1__AsOfRequest request = SYNOD__V1__AS_OF_REQUEST__INIT;
     const char *text = options_string(options, "as-of");
     if (!parse_time(text, &request.time_ms))
-        return usage_error(
-            options,
-            "--as-of takes a time like 2026-12-24T18:00:00Z, @1798135200 or 10m (ago), not \"%s\"",
-            text);
+        return usage_error(options,
+                           "--as-of takes a time like 2026-12-24T18:00:00Z, 2026-12-24, "
+                           "@1798135200, or an age like 10m or 1d, not \"%s\"",
+                           text);
     enum exit_code code = session_call(session, &rpc_as_of, &request.base);
     const Synod__V1__MomentResponse *response = session_response(session);
     if (code == EXIT_CODE_OK)

@@ -35,7 +35,9 @@ bool consul_parse_bool(struct bytes text, bool *ret_value)
 bool consul_parse_duration(struct bytes text, int64_t *ret_ns)
 {
     char string[128];
-    return bytes_to_string(text, string, sizeof string) && duration_parse(string, ret_ns);
+    /* Consul refuses days. */
+    return bytes_to_string(text, string, sizeof string) && strchr(string, 'd') == NULL &&
+           duration_parse(string, ret_ns);
 }
 
 /* --- Options ---------------------------------------------------------------------------------- */
