@@ -20,7 +20,8 @@ static const struct options_spec spec = {
         "A transaction has one item per line:\n\n"
         "  if   value|version|create|mod|lease KEY =|!=|<|> OPERAND   all must be true\n"
         "  then put KEY VALUE [--lease ID]                            runs if they are\n"
-        "  else get|del KEY [RANGE_END] [--prefix]                    runs otherwise\n\n"
+        "  else get|del KEY [RANGE_END | --prefix]                    runs otherwise\n\n"
+        "Keywords ignore case.\n"
         "Lines that start with # are comments. Quote words that contain spaces: \"two words\".\n"
         "Inside quotes, the escapes \\n \\t \\r \\\" \\\\ and \\xff are recognized. For a key\n"
         "that does not exist, version, create and mod are 0.\n" SESSION_EXIT_HELP,

@@ -6,11 +6,13 @@
 
 #include <stdarg.h>
 #include <stdio.h>
+#include <strings.h>
 
 #define WORDS_MAX 8
 
 struct words {
     ProtobufCBinaryData word[WORDS_MAX];
+    bool quoted[WORDS_MAX];
     size_t count;
 };
 
@@ -23,9 +25,10 @@ PRINTF_LIKE(2) static bool fail(struct txn_text *txn, const char *format, ...)
     return false;
 }
 
+/* Keywords ignore case. */
 static bool is_word(ProtobufCBinaryData word, const char *text)
 {
-    return bytes_is(bytes_pb(word), text);
+    return word.len == strlen(text) && strncasecmp((const char *)word.data, text, word.len) == 0;
 }
 
 /* The byte that the escape at `at` (behind the backslash) stands for; moves past it; -1 if bad. */
@@ -71,6 +74,9 @@ static bool quoted_word(struct txn_text *txn, const char **at, const char *end,
     if (*at == end)
         return fail(txn, "missing closing quote");
     ++*at;
+    if (*at < end && **at != ' ' && **at != '\t' && **at != '\r')
+        return fail(txn,
+                    "a space must follow a closing quote; write \\\" for a quote inside quotes");
     return true;
 }
 
@@ -86,6 +92,7 @@ static bool split_words(struct txn_text *txn, const char *at, const char *end,
         if (ret_words->count == WORDS_MAX)
             return fail(txn, "too many words");
         ProtobufCBinaryData *word = &ret_words->word[ret_words->count++];
+        ret_words->quoted[ret_words->count - 1] = *at == '"';
         if (*at == '"') {
             if (!quoted_word(txn, &at, end, word))
                 return false;
@@ -164,17 +171,28 @@ static bool parse_compare(struct txn_text *txn, const struct words *words)
     return read_operand(txn, compare, words->word[4]);
 }
 
-/* KEY [RANGE_END] [--prefix] from word 2 on. */
+static bool begins_unquoted(const struct words *words, size_t index, const char *start)
+{
+    return !words->quoted[index] && bytes_begin(bytes_pb(words->word[index]), bytes_text(start));
+}
+
+/* KEY [RANGE_END | --prefix] from word 2 on. A misplaced flag, a comment or a word in single quotes
+ * must not become a bound of the range. */
 static bool parse_range(struct txn_text *txn, const struct words *words,
                         ProtobufCBinaryData *ret_key, ProtobufCBinaryData *ret_end)
 {
     if (words->count < 3 || words->count > 4)
-        return fail(txn, "expected: get|del KEY [RANGE_END] [--prefix]");
+        return fail(txn, "expected: get|del KEY [RANGE_END | --prefix]");
     *ret_key = words->word[2];
     if (words->count == 3)
         return true;
     *ret_end = words->word[3];
-    if (is_word(words->word[3], "--prefix")) {
+    bool prefix = is_word(words->word[3], "--prefix");
+    if (!prefix && (begins_unquoted(words, 2, "--") || begins_unquoted(words, 2, "'") ||
+                    begins_unquoted(words, 3, "--") || begins_unquoted(words, 3, "#")))
+        return fail(txn, "expected: get|del KEY [RANGE_END | --prefix]; use double quotes for a "
+                         "key that begins with --, # or '");
+    if (prefix) {
         ret_end->data = arena_alloc(&txn->arena, ret_key->len + 1);
         ret_end->len = prefix_end(ret_key->data, ret_key->len, ret_end->data);
     }

@@ -31,10 +31,10 @@ static void lines_become_comparisons_and_operations(void **state)
                       "# a comment\n\n"
                       "if version a = 0\r\n"
                       "  if value \"b c\" != \"x\\n\\xff\\\"\"\n"
-                      "if lease l < 1f\n"
+                      "IF Lease l < 1f\n"
                       "then put a \"\" --lease 0x1f\n"
-                      "then get a/ --prefix\n"
-                      "else del a b"));
+                      "Then GET a/ --PREFIX\n"
+                      "else del A \"#b\""));
     const Etcdserverpb__TxnRequest *request = &txn.request;
     assert_int_equal(request->n_compare, 3);
     assert_int_equal(request->n_success, 2);
@@ -49,7 +49,8 @@ static void lines_become_comparisons_and_operations(void **state)
     data_is(request->success[0]->request_put->value, "", 0);
     assert_int_equal(request->success[0]->request_put->lease, 0x1f);
     data_is(request->success[1]->request_range->range_end, "a0", 2);
-    data_is(request->failure[0]->request_delete_range->range_end, "b", 1);
+    data_is(request->failure[0]->request_delete_range->range_end, "#b", 2);
+    data_is(request->failure[0]->request_delete_range->key, "A", 1);
     txn_text_release(&txn);
     free(text);
 }
@@ -70,6 +71,11 @@ static void a_wrong_line_is_named_by_its_number(void **state)
         "\nthen",
         "\nmaybe put a b",
         "\nthen get a b c",
+        "\nthen del --prefix a",
+        "\nthen del a --from-key",
+        "\nthen del a #old",
+        "\nthen del 'a z'",
+        "\nthen del \"a\"z",
         "\nthen put a b --lease z",
         "\nif value a = b c d e f",
         "\nthen put a \"\\x1",
