@@ -65,6 +65,13 @@ class Stage:
         said = process.communicate()[0]
         return process.returncode, said.strip()
 
+    def warned(self, text):
+        """Waits until a command has printed the text on standard error."""
+        def printed():
+            with open(f"{self.made.folder}/clients.log", "rb") as log:
+                return text.encode() in log.read()
+        cluster.wait_until(f"the warning {text!r}", printed)
+
     def hold(self, name):
         return self.start("/usr/bin/python3", "-c", HOLDER, self.first.endpoint, name)
 
@@ -167,13 +174,16 @@ def barrier_command(s):
     s.check.equal("barrier: closed while a command runs", [s.synod("barrier close gate -- synod barrier show gate"),
                                                            s.synod("barrier show gate")[0]], [(0, "gate is closed"), 3])
     early = s.start(*"synod barrier arrive both --parties 2 --as ann -- echo inside".split())
-    s.keys("both", 1)
+    s.keys("both/1", 1)
     s.check.equal("barrier: who waits", json.loads(s.synod("barrier show both --json")[1])["arrived"][0]["party"], "ann")
     s.check.equal("barrier: a party that fails", s.synod("barrier arrive both --parties 2 --as bob -- false")[0], 1)
     s.keys("both/2", 1)
+    s.warned("1 of the 2 parties of both failed or died")
     s.check("barrier: keeps the others inside until it is back",
             early.poll() is None and s.synod("barrier arrive both --parties 2 --as bob -- true")[0] == 0)
     s.check.equal("barrier: double", early.communicate()[0], "phase 1 of both is open\ninside\nphase 2 of both is open\n")
+    s.check.equal("barrier: a second run passes", s.synod("barrier arrive both --parties 5 --phase 2")[0], 0)
+    s.warned("phase 2 of both was opened earlier")
     s.ask("/synod/v1/barrier/arrive", name=b64("anew"), party=b64("old"), parties=2, phase=1, wait_ms=-1)
     s.check.equal("barrier: open forgets who has arrived", [s.synod(f"barrier {words}")[0] for words in (
         "show anew", "open anew", "show anew", "arrive anew --parties 2 --wait 200ms")], [0, 0, 3, 75])

@@ -77,11 +77,12 @@ static void turn(struct claim *claim)
         claim_end(claim, EXIT_CODE_UNREACHABLE, outage.message);
 }
 
-/* NULL: the claim is over. */
-static const struct synod_reply *wait_for(struct claim *claim, struct synod_task *task)
+const struct synod_reply *claim_wait(struct claim *claim, struct synod_task *task, uint64_t ms)
 {
+    uint64_t until = ms == 0 ? UINT64_MAX : now_ms() + ms;
     const struct synod_reply *reply;
-    while ((reply = synod_wait(task, 0))->status == SYNOD_PENDING && !claim->over)
+    while ((reply = synod_wait(task, 0))->status == SYNOD_PENDING && !claim->over &&
+           now_ms() < until)
         turn(claim);
     judge(claim, reply);
     return claim->over ? NULL : reply;
@@ -90,13 +91,13 @@ static const struct synod_reply *wait_for(struct claim *claim, struct synod_task
 bool claim_take(struct claim *claim, struct synod_task *task)
 {
     claim->task = task;
-    claim->held = wait_for(claim, task);
+    claim->held = claim_wait(claim, task, 0);
     return claim->held != NULL;
 }
 
 bool claim_await(struct claim *claim, struct synod_task *task)
 {
-    (void)wait_for(claim, task);
+    (void)claim_wait(claim, task, 0);
     synod_end(task);
     return !claim->over;
 }

@@ -5,6 +5,8 @@
 
 #include <synod_barrier.pb-c.h>
 
+#define PRESENCE_CHECK_MS 1000U
+
 static const struct option flags[] = {
     {"parties", OPTION_NUMBER, .group = "arrive", .minimum = 1, .maximum = BARRIER_PARTIES_MAX,
      .help = "number of parties to wait for"},
@@ -24,7 +26,9 @@ static const struct options_spec spec = {
     .description =
         "  arrive   wait until --parties have arrived in --phase. With COMMAND it is a double\n"
         "           barrier: all parties start together, and each arrives in the next phase when\n"
-        "           its COMMAND succeeds. A party that dies or times out is no longer counted\n"
+        "           its COMMAND succeeds. A party that dies or times out is no longer counted.\n"
+        "           The others warn and wait until it is run again. Before a new run under\n"
+        "           the same NAME, reset the barrier with open\n"
         "  close    close a single barrier until it is opened. With COMMAND, it is closed\n"
         "           while COMMAND runs, and opens if this process dies. Only the latest close\n"
         "           counts, so use a lock for commands that may overlap\n"
@@ -81,20 +85,85 @@ static bool ask(struct claim *claim, const struct rpc_method *method,
                                             SYNOD_CALL_REPEATABLE | SYNOD_CALL_WAITS));
 }
 
-static bool pass(struct claim *claim, uint64_t phase)
+/* One party of a barrier with phases. With a COMMAND, it keeps the key NAME/PHASE.present.PARTY for
+ * as long as its lease lives, so that the others notice if it fails or dies. */
+struct party {
+    struct claim *claim;
+    const char *barrier;
+    const char *name;
+    uint32_t parties;
+    uint64_t phase;                    /* the first that it arrives in */
+    char presence[LOCK_NAME_MAX + 32]; /* the prefix of those keys */
+};
+
+/* False: the barrier has not passed that phase, or the claim is over. */
+static bool is_open(const struct party *party, uint64_t phase)
+{
+    struct synod_task *task =
+        synod_get(party->claim->session->synod, synod_key(party->barrier), NULL);
+    const struct synod_reply *reply = claim_wait(party->claim, task, 0);
+    bool open = reply != NULL && reply->count > 0 &&
+                barrier_phase_of(bytes_synod(reply->pairs[0].value)) > phase;
+    synod_end(task);
+    return open;
+}
+
+static bool announce(const struct party *party)
+{
+    Etcdserverpb__PutRequest put = ETCDSERVERPB__PUT_REQUEST__INIT;
+    char key[sizeof party->presence + LOCK_NAME_MAX];
+    snprintf(key, sizeof key, "%s%s", party->presence, party->name);
+    put.key = pb_text(key);
+    put.lease = party->claim->held->lease;
+    return ask(party->claim, &rpc_put, &put.base);
+}
+
+/* The parties that have ended without opening the second phase. */
+static int64_t count_missing(const struct party *party)
+{
+    struct synod_task *task = synod_get(party->claim->session->synod, synod_prefix(party->presence),
+                                        &(struct synod_get_options){.count_only = true});
+    const struct synod_reply *reply = claim_wait(party->claim, task, 0);
+    int64_t missing = reply != NULL ? party->parties - reply->total : 0;
+    synod_end(task);
+    return missing > 0 && !is_open(party, party->phase + 1) && !party->claim->over ? missing : 0;
+}
+
+/* Returns when the task has its reply, or the claim is over. Large barriers look less often. */
+static void report_missing(const struct party *party, struct synod_task *task)
+{
+    const struct synod_reply *reply;
+    int64_t reported = 0;
+    while ((reply = claim_wait(party->claim, task, PRESENCE_CHECK_MS + party->parties)) != NULL &&
+           reply->status == SYNOD_PENDING) {
+        int64_t missing = count_missing(party);
+        if (missing > reported)
+            print_safely(stderr,
+                         "synod barrier: warning: %" PRId64 " of the %" PRIu32
+                         " parties of %s failed or died; "
+                         "waiting until they are run again with the same arguments, or until "
+                         "--wait expires\n",
+                         missing, party->parties, party->barrier);
+        reported = missing;
+    }
+}
+
+static bool pass(const struct party *party, uint64_t phase)
 {
     static const struct rpc_method method = {"/synod.v1.Barrier/Arrive",
                                              &synod__v1__arrive_response__descriptor, NULL};
+    struct claim *claim = party->claim;
     Synod__V1__ArriveRequest request = SYNOD__V1__ARRIVE_REQUEST__INIT;
-    const char *party = options_string(claim->options, "as");
-    char lease[24];
-    snprintf(lease, sizeof lease, "%" PRIx64, (uint64_t)claim->held->lease);
-    request.name = name_of(claim->options);
-    request.party = pb_text(party[0] != '\0' ? party : lease);
-    request.parties = (uint32_t)options_number(claim->options, "parties");
+    request.name = pb_text(party->barrier);
+    request.party = pb_text(party->name);
+    request.parties = party->parties;
     request.lease = claim->held->lease;
     request.phase = phase;
-    if (!ask(claim, &method, &request.base))
+    struct synod_task *task = session_start(claim->session, &method, &request.base,
+                                            SYNOD_CALL_REPEATABLE | SYNOD_CALL_WAITS);
+    if (phase > party->phase)
+        report_missing(party, task);
+    if (!claim_await(claim, task))
         return false;
     print_state(claim->session, claim->options, phase, true);
     return true;
@@ -103,9 +172,36 @@ static bool pass(struct claim *claim, uint64_t phase)
 static void arrive(struct claim *claim)
 {
     char *const *argv = claim->options->arguments + 2;
-    uint64_t phase = (uint64_t)options_number(claim->options, "phase");
-    if (take_lease(claim) && pass(claim, phase) && argv[0] != NULL && claim_hold(claim, argv))
-        (void)pass(claim, phase + 1);
+    const char *name = options_string(claim->options, "as");
+    char lease[24];
+    struct party party = {.claim = claim,
+                          .barrier = claim->options->arguments[1],
+                          .name = name[0] != '\0' ? name : lease,
+                          .parties = (uint32_t)options_number(claim->options, "parties"),
+                          .phase = (uint64_t)options_number(claim->options, "phase")};
+    if (!take_lease(claim))
+        return;
+    snprintf(lease, sizeof lease, "%" PRIx64, (uint64_t)claim->held->lease);
+    snprintf(party.presence, sizeof party.presence, "%s/%" PRIu64 ".present.", party.barrier,
+             party.phase);
+    if (is_open(&party, party.phase))
+        print_safely(
+            stderr,
+            "synod barrier: warning: phase %" PRIu64
+            " of %s was opened earlier, so this party does "
+            "not wait in it; before a new run, reset the barrier with: synod barrier open %s\n",
+            party.phase, party.barrier, party.barrier);
+    if (claim->over || (argv[0] != NULL && !announce(&party)) || !pass(&party, party.phase) ||
+        argv[0] == NULL)
+        return;
+    if (claim_hold(claim, argv))
+        (void)pass(&party, party.phase + 1);
+    else if (party.parties > 1)
+        print_safely(stderr,
+                     "synod barrier: the command did not succeed, so this party does not arrive in "
+                     "phase %" PRIu64
+                     " of %s; parties that wait for it continue when it is run again\n",
+                     party.phase + 1, party.barrier);
 }
 
 static void close_meanwhile(struct claim *claim)
