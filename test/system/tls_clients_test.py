@@ -9,11 +9,10 @@ import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-import kazoo.client
-import redis
-
 import cluster
 import consul_programs
+import kazoo.client
+import redis
 from consul_clients import Program
 from tls_test import Authority, https
 
