@@ -281,7 +281,8 @@ def test(run):
     transfer(run, check)
     lost_quorum(run, check)
     existing_cluster(run, check, old)
-    from_zstd_to_lz4(run, check)
+    if cluster.by_level(False, False, True):  # it builds one more old program
+        from_zstd_to_lz4(run, check)
     check.finish()
 
 

@@ -68,17 +68,18 @@ class Deployment:
         network = zlib.crc32(name.encode())
         for number, member in enumerate(self.members, 1):
             member.peer_url = member.advertised = f"http://127.{1 + network % 250}.{network >> 24}.{number}:{PEER_PORT}"
-            member.zk_port, = run.take_ports(1)
+            member.zk_port, member.consul_port = run.take_ports(2)
 
     def start(self, *flags: str) -> None:
         """Returns when every member serves linearizable reads. A health check would fail while an alarm is active."""
         if "users" in self.features:
             flags += ("--bcrypt-cost=4",)
         for member in self.members:
+            consul = [f"--listen-consul-urls=http://127.0.0.1:{member.consul_port}"] if "consul" in self.features else []
             if "znodes" in self.features:
-                jute.start(member, "--zookeeper-max-session-timeout=1h", "--zookeeper-reads=linearizable", *flags)
+                jute.start(member, "--zookeeper-max-session-timeout=1h", "--zookeeper-reads=linearizable", *consul, *flags)
             else:
-                member.start(*flags)
+                member.start(*consul, *flags)
         self.tokens.clear()
         for member in self.members:
             try:

@@ -85,6 +85,13 @@ def zookeeper(d: Deployment, member: Member, notes: Notes, session: str) -> Iter
         yield call
 
 
+def consul(member: Member, method: str, path: str, body: Any = None) -> Any:
+    data = body if body is None or isinstance(body, bytes) else json.dumps(body).encode()
+    request = urllib.request.Request(f"http://127.0.0.1:{member.consul_port}/v1/{path}", data, method=method)
+    with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request, timeout=30) as reply:
+        return json.loads(reply.read() or "null")
+
+
 def write_keys(d: Deployment, part: str, notes: Notes) -> None:
     one, prefix = d.members[0], part.encode() + b"/"
 
@@ -214,6 +221,32 @@ def write_znodes(d: Deployment, part: str, notes: Notes) -> None:
         call("close")
 
 
+def write_consul(d: Deployment, part: str, _: Notes) -> None:
+    one = d.members[0]
+    cluster.wait_until("the member's own node", lambda: consul(one, "GET", "catalog/nodes"))
+    session = consul(one, "PUT", "session/create", {"Name": part, "TTL": "24h", "NodeChecks": [], "Behavior": "delete"})["ID"]
+    for path, value in (("plain?flags=7", bytes(range(256))), ("deleted", b"gone"), (f"lock?acquire={session}", b"held")):
+        consul(one, "PUT", f"kv/{part}/{path}", value)
+    consul(one, "DELETE", f"kv/{part}/deleted")
+    consul(one, "PUT", "catalog/register", {
+        "Node": part, "Address": "192.0.2.1", "Service": {"Service": "web", "Port": 80, "Tags": [part], "Meta": {"a": "b"}},
+        "Check": {"Name": "alive", "Status": "warning", "ServiceID": "web"}})
+    d.command("user", "add", part, "--no-password", member=one)
+    d.command("user", "token", "add", part, "--description", part, member=one)
+
+
+def write_shards(d: Deployment, part: str, _: Notes) -> None:
+    """Moves a prefix to a cluster that is not part of the fixture. The snapshot's old copy is dropped."""
+    one, target = d.members[0], Deployment(d.run, f"{d.name}-{part}-target", 1, [])
+    target.start()
+    for prefix in ("moved", "stayed"):
+        d.call(one, "Put", key=f"{part}/{prefix}/key".encode(), value=b"value")
+    d.command("shard", "split", f"{part}/moved/", "--to", target.members[0].endpoint, member=one)
+    if part == "snapshot":
+        d.command("shard", "drop", f"{part}/moved/", member=one)
+    target.stop()
+
+
 def write_configuration(d: Deployment, part: str, _: Notes) -> None:
     one = d.members[0]
     if part == "snapshot":
@@ -245,7 +278,7 @@ def write_alarm(d: Deployment, part: str, _: Notes) -> None:
 
 WRITERS = {"users": write_users, "engine": write_engine, "configuration": write_configuration, "learner": write_learner,
            "keys": write_keys, "moments": write_moments, "locks": write_locks, "streams": write_streams, "znodes": write_znodes,
-           "alarm": write_alarm}
+           "consul": write_consul, "shards": write_shards, "alarm": write_alarm}
 
 
 def read_history(d: Deployment, member: Member, notes: Notes) -> Any:
@@ -330,6 +363,23 @@ def read_sessions(d: Deployment, member: Member, notes: Notes) -> Any:
     return found
 
 
+def read_consul(d: Deployment, member: Member, _: Notes) -> Any:
+    """Leaves out the members' own nodes, which follow their flags."""
+    found = {path: consul(member, "GET", path + "consistent") for path in ("kv/?recurse&", "session/list?", "health/service/web?")}
+    return found | {"tokens": d.command("user", "token", "list", "--json", member=member)}
+
+
+def read_shards(d: Deployment, member: Member, _: Notes) -> Any:
+    def read_key(key: str) -> Any:
+        try:
+            return d.call(member, "Range", key=key.encode())
+        except grpc.RpcError as error:
+            return error.code().name
+
+    keys = [f"{part}/{prefix}/key" for part in PARTS for prefix in ("moved", "stayed")]
+    return {"records": post(d, member, "/synod/v1/shard/list"), "keys": {key: read_key(key) for key in keys}}
+
+
 def read_members(d: Deployment, member: Member, _: Notes) -> Any:
     """Leaves out client URLs, which follow the members' flags."""
     reply = d.call(member, "MemberList", linearizable=True)
@@ -358,6 +408,8 @@ READERS: dict[str, tuple[str, Callable[[Deployment, Member, Notes], Any]]] = {
     "streams": ("streams", read_streams),
     "znodes": ("znodes", read_znodes),
     "sessions": ("znodes", read_sessions),
+    "consul": ("consul", read_consul),
+    "shards": ("shards", read_shards),
 }
 NOT_IN_BACKUPS = ("members", "alarms", "configuration", "moments", "sessions")
 

@@ -7,10 +7,10 @@ New facts pass; a recorded fact that is no longer observed fails. At a release, 
 import os
 
 import cluster
-from interface import c_library, commands, flags, members, protocol, python_module, record, tools
+from interface import c_library, commands, flags, members, protocol, python_module, record, shards, tools
 from interface.build import Build
 
-PARTS = {"flags": flags, "commands": commands, "tools": tools, "members": members,
+PARTS = {"flags": flags, "commands": commands, "tools": tools, "members": members, "shards": shards,
          "protocol": protocol, "c_library": c_library, "python_module": python_module}
 ATTEMPTS = 3
 

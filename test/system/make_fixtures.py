@@ -32,6 +32,8 @@ class Plan:
     killed: bool = False
     backup: bool = False
     imported: bool = False  # its data comes from `synod import`, and it goes through `synod recover` between the parts
+    low: bool = False  # bootstrapped without compression, and so at cluster version 1
+    flags: tuple[str, ...] = ()
 
 
 FIRST_RELEASE = "78ddaf0"
@@ -42,10 +44,10 @@ FIRST_PLANS = {
     "raft": Plan(3, "raft", ("keys",), backup=True),
     "alarm": Plan(3, "multipaxos", ("keys", "alarm")),
 }
-# "keys" and "users" stay below the highest cluster version, so that a rise would show.
+# The `low` plans stay below the highest cluster version, so that a rise would show.
 PLANS = {
-    "keys": Plan(1, "multipaxos", ("keys", "engine", "learner"), backup=True),
-    "users": Plan(1, "raft", ("users", "keys"), killed=True),
+    "keys": Plan(1, "multipaxos", ("keys", "engine", "learner"), backup=True, low=True),
+    "users": Plan(1, "raft", ("users", "keys"), killed=True, low=True),
     "one": Plan(1, "multipaxos", SERVICES, backup=True),
     "multipaxos-killed": Plan(3, "multipaxos", (*SERVICES, "engine", "configuration"), killed=True),
     "raft": Plan(3, "raft", SERVICES[1:], backup=True),
@@ -54,6 +56,9 @@ PLANS = {
     "fastpaxos": Plan(3, "fastpaxos", ("keys",)),
     "alarm": Plan(3, "multipaxos", ("keys", "alarm")),
     "imported": Plan(1, "multipaxos", ("keys", "znodes"), imported=True),
+    "zstd": Plan(1, "multipaxos", ("keys",), low=True, flags=("--value-compression=on",)),
+    "consul": Plan(1, "multipaxos", ("keys", "consul"), killed=True, backup=True, low=True),
+    "shards": Plan(1, "raft", ("shards",), backup=True, low=True),
 }
 
 
@@ -126,13 +131,16 @@ def make(run: cluster.Run, version: str, name: str, plan: Plan) -> None:
     if plan.imported:
         names = [answer for answer in names if answer not in ("history", "sessions")]
         write = functools.partial(import_part, d, Deployment(run, d.name + "-source", 1, d.features))
-    d.start(f"--engine={plan.engine}", fixture.FREQUENT_SNAPSHOTS)
+    if plan.low:
+        d.start(f"--engine={plan.engine}", "--value-compression=off")
+        d.stop()
+    d.start(f"--engine={plan.engine}", *plan.flags, fixture.FREQUENT_SNAPSHOTS)
     write("snapshot")
     d.await_snapshots()
     d.stop()
     if plan.imported:
         d.command("recover", "--force", d.members[0].data)
-    d.start(f"--engine={plan.engine}", fixture.NO_SNAPSHOT)
+    d.start(f"--engine={plan.engine}", *plan.flags, fixture.NO_SNAPSHOT)
     log_start = d.applied()
     write("log")
     expected = {"features": d.features, "notes": notes, "answers": [fixture_data.read(d, member, notes, names) for member in d.members]}

@@ -4,7 +4,8 @@
 Both run twice: with etcd clients only, at the lowest cluster version, and then with Redis streams and ZooKeeper as well.
 No acknowledged write is lost, no read is stale (verdict.py), and no file format or cluster version changes.
 In mixed clusters, members of each version recover from an empty disk, and the engine changes.
-Last, a new feature is turned on: the cluster version rises only after the last member was upgraded.
+If the release lacks a feature, that is turned on last: the cluster version rises only after the last member was upgraded.
+Otherwise the release raises the cluster version to the highest, and the upgrade and rollback run once more.
 """
 import os
 import shutil
@@ -12,6 +13,7 @@ import subprocess
 import sys
 
 import cluster
+import etcd_api as api
 import fixture
 import jute
 import verdict
@@ -20,17 +22,22 @@ from protocol_load import StreamLoad, ZnodeLoad
 
 # The commit of the last release: members of one release and the next work together. Whoever makes a release
 # writes it here.
-RELEASE = "4733f3a"
+RELEASE = "99dc942e"
+# The last release without Consul's API, sharding and compression. Other tests need it as a member that is too old for those.
+RELEASE_0_3 = "4733f3a"
 
-# Flags that the release accepts and ignores. Every member has them throughout, and they must not rule out a rollback.
+# Flags that must not raise the version of an existing cluster. Every member has them after its first start.
 IGNORED = ["--feature-gates=LeaseCheckpoint=true", "--experimental-enable-lease-checkpoint"]
 
+# For each release, the flags of the first start, which keep a new cluster at version 1.
+BOOTSTRAP = {RELEASE: ["--value-compression=off"], RELEASE_0_3: IGNORED}
+
 # Flags that turn on a feature which the release lacks. It waits for the last member, and then rules out a rollback.
-NEWS = ["--lease-checkpoint-interval=100ms"]
+NEWS = {RELEASE_0_3: ["--lease-checkpoint-interval=100ms"]}
 
 
 @cluster.exclusively("release")
-def release(commit=RELEASE):
+def release(commit=RELEASE_0_3):
     """Its program, built once from the history."""
     folder = os.path.join(cluster.ROOT, "build", "releases", commit)
     binary = os.path.join(folder, "synod")
@@ -59,7 +66,7 @@ def release(commit=RELEASE):
 class Upgrade:
     def __init__(self, run, made, old):
         self.run, self.made, self.prober = run, made, Prober(made, run.random.random())
-        self.programs = {"old": [old, "serve"], "new": run.server}
+        self.programs = {"old": [old, "serve", *IGNORED], "new": [*run.server, *IGNORED]}
         self.loads, self.zookeeper = [], False
         self.formats = None  # as the old version writes them
 
@@ -152,9 +159,25 @@ class Upgrade:
         self.roll("old")
         self.install(one, "new", empty=True)  # only old members can
 
-    def with_news(self):
+    def with_compression(self):
+        one = self.made.members[0]
+        self.stop(one)
+        self.run.server = [*self.programs["old"], "--value-compression=lz4"]
+        jute.start(one)
+        cluster.wait_until("the cluster version rises", lambda: '"cluster-version":8' in one.log_tail(1000))
+        self.made.wait_healthy()
+        self.formats = {**self.formats, "cluster version": [8]}
+        for version in ("new", "old"):
+            one.api.Put(api.PutRequest(key=b"compressed/" + version.encode(), value=version.encode() * 1000), timeout=30, wait_for_ready=True)
+            self.roll(version)
+        for member in self.made.members:
+            found = member.api.Range(api.RangeRequest(key=b"compressed/", range_end=b"compressed0"), timeout=30, wait_for_ready=True)
+            if [kv.value for kv in found.kvs] != [b"new" * 1000, b"old" * 1000]:
+                raise cluster.Failure(f"{member.name} has lost a compressed value")
+
+    def with_news(self, flags):
         one, two, three = self.made.members
-        self.programs["new"] = [*self.programs["new"], *NEWS]
+        self.programs["new"] = [*self.programs["new"], *flags]
         self.install(one, "new")
         self.install(two, "new")
         self.made.make_leader(one)
@@ -171,10 +194,11 @@ class Upgrade:
 
 
 def test(run):
-    old = run.arguments.old or release()
+    commit = run.arguments.release
+    old = run.arguments.old or release(commit)
     new = run.server
-    run.server = [old, "serve"]
-    made = run.cluster(extra=["--snapshot-count", "100", *IGNORED]).start()
+    run.server = [old, "serve", *BOOTSTRAP[commit]]
+    made = run.cluster(extra=["--snapshot-count", "100"]).start()
     run.server = new
     endpoints = [(m.name, m.endpoint) for m in made.members]
     watcher = Watcher(endpoints, str(run.arguments.seed))
@@ -187,8 +211,10 @@ def test(run):
     try:
         upgrade.with_keys()
         upgrade.with_all_protocols()
-        if NEWS:
-            upgrade.with_news()
+        if commit in NEWS:
+            upgrade.with_news(NEWS[commit])
+        else:
+            upgrade.with_compression()
         verdict.wait_acknowledged(workers, 200)
     finally:
         verdict.stop([*workers, *upgrade.loads])
@@ -201,5 +227,6 @@ def test(run):
 
 if __name__ == "__main__":
     parser = cluster.parser(__doc__)
-    parser.add_argument("--old", metavar="BINARY", help="the last release, if it is built already")
+    parser.add_argument("--release", choices=list(BOOTSTRAP), default=RELEASE, help="the commit to upgrade from")
+    parser.add_argument("--old", metavar="BINARY", help="that release, if it is built already")
     cluster.main(test, parser.parse_args(sys.argv[1:]))
