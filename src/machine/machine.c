@@ -114,11 +114,24 @@ void machine_listen(struct machine *machine, const struct machine_events *events
 
 /* --- Commands --------------------------------------------------------------------------------- */
 
+enum refusal machine_admit(struct machine *machine, const struct command *command,
+                           struct lease_writer *writers, struct arena *arena)
+{
+    const struct authority authority = {&machine->users, machine->store, arena, writers, NULL};
+    enum refusal refusal = command_check_fields(command, UINT32_MAX);
+    if (refusal == REFUSAL_NONE)
+        refusal = authorize_command(&authority, command);
+    if (refusal == REFUSAL_NONE)
+        refusal = fence_command(machine, command, arena);
+    if (refusal == REFUSAL_NONE && machine_alarmed(machine, ALARM_NO_SPACE, 0) &&
+        command_cost(command) > 0)
+        return REFUSAL_NO_SPACE;
+    return refusal;
+}
+
 /* Decodes, checks and executes one command. */
 static enum refusal apply_encoded(struct machine *machine, struct bytes encoded)
 {
-    const struct authority authority = {&machine->users, machine->store, &machine->scratch,
-                                        machine->lease_writers, NULL};
     struct command command;
     memset(&machine->result, 0, sizeof machine->result);
     /* A command above the cluster version is refused, because some members may not know it. */
@@ -132,15 +145,10 @@ static enum refusal apply_encoded(struct machine *machine, struct bytes encoded)
     if (status != STATUS_OK || command_level(&command) > machine->era.level)
         return REFUSAL_UNKNOWN_COMMAND;
     machine->result.kind = command.kind;
-    enum refusal refusal = command_check_fields(&command, UINT32_MAX);
-    if (refusal == REFUSAL_NONE)
-        refusal = authorize_command(&authority, &command);
-    if (refusal == REFUSAL_NONE)
-        refusal = fence_command(machine, &command, &machine->scratch);
+    enum refusal refusal =
+        machine_admit(machine, &command, machine->lease_writers, &machine->scratch);
     if (refusal != REFUSAL_NONE)
         return refusal;
-    if (machine_alarmed(machine, ALARM_NO_SPACE, 0) && command_cost(&command) > 0)
-        return REFUSAL_NO_SPACE;
     if (machine->era.level >= ERA_LEVEL_COMPRESSION)
         store_fold_checksums(machine->store);
     return command_type(command.kind)->apply(machine, &command);

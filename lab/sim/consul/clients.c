@@ -29,6 +29,7 @@ struct consul_client {
     uint64_t command; /* its hash */
     uint64_t sent_ns;
     uint64_t sent_slot;
+    uint64_t trial;   /* consul_model_try */
     uint32_t session; /* 0: none */
     bool created;     /* the session's creation was acknowledged */
     uint64_t renew_ns;
@@ -74,11 +75,14 @@ static void on_result(struct request *request, enum status status, const struct 
     struct consul_client *c = container_of(request, struct consul_client, call.request);
     struct consul_clients *all = c->call.all;
     sim_trace(all->w->sim, c->call.place, "consul answer", c->kind, status);
+    uint32_t place = c->call.place;
     c->call.place = NOWHERE;
     if (status != STATUS_OK)
         return;
+    bool tried =
+        machine_era(replica_machine(sim_replica(all->w->sim, place)))->level < CONSUL_LEVEL;
     all->w->counts.consul_answers++;
-    consul_oracle_result(all->model, c->command, c->sent_slot, result);
+    consul_oracle_result(all->model, c->command, c->sent_slot, tried ? &c->trial : NULL, result);
     if (c->kind == COMMAND_CONSUL_SESSION_DESTROY || result->refusal == REFUSAL_CONSUL_NO_SESSION) {
         c->created = false;
     } else if (result->refusal == REFUSAL_NONE && (c->kind == COMMAND_CONSUL_SESSION_CREATE ||
@@ -134,6 +138,7 @@ static void send_command(struct consul_client *c)
     }
     c->kind = command.kind;
     c->command = consul_command_hash(w->mem, &command);
+    c->trial = consul_model_try(c->call.all->model, &command);
     c->sent_ns = sim_now(w->sim);
     c->sent_slot = w->truth->slot;
     replica_submit(r.replica, &c->call.request, &command);

@@ -224,20 +224,32 @@ uint64_t consul_command_hash(struct mem *mem, const struct command *command)
     return hash;
 }
 
+static uint64_t (*const rules[])(struct consul_model *, const struct consul_command *) = {
+    [INDEX_OF(COMMAND_CONSUL_KV)] = model_transaction,
+    [INDEX_OF(COMMAND_CONSUL_SESSION_CREATE)] = model_session_create,
+    [INDEX_OF(COMMAND_CONSUL_SESSION_RENEW)] = renew,
+    [INDEX_OF(COMMAND_CONSUL_SESSION_DESTROY)] = destroy,
+    [INDEX_OF(COMMAND_CONSUL_REGISTER)] = model_register,
+    [INDEX_OF(COMMAND_CONSUL_DEREGISTER)] = model_deregister,
+    [INDEX_OF(COMMAND_CONSUL_CHECK_UPDATE)] = model_update,
+    [INDEX_OF(COMMAND_CONSUL_PROBE)] = model_probe,
+    [INDEX_OF(COMMAND_CONSUL_HEARTBEAT)] = model_heartbeat,
+    [INDEX_OF(COMMAND_CONSUL_RAISE_INDEX)] = raise_index,
+};
+
+uint64_t consul_model_try(const struct consul_model *m, const struct command *command)
+{
+    static const struct plain_state nothing;
+    struct consul_model empty = {
+        .truth = m->truth, .sim = m->sim, .configuration = m->configuration, .index = 2};
+    uint64_t result = rules[INDEX_OF(command->kind)](&empty, CONSUL_COMMAND(command));
+    bool unchanged =
+        bytes_equal(bytes_of(&empty.state, sizeof nothing), bytes_of(&nothing, sizeof nothing));
+    return unchanged ? result : UINT64_MAX;
+}
+
 void consul_model_apply(struct truth *truth, const struct command *command)
 {
-    static uint64_t (*const rules[])(struct consul_model *, const struct consul_command *) = {
-        [INDEX_OF(COMMAND_CONSUL_KV)] = model_transaction,
-        [INDEX_OF(COMMAND_CONSUL_SESSION_CREATE)] = model_session_create,
-        [INDEX_OF(COMMAND_CONSUL_SESSION_RENEW)] = renew,
-        [INDEX_OF(COMMAND_CONSUL_SESSION_DESTROY)] = destroy,
-        [INDEX_OF(COMMAND_CONSUL_REGISTER)] = model_register,
-        [INDEX_OF(COMMAND_CONSUL_DEREGISTER)] = model_deregister,
-        [INDEX_OF(COMMAND_CONSUL_CHECK_UPDATE)] = model_update,
-        [INDEX_OF(COMMAND_CONSUL_PROBE)] = model_probe,
-        [INDEX_OF(COMMAND_CONSUL_HEARTBEAT)] = model_heartbeat,
-        [INDEX_OF(COMMAND_CONSUL_RAISE_INDEX)] = raise_index,
-    };
     struct consul_model *m = truth->consul;
     if (m == NULL)
         return;

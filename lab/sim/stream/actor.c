@@ -50,7 +50,16 @@ static void on_done(struct request *request, enum status status, const struct re
     w->counts.stream_answers++;
     if (a->role->hear != NULL)
         a->role->hear(a, machine, result);
-    if (kind != 0 && kind != COMMAND_STREAM_TAKE)
+    if (kind == 0 || kind == COMMAND_STREAM_TAKE)
+        return;
+    /* Below that version, the model skips the command, and the answer comes from a trial. */
+    if (machine_era(machine)->level < CLOCK_LEVEL)
+        demand(o,
+               refusal != REFUSAL_NONE ||
+                   STREAM_RESULT(result)->ids_count + STREAM_RESULT(result)->count == 0,
+               "model", "member %u reports an effect of command %x, which all members skipped",
+               a->place + 1, kind);
+    else
         demand(o, stream_model_answered(o->model, machine_slot(machine) + 1, &a->command, result),
                "model", "member %u answers command %x wrongly (refusal %d)", a->place + 1, kind,
                refusal);

@@ -244,8 +244,12 @@ static enum exit_code restore(const struct database *database, const struct opti
         printf(" and %" PRIu64 " znode%s", COUNTED(restored.znodes));
     print_safely(stdout, " into %s, at revision %" PRId64 ".\n", directory, restored.revision);
     print_consul_data(&restored);
-    if (restored.compressed)
+    if (restored.compressed) {
         puts("Values are compressed. Restore all members with the same --value-compression.");
+        fputs("warning: compression raises the cluster version, so release 0.3.0 cannot run on "
+              "this data; to avoid that, pass --value-compression off here and to synod serve\n",
+              stderr);
+    }
     print_safely(stdout, "Start the member with:\nsynod serve --name %s --data-dir %s ...\n",
                  options_string(options, "name"), directory);
     return EXIT_CODE_OK;

@@ -232,16 +232,25 @@ static void txn_execute(struct txn_run *run, const struct command *command, stru
     result->revision = store_revision(run->store);
 }
 
+static enum refusal txn_prepare(struct txn_run *run, const struct txn *txn)
+{
+    txn_decide(run, txn);
+    run->at = 0;
+    enum refusal refusal = txn_check(run, txn);
+    run->at = 0;
+    return refusal;
+}
+
+enum refusal operation_foresee(struct machine *machine, const struct txn *txn)
+{
+    return txn_prepare(&(struct txn_run){.store = machine->store, .arena = &machine->scratch}, txn);
+}
+
 static inline enum refusal run_operation(struct txn_run *run, const struct command *command,
                                          struct result *result)
 {
-    enum refusal refusal = REFUSAL_NONE;
-    if (command->kind == COMMAND_TXN) {
-        txn_decide(run, &command->txn);
-        run->at = 0;
-        refusal = txn_check(run, &command->txn);
-        run->at = 0;
-    }
+    enum refusal refusal =
+        command->kind == COMMAND_TXN ? txn_prepare(run, &command->txn) : REFUSAL_NONE;
     if (refusal == REFUSAL_NONE && !stopped(run))
         txn_execute(run, command, result);
     return stopped(run) ? REFUSAL_READS_TOO_MUCH : refusal;

@@ -72,7 +72,7 @@ void replica_listen(struct replica *r)
     struct machine_events events = {.owner = r,
                                     .node = r->self,
                                     .incarnation = r->incarnation,
-                                    .on_result = proposals_on_result,
+                                    .on_result = admission_on_result,
                                     .on_batch = proposals_on_batch,
                                     .on_divergence = on_divergence,
                                     .on_lessor = lessor_on_change,
@@ -316,6 +316,7 @@ void configuration_switch(struct replica *r, bool delivered)
                         "cluster version: use a newer one");
         return;
     }
+    uint16_t version_before = r->era.level;
     r->previous = r->era.configuration;
     host_free_engine(r);
     host_create_engine(r);
@@ -334,6 +335,7 @@ void configuration_switch(struct replica *r, bool delivered)
         r->era.number, r->ops->name,
         __builtin_popcountll(configuration_voters(&r->era.configuration)),
         r->era.configuration.count, (unsigned)r->era.level);
+    version_on_reconfigured(r, version_before);
     r->role = ROLE_FOLLOWER;
     r->leader = NODE_NONE;
     r->leaderless_since = replica_now(r);

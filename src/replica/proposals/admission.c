@@ -4,10 +4,15 @@
  * A write that exceeds the memory quota also raises the NOSPACE alarm, which makes every member
  * refuse writes until an operator clears it. Reads, deletions and compactions continue.
  *
+ * A request raises the cluster version only if a trial (machine/trial.h) shows that it needs to.
+ * Otherwise it enters the log at the old version, where all members skip it. Its answer comes from
+ * a second trial at that position, so it is linearizable even if this member was behind.
+ *
  * Invariant: the alarm is raised only after a linearizable read. A member that is behind could
  * otherwise raise it again after the others have freed space. */
 #include "replica/proposals/proposals.h"
 
+#include "machine/trial.h"
 #include "replica/reads/reads.h"
 #include "replica/storage/storage.h"
 
@@ -77,18 +82,51 @@ static bool space_admits(struct replica *r, const struct command *command)
     return !(bulk && quota_is_full(r, cost + quota / 4)) && admission_has_space(r, cost);
 }
 
+/* In `request.subject`: the write is in the log without the cluster version that it needs. */
+#define ON_TRIAL 1
+
+static bool is_futile(struct replica *r, const struct request *request,
+                      const struct command *command)
+{
+    struct command asked = *command;
+    if (request->who != NULL)
+        asked.who = request->who;
+    struct trial trial = trial_run(r->machine, &asked);
+    trial_end(&trial);
+    return trial.futile;
+}
+
+/* Raises the cluster version, unless the commands are going to be refused. */
+static enum status raise_for(struct replica *r, uint16_t level, struct request *const *requests,
+                             const struct command *commands, uint32_t count, bool large)
+{
+    char line[512];
+    if (level <= machine_era(r->machine)->level)
+        return STATUS_OK;
+    struct text why = text_of(line, sizeof line);
+    if (version_supported(r, level, &why)) {
+        if (!proposals_would_fit(r, requests, commands, count, large))
+            return STATUS_TOO_LARGE;
+        if (count == 1 && is_futile(r, requests[0], commands)) {
+            requests[0]->subject = ON_TRIAL;
+            return STATUS_OK;
+        }
+    }
+    return replica_raise_level(r, level);
+}
+
 /* UNSUPPORTED: a member is too old for these commands. */
 static enum status submit_at(struct replica *r, uint16_t level, struct request *const *requests,
                              const struct command *commands, uint32_t count)
 {
-    enum status status = replica_raise_level(r, level);
+    enum status status = raise_for(r, level, requests, commands, count, false);
     if (status == STATUS_OK)
         status = proposals_add(r, requests, commands, count);
     /* Only a write of keys may be larger. Other services size their replies by the usual limit. */
     bool of_keys = count == 1 && SERVICE_OF(commands->kind) == SERVICE_OF(COMMAND_PUT);
     if (status != STATUS_TOO_LARGE || !of_keys || !proposals_allow_large(r))
         return status;
-    status = replica_raise_level(r, ERA_LEVEL_LARGE);
+    status = raise_for(r, (uint16_t)max_u64(level, ERA_LEVEL_LARGE), requests, commands, 1, true);
     return status == STATUS_OK ? proposals_add_large(r, requests[0], commands) : status;
 }
 
@@ -105,6 +143,7 @@ void replica_submit_together(struct replica *r, struct request *const *requests,
         if (status == STATUS_OK && !space_admits(r, command))
             status = STATUS_NO_SPACE;
         level = (uint16_t)max_u64(level, command_level(command));
+        requests[command - commands]->subject = 0;
     }
     if (status == STATUS_OK)
         status = submit_at(r, level, requests, commands, count);
@@ -119,4 +158,45 @@ void replica_submit_together(struct replica *r, struct request *const *requests,
 void replica_submit(struct replica *r, struct request *request, const struct command *command)
 {
     replica_submit_together(r, &request, command, 1);
+}
+
+/* If the first trial saw a stale state, the request is submitted again and raises the version. */
+static void conclude_trial(struct replica *r, struct request *request, struct bytes encoded)
+{
+    struct arena arena;
+    struct command command;
+    arena_init(&arena, r->mem);
+    if (command_decode(encoded, &arena, &command) != STATUS_OK) {
+        request_refuse(request, REFUSAL_UNKNOWN_COMMAND);
+        arena_release(&arena);
+        return;
+    }
+    struct trial trial = trial_run(r->machine, &command);
+    if (trial.futile) {
+        request_finish(request, STATUS_OK, trial.result);
+    } else {
+        list_remove(&request->link);
+        request->kind = REQUEST_NONE;
+        request->who = NULL; /* it is no longer valid, and the command has a copy */
+        replica_submit(r, request, &command);
+    }
+    trial_end(&trial);
+    arena_release(&arena);
+}
+
+void admission_on_result(void *owner, uint64_t sequence, uint32_t index,
+                         const struct result *result)
+{
+    struct replica *r = owner;
+    if (result->refusal == REFUSAL_VALUE_DAMAGED)
+        replica_log(r, LOG_ERROR,
+                    "all members refused a put, because its value was damaged when this member "
+                    "compressed it: check this machine's memory");
+    struct request *request = proposals_request(r, sequence, index);
+    if (request == NULL)
+        return;
+    if (result->refusal == REFUSAL_UNKNOWN_COMMAND && request->subject == ON_TRIAL)
+        conclude_trial(r, request, proposals_command(r, sequence, index));
+    else
+        request_finish(request, STATUS_OK, result);
 }

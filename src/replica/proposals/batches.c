@@ -150,7 +150,45 @@ static size_t open_encode(struct replica *r, struct request *request, const stru
     return values.saved;
 }
 
-/* A batch below its target size always has space for the largest command. */
+/* Encodes all commands, or none if they are too large. A batch below its target size always has
+ * space for the largest command. */
+static bool open_encode_all(struct replica *r, struct request *const *requests,
+                            const struct command *commands, uint32_t count, size_t entry_max,
+                            bool tick, size_t *saved)
+{
+    struct proposals *p = &r->proposals;
+    size_t before = p->open.size;
+    if (tick)
+        command_encode(&p->open, &(struct command){.kind = COMMAND_TICK});
+    for (uint32_t i = 0; i < count; i++) {
+        *saved += open_encode(r, requests != NULL ? requests[i] : NULL, &commands[i]);
+        if (p->open.size - before + *saved > entry_max - p->batch_target) {
+            p->open.size = before;
+            return false;
+        }
+    }
+    return true;
+}
+
+static bool any_timed(const struct command *commands, uint32_t count)
+{
+    bool timed = false;
+    for (uint32_t i = 0; i < count; i++)
+        timed |= command_type(commands[i].kind)->timed;
+    return timed;
+}
+
+bool proposals_would_fit(struct replica *r, struct request *const *requests,
+                         const struct command *commands, uint32_t count, bool large)
+{
+    struct proposals *p = &r->proposals;
+    size_t before = p->open.size;
+    bool fits = open_encode_all(r, requests, commands, count, large ? p->entry_max : p->entry_usual,
+                                any_timed(commands, count), &(size_t){0});
+    p->open.size = before;
+    return fits;
+}
+
 static enum status open_add(struct replica *r, struct request *const *requests,
                             const struct command *commands, uint32_t count, size_t entry_max)
 {
@@ -160,20 +198,10 @@ static enum status open_add(struct replica *r, struct request *const *requests,
         close_batch(r);
     if (p->open_count == 0)
         p->open_ns = replica_now(r);
-    size_t before = p->open.size;
     size_t saved = 0;
-    bool tick = false;
-    for (uint32_t i = 0; i < count && p->timed != p->sequence_next; i++)
-        tick |= command_type(commands[i].kind)->timed;
-    if (tick)
-        command_encode(&p->open, &(struct command){.kind = COMMAND_TICK});
-    for (uint32_t i = 0; i < count; i++) {
-        saved += open_encode(r, requests != NULL ? requests[i] : NULL, &commands[i]);
-        if (p->open.size - before + saved > entry_max - p->batch_target) {
-            p->open.size = before;
-            return STATUS_TOO_LARGE;
-        }
-    }
+    bool tick = p->timed != p->sequence_next && any_timed(commands, count);
+    if (!open_encode_all(r, requests, commands, count, entry_max, tick, &saved))
+        return STATUS_TOO_LARGE;
     if (tick) {
         p->timed = p->sequence_next;
         p->timed_ns = p->open_ns;
@@ -369,20 +397,22 @@ static struct batch *batch_find(struct replica *r, uint64_t sequence)
     return NULL;
 }
 
-void proposals_on_result(void *owner, uint64_t sequence, uint32_t index,
-                         const struct result *result)
+struct request *proposals_request(struct replica *r, uint64_t sequence, uint32_t index)
 {
-    struct replica *r = owner;
     struct batch *batch = batch_find(r, sequence);
-    if (result->refusal == REFUSAL_VALUE_DAMAGED)
-        replica_log(r, LOG_ERROR,
-                    "all members refused a put, because its value was damaged when this member "
-                    "compressed it: check this machine's memory");
     if (batch == NULL || list_empty(&batch->requests))
-        return;
+        return NULL;
     struct request *request = container_of(batch->requests.next, struct request, link);
-    if (request->index == index)
-        request_finish(request, STATUS_OK, result);
+    return request->index == index ? request : NULL;
+}
+
+struct bytes proposals_command(struct replica *r, uint64_t sequence, uint32_t index)
+{
+    struct bytes entry = blob_bytes(batch_find(r, sequence)->entry);
+    struct reader commands = reader_of(bytes_from(entry, BATCH_HEADER_SIZE));
+    for (uint32_t i = 0; i < index; i++)
+        (void)read_bytes(&commands, read_u32(&commands));
+    return read_bytes(&commands, read_u32(&commands));
 }
 
 #define STAGE_FIRST 10000 /* the first bucket's bound, in nanoseconds */

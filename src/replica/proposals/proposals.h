@@ -16,6 +16,9 @@ enum status proposals_add(struct replica *r, struct request *const *requests,
 /* The same for one command of up to REPLICA_WRITE_BYTES_MAX, which starts a new batch. */
 enum status proposals_add_large(struct replica *r, struct request *request,
                                 const struct command *command) MUST_CHECK;
+/* Would proposals_add take these commands, or proposals_add_large if `large`? */
+bool proposals_would_fit(struct replica *r, struct request *const *requests,
+                         const struct command *commands, uint32_t count, bool large);
 /* Does the log take larger entries than proposals_add makes? */
 bool proposals_allow_large(const struct replica *r);
 /* Publishes this member's name and client addresses. Also serves to advance an idle log. */
@@ -37,9 +40,11 @@ struct blob *proposals_next_own(struct replica *r);
 
 /* MESSAGE_FORWARD. */
 void proposals_on_forward(struct replica *r, struct blob *entry);
-/* The state machine's events; `owner` is the replica. */
-void proposals_on_result(void *owner, uint64_t sequence, uint32_t index,
-                         const struct result *result);
+/* The request that waits for the command that is being applied, or NULL. */
+struct request *proposals_request(struct replica *r, uint64_t sequence, uint32_t index);
+/* The encoded command of such a request. */
+struct bytes proposals_command(struct replica *r, uint64_t sequence, uint32_t index);
+/* The state machine's event; `owner` is the replica. */
 void proposals_on_batch(void *owner, uint64_t sequence, enum batch_outcome outcome);
 /* The route to the proposer has changed: sends all batches in flight again, in order. */
 void proposals_resend(struct replica *r);
@@ -73,6 +78,8 @@ void version_tick(struct replica *r);
 bool version_awaits_compression(struct replica *r);
 /* Proposes the cluster version that compression needs, if that is wanted and due. */
 bool version_raise_for_compression(struct replica *r);
+/* Logs it if the new configuration has a higher version than `before`. */
+void version_on_reconfigured(struct replica *r, uint16_t before);
 /* If the log has reached a version that this program lacks, fails the member and returns true. */
 bool version_exceeded(struct replica *r);
 /* A peer has sent a message of an unknown kind. */
@@ -81,6 +88,9 @@ void version_on_unknown_message(struct replica *r, uint16_t from);
 /* --- admission.c: replica_submit, and the NOSPACE alarm --------------------------------------- */
 
 void admission_init(struct replica *r);
+/* The state machine's event, which answers a request; `owner` is the replica. */
+void admission_on_result(void *owner, uint64_t sequence, uint32_t index,
+                         const struct result *result);
 /* Is there space for a write of `cost` bytes? If the quota is the reason that there is not, this
  * starts raising the alarm. */
 bool admission_has_space(struct replica *r, uint64_t cost);

@@ -8,6 +8,7 @@
  * version applies nothing after the entry that introduces it. */
 #include "replica/proposals/proposals.h"
 
+#include "quorum/releases.h"
 #include "replica/recovery/recovery.h"
 
 struct cluster_version {
@@ -144,6 +145,33 @@ void version_tick(struct replica *r)
     note_lowest(r);
     if (r->ready_told && !r->stopping)
         (void)version_raise_for_compression(r);
+}
+
+static const char *const features[] = {
+    [2] = "users or another engine",    [3] = "locks, queues, znodes or another feature of 0.2",
+    [4] = "lease checkpoints",          [5] = "Consul's API or tokens",
+    [6] = "sharding or a live import",  [7] = "value compression",
+    [8] = "value compression with LZ4",
+};
+_Static_assert(COUNT_OF(features) == ERA_LEVEL + 1, "name the feature of the new cluster version");
+
+void version_on_reconfigured(struct replica *r, uint16_t before)
+{
+    uint16_t level = r->era.level;
+    if (level <= before)
+        return;
+    char line[320];
+    struct text text = text_of(line, sizeof line);
+    text_print(&text,
+               "the cluster version has risen from %u to %u, for %s: releases before %s cannot run "
+               "in this cluster",
+               (unsigned)before, (unsigned)level, features[level], oldest_release(level));
+    /* A new cluster takes compression while it starts, and has no release to go back to. */
+    bool initial = !r->ready_told && r->config.compression == COMPRESSION_AUTO &&
+                   level >= ERA_LEVEL_COMPRESSION;
+    replica_log_with(r, initial ? LOG_INFO : LOG_WARN, line,
+                     ",\"cluster-version\":%u,\"oldest-release\":\"%s\"", (unsigned)level,
+                     oldest_release(level));
 }
 
 bool version_exceeded(struct replica *r)

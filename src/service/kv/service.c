@@ -18,13 +18,23 @@ static enum refusal apply_operation(struct machine *machine, const struct comman
 
 /* A put by itself misses its lease before it misses its key, one in a transaction the other way
  * round: of two reasons, clients of etcd see this one. */
-static enum refusal apply_put(struct machine *machine, const struct command *command)
+static enum refusal foresee_put(struct machine *machine, const struct command *command)
 {
     struct lease_info lease;
     if (command->put.lease != 0 && !store_lease_get(machine->store, command->put.lease, &lease))
         return REFUSAL_LEASE_NOT_FOUND;
-    enum refusal refusal = store_put_check(machine->store, &command->put);
+    return store_put_check(machine->store, &command->put);
+}
+
+static enum refusal apply_put(struct machine *machine, const struct command *command)
+{
+    enum refusal refusal = foresee_put(machine, command);
     return refusal == REFUSAL_NONE ? apply_operation(machine, command) : refusal;
+}
+
+static enum refusal foresee_txn(struct machine *machine, const struct command *command)
+{
+    return operation_foresee(machine, &command->txn);
 }
 
 static void describe_put(struct text *fields, const struct command *command)
@@ -181,13 +191,21 @@ static void copy_change(struct store *store, const struct kv *kv, bool without_p
     }
 }
 
+static enum refusal foresee_copy(struct machine *machine, const struct command *command)
+{
+    int64_t after = COPY_COMMAND(command)->after;
+    bool misplaced = after != 0 && after != store_revision(machine->store);
+    return misplaced ? REFUSAL_COPY_MISPLACED : REFUSAL_NONE;
+}
+
 static enum refusal apply_copy(struct machine *machine, const struct command *command)
 {
     const struct command_copy *copy = COPY_COMMAND(command);
     struct store *store = machine->store;
     bool receiving = fence_receiving(machine);
-    if (copy->after != 0 && copy->after != store_revision(store))
-        return REFUSAL_COPY_MISPLACED;
+    enum refusal refusal = foresee_copy(machine, command);
+    if (refusal != REFUSAL_NONE)
+        return refusal;
     /* It hangs keys on leases unasked: what is remembered of their writers holds no more. */
     memset(machine->lease_writers, 0, sizeof machine->lease_writers);
     for (uint32_t i = 0; i < copy->changes_count;) {
@@ -218,9 +236,11 @@ static void describe_copy(struct text *fields, const struct command *command)
     .authorize = authorize_operation, .returns_operation = true
 
 static const struct command_type types[] = {
-    [INDEX_OF(COMMAND_PUT)] = {OPERATION, .apply = apply_put, .describe = describe_put},
+    [INDEX_OF(COMMAND_PUT)] = {OPERATION, .apply = apply_put, .foresee = foresee_put,
+                               .describe = describe_put},
     [INDEX_OF(COMMAND_DELETE)] = {OPERATION, .apply = apply_operation, .describe = describe_delete},
-    [INDEX_OF(COMMAND_TXN)] = {OPERATION, .apply = apply_operation, .describe = describe_txn},
+    [INDEX_OF(COMMAND_TXN)] = {OPERATION, .apply = apply_operation, .foresee = foresee_txn,
+                               .describe = describe_txn},
     [INDEX_OF(COMMAND_RANGE)] = {OPERATION},
     [INDEX_OF(COMMAND_COMPACT)] = {.level = 1,
                                    .code = code_compact,
@@ -234,6 +254,7 @@ static const struct command_type types[] = {
                                 .cost = cost_copy,
                                 .visits = visits_copy,
                                 .apply = apply_copy,
+                                .foresee = foresee_copy,
                                 .describe = describe_copy},
 };
 

@@ -65,6 +65,26 @@ static uint64_t places_of_lease(struct machine *machine, struct command_lock loc
            count_of(machine->store, lock_line_shared_of(arena, lock.name, lock.lease));
 }
 
+/* `again`: the lease has this place already. `all`: the places in the wait queue. */
+static enum refusal admit_lock(struct machine *machine, const struct command_lock *lock,
+                               const struct put *put, bool again, uint64_t all)
+{
+    if (store_put_check(machine->store, put) != REFUSAL_NONE)
+        return REFUSAL_LEASE_NOT_FOUND;
+    if (places_of_lease(machine, *lock) > again)
+        return REFUSAL_LOCK_MODE;
+    return all - again >= LOCK_LINE_MAX ? REFUSAL_LINE_TOO_LONG : REFUSAL_NONE;
+}
+
+static enum refusal foresee_lock(struct machine *machine, const struct command *command)
+{
+    const struct command_lock *lock = LOCK_COMMAND(command);
+    const struct put put = {.key = lock_key(&machine->scratch, lock), .lease = lock->lease};
+    bool again = store_get(machine->store, put.key, NULL, &(struct kv){0});
+    return admit_lock(machine, lock, &put, again,
+                      count_of(machine->store, lock_line(&machine->scratch, lock->name)));
+}
+
 static enum refusal apply_lock(struct machine *machine, const struct command *command)
 {
     struct lock_result *result = LOCK_RESULT(&machine->result);
@@ -75,12 +95,9 @@ static enum refusal apply_lock(struct machine *machine, const struct command *co
     struct kv before;
     bool again = store_get(store, put.key, NULL, &before);
     uint64_t all = count_of(store, lock_line(arena, lock->name));
-    if (store_put_check(store, &put) != REFUSAL_NONE)
-        return REFUSAL_LEASE_NOT_FOUND;
-    if (places_of_lease(machine, *lock) > again)
-        return REFUSAL_LOCK_MODE;
-    if (all - again >= LOCK_LINE_MAX)
-        return REFUSAL_LINE_TOO_LONG;
+    enum refusal refusal = admit_lock(machine, lock, &put, again, all);
+    if (refusal != REFUSAL_NONE)
+        return refusal;
     bool exclusive = count_of(store, lock_line_shared(arena, lock->name)) < all;
     result->ahead = (uint32_t)(all - again);
     result->acquired = lock_holds(lock->shared_by, all - again, exclusive);
@@ -234,6 +251,19 @@ static enum refusal apply_arrive(struct machine *machine, const struct command *
     return refusal;
 }
 
+/* Before the first ARRIVE of a cluster, there are no other parties to disagree with. */
+static enum refusal foresee_arrive(struct machine *machine, const struct command *command)
+{
+    const struct command_arrive *arrive = ARRIVE_COMMAND(command);
+    uint64_t phase = barrier_phase(machine->store, arrive->name, INT64_MAX, 0, &machine->scratch);
+    const struct put put = {.key = arrive->name, .lease = arrive->lease};
+    if (phase == 0)
+        return REFUSAL_NO_BARRIER;
+    if (arrive->phase != phase)
+        return arrive->phase > phase ? REFUSAL_BARRIER_AHEAD : REFUSAL_NONE;
+    return store_put_check(machine->store, &put);
+}
+
 static void describe_arrive(struct text *fields, const struct command *command)
 {
     const struct command_arrive *arrive = ARRIVE_COMMAND(command);
@@ -267,6 +297,7 @@ static const struct command_type types[] = {
                                 .footprint = footprint,
                                 .cost = cost_lock,
                                 .apply = apply_lock,
+                                .foresee = foresee_lock,
                                 .describe = describe_lock},
     [INDEX_OF(COMMAND_ARRIVE)] = {.level = LEVEL,
                                   .data = true,
@@ -276,6 +307,7 @@ static const struct command_type types[] = {
                                   .footprint = footprint,
                                   .cost = cost_arrive,
                                   .apply = apply_arrive,
+                                  .foresee = foresee_arrive,
                                   .describe = describe_arrive},
     [INDEX_OF(COMMAND_WITHDRAW)] = {.level = LEVEL,
                                     .data = true,
