@@ -13,31 +13,30 @@ import subprocess
 import sys
 
 import cluster
-import etcd_api as api
 import fixture
 import jute
 import verdict
-from clients import Client, Leaseholder, Prober, Watcher
+from clients import PREFIX, Client, Leaseholder, Operation, Prober, Watcher
 from protocol_load import StreamLoad, ZnodeLoad
 
 # The commit of the last release: members of one release and the next work together. Whoever makes a release
 # writes it here.
 RELEASE = "99dc942e"
-# The last release without Consul's API, sharding and compression. Other tests need it as a member that is too old for those.
-RELEASE_0_3 = "4733f3a"
+# Other tests need 0.2.0 as a member that is too old for Consul's API, sharding and compression.
+RELEASE_0_2 = "4733f3a"
 
 # Flags that must not raise the version of an existing cluster. Every member has them after its first start.
 IGNORED = ["--feature-gates=LeaseCheckpoint=true", "--experimental-enable-lease-checkpoint"]
 
 # For each release, the flags of the first start, which keep a new cluster at version 1.
-BOOTSTRAP = {RELEASE: ["--value-compression=off"], RELEASE_0_3: IGNORED}
+BOOTSTRAP = {RELEASE: ["--value-compression=off"], RELEASE_0_2: IGNORED}
 
 # Flags that turn on a feature which the release lacks. It waits for the last member, and then rules out a rollback.
-NEWS = {RELEASE_0_3: ["--lease-checkpoint-interval=100ms"]}
+NEWS = {RELEASE_0_2: ["--lease-checkpoint-interval=100ms"]}
 
 
 @cluster.exclusively("release")
-def release(commit=RELEASE_0_3):
+def release(commit=RELEASE_0_2):
     """Its program, built once from the history."""
     folder = os.path.join(cluster.ROOT, "build", "releases", commit)
     binary = os.path.join(folder, "synod")
@@ -168,12 +167,16 @@ class Upgrade:
         self.made.wait_healthy()
         self.formats = {**self.formats, "cluster version": [8]}
         for version in ("new", "old"):
-            one.api.Put(api.PutRequest(key=b"compressed/" + version.encode(), value=version.encode() * 1000), timeout=30, wait_for_ready=True)
+            self.large("put", version)  # written by the version that is about to be replaced
             self.roll(version)
-        for member in self.made.members:
-            found = member.api.Range(api.RangeRequest(key=b"compressed/", range_end=b"compressed0"), timeout=30, wait_for_ready=True)
-            if [kv.value for kv in found.kvs] != [b"new" * 1000, b"old" * 1000]:
-                raise cluster.Failure(f"{member.name} has lost a compressed value")
+        for version in ("new", "old"):
+            self.large("get", version)
+
+    def large(self, verb, name):
+        """Writes or reads a value that is large enough to be compressed. The history's check covers it."""
+        key = f"{PREFIX}large-{name}"
+        cluster.wait_until(f"a {verb} of a large value", lambda: self.prober.perform(
+            Operation(self.prober.put(key, padding=4000) if verb == "put" else {"get": key}), 5).outcome == "ok")
 
     def with_news(self, flags):
         one, two, three = self.made.members
