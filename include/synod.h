@@ -135,7 +135,7 @@ struct synod_task;
 /* `endpoints` are members, with commas between them: host, host:port, or URLs with http, https,
  * unix or unixs. One without a scheme speaks TLS if `cacert` or `cert` is given. A name is looked
  * up whenever it is dialled, which blocks unless there is a `thread`, and so can delay the news of
- * a loss; numbers never do.
+ * a loss; numbers never do. Each address of a name, up to 16, counts as an endpoint.
  *
  * Without `thread`, one thread at a time may use a client and its tasks. With it any may, but each
  * task belongs to one at a time, and synod_any to who owns them all. */

@@ -365,9 +365,10 @@ void cluster_set_endpoints(struct synod_cluster *cluster, const struct grpc_endp
     connection->endpoints = endpoints;
     connection->endpoints_count = count;
     connection->endpoint = 0;
-    connection->dial_timeout_ms = count > 1 ? PATIENCE_MS : timeout_ms;
-    if (connection->state == GRPC_CLOSED) /* opening it replaces 0 with the default */
-        connection->probe_ms = count > 1 ? max_u64(timeout_ms / 5, PROBE_MS_MIN) : 0;
+    connection->dial_timeout_ms = PATIENCE_MS;
+    connection->sole_timeout_ms = timeout_ms;
+    if (connection->state == GRPC_CLOSED) /* opening it applies the upper limit */
+        connection->probe_ms = max_u64(timeout_ms / 5, PROBE_MS_MIN);
 }
 
 static bool configure(struct synod *client, const struct synod_config *config,

@@ -233,8 +233,7 @@ static bool half_read(const struct synod_task *task)
 /* How many there are to try, at least: one name may stand for several. */
 static size_t members(const struct synod_task *task)
 {
-    const struct grpc_connection *connection = &task->cluster->connection;
-    return max_u64(connection->addresses, connection->endpoints_count);
+    return grpc_connection_choices(&task->cluster->connection);
 }
 
 static bool impatient(const struct synod_task *task)

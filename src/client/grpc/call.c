@@ -135,11 +135,12 @@ bool grpc_call_start(struct grpc_call *call, struct grpc_connection *connection,
         return false;
     const char *token = connection->token != NULL ? *connection->token : connection->client->token;
     const struct grpc_endpoint *endpoint = &connection->endpoints[connection->endpoint];
+    const char *authority = grpc_endpoint_is_pinned(endpoint) ? endpoint->name : endpoint->text;
     nghttp2_nv fields[9 + GRPC_FIELDS_MAX] = {
         field_of(":method", "POST"),
         field_of(":scheme", endpoint->url.tls ? "https" : "http"),
         field_of(":path", path),
-        field_of(":authority", endpoint->url.local ? "localhost" : endpoint->text),
+        field_of(":authority", endpoint->url.local ? "localhost" : authority),
         field_of("content-type", "application/grpc"),
         field_of("te", "trailers"),
     };
@@ -172,6 +173,7 @@ bool grpc_call_start(struct grpc_call *call, struct grpc_connection *connection,
     }
     call->connection = connection;
     list_push(&connection->calls, &call->link);
+    connection->calls_count++;
     if (timeout_ms != 0)
         grpc_timer_set(&call->deadline, connection->client,
                        grpc_deadline(connection->client->now_ms, timeout_ms));
@@ -200,6 +202,8 @@ void grpc_call_consume(struct grpc_call *call, size_t size)
 
 void call_detach(struct grpc_call *call)
 {
+    if (call->connection != NULL)
+        call->connection->calls_count--;
     list_remove(&call->link);
     list_remove(&call->deadline.link);
     call->connection = NULL;

@@ -78,6 +78,16 @@ static void wake_in(struct grpc_connection *connection, uint64_t ms)
     grpc_timer_set(&connection->timer, connection->client, connection->client->now_ms + ms);
 }
 
+static bool has_no_alternative(const struct grpc_connection *connection)
+{
+    return connection->sole_timeout_ms != 0 && grpc_connection_choices(connection) == 1;
+}
+
+static uint64_t probe_after_ms(const struct grpc_connection *connection)
+{
+    return has_no_alternative(connection) ? PROBE_MS : connection->probe_ms;
+}
+
 bool connection_feed(struct grpc_connection *connection, struct bytes bytes)
 {
     connection->read_ms = connection->client->now_ms;
@@ -89,7 +99,7 @@ bool connection_feed(struct grpc_connection *connection, struct bytes bytes)
     if (connection->state == GRPC_CONNECTING && connection->greeted) {
         connection->state = GRPC_READY;
         connection->failures = connection->refusals = 0;
-        wake_in(connection, connection->probe_ms);
+        wake_in(connection, probe_after_ms(connection));
         if (connection->on_state != NULL)
             connection->on_state(connection);
     }
@@ -98,9 +108,11 @@ bool connection_feed(struct grpc_connection *connection, struct bytes bytes)
 
 void connection_dialled(struct grpc_connection *connection)
 {
-    uint64_t rounds = connection->failures / connection->endpoints_count;
+    uint64_t rounds = connection->failures / grpc_connection_choices(connection);
+    uint64_t timeout_ms =
+        has_no_alternative(connection) ? connection->sole_timeout_ms : connection->dial_timeout_ms;
     connection->dialled_ms = connection->client->now_ms;
-    wake_in(connection, connection->dial_timeout_ms << min_u64(rounds, DIAL_DOUBLINGS_MAX));
+    wake_in(connection, timeout_ms << min_u64(rounds, DIAL_DOUBLINGS_MAX));
 }
 
 static void connection_dial(struct grpc_connection *connection)
@@ -141,11 +153,26 @@ void connection_fail_later(struct grpc_connection *connection, const char *why)
  * spin. */
 static uint64_t backoff_ms(const struct grpc_connection *connection, bool was_ready)
 {
-    uint64_t rounds = connection->failures / connection->endpoints_count;
-    if (rounds > 0 && connection->failures % connection->endpoints_count == 0)
+    uint64_t rounds = connection->failures / grpc_connection_choices(connection);
+    if (rounds > 0 && connection->failures % grpc_connection_choices(connection) == 0)
         return rounds < 6 ? (uint64_t)BACKOFF_MIN_MS << (rounds - 1) : BACKOFF_MAX_MS;
     bool brief = connection->client->now_ms < connection->dialled_ms + BACKOFF_MIN_MS;
     return was_ready && brief ? BACKOFF_MIN_MS : 0;
+}
+
+/* Stays with an endpoint until each of its addresses has been tried. */
+static void advance(struct grpc_connection *connection)
+{
+    if (connection->untried) {
+        connection->untried = false;
+        return;
+    }
+    connection->tried.count = 0;
+    connection->endpoint = (connection->endpoint + 1) % connection->endpoints_count;
+    if (connection->endpoint == 0) {
+        connection->further[1] = connection->further[0];
+        connection->further[0] = 0;
+    }
 }
 
 void grpc_connection_fail(struct grpc_connection *connection, const char *why)
@@ -161,7 +188,7 @@ void grpc_connection_fail(struct grpc_connection *connection, const char *why)
         connection->failed_ms = connection->client->now_ms;
     connection->epoch++;
     connection->refusals += !was_ready;
-    connection->endpoint = (connection->endpoint + 1) % connection->endpoints_count;
+    advance(connection);
     session_close(connection);
     wake_in(connection, backoff_ms(connection, was_ready));
     /* Calls begun from on_end are refused by now, so the list only shrinks. */
@@ -177,6 +204,7 @@ static void on_timer(struct grpc_timer *timer)
 {
     struct grpc_connection *connection = container_of(timer, struct grpc_connection, timer);
     uint64_t silence = connection->client->now_ms - connection->read_ms;
+    uint64_t probe_ms = probe_after_ms(connection);
     if (connection->state == GRPC_WAITING) {
         connection_dial(connection);
     } else if (connection->state == GRPC_CONNECTING && connection->accepted &&
@@ -192,15 +220,15 @@ static void on_timer(struct grpc_timer *timer)
         connection->refusals = 0;
     } else if (connection->probed) {
         grpc_connection_fail(connection, "the server is not responding");
-    } else if (silence < connection->probe_ms || list_empty(&connection->calls)) {
-        wake_in(connection, connection->probe_ms - silence % connection->probe_ms);
+    } else if (silence < probe_ms || list_empty(&connection->calls)) {
+        wake_in(connection, probe_ms - silence % probe_ms);
     } else {
         connection->probed = true;
         /* Empty SETTINGS must be answered as a ping is, and etcd hangs up on who pings often. */
         if (nghttp2_submit_settings(connection->session, NGHTTP2_FLAG_NONE, NULL, 0) != 0)
             connection_fail_later(connection, GRPC_NO_MEMORY);
         connection_touch(connection);
-        wake_in(connection, 2 * connection->probe_ms);
+        wake_in(connection, 2 * probe_ms);
     }
 }
 
@@ -209,6 +237,8 @@ void grpc_connection_open(struct grpc_connection *connection, struct grpc_client
     ensure(connection->endpoints_count > 0);
     connection->client = client;
     connection->socket = -1;
+    connection->tried.count = connection->further[0] = 0;
+    connection->untried = false;
     if (connection->dial_timeout_ms == 0)
         connection->dial_timeout_ms = DIAL_TIMEOUT_MS;
     if (connection->probe_ms == 0 || connection->probe_ms > PROBE_MS)
@@ -226,6 +256,13 @@ void grpc_connection_hurry(struct grpc_connection *connection)
         return;
     connection->failures = 0;
     connection_dial(connection);
+}
+
+bool grpc_connection_full(const struct grpc_connection *connection)
+{
+    return connection->calls_count >=
+           nghttp2_session_get_remote_settings(connection->session,
+                                               NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS);
 }
 
 void grpc_connection_close(struct grpc_connection *connection)

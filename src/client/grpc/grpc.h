@@ -2,8 +2,8 @@
  *
  * A client owns an epoll set and the timers. A connection owns one socket at a time, to one
  * of a list of endpoints; when that fails, every call on it ends with UNAVAILABLE and it goes on to
- * the next endpoint by itself. A call is memory of the caller, used again and again without
- * allocation: begin it, add a message, start it; its callbacks come from grpc_client_turn.
+ * the next address or endpoint by itself. A call is memory of the caller, used again and again
+ * without allocation: begin it, add a message, start it; its callbacks come from grpc_client_turn.
  * Invariant: a started call ends exactly once, by on_end or by grpc_call_cancel; after that
  * it may be begun again, also from within on_end. */
 #ifndef SYNOD_CLIENT_GRPC_GRPC_H
@@ -13,6 +13,7 @@
 #include "net/grpc_code.h"
 #include "net/tls.h"
 
+#include <netinet/in.h>
 #include <protobuf-c/protobuf-c.h>
 #include <pthread.h>
 
@@ -26,16 +27,52 @@ struct grpc_status {
     char message[256];
 };
 
+#define GRPC_ADDRESSES_MAX 16U /* of one host name; further ones are ignored */
+
+union grpc_address {
+    struct sockaddr_in6 six; /* first, so that an initializer zeroes every byte */
+    struct sockaddr_in four;
+    struct sockaddr any;
+};
+
+struct grpc_addresses {
+    uint32_t count;
+    union grpc_address of[GRPC_ADDRESSES_MAX];
+};
+
+/* A *pinned* endpoint stands for one address of a host name. Its `text` shows that address. Its
+ * `url` keeps the name, which TLS verifies. */
 struct grpc_endpoint {
     char text[280]; /* host:port, as the user gave it, without its scheme */
     struct net_address url;
+    char name[280]; /* if pinned: the `text` of the name; otherwise empty */
+    union grpc_address address;
 };
+
+static inline bool grpc_endpoint_is_pinned(const struct grpc_endpoint *endpoint)
+{
+    return endpoint->name[0] != '\0';
+}
 
 /* Reads "host:port", a URL or a bare "host" (port 2379); its name is looked up whenever it is
  * dialled. Where the text does not say whether TLS is spoken, `tls` does. Returns false with a
  * message. */
 bool grpc_endpoint_parse(const char *text, bool tls, struct grpc_endpoint *ret_endpoint,
                          char *ret_error, size_t error_capacity);
+
+/* Must it be resolved before it can be dialled? */
+bool grpc_endpoint_is_name(const struct grpc_endpoint *endpoint);
+struct grpc_endpoint grpc_endpoint_pin(const struct grpc_endpoint *name,
+                                       const union grpc_address *address);
+bool grpc_address_equal(const union grpc_address *a, const union grpc_address *b);
+bool grpc_addresses_contain(const struct grpc_addresses *all, const union grpc_address *one);
+/* The distinct addresses of a name, in the resolver's order; none if that fails. It blocks. */
+void grpc_resolve(const struct net_address *name, struct grpc_addresses *ret_found);
+/* The same on a thread. Returns a descriptor that becomes readable, and that the caller may close
+ * at any time; or -1 with errno. */
+int grpc_lookup_start(const struct net_address *name);
+/* False: the lookup is still in progress. */
+bool grpc_lookup_read(int lookup, struct grpc_addresses *ret_found);
 
 struct grpc_timer {
     struct list link;
@@ -108,6 +145,9 @@ struct grpc_connection {
     /* After so much silence, with calls open, the server is probed; it has twice as long to answer.
      * 0, and at most: 5 seconds. */
     uint64_t probe_ms;
+    /* If set, it replaces dial_timeout_ms while there is only one address to try, and the server
+     * is then probed after 5 seconds. */
+    uint64_t sole_timeout_ms;
     /* For a proxy. A call with `on_bytes` opens its own window, and after GOAWAY the calls that the
      * server has accepted continue. */
     bool relays;
@@ -121,7 +161,6 @@ struct grpc_connection {
     uint64_t failed_ms; /* when the first of them was */
     uint64_t epoch;     /* failures ever */
     uint64_t refusals;  /* of these, the last ones that more patience would not have helped */
-    uint32_t addresses; /* the most that the name of an endpoint has stood for */
     bool draining;      /* it relays and has received GOAWAY: start no further call */
 
     /* Private. */
@@ -137,6 +176,11 @@ struct grpc_connection {
     struct list link;
     struct list dirty;
     struct list calls;
+    uint32_t calls_count;
+    union grpc_address address;  /* the last that was dialled for a name */
+    struct grpc_addresses tried; /* of the current endpoint, in this round */
+    bool untried;                /* that endpoint has further addresses */
+    uint32_t further[2]; /* addresses beyond one per endpoint: in this round, and the last */
     struct grpc_timer timer;
     uint64_t dialled_ms;
     uint64_t read_ms; /* when bytes last came */
@@ -157,6 +201,14 @@ static inline bool grpc_connection_idle(const struct grpc_connection *connection
     return list_empty(&connection->calls);
 }
 
+/* How many addresses a round tries, as far as the names have been resolved. */
+static inline size_t grpc_connection_choices(const struct grpc_connection *connection)
+{
+    return connection->endpoints_count + max_u64(connection->further[0], connection->further[1]);
+}
+
+/* Has a READY connection as many calls as the server allows? Another would wait until one ends. */
+bool grpc_connection_full(const struct grpc_connection *connection);
 /* Ends calls without callbacks. Not from a callback. */
 void grpc_connection_close(struct grpc_connection *connection);
 

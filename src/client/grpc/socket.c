@@ -10,7 +10,6 @@
 #include <errno.h>
 #include <netinet/tcp.h>
 #include <openssl/err.h>
-#include <stdlib.h>
 #include <sys/epoll.h>
 #include <sys/socket.h>
 #include <sys/un.h>
@@ -92,35 +91,19 @@ static void begin_tls(struct grpc_connection *connection, const struct net_addre
         grpc_connection_fail(connection, GRPC_NO_MEMORY);
 }
 
-struct lookup {
-    struct net_address url;
-    int socket; /* on which a thread sends all this back */
-    uint32_t count;
-    struct sockaddr_storage found[NET_ADDRESSES_MAX];
-};
-
-static void connect_to(struct grpc_connection *connection, const struct lookup *lookup)
+static void connect_to(struct grpc_connection *connection, const struct sockaddr *to)
 {
-    const struct net_address *url = &lookup->url;
-    if (lookup->count > 0 && url->tls)
+    const struct net_address *url = &connection->endpoints[connection->endpoint].url;
+    if (url->tls)
         begin_tls(connection, url);
     grpc_client_clock(connection->client); /* names and certificates take their time */
-    if (lookup->count == 0) {
-        grpc_connection_fail(connection, "cannot resolve the host name");
-        return;
-    }
     if (connection->state != GRPC_CONNECTING)
         return;
     connection_dialled(connection);
-    /* A name may stand for several members: each round tries another. */
-    const struct sockaddr_storage *to =
-        &lookup->found[connection->epoch / connection->endpoints_count % lookup->count];
-    if (lookup->count > connection->addresses)
-        connection->addresses = lookup->count;
-    socklen_t size = url->local ? sizeof(struct sockaddr_un) : sizeof *to;
-    int fd = socket(to->ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+    socklen_t size = url->local ? sizeof(struct sockaddr_un) : sizeof(union grpc_address);
+    int fd = socket(to->sa_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
     connection->socket = fd;
-    if (fd < 0 || (connect(fd, (const struct sockaddr *)to, size) != 0 && errno != EINPROGRESS)) {
+    if (fd < 0 || (connect(fd, to, size) != 0 && errno != EINPROGRESS)) {
         fail_by_errno(connection);
         return;
     }
@@ -132,48 +115,56 @@ static void connect_to(struct grpc_connection *connection, const struct lookup *
     await(connection, EPOLL_CTL_ADD, true);
 }
 
-/* It shares nothing with the client, which therefore never has to wait for it. */
-static void *look_up(void *owned)
+/* Name servers rotate their answers, so addresses are remembered by value. A new round does not
+ * begin with the address that has just failed. NULL: all have been tried. */
+static const union grpc_address *choose_address(struct grpc_connection *connection,
+                                                const struct grpc_addresses *found)
 {
-    struct lookup lookup = *(struct lookup *)owned;
-    free(owned);
-    (void)net_address_resolve(&lookup.url, lookup.found, &lookup.count);
-    (void)send(lookup.socket, &lookup, sizeof lookup, MSG_NOSIGNAL);
-    close(lookup.socket);
-    return NULL;
+    const union grpc_address *chosen = NULL;
+    for (uint32_t i = 0; i < found->count; i++) {
+        if (grpc_addresses_contain(&connection->tried, &found->of[i]))
+            continue;
+        connection->untried = chosen != NULL && connection->tried.count + 1 < GRPC_ADDRESSES_MAX;
+        if (chosen == NULL || grpc_address_equal(chosen, &connection->address))
+            chosen = &found->of[i];
+    }
+    return chosen;
 }
 
-static void look_up_aside(struct grpc_connection *connection, const struct net_address *url)
+static void connect_to_name(struct grpc_connection *connection, const struct grpc_addresses *found)
 {
-    int ends[2];
-    pthread_t thread;
-    if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_NONBLOCK | SOCK_CLOEXEC, 0, ends) != 0) {
-        fail_by_errno(connection);
+    if (found->count == 0) {
+        grpc_client_clock(connection->client);
+        grpc_connection_fail(connection, "cannot resolve the host name");
         return;
     }
-    connection->socket = ends[0];
-    connection->looking_up = true;
-    struct lookup *lookup = malloc(sizeof *lookup);
-    if (lookup != NULL)
-        *lookup = (struct lookup){.url = *url, .socket = ends[1]};
-    if (lookup != NULL && grpc_thread_start(&thread, look_up, lookup)) {
-        pthread_detach(thread);
-        await(connection, EPOLL_CTL_ADD, false);
-    } else {
-        free(lookup);
-        close(ends[1]);
-        grpc_connection_fail(connection, GRPC_NO_MEMORY);
-    }
+    if (connection->tried.count == 0)
+        connection->further[0] += found->count - 1;
+    const union grpc_address *chosen = choose_address(connection, found);
+    connection->address = chosen != NULL ? *chosen : found->of[0];
+    connection->tried.of[connection->tried.count++] = connection->address;
+    connect_to(connection, &connection->address.any);
 }
 
 void connection_socket_open(struct grpc_connection *connection)
 {
-    struct lookup lookup = {.url = connection->endpoints[connection->endpoint].url};
-    if (connection->client->looks_up_aside && !net_address_numeric(&lookup.url, lookup.found)) {
-        look_up_aside(connection, &lookup.url);
+    const struct grpc_endpoint *endpoint = &connection->endpoints[connection->endpoint];
+    struct sockaddr_storage numeric;
+    struct grpc_addresses found;
+    if (grpc_endpoint_is_pinned(endpoint)) {
+        connect_to(connection, &endpoint->address.any);
+    } else if (net_address_numeric(&endpoint->url, &numeric)) {
+        connect_to(connection, (const struct sockaddr *)&numeric);
+    } else if (!connection->client->looks_up_aside) {
+        grpc_resolve(&endpoint->url, &found);
+        connect_to_name(connection, &found);
     } else {
-        (void)net_address_resolve(&lookup.url, lookup.found, &lookup.count);
-        connect_to(connection, &lookup);
+        connection->socket = grpc_lookup_start(&endpoint->url);
+        connection->looking_up = connection->socket >= 0;
+        if (connection->looking_up)
+            await(connection, EPOLL_CTL_ADD, false);
+        else
+            fail_by_errno(connection);
     }
 }
 
@@ -272,10 +263,11 @@ void connection_socket_events(struct grpc_connection *connection, uint32_t event
 {
     uint8_t *room = connection->client->read_buffer;
     if (connection->looking_up) {
-        struct lookup lookup = {0};
-        (void)recv(connection->socket, &lookup, sizeof lookup, 0);
-        connection_socket_close(connection);
-        connect_to(connection, &lookup);
+        struct grpc_addresses found;
+        if (grpc_lookup_read(connection->socket, &found)) {
+            connection_socket_close(connection);
+            connect_to_name(connection, &found);
+        }
         return;
     }
     if (connection->socket >= 0 && (events & EPOLLOUT) != 0)
