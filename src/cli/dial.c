@@ -37,12 +37,38 @@ static void on_writable(struct net_stream *stream)
 
 static void on_lost(struct net_stream *stream, int error)
 {
-    dial_give_up(dial_of(stream), net_loop_why(stream->net, error));
+    struct dial *dial = dial_of(stream);
+    if (dial->connected || dial->tried == dial->count) {
+        dial_give_up(dial, net_loop_why(stream->net, error));
+    } else if (!dial->redialling) {
+        dial->redialling = true;
+        net_stream_close(stream);
+    }
+}
+
+static void on_closed(struct net_stream *stream);
+
+static void dial_next(struct dial *dial)
+{
+    static const struct net_events events = {on_room,     on_read, on_writable,
+                                             on_writable, on_lost, on_closed};
+    dial->stream = (struct net_stream){0};
+    dial->open = true;
+    dial->redialling = false;
+    int error = net_stream_connect(&dial->stream, &dial->host->net, &dial->named,
+                                   &dial->found[dial->tried++], dial->tls, &events);
+    if (error != 0 && dial->tried < dial->count)
+        on_lost(&dial->stream, error);
+    else if (error != 0)
+        dial_give_up(dial, uv_strerror(error));
 }
 
 static void on_closed(struct net_stream *stream)
 {
-    dial_of(stream)->open = false;
+    struct dial *dial = dial_of(stream);
+    dial->open = false;
+    if (dial->redialling)
+        dial_next(dial);
 }
 
 void dial_open(struct dial *dial, struct cli_host *host, const struct net_address *address,
@@ -54,20 +80,14 @@ void dial_open(struct dial *dial, struct cli_host *host, const struct net_addres
 void dial_open_as(struct dial *dial, struct cli_host *host, const struct net_address *address,
                   const char *server_name, struct net_tls *tls)
 {
-    static const struct net_events events = {on_room,     on_read, on_writable,
-                                             on_writable, on_lost, on_closed};
-    struct sockaddr_storage found[NET_ADDRESSES_MAX];
-    uint32_t count;
-    int error = net_address_resolve(address, found, &count) == 0 ? 0 : UV_EAI_NONAME;
-    *dial = (struct dial){.open = error == 0};
+    *dial = (struct dial){.host = host, .tls = tls, .named = *address};
     buffer_init(&dial->input, cli_mem(), INT32_MAX);
-    struct net_address named = *address;
     if (server_name != NULL)
-        snprintf(named.host, sizeof named.host, "%s", server_name);
-    if (error == 0)
-        error = net_stream_connect(&dial->stream, &host->net, &named, found, tls, &events);
-    if (error != 0)
-        dial_give_up(dial, uv_strerror(error));
+        snprintf(dial->named.host, sizeof dial->named.host, "%s", server_name);
+    if (net_address_resolve(address, dial->found, &dial->count) == 0)
+        dial_next(dial);
+    else
+        dial_give_up(dial, uv_strerror(UV_EAI_NONAME));
 }
 
 void dial_send(struct dial *dial, struct buffer *output)
@@ -83,8 +103,9 @@ void dial_send(struct dial *dial, struct buffer *output)
 
 void dial_close(struct dial *dial)
 {
-    if (dial->open)
+    if (dial->open && !dial->redialling)
         net_stream_close(&dial->stream);
+    dial->redialling = false;
     while (dial->open)
         uv_run(dial->stream.net->loop, UV_RUN_NOWAIT);
     buffer_release(&dial->input);

@@ -12,6 +12,15 @@ struct dial {
     struct net_stream stream;
     bool open;
     bool connected;
+
+    /* Private. The addresses of a name are tried in turn until one connects. */
+    struct cli_host *host;
+    struct net_tls *tls;
+    struct net_address named;
+    struct sockaddr_storage found[NET_ADDRESSES_MAX];
+    uint32_t count;
+    uint32_t tried;
+    bool redialling; /* the stream is being closed for that */
 };
 
 /* Waits for the name service only. To be closed, also if it has failed. */

@@ -200,6 +200,7 @@ static enum exit_code run_session(struct session *session, const struct options 
         session_print_error(session, &session->rpc.status);
         return code;
     }
+    session_resolve(session);
     bench.client = &session->client;
     bool leader_only = options_bool(options, "leader-only");
     bench.endpoints = leader_only ? leader_of(session) : session->endpoints;

@@ -64,8 +64,10 @@ static enum exit_code defrag(struct session *session, const struct options *opti
     enum exit_code code = session_call(session, &rpc_member_list, &request.base);
     if (code != EXIT_CODE_OK)
         return code;
-    if (!options_bool(options, "cluster"))
+    if (!options_bool(options, "cluster")) {
+        session_resolve(session);
         return defrag_all(session, session->endpoints, session->endpoints_count);
+    }
     const Etcdserverpb__MemberListResponse *response = session_response(session);
     const struct membership list = {response->members, response->n_members};
     size_t count;

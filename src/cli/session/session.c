@@ -175,6 +175,7 @@ enum exit_code session_open(struct session *session, const struct options *optio
 
 void session_release(struct session *session)
 {
+    free(session->resolved);
     rpc_release(&session->rpc);
     cli_host_release(&session->client);
 }

@@ -74,9 +74,10 @@ void etcdctl_connection(const struct options *options, struct buffer *list,
 struct session {
     const char *command; /* for messages */
     struct cli_host client;
-    struct synod *synod; /* the host's */
-    struct grpc_endpoint *endpoints;
+    struct synod *synod;             /* the host's */
+    struct grpc_endpoint *endpoints; /* as listed, or `resolved` */
     size_t endpoints_count;
+    struct grpc_endpoint *resolved; /* owned; NULL until session_resolve */
     uint64_t timeout_ms;
     bool json;
     struct login login;
@@ -166,6 +167,10 @@ struct target {
     struct rpc rpc;
 };
 
+/* For a command that addresses each member: resolves the listed names now, and puts one endpoint
+ * for each of their addresses into session->endpoints. Earlier pointers into that become invalid.
+ */
+void session_resolve(struct session *session);
 /* Calls a method that takes an empty request at all endpoints, and waits until each has answered or
  * will not. One target for each. */
 struct target *targets_ask(struct session *session, const struct rpc_method *method,

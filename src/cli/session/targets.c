@@ -3,6 +3,36 @@
 
 #include <stdlib.h>
 
+/* Only the resolver's preferred IP family counts, or a dual-stack member would appear twice. A name
+ * with one address stays a name. */
+static size_t expand(const struct grpc_endpoint *listed, struct grpc_endpoint *ret_endpoints)
+{
+    struct grpc_addresses found = {0};
+    size_t count = 0;
+    if (grpc_endpoint_is_name(listed))
+        grpc_resolve(&listed->url, &found);
+    for (uint32_t i = 0; i < found.count; i++) {
+        if (found.of[i].any.sa_family == found.of[0].any.sa_family)
+            ret_endpoints[count++] = grpc_endpoint_pin(listed, &found.of[i]);
+    }
+    if (count <= 1)
+        ret_endpoints[0] = *listed;
+    return max_u64(count, 1);
+}
+
+void session_resolve(struct session *session)
+{
+    const struct synod *client = session->synod;
+    free(session->resolved);
+    session->endpoints = session->resolved =
+        allocated(calloc(client->endpoints_count * GRPC_ADDRESSES_MAX, sizeof *session->resolved));
+    session->endpoints_count = 0;
+    for (size_t i = 0; i < client->endpoints_count; i++)
+        session->endpoints_count +=
+            expand(&client->endpoints[i], &session->endpoints[session->endpoints_count]);
+    (void)grpc_client_clock(session->client.grpc); /* timeouts count from here */
+}
+
 struct target *targets_ask(struct session *session, const struct rpc_method *method,
                            const struct grpc_endpoint *endpoints, size_t count)
 {

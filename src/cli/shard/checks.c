@@ -45,6 +45,7 @@ const char *shard_unsupported(struct session *side, const struct grpc_status *st
 /* Any of the endpoints may be dialled later, by this command or by a proxy. */
 static void check_endpoints(struct mover *m, struct session *side, uint64_t id)
 {
+    session_resolve(side);
     if (!mover_good(m) || side->endpoints_count == 1)
         return;
     struct target *all = targets_call(side, &rpc_shard_locate, &empty.base, PROBE_MS,

@@ -271,6 +271,7 @@ static enum exit_code list(struct session *session)
     enum exit_code code = call_shard(session, &rpc_shard_list, &request.base);
     if (code != EXIT_CODE_OK)
         return code;
+    session_resolve(session);
     json_t *conflicts = shard_two_owners(session);
     if (session->json)
         print_json(session_response(session), conflicts);

@@ -43,8 +43,8 @@ static void catch_signals(void)
 static void describe_target(struct mover *m)
 {
     size_t size = 0;
-    for (size_t i = 0; i < m->target->endpoints_count && size < sizeof m->endpoints; i++) {
-        const struct net_address *url = &m->target->endpoints[i].url;
+    for (size_t i = 0; i < m->target->synod->endpoints_count && size < sizeof m->endpoints; i++) {
+        const struct net_address *url = &m->target->synod->endpoints[i].url;
         bool brackets = !url->local && strchr(url->host, ':') != NULL;
         char port[8] = "";
         if (!url->local)

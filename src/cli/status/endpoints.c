@@ -163,6 +163,7 @@ static struct grpc_endpoint *client_urls(const Etcdserverpb__MemberListResponse 
 enum exit_code endpoints_status(struct session *session, bool cluster, struct live *live)
 {
     Etcdserverpb__MemberListRequest request = ETCDSERVERPB__MEMBER_LIST_REQUEST__INIT;
+    session_resolve(session);
     struct rows rows = {.count = session->endpoints_count};
     size_t answers = 0;
     size_t errors = 0;
