@@ -77,6 +77,11 @@ void proxy_log(struct proxy *proxy, enum log_level level, const char *message, c
 /* methods.c */
 extern const struct front_api proxy_api;
 
+/* names.c */
+/* Applies the lookups that have finished, and starts those that are due. */
+void names_maintain(struct upstream *upstream);
+void names_close(struct upstream *upstream);
+
 /* pages.c */
 extern const struct http_route proxy_page_routes[];
 void proxy_metrics_write(struct front *front, struct buffer *out);

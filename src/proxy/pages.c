@@ -5,18 +5,31 @@
 
 #define HEALTH_BYTES_MAX 4096
 
-static void write_endpoints(const struct upstream *upstream, struct buffer *out, const char *name,
-                            bool active)
+static bool is_active(const struct backend *backend)
 {
-    bool serves = upstream != NULL && upstream == route_upstream(&upstream->proxy->route);
-    for (size_t i = 0; upstream != NULL && i < upstream->backends_count; i++) {
-        const struct backend *backend = &upstream->backends[i];
-        char room[1024];
-        struct text labels = text_of(room, sizeof room);
-        metric_label(&labels, "endpoint", bytes_text(backend->url));
-        metric_sample(out, name, room,
-                      active ? serves && backend == upstream->active
-                             : backend->lanes[LANE_PROBES].state == GRPC_READY);
+    const struct upstream *upstream = backend->upstream;
+    return backend == upstream->active && upstream == route_upstream(&upstream->proxy->route);
+}
+
+static bool is_connected(const struct backend *backend)
+{
+    return backend->lanes[LANE_PROBES].state == GRPC_READY;
+}
+
+/* One sample for each listed endpoint: how many of its addresses pass the test, up to `most`. */
+static void write_endpoints(const struct route *route, struct buffer *out, const char *name,
+                            bool (*test)(const struct backend *backend), size_t most)
+{
+    const struct upstream *upstreams[] = {route->cluster, route->etcd};
+    for (size_t k = 0; k < COUNT_OF(upstreams) && upstreams[k] != NULL; k++) {
+        for (size_t i = 0; i < upstreams[k]->listed_count; i++) {
+            const struct listed_endpoint *listed = &upstreams[k]->listed[i];
+            char room[1024];
+            struct text labels = text_of(room, sizeof room);
+            metric_label(&labels, "endpoint", bytes_text(listed->url));
+            metric_sample(out, name, room,
+                          (double)min_u64(upstream_count(upstreams[k], listed, test), most));
+        }
     }
 }
 
@@ -24,6 +37,7 @@ void proxy_metrics_write(struct front *front, struct buffer *out)
 {
     static const char active[] = "synod_proxy_endpoint_active";
     static const char connected[] = "synod_proxy_endpoint_connected";
+    static const char addresses[] = "synod_proxy_endpoint_addresses";
     const struct proxy *proxy = proxy_of(front);
     grpc_metrics_write(front, out);
     metric_gauge(out, "synod_proxy_healthy", "1 if the member in use answers linearizable reads.",
@@ -32,11 +46,11 @@ void proxy_metrics_write(struct front *front, struct buffer *out)
                  "1 if a cluster that the prefix has left serves it again.",
                  sources_serve(&proxy->route.sources));
     metric_head(out, METRIC_GAUGE, active, "1 for the member in use.");
-    write_endpoints(proxy->route.cluster, out, active, true);
-    write_endpoints(proxy->route.etcd, out, active, true);
+    write_endpoints(&proxy->route, out, active, is_active, 1);
     metric_head(out, METRIC_GAUGE, connected, "1 if the proxy has a connection to the member.");
-    write_endpoints(proxy->route.cluster, out, connected, false);
-    write_endpoints(proxy->route.etcd, out, connected, false);
+    write_endpoints(&proxy->route, out, connected, is_connected, 1);
+    metric_head(out, METRIC_GAUGE, addresses, "Connected addresses of the endpoint.");
+    write_endpoints(&proxy->route, out, addresses, is_connected, BACKENDS_MAX);
     metric_counter(out, "synod_proxy_requests_total", "Calls accepted for forwarding.",
                    proxy->counts.requests);
     metric_counter(out, "synod_proxy_retries_total", "Calls that were sent again.",
@@ -103,12 +117,9 @@ static void home(struct call *call, const struct route_request *request)
 }
 
 const struct http_route proxy_page_routes[] = {
-    {"OPTIONS", "*", .handle = http_options},
-    {NULL, "/metrics", .handle = metrics},
-    {"GET", "/", .handle = home},
-    {"GET", "/version", .handle = http_version},
-    {"GET", "/health", .handle = health},
-    {"GET", "/livez", .handle = live},
-    {"GET", "/readyz", .handle = ready},
-    {0},
+    {"OPTIONS", "*", .handle = http_options},    {NULL, "/metrics", .handle = metrics},
+    {NULL, "/proxy/metrics", .handle = metrics}, {"GET", "/", .handle = home},
+    {"GET", "/version", .handle = http_version}, {"GET", "/health", .handle = health},
+    {"GET", "/proxy/health", .handle = health},  {"GET", "/livez", .handle = live},
+    {"GET", "/readyz", .handle = ready},         {0},
 };

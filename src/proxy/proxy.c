@@ -203,6 +203,7 @@ static enum status open_front(struct proxy *proxy, struct text *error)
         .tls = proxy->clients_tls,
         .members_tls = config->endpoints_tls.certificate != NULL ? proxy->client.tls : NULL,
         .request_bytes_max = config->request_bytes_max,
+        .streams_max = config->streams_max,
         .connections_max = config->connections_max,
         .input_bytes_max = config->input_bytes_max,
         .output_bytes_max = config->output_bytes_max,

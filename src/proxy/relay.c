@@ -113,6 +113,9 @@ static void relay_resume(struct relay *relay)
     bool streaming = relay->confirming || relay->responding ||
                      (relay->refusal != REFUSAL_NONE && call_method(relay->call)->duplex);
     const char *problem = route_problem(route);
+    if (problem == NULL && now >= relay->deadline_ms && method_lasts(call_method(relay->call)) &&
+        upstream_streams_full(route_upstream(route)))
+        problem = "too many streams: raise --max-concurrent-streams on the members";
     if (moved && streaming)
         relay_fail(relay, "the keys have moved to another cluster", "call again");
     else if (!moved && ready && relay->refusal == REFUSAL_PREFIX_MOVED)

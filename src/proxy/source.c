@@ -127,15 +127,15 @@ void sources_add(struct list *sources, const struct upstream *left,
     char urls[SHARD_ENDPOINTS_MAX];
     struct text list = text_of(urls, sizeof urls);
     struct text repair = text_of(source->repair, sizeof source->repair);
-    for (size_t i = 0; i < left->backends_count; i++) {
-        source->endpoints[i] = left->backends[i].endpoint;
-        text_print(&list, "%s%s", i > 0 ? "," : "", left->backends[i].url);
+    for (size_t i = 0; i < left->listed_count; i++) {
+        source->endpoints[i] = left->listed[i].endpoint;
+        text_print(&list, "%s%s", i > 0 ? "," : "", left->listed[i].url);
     }
     shard_repair_command(&repair, bytes_of(move->prefix.data, move->prefix.len), urls,
                          move->endpoints);
     source->proxy = left->proxy;
     source->connection.endpoints = source->endpoints;
-    source->connection.endpoints_count = left->backends_count;
+    source->connection.endpoints_count = left->listed_count;
     grpc_connection_open(&source->connection, &left->proxy->client);
     grpc_call_init(&source->call);
     source->call.owner = source;

@@ -41,12 +41,14 @@ static bool backend_foreign(const struct backend *backend)
     return expected != 0 && backend->cluster != 0 && backend->cluster != expected;
 }
 
-static void backend_log(const struct backend *backend, enum log_level level, const char *message,
-                        const char *reason)
+void backend_log(const struct backend *backend, enum log_level level, const char *message,
+                 const char *reason)
 {
     char line[LOG_LINE_MAX];
     struct text fields = text_of(line, sizeof line);
-    log_field_text(&fields, "endpoint", backend->url);
+    log_field_text(&fields, "endpoint", backend->listed->url);
+    if (grpc_endpoint_is_pinned(&backend->endpoint))
+        log_field_text(&fields, "address", backend->endpoint.text);
     if (reason != NULL)
         log_field_text(&fields, "reason", reason);
     proxy_log(backend->upstream->proxy, level, message, line);
@@ -78,7 +80,7 @@ static bool was_restored(const struct backend *backend)
     const struct upstream *upstream = backend->upstream;
     bool restored = !upstream->named && backend->was_member;
     for (size_t i = 0; i < upstream->backends_count; i++)
-        restored &= upstream->backends[i].cluster != upstream->cluster;
+        restored &= upstream->backends[i]->cluster != upstream->cluster;
     return restored;
 }
 
@@ -93,7 +95,7 @@ static void note_cluster(struct backend *backend)
         upstream->proxy->changed = true;
     }
     for (size_t i = 0; i < upstream->backends_count; i++) {
-        struct backend *one = &upstream->backends[i];
+        struct backend *one = upstream->backends[i];
         one->was_member |= one->cluster != 0 && one->cluster == upstream->cluster;
         if (backend_foreign(one) && upstream_healthy(upstream))
             one->was_member = false; /* another cluster has taken over its address */
@@ -141,7 +143,7 @@ void backend_answered(struct backend *backend)
     if (backend->standby_ms == 0)
         backend->standby_ms = backend->answered_ms;
     for (size_t i = 0; backend == upstream->active && i < upstream->backends_count; i++)
-        upstream->backends[i].standby_ms = 0;
+        upstream->backends[i]->standby_ms = 0;
 }
 
 static void on_probe_end(struct grpc_call *probe, const struct grpc_status *status)
@@ -179,9 +181,63 @@ static void on_lane_state(struct grpc_connection *lane)
     }
     backend_log(backend, LOG_INFO, "connected to a member", NULL);
     backend->reported_down = false;
-    for (size_t i = 0; i < LANES; i++)
+    for (size_t i = 0; i < backend->lanes_count; i++)
         grpc_connection_hurry(&backend->lanes[i]);
     probe_send(backend);
+}
+
+/* --- Connections for streams ------------------------------------------------------------------ */
+
+static void lane_add(struct backend *backend)
+{
+    struct grpc_connection *lane = &backend->lanes[backend->lanes_count++];
+    *lane = (struct grpc_connection){.endpoints = &backend->endpoint,
+                                     .endpoints_count = 1,
+                                     .owner = backend,
+                                     .on_state = on_lane_state,
+                                     .relays = true};
+    grpc_connection_open(lane, &backend->upstream->proxy->client);
+}
+
+static bool streams_full(const struct backend *backend)
+{
+    bool full = true;
+    for (size_t i = LANE_STREAMS; i < backend->lanes_count; i++)
+        full &= lane_open(&backend->lanes[i]) && grpc_connection_full(&backend->lanes[i]);
+    return full;
+}
+
+/* A stream beyond the member's limit would wait until another ends, which may be never. */
+static struct grpc_connection *stream_lane(struct backend *backend)
+{
+    for (size_t i = LANE_STREAMS; i < backend->lanes_count; i++) {
+        if (lane_open(&backend->lanes[i]) && !grpc_connection_full(&backend->lanes[i]))
+            return &backend->lanes[i];
+    }
+    if (backend->lanes_count == COUNT_OF(backend->lanes) || !streams_full(backend))
+        return NULL;
+    lane_add(backend);
+    if (backend->lanes_count == COUNT_OF(backend->lanes))
+        backend_log(backend, LOG_WARN,
+                    "opened the last connection for streams; raise --max-concurrent-streams on "
+                    "the members, or further watches will fail",
+                    NULL);
+    return NULL;
+}
+
+/* One idle connection is kept, so that a stream that comes and goes does not dial each time. */
+static void close_spare_lanes(struct backend *backend)
+{
+    while (backend->lanes_count > LANES &&
+           grpc_connection_idle(&backend->lanes[backend->lanes_count - 1]) &&
+           grpc_connection_idle(&backend->lanes[backend->lanes_count - 2]))
+        grpc_connection_close(&backend->lanes[--backend->lanes_count]);
+}
+
+bool upstream_streams_full(const struct upstream *upstream)
+{
+    const struct backend *active = upstream->active;
+    return active->lanes_count == COUNT_OF(active->lanes) && streams_full(active);
 }
 
 /* --- The member in use ------------------------------------------------------------------------ */
@@ -204,10 +260,15 @@ static bool backend_late(const struct backend *backend)
     return backend->unanswered_ms != 0 && now_of(backend) - backend->unanswered_ms >= LATE_MS;
 }
 
+bool backend_failing(const struct backend *backend)
+{
+    return backend_lost(backend) || (backend == backend->upstream->active && backend_late(backend));
+}
+
 /* A member that shuts down still answers the calls that it has accepted. */
 static void backend_disconnect(struct backend *backend, enum lane first, const char *why)
 {
-    for (size_t i = first; i < LANES; i++) {
+    for (size_t i = first; i < backend->lanes_count; i++) {
         if (!backend->lanes[i].draining)
             grpc_connection_fail(&backend->lanes[i], why);
     }
@@ -223,7 +284,7 @@ static void fail_over(struct upstream *upstream, struct backend *next)
     upstream->proxy->changed = true;
     upstream->proxy->counts.failovers++;
     for (size_t i = 0; i < upstream->backends_count; i++)
-        upstream->backends[i].standby_ms = 0;
+        upstream->backends[i]->standby_ms = 0;
     backend_disconnect(previous, LANE_CALLS, "the member does not answer");
 }
 
@@ -240,6 +301,7 @@ static bool can_take_over(const struct backend *backend, bool lost, bool anybody
 
 void upstream_maintain(struct upstream *upstream)
 {
+    names_maintain(upstream);
     struct backend *active = upstream->active;
     uint64_t now = proxy_now(upstream->proxy);
     bool lost = backend_lost(active);
@@ -247,17 +309,18 @@ void upstream_maintain(struct upstream *upstream)
         active->unanswered_ms = now;
     bool suspect = lost || backend_late(active);
     for (size_t i = 0; i < upstream->backends_count; i++) {
-        struct backend *backend = &upstream->backends[i];
+        struct backend *backend = upstream->backends[i];
         bool wanted = backend == active || suspect || backend->kind == SERVER_UNKNOWN;
         if (wanted && now >= backend->probed_ms + PROBE_EVERY_MS)
             probe_send(backend);
         if (!suspect)
             backend->standby_ms = 0;
+        close_spare_lanes(backend);
     }
     for (int anybody = 0; suspect && anybody <= (lost && backend_late(active)); anybody++) {
         for (size_t i = 0; i < upstream->backends_count; i++) {
-            if (can_take_over(&upstream->backends[i], lost, anybody != 0)) {
-                fail_over(upstream, &upstream->backends[i]);
+            if (can_take_over(upstream->backends[i], lost, anybody != 0)) {
+                fail_over(upstream, upstream->backends[i]);
                 return;
             }
         }
@@ -267,7 +330,11 @@ void upstream_maintain(struct upstream *upstream)
 struct grpc_connection *upstream_lane(struct upstream *upstream, enum lane lane)
 {
     struct backend *active = upstream->active;
-    return backend_usable(active) && lane_open(&active->lanes[lane]) ? &active->lanes[lane] : NULL;
+    if (!backend_usable(active))
+        return NULL;
+    if (lane == LANE_STREAMS)
+        return stream_lane(active);
+    return lane_open(&active->lanes[lane]) ? &active->lanes[lane] : NULL;
 }
 
 bool upstream_tried(const struct upstream *upstream)
@@ -288,6 +355,8 @@ const char *upstream_problem(const struct upstream *upstream)
     const struct grpc_connection *lane = &upstream->active->lanes[LANE_PROBES];
     if (backend_foreign(upstream->active))
         return "the member in use belongs to another cluster";
+    if (upstream->active->lanes_count == 0 && upstream->active->listed->unresolved)
+        return "cannot resolve the host name of the member";
     if (lane->draining)
         return "the member in use is shutting down";
     if (lane->state == GRPC_READY)
@@ -329,6 +398,14 @@ static bool is_own_address(const struct proxy *proxy, const struct net_address *
     return false;
 }
 
+bool upstream_is_proxy(const struct proxy *proxy, const char *endpoint)
+{
+    char problem[8];
+    struct grpc_endpoint parsed;
+    return grpc_endpoint_parse(endpoint, false, &parsed, problem, sizeof problem) &&
+           is_own_address(proxy, &parsed.url);
+}
+
 bool upstream_as_secure(const struct upstream *upstream, struct proxy_urls endpoints)
 {
     char room[8];
@@ -356,25 +433,65 @@ bool upstream_check(const struct proxy *proxy, struct proxy_urls endpoints, stru
     return true;
 }
 
-static void backend_init(struct backend *backend, struct upstream *upstream, const char *endpoint)
+void backend_connect(struct backend *backend)
 {
-    char room[8];
-    struct text ignored = text_of(room, sizeof room);
-    bool valid = endpoint_parse(upstream->proxy, endpoint, &backend->endpoint, &ignored);
-    ensure(valid);
+    while (backend->lanes_count < LANES)
+        lane_add(backend);
+}
+
+struct backend *backend_insert(struct upstream *upstream, struct listed_endpoint *listed,
+                               size_t index)
+{
+    struct backend *backend = mem_zero(upstream->proxy->mem, sizeof *backend);
+    ensure(upstream->backends_count < BACKENDS_MAX);
+    for (size_t i = upstream->backends_count++; i > index; i--)
+        upstream->backends[i] = upstream->backends[i - 1];
+    upstream->backends[index] = backend;
     backend->upstream = upstream;
-    (void)snprintf(backend->url, sizeof backend->url, "%s", endpoint);
+    backend->listed = listed;
+    backend->endpoint = listed->endpoint;
     grpc_call_init(&backend->probe);
     backend->probe.owner = backend;
     backend->probe.on_message = on_probe_message;
     backend->probe.on_end = on_probe_end;
-    for (size_t i = 0; i < LANES; i++) {
-        backend->lanes[i] = (struct grpc_connection){.endpoints = &backend->endpoint,
-                                                     .endpoints_count = 1,
-                                                     .owner = backend,
-                                                     .on_state = on_lane_state,
-                                                     .relays = true};
+    return backend;
+}
+
+static void backend_close(struct backend *backend)
+{
+    grpc_call_release(&backend->probe);
+    for (size_t i = 0; i < backend->lanes_count; i++) {
+        backend->lanes[i].on_state = NULL;
+        grpc_connection_fail(&backend->lanes[i], "the proxy has left this cluster");
+        grpc_connection_close(&backend->lanes[i]);
     }
+    backend->lanes_count = 0;
+}
+
+void backend_remove(struct upstream *upstream, size_t index)
+{
+    backend_close(upstream->backends[index]);
+    mem_free(upstream->proxy->mem, upstream->backends[index], sizeof(struct backend));
+    upstream->backends_count--;
+    for (size_t i = index; i < upstream->backends_count; i++)
+        upstream->backends[i] = upstream->backends[i + 1];
+}
+
+static void add_endpoint(struct upstream *upstream, const char *url)
+{
+    char room[8];
+    struct text ignored = text_of(room, sizeof room);
+    for (size_t i = 0; i < upstream->listed_count; i++) {
+        if (strcmp(upstream->listed[i].url, url) == 0)
+            return;
+    }
+    struct listed_endpoint *listed = &upstream->listed[upstream->listed_count++];
+    bool valid = endpoint_parse(upstream->proxy, url, &listed->endpoint, &ignored);
+    ensure(valid);
+    (void)snprintf(listed->url, sizeof listed->url, "%s", url);
+    listed->is_name = grpc_endpoint_is_name(&listed->endpoint);
+    listed->lookup = -1;
+    (void)backend_insert(upstream, listed, upstream->backends_count);
 }
 
 struct upstream *upstream_open(struct proxy *proxy, struct proxy_urls endpoints, uint64_t cluster)
@@ -384,59 +501,66 @@ struct upstream *upstream_open(struct proxy *proxy, struct proxy_urls endpoints,
     upstream->cluster = cluster;
     upstream->named = cluster != 0;
     upstream->proxy = proxy;
-    upstream->backends = mem_zero(proxy->mem, endpoints.count * sizeof *upstream->backends);
-    upstream->active = upstream->backends;
-    for (size_t i = 0; i < endpoints.count; i++) {
-        bool repeated = false;
-        for (size_t k = 0; k < i; k++)
-            repeated |= strcmp(endpoints.of[k], endpoints.of[i]) == 0;
-        if (!repeated)
-            backend_init(&upstream->backends[upstream->backends_count++], upstream,
-                         endpoints.of[i]);
-    }
-    upstream->backends_allocated = endpoints.count;
+    for (size_t i = 0; i < endpoints.count; i++)
+        add_endpoint(upstream, endpoints.of[i]);
+    upstream->active = upstream->backends[0];
     for (size_t i = 0; i < upstream->backends_count; i++) {
-        for (size_t lane = 0; lane < LANES; lane++)
-            grpc_connection_open(&upstream->backends[i].lanes[lane], &proxy->client);
+        if (!upstream->backends[i]->listed->is_name)
+            backend_connect(upstream->backends[i]);
     }
+    names_maintain(upstream);
     return upstream;
 }
 
 void upstream_reconnect(struct upstream *upstream, const char *why)
 {
     for (size_t i = 0; i < upstream->backends_count; i++)
-        backend_disconnect(&upstream->backends[i], LANE_PROBES, why);
+        backend_disconnect(upstream->backends[i], LANE_PROBES, why);
 }
 
 void upstream_end_streams(struct upstream *upstream, const char *why)
 {
-    for (size_t i = 0; i < upstream->backends_count; i++)
-        grpc_connection_fail(&upstream->backends[i].lanes[LANE_STREAMS], why);
+    for (size_t i = 0; i < upstream->backends_count; i++) {
+        for (size_t lane = LANE_STREAMS; lane < upstream->backends[i]->lanes_count; lane++)
+            grpc_connection_fail(&upstream->backends[i]->lanes[lane], why);
+    }
+}
+
+bool backend_idle(const struct backend *backend)
+{
+    bool idle = true;
+    for (size_t i = LANE_CALLS; i < backend->lanes_count; i++)
+        idle &= grpc_connection_idle(&backend->lanes[i]);
+    return idle;
 }
 
 bool upstream_idle(const struct upstream *upstream)
 {
     bool idle = true;
-    for (size_t i = 0; i < upstream->backends_count; i++) {
-        for (size_t lane = LANE_CALLS; lane < LANES; lane++)
-            idle &= grpc_connection_idle(&upstream->backends[i].lanes[lane]);
-    }
+    for (size_t i = 0; i < upstream->backends_count; i++)
+        idle &= backend_idle(upstream->backends[i]);
     return idle;
 }
 
+size_t upstream_count(const struct upstream *upstream, const struct listed_endpoint *listed,
+                      bool (*test)(const struct backend *backend))
+{
+    size_t count = 0;
+    for (size_t i = 0; i < upstream->backends_count; i++) {
+        const struct backend *backend = upstream->backends[i];
+        count += backend->listed == listed && (test == NULL || test(backend));
+    }
+    return count;
+}
+
+/* The calls end first, because their callbacks may look at the member in use. */
 void upstream_close(struct upstream *upstream)
 {
-    struct mem *mem = upstream->proxy->mem;
     list_remove(&upstream->link);
-    for (size_t i = 0; i < upstream->backends_count; i++) {
-        struct backend *backend = &upstream->backends[i];
-        grpc_call_release(&backend->probe);
-        for (size_t lane = 0; lane < LANES; lane++) {
-            backend->lanes[lane].on_state = NULL;
-            grpc_connection_fail(&backend->lanes[lane], "the proxy has left this cluster");
-            grpc_connection_close(&backend->lanes[lane]);
-        }
-    }
-    mem_free(mem, upstream->backends, upstream->backends_allocated * sizeof *upstream->backends);
-    mem_free(mem, upstream, sizeof *upstream);
+    names_close(upstream);
+    for (size_t i = 0; i < upstream->backends_count; i++)
+        backend_close(upstream->backends[i]);
+    while (upstream->backends_count > 0)
+        backend_remove(upstream, upstream->backends_count - 1);
+    mem_free(upstream->proxy->mem, upstream, sizeof *upstream);
 }

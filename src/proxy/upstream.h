@@ -8,7 +8,11 @@
 
 #include "proxy/proxy.h"
 
-/* Each has its own connection, so that a backlog in one delays neither of the others. */
+#define BACKENDS_MAX 48U
+#define STREAM_LANES_MAX 64U
+
+/* Each has its own connection, so that a backlog in one delays neither of the others. Streams get
+ * further connections when they reach the member's limit for one. */
 enum lane {
     LANE_PROBES,
     LANE_CALLS,
@@ -24,12 +28,23 @@ enum server_kind {
     SERVER_ETCD,
 };
 
-/* Times are those of grpc_client.now_ms. */
-struct backend {
-    struct upstream *upstream;
+/* An endpoint as the operator has listed it. */
+struct listed_endpoint {
     struct grpc_endpoint endpoint;
     char url[320]; /* for logs and metrics */
-    struct grpc_connection lanes[LANES];
+    bool is_name;
+    bool unresolved;   /* the last lookup has failed */
+    int lookup;        /* in progress; -1: none */
+    uint64_t asked_ms; /* when the last one began */
+};
+
+/* One address of a listed endpoint. Times are those of grpc_client.now_ms. */
+struct backend {
+    struct upstream *upstream;
+    struct listed_endpoint *listed;
+    struct grpc_endpoint endpoint;
+    struct grpc_connection lanes[LANE_STREAMS + STREAM_LANES_MAX];
+    size_t lanes_count; /* that are open; 0: it has no address yet */
     enum server_kind kind;
     uint64_t cluster; /* the ID in its last answer; 0: none on this connection */
     bool was_member;  /* it has had the upstream's ID */
@@ -45,9 +60,11 @@ struct backend {
 
 struct upstream {
     struct proxy *proxy;
-    struct backend *backends;
+    struct listed_endpoint listed[PROXY_ENDPOINTS_MAX];
+    size_t listed_count;
+    struct backend *backends[BACKENDS_MAX]; /* in the order of preference */
     size_t backends_count;
-    size_t backends_allocated;
+    bool reported_full;
     struct backend *active;
     uint64_t cluster; /* the ID that its members must have; 0: not known yet */
     bool named; /* a source has named that ID; otherwise the first member in use has shown it */
@@ -74,11 +91,30 @@ void upstream_maintain(struct upstream *upstream);
 void backend_answered(struct backend *backend);
 /* The connection on which to start a call now; NULL: there is none. */
 struct grpc_connection *upstream_lane(struct upstream *upstream, enum lane lane);
+/* Has the member in use all the streams that it and STREAM_LANES_MAX allow? */
+bool upstream_streams_full(const struct upstream *upstream);
 /* Has the member in use answered a probe, or had its time to? */
 bool upstream_tried(const struct upstream *upstream);
 /* Has the member in use recently answered a linearizable read? */
 bool upstream_healthy(const struct upstream *upstream);
 /* Why it has not. */
 const char *upstream_problem(const struct upstream *upstream);
+
+/* How many backends of this endpoint pass the test; all do if it is NULL. */
+size_t upstream_count(const struct upstream *upstream, const struct listed_endpoint *listed,
+                      bool (*test)(const struct backend *backend));
+
+/* For names.c. */
+bool upstream_is_proxy(const struct proxy *proxy, const char *endpoint);
+/* There must be capacity. The backend has no connections until backend_connect. */
+struct backend *backend_insert(struct upstream *upstream, struct listed_endpoint *listed,
+                               size_t index);
+void backend_connect(struct backend *backend);
+void backend_remove(struct upstream *upstream, size_t index);
+bool backend_idle(const struct backend *backend);
+/* Is it disconnected, foreign, or late with an answer? */
+bool backend_failing(const struct backend *backend);
+void backend_log(const struct backend *backend, enum log_level level, const char *message,
+                 const char *reason);
 
 #endif

@@ -1,9 +1,11 @@
 #!/usr/bin/python3
 """Addresses and names: wildcard listeners, probes on the peer port, peer URLs that match after name resolution, renamed
-members, and names as long as a DNS name. It runs in its own network namespace, with its own /etc/hosts.
+members, names as long as a DNS name, and one host name for all members. It runs in its own network namespace, with its
+own /etc/hosts.
 """
 import json
 import os
+import signal
 import socket
 import ssl
 import struct
@@ -13,8 +15,11 @@ import sys
 import cluster
 import etcd_api as api
 import grpc
+import tls_test
 import upgrade_test
 from restore_test import get, put, says
+
+from proxy import Proxy
 
 LONG_HOST = ".".join(["a" * 63, "b" * 63, "c" * 63, "d" * 61])  # 253 characters
 FAMILIES = ("127.0.0.1", "::1")
@@ -186,6 +191,60 @@ def resolution(run, check):
     made.stop()
 
 
+def name_means(*addresses):
+    with open("/etc/hosts", encoding="utf-8") as file:
+        others = [line for line in file if "members.test" not in line]
+    write("/etc/hosts", "".join([*others, *(f"{address} members.test\n" for address in addresses)]))
+
+
+def one_name_for_all(run, check):
+    """The members share a port and a certificate, which is valid for their name and for none of their addresses."""
+    ca = tls_test.Authority(run.folder, "ca")
+    tls_test.openssl("req", "-x509", *ca.fresh_key("members"), "-subj", "/CN=members", "-CA", ca.path, "-CAkey", ca.key,
+                     "-addext", "subjectAltName=DNS:members.test", "-out", ca.file("members"))
+    made = run.cluster(name="headless", extra=["--cert-file", ca.file("members"), "--key-file", ca.file("members", "key")])
+    port, = run.take_ports(1)
+    addresses, url = ["127.0.0.2", "127.0.0.3", "127.0.0.4"], f"https://members.test:{port}"
+    for member, address in zip(made.members, addresses, strict=True):
+        member.start("--listen-client-urls", f"{member.client_url},https://{address}:{port}")
+    m1, _, m3 = made.wait_ready().members
+    made.make_leader(m3)
+
+    def synod(*words):
+        return subprocess.run([run.binary, *words, "--endpoints", url, "--cacert", ca.path, "--timeout=60s"],
+                              env=run.environment(), capture_output=True, text=True, timeout=40, check=False)
+
+    def connected(count):
+        cluster.wait_until(f"{count} connected addresses", lambda: front.metric("synod_proxy_endpoint_addresses") == count)
+
+    def used():
+        return front.api.Range(api.RangeRequest(key=b"k"), timeout=30).header.member_id
+
+    front = Proxy(run, [url], "--cacert", ca.path).launch()
+    cluster.wait_until("the cause in /readyz", lambda: "cannot resolve" in cluster.http_get(front.metrics_url + "/readyz")[1])
+    name_means(addresses[0])
+    front.wait_for("/readyz")
+    first = m1.status(20).header.member_id
+    check.equal("the proxy finds a name that appears late", used(), first)
+    name_means(*addresses)
+    rows = synod("status", "--per-endpoint").stdout
+    check("status has a row for each address", all(f"{address}:{port}" in rows for address in addresses), rows)
+    m1.send(signal.SIGSTOP)
+    check("the proxy leaves a frozen member for an address that is new", used() != first)
+    check.equal("a command skips the frozen address, long before its timeout", synod("put", "k", "v").returncode, 0)
+    m1.send(signal.SIGCONT)
+    connected(3)
+    check.equal("metrics name the endpoint as it is listed", (front.active(), front.metric("synod_proxy_endpoint_active")),
+                (f"members.test:{port}", 1))
+    name_means(*addresses[1:], "127.0.0.5")
+    connected(2)
+    name_means()
+    cluster.wait_until("the failed lookup", lambda: front.log().count("cannot resolve the host name;") > 1)
+    check("the proxy keeps its addresses while the name does not resolve", used() and front.metric("synod_proxy_endpoint_addresses") == 2)
+    check.equal("the proxy exits cleanly", front.stop(), 0)
+    made.stop()
+
+
 def renaming(run, check):
     made, m1 = alone(run, "alone")
     made.start()
@@ -307,7 +366,7 @@ def with_previous_release(run, check):
 def test(run):
     check = cluster.Checks()
     isolate(run)
-    parts = (wildcards, probes, resolution, renaming, wrong_directory, long_names)
+    parts = (wildcards, probes, resolution, one_name_for_all, renaming, wrong_directory, long_names)
     for part in (with_previous_release,) if run.arguments.previous is not None else parts:
         cluster.say(part.__name__.replace("_", " "))
         part(run, check)

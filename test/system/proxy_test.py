@@ -27,6 +27,7 @@ from proxy import Proxy
 
 SCENES = [scene for scene in semantics.SCENES if scene not in (semantics.headers, semantics.maintenance, semantics.through_each_member)]
 NOT_FORWARDED = ["MemberAdd", "MemberRemove", "MemberUpdate", "MemberPromote", "Snapshot", "HashKV", "Defragment", "MoveLeader", "Hold"]
+PAGES = ("/health", "/livez", "/readyz", "/metrics", "/proxy/health", "/proxy/metrics")
 MIB = 1 << 20
 
 
@@ -162,8 +163,7 @@ def real_clients(run, check, front):
 
 def pages(run, check, made, front):
     for base in (front.client_url, front.metrics_url):
-        check.equal(f"pages at {base}", [cluster.http_get(base + page, 30)[0] for page in ("/health", "/livez", "/readyz", "/metrics")],
-                    4 * [200])
+        check.equal(f"pages at {base}", [cluster.http_get(base + page, 30)[0] for page in PAGES], len(PAGES) * [200])
     check.equal("/health has etcd's format", json.loads(cluster.http_get(front.client_url + "/health", 30)[1])["health"], "true")
     version = json.loads(cluster.http_get(front.client_url + "/version", 30)[1])
     check("/version has etcd's fields", {"etcdserver", "etcdcluster"} <= set(version), version)
@@ -203,9 +203,46 @@ def bad_flags(run, check, made, front):
                          ({"--listen-client-urls": secure, "--cert-file": "missing.crt", "--key-file": "missing.key"}, "missing"),
                          ({"--endpoints": "https://" + made.endpoints[0], "--cacert": "missing.crt"}, "missing.crt"),
                          ({"--advertise-client-urls": ftp}, "ftp"), ({"--log-level": "loud"}, "loud"),
-                         ({"--data-dir": "x"}, "data-dir"), ({"--endpoints": good["--listen-client-urls"]}, "endpoints")):
+                         ({"--namespace": "x"}, "add the prefix"), ({"--listen-addr": front.endpoint}, "only one"),
+                         ({"--endpoints": good["--listen-client-urls"]}, "endpoints")):
         status, text = command(run, "timeout", "20", run.binary, "proxy", *(f"{flag}={value}" for flag, value in {**good, **flags}.items()))
         check(f"{flags} is refused", status in (1, 2) and named in text, f"exit code {status}: {text}")
+
+
+def etcd_flags(run, check, made):
+    port, metrics_port = run.take_ports(2)
+    process = run.spawn([run.binary, "proxy", f"--endpoints={made.endpoints[0]}", f"--listen-addr=127.0.0.1:{port}",
+                         f"--metrics-addr=http://127.0.0.1:{metrics_port}", "--advertise-client-url=proxy.test:1", "--data-dir=x",
+                         "--max-send-bytes=2000000", "--auto-tls=false", "--debug"],
+                        env={**run.environment(), "SYNOD_NAMESPACE": "other"}, stderr=subprocess.PIPE, text=True)
+    cluster.wait_until("--metrics-addr", lambda: cluster.http_get(f"http://127.0.0.1:{metrics_port}/proxy/health")[0] == 200)
+    with api.Api(f"127.0.0.1:{port}") as one:
+        check.equal("it takes the command line of etcd grpc-proxy",
+                    list(one.MemberList(api.MemberListRequest(), timeout=30).members[0].clientURLs), ["http://proxy.test:1"])
+    process.terminate()
+    check.equal("and warns of the flag without effect", re.findall(r'no effect.*"flag":"(.*?)"', process.communicate(timeout=60)[1]),
+                ["data-dir"])
+
+
+def stream_limit(run, check):
+    made = run.cluster(size=1, name="limited", extra=["--max-concurrent-streams=2"]).start()
+    front = Proxy(run, made.endpoints).start()
+    streams = [proxy_members.watch(front.api, b"k") for _ in range(2 * 64)]
+    check("watches beyond the member's limit for one connection are created", all(next(stream).created for stream in streams))
+    front.api.Put(api.PutRequest(key=b"k"), timeout=30)
+    check("each gets the event", all(next(stream).events for stream in streams))
+    try:
+        said = str(next(proxy_members.watch(front.api, b"k")))
+    except grpc.RpcError as error:
+        said = error.details()
+    check("beyond 64 connections, a watch fails with the remedy", "raise --max-concurrent-streams" in said, said)
+    streams.pop(0).cancel()
+    check("a watch that ends makes way for another", next(proxy_members.watch(front.api, b"k")).created)
+    for stream in streams:
+        stream.cancel()
+    cluster.wait_until("the proxy to close its spare connections", lambda: len(os.listdir(f"/proc/{front.pid}/fd")) < 40)
+    check.equal("the proxy exits cleanly", front.stop(), 0)
+    made.stop()
 
 
 def wrong_clusters(run, check):
@@ -259,6 +296,8 @@ def test(run):
     pages(run, check, made, front)
     if run.arguments.members == "synod":
         bad_flags(run, check, made, front)
+        etcd_flags(run, check, made)
+        stream_limit(run, check)
         wrong_clusters(run, check)
     without_members(check, made, front)
     check.finish()

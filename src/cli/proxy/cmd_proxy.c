@@ -1,5 +1,6 @@
 /* synod proxy: runs the proxy (src/proxy) as a process: flags, signals and systemd. */
 #include "cli/cli.h"
+#include "cli/proxy/etcd_flags.h"
 #include "cli/serve/serve.h"
 #include "proxy/proxy.h"
 
@@ -24,7 +25,8 @@ static const char *log_format_choice(size_t i)
 static const struct option flags[] = {
     {"endpoints", OPTION_LIST, .group = "The cluster", .preset = "127.0.0.1:2379",
      .hint = "HOST:PORT,...",
-     .help = "its members, as host:port or URLs; the proxy prefers them in this order"},
+     .help = "its members, as host:port or URLs; the proxy prefers them in this order, and uses "
+             "every address of a host name"},
     {"prefix", OPTION_STRING, .hint = "PREFIX",
      .help = "follow this prefix when synod shard split moves it to another cluster"},
     {"from-etcd", OPTION_LIST, .hint = "HOST:PORT,...",
@@ -39,9 +41,13 @@ static const struct option flags[] = {
      .hint = "URL,...", .help = "URLs to listen on for clients"},
     {"advertise-client-urls", OPTION_LIST, .hint = "URL,...",
      .help = "URLs that the member list gives to clients (default: --listen-client-urls)"},
-    {"max-request-bytes", OPTION_NUMBER, .preset = "1572864", .minimum = 1,
-     .maximum = (int64_t)(32 * MIB), .hint = "BYTES", .rules = OPTION_CLAMP | OPTION_UNITS,
+    {"max-request-bytes", OPTION_NUMBER, .alias = "max-send-bytes", .preset = "1572864",
+     .minimum = 1, .maximum = (int64_t)(32 * MIB), .hint = "BYTES",
+     .rules = OPTION_CLAMP | OPTION_UNITS,
      .help = "maximum size of a write request; use the same value as on the members"},
+    {"max-concurrent-streams", OPTION_NUMBER, .preset = "65536", .minimum = 1,
+     .maximum = UINT32_MAX, .hint = "N", .rules = OPTION_CLAMP,
+     .help = "maximum number of concurrent requests on one client connection"},
     {"cert-file", OPTION_STRING, .group = "Client TLS", .hint = "FILE",
      .help = "server certificate for https:// URLs; all TLS files are reloaded when they change"},
     {"key-file", OPTION_STRING, .hint = "FILE", .help = "private key of --cert-file"},
@@ -49,6 +55,12 @@ static const struct option flags[] = {
     {"trusted-ca-file", OPTION_STRING, .hint = "FILE",
      .help = "CAs that sign client certificates; implies --client-cert-auth"},
     {"client-crl-file", OPTION_STRING, .hint = "FILE", .help = "certificate revocation list (CRL)"},
+    {"tls-min-version", OPTION_STRING, .preset = "TLS1.2", .hint = "VERSION",
+     .help = "minimum TLS version: TLS1.2 or TLS1.3"},
+    {"tls-max-version", OPTION_STRING, .hint = "VERSION",
+     .help = "maximum TLS version: TLS1.2 or TLS1.3 (default: the newest)"},
+    {"listen-cipher-suites", OPTION_LIST, .hint = "NAME,...",
+     .help = "allowed cipher suites (default: a secure set)"},
     {"listen-metrics-urls", OPTION_LIST, .group = "Monitoring", .hint = "URL,...",
      .help = "additional URLs that serve only health checks and metrics"},
     {"log-level", OPTION_STRING, .preset = "info", .hint = "LEVEL", .choice = log_level_choice,
@@ -68,8 +80,7 @@ static const struct options_spec spec = {
         "never\n"
         "sends a write twice. It stores nothing, and replaces etcd gateway and etcd grpc-proxy.\n"
         "\n"
-        "Their --listen-addr is --listen-client-urls here, --advertise-client-url is\n"
-        "--advertise-client-urls, and --metrics-addr is --listen-metrics-urls. There is no\n"
+        "Their --listen-addr, --advertise-client-url and --metrics-addr work too. There is no\n"
         "--namespace or --discovery-srv.\n"
         "\n"
         "Exit codes: 0 after SIGTERM or SIGINT, 1 cannot start, 2 usage.\n",
@@ -78,7 +89,7 @@ static const struct options_spec spec = {
                 "      --listen-client-urls http://127.0.0.1:2479\n"
                 "  synod proxy --endpoints 10.0.0.1:2379 --from-etcd 10.0.0.7:2379,10.0.0.8:2379\n",
     .env_prefix = "SYNOD_",
-    .tables = {flags},
+    .tables = {flags, proxy_etcd_flags},
 };
 
 struct process {
@@ -109,6 +120,7 @@ static struct proxy_config config_of(const struct options *options, struct proce
     uint64_t budget = min_u64(memory_limit("") / BUDGET_PART, BUDGET_MAX);
     struct proxy_urls advertised = urls_of(options, "advertise-client-urls");
     const char *trusted = options_file(options, "trusted-ca-file");
+    struct proxy_urls suites = urls_of(options, "listen-cipher-suites");
     return (struct proxy_config){
         .loop = &process->loop,
         .log = &process->log,
@@ -126,8 +138,13 @@ static struct proxy_config config_of(const struct options *options, struct proce
                         .key = options_file(options, "key-file"),
                         .trusted = trusted,
                         .revoked = options_file(options, "client-crl-file"),
+                        .suites = suites.of,
+                        .suites_count = suites.count,
+                        .version_min = options_string(options, "tls-min-version"),
+                        .version_max = options_string(options, "tls-max-version"),
                         .asks = trusted != NULL || options_bool(options, "client-cert-auth")},
         .request_bytes_max = (uint64_t)options_number(options, "max-request-bytes"),
+        .streams_max = (uint32_t)options_number(options, "max-concurrent-streams"),
         .connections_max = (uint32_t)min_u64(
             descriptors - min_u64(OWN_DESCRIPTORS, descriptors / 2), CONNECTIONS_MAX),
         .input_bytes_max = budget,
@@ -185,12 +202,15 @@ static enum exit_code run(struct options *options)
 {
     char room[1024];
     struct text error = text_of(room, sizeof room);
+    if (!proxy_etcd_flags_translate(options, &error))
+        return usage_error(options, "%s", room);
     struct process process = {.log = {.fd = STDERR_FILENO,
                                       .level = (enum log_level)choice_of(options, "log-level"),
                                       .format = (enum log_format)choice_of(options, "log-format")}};
     const struct proxy_config config = config_of(options, &process);
     if (tls_problem(&config) != NULL)
         return usage_error(options, "%s", tls_problem(&config));
+    proxy_etcd_flags_warn(options, &process.log);
     panic_hook_install(process.log.format);
     (void)signal(SIGPIPE, SIG_IGN);
     (void)uv_loop_init(&process.loop);
