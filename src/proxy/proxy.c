@@ -204,6 +204,8 @@ static enum status open_front(struct proxy *proxy, struct text *error)
         .members_tls = config->endpoints_tls.certificate != NULL ? proxy->client.tls : NULL,
         .request_bytes_max = config->request_bytes_max,
         .streams_max = config->streams_max,
+        .keepalive_interval_ms = config->keepalive_interval_ms,
+        .keepalive_timeout_ms = config->keepalive_timeout_ms,
         .connections_max = config->connections_max,
         .input_bytes_max = config->input_bytes_max,
         .output_bytes_max = config->output_bytes_max,

@@ -29,7 +29,9 @@ struct proxy_config {
     struct proxy_urls advertised;
     struct net_tls_config clients_tls; /* without a certificate: no TLS */
     uint64_t request_bytes_max;
-    uint32_t streams_max; /* of one client connection */
+    uint32_t streams_max;           /* of one client connection */
+    uint64_t keepalive_interval_ms; /* as in front_config */
+    uint64_t keepalive_timeout_ms;
     uint32_t connections_max;
     uint64_t input_bytes_max;
     uint64_t output_bytes_max;

@@ -213,12 +213,17 @@ def etcd_flags(run, check, made):
     port, metrics_port = run.take_ports(2)
     process = run.spawn([run.binary, "proxy", f"--endpoints={made.endpoints[0]}", f"--listen-addr=127.0.0.1:{port}",
                          f"--metrics-addr=http://127.0.0.1:{metrics_port}", "--advertise-client-url=proxy.test:1", "--data-dir=x",
-                         "--max-send-bytes=2000000", "--auto-tls=false", "--debug"],
+                         "--max-send-bytes=2000000", "--auto-tls=false", "--debug", "--grpc-keepalive-interval=1s",
+                         "--grpc-keepalive-timeout=1s"],
                         env={**run.environment(), "SYNOD_NAMESPACE": "other"}, stderr=subprocess.PIPE, text=True)
     cluster.wait_until("--metrics-addr", lambda: cluster.http_get(f"http://127.0.0.1:{metrics_port}/proxy/health")[0] == 200)
     with api.Api(f"127.0.0.1:{port}") as one:
         check.equal("it takes the command line of etcd grpc-proxy",
                     list(one.MemberList(api.MemberListRequest(), timeout=30).members[0].clientURLs), ["http://proxy.test:1"])
+    with socket.create_connection(("127.0.0.1", port), 30) as silent:
+        silent.sendall(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + bytes.fromhex("000000040000000000 000000040100000000"))
+        received = b"".join(iter(lambda: silent.recv(4096), b""))
+    check("a silent client is pinged, and then dropped", bytes.fromhex("000008060000000000") in received, received)
     process.terminate()
     check.equal("and warns of the flag without effect", re.findall(r'no effect.*"flag":"(.*?)"', process.communicate(timeout=60)[1]),
                 ["data-dir"])

@@ -48,6 +48,11 @@ static const struct option flags[] = {
     {"max-concurrent-streams", OPTION_NUMBER, .preset = "65536", .minimum = 1,
      .maximum = UINT32_MAX, .hint = "N", .rules = OPTION_CLAMP,
      .help = "maximum number of concurrent requests on one client connection"},
+    {"grpc-keepalive-interval", OPTION_DURATION, .preset = "2h",
+     .help = "ping a gRPC client that has been silent for this long (at least 1s)"},
+    {"grpc-keepalive-timeout", OPTION_DURATION, .preset = "20s",
+     .help = "close the connection of a gRPC client that does not answer a ping within this time; "
+             "if either keepalive flag is 0, both take their defaults"},
     {"cert-file", OPTION_STRING, .group = "Client TLS", .hint = "FILE",
      .help = "server certificate for https:// URLs; all TLS files are reloaded when they change"},
     {"key-file", OPTION_STRING, .hint = "FILE", .help = "private key of --cert-file"},
@@ -121,6 +126,9 @@ static struct proxy_config config_of(const struct options *options, struct proce
     struct proxy_urls advertised = urls_of(options, "advertise-client-urls");
     const char *trusted = options_file(options, "trusted-ca-file");
     struct proxy_urls suites = urls_of(options, "listen-cipher-suites");
+    int64_t interval_ns = options_duration_ns(options, "grpc-keepalive-interval");
+    int64_t timeout_ns = options_duration_ns(options, "grpc-keepalive-timeout");
+    bool pings = interval_ns > 0 && timeout_ns > 0;
     return (struct proxy_config){
         .loop = &process->loop,
         .log = &process->log,
@@ -145,6 +153,8 @@ static struct proxy_config config_of(const struct options *options, struct proce
                         .asks = trusted != NULL || options_bool(options, "client-cert-auth")},
         .request_bytes_max = (uint64_t)options_number(options, "max-request-bytes"),
         .streams_max = (uint32_t)options_number(options, "max-concurrent-streams"),
+        .keepalive_interval_ms = pings ? max_u64((uint64_t)interval_ns / MILLISECOND, 1000) : 0,
+        .keepalive_timeout_ms = pings ? max_u64((uint64_t)timeout_ns / MILLISECOND, 1) : 0,
         .connections_max = (uint32_t)min_u64(
             descriptors - min_u64(OWN_DESCRIPTORS, descriptors / 2), CONNECTIONS_MAX),
         .input_bytes_max = budget,
