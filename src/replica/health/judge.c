@@ -74,9 +74,9 @@ void health_on_reconfigured(struct replica *r)
     r->sick = 0;
 }
 
-void health_on_slow_apply(struct replica *r)
+void health_on_slow_apply(struct replica *r, uint64_t ns)
 {
-    r->health->blocked_until = replica_now(r) + 2 * health_period(r);
+    r->health->blocked_until = max_u64(r->health->blocked_until, replica_now(r) + ns);
 }
 
 /* --- Costs ----------------------------------------------------------------------------------- */
@@ -315,8 +315,6 @@ bool health_tick(struct replica *r, uint64_t now)
     struct survey survey;
     if (!probes_measure(r, now))
         return false;
-    if (engine_excused_silence(r->engine) > 0)
-        health_on_slow_apply(r);
     survey_take(r, now, &survey);
     r->sick = r->health->outdone = r->health->better = 0;
     for (uint32_t i = 0; i < r->era.configuration.count; i++)

@@ -102,6 +102,8 @@ static void hand_over(struct replica *r, uint64_t now)
     if (handover_by_request(r, now, &node))
         transfer(r, node);
     finish_stop(r, now);
+    if (now >= probes_wake(r))
+        slow_excuse_peers(r);
     if (!health_tick(r, now))
         return;
     if (handover_by_health(r, now, &node))

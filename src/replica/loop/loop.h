@@ -67,6 +67,8 @@ void host_free_engine(struct replica *r);
 void slow_on_accepted(struct replica *r, uint64_t slot, struct bytes entry);
 /* Returns what the engine has not been told yet. */
 struct slow_entry slow_take_pending(struct replica *r);
+/* While peers may be applying a slow entry ahead of this member, their delays are no sickness. */
+void slow_excuse_peers(struct replica *r);
 /* May these effects apply a slow entry? */
 bool slow_may_block(const struct replica *r, const struct effects *fx);
 /* If the step's applies took long, postpones the timeouts that ran meanwhile. */

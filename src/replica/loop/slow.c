@@ -60,6 +60,14 @@ struct slow_entry slow_take_pending(struct replica *r)
     return pending;
 }
 
+/* Once this member has applied the entry, it knows how long that takes. The estimate then no longer
+ * counts: a peer that is cut off never applies it, and would stop all judgement. */
+void slow_excuse_peers(struct replica *r)
+{
+    if (machine_slot(r->machine) < r->loop->slow.last_slot && engine_excused_silence(r->engine) > 0)
+        health_on_slow_apply(r, health_period(r) / PROBES_PER_PERIOD);
+}
+
 bool slow_may_block(const struct replica *r, const struct effects *fx)
 {
     if (r->booting || machine_slot(r->machine) >= r->loop->slow.last_slot)
@@ -93,7 +101,7 @@ void slow_after_step(struct replica *r)
     if (took < BLOCKED_MIN_NS)
         return;
     slow->pending.blocked = true;
-    health_on_slow_apply(r);
+    health_on_slow_apply(r, 2 * health_period(r) + PEER_FACTOR * took);
     expect_silence(r, machine_slot(r->machine), PEER_FACTOR * took);
     if (took >= CREDIT_MIN_NS)
         postpone_expiries(r, took);

@@ -120,6 +120,27 @@ static void the_member_that_reaches_all_leads_despite_its_rank(void **state)
     finish(&s);
 }
 
+static uint64_t overestimate(struct world *world, struct bytes entry)
+{
+    (void)world;
+    (void)entry;
+    return 3 * SECONDS;
+}
+
+/* The member that is cut off never applies them, so its silence stays excused. */
+static void entries_that_only_look_slow_do_not_protect_a_leader(void **state)
+{
+    struct scene s = begin(15);
+    (void)state;
+    for (uint32_t i = 0; i < 3; i++)
+        cluster_replica(s.c, i)->config.apply_allowance = overestimate;
+    cluster_cut(s.c, s.first, s.next, true);
+    cluster_cut(s.c, s.next, s.first, true);
+    run(&s, s.last, 15);
+    assert_int_equal(s.leader, s.last);
+    finish(&s);
+}
+
 static void a_witness_that_alone_reaches_all_keeps_the_leadership(void **state)
 {
     struct scene s = begin(11);
@@ -342,6 +363,7 @@ int main(void)
         cmocka_unit_test(a_leader_whose_disk_hangs_transfers_before_it_is_ignored),
         cmocka_unit_test(a_leader_whose_disk_hangs_is_replaced_after_a_follower_s_restart),
         cmocka_unit_test(the_member_that_reaches_all_leads_despite_its_rank),
+        cmocka_unit_test(entries_that_only_look_slow_do_not_protect_a_leader),
         cmocka_unit_test(a_witness_that_alone_reaches_all_keeps_the_leadership),
         cmocka_unit_test(members_with_different_timeouts_find_each_other_healthy),
         cmocka_unit_test(a_leader_on_a_slow_link_is_replaced_and_named),
