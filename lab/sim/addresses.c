@@ -89,17 +89,17 @@ static void question_arrives(void *owner, uint64_t argument)
     sim_url(q->to, q->port, &url);
     bool reached = asker->life == q->life && member_works(asker) && member_works(asked) &&
                    addresses_listens(asked, q->port) && !sim->links[q->from][q->to].cut &&
-                   !sim->links[q->to][q->from].cut &&
-                   identity_link(&asker->identity) == identity_link(&asked->identity);
+                   !sim->links[q->to][q->from].cut;
+    bool own = identity_link(&asker->identity) == identity_link(&asked->identity);
     const struct world_events *events = &asked->world_events;
     if (reached && !events->on_question(events->owner, bytes_of(q->bytes, q->size), &answer))
         answer.size = 0;
     mem_free(&sim->pool.mem, q, sizeof *q + q->size);
-    if (!reached)
+    if (!reached || (!own && answer.size == 0))
         return;
     sim->running = asker;
-    asker->world_events.on_answer(asker->world_events.owner, url.data, asked->identity.self,
-                                  buffer_bytes(&answer));
+    asker->world_events.on_answer(asker->world_events.owner, url.data,
+                                  own ? asked->identity.self : NODE_NONE, buffer_bytes(&answer));
     sim->running = NULL;
     member_want_turn(asker);
 }

@@ -154,6 +154,8 @@ static void admit(struct sim *sim, struct sim_member *m)
         if (!member_works(other) || (stuck(sim) && !current(other)) ||
             !introduced(m, other, &found))
             continue;
+        if (rejoin_awaits_disk(m, &found))
+            return;
         m->identity = found;
         m->identity.disk = prng_next(prng_of(sim)) | 1;
         m->spare = false;
@@ -165,6 +167,8 @@ static void admit(struct sim *sim, struct sim_member *m)
 
 void churn_tick(struct sim *sim)
 {
+    if (sim->options.rejoin)
+        rejoin_tick(sim);
     for (uint32_t i = 0; i < sim->options.members; i++) {
         struct sim_member *m = &sim->members[i];
         if (m->spare && member_belongs(m))

@@ -93,6 +93,11 @@ struct sim_member {
     bool boot_struck;                /* some of them were made to fail */
     bool spare;                      /* it has not joined yet */
     bool left;                       /* it was removed, and says so */
+    bool early;                      /* it runs under the identity of a cluster of its own */
+    bool adopts;                     /* `identity` is yet to be written over that on its disk */
+    bool inherited;                  /* its disk still has the log of another identity */
+    struct sim_member *successor;    /* that has been given its address; NULL: none is known */
+    struct identity told;            /* the identity that it is about to take */
     uint32_t peers;                  /* machines that it connects to, and listens to; a bit each, */
     uint32_t dials[SIM_MEMBERS_MAX]; /* and at which of their ports */
     uint32_t only_port;              /* at which it listens; SIM_PORTS: at all */
@@ -291,6 +296,13 @@ bool addresses_listens(const struct sim_member *m, uint32_t port);
 void addresses_move(struct sim *sim, uint32_t place, uint32_t port);
 void addresses_tick(struct sim *sim);
 void addresses_ask(struct sim_member *m, const char *url, struct bytes question);
+
+/* rejoin.c */
+void rejoin_tick(struct sim *sim);
+/* replica_config.on_replaced */
+void rejoin_on_replaced(void *owner, const struct identity *identity);
+/* Is this spare machine, whose identity that is, waiting for the disk of a removed member? */
+bool rejoin_awaits_disk(const struct sim_member *m, const struct identity *identity);
 
 /* churn.c */
 uint32_t sim_founders(const struct sim *sim);

@@ -78,7 +78,7 @@ static void on_anew(void *owner)
 {
     struct sim_member *m = owner;
     sim_trace(m->sim, m->place, "begins anew", 0, 0);
-    if (!m->lost)
+    if (!m->lost && !m->inherited)
         sim_violation(m->sim, "boot", "member %u gives up a log that nobody damaged", m->place + 1);
     m->first_slot = oracle_complete_at(m->sim->oracle, m->sim->now);
     oracle_member_down(m->sim->oracle, m->place, true);
@@ -300,7 +300,7 @@ static void disk_faults_set(struct sim_member *m)
     const struct sim_options *o = &m->sim->options;
     struct disk_faults faults = {.keep = o->disk_keep};
     bool faulty = m->sim->nemesis.phase <= PHASE_LIVENESS && !m->healed;
-    bool lying = m->sim->nemesis.phase == PHASE_SAFETY && m->state != MEMBER_BOOTING;
+    bool lying = m->sim->nemesis.phase == PHASE_SAFETY && m->state != MEMBER_BOOTING && !m->early;
     if (faulty) {
         faults.error = o->disk_error;
         faults.read_error = o->disk_read_error;
@@ -324,7 +324,7 @@ static void on_removed(void *owner)
 {
     struct sim_member *m = owner;
     sim_trace(m->sim, m->place, "was removed", 0, 0);
-    m->left = true;
+    m->left = !m->sim->options.rejoin;
 }
 
 /* As `synod serve` does it: its name is its own to say, whatever others know. */
@@ -336,8 +336,13 @@ static enum status bootstrap(struct sim_member *m, struct text *error)
         if (self->node == m->identity.self)
             snprintf(self->name, sizeof self->name, "m%u", m->place + 1);
     }
-    enum status status = identity_open(&m->world, &m->pool.mem, &m->identity,
-                                       m->sim->options.segment_bytes, error, &found);
+    enum status status =
+        m->adopts ? identity_write(&m->world, &m->pool.mem, &m->identity, error) : STATUS_OK;
+    if (status != STATUS_OK)
+        return status;
+    m->adopts = false;
+    status = identity_open(&m->world, &m->pool.mem, &m->identity, m->sim->options.segment_bytes,
+                           error, &found);
     if (status != STATUS_OK)
         return status;
     m->identity = found;
@@ -387,6 +392,7 @@ static enum status open_replica(struct sim_member *m, struct text *error)
                                     .chunk_bytes = o->chunk_bytes,
                                     .absent = m->absent,
                                     .moved = m->moved,
+                                    .rejoins = o->rejoin,
                                     .seeds = m->sim->seeds,
                                     .seeds_count = o->members,
                                     .peer_url = m->url,
@@ -396,6 +402,7 @@ static enum status open_replica(struct sim_member *m, struct text *error)
                                     .owner = m,
                                     .on_fatal = on_fatal,
                                     .on_removed = on_removed,
+                                    .on_replaced = o->rejoin ? rejoin_on_replaced : NULL,
                                     .on_ready = on_ready};
     struct local_config local_config = {
         .wait_bytes = 1u << 20, .checkpoint_ns = o->checkpoint_ns, .checkpoint_consent = true};
@@ -475,6 +482,7 @@ void member_boot(struct sim_member *m)
         return;
     }
     m->state = MEMBER_UP;
+    m->inherited = false;
     sim->result->restarts += m->life > 1;
     disk_faults_set(m);
     m->world_events = replica_events(m->replica);

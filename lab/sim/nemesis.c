@@ -290,7 +290,7 @@ static void replace_disk(struct sim *sim)
     const struct sim_options *o = &sim->options;
     struct sim_member *m = anybody(sim);
     uint32_t others = machines_voting(sim) & ~(1u << m->place);
-    if (m->spare || m->left)
+    if (m->spare || m->left || m->early || m->adopts)
         return;
     if (o->restore > 0 && m->born && !m->lost && m->state != MEMBER_BOOTING && !m->sovereign &&
         draw_percent(prng_of(sim), 5)) {

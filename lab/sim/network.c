@@ -83,7 +83,7 @@ static bool acquainted(const struct sim *sim, uint32_t from, uint32_t to)
 {
     const struct sim_member *a = &sim->members[from];
     const struct sim_member *b = &sim->members[to];
-    return (a->peers >> to & 1) != 0 && (b->peers >> from & 1) != 0 &&
+    return !a->early && !b->early && (a->peers >> to & 1) != 0 && (b->peers >> from & 1) != 0 &&
            addresses_listens(b, a->dials[to]) && addresses_listens(a, b->dials[from]);
 }
 
@@ -134,8 +134,8 @@ void network_link_due(struct sim *sim, uint32_t from, uint32_t to)
                    !sim->links[to][from].cut;
     if (!reached || !acquainted(sim, from, to)) {
         link_plan(sim, from, to, DIAL_NS / 2 + prng_below(prng_of(sim), 4 * DIAL_NS));
-        if (reached && (m->peers >> to & 1) != 0 && (peer->peers >> from & 1) == 0 &&
-            addresses_listens(peer, m->dials[to]))
+        if (reached && !m->early && !peer->early && (m->peers >> to & 1) != 0 &&
+            (peer->peers >> from & 1) == 0 && addresses_listens(peer, m->dials[to]))
             link_refuse(sim, from, to);
         return;
     }

@@ -67,6 +67,7 @@ static const struct field fields[] = {
     WIDE(stall_ns, 0, 100 * SECONDS),
     WIDE(flow_ns, 0, 1000 * SECONDS),
     FLAG(hints),
+    FLAG(rejoin),
     WIDE(disk_ns, 1, 100 * SECONDS),
     RATE(disk_keep),
     RATE(disk_slow),
@@ -532,6 +533,12 @@ static void draw_ranks(struct prng *prng, struct sim_options *o)
         o->ranks = 10 * o->ranks + (uint32_t)prng_below(prng, 3);
 }
 
+static void draw_rejoin(struct sim_options *o)
+{
+    struct prng prng = draw_stream(o->seed, 73);
+    o->rejoin = o->founders != 0 && o->founders < o->members && draw_percent(&prng, 50);
+}
+
 void sim_options_draw(struct sim_options *options, uint16_t engine, uint64_t seed)
 {
     struct prng prng = draw_stream(seed, 0);
@@ -557,6 +564,7 @@ void sim_options_draw(struct sim_options *options, uint16_t engine, uint64_t see
     options->direct_acks = draw_percent(&prng, 30) ? SIM_MILLION * 2 / 3 : 0;
     draw_streams(options);
     draw_divergence(options);
+    draw_rejoin(options);
     draw_znodes(options);
     draw_consul(options);
     draw_slow_links(options);
@@ -600,7 +608,7 @@ void sim_options_move(struct sim_options *o, enum sim_move move)
     o->clients = o->watchers = o->lockers = 0;
     o->stream_clients = o->znode_clients = o->consul_clients = 0;
     o->sickness = SICK_NONE;
-    o->damage_all_copies = false;
+    o->damage_all_copies = o->rejoin = false;
     o->quota_bytes = UINT64_MAX;
     draw_move_workload(&prng, o);
     o->movers = draw_percent(&prng, 60) ? 2 : 1;

@@ -152,6 +152,7 @@ struct sim_options {
 
     /* Of the above, what is there or not. */
     bool partition_one_way;
+    bool rejoin;            /* members start before they are added, and return (rejoin.c) */
     bool hints;             /* members hear of broken and new connections, as over TCP */
     bool damage_all_copies; /* negative: the only right answer is to halt and say so */
     bool lease_reads;       /* leaders read by leases */

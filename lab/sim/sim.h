@@ -64,6 +64,8 @@ uint32_t sim_members(const struct sim *sim);
 #define SIM_PORTS 4u
 #define SIM_URL_MAX 32
 void sim_url(uint32_t place, uint32_t port, struct text *text);
+/* With `rejoin`: the address of a removed member that would like to return, or NULL. */
+const char *sim_removed_url(const struct sim *sim);
 /* What this run could change and has not so far: bits of enum sim_change. */
 uint32_t sim_unchanged(const struct sim *sim);
 /* Is the machine at that place a member, as the newest era says that any member has entered? */

@@ -304,9 +304,11 @@ static void ask_member(struct ask *ask)
     struct text url = text_of(room, sizeof room);
     sim_url(joins ? era->node_last : configuration->members[whom].node - 1u,
             moves ? (uint32_t)prng_below(w->prng, SIM_PORTS) : 0, &url);
-    struct bytes urls[] = {bytes_of(url.data, url.size)};
-    struct member_change change = {
-        .id = joins ? 0 : configuration->members[whom].id, .peer_urls = urls, .peer_urls_count = 1};
+    const char *reused = joins ? sim_removed_url(w->sim) : NULL;
+    struct bytes urls[] = {bytes_of(url.data, url.size), bytes_text(reused != NULL ? reused : "")};
+    struct member_change change = {.id = joins ? 0 : configuration->members[whom].id,
+                                   .peer_urls = urls,
+                                   .peer_urls_count = reused != NULL ? 2 : 1};
     if (joins)
         change.verb = what < 33 ? MEMBER_ADD : MEMBER_ADD_LEARNER;
     else if (moves)

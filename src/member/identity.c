@@ -267,6 +267,9 @@ static bool join_cluster(struct local_member *m, struct identity *wanted)
                              line, IDENTITY_V4_URL_MAX - 1);
         if (answer == ANSWER_KNOWN || !exists) /* if unknown, it bootstraps with the others */
             return true;
+        /* No voter lists an observer as an initial member, so it can only wait to be added. */
+        if (tries + 1 >= spellings.count && zoo_lines_is_observer(m))
+            return true;
         uv_sleep(TRY_MS);
     }
     return text_fail(&m->error,
@@ -339,6 +342,13 @@ static bool confirm_directory(struct local_member *m, struct identity *wanted)
            identity_check_with_peer(&m->identity, &told, wanted, &m->error);
 }
 
+/* Server lines give a standalone server a new name, a new address and peers, all at once. */
+static bool was_standalone(const struct local_member *m)
+{
+    return m->config.zookeeper.lines_count > 0 && m->identity.members_count == 1 &&
+           !bytes_begin(bytes_text(self_of(&m->identity)->name), bytes_text("server."));
+}
+
 static bool take_name(struct local_member *m)
 {
     const char *name = m->config.bootstrap.name;
@@ -361,7 +371,7 @@ bool identity_establish(struct local_member *m)
     char line[4096];
     struct text flaw = text_of(line, sizeof line);
     enum status loaded = identity_load(world, &flaw, &m->identity);
-    bool fresh = loaded == STATUS_NOT_FOUND;
+    bool fresh = m->fresh = loaded == STATUS_NOT_FOUND;
     if (fresh && c->on_bootstrap != NULL && !c->on_bootstrap(c->owner, &c->bootstrap, &m->error))
         return false;
     text_cut(&flaw, 0);
@@ -370,6 +380,8 @@ bool identity_establish(struct local_member *m)
         return false;
     if (loaded == STATUS_OK && !confirm_directory(m, &wanted))
         return false;
+    if (loaded == STATUS_OK && was_standalone(m))
+        wanted = m->identity;
     enum status status = identity_open(world, mem_system(), &wanted, 0, &m->error, &m->identity);
     if (status == STATUS_NOT_FOUND) {
         (void)check_setting(m, wanted.members_count > 0);

@@ -28,6 +28,24 @@ struct compactor {
     bool busy;
 };
 
+/* How the server lines relate to those of the previous start. The values are stored and sent. */
+enum lines_age {
+    LINES_SETTLED, /* they are the same, or have matched the membership since they changed */
+    LINES_FIRST,   /* this member is new, and cannot tell */
+    LINES_CHANGED,
+};
+
+struct zoo_lines {
+    uv_timer_t timer;
+    uint64_t digest; /* 48 bits */
+    enum lines_age age;
+    bool ready;      /* the member has caught up once */
+    uint32_t logged; /* checksum of the last warning */
+    struct request request;
+    bool busy;
+    bool failed; /* the last request has */
+};
+
 struct local_member {
     struct member_config config;
     struct arena arena; /* for `seeds` */
@@ -40,6 +58,7 @@ struct local_member {
     struct world_events events;
     struct restored imported; /* from etcd, by this start; revision 0: nothing */
     struct identity identity;
+    bool fresh;                     /* this start has created it */
     struct identity *next_identity; /* to restart with; usually NULL */
     bool restarts;                  /* it stops with MEMBER_RESTART */
     member_set absent;
@@ -48,6 +67,7 @@ struct local_member {
     struct replica *replica;
     struct monitor *monitor;
     struct compactor compactor;
+    struct zoo_lines zoo_lines;
 
     uint64_t quota_bytes;   /* of the store */
     uint64_t request_bytes; /* of one write */
@@ -141,6 +161,11 @@ void peer_urls_spellings(struct string_list advertised, const struct identity_me
 
 /* compactor.c: starts the timer, if automatic compaction is on. */
 void compactor_start(struct local_member *m);
+
+/* zoo_lines.c */
+/* With --zoo-cfg: records the server lines, and starts to compare them with the membership. */
+void zoo_lines_start(struct local_member *m);
+bool zoo_lines_is_observer(const struct local_member *m);
 
 /* fronts.c */
 extern const struct listener_type {

@@ -6,6 +6,7 @@
 #include "service/shard/command.h"
 
 #include "compress/compress.h"
+#include "front/zookeeper/front.h"
 #include "monitor/monitor.h"
 #include "service/local/part.h"
 
@@ -73,6 +74,9 @@ static void on_fronts_closed(void *owner)
     if (m->compactor.busy)
         replica_cancel(&m->compactor.request);
     uv_close((uv_handle_t *)&m->compactor.timer, on_handle_closed);
+    if (m->zoo_lines.busy)
+        replica_cancel(&m->zoo_lines.request);
+    uv_close((uv_handle_t *)&m->zoo_lines.timer, on_handle_closed);
     uv_close((uv_handle_t *)&m->tls_timer, on_handle_closed);
     uv_close((uv_handle_t *)&m->stop_request, on_handle_closed);
     fronts_free(m);
@@ -119,12 +123,21 @@ static void on_ready(void *owner)
     struct local_member *m = owner;
     if (m->config.on_ready != NULL)
         m->config.on_ready(m->config.owner);
+    m->zoo_lines.ready = true;
     fronts_ready(m);
 }
 
 static void on_removed(void *owner)
 {
     struct local_member *m = owner;
+    if (m->config.zoo_cfg) {
+        member_log(
+            m, LOG_WARN,
+            "the member has been removed from the cluster, and serves no clients: stop it, or "
+            "add it again, and it rejoins as a new member",
+            "");
+        return;
+    }
     member_log(m, LOG_WARN,
                "the member has been permanently removed from the cluster; shutting down. Its data "
                "directory can be deleted",
@@ -133,7 +146,7 @@ static void on_removed(void *owner)
         uv_async_send(&m->stop_request);
 }
 
-/* A replacement member was given the identity of its predecessor. The identity is part of every
+/* The cluster knows this address under another identity. The identity is part of every
  * link and of every file of the log, so the member stops, stores its own identity, and asks to be
  * opened again. The next start sets the old log aside. */
 static void on_replaced(void *owner, const struct identity *identity)
@@ -142,14 +155,23 @@ static void on_replaced(void *owner, const struct identity *identity)
     if (m->next_identity != NULL || m->stopping)
         return;
     member_log(m, LOG_WARN,
-               "this member joined with the identity of a removed member that had the same "
-               "address; restarting with its own identity",
+               identity_link(identity) != identity_link(&m->identity)
+                   ? "this member has been added to an existing cluster; restarting to join it"
+                   : "this member has the identity of a removed member that had the same address; "
+                     "restarting with its own identity",
                "");
     m->next_identity = mem_alloc(mem_system(), sizeof *m->next_identity);
     *m->next_identity = m->identity;
     identity_adopt(m->next_identity, identity);
     m->restarts = true;
     uv_async_send(&m->stop_request);
+}
+
+static bool on_locate(void *owner, struct bytes name, struct buffer *answer)
+{
+    struct local_member *m = owner;
+    return m->zookeeper != NULL && !m->stopping &&
+           zookeeper_front_locate(m->zookeeper, m->front, name, answer);
 }
 
 static void on_reopen(void *owner)
@@ -220,6 +242,7 @@ static bool open_replica(struct local_member *m)
         .compression = compression_mode_of(c->compression),
         .absent = m->absent,
         .moved = c->directory_moved,
+        .rejoins = c->zoo_cfg,
         .seeds = m->seeds,
         .seeds_count = m->seeds_count,
         .peer_url = c->bootstrap.peer_urls.count > 0 ? c->bootstrap.peer_urls.of[0] : NULL,
@@ -229,6 +252,7 @@ static bool open_replica(struct local_member *m)
         .on_ready = on_ready,
         .on_removed = on_removed,
         .on_replaced = on_replaced,
+        .on_locate = on_locate,
         .on_reopen = on_reopen,
     };
     real_world_set_self(m->real, identity_link(&m->identity), m->identity.self);
@@ -267,6 +291,7 @@ static enum member_outcome start(struct local_member *m)
     compactor_start(m);
     if (!fronts_open(m) || real_world_start_links(m->real, &m->error) != STATUS_OK)
         return MEMBER_FAILED;
+    zoo_lines_start(m);
     replica_start(m->replica);
     return MEMBER_OK;
 }
@@ -280,8 +305,10 @@ static struct local_member *member_new(const struct member_config *config)
     uv_async_init(config->loop, &m->stop_request, on_stop_request);
     uv_timer_init(config->loop, &m->tls_timer);
     uv_timer_init(config->loop, &m->compactor.timer);
+    uv_timer_init(config->loop, &m->zoo_lines.timer);
     m->stop_request.data = m->tls_timer.data = m->compactor.timer.data = m;
-    m->references = 3;
+    m->zoo_lines.timer.data = m;
+    m->references = 4;
     return m;
 }
 

@@ -81,6 +81,9 @@ struct member_config {
     const char *etcd_wal_directory; /* of an etcd restore to import; NULL: in `directory` */
     bool directory_moved;           /* the operator declares a copied directory current */
     bool force_new_cluster;         /* remove all other members first, as `synod recover` does */
+    /* Resize as ZooKeeper does: follow zookeeper.lines, and wait after a removal to be added again.
+     */
+    bool zoo_cfg;
     /* Not NULL: this member does not know its host name. It asks its peers for its peer URL, stores
      * that in this file of the data directory, and returns MEMBER_RESTART. */
     const char *peer_url_file;

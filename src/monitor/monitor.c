@@ -52,6 +52,7 @@ struct monitor {
     uint64_t writes;
 
     struct consul_census consul;
+    struct monitor_lines lines;
 
     struct view view;
     struct cluster_verdict verdict;
@@ -281,6 +282,27 @@ static void monitor_judge(struct monitor *m, const struct monitor_question *ques
     verdict_reach(view, &m->verdict);
 }
 
+void monitor_set_lines(struct monitor *m, const struct monitor_lines *lines)
+{
+    m->lines = *lines;
+    m->own.server_lines = lines->digest;
+    m->own.server_lines_age = lines->age;
+    m->own.server_lines_differ = lines->advice[0] != '\0';
+}
+
+uint32_t monitor_voter_reports(struct monitor *m, const struct report *ret_reports[MEMBERS_MAX])
+{
+    uint32_t count = 0;
+    observe(m);
+    view_reports(m);
+    for (uint32_t i = 0; i < m->view.configuration->count; i++) {
+        const struct view_member *member = &m->view.members[i];
+        if (configuration_voters(m->view.configuration) & PLACE(i))
+            ret_reports[count++] = member->reported ? &member->report : NULL;
+    }
+    return count;
+}
+
 struct monitor_health monitor_health(struct monitor *m)
 {
     monitor_judge(m, &(struct monitor_question){0});
@@ -475,6 +497,28 @@ static json_t *consul_of(const struct monitor *m)
     return object;
 }
 
+/* A stale file harms nothing by itself, so it does not change the health status either. */
+static json_t *notices_of(const struct monitor *m)
+{
+    member_set stale = 0;
+    for (uint32_t i = 0; i < m->view.configuration->count; i++) {
+        if (m->view.members[i].reported && m->view.members[i].report.server_lines_differ)
+            stale |= PLACE(i);
+    }
+    if (stale == 0)
+        return json_array();
+    char text[400];
+    (void)snprintf(text, sizeof text,
+                   "the server lines in zoo.cfg differ from the membership on %s",
+                   view_names(&m->view, stale, " and ").text);
+    return json_pack("[{ss so so so}]", "kind", "server lines", "members", ids(&m->view, stale),
+                     "text", string(text), "advice",
+                     string(m->own.server_lines_differ
+                                ? m->lines.advice
+                                : "Their logs give the commands that fix it, and so does `synod "
+                                  "status` with one of them as its endpoint."));
+}
+
 static int append(const char *data, size_t size, void *out)
 {
     buffer_append(out, bytes_of(data, size));
@@ -505,6 +549,7 @@ void monitor_document(struct monitor *m, const struct monitor_question *question
     json_object_set_new(document, "quorums", string(agreement.quorums));
     json_object_set_new(document, "alarms", number(alarms));
     json_object_set_new(document, "members", members);
+    json_object_set_new(document, "notices", notices_of(m));
     if (consul_indexes(replica_machine(m->config.replica))->latest != 0)
         json_object_set_new(document, "consul", consul_of(m));
     json_t *shards = shards_document(replica_machine(m->config.replica));

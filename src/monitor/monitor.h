@@ -4,6 +4,7 @@
 #ifndef SYNOD_MONITOR_MONITOR_H
 #define SYNOD_MONITOR_MONITOR_H
 
+#include "monitor/report.h"
 #include "replica/request.h"
 
 #include <uv.h>
@@ -36,6 +37,19 @@ void monitor_close(struct monitor *monitor);
 /* Appends the document /status.json. */
 void monitor_document(struct monitor *monitor, const struct monitor_question *question,
                       struct buffer *out);
+
+/* The server lines of this member's zoo.cfg. The numbers go into its reports. */
+struct monitor_lines {
+    uint64_t digest;
+    uint64_t age;
+    char advice[1024]; /* empty unless they differ from the membership */
+};
+
+void monitor_set_lines(struct monitor *monitor, const struct monitor_lines *lines);
+/* The current report of each voter, or NULL, borrowed until the next call of the monitor. Returns
+ * the number of voters. */
+uint32_t monitor_voter_reports(struct monitor *monitor,
+                               const struct report *ret_reports[MEMBERS_MAX]);
 
 /* The verdict in figures. */
 struct monitor_health {

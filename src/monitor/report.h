@@ -41,6 +41,9 @@ struct report {
     uint64_t abandoned;       /* this and the next two: see replica_status */
     uint64_t doubtful_slot;
     uint64_t rolled_back;
+    uint64_t server_lines; /* this and the next: see monitor_lines */
+    uint64_t server_lines_age;
+    uint64_t server_lines_differ; /* 0 or 1: from the membership */
     char version[32];
     char metrics_url[128];
     uint32_t peers_count;

@@ -54,7 +54,8 @@ struct replica {
     bool booting;
     bool started;
     bool engine_started;
-    bool ready_told; /* on_ready was called */
+    bool ready_told;    /* on_ready was called */
+    bool awaits_return; /* it was removed, and keeps running only to be added again */
     bool stopping;
     bool failed; /* or halted, or retired: the loop no longer runs */
     bool diverged;

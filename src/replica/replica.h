@@ -49,8 +49,9 @@ struct replica_config {
     const struct engine_ops *engine; /* NULL: the one that the identity names */
     /* For the simulator: how long a member may take to apply the entry. NULL: it is estimated. */
     uint64_t (*apply_allowance)(struct world *world, struct bytes entry);
-    bool alone;        /* disaster recovery: this member is a quorum by itself (replica_go_alone) */
-    bool moved;        /* the operator declares a copied data directory current */
+    bool alone;   /* disaster recovery: this member is a quorum by itself (replica_go_alone) */
+    bool moved;   /* the operator declares a copied data directory current */
+    bool rejoins; /* after its removal, it waits to be added again, and then calls on_replaced */
     member_set absent; /* initial members that never had data, and may miss the bootstrap */
     const char *const *client_urls; /* that this member publishes */
     uint32_t client_urls_count;
@@ -92,6 +93,9 @@ struct replica_config {
      * (borrowed). The owner closes the replica, stores that identity, and starts again. May be
      * NULL, and may be called more than once. */
     void (*on_replaced)(void *owner, const struct identity *identity);
+    /* Appends the peer URL of a member whose name is not in the log. False: it is unknown. May be
+     * NULL. */
+    bool (*on_locate)(void *owner, struct bytes name, struct buffer *answer);
     /* The state in memory is lost, and the one on disk is intact. The owner closes the replica and
      * opens it again. If this is NULL, on_fatal is called instead. */
     void (*on_reopen)(void *owner);

@@ -97,7 +97,8 @@ void replica_read(struct replica *replica, struct request *request);
 /* May anything be answered from the local state? OK, or the first reason that applies:
  *   CORRUPT      The state differs from the majority's. This is final.
  *   CATCHING_UP  The member is new or has lost its data, and may lack writes that were complete
- *                before it started. A successful replica_read ends this.
+ *                before it started. A successful replica_read ends this. Or it was removed, and
+ *                waits to be added again.
  *   INSTALLING   See replica_installing. */
 enum status replica_readable(const struct replica *replica);
 /* May a serializable read use the local state now? True if the state is readable, and cannot be
@@ -261,6 +262,7 @@ struct replica_status {
     bool diverged;
     bool votes;         /* false while it is new, a learner, or recovering */
     bool bootstrapping; /* it is a new initial member, and does not know of a cluster yet */
+    bool bootstrapped;  /* this incarnation has taken part in the bootstrap */
     bool abandoned;     /* it has diverged for good: the cluster continues with another history */
     bool rolled_back;   /* it has no vote, because a peer has seen a later state of its disk */
     uint64_t doubtful_slot; /* writes up to this slot may have been lost to an old disk; 0: none */

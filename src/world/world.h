@@ -148,7 +148,7 @@ struct world_ops {
      * not count. */
     bool (*link)(struct world *world, uint16_t node, struct world_link *ret_link);
     /* Sends a question of at most 4 KiB to whichever process is at that peer address; both are
-     * copied. Best effort: on_answer is called later if a member of this cluster replies. */
+     * copied. Best effort: on_answer is called later if a member replies. */
     void (*ask)(struct world *world, const char *url, struct bytes question);
     /* Does the job now, on this thread. For boot and for tools. Returns job->status. */
     enum status (*disk_run)(struct world *world, struct disk_job *job);
@@ -186,8 +186,8 @@ struct world_events {
     /* A stranger asks: a process that has no place in the cluster yet, or whoever says so. At most
      * 4 KiB, borrowed for the call; the answer at most 64 KiB. False: he gets none. */
     bool (*on_question)(void *owner, struct bytes question, struct buffer *answer);
-    /* Member `node` replied to `ask` at that address. The answer is empty if it had none; both are
-     * borrowed for the call. */
+    /* Member `node` replied to `ask` at that address; 0: a member of another cluster did. The
+     * answer is empty if it had none; both are borrowed for the call. */
     void (*on_answer)(void *owner, const char *url, uint16_t node, struct bytes answer);
     /* Once a turn of the loop, after all its input was handed over: flush what was collected. */
     void (*on_turn)(void *owner);

@@ -32,7 +32,7 @@ class Server:
 
     def __init__(self, run, name="zookeeper", settings=(), java=("-XX:TieredStopAtLevel=1",), synod=False):
         self.run, self.settings, self.java = run, list(settings), list(java)
-        self.synod = synod
+        self.synod, self.flags = synod, []
         self.port, = run.take_ports(1)
         self.address = f"127.0.0.1:{self.port}"
         self.data = os.path.join(run.folder, name)
@@ -45,7 +45,7 @@ class Server:
                                   "admin.enableServer=false", "4lw.commands.whitelist=*", "maxClientCnxns=0",
                                   "extendedTypesEnabled=true", *self.settings, ""]))
         if self.synod:
-            flags = [*self.run.settings, *([f"engine={self.run.engine}"] if self.run.engine else [])]
+            flags = [*self.flags, *self.run.settings, *([f"engine={self.run.engine}"] if self.run.engine else [])]
             command = [*self.run.server, *(f"--{flag}" for flag in flags), "--zoo-cfg"]
         else:
             command = ["java", *self.java, "-cp", classpath(), "org.apache.zookeeper.server.quorum.QuorumPeerMain"]

@@ -217,6 +217,8 @@ static bool read_zookeeper(struct serve *s)
         .directory = options_string(o, "data-dir"),
         .id = (uint64_t)options_number(o, "zookeeper-id"),
         .advertised = bytes_text(options_string(o, "advertise-zookeeper-address")),
+        .lines = s->config.zookeeper.lines,
+        .lines_count = s->config.zookeeper.lines_count,
         .timeout_ms_min = milliseconds(o, "zookeeper-min-session-timeout"),
         .timeout_ms_max = milliseconds(o, "zookeeper-max-session-timeout"),
         .packet_bytes_max = (uint32_t)options_number(o, "zookeeper-max-packet-bytes"),

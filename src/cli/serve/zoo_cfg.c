@@ -23,6 +23,7 @@ struct zoo_cfg {
     const char *adjusted;    /* the settings that Synod does not follow exactly */
     const char *client_host; /* where it listens; empty: everywhere */
     const char *client_port;
+    struct zookeeper_line lines[MEMBERS_MAX + 1]; /* the last shows that there are too many */
 };
 
 /* A line server.N=HOST:PORT:PORT[:ROLE][;[HOST:]PORT]. What is not there is empty. */
@@ -387,6 +388,16 @@ static const char *stored_host(struct zoo_cfg *z, const char *otherwise)
     return next_part(&url);
 }
 
+/* With --initial-cluster, the lines do not describe the members. */
+static void keep_line(struct zoo_cfg *z, int64_t number, const char *url, bool observer)
+{
+    struct zookeeper_config *config = &z->serve->config.zookeeper;
+    if (options_given(z->options, "initial-cluster") || config->lines_count == COUNT_OF(z->lines))
+        return;
+    z->lines[config->lines_count++] = (struct zookeeper_line){(uint64_t)number, url, observer};
+    config->lines = z->lines;
+}
+
 static void take_members(struct zoo_cfg *z)
 {
     const char *scheme = is_on(z, "sslQuorum") ? "https" : "http";
@@ -426,11 +437,11 @@ static void take_members(struct zoo_cfg *z)
                 line.host = stored_host(z, line.host);
             set(z, "name", at->key);
             take_own_line(z, &line, scheme, wildcard);
-        } else if (line.observer) {
-            continue; /* it is added once the cluster runs */
         }
-        cluster = joined(z, cluster,
-                         made(z, "%s=%s://%s:%s", at->key, scheme, line.host, line.peer_port));
+        const char *url = made(z, "%s://%s:%s", scheme, line.host, line.peer_port);
+        keep_line(z, number, url, line.observer);
+        if (number == own || !line.observer) /* an observer is added once the cluster runs */
+            cluster = joined(z, cluster, made(z, "%s=%s", at->key, url));
     }
     set(z, "initial-cluster", cluster);
 }
@@ -607,6 +618,8 @@ bool serve_zoo_cfg_read(struct serve *s)
     refuse_guards(z);
     take_directory(z);
     take_members(z);
+    s->config.zoo_cfg = true;
+    set(z, "max-learners", "16"); /* ZooKeeper does not limit observers */
     take_listeners(z);
     take_clients(z);
     return s->error.size == 0;

@@ -291,6 +291,7 @@ void survey_print(struct survey *survey, FILE *out)
     print_findings(json_object_get(shards, "findings"), out);
     print_consul(survey, out);
     print_unanswered(survey, members, out);
+    print_findings(json_object_get(survey->best, "notices"), out);
     print_findings(findings, out);
     if (coloured)
         fputs(strcmp(health, "healthy") == 0    ? "\033[1;32m"

@@ -216,7 +216,12 @@ json_t *survey_document(struct survey *survey)
     json_t *member;
     for (size_t i = 0; (member = member_at(survey->best, i)) != NULL; i++) {
         json_t *own = survey_member(answer_of(survey, member), survey_text(member, "id"));
-        json_object_set(member, "report", json_object_get(own, "report"));
+        json_t *report = json_object_get(own, "report");
+        json_object_set(member, "report", report);
+        /* Only a member that has the file knows the commands. */
+        if (json_integer_value(json_object_get(report, "server_lines_differ")) != 0)
+            json_object_set(survey->best, "notices",
+                            json_object_get(answer_of(survey, member), "notices"));
         take_cluster_version(survey->best, answer_of(survey, member));
     }
     json_object_set(survey->best, "unanswered", survey->unanswered);

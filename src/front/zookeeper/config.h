@@ -6,10 +6,19 @@
 
 #define ZOOKEEPER_PACKET_BYTES_MAX 3145728 /* with its sender's identities it fits an entry */
 
+/* A server line of zoo.cfg. */
+struct zookeeper_line {
+    uint64_t number;
+    const char *peer_url;
+    bool observer;
+};
+
 /* Its texts are borrowed for the front's life; an empty one says that there is none. */
 struct zookeeper_config {
     uint64_t id;             /* its number in /zookeeper/config; UINT64_MAX: the one it has */
     struct bytes advertised; /* host:port, for clients that read that node */
+    const struct zookeeper_line *lines;
+    uint32_t lines_count;
     uint32_t timeout_ms_min; /* of sessions */
     uint32_t timeout_ms_max;
     uint32_t packet_bytes_max;

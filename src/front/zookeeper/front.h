@@ -13,6 +13,25 @@ struct front_protocol *zookeeper_front_new(struct mem *mem, const struct zookeep
 /* The following do nothing for NULL. When the member has joined its cluster: enters it in
  * /zookeeper/config, and keeps trying until that is done. */
 void zookeeper_front_start(struct front_protocol *protocol, struct front *carrier);
+
+enum zookeeper_comparison {
+    ZOOKEEPER_LINES_UNKNOWN, /* this member is not in /zookeeper/config under its number yet */
+    ZOOKEEPER_LINES_MATCH,
+    ZOOKEEPER_LINES_DIFFER,
+    ZOOKEEPER_LINES_FOLLOWED, /* they differ, and `request` has been used */
+    ZOOKEEPER_LINES_CONFLICT, /* no series of changes leads to the lines */
+};
+
+/* Compares zookeeper_config.lines with the membership, and appends the commands that would make
+ * them equal. With a `request`, it also begins the first change. The protocol is not NULL. */
+enum zookeeper_comparison zookeeper_front_compare(struct front_protocol *protocol,
+                                                  struct front *carrier, const char *endpoint,
+                                                  struct text *commands, struct request *request);
+/* Appends the peer URL of "server.N", from /zookeeper/config or else from the lines. The protocol
+ * is not NULL. */
+bool zookeeper_front_locate(struct front_protocol *protocol, struct front *carrier,
+                            struct bytes name, struct buffer *answer);
+
 /* The protocol of its admin server, which lives as long. */
 struct front_protocol *zookeeper_front_admin(struct front_protocol *protocol);
 /* Right before the carrier is closed. */

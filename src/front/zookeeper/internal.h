@@ -7,6 +7,8 @@
  *     auth.c      who the client is
  *     sasl.c      SASL requests; sasl.h lists the mechanisms
  *     servers.c   /zookeeper/config, and reconfig
+ *     ensemble.c  from a list of servers to membership changes
+ *     server_lines.c  compares zoo.cfg with the membership
  *     admin/      four-letter words, the admin server's commands, metrics
  *     admin_http.c  the admin server's connections
  *
@@ -194,7 +196,9 @@ void zk_sasl_release(struct zk_client *client);
 /* servers.c */
 void zk_servers_init(struct zk_front *front);
 bool zk_take_reconfig(struct zk_packet *packet);
-/* Where the others reach a member. False: not by TCP, or it is no member. Uses front->arena. */
+
+/* ensemble.c. Where the others reach a member. False: not by TCP, or it is no member. Uses
+ * front->arena. */
 bool zk_peer_address(struct zk_front *front, uint64_t id, struct net_address *ret_address);
 
 /* admin/commands.c, admin/metrics.c */

@@ -3,28 +3,11 @@
  *
  * An era changes one member, where a reconfig may name many. So it is judged as a whole, and then
  * carried out in steps: a read round, the first change that is still missing, a read round, ... */
-#include "front/zookeeper/internal.h"
-
-#include "net/net.h"
+#include "front/zookeeper/ensemble.h"
 
 #define ANNOUNCE_PAUSE_MS 500
 #define STEPS_MAX (8 * MEMBERS_MAX) /* more are needed only if somebody else undoes them */
 #define HOST_MAX 254u               /* a DNS name with its final dot */
-#define ADDRESS_MAX (NET_HOST_MAX + 32)
-
-bool zk_peer_address(struct zk_front *front, uint64_t id, struct net_address *ret_address)
-{
-    uint32_t count;
-    const struct command_member *members =
-        replica_members(front->carrier->replica, &front->arena, &count);
-    char url[ADDRESS_MAX];
-    struct text text = text_of(url, sizeof url);
-    for (uint32_t i = 0; i < count; i++) {
-        if (members[i].id == id && members[i].peer_urls_count > 0)
-            text_bytes(&text, members[i].peer_urls[0]);
-    }
-    return net_address_parse(url, ret_address) == NULL && !ret_address->local;
-}
 
 /* --- This member's line ---------------------------------------------------------------------- */
 
@@ -85,24 +68,6 @@ void zookeeper_front_stop(struct front_protocol *protocol)
 }
 
 /* --- What a reconfig asks for ---------------------------------------------------------------- */
-
-struct line {
-    struct znode_server server; /* without a member if it is none yet */
-    struct bytes peer;          /* host:port */
-    bool observer;
-    bool moves; /* its member has another peer address so far */
-};
-
-struct wish {
-    struct line lines[MEMBERS_MAX];
-    uint32_t lines_count;
-    bool whole; /* who has no line leaves; else who has one of these numbers */
-    uint64_t numbers[MEMBERS_MAX];
-    uint32_t numbers_count;
-    uint64_t version; /* of the config node; UINT64_MAX: any */
-    uint64_t leaves;  /* the member that does so next; 0: none */
-    uint32_t staying; /* voters */
-};
 
 /* Goes to the next item of a list. False: there is none. */
 static bool next_item(struct reader *r, uint32_t count)
@@ -170,16 +135,6 @@ static struct line read_line(struct reader *r, struct arena *arena)
     return line;
 }
 
-static bool leaves(const struct wish *wish, uint64_t number)
-{
-    bool named = wish->whole;
-    for (uint32_t i = 0; i < wish->numbers_count; i++)
-        named |= wish->numbers[i] == number;
-    for (uint32_t i = 0; i < wish->lines_count; i++)
-        named &= wish->lines[i].server.number != number;
-    return named;
-}
-
 static bool read_wish(struct reader *body, struct arena *arena, struct wish *wish)
 {
     struct bytes joining = jute_read_bytes(body, NULL);
@@ -199,80 +154,6 @@ static bool read_wish(struct reader *body, struct arena *arena, struct wish *wis
         wish->numbers[wish->numbers_count++] = read_digits(&leaving, 10, INT64_MAX);
     return !body->failed && !lines.failed && !leaving.failed &&
            (!wish->whole || wish->lines_count > 0);
-}
-
-/* Finds what the wish means for one member. It is known by its number; before it has one, by its
- * address. False: it cannot be done. */
-static bool match_member(struct zk_front *front, struct wish *wish, uint64_t id, bool votes)
-{
-    struct znode_server known;
-    struct net_address peer;
-    char room[ADDRESS_MAX];
-    struct text address = text_of(room, sizeof room);
-    bool numbered = znode_server(zk_machine(front), id, &known);
-    if (zk_peer_address(front, id, &peer))
-        net_address_text(&peer, &address);
-    for (struct line *line = wish->lines; line < wish->lines + wish->lines_count; line++) {
-        bool there = bytes_is(line->peer, room);
-        bool meant = numbered ? known.number == line->server.number : there;
-        if (!meant && !there)
-            continue;
-        if (!meant || line->server.member != 0 ||
-            (line->observer && !replica_learns(front->carrier->replica, id)))
-            return false;
-        line->server.member = id;
-        line->moves = !there;
-    }
-    if (!numbered || !leaves(wish, known.number))
-        wish->staying += votes;
-    else if (wish->leaves == 0 || id != front_status(front->carrier)->member) /* this one last */
-        wish->leaves = id;
-    return true;
-}
-
-/* Nothing keeps two members from being started with one number. The protocol has no way to tell
- * the client so; the log does. */
-static bool ambiguous(struct zk_front *front, uint64_t number)
-{
-    const struct configuration *configuration = &machine_era(zk_machine(front))->configuration;
-    struct znode_server known;
-    uint32_t bearers = 0;
-    for (uint32_t i = 0; i < configuration->count; i++)
-        bearers += znode_server(zk_machine(front), configuration->members[i].id, &known) &&
-                   known.number == number;
-    if (bearers < 2)
-        return false;
-    char room[64];
-    struct text fields = text_of(room, sizeof room);
-    text_print(&fields, ",\"number\":%" PRIu64, number);
-    front_log(front->carrier, LOG_WARN,
-              "refused a reconfig: several members have this number; restart one with another "
-              "--zookeeper-id or myid, or use synod member remove",
-              room);
-    return true;
-}
-
-static enum znode_error match_members(struct zk_front *front, struct wish *wish)
-{
-    const struct configuration *configuration = &machine_era(zk_machine(front))->configuration;
-    uint32_t coming = 0;
-    for (uint32_t i = 0; i < wish->numbers_count; i++) {
-        if (ambiguous(front, wish->numbers[i]))
-            return ZNODE_BAD_ARGUMENTS;
-    }
-    for (uint32_t i = 0; i < wish->lines_count; i++) {
-        if (ambiguous(front, wish->lines[i].server.number))
-            return ZNODE_BAD_ARGUMENTS;
-    }
-    for (uint32_t i = 0; i < configuration->count; i++) {
-        if (!match_member(front, wish, configuration->members[i].id,
-                          configuration_voters(configuration) >> i & 1))
-            return ZNODE_BAD_ARGUMENTS;
-    }
-    for (uint32_t i = 0; i < wish->lines_count; i++)
-        coming += wish->lines[i].server.member == 0 && !wish->lines[i].observer;
-    /* New members are started afterwards, and until then they stand in for nobody. */
-    return wish->leaves != 0 && wish->staying <= coming ? ZNODE_NEW_CONFIG_NO_QUORUM : ZNODE_OK;
 }
 
 /* --- Carrying it out ------------------------------------------------------------------------- */
@@ -317,51 +198,43 @@ static struct request *begin_change(struct zk_client *client)
     return &client->call->request;
 }
 
-/* Begins the next change that a line needs. False: it needs none. */
-static bool change_for(struct zk_client *client, const struct line *line)
+static bool change_next(struct zk_client *client, const struct wish *wish)
 {
-    struct zk_front *front = client->front;
-    struct replica *replica = front->carrier->replica;
-    struct znode_server known;
-    struct net_address own;
-    char room[ADDRESS_MAX];
-    struct text text = text_of(room, sizeof room);
-    bool tls = zk_peer_address(front, front_status(front->carrier)->member, &own) && own.tls;
-    text_add(&text, tls ? "https://" : "http://");
-    text_bytes(&text, line->peer);
-    const struct bytes url = bytes_text(room);
-    struct member_change change = {
-        .id = line->server.member, .peer_urls = &url, .peer_urls_count = 1};
-    if (change.id == 0) {
-        change.verb = line->observer ? MEMBER_ADD_LEARNER : MEMBER_ADD;
-    } else if (line->moves) {
-        change.verb = MEMBER_UPDATE;
-    } else if (!line->observer && replica_learns(replica, change.id)) {
-        change.verb = MEMBER_PROMOTE;
-    } else if (znode_server(zk_machine(front), change.id, &known) &&
-               bytes_equal(known.address, line->server.address) &&
-               bytes_equal(known.client_address, line->server.client_address)) {
+    struct zk_step steps[ZK_STEPS_MAX];
+    if (zk_wish_steps(client->front, wish, steps) == 0)
         return false;
-    } else {
-        replica_submit(replica, begin_change(client),
-                       &(struct command){.kind = COMMAND_ZNODE_ANNOUNCE,
-                                         .payload = ZNODE_PAYLOAD(.server = line->server)});
-        return true;
-    }
-    replica_change_member(replica, begin_change(client), &change);
+    zk_step_begin(client->front, &steps[0], begin_change(client));
     return true;
 }
 
-static bool change_next(struct zk_client *client, const struct wish *wish)
+/* The protocol has no way to tell the client; the log does. */
+static enum znode_error refuse_ambiguous(struct zk_front *front, uint64_t number)
 {
-    for (uint32_t i = 0; i < wish->lines_count; i++) {
-        if (change_for(client, &wish->lines[i]))
-            return true;
-    }
-    if (wish->leaves != 0)
-        replica_change_member(client->front->carrier->replica, begin_change(client),
-                              &(struct member_change){.verb = MEMBER_REMOVE, .id = wish->leaves});
-    return wish->leaves != 0;
+    char buffer[64];
+    struct text fields = text_of(buffer, sizeof buffer);
+    text_print(&fields, ",\"number\":%" PRIu64, number);
+    front_log(front->carrier, LOG_WARN,
+              "refused a reconfig: several members have this number; restart one with another "
+              "--zookeeper-id or myid, or use synod member remove",
+              buffer);
+    return ZNODE_BAD_ARGUMENTS;
+}
+
+static enum znode_error match_members(struct zk_front *front, struct wish *wish)
+{
+    struct net_address own;
+    uint64_t number;
+    uint32_t coming = 0;
+    if (zk_wish_ambiguous(front, wish, &number))
+        return refuse_ambiguous(front, number);
+    if (!zk_wish_match(front, wish))
+        return ZNODE_BAD_ARGUMENTS;
+    wish->tls = zk_peer_address(front, front_status(front->carrier)->member, &own) && own.tls;
+    for (uint32_t i = 0; i < wish->lines_count; i++)
+        coming += wish->lines[i].server.member == 0 && !wish->lines[i].observer;
+    /* New members may be started afterwards, and until then they stand in for nobody. */
+    return wish->leaving_count > 0 && wish->staying <= coming ? ZNODE_NEW_CONFIG_NO_QUORUM
+                                                              : ZNODE_OK;
 }
 
 /* Before each step; that with the number 1 is the first on a fresh state. */
@@ -379,6 +252,7 @@ static enum znode_error judge(struct zk_packet *packet, const struct znode *conf
         return ZNODE_NO_AUTH;
     if (!read_wish(&packet->body, &client->front->arena, wish))
         return ZNODE_BAD_ARGUMENTS;
+    wish->addresses = true;
     /* If only the newcomer had an address for clients, Curator would leave all others for it. */
     for (uint32_t i = 0; client->front->config.advertised.size == 0 && i < wish->lines_count; i++)
         wish->lines[i].server.client_address = BYTES_EMPTY;

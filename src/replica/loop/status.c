@@ -121,6 +121,7 @@ void replica_status(struct replica *r, struct replica_status *ret_status)
         .diverged = r->diverged,
         .votes = voter_can_vote(r) && !r->diverged,
         .bootstrapping = voter_is_new(r),
+        .bootstrapped = voter_bootstrapped(r),
         .abandoned = (history_abandoned(r) >> members_index(r, r->self) & 1) != 0,
         .rolled_back = history_is_rolled_back(r),
         .doubtful_slot = doubt_slot(r),

@@ -6,8 +6,9 @@
  * An answer becomes a hint: that member is dialled at that address until the log says the same, or
  * until the link fails. A caller's word is never enough, because any process can call.
  *
- * The answer also says which member has this member's own address. That corrects a replacement
- * which a lagging peer has given the identity of the member that it replaces.
+ * The answer also says which member has this member's own address. From that, three kinds of
+ * members learn their identity: one that started before it was added, one that was removed and
+ * added again, and a replacement which a lagging peer has given the identity of its predecessor.
  *
  * Invariant: a hint changes only where this member dials, never who votes. */
 #include "replica/membership/membership.h"
@@ -163,25 +164,43 @@ static void ask_next(struct replica *r)
     char copy[IDENTITY_URL_MAX];
     if (url.size > 0 && !bytes_equal(url, own) && !drops_tls(own, url) &&
         bytes_to_string(url, copy, sizeof copy))
-        r->world->ops->ask(r->world, copy, own);
+        r->world->ops->ask(r->world, copy,
+                           config->peer_url != NULL ? bytes_text(config->peer_url) : own);
 }
 
-/* Node numbers only grow, so a higher one at this member's address is its replacement. The flags
- * must confirm the address: this member may have been moved, and its old address reused. */
-static bool is_replacement(const struct replica *r, const struct identity *found)
+/* Does the peer's answer give this member's address to that node? The address comes from the flags:
+ * this member may have been moved, and its old address reused. */
+static bool has_own_address(const struct replica *r, const struct identity *found, uint16_t node)
 {
-    const struct identity_member *other = identity_member(found, found->self);
-    if (found->self <= r->self || identity_link(found) != identity_link(r->config.identity) ||
-        r->config.peer_url == NULL)
-        return false;
-    for (uint32_t i = 0; i < other->peer_urls_count; i++) {
-        if (strcmp(other->peer_urls[i], r->config.peer_url) == 0)
+    const struct identity_member *member = identity_member(found, node);
+    for (uint32_t i = 0; i < member->peer_urls_count && r->config.peer_url != NULL; i++) {
+        if (strcmp(member->peer_urls[i], r->config.peer_url) == 0)
             return true;
     }
     return false;
 }
 
-/* Only a member that has no vote and has never served gives up its identity by itself. */
+/* An answer lists the initial members and the current ones, and no two current ones share an
+ * address. The entry that added the successor was chosen after the removal, so the cluster no
+ * longer needs this member's log. */
+static bool shows_removal(const struct replica *r, const struct identity *found)
+{
+    return identity_member(found, r->self) == NULL || has_own_address(r, found, r->self);
+}
+
+/* A member that waits for a bootstrap has no data to lose. Within a cluster, node numbers only
+ * grow, so a higher one at this member's address is its successor. */
+static bool is_replacement(const struct replica *r, const struct identity *found)
+{
+    if (!has_own_address(r, found, found->self))
+        return false;
+    if (identity_link(found) != identity_link(r->config.identity))
+        return voter_is_new(r);
+    bool removed = r->config.rejoins && (r->awaits_return || shows_removal(r, found));
+    return found->self > r->self && (removed || discovery_may_rejoin(r));
+}
+
+/* A member that has no vote and has never served may have been told a wrong identity. */
 bool discovery_may_rejoin(const struct replica *r)
 {
     return r->config.on_replaced != NULL && voter_is_lost(r) && !r->ready_told;
@@ -193,7 +212,7 @@ void discovery_on_answer(void *owner, const char *url, uint16_t node, struct byt
     if (!r->started || r->failed)
         return;
     hint_add(r, node, url);
-    if (!discovery_may_rejoin(r))
+    if (r->config.on_replaced == NULL)
         return;
     struct identity *found = mem_alloc(r->mem, sizeof *found);
     if (identity_decode(answer, found) == STATUS_OK && is_replacement(r, found))

@@ -87,7 +87,7 @@ static bool answer_url(const struct replica *r, struct bytes name, struct buffer
             return true;
         }
     }
-    return false;
+    return r->config.on_locate != NULL && r->config.on_locate(r->config.owner, name, answer);
 }
 
 bool join_on_question(void *owner, struct bytes url, struct buffer *answer)

@@ -37,6 +37,7 @@ static void leave(struct replica *r)
     if (r->removal->left || (discovery_may_rejoin(r) && replica_now(r) < r->removal->leave_ns))
         return;
     r->removal->left = true;
+    r->awaits_return = r->config.rejoins;
     replica_log(r, LOG_WARN, "this member was removed from the cluster");
     if (r->config.on_removed != NULL)
         r->config.on_removed(r->config.owner);

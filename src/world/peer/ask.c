@@ -230,9 +230,10 @@ static void background_finished(uv_handle_t *timer)
     list_remove(&q->link);
     q->ask.error = &ignored;
     enum status status = real->stopping ? STATUS_STOPPED : ask_judge(&q->ask, &answer);
-    if ((status == STATUS_OK || status == STATUS_NOT_FOUND) && events->on_answer != NULL &&
-        q->ask.greeting.cluster == real->config.cluster)
-        events->on_answer(events->owner, q->url, q->ask.greeting.from, buffer_bytes(&answer));
+    bool own = q->ask.greeting.cluster == real->config.cluster;
+    if ((status == STATUS_OK || (status == STATUS_NOT_FOUND && own)) && events->on_answer != NULL)
+        events->on_answer(events->owner, q->url, own ? q->ask.greeting.from : 0,
+                          buffer_bytes(&answer));
     buffer_release(&answer);
     buffer_release(&q->ask.reply);
     mem_free(real->world.mem, q, sizeof *q);

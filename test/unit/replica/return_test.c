@@ -160,6 +160,19 @@ static void only_a_joining_member_takes_a_later_identity_at_its_address(void **s
     finish(c);
 }
 
+static void a_voter_takes_a_later_identity_only_if_it_was_removed(void **state)
+{
+    (void)state;
+    struct cluster *c = running(6, 3, 3);
+    struct replica *r = cluster_replica(c, 2);
+    assert_int_equal(told(r, 4, r->config.peer_url), 0);
+    r->config.rejoins = true;
+    assert_int_equal(told(r, 4, r->config.peer_url), 4);
+    r->config.peer_url = "http://former:0"; /* the peer lists this member at another address */
+    assert_int_equal(told(r, 4, r->config.peer_url), 0);
+    cluster_free(c);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -167,6 +180,7 @@ int main(void)
         cmocka_unit_test(a_member_returns_after_all_its_peers_have_moved),
         cmocka_unit_test(a_wiped_member_takes_writes_after_all_its_witnesses_were_removed),
         cmocka_unit_test(a_plain_address_never_replaces_one_with_tls),
+        cmocka_unit_test(a_voter_takes_a_later_identity_only_if_it_was_removed),
         cmocka_unit_test(only_a_joining_member_takes_a_later_identity_at_its_address),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -6,11 +6,11 @@ function showFindings(parent, findings) {
     make("div", {}, make("b", {}, text), advice == findings[i + 1]?.advice ? "" : make("p", {}, ...withCommands(advice)))));
 }
 
-function showVerdict({health, text, findings}) {
+function showVerdict({health, text, findings}, notices = []) {
   const colon = text.indexOf(":") + 1;
   $("summary").className = `full ${health}`;
   fill($("verdict"), make("b", {}, text.slice(0, colon)), text.slice(colon));
-  showFindings($("findings"), findings);
+  showFindings($("findings"), [...findings, ...notices]);
   const title = `${visible(text)} · Synod`;
   if (document.title == title) return;
   document.title = title;
@@ -128,7 +128,7 @@ function showCluster() {
   fill($("source"), `Reported by ${selfOf(shown)?.name ?? shown.member} at ${shownAt.toLocaleTimeString("en-GB")}. `,
     mute.length ? `This browser cannot reach ${mute.join(", ")}.` : "This browser can reach all members.",
     mute.length && shown.verdict.health == "unavailable" ? " If they are running, check their own dashboards." : "");
-  showVerdict(splitVerdict() ?? shown.verdict);
+  showVerdict(splitVerdict() ?? shown.verdict, shown.notices);
   showMembers(members);
   showMatrix(members);
   showShards(shown.shards);
