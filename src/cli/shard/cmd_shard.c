@@ -297,6 +297,7 @@ static enum exit_code check_target_active(const struct options *options,
     if (code != EXIT_CODE_OK)
         return code;
     Synod__V1__ShardRecord request = SYNOD__V1__SHARD_RECORD__INIT;
+    request.prefix = move->prefix;
     code = call_shard(&target, &rpc_shard_locate, &request.base);
     const Synod__V1__ShardResponse *found = session_response(&target);
     const Synod__V1__ShardRecord *own = code == EXIT_CODE_OK ? found->own : NULL;
