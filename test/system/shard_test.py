@@ -368,6 +368,12 @@ def secured(run, check):
     writer.join()
     check.equal("with TLS and authentication, a client logs in again and no write fails", writer.failures[:3], [])
     token = shards.login(front.api)
+    with grpc.insecure_channel(sides[1].members[0].endpoint) as channel:
+        def locate(prefix, **options):
+            return channel.unary_unary("/synod.v1.Shard/Locate")(bytes([0x12, len(prefix)]) + prefix, timeout=60, **options)
+        check.equal("a target names its prefix only to users, and to callers that know it",
+                    [PREFIX in response for response in (locate(b""), locate(b"a"), locate(b"other/"), locate(PREFIX + b"k"),
+                                                         locate(b"", metadata=token))], [False, False, False, True, True])
     check("every write is at the target", all(get(front.api, key, metadata=token) == value
                                               for key, value in {key: value for _, key, value in writer.written}.items()))
     check.equal("a call without a token is still refused", outcome(front.api.Range, api.RangeRequest(key=b"app/0"))[0], "INVALID_ARGUMENT")

@@ -1,5 +1,5 @@
 /* Finds prefixes that two of the clusters in --endpoints both serve. It asks only Locate, which
- * needs no user. */
+ * needs a user only to name a target's own prefix. */
 #include "cli/shard/mover.h"
 #include "cli/shard/shard.h"
 
@@ -101,6 +101,29 @@ static void find_rivals(struct session *session, const Synod__V1__ShardRecord *o
     targets_free(session, all, count);
 }
 
+/* Locate without a prefix at one endpoint. The session's token is valid in one cluster only, so
+ * this logs in again. */
+static struct target *locate_as_user(struct session *session, const struct grpc_endpoint *endpoint)
+{
+    static const struct rpc_method authenticate = {
+        "/etcdserverpb.Auth/Authenticate", &etcdserverpb__authenticate_response__descriptor, NULL};
+    Etcdserverpb__AuthenticateRequest request = ETCDSERVERPB__AUTHENTICATE_REQUEST__INIT;
+    Synod__V1__ShardRecord empty = SYNOD__V1__SHARD_RECORD__INIT;
+    char *token = session->synod->grpc.token;
+    request.name = session->login.name;
+    request.password = session->login.password;
+    session->synod->grpc.token = NULL;
+    struct target *login = targets_call(session, &authenticate, &request.base, PATIENCE_MS,
+                                        endpoint, request.name[0] != '\0');
+    const Etcdserverpb__AuthenticateResponse *granted = (const void *)login->rpc.response;
+    session->synod->grpc.token = granted != NULL ? granted->token : NULL;
+    struct target *asked =
+        targets_call(session, &rpc_shard_locate, &empty.base, PATIENCE_MS, endpoint, 1);
+    session->synod->grpc.token = token;
+    targets_free(session, login, request.name[0] != '\0');
+    return asked;
+}
+
 json_t *shard_two_owners(struct session *session)
 {
     json_t *findings = json_array();
@@ -112,10 +135,13 @@ json_t *shard_two_owners(struct session *session)
     for (size_t i = 0; i < count; i++)
         clusters += first_of_its_cluster(all, i);
     for (size_t i = 0; i < count && clusters > 1; i++) {
-        const Synod__V1__ShardRecord *own =
-            first_of_its_cluster(all, i) ? response_of(&all[i])->own : NULL;
+        if (!first_of_its_cluster(all, i) || response_of(&all[i])->own == NULL)
+            continue;
+        struct target *asked = locate_as_user(session, all[i].endpoint);
+        const Synod__V1__ShardRecord *own = cluster_of(asked) != 0 ? response_of(asked)->own : NULL;
         if (own != NULL && own->phase == PHASE(ACTIVE) && !own->from_etcd)
             find_rivals(session, own, cluster_of(&all[i]), findings);
+        targets_free(session, asked, 1);
     }
     targets_free(session, all, count);
     return findings;

@@ -52,9 +52,25 @@ struct view {
     bool all; /* moves, instead of the one that covers the prefix */
     bool count;
     bool ticket;
+    bool anonymous; /* authentication is enabled, and the caller has not logged in */
     size_t prefix_size;
     uint8_t prefix[FENCE_PREFIX_MAX];
 };
+
+/* Stands in for the record of a prefix that the caller has not named. Without a record, callers
+ * would conclude that this cluster serves their prefix. So it names a longer one, which cannot
+ * cover it. */
+static Synod__V1__ShardRecord *placeholder(struct call *call, struct bytes asked,
+                                           enum shard_phase phase)
+{
+    struct arena *arena = &call->front->arena;
+    Synod__V1__ShardRecord *record = message_new(arena, &synod__v1__shard_record__descriptor);
+    uint8_t *longer = arena_zero(arena, asked.size + 1);
+    bytes_copy(longer, asked);
+    record->phase = (Synod__V1__ShardRecord__Phase)phase;
+    record->prefix = message_data(bytes_of(longer, asked.size + 1));
+    return record;
+}
 
 static void reply_view(struct call *call, const struct view *view)
 {
@@ -62,14 +78,17 @@ static void reply_view(struct call *call, const struct view *view)
     Synod__V1__ShardResponse response = SYNOD__V1__SHARD_RESPONSE__INIT;
     Synod__V1__ShardRecord *moves[SHARD_MOVES_MAX + 1];
     struct shard shard;
+    struct bytes asked = bytes_of(view->prefix, view->prefix_size);
     response.moves = moves;
     if (shard_own(machine, &shard)) {
-        response.own = record_of(call, &shard, view->count);
+        response.own = view->anonymous && !bytes_begin(asked, shard.prefix)
+                           ? placeholder(call, asked, shard.phase)
+                           : record_of(call, &shard, view->count);
         if (view->ticket)
             response.own->ticket = message_data(shard.ticket);
     }
     for (uint32_t i = 0; shard_move_at(machine, i, &shard); i++) {
-        if (view->all || bytes_begin(bytes_of(view->prefix, view->prefix_size), shard.prefix))
+        if (view->all || bytes_begin(asked, shard.prefix))
             moves[response.n_moves++] = record_of(call, &shard, view->count);
     }
     reply_now(call, &response.base);
@@ -88,7 +107,7 @@ static bool view_prefix(struct call *call, struct view *view, struct bytes prefi
 static void call_locate(struct call *call, const void *message)
 {
     const Synod__V1__ShardRecord *request = message;
-    struct view view = {0};
+    struct view view = {.anonymous = access_any_user(call) != REFUSAL_NONE};
     if (call_passes(call, call_standing(call)) &&
         view_prefix(call, &view, message_bytes(request->prefix)))
         reply_view(call, &view);
