@@ -4,6 +4,7 @@
 #include "plan/model.h"
 
 #include "consensus/fastpaxos/fastpaxos.h"
+#include "consensus/shared/delay.h"
 
 #include <math.h>
 
@@ -203,11 +204,13 @@ static double write_time(const struct model *m, uint32_t via)
 
 /* --- Reads ----------------------------------------------------------------------------------- */
 
+#define ELECTION_DEFAULT_MS 1000U /* of synod serve */
+
 static struct plan_timings timings_of(const struct model *m)
 {
     uint32_t lease = 100 * (uint32_t)fmax(1, ceil(4 * m->longest / 100));
-    uint32_t election = lease > 1000 ? lease : 1000;
-    return (struct plan_timings){election / 10, election, lease};
+    uint32_t election = lease > ELECTION_DEFAULT_MS ? lease : ELECTION_DEFAULT_MS;
+    return (struct plan_timings){election / 10, election, lease, election == ELECTION_DEFAULT_MS};
 }
 
 /* By how much a read's wait for slots exceeds `from`: at the leader for those that are exposed, at
@@ -305,19 +308,33 @@ struct plan_timings plan_timings(const struct plan_world *world, const struct pl
     return timings_of(&m);
 }
 
+/* The silence after which a member suspects a leader that had no delays before. */
+static double patience(const struct model *m, struct plan_timings timings, uint32_t member)
+{
+    const struct engine_config config = {.heartbeat_ns = timings.heartbeat * MILLISECOND,
+                                         .election_ns = timings.election * MILLISECOND};
+    double farthest = 0;
+    if (!timings.adaptive)
+        return timings.election;
+    for (uint32_t i = 0; i < m->count; i++)
+        farthest = fmax(farthest, m->r[member][i]);
+    return (double)delays_timeout(&(struct delays){0}, &config, 0, (uint64_t)(farthest * 1e6)) /
+           1e6;
+}
+
 /* A successor waits until it misses the leader and its lease is over; then it asks who would
  * follow, asks for promises, and has its barrier accepted, and then the first write. */
 double plan_failover(const struct plan_world *world, const struct plan_layout *layout, bool silent)
 {
     struct model m = model_of(world, layout);
     struct plan_timings timings = timings_of(&m);
-    double missed = silent ? timings.election : timings.heartbeat / 5.0;
     double sum = 0;
-    if (layout->reads != PLAN_QUORUM && world->reads > 0)
-        missed = fmax(missed, timings.lease);
     for (uint32_t i = 0; i < m.count; i++) {
         if (i == m.leader)
             continue;
+        double missed = silent ? patience(&m, timings, i) : timings.heartbeat / 5.0;
+        if (layout->reads != PLAN_QUORUM && world->reads > 0)
+            missed = fmax(missed, timings.lease);
         sum += missed + m.r[m.leader][i] / 2;
         m.r[i][m.leader] = INFINITY;
         sum +=

@@ -80,6 +80,7 @@ struct plan_timings {
     uint32_t heartbeat;
     uint32_t election;
     uint32_t lease;
+    bool adaptive; /* they are the defaults, so no flag has to fix the election timeout */
 };
 
 /* latency.c */

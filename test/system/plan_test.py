@@ -45,6 +45,18 @@ def figures(run, check):
     check.equal("an uplink carries each write twice", round(plan["writes_per_second_max"]), 5000)
 
 
+def estimates(run, check):
+    plan = plans(run, "layout vir vir vir", "read-mode quorum")[0]
+    check("a silent leader is missed after the adaptive timeout", 220 < plan["leader_silent_ms"] < 300, str(plan))
+    plan = plans(run, "layout vir* ams tok", "read-mode quorum", "rtt vir tok 400ms")[0]
+    check("or after the one that the commands fix",
+          plan["leader_silent_ms"] > 1600 and "--election-timeout 1600" in plan["members"][0]["command"], str(plan))
+    for sites, more, least, most in (("us-east-1* us-east-2 us-west-2", (), 6, 15), ("us-east-1* us-east4 eastus", (), 2, 5),
+                                     ("us-east-1* us-east-2 us-west-2", ("rtt us-east-1 us-east-2 30ms",), 30, 33)):
+        plan = plans(run, *PLAIN[1:], f"layout {sites}", "clients us-east-1 100%", "survive region", *more)[0]
+        check(f"{sites} are three regions {more}", least <= plan["write_ms"] <= most, str(plan))
+
+
 def choices(run, check):
     found = plans(run, "members vir iow sea tor dub ams tok", CLIENTS, "survive region", "still 10m")
     check.equal("the fastest, one for writes, and a small one", [
@@ -63,6 +75,8 @@ def choices(run, check):
 def sloppy(run, check):
     meant = plans(run, "members vir ams tok", "survive region")[0]["write_ms"]
     for lines in (("members vir,ams,tok", "survive region"), ("members Virginia, AMS, tok\nsurvive region",),
+                  ("Members vir ams tok", "SURVIVE Region", "Quorum MAJORITY", "Acks Leader DIRECT"),
+                  ("members us-east-1 WestEurope asia-northeast1", "survive region"),
                   ("layout vir ams tok", "survive 1 member"), ("layout vir ams tok", "survive 1 members")):
         check.equal(f"{lines} is understood", plans(run, *lines)[0]["write_ms"], meant)
     for words, text, remedy in (
@@ -144,7 +158,7 @@ def far_apart(run, check):
 
 def test(run):
     check = cluster.Checks()
-    for part in (figures, choices, sloppy, extremes, carried_out, *cluster.by_level((), (), (far_apart,))):
+    for part in (figures, estimates, choices, sloppy, extremes, carried_out, *cluster.by_level((), (), (far_apart,))):
         part(run, check)
     check.finish()
 

@@ -9,8 +9,6 @@
 
 #define TEXT_MAX 1024
 #define CHANGES_MAX 2
-#define HEARTBEAT_DEFAULT_MS 100 /* of synod serve */
-#define ELECTION_DEFAULT_MS 1000
 
 static const char *site_of(const struct plan_world *world, const struct plan_layout *layout,
                            uint32_t member)
@@ -51,9 +49,8 @@ static void serve_command(const struct plan_world *world, const struct plan_choi
     char lease[32] = "";
     if (reads != PLAN_QUORUM)
         snprintf(lease, sizeof lease, " --read-lease %ums", timings.lease);
-    /* An explicit --election-timeout turns the adaptive timeout off, even at its default value. */
     char timing[96] = "";
-    if (timings.heartbeat != HEARTBEAT_DEFAULT_MS || timings.election != ELECTION_DEFAULT_MS)
+    if (!timings.adaptive)
         snprintf(timing, sizeof timing, "--heartbeat-interval %u --election-timeout %u%s",
                  timings.heartbeat, timings.election, wrap);
     struct text text = text_of(ret_text, TEXT_MAX);
@@ -209,6 +206,10 @@ void answer_print(const struct question *q, const struct plan_choices *choices)
     for (uint32_t i = 0; i < choices->count; i++)
         print_merit(q, choices, i);
     print_limits(world, &choices->of[0]);
+    if (q->estimated)
+        printf("Round trips between cloud regions are estimates. Add measured ones like this: rtt "
+               "%s %s 20ms\n",
+               world->sites[0].name, world->sites[1].name);
     printf("\nTo start layout A, replace the hosts m1 to m%u with your machines' addresses:\n",
            layout->count);
     for (uint32_t i = 0; i < layout->count; i++) {
@@ -309,5 +310,6 @@ void answer_print_json(const struct question *q, const struct plan_choices *choi
         json_object_end(&json);
     }
     json_array_end(&json);
+    json_bool(&json, "round_trips_estimated", q->estimated);
     json_end(&json);
 }

@@ -33,7 +33,8 @@ static const struct options_spec spec = {
         "  acks      leader                or direct\n\n"
         "Regions (the first three letters are enough): virginia, iowa, washington (also sea),\n"
         "toronto, saopaulo, dublin, london, amsterdam, frankfurt, pune, singapore, tokyo,\n"
-        "sydney.\n"
+        "sydney. The common regions of AWS, Google Cloud and Azure are known by their own names\n"
+        "(us-east-1, europe-west4, japaneast), with estimated round trips. Keywords ignore case.\n"
         "The connection flags apply only to \"rtt from\".\n"
         "Exit codes: 0 success, 1 no layout meets the goals, 2 usage error, 4 cannot measure.\n",
     .examples =

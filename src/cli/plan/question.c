@@ -10,6 +10,7 @@
 #include <math.h>
 #include <stdarg.h>
 #include <stdlib.h>
+#include <strings.h>
 
 #define TIME_MAX 10000.0 /* of a round trip or a sync */
 
@@ -42,9 +43,17 @@ void question_init(struct question *q)
 
 /* --- Words ----------------------------------------------------------------------------------- */
 
+/* Keywords ignore case. Units do not: Mb/s is not MB/s. */
 static bool is(const char *word, const char *text)
 {
-    return word != NULL && strcmp(word, text) == 0;
+    return word != NULL && strcasecmp(word, text) == 0;
+}
+
+static char *lower(char *word)
+{
+    for (char *at = word; *at != '\0'; at++)
+        *at = (char)tolower((unsigned char)*at);
+    return word;
 }
 
 /* A number within bounds, with exactly this behind it. */
@@ -54,7 +63,7 @@ static bool number(const char *word, const char *unit, double least, double most
     if (word == NULL)
         return false;
     *ret_value = strtod(word, &end);
-    return end != word && is(end, unit) && *ret_value >= least && *ret_value <= most;
+    return end != word && strcmp(end, unit) == 0 && *ret_value >= least && *ret_value <= most;
 }
 
 static bool milliseconds(const char *word, double most, double *ret_value)
@@ -65,22 +74,13 @@ static bool milliseconds(const char *word, double most, double *ret_value)
     return parsed && ns > 0 && *ret_value <= most;
 }
 
-/* As region_find(), with capitals too. */
-static uint32_t region_of(const char *name)
-{
-    char small[PLAN_NAME_MAX] = "";
-    for (size_t i = 0; i < sizeof small - 1 && name[i] != '\0'; i++)
-        small[i] = (char)tolower((unsigned char)name[i]);
-    return region_find(small);
-}
-
 static bool site(struct question *q, const char *name, uint32_t *ret_site)
 {
     struct plan_world *world = &q->world;
-    uint32_t region = region_of(name);
+    uint32_t place = place_find(name);
     for (*ret_site = 0; *ret_site < world->count; ++*ret_site) {
         const char *known = world->sites[*ret_site].name;
-        if (is(name, known) || (region < REGIONS && region == region_of(known)))
+        if (strcmp(name, known) == 0 || (place != PLACE_NONE && place == place_find(known)))
             return true;
     }
     if (name[0] == '\0' || strlen(name) >= PLAN_NAME_MAX || !bytes_printable(bytes_text(name)))
@@ -99,7 +99,7 @@ static bool named(struct question *q, const char *word, uint32_t *ret_site)
 
 static bool choices(char **words, const char *(*choice)(size_t i), uint32_t *ret_set)
 {
-    for (*ret_set = 0; *words != NULL && choice_bit(choice, *words) != 0; words++)
+    for (*ret_set = 0; *words != NULL && choice_bit(choice, lower(*words)) != 0; words++)
         *ret_set |= choice_bit(choice, *words);
     return *words == NULL;
 }
@@ -232,7 +232,9 @@ static bool read_layout(struct question *q, char **words)
 
 static bool read_quorum(struct question *q, char **words)
 {
-    return join(words, " ", text_of(q->quorums, sizeof q->quorums));
+    bool good = join(words, " ", text_of(q->quorums, sizeof q->quorums));
+    lower(q->quorums);
+    return good;
 }
 
 static bool read_engine(struct question *q, char **words)
@@ -310,12 +312,13 @@ static bool finish_rtt(struct question *q, uint32_t a, uint32_t b)
     double *rtt = &q->world.rtt[a][b];
     if (*rtt >= 0 || to->zones == 0 || (from->zones == 0 && from->clients == 0))
         return true;
-    if (a != b && (region_of(from->name) == REGIONS || region_of(to->name) == REGIONS))
+    uint32_t places[] = {place_find(from->name), place_find(to->name)};
+    if (a != b && (places[0] == PLACE_NONE || places[1] == PLACE_NONE))
         return wrong(
             q, "the round-trip time between %s and %s is unknown. Add a line like: rtt %s %s 20ms",
             from->name, to->name, from->name, to->name);
-    *rtt = a == b ? PLAN_WITHIN_A_SITE
-                  : region_round_trip_ms(region_of(from->name), region_of(to->name));
+    *rtt = a == b ? PLAN_WITHIN_A_SITE : place_round_trip_ms(places[0], places[1]);
+    q->estimated |= a != b && (places[0] >= REGIONS || places[1] >= REGIONS);
     return true;
 }
 

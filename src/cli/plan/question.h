@@ -9,7 +9,8 @@
 struct question {
     struct plan_world world; /* round trips that are not known yet are negative */
     struct plan_goals goals;
-    bool survives;                    /* a line has said what */
+    bool survives;  /* a line has said what */
+    bool estimated; /* a round trip was estimated from a cloud region's position */
     char endpoint[QUESTION_LINE_MAX]; /* whose cluster has measured round trips; empty: none */
     char quorums[QUESTION_LINE_MAX];
     char error[2 * QUESTION_LINE_MAX]; /* why a function below returned false */
@@ -23,6 +24,13 @@ bool question_read(struct question *q, const char *line);
 bool question_measured(struct question *q, const char *from, const char *to, double rtt);
 /* After the last line: fills in what was left out, and checks that nothing is missing. */
 bool question_finish(struct question *q);
+
+/* places.c: the measured regions, numbered as in quorum.h, and after them the clouds' regions */
+#define PLACE_NONE UINT32_MAX
+/* Ignores case. */
+uint32_t place_find(const char *name);
+/* Of two different places. */
+double place_round_trip_ms(uint32_t a, uint32_t b);
 
 /* answer.c: to standard output; for people there has to be a choice */
 void answer_print(const struct question *q, const struct plan_choices *choices);
