@@ -42,6 +42,11 @@ def must(result):
 
 
 def make_users(shell):
+    for text in ("\nsecret\n", "\ufeff \r\nsecret\r\n"):
+        for verb in ("add", "passwd"):
+            code, said = shell("user", verb, "root", stdin=text)
+            if code != 2 or "blank" not in said:
+                raise cluster.Failure(f"user {verb} accepts a blank first line: {said}")
     must(shell("user", "add", "root", stdin=SECRETS["root"] + "\n"))
     must(shell("user", "grant", "root", "root"))
     must(shell("user", "add", f"app:{SECRETS['app']}"))

@@ -5,8 +5,10 @@
 #include "cli/keys/keys.h"
 #include "terminal/terminal.h"
 
+#include <ctype.h>
 #include <stdarg.h>
 #include <stdlib.h>
+#include <unistd.h>
 
 /* A change of users or roles: all of them answer with a header alone. */
 #define USERS_METHOD(name, find_out)                                                               \
@@ -120,6 +122,34 @@ static const struct rpc_method rpc_user_delete = USERS_METHOD("UserDelete", "syn
 static const struct rpc_method rpc_user_grant = USERS_METHOD("UserGrantRole", "synod user get");
 static const struct rpc_method rpc_user_revoke = USERS_METHOD("UserRevokeRole", "synod user get");
 
+/* True if standard input is a file in which more than blank lines and the password remain. A pipe
+ * is left alone, because reading it could block. */
+static bool file_has_more(const char *password)
+{
+    char rest[2 * PASSWORD_MAX] = "";
+    long position = ftell(stdin);
+    if (position <= 0 || pread(STDIN_FILENO, rest, sizeof rest - 1, position) <= 0)
+        return false;
+    const char *next = rest + strspn(rest, " \t\r\n");
+    return *next != '\0' && !bytes_is(bytes_of(next, strcspn(next, "\r\n")), password);
+}
+
+/* A new password that was misread is accepted by the server, and noticed only at the next login. */
+static enum exit_code check_password(const struct options *options, const char *password)
+{
+    if (password[strspn(password, " \t")] == '\0')
+        return usage_error(options,
+                           "the password is blank: it must be on the first line of standard "
+                           "input. To set an empty password, use NAME: with the colon");
+    if (isspace((unsigned char)password[0]) ||
+        isspace((unsigned char)password[strlen(password) - 1]))
+        fputs("synod user: warning: the password includes the whitespace at its start or end\n",
+              stderr);
+    if (file_has_more(password))
+        fputs("synod user: warning: the password is only the first line of the file\n", stderr);
+    return EXIT_CODE_OK;
+}
+
 /* Name and new password of "NAME:PASSWORD", or from whoever sits there. */
 static enum exit_code read_password(const struct options *options, struct login *ret_login)
 {
@@ -128,8 +158,10 @@ static enum exit_code read_password(const struct options *options, struct login 
     if (!login_split(options->arguments[1], ret_login))
         return usage_error(options, "name or password is too long");
     snprintf(question, sizeof question, "New password for %s", ret_login->name);
-    if (strchr(options->arguments[1], ':') != NULL || password_read(question, ret_login->password))
+    if (strchr(options->arguments[1], ':') != NULL)
         return EXIT_CODE_OK;
+    if (password_read(question, ret_login->password))
+        return check_password(options, ret_login->password);
     return usage_error(options, "no password given; use NAME:PASSWORD, pass it on standard input, "
                                 "or add the user with --no-password");
 }
