@@ -162,6 +162,8 @@ bool fronts_open(struct local_member *m)
         .request_bytes_max = m->request_bytes,
         .txn_ops_max = c->txn_ops_max,
         .streams_max = c->streams_max,
+        .keepalive_interval_ms = c->keepalive_interval_ms,
+        .keepalive_timeout_ms = c->keepalive_timeout_ms,
         .progress_interval_ns = c->progress_interval_ns,
         .token_ttl_s = c->token_ttl_s,
         .jwt = m->jwt,

@@ -124,6 +124,8 @@ struct member_config {
     uint64_t request_bytes_max;
     uint32_t txn_ops_max;
     uint32_t streams_max;
+    uint64_t keepalive_interval_ms;
+    uint64_t keepalive_timeout_ms;
     uint64_t progress_interval_ns;
     uint32_t front_threads;
     bool no_gateway;

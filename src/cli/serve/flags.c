@@ -202,6 +202,11 @@ const struct option serve_flags[] = {
     {"max-concurrent-streams", OPTION_NUMBER, .preset = "65536", .minimum = 1,
      .maximum = UINT32_MAX, .hint = "N", .rules = OPTION_CLAMP,
      .help = "maximum number of concurrent requests on one client connection"},
+    {"grpc-keepalive-interval", OPTION_DURATION, .preset = "2h",
+     .help = "ping a gRPC client that has been silent for this long (at least 1s)"},
+    {"grpc-keepalive-timeout", OPTION_DURATION, .preset = "20s",
+     .help = "close the connection of a gRPC client that does not answer a ping within this time; "
+             "if either keepalive flag is 0, both take their defaults"},
     {"front-threads", OPTION_NUMBER, .preset = "0", .maximum = 64, .hint = "N",
      .help = "additional threads for client connections (0: the main thread handles them); useful "
              "with spare CPU cores"},
@@ -325,8 +330,6 @@ const struct option serve_flags_unused[] = {
     {"pre-vote", OPTION_BOOL, .preset = "true"},
     {"strict-reconfig-check", OPTION_BOOL, .preset = "true"},
     {"grpc-keepalive-min-time", OPTION_DURATION, .preset = "5s"},
-    {"grpc-keepalive-interval", OPTION_DURATION, .preset = "2h"},
-    {"grpc-keepalive-timeout", OPTION_DURATION, .preset = "20s"},
     {"socket-reuse-port", OPTION_BOOL, .help = NULL},
     {"socket-reuse-address", OPTION_BOOL, .help = NULL},
     {"raft-read-timeout", OPTION_DURATION, .help = NULL},

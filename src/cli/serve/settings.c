@@ -119,6 +119,12 @@ static bool read_fronts(struct serve *s)
     c->request_bytes_max = (uint64_t)options_number(o, "max-request-bytes");
     c->txn_ops_max = (uint32_t)options_number(o, "max-txn-ops");
     c->streams_max = (uint32_t)options_number(o, "max-concurrent-streams");
+    int64_t interval_ns = options_duration_ns(o, "grpc-keepalive-interval");
+    int64_t timeout_ns = options_duration_ns(o, "grpc-keepalive-timeout");
+    if (interval_ns > 0 && timeout_ns > 0) { /* otherwise etcd keeps both of gRPC's defaults */
+        c->keepalive_interval_ms = max_u64((uint64_t)interval_ns / MILLISECOND, 1000);
+        c->keepalive_timeout_ms = max_u64((uint64_t)timeout_ns / MILLISECOND, 1);
+    }
     c->progress_interval_ns = (uint64_t)options_duration_ns(o, "watch-progress-notify-interval");
     c->front_threads = (uint32_t)options_number(o, "front-threads");
     c->no_gateway = !options_bool(o, "enable-grpc-gateway");
