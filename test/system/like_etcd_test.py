@@ -23,6 +23,7 @@ import grpc
 import cluster
 import etcd_api as api
 import foreign
+import http2
 
 MIB = 1 << 20
 TOO_LARGE = "etcdserver: request is too large"
@@ -288,7 +289,27 @@ def discovery(begin, check):
     check("and need no records later", made.wait_ready())
 
 
-SCENES = [hashes, leases, catching_up, nesting, small_requests, large_requests, kept_values, all_flags, config_file, discovery]
+def operating_interface(begin, check):
+    member = begin("--snapshot-count=1").members[0]
+    status = member.status(60)
+    found = json.loads(cluster.http_get(member.client_url + "/debug/vars", 60)[1])
+    check.equal("/debug/vars", [found["raft.status"][name] for name in ("id", "lead", "term", "raftState")],
+                [f"{status.leader:x}", f"{status.leader:x}", status.raftTerm, "StateLeader"])
+    cluster.wait_until("a storage version", lambda: ask(member, "Put", key=b"k") and member.status(60).storageVersion)
+    backup = b"".join(reply.blob for reply in member.api.Snapshot(api.SnapshotRequest(), timeout=60))
+    check("a backup has its storage version", b"storageVersion3.6.0" in backup)
+
+
+def keepalive(begin, check):
+    member = begin("--grpc-keepalive-interval=1s", "--grpc-keepalive-timeout=1s").members[0]
+    with socket.create_connection(("127.0.0.1", member.client_port), 60) as silent:
+        silent.sendall(http2.START + http2.frame(http2.HEADERS, http2.request(b"/etcdserverpb.Watch/Watch"), 4, 1))
+        received = silent.makefile("rb").read()
+    check("a silent client is pinged and dropped", http2.frame(http2.PING, length=8) in received, received)
+
+
+SCENES = [hashes, leases, catching_up, nesting, small_requests, large_requests, kept_values, all_flags, config_file, discovery,
+          operating_interface, keepalive]
 
 
 def test(run):
