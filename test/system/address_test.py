@@ -210,8 +210,8 @@ def one_name_for_all(run, check):
     m1, _, m3 = made.wait_ready().members
     made.make_leader(m3)
 
-    def synod(*words):
-        return subprocess.run([run.binary, *words, "--endpoints", url, "--cacert", ca.path, "--timeout=60s"],
+    def synod(*words, seconds=60):
+        return subprocess.run([run.binary, *words, "--endpoints", url, "--cacert", ca.path, f"--timeout={seconds}s"],
                               env=run.environment(), capture_output=True, text=True, timeout=40, check=False)
 
     def connected(count):
@@ -232,6 +232,7 @@ def one_name_for_all(run, check):
     m1.send(signal.SIGSTOP)
     check("the proxy leaves a frozen member for an address that is new", used() != first)
     check.equal("a command skips the frozen address, long before its timeout", synod("put", "k", "v").returncode, 0)
+    check.equal("status asks the other addresses, and finds the cluster degraded", synod("status", seconds=5).returncode, 1)
     m1.send(signal.SIGCONT)
     connected(3)
     check.equal("metrics name the endpoint as it is listed", (front.active(), front.metric("synod_proxy_endpoint_active")),

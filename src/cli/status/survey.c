@@ -179,6 +179,7 @@ void survey_take(struct survey *survey, struct session *session)
     json_t *earlier = json_incref(survey->best != NULL ? survey->best : survey->earlier);
     const json_t *member;
     survey_release(survey);
+    session_resolve(session);
     ask(survey, session, session->endpoints, session->endpoints_count,
         earlier != NULL ? PATIENCE_MS : session->timeout_ms, &judge);
     for (size_t i = 0;
