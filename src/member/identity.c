@@ -342,14 +342,13 @@ static bool confirm_directory(struct local_member *m, struct identity *wanted)
            identity_check_with_peer(&m->identity, &told, wanted, &m->error);
 }
 
-/* Server lines give a standalone server a new name, a new address and peers, all at once. */
-static bool was_standalone(const struct local_member *m)
+bool identity_is_standalone(const struct local_member *m)
 {
     return m->config.zookeeper.lines_count > 0 && m->identity.members_count == 1 &&
            !bytes_begin(bytes_text(self_of(&m->identity)->name), bytes_text("server."));
 }
 
-static bool take_name(struct local_member *m)
+bool identity_take_name(struct local_member *m)
 {
     const char *name = m->config.bootstrap.name;
     if (!m->config.bootstrap.rename)
@@ -380,7 +379,8 @@ bool identity_establish(struct local_member *m)
         return false;
     if (loaded == STATUS_OK && !confirm_directory(m, &wanted))
         return false;
-    if (loaded == STATUS_OK && was_standalone(m))
+    /* Server lines give it a new name, a new address and peers, all at once. */
+    if (loaded == STATUS_OK && identity_is_standalone(m))
         wanted = m->identity;
     enum status status = identity_open(world, mem_system(), &wanted, 0, &m->error, &m->identity);
     if (status == STATUS_NOT_FOUND) {
@@ -388,7 +388,7 @@ bool identity_establish(struct local_member *m)
         text_cut(&m->error, 0);
         text_add(&m->error, line);
     }
-    if (status != STATUS_OK || !take_name(m))
+    if (status != STATUS_OK)
         return false;
     const struct engine_ops *engine = engine_by_id(m->identity.engine);
     if (c->bootstrap.engine != NULL && engine != NULL &&

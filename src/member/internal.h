@@ -43,7 +43,7 @@ struct zoo_lines {
     uint32_t logged; /* checksum of the last warning */
     struct request request;
     bool busy;
-    bool failed; /* the last request has */
+    uint32_t failures; /* of requests, in a row */
 };
 
 struct local_member {
@@ -130,14 +130,24 @@ void limits_choose(struct local_member *m);
 /* tls.c: checks the settings, loads the certificates, and starts to watch for their expiry. */
 bool tls_open(struct local_member *m);
 
-/* host_search.c: see member_config.peer_url_file. Uses the world's links, so the member cannot
- * start afterwards. */
-bool host_search(struct local_member *m);
+/* waiting.c. Both use the world's links, so the member cannot start afterwards. */
+/* See member_config.peer_url_file. */
+bool wait_for_host_name(struct local_member *m);
+/* Until no other listed voter has a tree of its own. */
+bool wait_for_empty_servers(struct local_member *m);
+
+/* ruok.c */
+struct ruok *ruok_start(const struct member_config *config);
+void ruok_stop(struct ruok *ruok);
 
 /* identity.c */
 uint16_t bootstrap_engine(const struct member_bootstrap *bootstrap);
 /* From the disk, or else from the settings and the peers, which may block for some seconds. */
 bool identity_establish(struct local_member *m);
+/* Does the stored identity come from a start without server lines? */
+bool identity_is_standalone(const struct local_member *m);
+/* Gives the member its configured name. */
+bool identity_take_name(struct local_member *m);
 /* Replaces `own` by an identity that a peer has sent, keeping its name and its disk number. */
 void identity_adopt(struct identity *own, const struct identity *received);
 
@@ -163,6 +173,10 @@ void peer_urls_spellings(struct string_list advertised, const struct identity_me
 void compactor_start(struct local_member *m);
 
 /* zoo_lines.c */
+/* Has this member been alone, and do its server lines list other voters for the first time? */
+bool zoo_lines_grow_from_one(struct local_member *m);
+/* Stores the server lines, and whether they have changed. */
+enum status zoo_lines_record(struct local_member *m);
 /* With --zoo-cfg: records the server lines, and starts to compare them with the membership. */
 void zoo_lines_start(struct local_member *m);
 bool zoo_lines_is_observer(const struct local_member *m);

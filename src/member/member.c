@@ -279,13 +279,27 @@ static void open_monitor(struct local_member *m)
                                               .metrics_url = urls.count > 0 ? urls.of[0] : ""});
 }
 
+/* The new name and the record keep the next start from waiting again. */
+static bool prepare_growth(struct local_member *m)
+{
+    if (!wait_for_empty_servers(m) || !identity_take_name(m))
+        return false;
+    enum status status = zoo_lines_record(m);
+    return status == STATUS_OK ||
+           text_fail(&m->error, "cannot write to the data directory: %s", status_text(status));
+}
+
 static enum member_outcome start(struct local_member *m)
 {
     if (!open_world(m))
         return MEMBER_FAILED;
     if (m->config.peer_url_file != NULL)
-        return host_search(m) ? MEMBER_RESTART : MEMBER_FAILED;
-    if (!identity_establish(m) || !open_replica(m))
+        return wait_for_host_name(m) ? MEMBER_RESTART : MEMBER_FAILED;
+    if (!identity_establish(m))
+        return MEMBER_FAILED;
+    if (zoo_lines_grow_from_one(m))
+        return prepare_growth(m) ? MEMBER_RESTART : MEMBER_FAILED;
+    if (!identity_take_name(m) || !open_replica(m))
         return MEMBER_FAILED;
     open_monitor(m);
     compactor_start(m);

@@ -28,14 +28,14 @@ bool zoo_lines_is_observer(const struct local_member *m)
 
 /* --- The record ------------------------------------------------------------------------------- */
 
-/* The order of the lines does not count. */
+/* Neither the order of the lines counts, nor the scheme, which comes from sslQuorum. */
 static uint64_t digest_of(const struct zookeeper_config *config)
 {
     uint64_t sum = 0;
     for (uint32_t i = 0; i < config->lines_count; i++) {
         const struct zookeeper_line *line = &config->lines[i];
         sum += hash_fold(hash_fold(line->number, line->observer),
-                         crc32c(0, bytes_text(line->peer_url)));
+                         crc32c(0, bytes_text(strchr(line->peer_url, ':'))));
     }
     return sum >> 16;
 }
@@ -76,18 +76,42 @@ static enum lines_age age_of(const struct local_member *m, struct bytes record)
     return load_u64(record.data + 8) != m->zoo_lines.digest ? LINES_CHANGED : record.data[16];
 }
 
-static void record_start(struct local_member *m)
+static struct bytes record_read(struct local_member *m, uint8_t raw[RECORD_SIZE])
 {
-    struct world *world = real_world_world(m->real);
-    uint8_t raw[2][RECORD_SIZE];
     struct bytes found;
-    if (small_file_read(world, RECORD_NAME, raw[0], RECORD_SIZE, &found, NULL) != STATUS_OK)
+    if (small_file_read(real_world_world(m->real), RECORD_NAME, raw, RECORD_SIZE, &found, NULL) !=
+        STATUS_OK)
         found = BYTES_EMPTY;
     m->zoo_lines.digest = digest_of(&m->config.zookeeper);
     m->zoo_lines.age = age_of(m, found);
+    return found;
+}
+
+enum status zoo_lines_record(struct local_member *m)
+{
+    uint8_t raw[2][RECORD_SIZE];
+    struct bytes found = record_read(m, raw[0]);
     struct small_file file = record_of(m, raw[1]);
-    if (!bytes_equal(file.contents, found))
-        on_recorded(m, small_file_write(world, mem_system(), &file));
+    return bytes_equal(file.contents, found)
+               ? STATUS_OK
+               : small_file_write(real_world_world(m->real), mem_system(), &file);
+}
+
+bool zoo_lines_grow_from_one(struct local_member *m)
+{
+    const struct zookeeper_config *config = &m->config.zookeeper;
+    uint8_t raw[RECORD_SIZE];
+    uint32_t others = 0;
+    for (uint32_t i = 0; i < config->lines_count; i++)
+        others += !config->lines[i].observer && config->lines[i].number != config->id;
+    if (others == 0 || m->identity.members_count > 1)
+        return false;
+    struct bytes found = record_read(m, raw);
+    bool just_changed =
+        m->zoo_lines.age == LINES_CHANGED && load_u64(found.data + 8) != m->zoo_lines.digest;
+    bool renamed = identity_is_standalone(m) && !m->identity.outdated &&
+                   bytes_begin(bytes_text(m->config.bootstrap.name), bytes_text("server."));
+    return renamed || (just_changed && !config->reconfig);
 }
 
 /* From now on, a difference means that the membership was changed by command. */
@@ -124,9 +148,9 @@ static const char *advice_for(const struct local_member *m, enum zookeeper_compa
                               bool led)
 {
     if (result == ZOOKEEPER_LINES_CONFLICT)
-        return "The lines cannot be applied: they make a voter an observer, or reuse a member's "
-               "address or number. Compare them with `synod member list`, and correct the file or "
-               "remove that member first";
+        return "If the file is out of date, correct it and restart the member. Otherwise compare "
+               "it with `synod member list`: a line calls a voter an observer, or has the address "
+               "or number of another member. Remove that member first";
     if (!led)
         return "Membership changes need a quorum. Start the former members again, or see `synod "
                "help "
@@ -154,10 +178,22 @@ static void on_changed(struct request *request, enum status status, const struct
 {
     struct zoo_lines *z = container_of(request, struct zoo_lines, request);
     z->busy = false;
-    z->failed = status != STATUS_OK ||
-                (result->refusal != REFUSAL_NONE && result->refusal != REFUSAL_ERA_OVER);
-    if (!z->failed)
+    if (status == STATUS_OK && result->refusal == REFUSAL_NONE)
+        z->failures = 0;
+    else if (status != STATUS_OK || result->refusal != REFUSAL_ERA_OVER)
+        z->failures++;
+    if (z->failures == 0)
         uv_timer_start(&z->timer, on_tick, 0, TICK_MS);
+}
+
+/* They are not among the initial members, so a new ensemble has yet to add them. */
+static bool has_observers(const struct zookeeper_config *config)
+{
+    for (uint32_t i = 0; i < config->lines_count; i++) {
+        if (config->lines[i].observer)
+            return true;
+    }
+    return false;
 }
 
 static void on_tick(uv_timer_t *timer)
@@ -173,20 +209,21 @@ static void on_tick(uv_timer_t *timer)
     if (z->busy || m->stopping)
         return;
     replica_status(m->replica, &status);
-    if (status.bootstrapped && z->age == LINES_FIRST) /* its observers are still to be added */
+    if (status.bootstrapped && z->age == LINES_FIRST && has_observers(&m->config.zookeeper))
         z->age = LINES_CHANGED;
     bool led = status.leaderless_ns < LEADERLESS_NS;
     if (status.serving && (z->ready || !led)) {
-        bool follows = led && !m->config.zookeeper.reconfig && majority_agrees(m);
+        bool follows =
+            led && z->age != LINES_SETTLED && !m->config.zookeeper.reconfig && majority_agrees(m);
         const struct string_list *urls = &m->config.client_urls;
         z->busy = follows; /* the request may complete at once */
         result = zookeeper_front_compare(m->zookeeper, m->front, urls->count > 0 ? urls->of[0] : "",
-                                         &commands, follows ? &z->request : NULL);
+                                         &commands, follows ? &z->request : NULL, z->failures);
         z->busy &= result == ZOOKEEPER_LINES_FOLLOWED;
     }
     if (result == ZOOKEEPER_LINES_MATCH && led)
         settle(m);
-    if (result == ZOOKEEPER_LINES_FOLLOWED && !z->failed && commands.size > 0)
+    if (result == ZOOKEEPER_LINES_FOLLOWED && z->failures == 0 && commands.size > 0)
         member_log(m, LOG_INFO, "changing the membership to match the server lines in zoo.cfg", "");
     else if (commands.size > 0 || result == ZOOKEEPER_LINES_CONFLICT)
         text_print(&advice, "%s%s.", advice_for(m, result, led), buffer);
@@ -197,10 +234,12 @@ static void on_tick(uv_timer_t *timer)
 
 void zoo_lines_start(struct local_member *m)
 {
-    if (!m->config.zoo_cfg)
+    /* With --initial-cluster, the file's lines are unused, and unknown here. */
+    if (!m->config.zoo_cfg ||
+        (m->config.zookeeper.lines_count == 0 && m->config.bootstrap.cluster != NULL))
         return;
-    record_start(m);
+    on_recorded(m, zoo_lines_record(m));
     request_init(&m->zoo_lines.request, on_changed);
-    if (m->config.zookeeper.lines_count > 0)
+    if (m->config.zookeeper.lines_count > 0 && m->zookeeper != NULL)
         uv_timer_start(&m->zoo_lines.timer, on_tick, 0, TICK_MS);
 }

@@ -79,6 +79,10 @@ void real_world_log(struct real_world *real, enum log_level level, const char *c
  * it cannot be reached; CORRUPT. */
 enum status link_ask(const char *url, struct net_tls *tls, struct bytes question,
                      uint64_t timeout_ms, struct buffer *answer, struct text *error) MUST_CHECK;
+/* The same. If a member replies, even without an answer, `ret_cluster` gets its cluster. */
+enum status link_ask_which(const char *url, struct net_tls *tls, struct bytes question,
+                           uint64_t timeout_ms, struct buffer *answer, struct text *error,
+                           uint64_t *ret_cluster) MUST_CHECK;
 
 /* Mem over malloc: the allocator of the real program.
  *

@@ -8,6 +8,7 @@ import json
 import logging
 import re
 import shlex
+import shutil
 import subprocess
 import threading
 import time
@@ -67,8 +68,7 @@ class Fleet:
             server.flags = [] if size else [f"listen-client-urls=http://127.0.0.1:{api}", f"advertise-client-urls=http://127.0.0.1:{api}",
                                             f"listen-peer-urls=http://127.0.0.1:{peer}"]
             server.start(wait=False)
-            if not self.wildcards:
-                cluster.wait_until(f"server {n} runs", lambda port=server.port: word(port, "ruok") == "imok", 120, 0.05)
+            cluster.wait_until(f"server {n} runs", lambda port=server.port: word(port, "ruok") == "imok", 120, 0.05)
 
     def begin(self, size):
         self.start(range(1, max(size, 1) + 1), size)
@@ -226,6 +226,24 @@ def observers_and_wildcards(fleet):
     fleet.end()
 
 
+def two_standalone_servers(fleet):
+    fleet.start([1, 2], 0)
+    for n in (1, 2):
+        with connected(fleet.servers[n].wait()) as client:
+            client.create("/w", str(n).encode())
+    fleet.stop(1, 2)
+    fleet.start([3, 1, 2], 3)
+    for n, other in ((1, 2), (2, 1)):
+        cluster.wait_until(f"server {n} waits", lambda n=n, other=other: f'"member":"server.{other}"' in fleet.log(n), 60, 0.1)
+    fleet.check.equal("two trees are not served as one ensemble", ["Mode:" in word(fleet.servers[n].port, "srvr") for n in (1, 2, 3)], [False] * 3)
+    fleet.stop(2)
+    shutil.rmtree(Path(fleet.servers[2].data, "synod"))
+    fleet.start([2], 3)
+    with connected(fleet.servers[2].wait()) as client:
+        fleet.check.equal("the tree that is kept is served", client.get("/w")[0], b"1")
+    fleet.stop(*fleet.servers)
+
+
 def test(run):
     logging.disable()
     real = run.arguments.real
@@ -234,6 +252,7 @@ def test(run):
     by_reconfig(Fleet(run, check, "reconfig", real, ["reconfigEnabled=true", "standaloneEnabled=false"]))
     if not real:
         stale_files(Fleet(run, check, "stale", real))
+        two_standalone_servers(Fleet(run, check, "trees", real))
         observers_and_wildcards(Fleet(run, check, "observers", real))
     check.finish()
 

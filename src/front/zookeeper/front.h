@@ -23,10 +23,12 @@ enum zookeeper_comparison {
 };
 
 /* Compares zookeeper_config.lines with the membership, and appends the commands that would make
- * them equal. With a `request`, it also begins the first change. The protocol is not NULL. */
+ * them equal. With a `request`, it also begins a change: the first, or after `failures` a later
+ * one, so that one server that is down blocks nothing. The protocol is not NULL. */
 enum zookeeper_comparison zookeeper_front_compare(struct front_protocol *protocol,
                                                   struct front *carrier, const char *endpoint,
-                                                  struct text *commands, struct request *request);
+                                                  struct text *commands, struct request *request,
+                                                  uint32_t failures);
 /* Appends the peer URL of "server.N", from /zookeeper/config or else from the lines. The protocol
  * is not NULL. */
 bool zookeeper_front_locate(struct front_protocol *protocol, struct front *carrier,

@@ -70,7 +70,8 @@ static void write_command(struct zk_front *front, const struct zk_step *step, co
 }
 
 static enum zookeeper_comparison compare(struct zk_front *front, const char *endpoint,
-                                         struct text *commands, struct request *request)
+                                         struct text *commands, struct request *request,
+                                         uint32_t failures)
 {
     struct wish wish = {.whole = true};
     struct zk_step steps[ZK_STEPS_MAX];
@@ -92,7 +93,7 @@ static enum zookeeper_comparison compare(struct zk_front *front, const char *end
     if (changes > COMMANDS_SHOWN)
         text_add(commands, ", and the commands that are shown after those");
     if (count > 0 && request != NULL) {
-        zk_step_begin(front, &steps[0], request);
+        zk_step_begin(front, &steps[failures % count], request);
         return ZOOKEEPER_LINES_FOLLOWED;
     }
     return changes > 0 ? ZOOKEEPER_LINES_DIFFER : ZOOKEEPER_LINES_MATCH;
@@ -100,10 +101,11 @@ static enum zookeeper_comparison compare(struct zk_front *front, const char *end
 
 enum zookeeper_comparison zookeeper_front_compare(struct front_protocol *protocol,
                                                   struct front *carrier, const char *endpoint,
-                                                  struct text *commands, struct request *request)
+                                                  struct text *commands, struct request *request,
+                                                  uint32_t failures)
 {
     struct zk_front *front = attach(protocol, carrier);
-    enum zookeeper_comparison result = compare(front, endpoint, commands, request);
+    enum zookeeper_comparison result = compare(front, endpoint, commands, request, failures);
     arena_reset(&front->arena);
     return result;
 }

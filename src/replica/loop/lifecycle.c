@@ -209,9 +209,10 @@ enum status replica_open(const struct replica_config *config, struct text *error
         text_add(error, IDENTITY_NOT_MIGRATED);
         return status;
     }
-    replica_log(*ret_replica, LOG_ERROR,
-                earlier ? "the log does not match this member's identity file: moving it to "
-                          "damaged/, and recovering from the other members"
+    replica_log(*ret_replica, earlier ? LOG_WARN : LOG_ERROR,
+                earlier ? "the log belongs to an earlier identity of this member, as is normal "
+                          "after it has joined or rejoined: moving it to "
+                          "damaged/, and getting the data from the other members"
                         : error->data + before);
     replica_close(*ret_replica);
     *ret_replica = NULL;

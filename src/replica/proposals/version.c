@@ -158,6 +158,7 @@ _Static_assert(COUNT_OF(features) == ERA_LEVEL + 1, "name the feature of the new
 void version_on_reconfigured(struct replica *r, uint16_t before)
 {
     uint16_t level = r->era.level;
+    r->version->raise_ns = 0; /* a raise that was in flight is decided */
     if (level <= before)
         return;
     char line[320];
@@ -167,8 +168,8 @@ void version_on_reconfigured(struct replica *r, uint16_t before)
                "in this cluster",
                (unsigned)before, (unsigned)level, features[level], oldest_release(level));
     /* A new cluster takes compression while it starts, and has no release to go back to. */
-    bool initial = !r->ready_told && r->config.compression == COMPRESSION_AUTO &&
-                   level >= ERA_LEVEL_COMPRESSION;
+    bool initial = (!r->ready_told || replica_born_with(r, level)) &&
+                   r->config.compression == COMPRESSION_AUTO && level >= ERA_LEVEL_COMPRESSION;
     replica_log_with(r, initial ? LOG_INFO : LOG_WARN, line,
                      ",\"cluster-version\":%u,\"oldest-release\":\"%s\"", (unsigned)level,
                      oldest_release(level));

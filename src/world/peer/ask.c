@@ -172,8 +172,9 @@ static enum status ask_judge(struct asking *ask, struct buffer *answer)
     return ask->ended == UV_ETIMEDOUT ? STATUS_TIMEOUT : STATUS_IO;
 }
 
-enum status link_ask(const char *url, struct net_tls *tls, struct bytes question,
-                     uint64_t timeout_ms, struct buffer *answer, struct text *error)
+enum status link_ask_which(const char *url, struct net_tls *tls, struct bytes question,
+                           uint64_t timeout_ms, struct buffer *answer, struct text *error,
+                           uint64_t *ret_cluster)
 {
     uv_loop_t loop;
     struct net_loop net;
@@ -204,7 +205,14 @@ enum status link_ask(const char *url, struct net_tls *tls, struct bytes question
     buffer_release(&ask.reply);
     net_loop_release(&net);
     (void)uv_loop_close(&loop);
+    *ret_cluster = ask.greeting.cluster;
     return status;
+}
+
+enum status link_ask(const char *url, struct net_tls *tls, struct bytes question,
+                     uint64_t timeout_ms, struct buffer *answer, struct text *error)
+{
+    return link_ask_which(url, tls, question, timeout_ms, answer, error, &(uint64_t){0});
 }
 
 /* --- In the background ------------------------------------------------------------------------*/
