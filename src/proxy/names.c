@@ -10,7 +10,7 @@
 #include <unistd.h>
 
 #define RESOLVE_EVERY_MS 5000
-#define RESOLVE_SOON_MS 500 /* while one of the name's members fails */
+#define RESOLVE_SOON_MS 500 /* while the member in use fails, or all of the name's do */
 
 static void note_unresolved(struct backend *backend)
 {
@@ -100,7 +100,9 @@ void names_maintain(struct upstream *upstream)
         if (!listed->is_name || listed->lookup >= 0 || now < listed->asked_ms + RESOLVE_SOON_MS)
             continue;
         if (now >= listed->asked_ms + RESOLVE_EVERY_MS || listed->asked_ms == 0 ||
-            upstream_count(upstream, listed, backend_failing) > 0) {
+            backend_failing(upstream->active) ||
+            upstream_count(upstream, listed, backend_failing) ==
+                upstream_count(upstream, listed, NULL)) {
             listed->asked_ms = now;
             listed->lookup = grpc_lookup_start(&listed->endpoint.url);
         }

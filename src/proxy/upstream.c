@@ -180,6 +180,7 @@ static void on_lane_state(struct grpc_connection *lane)
         return;
     }
     backend_log(backend, LOG_INFO, "connected to a member", NULL);
+    backend->was_connected = true;
     backend->reported_down = false;
     for (size_t i = 0; i < backend->lanes_count; i++)
         grpc_connection_hurry(&backend->lanes[i]);
@@ -277,12 +278,13 @@ static void backend_disconnect(struct backend *backend, enum lane first, const c
 static void fail_over(struct upstream *upstream, struct backend *next)
 {
     struct backend *previous = upstream->active;
-    const char *why = upstream_problem(upstream);
-    backend_log(next, LOG_WARN, "failing over to another member", why);
+    if (previous->was_connected) {
+        backend_log(next, LOG_WARN, "failing over to another member", upstream_problem(upstream));
+        upstream->proxy->counts.failovers++;
+    }
     upstream->active = next;
     note_cluster(next);
     upstream->proxy->changed = true;
-    upstream->proxy->counts.failovers++;
     for (size_t i = 0; i < upstream->backends_count; i++)
         upstream->backends[i]->standby_ms = 0;
     backend_disconnect(previous, LANE_CALLS, "the member does not answer");

@@ -246,6 +246,26 @@ def one_name_for_all(run, check):
     made.stop()
 
 
+def unused_addresses(run, check):
+    """The member listens on only one address of its name."""
+    made = run.cluster(size=1, name="spare").start()
+    url = "members.test:" + made.endpoints[0].rpartition(":")[2]
+    name_means("127.0.0.9", "127.0.0.1")
+    for words in ("defrag", "status", "status --per-endpoint", "shard list", "bench put --total=10",
+                  "bench queue --duration=50ms --publishers=2 --consumers=2"):
+        done = subprocess.run([run.binary, *words.split(), "--endpoints", url, "--timeout=30s"], env=run.environment(),
+                              capture_output=True, text=True, timeout=60, check=False)
+        check(f"{words} succeeds", done.returncode == 0, done)
+        if words == "defrag":
+            check("and warns of the other address", "warning: skipped an address" in done.stderr, done)
+    name_means("::1", "127.0.0.1")
+    front = Proxy(run, [url]).start()
+    check.equal("the proxy starts without a failover", (front.metric("synod_proxy_failovers_total"), "failing over" in front.log()),
+                (0, False))
+    front.stop()
+    made.stop()
+
+
 def renaming(run, check):
     made, m1 = alone(run, "alone")
     made.start()
@@ -367,7 +387,7 @@ def with_previous_release(run, check):
 def test(run):
     check = cluster.Checks()
     isolate(run)
-    parts = (wildcards, probes, resolution, one_name_for_all, renaming, wrong_directory, long_names)
+    parts = (wildcards, probes, resolution, one_name_for_all, unused_addresses, renaming, wrong_directory, long_names)
     for part in (with_previous_release,) if run.arguments.previous is not None else parts:
         cluster.say(part.__name__.replace("_", " "))
         part(run, check)

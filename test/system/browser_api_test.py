@@ -9,6 +9,7 @@ import random
 import subprocess
 import sys
 import time
+import types
 from concurrent.futures import ThreadPoolExecutor
 
 import cluster
@@ -156,6 +157,11 @@ def recreated_znodes(check, api, made):
                 zk("setData", "/", b"", -1)
             answers.append(edit.result())
     check.equal("writes to other znodes only delay an edit", answers, [{}] * 10)
+    jute.Connection(api.member.zk_port, types.SimpleNamespace(session=zk.session + 10 ** 6, password=bytes(16)))
+    before = zk("setData", "/", b"", -1).zxid
+    check.equal("an edit succeeds after a client has asked for a session that the member does not know yet",
+                api("browser/write-znode", path=b"/raced", version=10, czxid=czxid), {})
+    check("but first opens and closes a session without writing", zk("setData", "/", b"", -1).zxid - before >= 6)
     zk.pipeline(("delete", "/raced", -1), ("close",))
     check.equal("its attempts leave no session behind", api.pages("znode-sessions", b"", 9, "sessions"), [])
 

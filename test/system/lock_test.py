@@ -6,6 +6,7 @@ processes is in test/unit/front_etcd/lock_test.c; other people's clients are in 
 """
 import base64
 import collections
+import contextlib
 import http.client
 import itertools
 import json
@@ -323,6 +324,21 @@ def awkward_commands(run, check):
     holder.kill()
 
 
+def barrier_outlasts_a_pause(run, check):
+    made = run.cluster(size=1, name="paused").start()
+    arrive = [run.binary, "barrier", "arrive", "b", "--parties=2", "--ttl=60s", "--timeout=2s", "--endpoints", made.endpoints[0]]
+    waiting = run.spawn([*arrive, "--as=ann", "--", "true"], stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True)
+    subprocess.run([*arrive, "--as=bob", "--", "false"], capture_output=True, check=False)
+    check("barrier: a party waits in the second phase", "failed or died" in waiting.stderr.readline())
+    made.members[0].send(signal.SIGSTOP)
+    with contextlib.suppress(subprocess.TimeoutExpired):
+        waiting.wait(5)
+    made.members[0].send(signal.SIGCONT)
+    subprocess.run([*arrive, "--as=bob", "--wait=30s", "--", "true"], capture_output=True, check=False)
+    check.equal("barrier: it outlasts a pause of its member that exceeds --timeout", waiting.wait(60), 0)
+    made.stop()
+
+
 def handover(run, check):
     """Members are 5 ms apart, so that what counts is messages and not how busy this machine is."""
     made = run.cluster(name="far", proxied=True).start()
@@ -343,6 +359,7 @@ def test(run):
         lambda: Stage(run, check, "dies", lambda s: s.first.kill(),
                       [election, example_master, example_map_reduce, example_shared_file]),
         lambda: with_tls_and_users(run, check),
+        lambda: barrier_outlasts_a_pause(run, check),
         lambda: awkward_commands(run, check)])
     if cluster.LEVEL == "nightly":
         handover(run, check)

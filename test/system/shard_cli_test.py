@@ -479,6 +479,10 @@ def security(run):
     ends("the source's password at the target", synod(run, *split, *root), 1, "the target")
     ends("TLS and users on both sides", synod(run, *split, *root, "--to-password", PASSWORD + "b"), 0, "Writes paused")
     ends("the record says https", synod(run, "shard", "list", *both, *root), 0, tls_test.https(b))
+    plain = ["status", "--endpoints", f"{a.endpoint},{b.endpoint}"]
+    for user, warns in (([], True), (["--user", f"root:{PASSWORD}b"], False)):
+        done = synod(run, *plain, *user)
+        check(f"status says whether it could look for two owners: {warns}", ("were not checked: add --user" in done.stderr) == warns, done)
     ends("drop with TLS", synod(run, "shard", "drop", "/app/", *both, *root), 0)
 
 

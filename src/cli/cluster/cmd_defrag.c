@@ -26,11 +26,11 @@ static const struct options_spec spec = {
 static const struct rpc_method rpc_defragment = {
     "/etcdserverpb.Maintenance/Defragment", &etcdserverpb__defragment_response__descriptor, NULL};
 
-static enum exit_code defrag_one(struct session *session, const struct grpc_endpoint *endpoint)
+static struct grpc_status defrag_one(struct session *session, const struct grpc_endpoint *endpoint)
 {
     struct target *target = targets_ask(session, &rpc_defragment, endpoint, 1);
-    const struct grpc_status *status = &target->rpc.status;
-    enum exit_code code = session_exit_code(status);
+    const struct grpc_status status = target->rpc.status;
+    enum exit_code code = session_exit_code(&status);
     if (session->json) {
         struct json json = json_begin();
         json_text(&json, "endpoint", endpoint->text);
@@ -41,20 +41,33 @@ static enum exit_code defrag_one(struct session *session, const struct grpc_endp
                      code == EXIT_CODE_OK ? "" : "not ");
     }
     fflush(stdout);
-    if (code != EXIT_CODE_OK)
-        session_print_error(session, status);
     targets_free(session, target, 1);
-    return code;
+    return status;
 }
 
 static enum exit_code defrag_all(struct session *session, const struct grpc_endpoint *endpoints,
                                  size_t count)
 {
     enum exit_code all = EXIT_CODE_UNREACHABLE;
+    struct target *asked = allocated(calloc(count + 1, sizeof *asked));
+    size_t judged = 0;
     for (size_t i = 0; i < count; i++) {
-        enum exit_code one = defrag_one(session, &endpoints[i]);
-        all = i == 0 || one == all ? one : EXIT_CODE_FAILED;
+        asked[i].endpoint = &endpoints[i];
+        asked[i].rpc.status = defrag_one(session, &endpoints[i]);
     }
+    for (size_t i = 0; i < count; i++) {
+        const struct grpc_status *status = &asked[i].rpc.status;
+        enum exit_code one = session_exit_code(status);
+        if (target_is_spare(asked, count, i)) {
+            print_safely(stderr, "synod defrag: warning: skipped an address of %s: %s\n",
+                         endpoints[i].name, status->message);
+            continue;
+        }
+        if (one != EXIT_CODE_OK)
+            session_print_error(session, status);
+        all = judged++ == 0 || one == all ? one : EXIT_CODE_FAILED;
+    }
+    free(asked);
     return all;
 }
 

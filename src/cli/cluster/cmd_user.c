@@ -102,8 +102,9 @@ static const struct options_spec user_spec = {
         "A client of Consul's API authenticates as a user with one of the user's tokens. token "
         "add\n"
         "prints the new secret once; the cluster stores only its hash. The first token raises the\n"
-        "cluster version to 5, which rules out a rollback to 0.3. Deleting a user deletes its\n"
-        "tokens, and changing its password does not.\n" SESSION_EXIT_HELP,
+        "cluster version to 5, which rules out a rollback to release 0.3.0.\n"
+        "Deleting a user deletes its tokens, and changing its password does "
+        "not.\n" SESSION_EXIT_HELP,
     .examples = "  synod user add root\n"
                 "  synod user grant root root\n"
                 "  synod user add backup < /run/secrets/backup\n"

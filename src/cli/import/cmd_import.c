@@ -74,7 +74,7 @@ static const struct options_spec spec = {
         "reads it\n"
         "again, up to 5 times in all. It raises the cluster version to 5, which rules out a "
         "rollback\n"
-        "to 0.3. Where a flag or URL is omitted, it uses CONSUL_HTTP_ADDR, "
+        "to release 0.3.0.\nWhere a flag or URL is omitted, it uses CONSUL_HTTP_ADDR, "
         "CONSUL_HTTP_TOKEN_FILE,\n"
         "CONSUL_HTTP_TOKEN, CONSUL_HTTP_SSL, CONSUL_HTTP_SSL_VERIFY, CONSUL_CACERT, "
         "CONSUL_CLIENT_CERT,\n"

@@ -77,13 +77,19 @@ static void turn(struct claim *claim)
         claim_end(claim, EXIT_CODE_UNREACHABLE, outage.message);
 }
 
-const struct synod_reply *claim_wait(struct claim *claim, struct synod_task *task, uint64_t ms)
+const struct synod_reply *claim_peek(struct claim *claim, struct synod_task *task, uint64_t ms)
 {
     uint64_t until = ms == 0 ? UINT64_MAX : now_ms() + ms;
     const struct synod_reply *reply;
     while ((reply = synod_wait(task, 0))->status == SYNOD_PENDING && !claim->over &&
            now_ms() < until)
         turn(claim);
+    return reply;
+}
+
+const struct synod_reply *claim_wait(struct claim *claim, struct synod_task *task, uint64_t ms)
+{
+    const struct synod_reply *reply = claim_peek(claim, task, ms);
     judge(claim, reply);
     return claim->over ? NULL : reply;
 }

@@ -35,6 +35,8 @@ bool claim_await(struct claim *claim, struct synod_task *task);
 /* Waits for a task's reply for at most `ms` (0: no limit), and keeps the task. The reply's status
  * is SYNOD_PENDING if the time is up. NULL: the claim is over. */
 const struct synod_reply *claim_wait(struct claim *claim, struct synod_task *task, uint64_t ms);
+/* The same, but a failure of the task does not end the claim. Never returns NULL. */
+const struct synod_reply *claim_peek(struct claim *claim, struct synod_task *task, uint64_t ms);
 /* Runs the command (argv[0] NULL: none, until a signal) for as long as we hold what we took.
  * False: the claim is over, which it is if the command failed. */
 bool claim_hold(struct claim *claim, char *const *argv);

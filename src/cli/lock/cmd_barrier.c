@@ -96,14 +96,15 @@ struct party {
     char presence[LOCK_NAME_MAX + 32]; /* the prefix of those keys */
 };
 
-/* False: the barrier has not passed that phase, or the claim is over. */
-static bool is_open(const struct party *party, uint64_t phase)
+/* For warnings only. Returns `unknown` if the read fails. */
+static bool is_open(const struct party *party, uint64_t phase, bool unknown)
 {
     struct synod_task *task =
         synod_get(party->claim->session->synod, synod_key(party->barrier), NULL);
-    const struct synod_reply *reply = claim_wait(party->claim, task, 0);
-    bool open = reply != NULL && reply->count > 0 &&
-                barrier_phase_of(bytes_synod(reply->pairs[0].value)) > phase;
+    const struct synod_reply *reply = claim_peek(party->claim, task, 0);
+    bool open = unknown;
+    if (reply->status == SYNOD_OK)
+        open = reply->count > 0 && barrier_phase_of(bytes_synod(reply->pairs[0].value)) > phase;
     synod_end(task);
     return open;
 }
@@ -118,15 +119,15 @@ static bool announce(const struct party *party)
     return ask(party->claim, &rpc_put, &put.base);
 }
 
-/* The parties that have ended without opening the second phase. */
+/* The parties that have ended without opening the second phase; 0 if a read fails. */
 static int64_t count_missing(const struct party *party)
 {
     struct synod_task *task = synod_get(party->claim->session->synod, synod_prefix(party->presence),
                                         &(struct synod_get_options){.count_only = true});
-    const struct synod_reply *reply = claim_wait(party->claim, task, 0);
-    int64_t missing = reply != NULL ? party->parties - reply->total : 0;
+    const struct synod_reply *reply = claim_peek(party->claim, task, 0);
+    int64_t missing = reply->status == SYNOD_OK ? party->parties - reply->total : 0;
     synod_end(task);
-    return missing > 0 && !is_open(party, party->phase + 1) && !party->claim->over ? missing : 0;
+    return missing > 0 && !is_open(party, party->phase + 1, true) ? missing : 0;
 }
 
 /* Returns when the task has its reply, or the claim is over. Large barriers look less often. */
@@ -184,7 +185,7 @@ static void arrive(struct claim *claim)
     snprintf(lease, sizeof lease, "%" PRIx64, (uint64_t)claim->held->lease);
     snprintf(party.presence, sizeof party.presence, "%s/%" PRIu64 ".present.", party.barrier,
              party.phase);
-    if (is_open(&party, party.phase))
+    if (is_open(&party, party.phase, false))
         print_safely(
             stderr,
             "synod barrier: warning: phase %" PRIu64

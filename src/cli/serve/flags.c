@@ -66,12 +66,12 @@ const struct option serve_flags[] = {
              "2 GiB; negative: 64 GiB)"},
     {"value-compression", OPTION_STRING, .preset = "auto", .hint = "MODE",
      .choice = compression_mode_name,
-     .help =
-         "compress values of 1 KiB to 4 MiB and their history, which rules out a rollback to 0.3. "
-         "auto: LZ4 in a new cluster, and no change in an existing one. "
-         "lz4: switch an existing cluster to LZ4. "
-         "on: like auto, but switch an uncompressed cluster to the slower Zstandard. "
-         "off: not on this member"},
+     .help = "compress values of 1 KiB to 4 MiB and their history, which rules out a rollback to "
+             "release 0.3.0. "
+             "auto: LZ4 in a new cluster, and no change in an existing one. "
+             "lz4: switch an existing cluster to LZ4. "
+             "on: like auto, but switch an uncompressed cluster to the slower Zstandard. "
+             "off: not on this member"},
 
     {"initial-cluster", OPTION_STRING, .group = "Bootstrap", .hint = "NAME=URL,...",
      .help = "peer URLs of all initial members (default NAME=<initial-advertise-peer-urls>). An "

@@ -181,6 +181,9 @@ struct target *targets_call(struct session *session, const struct rpc_method *me
                             const struct grpc_endpoint *endpoints, size_t count);
 /* To rpc_status. NULL: it did not answer; rpc.status says why. */
 const Etcdserverpb__StatusResponse *target_response(const struct target *target);
+/* Is it an address that accepted no connection, while another address of its name answered? That
+ * must not change an exit code. */
+bool target_is_spare(const struct target *targets, size_t count, size_t index);
 void targets_free(struct session *session, struct target *targets, size_t count);
 
 #endif

@@ -62,6 +62,16 @@ struct target *targets_call(struct session *session, const struct rpc_method *me
     return targets;
 }
 
+bool target_is_spare(const struct target *targets, size_t count, size_t index)
+{
+    const struct target *target = &targets[index];
+    bool other_answered = false;
+    for (size_t i = 0; i < count; i++)
+        other_answered |= targets[i].rpc.status.answered &&
+                          strcmp(targets[i].endpoint->name, target->endpoint->name) == 0;
+    return grpc_endpoint_is_pinned(target->endpoint) && !target->rpc.status.sent && other_answered;
+}
+
 const Etcdserverpb__StatusResponse *target_response(const struct target *target)
 {
     return (const void *)target->rpc.response;

@@ -124,6 +124,24 @@ static struct target *locate_as_user(struct session *session, const struct grpc_
     return asked;
 }
 
+/* A member shows a caller that has not logged in a placeholder with the prefix "\0". */
+static bool is_hidden(const Synod__V1__ShardRecord *own)
+{
+    return own->cluster == 0 && own->prefix.len == 1 && own->prefix.data[0] == 0;
+}
+
+/* Once, because `status --watch` repeats the check. */
+static void warn_unchecked(const struct session *session, const struct grpc_endpoint *endpoint)
+{
+    static bool warned;
+    if (!warned)
+        print_safely(stderr,
+                     "synod %s: warning: two owners were not checked: add --user with a name and "
+                     "password that %s accepts\n",
+                     session->command, endpoint->text);
+    warned = true;
+}
+
 json_t *shard_two_owners(struct session *session)
 {
     json_t *findings = json_array();
@@ -139,7 +157,9 @@ json_t *shard_two_owners(struct session *session)
             continue;
         struct target *asked = locate_as_user(session, all[i].endpoint);
         const Synod__V1__ShardRecord *own = cluster_of(asked) != 0 ? response_of(asked)->own : NULL;
-        if (own != NULL && own->phase == PHASE(ACTIVE) && !own->from_etcd)
+        if (own != NULL && is_hidden(own))
+            warn_unchecked(session, all[i].endpoint);
+        else if (own != NULL && own->phase == PHASE(ACTIVE) && !own->from_etcd)
             find_rivals(session, own, cluster_of(&all[i]), findings);
         targets_free(session, asked, 1);
     }

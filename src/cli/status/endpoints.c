@@ -166,6 +166,7 @@ enum exit_code endpoints_status(struct session *session, bool cluster, struct li
     session_resolve(session);
     struct rows rows = {.count = session->endpoints_count};
     size_t answers = 0;
+    size_t spares = 0;
     size_t errors = 0;
     enum exit_code code = session_try(session, &rpc_member_list, &request.base);
     if (code == EXIT_CODE_OK) {
@@ -179,6 +180,7 @@ enum exit_code endpoints_status(struct session *session, bool cluster, struct li
         targets_ask(session, &rpc_status, cluster ? listed : session->endpoints, rows.count);
     for (size_t i = 0; i < rows.count; i++) {
         const Etcdserverpb__StatusResponse *status = status_of(&rows.targets[i]);
+        spares += target_is_spare(rows.targets, rows.count, i);
         if (status == NULL)
             continue;
         answers++;
@@ -197,5 +199,5 @@ enum exit_code endpoints_status(struct session *session, bool cluster, struct li
         protobuf_c_message_free_unpacked(&rows.members->base, NULL);
     if (answers == 0)
         return EXIT_CODE_UNREACHABLE;
-    return answers == rows.count && errors == 0 ? EXIT_CODE_OK : EXIT_CODE_FAILED;
+    return answers + spares == rows.count && errors == 0 ? EXIT_CODE_OK : EXIT_CODE_FAILED;
 }

@@ -7,6 +7,7 @@
  * new session's ID contains the next zxid, so one batch opens a session and writes under the ID
  * that it gets in that case. Otherwise the write is refused, and the member tries again. */
 #include "front/synod/browser.h"
+#include "service/znode/local/znodes.h"
 
 #include <openssl/rand.h>
 
@@ -18,8 +19,10 @@
 
 #define VERB(name) SYNOD__V1__WRITE_ZNODE_REQUEST__VERB__##name
 
-/* The commands of a guarded batch. RESEAT needs the password and takes the second seat, so WRITE
- * and CLOSE cannot use a session that another client has opened under the predicted ID. */
+/* The commands of a guarded batch. WRITE and CLOSE run even if RESEAT is refused, but they need the
+ * second seat, taken through this member. RESEAT takes it only with the password. Another client's
+ * session could have it only through an earlier SEAT of this member, which may_collide rules out.
+ */
 enum guard_step {
     STEP_SEAT,
     STEP_RESEAT,
@@ -33,7 +36,8 @@ struct znode_edit {
     struct request steps[STEPS]; /* STEP_SEAT uses the call's request instead */
     uint64_t give_up_ns;
     uint64_t bytes_logged;
-    bool unchanged; /* the session got the predicted ID */
+    uint64_t resumes_ahead; /* at the previous attempt, so all of those have been decided */
+    bool unchanged;         /* the session got the predicted ID */
     Synod__V1__WriteZnodeRequest__Verb verb;
     int32_t version;
     uint64_t czxid;
@@ -233,6 +237,16 @@ static void on_guarded_seated(struct call *call, const struct result *result)
         close_session(call, &opened, on_abandoned);
 }
 
+/* Could another client's session have the predicted ID and a seat at this member? It may have been
+ * imported, or be unknown here because this member lags. */
+static bool may_collide(const struct call *call)
+{
+    const struct znode_edit *edit = call->state;
+    struct znode_session known;
+    return znode_resumes_ahead(call->front->replica) != edit->resumes_ahead ||
+           znode_session(front_machine(call->front), edit->session.id, &known);
+}
+
 static void submit_guarded(struct call *call)
 {
     struct znode_edit *edit = call->state;
@@ -253,7 +267,12 @@ static void submit_guarded(struct call *call)
         call_fail(call, failure_of_znode(write->ops[0].error));
         return;
     }
-    for (uint32_t i = 0; i < write->ops_count; i++)
+    /* SEAT alone is an attempt that fails. The next one sees all that this member sent before. */
+    bool seat_only = may_collide(call);
+    edit->resumes_ahead = znode_resumes_ahead(call->front->replica);
+    if (seat_only)
+        edit->session.id = 0;
+    for (uint32_t i = 0; !seat_only && i < write->ops_count; i++)
         edit->bytes_logged += write->ops[i].path.size + write->ops[i].data.size;
     call->written = true;
     requests[STEP_SEAT] = call_when_applied(call, on_guarded_seated);
@@ -262,7 +281,7 @@ static void submit_guarded(struct call *call)
         request_init(requests[step], step == STEP_WRITE ? on_guarded_written : on_ignored);
         requests[step]->who = access_who(call);
     }
-    replica_submit_together(call->front->replica, requests, commands, STEPS);
+    replica_submit_together(call->front->replica, requests, commands, seat_only ? 1 : STEPS);
 }
 
 static void cancel_steps(struct call *call)

@@ -270,8 +270,17 @@ void znode_connect(struct replica *r, struct znode_client *client)
     const struct command seat = {
         .kind = COMMAND_ZNODE_SEAT,
         .payload = ZNODE_PAYLOAD(.session = client->session, .zxid = client->zxid_seen)};
+    uint64_t next = znode_session_predict(replica_machine(r));
+    /* The top byte of an ID is the number of a server. */
+    z->resumes_ahead += client->session.id >= next && client->session.id >> 56 == next >> 56;
     client->read_only = false;
     replica_submit(r, &c->touch, &seat);
+}
+
+uint64_t znode_resumes_ahead(const struct replica *r)
+{
+    const struct znodes *z = local_state(r, SERVICE_ZNODE);
+    return z->resumes_ahead;
 }
 
 static void free_closed(struct znodes *z, uint64_t budget)

@@ -52,10 +52,11 @@ struct znodes {
     struct map numbered;       /* all connections, by number */
     struct id_tree by_session; /* open connections that have a seat */
     struct heap due;
-    uint64_t connections; /* opened so far */
-    bool cut_off;         /* the open connections are read-only */
-    uint64_t warn_ns;     /* no quota warning is logged before this time */
-    struct arena scratch; /* for one request */
+    uint64_t connections;   /* opened so far */
+    uint64_t resumes_ahead; /* see znode_resumes_ahead */
+    bool cut_off;           /* the open connections are read-only */
+    uint64_t warn_ns;       /* no quota warning is logged before this time */
+    struct arena scratch;   /* for one request */
 
     struct keyspace *watches;
     struct znode_watch_totals totals;

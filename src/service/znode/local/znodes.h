@@ -144,6 +144,10 @@ void znode_disconnect(struct znode_client *client);
  * clients. */
 bool znode_cut_off(const struct replica *replica);
 
+/* Counts the SEATs that this member has submitted for an ID that znode_session_predict could still
+ * return, because the member lagged. Such a SEAT may be applied after its connection has closed. */
+uint64_t znode_resumes_ahead(const struct replica *replica);
+
 struct znode_watch_totals {
     uint64_t watches; /* pairs of a connection and a path */
     uint64_t paths;
