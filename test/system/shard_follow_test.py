@@ -39,7 +39,7 @@ class Move:
             changes += [pair for pair in now.values() if pair.mod_revision == revision]
             changes += [api.KeyValue(key=key, mod_revision=revision) for key in before if key not in now]
             before = now
-        leases = call(self.source, "Shard/Leases", api.ShardRecord(), api.ShardLeases)
+        leases = call(self.source, "Shard/Leases", api.ShardListRequest(), api.ShardLeases)
         call(self.target, "Shard/SetLeases", api.ShardLeases(ids=leases.ids, ttls=leases.ttls, number=self.attempt))
         if upto > self.copied:
             call(self.target, "Import/Copy", api.CopyRequest(after=self.copied, upto=upto, changes=changes))

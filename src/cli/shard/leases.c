@@ -13,7 +13,7 @@ static const struct rpc_method rpc_set_leases = SHARD_STEP("SetLeases");
 static struct synod_task *start_list(struct session *side, const struct rpc_method *method,
                                      const char *prefix)
 {
-    Synod__V1__ShardRecord request = SYNOD__V1__SHARD_RECORD__INIT;
+    Synod__V1__ShardListRequest request = SYNOD__V1__SHARD_LIST_REQUEST__INIT;
     request.prefix = pb_text(prefix);
     struct synod_task *task = session_start(side, method, &request.base, 0);
     client_turn(side->synod, 0);

@@ -163,7 +163,7 @@ static void revoke_unused_copy(struct repair *r, int64_t id)
 /* The caller frees the list. NULL after a failure. */
 static Synod__V1__ShardLeases *list_leases(struct mover *m, struct session *side)
 {
-    Synod__V1__ShardRecord request = SYNOD__V1__SHARD_RECORD__INIT;
+    Synod__V1__ShardListRequest request = SYNOD__V1__SHARD_LIST_REQUEST__INIT;
     if (copier_ask(&m->copier, side, &rpc_shard_leases, &request.base) == NULL)
         return NULL;
     return session_take_response(side);

@@ -73,9 +73,11 @@ static void finish_committed(struct mover *m, const Synod__V1__ShardRecord *move
 static void begin(struct mover *m)
 {
     Synod__V1__ShardRecord request = mover_record(m);
+    Synod__V1__ShardListRequest list = SYNOD__V1__SHARD_LIST_REQUEST__INIT;
+    list.prefix = request.prefix;
     mover_check_target(m);
     /* Fails if a lease could live in neither cluster. */
-    (void)copier_ask(&m->copier, m->source, &rpc_shard_leases, &request.base);
+    (void)copier_ask(&m->copier, m->source, &rpc_shard_leases, &list.base);
     (void)copier_ask(&m->copier, m->source, &rpc_prepare, &request.base);
     (void)mover_receive(m, m->source_id);
 }

@@ -134,7 +134,7 @@ static void refuse_torn_lease(struct call *call, int64_t id)
 
 static void call_leases(struct call *call, const void *message)
 {
-    const Synod__V1__ShardRecord *request = message;
+    const Synod__V1__ShardListRequest *request = message;
     struct arena *arena = &call->front->arena;
     struct bytes prefix = message_bytes(request->prefix);
     Synod__V1__ShardLeases response = SYNOD__V1__SHARD_LEASES__INIT;

@@ -79,4 +79,5 @@ def collect(build: Build, recorded: set[str]) -> set[str]:
     finally:
         for member in group.machines:
             member.kill()
-    return facts | shell.facts | {f"env serve: reads {name}" for name in getenv_log.read_text().split()}
+    # A name with a leading underscore is private: the process sets it for its own restart.
+    return facts | shell.facts | {f"env serve: reads {name}" for name in getenv_log.read_text().split() if not name.startswith("_")}

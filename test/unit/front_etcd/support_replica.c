@@ -5,6 +5,7 @@
 #include "quorum/support_era.h"
 #include "service/consul/local/consul.h"
 #include "service/stream/local/waiting.h"
+#include "service/znode/local/znodes.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -292,6 +293,19 @@ void replica_submit(struct replica *replica, struct request *request, const stru
         return;
     }
     submit(replica, request, FAKE_WRITE, command, 0);
+}
+
+void replica_submit_together(struct replica *replica, struct request *const *requests,
+                             const struct command *commands, uint32_t count)
+{
+    for (uint32_t i = 0; i < count; i++)
+        replica_submit(replica, requests[i], &commands[i]);
+}
+
+uint64_t znode_resumes_ahead(const struct replica *replica)
+{
+    (void)replica;
+    return 0;
 }
 
 /* Nobody waits for streams here. */
