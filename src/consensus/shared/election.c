@@ -171,9 +171,10 @@ bool election_leader_is_sending(const struct election *e, const struct local *my
     return leader != NULL && peer_arriving(my, leader);
 }
 
-void election_prolong(struct election *e, const struct local *my)
+void election_prolong(struct election *e, const struct local *my, uint16_t node)
 {
-    if (e->phase == PHASE_CANDIDATE)
+    const struct peer *sender = local_peer(my, node);
+    if (e->phase == PHASE_CANDIDATE && sender != NULL && sender->hears_us)
         e->deadline = my->now + my->config.election_ns;
 }
 

@@ -92,8 +92,9 @@ void election_follow(struct election *e, const struct local *my, uint16_t leader
 void election_on_heard(struct election *e, const struct local *my, uint16_t node);
 /* True if large messages from the leader are arriving. */
 bool election_leader_is_sending(const struct election *e, const struct local *my);
-/* For engines whose phase 1 carries entries: a candidate does not give up while they arrive. */
-void election_prolong(struct election *e, const struct local *my);
+/* For engines whose phase 1 carries entries: a candidate does not give up while they arrive.
+ * Bytes from a peer that does not hear the candidate cannot be an answer, and do not count. */
+void election_prolong(struct election *e, const struct local *my, uint16_t node);
 /* It seems to be gone: the host or it itself said so. */
 void election_suspect(struct election *e, const struct local *my);
 /* The connection to `node` is down. If that one leads, or `supported` is it and stands: suspect. */

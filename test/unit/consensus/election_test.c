@@ -268,6 +268,22 @@ static void a_candidate_asks_again_until_its_time_is_over(void **state)
     assert_int_equal(due(&s), ELECTION_NOTHING);
 }
 
+/* Otherwise a one-way slow link keeps a candidate, and its supporters, waiting for ever. */
+static void only_bytes_that_can_be_an_answer_prolong_a_candidacy(void **state)
+{
+    (void)state;
+    struct stage s;
+    stage_init(&s, 3);
+    local_hear_all(&s.my);
+    s.my.peers[2].hears_us = false;
+    election_stand(&s.e, &s.my);
+    s.my.now = s.e.deadline;
+    election_prolong(&s.e, &s.my, s.my.peers[2].node);
+    assert_int_equal(due(&s), ELECTION_GIVE_UP);
+    election_prolong(&s.e, &s.my, s.my.peers[1].node);
+    assert_int_equal(due(&s), ELECTION_REPEAT);
+}
+
 static void a_leader_without_a_quorum_gives_up_at_the_second_tick(void **state)
 {
     (void)state;
@@ -340,6 +356,7 @@ int main(void)
         cmocka_unit_test(one_that_is_gone_is_missed_within_half_a_heartbeat),
         cmocka_unit_test(failures_make_it_wait_longer),
         cmocka_unit_test(a_candidate_asks_again_until_its_time_is_over),
+        cmocka_unit_test(only_bytes_that_can_be_an_answer_prolong_a_candidacy),
         cmocka_unit_test(a_leader_without_a_quorum_gives_up_at_the_second_tick),
         cmocka_unit_test(it_hands_over_to_whoever_has_come_furthest),
         cmocka_unit_test(who_needs_no_consent_gives_its_successor_time),
