@@ -188,15 +188,15 @@ static bool shows_removal(const struct replica *r, const struct identity *found)
     return identity_member(found, r->self) == NULL || has_own_address(r, found, r->self);
 }
 
-/* A member that waits for a bootstrap has no data to lose, even if its log was damaged meanwhile.
- * Within a cluster, node numbers only grow, so a higher one at this member's address is its
- * successor. */
+/* A member that waits for a bootstrap has no data to lose, even if its log was damaged meanwhile,
+ * unless it was restored from a backup. Within a cluster, node numbers only grow, so a higher one
+ * at this member's address is its successor. */
 static bool is_replacement(const struct replica *r, const struct identity *found)
 {
     if (!has_own_address(r, found, found->self))
         return false;
     if (identity_link(found) != identity_link(r->config.identity))
-        return voter_is_new(r) || (discovery_may_rejoin(r) && machine_slot(r->machine) == 0);
+        return machine_slot(r->machine) == 0 && (voter_is_new(r) || discovery_may_rejoin(r));
     bool removed = r->config.rejoins && (r->awaits_return || shows_removal(r, found));
     return found->self > r->self && (removed || discovery_may_rejoin(r));
 }
