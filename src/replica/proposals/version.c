@@ -159,8 +159,8 @@ void version_on_reconfigured(struct replica *r, uint16_t before)
 {
     uint16_t level = r->era.level;
     r->version->raise_ns = 0; /* a raise that was in flight is decided */
-    if (level <= before)
-        return;
+    if (level <= before || level > ERA_LEVEL)
+        return; /* version_exceeded reports a version that this release does not know */
     char line[320];
     struct text text = text_of(line, sizeof line);
     text_print(&text,
