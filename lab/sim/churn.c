@@ -151,7 +151,8 @@ static void admit(struct sim *sim, struct sim_member *m)
     static struct identity found;
     for (uint32_t i = 0; i < sim->options.members; i++) {
         const struct sim_member *other = &sim->members[i];
-        if (!member_works(other) || (stuck(sim) && !current(other)) ||
+        /* A member that waits for its bootstrap does not answer: see join_on_question. */
+        if (!member_works(other) || other->early || (stuck(sim) && !current(other)) ||
             !introduced(m, other, &found))
             continue;
         if (rejoin_awaits_disk(m, &found))

@@ -115,6 +115,9 @@ static uint64_t client_pause(struct workload *w, uint32_t client)
 /* Can it be asked? In the end, nobody waits for one that stands still. */
 static bool place_open(struct workload *w, uint32_t place)
 {
+    /* A removed member that keeps running is in the end taken off the clients' lists. */
+    if (w->calm && w->options->rejoin && !sim_belongs(w->sim, place))
+        return false;
     return workload_up(w, place) && !(w->calm && sim_paused(w->sim, place));
 }
 
