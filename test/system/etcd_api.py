@@ -14,6 +14,7 @@ ResponseHeader: cluster_id=1u member_id=2u revision=3i raft_term=4u
 KeyValue: key=1b create_revision=2i mod_revision=3i version=4i value=5b lease=6i
 ShardRecord: phase=1e prefix=2b cluster=3u ticket=4b number=5u revision=6i endpoints=10s
 ShardResponse: header=1@ResponseHeader own=2@ShardRecord moves=3*@ShardRecord
+ShardListRequest: prefix=2b
 ShardLeases: ids=2*f ttls=3*i number=4u
 CopyRequest: after=1i upto=2i changes=4*@KeyValue
 Event: type=1e kv=2@KeyValue prev_kv=3@KeyValue

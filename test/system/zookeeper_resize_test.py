@@ -235,7 +235,8 @@ def two_standalone_servers(fleet):
     fleet.start([3, 1, 2], 3)
     for n, other in ((1, 2), (2, 1)):
         cluster.wait_until(f"server {n} waits", lambda n=n, other=other: f'"member":"server.{other}"' in fleet.log(n), 60, 0.1)
-    fleet.check.equal("two trees are not served as one ensemble", ["Mode:" in word(fleet.servers[n].port, "srvr") for n in (1, 2, 3)], [False] * 3)
+    serving = ["Mode:" in word(fleet.servers[n].port, "srvr") for n in (1, 2, 3)]
+    fleet.check.equal("two trees are not served as one ensemble", serving, [False] * 3)
     fleet.stop(2)
     shutil.rmtree(Path(fleet.servers[2].data, "synod"))
     fleet.start([2], 3)

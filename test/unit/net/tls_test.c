@@ -164,14 +164,21 @@ static void vectors_are_gathered_into_full_records(void **state)
         uv_buf_t vectors[VECTORS];
         unsigned count = 1 + round % VECTORS;
         size_t total = 0;
+        size_t gathered = 0; /* since the last empty vector, which ends a record */
+        size_t expected = 0;
         for (unsigned i = 0; i < count; i++) {
             vectors[i] = net_vector(data + total, sizes[prng_below(&prng, COUNT_OF(sizes))]);
             total += vectors[i].len;
+            gathered += vectors[i].len;
+            if (vectors[i].len == 0 || i + 1 == count) {
+                expected += (gathered + RECORD - 1) / RECORD;
+                gathered = 0;
+            }
         }
         records = 0;
         buffer_clear(&pair->server.heard);
         assert_true(net_stream_write(&pair->client.stream, vectors, count, false) >= 0);
-        assert_int_equal(records, (total + RECORD - 1) / RECORD);
+        assert_int_equal(records, expected);
         PAIR_UNTIL(pair, pair->server.heard.size == total && !pair->client.stream.writing);
         assert_true(bytes_equal(buffer_bytes(&pair->server.heard), bytes_of(data, total)));
     }
