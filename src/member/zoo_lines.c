@@ -107,8 +107,8 @@ bool zoo_lines_grow_from_one(struct local_member *m)
     if (others == 0 || m->identity.members_count > 1)
         return false;
     struct bytes found = record_read(m, raw);
-    bool just_changed =
-        m->zoo_lines.age == LINES_CHANGED && load_u64(found.data + 8) != m->zoo_lines.digest;
+    bool just_changed = m->zoo_lines.age == LINES_CHANGED && found.size == RECORD_SIZE &&
+                        load_u64(found.data + 8) != m->zoo_lines.digest;
     bool renamed = identity_is_standalone(m) && !m->identity.outdated &&
                    bytes_begin(bytes_text(m->config.bootstrap.name), bytes_text("server."));
     return renamed || (just_changed && !config->reconfig);

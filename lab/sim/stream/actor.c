@@ -52,6 +52,7 @@ static void on_done(struct request *request, enum status status, const struct re
         a->role->hear(a, machine, result);
     if (kind == 0 || kind == COMMAND_STREAM_TAKE)
         return;
+    ensure(result != NULL);
     /* Below that version, the model skips the command, and the answer comes from a trial. */
     if (machine_era(machine)->level < CLOCK_LEVEL)
         demand(o,
