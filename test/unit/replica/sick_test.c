@@ -124,7 +124,7 @@ static uint64_t overestimate(struct world *world, struct bytes entry)
 {
     (void)world;
     (void)entry;
-    return 3 * SECONDS;
+    return 40 * SECONDS;
 }
 
 /* The member that is cut off never applies them, so its silence stays excused. */
@@ -134,9 +134,9 @@ static void entries_that_only_look_slow_do_not_protect_a_leader(void **state)
     (void)state;
     for (uint32_t i = 0; i < 3; i++)
         cluster_replica(s.c, i)->config.apply_allowance = overestimate;
-    cluster_cut(s.c, s.first, s.next, true);
-    cluster_cut(s.c, s.next, s.first, true);
-    run(&s, s.last, 15);
+    network_cut(s.sim, s.first, s.next, true); /* neither end notices at once */
+    network_cut(s.sim, s.next, s.first, true);
+    run(&s, s.last, 7);
     assert_int_equal(s.leader, s.last);
     finish(&s);
 }
