@@ -188,11 +188,23 @@ static bool connected_quorum(const struct sim *sim, uint32_t members)
     return machines_decide(sim, members);
 }
 
-static uint32_t reach_of(const struct sim *sim, uint32_t place)
+/* A member of an earlier release sends no probes. Its link to a peer is known only to the voters
+ * that hear from that peer. */
+static bool link_known(const struct sim *sim, uint32_t place, uint32_t peer, uint32_t voters)
+{
+    uint16_t level = sim->members[place].level;
+    bool known = level == 0 || level >= REPORT_LEVEL || place == peer;
+    for (uint32_t i = 0; i < sim->options.members; i++)
+        known |= i != place && (voters >> i & 1) != 0 && !cut_between(sim, i, peer);
+    return known;
+}
+
+static uint32_t reach_of(const struct sim *sim, uint32_t place, uint32_t voters)
 {
     uint32_t reach = 0;
     for (uint32_t i = 0; i < sim->options.members; i++)
         reach += member_belongs(&sim->members[i]) && !cut_between(sim, place, i) &&
+                 link_known(sim, place, i, voters) &&
                  (member_works(&sim->members[i]) || sim->members[i].sickness != SICK_NONE);
     return reach;
 }
@@ -206,7 +218,8 @@ bool sickness_excuses(const struct sim *sim, const struct sim_member *m,
     if (!cut_between(sim, m->place, leader->place))
         return false;
     for (uint32_t i = 0; i < sim->options.members; i++) {
-        if ((voters >> i & 1) != 0 && reach_of(sim, i) > reach_of(sim, leader->place) &&
+        if ((voters >> i & 1) != 0 &&
+            reach_of(sim, i, voters) > reach_of(sim, leader->place, UINT32_MAX) &&
             (replaceable || (transfers && !cut_between(sim, i, leader->place))))
             return false;
     }
