@@ -289,7 +289,8 @@ static void on_heard(void *engine, const struct input *input, struct effects *fx
     struct multipaxos *p = engine;
     (void)fx;
     election_on_heard(&p->election, &p->my, input->from);
-    election_prolong(&p->election, &p->my, input->from);
+    if (multipaxos_awaits(p, input->from))
+        election_prolong(&p->election, &p->my, input->from);
 }
 
 const struct engine_ops engine_multipaxos = {

@@ -244,6 +244,8 @@ void multipaxos_pump_election(struct multipaxos *p, struct effects *fx);
 
 /* takeover.c */
 void multipaxos_prepare(struct multipaxos *p, struct effects *fx);
+/* Does the candidate still need anything from that member? */
+bool multipaxos_awaits(const struct multipaxos *p, uint16_t node);
 void multipaxos_prepare_again(struct multipaxos *p, struct effects *fx);
 /* Keeps the report of the highest ballot. */
 void multipaxos_report(struct multipaxos *p, struct window_cell *cell, member_set from,

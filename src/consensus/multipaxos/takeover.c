@@ -101,17 +101,26 @@ void multipaxos_on_promise(struct multipaxos *p, struct peer *peer,
     acceptor->pages_upto = page->slot;
 }
 
+static bool takeover_must_fetch(const struct multipaxos *p)
+{
+    for (uint32_t i = 0; i < p->my.config.configuration->count; i++)
+        if ((p->promises >> i & 1) != 0 && p->acceptors[i].floor > p->log.delivered_upto)
+            return true;
+    return false;
+}
+
+bool multipaxos_awaits(const struct multipaxos *p, uint16_t node)
+{
+    const struct peer *peer = local_peer(&p->my, node);
+    return peer != NULL && ((p->promises & peer_bit(peer)) == 0 || takeover_must_fetch(p));
+}
+
 static bool takeover_promised(const struct multipaxos *p)
 {
     member_set promises = p->promises;
     if (p->election.ballot_lsn.value <= p->my.durable.value)
         promises |= p->my.self;
-    if (!local_phase1(&p->my, promises))
-        return false;
-    for (uint32_t i = 0; i < p->my.config.configuration->count; i++)
-        if ((p->promises >> i & 1) != 0 && p->acceptors[i].floor > p->log.delivered_upto)
-            return false;
-    return true;
+    return local_phase1(&p->my, promises) && !takeover_must_fetch(p);
 }
 
 static void takeover_begin(struct multipaxos *p)

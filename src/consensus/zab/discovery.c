@@ -160,6 +160,7 @@ void zab_on_discovery(struct zab *z, const struct zab_message *m, struct effects
         on_new_epoch(z, m, fx);
     } else if (kind == ZAB_ACKEPOCH && same && phase == PHASE_CANDIDATE) {
         z->answered |= peer_bit(m->from);
+        m->from->hears_us = true;
         z->followers[m->from->place].summary = zab_summary_of(&m->head);
     } else if (kind == ZAB_PULL && same) {
         on_pull(z, m, fx);
@@ -198,6 +199,14 @@ static uint16_t select_history(struct zab *z, struct effects *fx)
         return owner;
     zab_lead(z, best.last, fx);
     return NODE_NONE;
+}
+
+bool zab_awaits(const struct zab *z, uint16_t node)
+{
+    const struct peer *peer = local_peer(&z->my, node);
+    if (z->source != NODE_NONE)
+        return node == z->source;
+    return peer != NULL && ((z->answered & peer_bit(peer)) == 0 || z->fetch_upto != 0);
 }
 
 void zab_pump_discovery(struct zab *z, struct effects *fx)

@@ -244,7 +244,8 @@ static void on_heard(void *engine, const struct input *input, struct effects *fx
     struct zab *z = engine;
     (void)fx;
     election_on_heard(&z->election, &z->my, input->from);
-    election_prolong(&z->election, &z->my, input->from);
+    if (zab_awaits(z, input->from))
+        election_prolong(&z->election, &z->my, input->from);
 }
 
 const struct engine_ops engine_zab = {

@@ -152,6 +152,8 @@ void zab_campaign(struct zab *z, bool unasked, struct effects *fx);
 /* Sends the question of its phase to all, also again. */
 void zab_ask(struct zab *z, struct effects *fx);
 void zab_on_discovery(struct zab *z, const struct zab_message *m, struct effects *fx);
+/* Does the candidate still need anything from that member? */
+bool zab_awaits(const struct zab *z, uint16_t node);
 void zab_pump_discovery(struct zab *z, struct effects *fx);
 
 /* leader.c */

@@ -1,6 +1,7 @@
 /* The timing of elections by itself: when a member stands, whom it holds for alive, when a leader
  * gives up, and how it hands over. */
 #include "consensus/shared/election.h"
+#include "consensus/support_scenario.h"
 #include "test.h"
 
 #include "consensus/support_local.h"
@@ -284,6 +285,35 @@ static void only_bytes_that_can_be_an_answer_prolong_a_candidacy(void **state)
     assert_int_equal(due(&s), ELECTION_REPEAT);
 }
 
+static void a_peer_that_has_answered_does_not_prolong_a_candidacy(void **state)
+{
+    const struct engine_ops *engines[] = {&engine_multipaxos, &engine_zab};
+    (void)state;
+    for (size_t e = 0; e < COUNT_OF(engines); e++) {
+        struct cluster *c = cluster_of(engines[e], 5, 1);
+        uint32_t leader = elect(c);
+        uint32_t candidate = other_than(c, leader, leader);
+        uint32_t slow = other_than(c, leader, candidate);
+        write_values(c, 1);
+        cluster_run_for(c, 500 * MS);
+        for (uint32_t i = 0; i < 5; i++)
+            cluster_cut(c, candidate, i, i != slow);
+        cluster_transfer(c, leader, c->members[candidate].host.node);
+        cluster_run_for(c, 50 * MS);
+        cluster_isolate(c, candidate, true);
+        cluster_isolate(c, slow, true);
+        cluster_cut_both(c, candidate, slow, false);
+        assert_int_equal(cluster_status(c, candidate).role, ROLE_CANDIDATE);
+        for (uint32_t i = 0; i < 100; i++) {
+            cluster_give(c, candidate,
+                         (struct input){.kind = INPUT_HEARD, .from = c->members[slow].host.node});
+            cluster_run_for(c, 50 * MS);
+        }
+        assert_int_equal(cluster_status(c, candidate).role, ROLE_FOLLOWER);
+        cluster_free(c);
+    }
+}
+
 static void a_leader_without_a_quorum_gives_up_at_the_second_tick(void **state)
 {
     (void)state;
@@ -357,6 +387,7 @@ int main(void)
         cmocka_unit_test(failures_make_it_wait_longer),
         cmocka_unit_test(a_candidate_asks_again_until_its_time_is_over),
         cmocka_unit_test(only_bytes_that_can_be_an_answer_prolong_a_candidacy),
+        cmocka_unit_test(a_peer_that_has_answered_does_not_prolong_a_candidacy),
         cmocka_unit_test(a_leader_without_a_quorum_gives_up_at_the_second_tick),
         cmocka_unit_test(it_hands_over_to_whoever_has_come_furthest),
         cmocka_unit_test(who_needs_no_consent_gives_its_successor_time),
