@@ -81,6 +81,20 @@ static bool can_report_to(const struct divergence *d, const struct sim_member *f
            metadata_of(from->replica, (uint16_t)(to->place + 1)).level >= REPORT_LEVEL;
 }
 
+/* A member that needs a snapshot may be at a slot for which its peer keeps no digest. */
+static bool comparable(const struct divergence *d, const struct sim_member *a,
+                       const struct sim_member *b)
+{
+    const struct machine *one = a->replica->machine;
+    const struct machine *other = b->replica->machine;
+    uint64_t slot = min_u64(machine_slot(one), machine_slot(other));
+    uint64_t checkpoint = slot - slot % MACHINE_DIGEST_INTERVAL;
+    struct slot_digests digests;
+    return (machine_digests_at(one, slot, &digests) && machine_digests_at(other, slot, &digests)) ||
+           (checkpoint > d->slot && machine_digests_at(one, checkpoint, &digests) &&
+            machine_digests_at(other, checkpoint, &digests));
+}
+
 static void judge_pair(struct divergence *d, const struct sim_member *m,
                        const struct sim_member *peer)
 {
@@ -91,7 +105,7 @@ static void judge_pair(struct divergence *d, const struct sim_member *m,
            "member %u reports that member %u differs, but their states are equal", m->place + 1,
            peer->place + 1);
     reported |= reports_difference(&d->reporters[peer->place].report, m);
-    if (!can_report_to(d, m, peer) || !can_report_to(d, peer, m) ||
+    if (!can_report_to(d, m, peer) || !can_report_to(d, peer, m) || !comparable(d, m, peer) ||
         reported == (differs_now(d, m) || differs_now(d, peer)))
         *since = 0;
     else if (*since == 0)
@@ -113,7 +127,7 @@ static bool is_outnumbered(const struct divergence *d)
     for (uint32_t i = 0; i < sim->options.members; i++) {
         const struct sim_member *m = &sim->members[i];
         bool linked = m != victim && (voters >> i & 1) != 0 && can_report_to(d, m, victim) &&
-                      m->replica->era.number == sim->newest.number;
+                      comparable(d, m, victim) && m->replica->era.number == sim->newest.number;
         for (uint32_t k = 0; k < i && linked; k++)
             linked = (sound >> k & 1) == 0 || (can_report_to(d, m, &sim->members[k]) &&
                                                can_report_to(d, &sim->members[k], m));

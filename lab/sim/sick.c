@@ -176,10 +176,16 @@ static bool cut_between(const struct sim *sim, uint32_t a, uint32_t b)
     return sim->links[a][b].cut || sim->links[b][a].cut;
 }
 
-/* Could these members agree to ignore the leader? */
+static bool sends_probes(const struct sim_member *m)
+{
+    return m->level == 0 || m->level >= REPORT_LEVEL;
+}
+
+/* Could these members agree to ignore the leader? Those of an earlier release take no part. */
 static bool connected_quorum(const struct sim *sim, uint32_t members)
 {
     for (uint32_t a = 0; a < sim->options.members; a++) {
+        members &= ~((uint32_t)!sends_probes(&sim->members[a]) << a);
         for (uint32_t b = 0; b < a; b++) {
             if ((members >> a & members >> b & 1) != 0 && cut_between(sim, a, b))
                 return false;
@@ -192,8 +198,7 @@ static bool connected_quorum(const struct sim *sim, uint32_t members)
  * that hear from that peer. */
 static bool link_known(const struct sim *sim, uint32_t place, uint32_t peer, uint32_t voters)
 {
-    uint16_t level = sim->members[place].level;
-    bool known = level == 0 || level >= REPORT_LEVEL || place == peer;
+    bool known = sends_probes(&sim->members[place]) || place == peer;
     for (uint32_t i = 0; i < sim->options.members; i++)
         known |= i != place && (voters >> i & 1) != 0 && !cut_between(sim, i, peer);
     return known;
@@ -213,7 +218,7 @@ bool sickness_excuses(const struct sim *sim, const struct sim_member *m,
                       const struct sim_member *leader)
 {
     uint32_t voters = machines_healthy(sim) & machines_voting(sim);
-    bool transfers = leader->level == 0 || leader->level >= REPORT_LEVEL;
+    bool transfers = sends_probes(leader);
     bool replaceable = connected_quorum(sim, voters & ~(1U << leader->place));
     if (!cut_between(sim, m->place, leader->place))
         return false;
