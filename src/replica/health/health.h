@@ -38,6 +38,8 @@ void probes_on_message(struct replica *r, int index, const struct message *messa
                        struct bytes payload);
 /* The last probe of the member at this index, which may be this one. */
 const struct probe *probes_of(const struct replica *r, uint32_t index);
+/* Does the member at this index report that nothing arrives from this one? */
+bool probes_unheard_by(const struct replica *r, uint32_t index);
 /* Has the member at this index restarted too recently to be relied on? */
 bool probes_unsettled(const struct replica *r, uint32_t index);
 /* How often it has restarted in a row, each time soon after the last; 0 once it stays up. */

@@ -84,6 +84,12 @@ const struct probe *probes_of(const struct replica *r, uint32_t index)
     return &r->probes->of[index];
 }
 
+bool probes_unheard_by(const struct replica *r, uint32_t index)
+{
+    const struct probe *probe = probes_of(r, index);
+    return probe->current && (probe->unheard >> members_index(r, r->self) & 1) != 0;
+}
+
 uint64_t probes_disk_wait(const struct replica *r)
 {
     return journal_durable(r->journal) != journal_last(r->journal) ? r->probes->disk_wait_ns : 0;

@@ -33,7 +33,8 @@ static void on_heartbeat(struct replica *r, uint64_t now)
 }
 
 /* The engine sees only whole messages, so it is told when a link is busy with a large one. That
- * only postpones its timeouts. No timer is needed, because the engine wakes for every heartbeat. */
+ * only postpones its timeouts. No timer is needed, because the engine wakes for every heartbeat.
+ * The bytes of a peer that reports this member as unheard must not make it count as a follower. */
 static void poll_links(struct replica *r, uint64_t now)
 {
     uint64_t last = r->loop->links_polled_ns;
@@ -45,7 +46,7 @@ static void poll_links(struct replica *r, uint64_t now)
         if (node == r->self)
             continue;
         struct world_link link = links_state(r, node);
-        if (link.receiving && link.heard_ns > last)
+        if (link.receiving && link.heard_ns > last && !probes_unheard_by(r, i))
             replica_step(r, (struct input){.kind = INPUT_HEARD, .from = node});
         if (link.sending)
             replica_step(r, (struct input){.kind = INPUT_BACKLOG, .from = node});

@@ -261,10 +261,18 @@ bool recovery_may_start_engine(const struct replica *r, uint64_t now)
     return now >= r->voter->quiet_ns && (ready == others(r) || now >= r->voter->patience_ns);
 }
 
+/* When the peers' log lengths are recorded next. A handshake waits for the newest record, so on a
+ * slow disk it would never be sent if these records did not wait for it. */
+static uint64_t marks_due(const struct replica *r)
+{
+    return r->metadata->grown && r->handshakes->owed == 0 ? r->metadata->written_ns + MARKS_NS
+                                                          : TIME_NEVER;
+}
+
 void recovery_tick(struct replica *r, uint64_t now)
 {
     const struct metadata *metadata = r->metadata;
-    if (metadata->grown && now >= metadata->written_ns + MARKS_NS)
+    if (now >= marks_due(r))
         metadata_write(r);
     handshake_announce_caught_up(r);
     history_tick(r, now);
@@ -283,5 +291,5 @@ uint64_t recovery_wake(const struct replica *r)
         wake = r->handshakes->ask_ns;
     if (!r->engine_started && voter_is_intact(r))
         wake = min_u64(wake, max_u64(r->voter->patience_ns, r->voter->quiet_ns));
-    return r->metadata->grown ? min_u64(wake, r->metadata->written_ns + MARKS_NS) : wake;
+    return min_u64(wake, marks_due(r));
 }

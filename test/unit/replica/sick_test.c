@@ -1,6 +1,7 @@
 /* A leader that another member clearly outdoes is replaced, once. Load, distance and faults that
  * all members share replace no leader. */
 #include "replica/health/health.h"
+#include "replica/recovery/state.h"
 #include "replica/support_cluster.h"
 #include "sim/internal.h"
 #include "test.h"
@@ -98,6 +99,37 @@ static void a_leader_whose_disk_hangs_is_replaced_after_a_follower_s_restart(voi
     run(&s, s.last, 5);
     assert_prompt(&s, s.last);
     assert_int_equal(s.changes, 1);
+    finish(&s);
+}
+
+/* Its peers' log lengths are recorded every second, so some metadata is always not yet durable. */
+static void a_member_whose_syncs_are_slow_still_answers_a_handshake(void **state)
+{
+    struct scene s = begin(14);
+    (void)state;
+    sicken(&s, s.last, SICK_SLOW_DISK, 1500 * MS);
+    run(&s, s.first, 5);
+    cluster_crash(s.c, s.next, false);
+    cluster_restart(s.c, s.next);
+    run(&s, s.first, 10);
+    assert_int_equal(handshake_missing(cluster_replica(s.c, s.next)), 0);
+    finish(&s);
+}
+
+/* Two of four do not hear the leader, and cannot elect another while the third follows it. After a
+ * restart, one of them sends it only handshakes, over a link that is always in mid-message. */
+static void a_leader_steps_down_although_bytes_arrive_from_a_peer_that_lost_it(void **state)
+{
+    struct scene s = begin_in(cluster_new(15, 4));
+    uint32_t follower = (s.first + 1) % 4;
+    uint32_t throttled = (s.first + 2) % 4;
+    (void)state;
+    sicken(&s, throttled, SICK_THROTTLED, 20000);
+    cluster_cut(s.c, s.first, throttled, true);
+    cluster_cut(s.c, s.first, (s.first + 3) % 4, true);
+    history_recheck(cluster_replica(s.c, throttled), (member_set)1 << s.first);
+    run(&s, follower, 15);
+    assert_int_not_equal(s.leader, s.first);
     finish(&s);
 }
 
@@ -362,6 +394,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_leader_whose_disk_hangs_transfers_before_it_is_ignored),
         cmocka_unit_test(a_leader_whose_disk_hangs_is_replaced_after_a_follower_s_restart),
+        cmocka_unit_test(a_member_whose_syncs_are_slow_still_answers_a_handshake),
+        cmocka_unit_test(a_leader_steps_down_although_bytes_arrive_from_a_peer_that_lost_it),
         cmocka_unit_test(the_member_that_reaches_all_leads_despite_its_rank),
         cmocka_unit_test(entries_that_only_look_slow_do_not_protect_a_leader),
         cmocka_unit_test(a_witness_that_alone_reaches_all_keeps_the_leadership),
