@@ -143,7 +143,8 @@ static void arm_at(struct replica *r, uint64_t wake)
 static void arm(struct replica *r)
 {
     uint64_t wake = r->ops->wake(r->engine);
-    wake = min_u64(wake, recovery_wake(r));
+    if (!r->diverged || replica_now(r) < r->loop->retire_ns) /* later, voter_tick does nothing */
+        wake = min_u64(wake, recovery_wake(r));
     if (members_outside(r) && !removal_done(r))
         wake = min_u64(wake, r->loop->heartbeat_ns);
     wake = min_u64(wake, discovery_wake(r));

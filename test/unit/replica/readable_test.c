@@ -1,6 +1,8 @@
 /* When a member may answer from its own state (replica_readable). */
 #include "replica/internal.h"
+#include "replica/recovery/state.h"
 #include "replica/support_cluster.h"
+#include "sim/internal.h"
 #include "test.h"
 
 static enum status readable(struct cluster *c, uint32_t member)
@@ -107,6 +109,23 @@ static void restarted_voters_and_learners_serve_without_a_quorum(void **state)
     finish(c);
 }
 
+/* Without peers, it has handshakes to repeat, and its shutdown waits for a successor. */
+static void a_diverged_leader_sleeps_while_it_shuts_down(void **state)
+{
+    (void)state;
+    struct cluster *c = cluster_new(1, 3);
+    uint32_t leader = (uint32_t)cluster_run_until_leader(c, 10 * SECOND);
+    struct replica *r = cluster_replica(c, leader);
+    write_some(c, leader, 5);
+    isolate(c, leader, 3);
+    history_recheck(r, ~(member_set)0);
+    member_stop(container_of(r->world, struct sim_member, world));
+    replica_diverge(r, cluster_slot(c, leader));
+    cluster_run(c, 5 * SECOND);
+    assert_null(cluster_violation(c));
+    cluster_free(c);
+}
+
 static void an_outvoted_leader_stops_and_is_replaced(void **state)
 {
     (void)state;
@@ -132,6 +151,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_wiped_member_refuses_across_a_restart_until_it_has_caught_up),
         cmocka_unit_test(restarted_voters_and_learners_serve_without_a_quorum),
+        cmocka_unit_test(a_diverged_leader_sleeps_while_it_shuts_down),
         cmocka_unit_test(an_outvoted_leader_stops_and_is_replaced),
     };
     for (uint32_t i = 0; engines_all[i] != NULL; i++) {
