@@ -281,8 +281,9 @@ static void judge(struct replica *r, const struct survey *s, uint32_t index, uin
             continue;
         uint64_t cost =
             with_links == without_links || probes_fast(r, i) ? with_links : without_links;
-        uint64_t above =
-            excess(r, cost, s->expected_ns[i] + (s->served[index] > s->served[i] ? penalty(r) : 0));
+        /* Under Mencius every write waits for a slow owner, however many members it reaches. */
+        bool excused = s->served[index] > s->served[i] && r->ops->owner == NULL;
+        uint64_t above = excess(r, cost, s->expected_ns[i] + (excused ? penalty(r) : 0));
         slow |= above > 0;
         if (reaches_more(r, s, i, index))
             above += penalty(r);

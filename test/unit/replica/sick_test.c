@@ -244,6 +244,21 @@ static void a_follower_on_a_slow_link_does_not_slow_writes_for_long(void **state
     finish(&s);
 }
 
+static void a_slow_owner_is_sick_although_it_alone_reaches_a_member(void **state)
+{
+    struct scene s = begin_in(cluster_new(16, 5));
+    (void)state;
+    sicken(&s, 3, SICK_SLOW_DISK, 800 * MS);
+    for (uint32_t i = 0; i < 3; i++) {
+        cluster_cut(s.c, i, 4, true);
+        cluster_cut(s.c, 4, i, true);
+    }
+    run(&s, 0, 20);
+    const struct replica *r = cluster_replica(s.c, 0);
+    assert_int_equal(r->sick >> 3 & 1, r->ops->owner != NULL);
+    finish(&s);
+}
+
 static void missed_entries_are_fetched_while_a_sick_peer_is_sending(void **state)
 {
     struct scene s = begin_in(cluster_new(14, 5));
@@ -403,6 +418,7 @@ int main(void)
         cmocka_unit_test(a_leader_on_a_slow_link_is_replaced_and_named),
         cmocka_unit_test(one_late_link_counts_like_a_cut),
         cmocka_unit_test(a_follower_on_a_slow_link_does_not_slow_writes_for_long),
+        cmocka_unit_test(a_slow_owner_is_sick_although_it_alone_reaches_a_member),
         cmocka_unit_test(missed_entries_are_fetched_while_a_sick_peer_is_sending),
         cmocka_unit_test(a_leader_that_relapses_is_tried_less_and_less_often),
         cmocka_unit_test(a_member_that_keeps_restarting_does_not_attract_the_leadership),
