@@ -106,7 +106,7 @@ static void bench_snapshot(struct machine *machine, struct mem *mem, const struc
     report("save", from, KEYS);
     struct machine *copy = machine_new(mem, era);
     from = stopwatch_now();
-    struct machine_loader *loader = machine_load(copy, ERA_LEVEL);
+    struct machine_loader *loader = machine_load(copy, CLUSTER_VERSION_LATEST);
     for (size_t i = 0; i < count; i++) {
         if (machine_load_piece(loader, buffer_bytes(&slices[i])) != STATUS_OK)
             abort();
@@ -226,7 +226,7 @@ int main(int argc, char **argv)
     (void)argv;
     struct mem mem = {.resize = libc_resize};
     struct era era = {.number = 1,
-                      .level = ERA_LEVEL,
+                      .cluster_version = CLUSTER_VERSION_LATEST,
                       .node_last = 1,
                       .configuration = {.count = 1,
                                         .members = {{.id = 1, .node = 1}},

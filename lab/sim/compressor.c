@@ -58,7 +58,7 @@ static size_t fast_compress(struct compressor *self, struct bytes value, struct 
     return size + 1;
 }
 
-struct compressor *sim_compressor(uint16_t level)
+struct compressor *sim_compressor(uint16_t cluster_version)
 {
     static struct compressor older = {
         .size_min = 1, .compress = runs_compress, .decompress = runs_decompress};
@@ -66,7 +66,8 @@ struct compressor *sim_compressor(uint16_t level)
                                         .compress = runs_compress,
                                         .compress_fast = fast_compress,
                                         .decompress = runs_decompress};
-    return level == 0 || level >= ERA_LEVEL_FAST_COMPRESSION ? &current : &older;
+    return cluster_version == 0 || cluster_version >= CLUSTER_VERSION_FAST_COMPRESSION ? &current
+                                                                                       : &older;
 }
 
 enum compression_mode sim_compression_mode(const struct sim *sim, uint32_t place)
@@ -86,9 +87,9 @@ void compression_upgrade_all(struct sim *sim)
     sim->compression_forced = !sim->result->compressed && sim->options.clients > 0;
     for (uint32_t i = 0; i < sim->options.members && sim->options.compression; i++) {
         struct sim_member *m = &sim->members[i];
-        if (m->level != 0 || sim->compression_forced)
+        if (m->cluster_version != 0 || sim->compression_forced)
             member_die(m, DEATH_KILL);
-        m->level = 0;
+        m->cluster_version = 0;
     }
 }
 

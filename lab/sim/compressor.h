@@ -9,7 +9,7 @@ struct sim;
 
 /* Its output does not depend on any library. */
 /* That of the release with this cluster version; 0: the current one. */
-struct compressor *sim_compressor(uint16_t level);
+struct compressor *sim_compressor(uint16_t cluster_version);
 /* With the option `compression`, the first machine turns it on, and the others have any mode. */
 enum compression_mode sim_compression_mode(const struct sim *sim, uint32_t place);
 /* Restarts the members of older releases with this one, so that the run ends with compression.

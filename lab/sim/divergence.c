@@ -78,7 +78,8 @@ static bool can_report_to(const struct divergence *d, const struct sim_member *f
     return from->healed && member_works(from) && link->up && !link->cut &&
            d->sim->now >= d->sim->sick.drained_ns && link->lives[1] == to->life &&
            machine_slot(from->replica->machine) >= d->slot &&
-           metadata_of(from->replica, (uint16_t)(to->place + 1)).level >= REPORT_LEVEL;
+           metadata_of(from->replica, (uint16_t)(to->place + 1)).cluster_version >=
+               REPORT_CLUSTER_VERSION;
 }
 
 /* A member that needs a snapshot may be at a slot for which its peer keeps no digest. */

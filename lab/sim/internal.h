@@ -79,12 +79,12 @@ struct sim_member {
     struct sim_disk disk;
     struct list queues[DISK_QUEUES]; /* of disk jobs; the first is being done */
     struct identity identity;
-    member_set absent;       /* founders that it is told to begin without */
-    bool sovereign;          /* its disk may be in an era in which it decides without any other */
-    bool told_to_join;       /* it ended, and said that it is to come anew with an empty disk */
-    bool alone;              /* it gives the others up (replica_config) */
-    uint16_t level;          /* what its program knows; 0: all that there is */
-    struct replica *replica; /* NULL: down */
+    member_set absent;        /* founders that it is told to begin without */
+    bool sovereign;           /* its disk may be in an era in which it decides without any other */
+    bool told_to_join;        /* it ended, and said that it is to come anew with an empty disk */
+    bool alone;               /* it gives the others up (replica_config) */
+    uint16_t cluster_version; /* what its program knows; 0: all that there is */
+    struct replica *replica;  /* NULL: down */
     struct world_events world_events;
     struct replica_observer observer;
     uint64_t life;

@@ -263,9 +263,9 @@ void member_resume(struct sim_member *m)
 
 static void member_upgrade(struct sim_member *m)
 {
-    if (m->level != 0)
+    if (m->cluster_version != 0)
         sim_trace(m->sim, m->place, "is upgraded", 0, 0);
-    m->level = 0;
+    m->cluster_version = 0;
 }
 
 /* --- Start ----------------------------------------------------------------------------------- */
@@ -379,7 +379,7 @@ static enum status open_replica(struct sim_member *m, struct text *error)
                                     .staleness_ns = o->staleness_ns,
                                     .learners_max = 2,
                                     .quota_bytes = o->quota_bytes,
-                                    .compressor = sim_compressor(m->level),
+                                    .compressor = sim_compressor(m->cluster_version),
                                     .compression = sim_compression_mode(m->sim, m->place),
                                     .compression_backlog_bytes = o->compression_backlog_bytes,
                                     .snapshot_bytes = o->snapshot_bytes,
@@ -397,7 +397,7 @@ static enum status open_replica(struct sim_member *m, struct text *error)
                                     .seeds_count = o->members,
                                     .peer_url = m->url,
                                     .alone = m->alone,
-                                    .level = m->level,
+                                    .cluster_version = m->cluster_version,
                                     .observer = &m->observer,
                                     .owner = m,
                                     .on_fatal = on_fatal,
@@ -423,7 +423,7 @@ static void boot_failed(struct sim_member *m, enum status status, const char *wh
     bool damaged = m->lost && alone;
     bool struck = m->boot_struck;
     bool mistaken = m->mistaken && status == STATUS_MISMATCH;
-    bool old = m->level != 0 && status == STATUS_UNSUPPORTED;
+    bool old = m->cluster_version != 0 && status == STATUS_UNSUPPORTED;
     sim_trace(sim, m->place, "does not start", (uint64_t)status, 0);
     trace_note(sim, m->place, "does not start:", why);
     if (why[0] == '\0')
@@ -782,7 +782,7 @@ void member_init(struct sim *sim, uint32_t place)
     addresses_init(sim, place);
     m->spare = place >= sim_founders(sim);
     if (draw_chance(prng_of(m), sim->options.old))
-        m->level = (uint16_t)draw_between(prng_of(m), 1, ERA_LEVEL - 1);
+        m->cluster_version = (uint16_t)draw_between(prng_of(m), 1, CLUSTER_VERSION_LATEST - 1);
     clock_start(m);
     int64_t bound = sim->options.drift;
     if (bound > 0)

@@ -15,7 +15,7 @@ struct truth *truth_new(struct mem *mem)
     t->mem = mem;
     t->revision = 1;
     t->era = 1;
-    t->level = 1;
+    t->cluster_version = 1;
     arena_init(&t->arena, mem);
     arena_init(&t->scratch, mem);
     map_init(&t->leases_by_id, mem);
@@ -276,7 +276,8 @@ static void apply_era(struct truth *t, const struct command *command)
         return;
     t->era++;
     t->era_slot = t->slot + 1;
-    t->level = next->level > t->level ? next->level : t->level;
+    t->cluster_version =
+        next->cluster_version > t->cluster_version ? next->cluster_version : t->cluster_version;
     consul_model_apply(t, command);
 }
 
@@ -359,7 +360,7 @@ static void (*const models[SERVICES_MAX])(struct truth *t, const struct command 
 
 static void apply_command(struct truth *t, const struct command *command)
 {
-    if (command_level(command) > t->level ||
+    if (command_cluster_version(command) > t->cluster_version ||
         command_check_fields(command, UINT32_MAX) != REFUSAL_NONE ||
         (t->no_space_count > 0 && command_cost(command) > 0))
         return;

@@ -95,7 +95,7 @@ struct truth {
     struct truth_session sessions[TRUTH_ORIGINS_MAX];
     uint32_t era;
     uint64_t era_slot;
-    uint16_t level;
+    uint16_t cluster_version;
     uint64_t lease_generations;
     uint16_t lessor;
     uint64_t lessor_round;

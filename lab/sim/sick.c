@@ -178,7 +178,7 @@ static bool cut_between(const struct sim *sim, uint32_t a, uint32_t b)
 
 static bool sends_probes(const struct sim_member *m)
 {
-    return m->level == 0 || m->level >= REPORT_LEVEL;
+    return m->cluster_version == 0 || m->cluster_version >= REPORT_CLUSTER_VERSION;
 }
 
 /* Could these members agree to ignore the leader? Those of an earlier release take no part. */

@@ -266,7 +266,7 @@ static void ask_era(struct ask *ask)
     uint32_t count = 0;
     if (ask->workload->options->old > 0 && prng_below(prng, 100) < 50) {
         request_init(&ask->request, on_other);
-        (void)replica_raise_level(replica, ERA_LEVEL);
+        (void)replica_raise_version(replica, CLUSTER_VERSION_LATEST);
         on_other(&ask->request, STATUS_OK, NULL);
         return;
     }

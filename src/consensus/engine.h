@@ -232,9 +232,9 @@ struct engine_status {
 
 /* What an algorithm is. Its state begins with a struct local (local.h). */
 struct engine_ops {
-    const char *name; /* as in --engine */
-    uint16_t id;      /* as in eras; never reused */
-    uint16_t level;   /* that a cluster needs to change to it (quorum/quorum.h); 0: any */
+    const char *name;         /* as in --engine */
+    uint16_t id;              /* as in eras; never reused */
+    uint16_t cluster_version; /* that a cluster needs to change to it (quorum/quorum.h); 0: any */
     /* A ballot names a round and not who leads in it, so any two phase 1 quorums must meet. */
     bool electors_meet;
     bool direct_acks; /* it can run with engine_config.direct_acks */

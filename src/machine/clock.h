@@ -17,7 +17,7 @@
 
 struct machine;
 
-#define CLOCK_LEVEL 3 /* of TICK, and of keyspaces in snapshots */
+#define CLOCK_CLUSTER_VERSION 3 /* of TICK, and of keyspaces in snapshots */
 #define CLOCK_NEVER UINT64_MAX
 /* The clock stops here, after 140,000 years. Adding a duration of up to this value cannot
  * overflow. */

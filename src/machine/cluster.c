@@ -141,7 +141,8 @@ static enum refusal apply_era(struct machine *machine, const struct command *com
     if (next.number != era->number + 1 || next.slot == era->slot)
         return REFUSAL_ERA_OVER;
     next.round = max_u64(max_u64(next.round, era->round), machine->cluster.term + 1); /* never 0 */
-    next.level = era->level > next.level ? era->level : next.level;
+    next.cluster_version =
+        era->cluster_version > next.cluster_version ? era->cluster_version : next.cluster_version;
     if (command->era.joins != NULL) {
         member_publish(machine, *command->era.joins);
         machine->result.member.id = command->era.joins->id;
@@ -163,16 +164,16 @@ static enum refusal apply_era(struct machine *machine, const struct command *com
     return REFUSAL_NONE;
 }
 
-static void code_level(struct codec *c, struct command *command)
+static void code_cluster_version(struct codec *c, struct command *command)
 {
-    code_u16(c, &command->level.level);
-    code_check(c, command->level.level <= ERA_LEVEL_MAX);
+    code_u16(c, &command->cluster_version.cluster_version);
+    code_check(c, command->cluster_version.cluster_version <= CLUSTER_VERSION_MAX);
 }
 
-static enum refusal apply_level(struct machine *machine, const struct command *command)
+static enum refusal apply_cluster_version(struct machine *machine, const struct command *command)
 {
-    if (command->level.level > machine->era.level)
-        machine->era.level = command->level.level;
+    if (command->cluster_version.cluster_version > machine->era.cluster_version)
+        machine->era.cluster_version = command->cluster_version.cluster_version;
     return REFUSAL_NONE;
 }
 
@@ -378,7 +379,7 @@ void code_cluster(struct codec *c, struct machine *machine, uint16_t format)
     code_members(c, machine);
     if (format > 1)
         code_era_body(c, &machine->era);
-    if (format > FORMAT_BEFORE_LEVELS) {
+    if (format > FORMAT_BEFORE_VERSIONS) {
         code_u32(c, &cluster->lessor.era);
         code_u64(c, &cluster->term);
     } else if (codec_reads(c)) {
@@ -387,13 +388,15 @@ void code_cluster(struct codec *c, struct machine *machine, uint16_t format)
 }
 
 static const struct command_type types[] = {
-    [INDEX_OF(COMMAND_LESSOR)] = {.level = 1, .code = code_lessor, .apply = apply_lessor},
-    [INDEX_OF(COMMAND_MEMBER)] = {.level = 1, .code = code_member, .apply = apply_member},
-    [INDEX_OF(COMMAND_ALARM)] = {.level = 1, .code = code_alarm, .apply = apply_alarm},
-    [INDEX_OF(COMMAND_DIGEST)] = {.level = 1, .code = code_digest, .apply = apply_digest},
-    [INDEX_OF(COMMAND_ERA)] = {.level = 1, .code = code_next_era, .apply = apply_era},
-    [INDEX_OF(COMMAND_LEVEL)] = {.level = 1, .code = code_level, .apply = apply_level},
-    [INDEX_OF(COMMAND_TICK)] = {.level = CLOCK_LEVEL,
+    [INDEX_OF(COMMAND_LESSOR)] = {.cluster_version = 1, .code = code_lessor, .apply = apply_lessor},
+    [INDEX_OF(COMMAND_MEMBER)] = {.cluster_version = 1, .code = code_member, .apply = apply_member},
+    [INDEX_OF(COMMAND_ALARM)] = {.cluster_version = 1, .code = code_alarm, .apply = apply_alarm},
+    [INDEX_OF(COMMAND_DIGEST)] = {.cluster_version = 1, .code = code_digest, .apply = apply_digest},
+    [INDEX_OF(COMMAND_ERA)] = {.cluster_version = 1, .code = code_next_era, .apply = apply_era},
+    [INDEX_OF(COMMAND_CLUSTER_VERSION)] = {.cluster_version = 1,
+                                           .code = code_cluster_version,
+                                           .apply = apply_cluster_version},
+    [INDEX_OF(COMMAND_TICK)] = {.cluster_version = CLOCK_CLUSTER_VERSION,
                                 .timed = true,
                                 .code = code_tick,
                                 .authorize = authorize_tick,

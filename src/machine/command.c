@@ -13,7 +13,7 @@ const struct command_type *command_type(enum command_kind kind)
         INDEX_OF(kind) >= services[row]->types_count)
         return NULL;
     const struct command_type *type = &services[row]->types[INDEX_OF(kind)];
-    return type->level != 0 ? type : NULL;
+    return type->cluster_version != 0 ? type : NULL;
 }
 
 void command_encode(struct buffer *buffer, const struct command *command)
@@ -84,16 +84,19 @@ enum status command_decode_with(struct bytes encoded, struct compressor *algorit
     return values.check == VALUE_INVALID ? STATUS_CORRUPT : STATUS_IO;
 }
 
-uint16_t command_level(const struct command *command)
+uint16_t command_cluster_version(const struct command *command)
 {
     const struct command_type *type = command_type(command->kind);
     if (type == NULL)
         return UINT16_MAX;
     if (command->scope.size > 0)
-        return type->level > FENCE_LEVEL ? type->level : FENCE_LEVEL;
+        return type->cluster_version > FENCE_CLUSTER_VERSION ? type->cluster_version
+                                                             : FENCE_CLUSTER_VERSION;
     if (command->kind == COMMAND_TXN && command_txn_depth(&command->txn) > COMMAND_TXN_DEPTH_USUAL)
-        return ERA_LEVEL_LARGE;
-    return command->who != NULL && type->level < USERS_LEVEL ? USERS_LEVEL : type->level;
+        return CLUSTER_VERSION_LARGE_WRITES;
+    return command->who != NULL && type->cluster_version < USERS_CLUSTER_VERSION
+               ? USERS_CLUSTER_VERSION
+               : type->cluster_version;
 }
 
 const struct command *command_operation(const struct command *command, struct command *storage)

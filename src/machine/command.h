@@ -30,8 +30,9 @@ enum command_kind {
     COMMAND_ALARM = 0x0303,
     COMMAND_DIGEST = 0x0304, /* a member reports its digest at a slot */
     COMMAND_ERA = 0x0305,    /* reconfiguration: other members, quorums or another algorithm */
-    COMMAND_LEVEL = 0x0306,  /* raises the cluster version; only in old logs, now ERA does that */
-    COMMAND_TICK = 0x0307,   /* advances the log clock (clock.h); submit it zeroed */
+    COMMAND_CLUSTER_VERSION =
+        0x0306,            /* raises the cluster version; only in old logs, now ERA does that */
+    COMMAND_TICK = 0x0307, /* advances the log clock (clock.h); submit it zeroed */
 };
 
 /* Space for the fields of a service's commands and results. */
@@ -119,8 +120,8 @@ struct command {
             const struct command_member *joins; /* a new member to publish; or NULL */
         } era;
         struct {
-            uint16_t level;
-        } level;
+            uint16_t cluster_version;
+        } cluster_version;
         struct stamp tick;
         struct command_payload payload;
     };
@@ -129,7 +130,7 @@ struct command {
 /* The limit for a key or a value, far above what any front end accepts. */
 #define COMMAND_BYTES_MAX ((size_t)128 * 1024 * 1024)
 /* The nesting depth of transactions. The maximum is what etcd's 128 operations allow. Below
- * ERA_LEVEL_LARGE, the limit is the second value. */
+ * CLUSTER_VERSION_LARGE_WRITES, the limit is the second value. */
 #define COMMAND_TXN_DEPTH_MAX 129
 #define COMMAND_TXN_DEPTH_USUAL 8
 
@@ -145,7 +146,7 @@ struct command_values {
 
 /* Appends the encoded command, preceded by its length. */
 void command_encode(struct buffer *buffer, const struct command *command);
-/* The same with compressed values, which need ERA_LEVEL_FAST_COMPRESSION. */
+/* The same with compressed values, which need CLUSTER_VERSION_FAST_COMPRESSION. */
 void command_encode_with(struct buffer *buffer, const struct command *command,
                          struct command_values *values);
 /* Decodes a command without its length prefix. Its pointers refer to the arena or to the input.
@@ -159,7 +160,7 @@ enum status command_decode_with(struct bytes encoded, struct compressor *algorit
                                 struct arena *arena, struct command *ret_command) MUST_CHECK;
 /* The cluster version (quorum/quorum.h) that the command requires. Below it, every member refuses
  * the command, even one that knows it. */
-uint16_t command_level(const struct command *command);
+uint16_t command_cluster_version(const struct command *command);
 /* Validates a command before it is replicated, with etcd's rules and in etcd's order: empty keys,
  * too many operations (counting nested ones as etcd does), duplicate keys, sort options,
  * ignore_*. */

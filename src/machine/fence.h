@@ -10,7 +10,7 @@
 
 #include "machine/machine.h"
 
-#define FENCE_LEVEL 6 /* of a command with a scope */
+#define FENCE_CLUSTER_VERSION 6 /* of a command with a scope */
 #define FENCE_PREFIX_MAX 256U
 
 /* A request that is refused for one of these reasons has changed nothing. */

@@ -135,21 +135,22 @@ static enum refusal apply_encoded(struct machine *machine, struct bytes encoded)
     struct command command;
     memset(&machine->result, 0, sizeof machine->result);
     /* A command above the cluster version is refused, because some members may not know it. */
-    struct compressor *compressor =
-        machine->era.level >= ERA_LEVEL_FAST_COMPRESSION ? store_compressor(machine->store) : NULL;
+    struct compressor *compressor = machine->era.cluster_version >= CLUSTER_VERSION_FAST_COMPRESSION
+                                        ? store_compressor(machine->store)
+                                        : NULL;
     enum status status = command_decode_with(encoded, compressor, &machine->scratch, &command);
     if (status == STATUS_IO) /* the other members apply it, so it must not be skipped */
         store_report_damage(machine->store, store_revision(machine->store) + 1);
     if (status == STATUS_CORRUPT)
         return REFUSAL_VALUE_DAMAGED;
-    if (status != STATUS_OK || command_level(&command) > machine->era.level)
+    if (status != STATUS_OK || command_cluster_version(&command) > machine->era.cluster_version)
         return REFUSAL_UNKNOWN_COMMAND;
     machine->result.kind = command.kind;
     enum refusal refusal =
         machine_admit(machine, &command, machine->lease_writers, &machine->scratch);
     if (refusal != REFUSAL_NONE)
         return refusal;
-    if (machine->era.level >= ERA_LEVEL_COMPRESSION)
+    if (machine->era.cluster_version >= CLUSTER_VERSION_COMPRESSION)
         store_fold_checksums(machine->store);
     return command_type(command.kind)->apply(machine, &command);
 }
@@ -300,7 +301,8 @@ void machine_enable_compression(struct machine *machine)
 {
     ensure(machine->slot == 0);
     store_enable_compression(machine->store);
-    machine->era.level = (uint16_t)max_u64(machine->era.level, ERA_LEVEL_COMPRESSION);
+    machine->era.cluster_version =
+        (uint16_t)max_u64(machine->era.cluster_version, CLUSTER_VERSION_COMPRESSION);
 }
 
 struct keyspace *machine_keyspace(const struct machine *machine, unsigned id)

@@ -172,8 +172,8 @@ const struct era *machine_era(const struct machine *machine);
 /* Users, roles and permissions; borrowed until the next apply. */
 const struct users *machine_users(const struct machine *machine);
 /* Copies the users of a backup into a machine that has applied nothing yet, and raises the cluster
- * version to USERS_LEVEL. The caller builds `users` with users_apply, and may then set their
- * revision. Returns TOO_LARGE, or INVALID if no sequence of changes produces them. */
+ * version to USERS_CLUSTER_VERSION. The caller builds `users` with users_apply, and may then set
+ * their revision. Returns TOO_LARGE, or INVALID if no sequence of changes produces them. */
 enum status machine_take_users(struct machine *machine, const struct users *users) MUST_CHECK;
 /* Before a backup is loaded: enables compression in the store, and raises the cluster version. */
 void machine_enable_compression(struct machine *machine);
@@ -200,7 +200,7 @@ void machine_save_end(struct machine_saver *saver);
 /* Loads a snapshot into a new machine. It is UNSUPPORTED if the snapshot's cluster version is above
  * `level`. After machine_load_end, machine_slot is the snapshot's slot. */
 struct machine_loader;
-struct machine_loader *machine_load(struct machine *machine, uint16_t level);
+struct machine_loader *machine_load(struct machine *machine, uint16_t cluster_version);
 enum status machine_load_piece(struct machine_loader *loader, struct bytes piece) MUST_CHECK;
 enum status machine_load_end(struct machine_loader *loader) MUST_CHECK;
 

@@ -3,7 +3,8 @@
  * revisions and back.
  *
  * No command depends on them, and the digest does not cover them. A member therefore records them
- * at any cluster version. Snapshots contain them from CLOCK_LEVEL on, and backups never do.
+ * at any cluster version. Snapshots contain them from CLOCK_CLUSTER_VERSION on, and backups never
+ * do.
  *
  * Invariant: timestamps never decrease as revisions increase. A batch from a clock that is behind
  * gets the timestamp of the previous batch, and the difference is added to its uncertainty. */

@@ -38,11 +38,12 @@ struct command_type {
     enum refusal (*foresee)(struct machine *machine, const struct command *command);
     /* Describes the command for the audit log, without values or passwords. May be NULL. */
     void (*describe)(struct text *fields, const struct command *command);
-    uint16_t level; /* cluster version that introduced it (quorum/quorum.h); 0: unused kind */
-    bool data;      /* changes client data, as opposed to administering the cluster */
-    bool renews;    /* only keeps a session alive, so it is not counted as a write */
-    bool timed;     /* reads the log clock (clock.h), so a TICK precedes it in its batch */
-    bool bulk;      /* may fill only 75% of the quota, which leaves space for keys and locks */
+    uint16_t
+        cluster_version; /* cluster version that introduced it (quorum/quorum.h); 0: unused kind */
+    bool data;           /* changes client data, as opposed to administering the cluster */
+    bool renews;         /* only keeps a session alive, so it is not counted as a write */
+    bool timed;          /* reads the log clock (clock.h), so a TICK precedes it in its batch */
+    bool bulk;           /* may fill only 75% of the quota, which leaves space for keys and locks */
     /* Adds rows without a cost, because it is needed to free space. It is refused only when the
      * keyspaces alone use 150% of the quota. */
     bool overdraws;
@@ -55,8 +56,9 @@ struct service {
     const struct command_type *types; /* by INDEX_OF */
     uint32_t types_count;
     unsigned keyspace; /* the number of its keyspace, below KEYSPACES_MAX; 0: it has none */
-    /* The cluster version that a backup requires if that keyspace has rows; 0: CLOCK_LEVEL. */
-    uint16_t keyspace_level;
+    /* The cluster version that a backup requires if that keyspace has rows; 0:
+     * CLOCK_CLUSTER_VERSION. */
+    uint16_t keyspace_version;
     size_t cache_size; /* of machine_cache */
     /* A snapshot is loaded completely: rebuilds the cache. Returns INVALID if the keyspace has rows
      * that the service never writes. After a `backup`, clients may have seen a later state. */

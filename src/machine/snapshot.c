@@ -40,10 +40,10 @@ static void code_machine(struct codec *c, struct machine *machine, uint8_t kind,
         code_u64(c, &machine->invalid_batches);
         code_sessions(c, machine);
         code_cluster(c, machine, format);
-        if (format >= FORMAT_BEFORE_LEVELS + USERS_LEVEL)
+        if (format >= FORMAT_BEFORE_VERSIONS + USERS_CLUSTER_VERSION)
             code_users(c, &machine->users);
     }
-    if (format < FORMAT_BEFORE_LEVELS + CLOCK_LEVEL)
+    if (format < FORMAT_BEFORE_VERSIONS + CLOCK_CLUSTER_VERSION)
         return;
     if (kind == RECORD_MACHINE)
         code_u64(c, &machine->moment_ms);
@@ -67,14 +67,14 @@ struct machine_saver {
 };
 
 /* A backup requires only the version that its contents need, so older programs can restore it. */
-static uint64_t extras_level(const struct machine *machine)
+static uint64_t extras_version(const struct machine *machine)
 {
-    uint64_t level = min_u64(machine->era.level, CLOCK_LEVEL);
+    uint64_t cluster_version = min_u64(machine->era.cluster_version, CLOCK_CLUSTER_VERSION);
     services_each (i) {
         if (keyspace_rows(machine->keyspaces[services[i]->keyspace]) > 0)
-            level = max_u64(level, services[i]->keyspace_level);
+            cluster_version = max_u64(cluster_version, services[i]->keyspace_version);
     }
-    return level;
+    return cluster_version;
 }
 
 /* Saves the keyspaces from `first` on. Adds their size and the first record's to `*size`. */
@@ -82,13 +82,15 @@ static struct machine_saver *saver_new(struct machine *machine, uint8_t kind, un
                                        uint64_t *size)
 {
     struct machine_saver *saver = mem_zero(machine->mem, sizeof *saver);
-    uint64_t level = kind == RECORD_EXTRAS ? extras_level(machine) : machine->era.level;
-    uint16_t format = (uint16_t)(FORMAT_BEFORE_LEVELS + level);
+    uint64_t cluster_version =
+        kind == RECORD_EXTRAS ? extras_version(machine) : machine->era.cluster_version;
+    uint16_t format = (uint16_t)(FORMAT_BEFORE_VERSIONS + cluster_version);
     uint64_t rows = 0;
     saver->mem = machine->mem;
     saver->reporter = machine->store;
     saver->store = kind == RECORD_MACHINE ? store_save(machine->store) : NULL;
-    for (unsigned i = first; i < machine->keyspaces_count && machine->era.level >= CLOCK_LEVEL;
+    for (unsigned i = first;
+         i < machine->keyspaces_count && machine->era.cluster_version >= CLOCK_CLUSTER_VERSION;
          i++) {
         saver->keyspaces[i] = keyspace_save(machine->keyspaces[i]);
         rows += keyspace_rows(machine->keyspaces[i]);
@@ -172,7 +174,7 @@ struct machine_loader {
     struct machine *machine;
     struct store_loader *store; /* NULL: only the extras */
     struct buffer record;       /* collects an incomplete record */
-    uint16_t level;             /* the highest cluster version that is accepted */
+    uint16_t cluster_version;   /* the highest cluster version that is accepted */
     bool begun;                 /* the first record was read */
     uint64_t rows;              /* still expected; the store's records follow */
     enum status status;         /* the first error */
@@ -183,15 +185,15 @@ struct machine_loader *machine_load_extras(struct machine *machine)
     ensure(machine->slot == 0);
     struct machine_loader *loader = mem_zero(machine->mem, sizeof *loader);
     loader->machine = machine;
-    loader->level = ERA_LEVEL;
+    loader->cluster_version = CLUSTER_VERSION_LATEST;
     buffer_init(&loader->record, machine->mem, MACHINE_RECORD_MAX);
     return loader;
 }
 
-struct machine_loader *machine_load(struct machine *machine, uint16_t level)
+struct machine_loader *machine_load(struct machine *machine, uint16_t cluster_version)
 {
     struct machine_loader *loader = machine_load_extras(machine);
-    loader->level = level;
+    loader->cluster_version = cluster_version;
     loader->store = store_load(machine->store);
     return loader;
 }
@@ -201,13 +203,14 @@ static enum status load_first(struct machine_loader *loader, struct reader *r)
     struct machine *machine = loader->machine;
     uint8_t kind = read_u8(r);
     uint16_t format = read_u16(r);
-    uint16_t level = (uint16_t)(format > FORMAT_BEFORE_LEVELS ? format - FORMAT_BEFORE_LEVELS : 0);
+    uint16_t cluster_version =
+        (uint16_t)(format > FORMAT_BEFORE_VERSIONS ? format - FORMAT_BEFORE_VERSIONS : 0);
     if (kind != (loader->store != NULL ? RECORD_MACHINE : RECORD_EXTRAS) || format == 0)
         return STATUS_INVALID;
-    if (level > loader->level)
+    if (cluster_version > loader->cluster_version)
         return STATUS_UNSUPPORTED;
-    if (kind == RECORD_EXTRAS && machine->era.level < level)
-        machine->era.level = level;
+    if (kind == RECORD_EXTRAS && machine->era.cluster_version < cluster_version)
+        machine->era.cluster_version = cluster_version;
     struct codec c = {.in = *r};
     code_machine(&c, machine, kind, format, &loader->rows);
     return reader_done(&c.in) ? STATUS_OK : STATUS_INVALID;
@@ -251,7 +254,7 @@ enum status machine_load_end(struct machine_loader *loader)
     enum status end = loader->store != NULL ? store_load_end(loader->store) : STATUS_OK;
     enum status status = loader->status;
     bool premature = loader->store != NULL && store_compression_enabled(machine->store) &&
-                     machine->era.level < ERA_LEVEL_COMPRESSION;
+                     machine->era.cluster_version < CLUSTER_VERSION_COMPRESSION;
     if (status == STATUS_OK &&
         (end != STATUS_OK || !loader->begun || loader->rows > 0 || premature))
         status = STATUS_INVALID;

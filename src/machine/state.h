@@ -44,7 +44,7 @@ struct digest_ring {
 /* Format numbers of the machine's record in a snapshot. Format 1 has no configuration, so the
  * initial one applies. Format 2 has no cluster version, and its lessor has no configuration
  * number. */
-#define FORMAT_BEFORE_LEVELS 2u
+#define FORMAT_BEFORE_VERSIONS 2u
 
 #define DIGEST_POINTS 32u
 

@@ -21,7 +21,7 @@ static bool apply_to_copy(struct machine *copy, const struct machine *machine,
     bool notified = false;
     if (machine_take_users(copy, &machine->users) != STATUS_OK)
         return false;
-    copy->era.level = type->level;
+    copy->era.cluster_version = type->cluster_version;
     copy->clock = machine->clock;
     copy->incarnation = machine->incarnation;
     copy->wall_ms = machine->wall_ms;
@@ -46,7 +46,7 @@ struct trial trial_run(struct machine *machine, const struct command *command)
         result->refusal = type->foresee(machine, command);
     bool futile = result->refusal != REFUSAL_NONE;
     bool in_store = type->foresee != NULL && services[SERVICE_OF(command->kind)]->keyspace == 0;
-    if (!futile && !in_store && type->level > machine->era.level)
+    if (!futile && !in_store && type->cluster_version > machine->era.cluster_version)
         futile = apply_to_copy(copy, machine, command);
     result->revision = store_revision(machine->store);
     return (struct trial){futile, result, copy};

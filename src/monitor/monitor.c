@@ -75,7 +75,7 @@ static const struct sample *monitor_sample(const struct monitor *m, uint64_t bac
 
 static bool is_older(const struct replica_peer *peer)
 {
-    return peer->level != 0 && peer->level < REPORT_LEVEL;
+    return peer->cluster_version != 0 && peer->cluster_version < REPORT_CLUSTER_VERSION;
 }
 
 /* An older member speaks only when its engine has to: between followers, silence means nothing. */
@@ -541,7 +541,7 @@ void monitor_document(struct monitor *m, const struct monitor_question *question
     json_object_set_new(document, "cluster", id(m->status.cluster));
     json_object_set_new(document, "member", id(m->status.member));
     json_object_set_new(document, "version", string(SYNOD_VERSION));
-    uint16_t cluster_version = machine_era(replica_machine(m->config.replica))->level;
+    uint16_t cluster_version = machine_era(replica_machine(m->config.replica))->cluster_version;
     json_object_set_new(document, "cluster_version", number(cluster_version));
     json_object_set_new(document, "oldest_release", string(oldest_release(cluster_version)));
     json_object_set_new(document, "era", number(agreement.era));
@@ -586,7 +586,7 @@ static uint64_t gist(const struct monitor *m)
     sum = hash_fold(sum, m->own.installing * 4 + m->own.catching_up * 2 + m->own.diverged);
     for (uint32_t i = 0; i < m->status.peers_count; i++) {
         const struct replica_peer *peer = &m->status.peers[i];
-        sum = sum * 31 + peer->link.incoming_ns + peer->link.connects + peer->level +
+        sum = sum * 31 + peer->link.incoming_ns + peer->link.connects + peer->cluster_version +
               (m->own.peers[i].silent_ms < CUT_MS);
     }
     return sum;

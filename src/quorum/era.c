@@ -61,10 +61,10 @@ static void code_era(struct codec *c, struct era *era)
 {
     uint16_t format = FORMAT;
     if (codec_reads(c))
-        *era = (struct era){.level = 1};
+        *era = (struct era){.cluster_version = 1};
     code_u16(c, &format);
     if (format > 1) {
-        code_u16(c, &era->level);
+        code_u16(c, &era->cluster_version);
         code_bool(c, &era->direct_acks); /* the first of a byte of flags */
     }
     code_u32(c, &era->number);
@@ -93,8 +93,9 @@ void era_decode(struct reader *reader, struct era *ret_era)
 bool era_valid(const struct era *era)
 {
     const struct configuration *configuration = &era->configuration;
-    if (era->number == 0 || era->level == 0 || era->level > ERA_LEVEL_MAX ||
-        configuration->count == 0 || (era->direct_acks && era->level < ERA_LEVEL_DIRECT_ACKS))
+    if (era->number == 0 || era->cluster_version == 0 ||
+        era->cluster_version > CLUSTER_VERSION_MAX || configuration->count == 0 ||
+        (era->direct_acks && era->cluster_version < CLUSTER_VERSION_DIRECT_ACKS))
         return false;
     for (uint32_t i = 0; i < configuration->count; i++) {
         uint16_t before = i == 0 ? 0 : configuration->members[i - 1].node;

@@ -139,23 +139,23 @@ member_set configuration_all(const struct configuration *configuration);
 /* Members of different versions work together, so what is new may only be said when all know it. A
  * *level* stands for all commands, messages and parts of snapshots that came with one release. This
  * is the newest that this program knows. An era has the one that all of its members do: it begins
- * with 1 and rises when somebody wants more (command_level in machine/command.h,
+ * with 1 and rises when somebody wants more (command_cluster_version in machine/command.h,
  * replica/proposals/version.c).
  */
-#define ERA_LEVEL 8
+#define CLUSTER_VERSION_LATEST 8
 /* 2: users, more engines; 3: log clock, locks, streams; 5: Consul; 6: shards */
-#define ERA_LEVEL_FAST_COMPRESSION 8 /* LZ4, and compressed values in the log */
-#define ERA_LEVEL_COMPRESSION 7
-#define ERA_LEVEL_LEASE_CHECKPOINTS 4
-#define ERA_LEVEL_DIRECT_ACKS 3
-#define ERA_LEVEL_LARGE 3 /* entries beyond 4 MiB, transactions deeper than 8 */
+#define CLUSTER_VERSION_FAST_COMPRESSION 8 /* LZ4, and compressed values in the log */
+#define CLUSTER_VERSION_COMPRESSION 7
+#define CLUSTER_VERSION_LEASE_CHECKPOINTS 4
+#define CLUSTER_VERSION_DIRECT_ACKS 3
+#define CLUSTER_VERSION_LARGE_WRITES 3 /* entries beyond 4 MiB, transactions deeper than 8 */
 
 /* Nobody will ever know more: numbers made of a level have room. */
-#define ERA_LEVEL_MAX 60000u
+#define CLUSTER_VERSION_MAX 60000u
 
 struct era {
     uint32_t number; /* from 1 */
-    uint16_t level;
+    uint16_t cluster_version;
     uint64_t slot;   /* its log begins behind this one, */
     uint64_t round;  /* and its ballots above this: the highest that its proposer knew, or more */
     uint16_t engine; /* engine_ops.id */

@@ -411,7 +411,7 @@ uint64_t identity_link(const struct identity *identity)
 
 struct era identity_era(const struct identity *identity)
 {
-    struct era era = {.number = identity->era, .level = 1, .engine = identity->engine};
+    struct era era = {.number = identity->era, .cluster_version = 1, .engine = identity->engine};
     struct configuration *configuration = &era.configuration;
     configuration->count = identity->founders;
     for (uint32_t i = 0; i < identity->founders; i++) {

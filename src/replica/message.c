@@ -17,7 +17,7 @@ static void code_greeting(struct codec *c, struct message *m)
     code_u64(c, &m->round);
     code_u16(c, &m->node);
     code_u64(c, &m->slot);
-    code_u16(c, &m->level);
+    code_u16(c, &m->cluster_version);
     code_rest(c, &m->inner);
 }
 

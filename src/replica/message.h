@@ -57,7 +57,7 @@ struct message {
     uint64_t met_log; /* it said itself */
     uint64_t round;   /* the highest ballot that the sender promised */
     uint16_t node;
-    uint16_t level; /* the newest that the sender knows (quorum/quorum.h) */
+    uint16_t cluster_version; /* the newest that the sender knows (quorum/quorum.h) */
     struct bytes inner;
 };
 

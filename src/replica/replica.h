@@ -36,9 +36,9 @@ struct replica_observer {
 
 enum compression_mode {
     COMPRESSION_AUTO, /* a new cluster takes the newest compression that its members support */
-    COMPRESSION_ON,   /* an existing one also takes ERA_LEVEL_COMPRESSION */
+    COMPRESSION_ON,   /* an existing one also takes CLUSTER_VERSION_COMPRESSION */
     COMPRESSION_OFF,  /* this member compresses nothing, but reads what is compressed */
-    COMPRESSION_FAST, /* any cluster takes ERA_LEVEL_FAST_COMPRESSION */
+    COMPRESSION_FAST, /* any cluster takes CLUSTER_VERSION_FAST_COMPRESSION */
 };
 
 /* Everything that it points to must outlive the replica. */
@@ -82,7 +82,8 @@ struct replica_config {
     uint64_t log_keep_bytes; /* of log kept before a snapshot, for lagging peers; 0: default */
     uint64_t
         vacate_bytes; /* a state of this size is freed before a snapshot is loaded; 0: by quota */
-    uint16_t level;   /* the newest supported cluster version, for tests; 0: ERA_LEVEL */
+    uint16_t cluster_version;                /* the newest supported cluster version, for tests; 0:
+                                                CLUSTER_VERSION_LATEST */
     const struct replica_observer *observer; /* may be NULL */
     void *owner;
     /* The member cannot continue, for example because its disk failed. The process must exit. */

@@ -123,7 +123,8 @@ bool replica_close_moment(struct replica *replica, struct request *request, uint
 /* Completes with OK once every clock that is no more uncertain than this member's has passed `ms`.
  * Returns false, without using the request, if that is minutes away. */
 bool replica_commit_wait(struct replica *replica, struct request *request, uint64_t ms);
-/* The limit for the keys and values of one put or transaction, from ERA_LEVEL_LARGE on. */
+/* The limit for the keys and values of one put or transaction, from CLUSTER_VERSION_LARGE_WRITES
+ * on. */
 #define REPLICA_WRITE_BYTES_MAX (32u * 1024 * 1024)
 
 /* Transfers the leadership to the voter with this ID. Completes with OK once it leads; otherwise
@@ -160,8 +161,8 @@ bool replica_installing(const struct replica *replica);
 
 struct replica_peer {
     const struct replica_contact
-        *contact;   /* borrowed for this loop iteration; NULL: no report yet */
-    uint16_t level; /* its newest cluster version; 0: unknown */
+        *contact;             /* borrowed for this loop iteration; NULL: no report yet */
+    uint16_t cluster_version; /* its newest cluster version; 0: unknown */
     uint64_t id;
     uint16_t node;
     bool up;
@@ -183,7 +184,7 @@ struct histogram {
 
 void histogram_add(struct histogram *histogram, uint64_t first, uint64_t value);
 
-#define REPORT_LEVEL 3 /* older members neither send nor receive reports */
+#define REPORT_CLUSTER_VERSION 3 /* older members neither send nor receive reports */
 #define REPORT_SIZE_MAX 640
 
 /* What a peer's reports show. Unlike the engine's figures, it is known between any two members. */

@@ -23,7 +23,8 @@ static void restore(struct bytes bytes, bool unchecked)
     users_init(&users, fake_mem());
     (void)database_users(&database, &users, &error);
     users_release(&users);
-    struct machine *machine = machine_new(fake_mem(), &(struct era){.number = 1, .level = 1});
+    struct machine *machine =
+        machine_new(fake_mem(), &(struct era){.number = 1, .cluster_version = 1});
     (void)database_extras(&database, machine, &error);
     machine_free(machine);
     struct store *store = store_new(fake_mem());

@@ -51,7 +51,7 @@ static void fuzz_copy(struct machine *machine, struct mem *mem, const struct era
     machine_save_end(saver);
     struct machine *copy = machine_new(mem, era);
     /* A command may have raised the level above what this program knows. */
-    struct machine_loader *loader = machine_load(copy, machine_era(machine)->level);
+    struct machine_loader *loader = machine_load(copy, machine_era(machine)->cluster_version);
     ensure(machine_load_piece(loader, buffer_bytes(&buffer)) == STATUS_OK);
     ensure(machine_load_end(loader) == STATUS_OK);
     ensure(machine_digest(copy) == machine_digest(machine));
@@ -62,7 +62,7 @@ static void fuzz_copy(struct machine *machine, struct mem *mem, const struct era
 static void fuzz_load(struct mem *mem, const struct era *era, struct bytes input)
 {
     struct machine *machine = machine_new(mem, era);
-    struct machine_loader *loader = machine_load(machine, ERA_LEVEL);
+    struct machine_loader *loader = machine_load(machine, CLUSTER_VERSION_LATEST);
     enum status piece = machine_load_piece(loader, input);
     enum status end = machine_load_end(loader);
     ensure(piece == STATUS_OK || end != STATUS_OK);

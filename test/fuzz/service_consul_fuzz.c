@@ -109,7 +109,7 @@ static bool reload(struct rig *rig)
     machine_save_end(saver);
     machine_free(rig->machine);
     rig->machine = machine_new(&rig->mem, &rig->era);
-    struct machine_loader *loader = machine_load(rig->machine, ERA_LEVEL);
+    struct machine_loader *loader = machine_load(rig->machine, CLUSTER_VERSION_LATEST);
     bool loaded = machine_load_piece(loader, buffer_bytes(&rig->buffer)) == STATUS_OK;
     return machine_load_end(loader) == STATUS_OK && loaded;
 }

@@ -79,8 +79,8 @@ static void on_result(struct request *request, enum status status, const struct 
     c->call.place = NOWHERE;
     if (status != STATUS_OK)
         return;
-    bool tried =
-        machine_era(replica_machine(sim_replica(all->w->sim, place)))->level < CONSUL_LEVEL;
+    bool tried = machine_era(replica_machine(sim_replica(all->w->sim, place)))->cluster_version <
+                 CONSUL_CLUSTER_VERSION;
     all->w->counts.consul_answers++;
     consul_oracle_result(all->model, c->command, c->sent_slot, tried ? &c->trial : NULL, result);
     if (c->kind == COMMAND_CONSUL_SESSION_DESTROY || result->refusal == REFUSAL_CONSUL_NO_SESSION) {
@@ -113,7 +113,7 @@ static bool next_command(struct consul_client *c, struct consul_request *r,
         session->destroy_ns = session->destroy_ns != 0 ? session->destroy_ns : now;
         *ret_command = consul_draw_session(r, COMMAND_CONSUL_SESSION_DESTROY);
     } else if (all->commands < COMMANDS_MAX) {
-        all->commands += all->w->truth->level >= CONSUL_LEVEL;
+        all->commands += all->w->truth->cluster_version >= CONSUL_CLUSTER_VERSION;
         *ret_command = consul_draw_command(r);
     } else {
         return false;

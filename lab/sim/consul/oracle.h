@@ -24,7 +24,8 @@ struct consul_query {
 /* A member has applied a slot, or has `installed` a snapshot. */
 void consul_oracle_state(struct oracle *oracle, const struct machine *machine, bool installed);
 /* The answer to a command with this hash, which was sent after the slot `sent_slot`.
- * `trial`: from consul_model_try if the member answered below CONSUL_LEVEL; otherwise NULL. */
+ * `trial`: from consul_model_try if the member answered below CONSUL_CLUSTER_VERSION; otherwise
+ * NULL. */
 void consul_oracle_result(struct consul_model *m, uint64_t command, uint64_t sent_slot,
                           const uint64_t *trial, const struct result *result);
 

@@ -156,7 +156,8 @@ static void submit(struct call *call)
     if (!passes(call, scope_fence(call, true)) ||
         !passes(call, fence_command(machine, &command, &call->move->scratch)))
         return;
-    call->scope_logged = call->scoped && machine_era(machine)->level >= FENCE_LEVEL;
+    call->scope_logged =
+        call->scoped && machine_era(machine)->cluster_version >= FENCE_CLUSTER_VERSION;
     if (call->scope_logged)
         command.scope = call->move->prefix;
     request_init(&call->request, on_applied);

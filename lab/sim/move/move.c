@@ -112,8 +112,10 @@ void move_start(struct sim *source, struct sim *target)
         store_use_compressor(machine_store(move->machines[side]),
                              &(struct store_compressor){.algorithm = sim_compressor(0)});
         list_init(&move->waiting[side]);
-        restore_keep(move, side,
-                     machine_new(move->mem, &(struct era){.number = 1, .level = FENCE_LEVEL}));
+        restore_keep(
+            move, side,
+            machine_new(move->mem,
+                        &(struct era){.number = 1, .cluster_version = FENCE_CLUSTER_VERSION}));
     }
     clients_start(move);
     watchers_start(move);

@@ -151,7 +151,8 @@ static bool transfer(struct move *move, struct machine_saver *saver, struct mach
 /* A cluster that is restored from a backup must refuse what the original refused. */
 void judge_backup(struct move *move, enum side side)
 {
-    struct machine *restored = machine_new(move->mem, &(struct era){.number = 1, .level = 1});
+    struct machine *restored =
+        machine_new(move->mem, &(struct era){.number = 1, .cluster_version = 1});
     struct machine_saver *saver = machine_save_extras(move->machines[side], &(uint64_t){0});
     bool loaded = saver == NULL || transfer(move, saver, machine_load_extras(restored));
     bool serves = fence_scope(restored, move->prefix, true) == REFUSAL_NONE;
@@ -171,7 +172,8 @@ void judge_snapshot(struct move *move, enum side side)
     struct machine *loaded = machine_new(move->mem, machine_era(machine));
     store_use_compressor(machine_store(loaded),
                          &(struct store_compressor){.algorithm = sim_compressor(0)});
-    demand(move, transfer(move, machine_save(machine), machine_load(loaded, ERA_LEVEL)), "boot",
-           "the %s cannot load its own snapshot", side_names[side]);
+    demand(move,
+           transfer(move, machine_save(machine), machine_load(loaded, CLUSTER_VERSION_LATEST)),
+           "boot", "the %s cannot load its own snapshot", side_names[side]);
     machine_free(loaded);
 }

@@ -54,7 +54,7 @@ static void on_done(struct request *request, enum status status, const struct re
         return;
     ensure(result != NULL);
     /* Below that version, the model skips the command, and the answer comes from a trial. */
-    if (machine_era(machine)->level < CLOCK_LEVEL)
+    if (machine_era(machine)->cluster_version < CLOCK_CLUSTER_VERSION)
         demand(o,
                refusal != REFUSAL_NONE ||
                    STREAM_RESULT(result)->ids_count + STREAM_RESULT(result)->count == 0,

@@ -78,7 +78,8 @@ void tree_oracle_back_up(struct tree_oracle *o, struct machine *machine)
 
 static void restore(struct tree_oracle *o)
 {
-    struct machine *machine = machine_new(o->w->mem, &(struct era){.number = 1, .level = 1});
+    struct machine *machine =
+        machine_new(o->w->mem, &(struct era){.number = 1, .cluster_version = 1});
     struct machine_loader *loader = machine_load_extras(machine);
     enum status status = machine_load_piece(loader, buffer_bytes(&o->backup));
     bool whole = machine_load_end(loader) == STATUS_OK && status == STATUS_OK;

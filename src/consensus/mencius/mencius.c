@@ -348,7 +348,7 @@ static uint64_t mencius_fingerprint(const void *engine)
 const struct engine_ops engine_mencius = {
     .name = "mencius",
     .id = 4,
-    .level = 2,
+    .cluster_version = 2,
     .owner = mencius_owner,
     .size = mencius_size,
     .init = mencius_init,

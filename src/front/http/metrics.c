@@ -76,9 +76,10 @@ static void write_members(const struct replica_status *status, struct machine *m
         "Configuration number; increases with each change of members, quorums or algorithm.",
         era->number);
     metric_gauge(out, "synod_cluster_version",
-                 "The cluster version; rises with the first use of a new feature.", era->level);
+                 "The cluster version; rises with the first use of a new feature.",
+                 era->cluster_version);
     metric_info(out, "synod_oldest_release", "The oldest release that can run in this cluster.",
-                "release", oldest_release(era->level));
+                "release", oldest_release(era->cluster_version));
     metric_head(out, METRIC_GAUGE, "synod_members", "Members of the cluster.");
     metric_sample(out, "synod_members", "role=\"voter\"", voters);
     metric_sample(out, "synod_members", "role=\"learner\"", members->count - voters);

@@ -513,8 +513,9 @@ void call_submit(struct call *call, const struct command *command, call_applied_
     struct command scoped;
     call->written = true;
     /* A proxy alone must not raise the cluster version, which would rule out a rollback. */
-    call->scope_logged = call->stream.scope.size > 0 &&
-                         machine_era(front_machine(call->front))->level >= FENCE_LEVEL;
+    call->scope_logged =
+        call->stream.scope.size > 0 &&
+        machine_era(front_machine(call->front))->cluster_version >= FENCE_CLUSTER_VERSION;
     if (call->scope_logged) {
         scoped = *command;
         scoped.scope = buffer_bytes(&call->stream.scope);

@@ -117,8 +117,9 @@ enum status machine_take_users(struct machine *machine, const struct users *user
     code_users(&c, &machine->users);
     bool done = reader_done(&c.in);
     buffer_release(&whole);
-    if (machine->era.level < USERS_LEVEL) /* otherwise a snapshot would omit them */
-        machine->era.level = USERS_LEVEL;
+    if (machine->era.cluster_version <
+        USERS_CLUSTER_VERSION) /* otherwise a snapshot would omit them */
+        machine->era.cluster_version = USERS_CLUSTER_VERSION;
     machine->digest = hash_fold(machine->digest, digest);
     return done ? STATUS_OK : STATUS_INVALID;
 }

@@ -81,7 +81,7 @@ struct users {
 };
 
 #define USERS_REVISION_FIRST 1u
-#define USERS_LEVEL 2 /* the cluster version that introduced users (quorum/quorum.h) */
+#define USERS_CLUSTER_VERSION 2 /* the cluster version that introduced users (quorum/quorum.h) */
 /* Users and roles are saved in one record. Beyond this size, additions are refused. */
 #define USERS_BYTES_MAX (16u * 1024 * 1024)
 

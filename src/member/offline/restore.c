@@ -108,7 +108,7 @@ static bool write_member(struct writing *writing, struct machine *machine,
 bool restore_try(const struct database *database, struct text *error, struct restored *ret_found)
 {
     static const struct database_change none = {.bump = 0};
-    static const struct era any = {.number = 1, .level = 1};
+    static const struct era any = {.number = 1, .cluster_version = 1};
     struct machine *machine = machine_of(database, &none, &any, error, ret_found);
     if (machine == NULL)
         return false;
@@ -125,9 +125,9 @@ static uint64_t generation_of(const struct database *database, const struct data
         hash_bytes((uint64_t)change->bump, bytes_of(database->sum, DATABASE_SUM_SIZE));
     generation = hash_fold(generation, change->mark_compacted);
     if (store_has_lease_checkpoints(store))
-        generation = hash_fold(generation, ERA_LEVEL_LEASE_CHECKPOINTS);
+        generation = hash_fold(generation, CLUSTER_VERSION_LEASE_CHECKPOINTS);
     if (store_compression_enabled(store))
-        generation = hash_fold(generation, ERA_LEVEL_COMPRESSION);
+        generation = hash_fold(generation, CLUSTER_VERSION_COMPRESSION);
     return generation | 1;
 }
 

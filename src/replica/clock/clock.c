@@ -155,7 +155,8 @@ static void submit_tick(struct replica *r, struct request *request)
  * Once a later timestamp is in the log, such a batch gets that one. */
 bool replica_close_moment(struct replica *r, struct request *request, uint64_t ms)
 {
-    if (ms < moments_closed(r->machine) && machine_era(r->machine)->level >= CLOCK_LEVEL) {
+    if (ms < moments_closed(r->machine) &&
+        machine_era(r->machine)->cluster_version >= CLOCK_CLUSTER_VERSION) {
         request_finish(request, replica_serving(r), &(struct result){0});
         return true;
     }

@@ -21,7 +21,7 @@ static void adopt(struct replica *r)
 static const struct engine_ops *engine_of(const struct replica *r, const struct era *era)
 {
     const struct engine_ops *given = r->config.engine;
-    if (era->level > r->config.level)
+    if (era->cluster_version > r->config.cluster_version)
         return NULL;
     return given != NULL && given->id == era->engine ? given : engine_by_id(era->engine);
 }

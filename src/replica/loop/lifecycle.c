@@ -171,10 +171,11 @@ static enum status open_once(const struct replica_config *config, struct text *e
     r->self = config->identity->self;
     if (config->observer != NULL)
         r->observer = *config->observer;
-    if (config->level == 0)
-        r->config.level = ERA_LEVEL;
+    if (config->cluster_version == 0)
+        r->config.cluster_version = CLUSTER_VERSION_LATEST;
     if (config->compressor == NULL) /* it could not read what later versions store */
-        r->config.level = (uint16_t)min_u64(r->config.level, ERA_LEVEL_COMPRESSION - 1);
+        r->config.cluster_version =
+            (uint16_t)min_u64(r->config.cluster_version, CLUSTER_VERSION_COMPRESSION - 1);
     if (config->record_bytes == 0)
         r->config.record_bytes = ENTRY_BYTES_MAX + ENTRY_RECORD_OVERHEAD;
     r->world = config->world;

@@ -37,7 +37,7 @@ void replica_report(struct replica *r, struct bytes report)
                                   .inner = report};
         if (contact->node == node)
             message.echo = contact->stamp + (message.id - contact->known.report_ns);
-        if (node != r->self && metadata_of(r, node).level >= REPORT_LEVEL)
+        if (node != r->self && metadata_of(r, node).cluster_version >= REPORT_CLUSTER_VERSION)
             replica_send(r, node, &message, NULL);
     }
 }
@@ -92,7 +92,7 @@ static void status_peers(const struct replica *r, const struct engine_status *en
             .id = members_id(r, peer->node),
             .node = peer->node,
             .contact = contact_with(r, peer->node),
-            .level = metadata_of(r, peer->node).level,
+            .cluster_version = metadata_of(r, peer->node).cluster_version,
             .up = peer->up,
             .slot = peer->delivered_upto,
             .slow_ns = health_delay(r, peer->node),

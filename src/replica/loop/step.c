@@ -316,7 +316,7 @@ void configuration_switch(struct replica *r, bool delivered)
                         "cluster version: use a newer one");
         return;
     }
-    uint16_t version_before = r->era.level;
+    uint16_t version_before = r->era.cluster_version;
     r->previous = r->era.configuration;
     host_free_engine(r);
     host_create_engine(r);
@@ -334,7 +334,7 @@ void configuration_switch(struct replica *r, bool delivered)
         ",\"era\":%u,\"engine\":\"%s\",\"voters\":%d,\"member-count\":%u,\"cluster-version\":%u",
         r->era.number, r->ops->name,
         __builtin_popcountll(configuration_voters(&r->era.configuration)),
-        r->era.configuration.count, (unsigned)r->era.level);
+        r->era.configuration.count, (unsigned)r->era.cluster_version);
     version_on_reconfigured(r, version_before);
     r->role = ROLE_FOLLOWER;
     r->leader = NODE_NONE;

@@ -24,7 +24,8 @@ void change_init(struct replica *r)
 static bool caught_up(const struct replica *r, uint16_t node)
 {
     struct peer_record met = metadata_of(r, node);
-    return peer_keeps_up(r, node) && met.start != 0 && met.level >= machine_era(r->machine)->level;
+    return peer_keeps_up(r, node) && met.start != 0 &&
+           met.cluster_version >= machine_era(r->machine)->cluster_version;
 }
 
 /* Would the healthy members, without those in `but`, be a quorum of `next`? */
@@ -131,7 +132,7 @@ static enum refusal draft_remove(const struct replica *r, struct era *next, uint
 /* Releases that know only cluster version 3 drop a member with a long URL from their peers, and
  * then tell it that it was removed. They also misread the zone of an IPv6 address. The version
  * itself need not rise. */
-#define LEVEL_OF_NEW_URLS 4
+#define NEW_URLS_CLUSTER_VERSION 4
 
 static bool has_zone(struct bytes url)
 {
@@ -150,7 +151,7 @@ static bool all_can_dial(struct replica *r, const struct member_change *change)
         else if (has_zone(change->peer_urls[i]))
             text_add(&why, "refused a peer URL with an IPv6 zone: ");
     }
-    if (why.size == 0 || version_supported(r, LEVEL_OF_NEW_URLS, &why))
+    if (why.size == 0 || version_supported(r, NEW_URLS_CLUSTER_VERSION, &why))
         return true;
     replica_log(r, LOG_WARN, line);
     return false;
@@ -294,8 +295,8 @@ static bool choose_acks(const struct replica *r, enum acks acks, const struct en
         return text_fail(why, " with another read mode");
     }
     /* An older member must be able to read the configuration that tells it to stop. */
-    if (next->direct_acks && next->level < ERA_LEVEL_DIRECT_ACKS) {
-        next->level = ERA_LEVEL_DIRECT_ACKS;
+    if (next->direct_acks && next->cluster_version < CLUSTER_VERSION_DIRECT_ACKS) {
+        next->cluster_version = CLUSTER_VERSION_DIRECT_ACKS;
         next->direct_acks = false;
     }
     return true;
@@ -312,9 +313,9 @@ static bool choose(const struct replica *r, const struct replica_change *change,
         return text_fail(why, "there is no consensus engine of that name in this version");
     if (!choose_acks(r, change->acks, engine, next, why))
         return false;
-    if (engine->id != next->engine && engine->level > next->level)
-        next->level = engine->level;
-    if (!version_supported(r, next->level, why))
+    if (engine->id != next->engine && engine->cluster_version > next->cluster_version)
+        next->cluster_version = engine->cluster_version;
+    if (!version_supported(r, next->cluster_version, why))
         return false;
     next->engine = engine->id;
     if (change->member != 0) {

@@ -26,20 +26,21 @@ const char version_too_old[] =
     "this version of synod does not support the cluster version: use a newer one";
 
 /* A learner that has not reported yet does not count. If it turns out to be too old, it exits. */
-static bool knows(const struct replica *r, uint32_t index, uint16_t level)
+static bool knows(const struct replica *r, uint32_t index, uint16_t cluster_version)
 {
     bool votes = configuration_voters(&r->era.configuration) >> index & 1;
     uint16_t node = r->era.configuration.members[index].node;
-    uint16_t told = node == r->self ? r->config.level : metadata_of(r, node).level;
-    return told >= level || (told == 0 && !votes);
+    uint16_t told =
+        node == r->self ? r->config.cluster_version : metadata_of(r, node).cluster_version;
+    return told >= cluster_version || (told == 0 && !votes);
 }
 
-bool version_supported(const struct replica *r, uint16_t level, struct text *why)
+bool version_supported(const struct replica *r, uint16_t cluster_version, struct text *why)
 {
     member_set older = 0;
     for (uint32_t i = 0; i < r->era.configuration.count; i++)
-        older |= (member_set)!knows(r, i, level) << i;
-    if (older == 0 || level <= machine_era(r->machine)->level)
+        older |= (member_set)!knows(r, i, cluster_version) << i;
+    if (older == 0 || cluster_version <= machine_era(r->machine)->cluster_version)
         return true;
     text_add(why, "the cluster has members of an older version: upgrade ");
     members_names(r, older, why);
@@ -62,13 +63,13 @@ static bool will_be_told(const struct replica *r)
     return false;
 }
 
-enum status replica_raise_level(struct replica *r, uint16_t level)
+enum status replica_raise_version(struct replica *r, uint16_t cluster_version)
 {
     char line[512];
     struct text why = text_of(line, sizeof line);
-    if (level <= machine_era(r->machine)->level)
+    if (cluster_version <= machine_era(r->machine)->cluster_version)
         return STATUS_OK;
-    if (!version_supported(r, level, &why)) {
+    if (!version_supported(r, cluster_version, &why)) {
         if (will_be_told(r))
             return STATUS_BUSY;
         complain(r, line);
@@ -76,40 +77,43 @@ enum status replica_raise_level(struct replica *r, uint16_t level)
     }
     /* A reconfiguration fails if another came first, so no unchecked member can gain a vote. */
     struct era next = *machine_era(r->machine);
-    next.level = level;
+    next.cluster_version = cluster_version;
     reconfigure_propose(r, &next);
     return STATUS_OK;
 }
 
-bool replica_born_with(const struct replica *r, uint16_t level)
+bool replica_born_with(const struct replica *r, uint16_t cluster_version)
 {
-    return voter_bootstrapped(r) && (r->version->lowest == 0 || r->version->lowest >= level);
+    return voter_bootstrapped(r) &&
+           (r->version->lowest == 0 || r->version->lowest >= cluster_version);
 }
 
 static void note_lowest(struct replica *r)
 {
     for (uint32_t i = 0; i < r->era.configuration.count; i++) {
-        uint16_t told = metadata_of(r, r->era.configuration.members[i].node).level;
+        uint16_t told = metadata_of(r, r->era.configuration.members[i].node).cluster_version;
         if (told != 0 && (r->version->lowest == 0 || told < r->version->lowest))
             r->version->lowest = told;
     }
 }
 
 /* The version that this member wants for compression; 0 if the cluster has it already. */
-static uint16_t compression_level(struct replica *r)
+static uint16_t compression_version(struct replica *r)
 {
     enum compression_mode mode = r->config.compression;
-    uint16_t current = machine_era(r->machine)->level;
-    uint16_t requested = mode == COMPRESSION_FAST ? ERA_LEVEL_FAST_COMPRESSION
-                         : mode == COMPRESSION_ON ? ERA_LEVEL_COMPRESSION
+    uint16_t current = machine_era(r->machine)->cluster_version;
+    uint16_t requested = mode == COMPRESSION_FAST ? CLUSTER_VERSION_FAST_COMPRESSION
+                         : mode == COMPRESSION_ON ? CLUSTER_VERSION_COMPRESSION
                                                   : 0;
     if (mode == COMPRESSION_OFF)
         return 0;
     note_lowest(r);
-    for (uint16_t level = (uint16_t)min_u64(r->config.level, ERA_LEVEL_FAST_COMPRESSION);
-         level >= ERA_LEVEL_COMPRESSION && level > current; level--) {
-        if (level <= requested || replica_born_with(r, level))
-            return level;
+    for (uint16_t cluster_version =
+             (uint16_t)min_u64(r->config.cluster_version, CLUSTER_VERSION_FAST_COMPRESSION);
+         cluster_version >= CLUSTER_VERSION_COMPRESSION && cluster_version > current;
+         cluster_version--) {
+        if (cluster_version <= requested || replica_born_with(r, cluster_version))
+            return cluster_version;
     }
     return 0;
 }
@@ -118,23 +122,23 @@ bool version_awaits_compression(struct replica *r)
 {
     char line[512];
     struct text why = text_of(line, sizeof line);
-    uint16_t level = compression_level(r);
-    return level != 0 && version_supported(r, level, &why);
+    uint16_t cluster_version = compression_version(r);
+    return cluster_version != 0 && version_supported(r, cluster_version, &why);
 }
 
 bool version_raise_for_compression(struct replica *r)
 {
     char line[512];
     struct text why = text_of(line, sizeof line);
-    uint16_t level = compression_level(r);
-    if (level == 0)
+    uint16_t cluster_version = compression_version(r);
+    if (cluster_version == 0)
         return false;
-    text_add(&why, machine_era(r->machine)->level < ERA_LEVEL_COMPRESSION
+    text_add(&why, machine_era(r->machine)->cluster_version < CLUSTER_VERSION_COMPRESSION
                        ? "value compression stays off, because "
                        : "value compression cannot switch to LZ4, because ");
-    if (version_supported(r, level, &why))
+    if (version_supported(r, cluster_version, &why))
         return time_for(&r->version->raise_ns, replica_now(r), r->request_timeout_ns) &&
-               replica_raise_level(r, level) == STATUS_OK;
+               replica_raise_version(r, cluster_version) == STATUS_OK;
     if (r->config.compression != COMPRESSION_AUTO && !will_be_told(r))
         complain(r, line);
     return false;
@@ -153,31 +157,34 @@ static const char *const features[] = {
     [6] = "sharding or a live import",  [7] = "value compression",
     [8] = "value compression with LZ4",
 };
-_Static_assert(COUNT_OF(features) == ERA_LEVEL + 1, "name the feature of the new cluster version");
+_Static_assert(COUNT_OF(features) == CLUSTER_VERSION_LATEST + 1,
+               "name the feature of the new cluster version");
 
 void version_on_reconfigured(struct replica *r, uint16_t before)
 {
-    uint16_t level = r->era.level;
+    uint16_t cluster_version = r->era.cluster_version;
     r->version->raise_ns = 0; /* a raise that was in flight is decided */
-    if (level <= before || level > ERA_LEVEL)
+    if (cluster_version <= before || cluster_version > CLUSTER_VERSION_LATEST)
         return; /* version_exceeded reports a version that this release does not know */
     char line[320];
     struct text text = text_of(line, sizeof line);
     text_print(&text,
                "the cluster version has risen from %u to %u, for %s: releases before %s cannot run "
                "in this cluster",
-               (unsigned)before, (unsigned)level, features[level], oldest_release(level));
+               (unsigned)before, (unsigned)cluster_version, features[cluster_version],
+               oldest_release(cluster_version));
     /* A new cluster takes compression while it starts, and has no release to go back to. */
-    bool initial = (!r->ready_told || replica_born_with(r, level)) &&
-                   r->config.compression == COMPRESSION_AUTO && level >= ERA_LEVEL_COMPRESSION;
+    bool initial = (!r->ready_told || replica_born_with(r, cluster_version)) &&
+                   r->config.compression == COMPRESSION_AUTO &&
+                   cluster_version >= CLUSTER_VERSION_COMPRESSION;
     replica_log_with(r, initial ? LOG_INFO : LOG_WARN, line,
-                     ",\"cluster-version\":%u,\"oldest-release\":\"%s\"", (unsigned)level,
-                     oldest_release(level));
+                     ",\"cluster-version\":%u,\"oldest-release\":\"%s\"", (unsigned)cluster_version,
+                     oldest_release(cluster_version));
 }
 
 bool version_exceeded(struct replica *r)
 {
-    if (machine_era(r->machine)->level <= r->config.level)
+    if (machine_era(r->machine)->cluster_version <= r->config.cluster_version)
         return false;
     replica_fail(r, version_too_old);
     return true;

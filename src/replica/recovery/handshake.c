@@ -70,12 +70,12 @@ static void send_handshake(struct replica *r, uint32_t index, bool ask)
                         .met_log = metadata->met[index].log,
                         .round = engine.ballot.round,
                         .node = engine.ballot.node,
-                        .level = r->config.level,
+                        .cluster_version = r->config.cluster_version,
                         .slot = engine.next_slot > 0 ? engine.next_slot - 1 : 0,
                         .inner = handshake_charter(r, disks)};
     if (r->diverged) /* what it remembers belongs to a history that has ended */
         m = (struct message){MESSAGE_GREET, .voter_status = VOTER_LOST, .disk = m.disk,
-                             .level = m.level, .inner = m.inner};
+                             .cluster_version = m.cluster_version, .inner = m.inner};
     struct blob *summary = history_summary(r, index);
     replica_send(r, r->era.configuration.members[index].node, &m, summary);
     blob_drop(summary);
@@ -205,9 +205,9 @@ bool handshake_record_peer(struct replica *r, int index, const struct message *m
         met->start = m->start;
     bool votes = m->start == met->start && met->voted != m->start &&
                  (m->voter_status == VOTER_INTACT || m->recall);
-    bool upgraded = m->start == met->start && met->level != m->level;
+    bool upgraded = m->start == met->start && met->cluster_version != m->cluster_version;
     if (upgraded)
-        met->level = m->level;
+        met->cluster_version = m->cluster_version;
     if (votes) {
         met->voted = m->start;
         met->log = m->log;

@@ -118,7 +118,7 @@ void metadata_holds(struct replica *r, int index, const struct incarnation *inca
 
 /* A list by node, of peer records or of versions. Entries of nodes outside the configuration are
  * dropped. */
-static void code_peers(struct codec *c, struct replica *r, bool levels)
+static void code_peers(struct codec *c, struct replica *r, bool with_versions)
 {
     unsigned count = r->era.configuration.count;
     code_byte(c, &count, MEMBERS_MAX);
@@ -128,8 +128,8 @@ static void code_peers(struct codec *c, struct replica *r, bool levels)
         int index = members_index(r, node);
         int founder = identity_founder(r->config.identity, node);
         struct peer_record *met = index >= 0 ? &r->metadata->met[index] : &(struct peer_record){0};
-        if (levels) {
-            code_u16(c, &met->level);
+        if (with_versions) {
+            code_u16(c, &met->cluster_version);
             continue;
         }
         code_u64(c, founder >= 0 ? &r->metadata->disks[founder] : &(uint64_t){0});

@@ -15,7 +15,7 @@ struct peer_record {
     uint64_t log;   /* how far its log was durable in that incarnation, by its own report */
     uint64_t holds; /* this member's last voting incarnation according to the peer; 0: unknown */
     uint64_t lsn;   /* of the record that holds all this; 0: it was read at startup */
-    uint16_t level; /* the newest cluster version that it supports; 0: unknown */
+    uint16_t cluster_version; /* the newest cluster version that it supports; 0: unknown */
 };
 
 void metadata_init(struct replica *r);

@@ -70,12 +70,12 @@ void compression_attach(struct replica *r, struct store *store)
 bool compression_active(const struct replica *r)
 {
     return r->config.compression != COMPRESSION_OFF &&
-           machine_era(r->machine)->level >= ERA_LEVEL_COMPRESSION;
+           machine_era(r->machine)->cluster_version >= CLUSTER_VERSION_COMPRESSION;
 }
 
 struct compressor *compression_for_log(const struct replica *r)
 {
-    bool allowed = machine_era(r->machine)->level >= ERA_LEVEL_FAST_COMPRESSION;
+    bool allowed = machine_era(r->machine)->cluster_version >= CLUSTER_VERSION_FAST_COMPRESSION;
     return allowed && compression_active(r) ? r->config.compressor : NULL;
 }
 

@@ -57,7 +57,7 @@ void snapshots_load_begin(void *owner, uint64_t slot)
      * they are read or saved again, so a restart need not wait for that. */
     if (!load->replica->booting)
         store_distrust_snapshot(machine_store(load->machine));
-    load->loader = machine_load(load->machine, load->replica->config.level);
+    load->loader = machine_load(load->machine, load->replica->config.cluster_version);
 }
 
 enum status snapshots_load_piece(void *owner, struct bytes piece)

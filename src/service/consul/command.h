@@ -7,7 +7,7 @@
 
 #define SERVICE_CONSUL 8u
 #define KEYSPACE_CONSUL 3u
-#define CONSUL_LEVEL 5
+#define CONSUL_CLUSTER_VERSION 5
 
 /* Each comment names the fields of struct consul_command that the command uses. */
 #define COMMAND_CONSUL_KV COMMAND_KIND(SERVICE_CONSUL, 1) /* ops, atomically */

@@ -256,8 +256,8 @@ static uint64_t visits_held(struct machine *machine, const struct command *comma
 }
 
 #define COMMON                                                                                     \
-    .level = CONSUL_LEVEL, .code = consul_code_command, .check = consul_check_command,             \
-    .apply = apply
+    .cluster_version = CONSUL_CLUSTER_VERSION, .code = consul_code_command,                        \
+    .check = consul_check_command, .apply = apply
 #define CLIENT COMMON, .data = true, .authorize = consul_authorize_command
 #define SESSION CLIENT, .timed = true, .describe = describe_session
 #define CATALOG CLIENT, .timed = true, .describe = describe_catalog
@@ -282,7 +282,7 @@ const struct service consul_service = {
     .types = types,
     .types_count = COUNT_OF(types),
     .keyspace = KEYSPACE_CONSUL,
-    .keyspace_level = CONSUL_LEVEL,
+    .keyspace_version = CONSUL_CLUSTER_VERSION,
     .cache_size = sizeof(struct consul_cache),
     .loaded = loaded,
     .recovery_command = recovery_command,

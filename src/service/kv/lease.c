@@ -152,13 +152,13 @@ static enum refusal apply_checkpoint(struct machine *machine, const struct comma
 
 void leases_adopt_checkpoints(struct machine *machine)
 {
-    if (machine->era.level < ERA_LEVEL_LEASE_CHECKPOINTS &&
+    if (machine->era.cluster_version < CLUSTER_VERSION_LEASE_CHECKPOINTS &&
         store_has_lease_checkpoints(machine->store))
-        machine->era.level = ERA_LEVEL_LEASE_CHECKPOINTS;
+        machine->era.cluster_version = CLUSTER_VERSION_LEASE_CHECKPOINTS;
 }
 
 static const struct command_type types[] = {
-    [INDEX_OF(COMMAND_LEASE_GRANT)] = {.level = 1,
+    [INDEX_OF(COMMAND_LEASE_GRANT)] = {.cluster_version = 1,
                                        .data = true,
                                        .code = code_lease,
                                        .check = check_grant,
@@ -167,7 +167,7 @@ static const struct command_type types[] = {
                                        .cost = cost_grant,
                                        .apply = apply_lease,
                                        .describe = describe},
-    [INDEX_OF(COMMAND_LEASE_REVOKE)] = {.level = 1,
+    [INDEX_OF(COMMAND_LEASE_REVOKE)] = {.cluster_version = 1,
                                         .data = true,
                                         .code = code_lease,
                                         .authorize = authorize_revoke,
@@ -175,11 +175,11 @@ static const struct command_type types[] = {
                                         .footprint = footprint,
                                         .apply = apply_lease,
                                         .describe = describe},
-    [INDEX_OF(COMMAND_LEASE_EXPIRE)] = {.level = 1,
+    [INDEX_OF(COMMAND_LEASE_EXPIRE)] = {.cluster_version = 1,
                                         .code = code_expire,
                                         .visits = visits,
                                         .apply = apply_expire},
-    [INDEX_OF(COMMAND_LEASE_CHECKPOINT)] = {.level = ERA_LEVEL_LEASE_CHECKPOINTS,
+    [INDEX_OF(COMMAND_LEASE_CHECKPOINT)] = {.cluster_version = CLUSTER_VERSION_LEASE_CHECKPOINTS,
                                             .code = code_checkpoint,
                                             .apply = apply_checkpoint},
 };

@@ -232,7 +232,7 @@ static void describe_copy(struct text *fields, const struct command *command)
 }
 
 #define OPERATION                                                                                  \
-    .level = 1, .data = true, .code = code_operation, .operation = itself,                         \
+    .cluster_version = 1, .data = true, .code = code_operation, .operation = itself,               \
     .authorize = authorize_operation, .returns_operation = true
 
 static const struct command_type types[] = {
@@ -242,12 +242,12 @@ static const struct command_type types[] = {
     [INDEX_OF(COMMAND_TXN)] = {OPERATION, .apply = apply_operation, .foresee = foresee_txn,
                                .describe = describe_txn},
     [INDEX_OF(COMMAND_RANGE)] = {OPERATION},
-    [INDEX_OF(COMMAND_COMPACT)] = {.level = 1,
+    [INDEX_OF(COMMAND_COMPACT)] = {.cluster_version = 1,
                                    .code = code_compact,
                                    .footprint = footprint_history,
                                    .apply = apply_compact,
                                    .describe = describe_compact},
-    [INDEX_OF(COMMAND_COPY)] = {.level = 3,
+    [INDEX_OF(COMMAND_COPY)] = {.cluster_version = 3,
                                 .code = code_copy,
                                 .check = check_copy,
                                 .footprint = footprint_history,

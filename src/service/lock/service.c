@@ -4,7 +4,7 @@
 #include "service/lock/command.h"
 #include "service/lock/keys.h"
 
-#define LEVEL 3
+#define LOCK_CLUSTER_VERSION 3
 #define KEY_COST 320u /* beside the name, the party and the value */
 
 /* As the transaction that a recipe would send: it puts its key, and reads the others. */
@@ -289,7 +289,7 @@ static struct footprint footprint(const struct command *command, struct arena *a
 }
 
 static const struct command_type types[] = {
-    [INDEX_OF(COMMAND_LOCK)] = {.level = LEVEL,
+    [INDEX_OF(COMMAND_LOCK)] = {.cluster_version = LOCK_CLUSTER_VERSION,
                                 .data = true,
                                 .code = code_lock,
                                 .check = check_lock,
@@ -299,7 +299,7 @@ static const struct command_type types[] = {
                                 .apply = apply_lock,
                                 .foresee = foresee_lock,
                                 .describe = describe_lock},
-    [INDEX_OF(COMMAND_ARRIVE)] = {.level = LEVEL,
+    [INDEX_OF(COMMAND_ARRIVE)] = {.cluster_version = LOCK_CLUSTER_VERSION,
                                   .data = true,
                                   .code = code_arrive,
                                   .check = check_arrive,
@@ -309,7 +309,7 @@ static const struct command_type types[] = {
                                   .apply = apply_arrive,
                                   .foresee = foresee_arrive,
                                   .describe = describe_arrive},
-    [INDEX_OF(COMMAND_WITHDRAW)] = {.level = LEVEL,
+    [INDEX_OF(COMMAND_WITHDRAW)] = {.cluster_version = LOCK_CLUSTER_VERSION,
                                     .data = true,
                                     .code = code_withdraw,
                                     .footprint = footprint,

@@ -63,7 +63,8 @@ static void describe(struct text *fields, const struct command *command)
         describe_text(fields, "endpoints", shard->endpoints);
 }
 
-#define SHARD .level = FENCE_LEVEL, .code = code, .check = check, .describe = describe
+#define SHARD                                                                                      \
+    .cluster_version = FENCE_CLUSTER_VERSION, .code = code, .check = check, .describe = describe
 
 /* The source's commands have no cost, because a split is a way out of a full quota. */
 static const struct command_type types[] = {
@@ -87,7 +88,7 @@ static const struct command_type types[] = {
 const struct service shard_service = {.types = types,
                                       .types_count = COUNT_OF(types),
                                       .keyspace = KEYSPACE_SHARD,
-                                      .keyspace_level = FENCE_LEVEL,
+                                      .keyspace_version = FENCE_CLUSTER_VERSION,
                                       .loaded = shard_records_loaded,
                                       .fence = shard_fence,
                                       .due = shard_thaw_due,

@@ -2,7 +2,7 @@
 #include "service/stream/apply.h"
 #include "service/stream/command.h"
 
-#define STREAM_LEVEL CLOCK_LEVEL
+#define STREAM_CLUSTER_VERSION CLOCK_CLUSTER_VERSION
 
 /* The guards of an ADD, or the transaction of a SETTLE. */
 static const struct command *operation(const struct command *command, struct command *room)
@@ -243,8 +243,9 @@ static uint32_t fire(struct machine *machine)
 }
 
 #define COMMON                                                                                     \
-    .level = STREAM_LEVEL, .data = true, .code = code_stream_command, .operation = operation,      \
-    .check = check, .authorize = authorize, .apply = apply, .describe = describe
+    .cluster_version = STREAM_CLUSTER_VERSION, .data = true, .code = code_stream_command,          \
+    .operation = operation, .check = check, .authorize = authorize, .apply = apply,                \
+    .describe = describe
 
 /* Taking, settling, trimming and deleting are free: they are how a full member gets room again. */
 static const struct command_type types[] = {

@@ -55,7 +55,7 @@ static void describe(struct text *fields, const struct command *command)
 }
 
 static const struct command_type types[] = {
-    [INDEX_OF(COMMAND_USERS)] = {.level = USERS_LEVEL,
+    [INDEX_OF(COMMAND_USERS)] = {.cluster_version = USERS_CLUSTER_VERSION,
                                  .code = code,
                                  .check = check,
                                  .authorize = authorize,

@@ -2,7 +2,7 @@
 #include "service/znode/command.h"
 #include "service/znode/edit.h"
 
-#define ZNODE_LEVEL CLOCK_LEVEL
+#define ZNODE_CLUSTER_VERSION CLOCK_CLUSTER_VERSION
 #define NODE_COST 128u /* beside path, data and ACL */
 #define ZXID_FLOOR_MAX (UINT64_C(1) << 62)
 
@@ -199,8 +199,8 @@ static uint64_t visits_ephemerals(struct machine *machine, const struct command 
 }
 
 #define COMMON                                                                                     \
-    .level = ZNODE_LEVEL, .timed = true, .code = znode_code_command, .check = check,               \
-    .describe = describe
+    .cluster_version = ZNODE_CLUSTER_VERSION, .timed = true, .code = znode_code_command,           \
+    .check = check, .describe = describe
 #define SEATED COMMON, .data = true, .authorize = authorize, .apply = apply_seated
 
 static const struct command_type types[] = {

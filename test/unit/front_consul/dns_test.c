@@ -21,7 +21,8 @@ static int setup(void **state)
 {
     (void)state;
     feed_init(&feed);
-    feed_apply(&feed, &(struct command){.kind = COMMAND_LEVEL, .level = {CONSUL_LEVEL}});
+    feed_apply(&feed, &(struct command){.kind = COMMAND_CLUSTER_VERSION,
+                                        .cluster_version = {CONSUL_CLUSTER_VERSION}});
     zone = (struct dns_zone){.datacenter = "dc1", .domain = "consul"};
     prng = prng_seed(1);
     return dns_name_parse(T(zone.domain), &zone.apex) ? 0 : -1;

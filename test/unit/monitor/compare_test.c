@@ -16,7 +16,7 @@ struct side {
 };
 
 static struct era era = {.number = 1,
-                         .level = 1,
+                         .cluster_version = 1,
                          .engine = 1,
                          .node_last = 1,
                          .configuration = {.count = 1, .members = {{.id = 1, .node = 1}}}};
@@ -67,7 +67,7 @@ static void install(struct side *to, const struct side *from)
     machine_save_end(saver);
     machine_free(to->machine);
     to->machine = machine_new(&mem.mem, &era);
-    struct machine_loader *loader = machine_load(to->machine, ERA_LEVEL);
+    struct machine_loader *loader = machine_load(to->machine, CLUSTER_VERSION_LATEST);
     assert_int_equal(machine_load_piece(loader, buffer_bytes(&content)), STATUS_OK);
     assert_int_equal(machine_load_end(loader), STATUS_OK);
     buffer_release(&content);

@@ -40,7 +40,7 @@ static void run_round(uint32_t count, uint32_t down, uint64_t now)
 static void expect(const char *states, uint32_t voters, uint32_t down, const char *outvoted)
 {
     uint32_t count = (uint32_t)strlen(states);
-    struct era era = {.number = 1, .level = 1, .engine = 1, .node_last = (uint16_t)count};
+    struct era era = {.number = 1, .cluster_version = 1, .engine = 1, .node_last = (uint16_t)count};
     era.configuration.count = count;
     era.configuration.quorums = quorum_majority(voters);
     for (uint32_t i = 0; i < count; i++)

@@ -38,7 +38,7 @@ static void an_era_comes_back_as_it_was(void **state)
         era.slot = 1000;
         era.round = UINT64_MAX;
         era.first = 2;
-        era.level = 300;
+        era.cluster_version = 300;
         era.configuration.members[1].rank = (uint8_t)(80 * i); /* any */
         era.configuration.quorums = systems[i];
         struct bytes bytes = encode(&buffer, &era);
@@ -50,7 +50,7 @@ static void an_era_comes_back_as_it_was(void **state)
                              quorum_phase2(&era.configuration.quorums, set));
         }
         assert_int_equal(back.slot, 1000);
-        assert_int_equal(back.level, 300);
+        assert_int_equal(back.cluster_version, 300);
         assert_int_equal(back.configuration.members[1].rank, 80 * i);
         assert_int_equal(back.configuration.count, era.configuration.count);
         for (size_t size = 0; size < bytes.size; size++)
@@ -85,7 +85,7 @@ static void an_era_of_the_first_format_is_read(void **state)
     at += 4;
     buffer_append(&old, bytes_of(bytes.data + at, bytes.size - at));
     assert_true(decode(buffer_bytes(&old), &back));
-    assert_int_equal(back.level, 1);
+    assert_int_equal(back.cluster_version, 1);
     assert_int_equal(back.slot, 99);
     assert_int_equal(back.configuration.members[2].start, 7);
     assert_int_equal(back.configuration.members[2].rank, RANK_USUAL);

@@ -6,7 +6,7 @@
 
 static inline struct era era_of(uint32_t members)
 {
-    struct era era = {.number = 1, .level = ERA_LEVEL, .engine = 1};
+    struct era era = {.number = 1, .cluster_version = CLUSTER_VERSION_LATEST, .engine = 1};
     era.node_last = (uint16_t)members;
     era.configuration.count = members;
     era.configuration.quorums = quorum_majority(members);

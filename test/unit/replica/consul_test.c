@@ -237,7 +237,7 @@ static void heartbeats_keep_a_member_passing_without_changing_an_index(void **st
     (void)state;
     consul_announce(cluster_replica(c, follower), T("f"), T("10.0.0.1"), 8500);
     cluster_run(c, 5 * SECOND);
-    assert_int_equal(machine_era(machine_of(leader))->level, CONSUL_LEVEL);
+    assert_int_equal(machine_era(machine_of(leader))->cluster_version, CONSUL_CLUSTER_VERSION);
     cluster_run(c, 30 * SECOND);
     assert_int_equal(consul_indexes(machine_of(leader))->latest, 2);
     cluster_crash(c, follower, false);
@@ -272,11 +272,11 @@ static void commands_are_refused_until_all_members_know_the_version(void **state
 {
     (void)state;
     uint32_t old = follower;
-    cluster_install(c, old, CONSUL_LEVEL - 1);
+    cluster_install(c, old, CONSUL_CLUSTER_VERSION - 1);
     find_leader();
     cluster_run(c, 2 * SECOND);
     assert_false(write_key(CONSUL_SET, "k"));
-    assert_true(machine_era(machine_of(leader))->level < CONSUL_LEVEL);
+    assert_true(machine_era(machine_of(leader))->cluster_version < CONSUL_CLUSTER_VERSION);
     cluster_install(c, old, 0);
     find_leader();
     cluster_run(c, 2 * SECOND);

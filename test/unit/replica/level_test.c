@@ -5,8 +5,8 @@
 
 #define MS UINT64_C(1000000)
 #define SEC SECOND
-#define OLD ERA_LEVEL
-#define NEW (ERA_LEVEL + 1)
+#define OLD CLUSTER_VERSION_LATEST
+#define NEW (CLUSTER_VERSION_LATEST + 1)
 
 static void write_through(struct cluster *c, uint32_t member, uint32_t count)
 {
@@ -21,10 +21,10 @@ static void write_through(struct cluster *c, uint32_t member, uint32_t count)
 
 static enum status raise(struct cluster *c, uint32_t member)
 {
-    if (replica_raise_level(cluster_replica(c, member), NEW) == STATUS_UNSUPPORTED)
+    if (replica_raise_version(cluster_replica(c, member), NEW) == STATUS_UNSUPPORTED)
         return STATUS_MISMATCH;
     cluster_run(c, 3 * SEC);
-    return cluster_era(c, member)->level == NEW ? STATUS_OK : STATUS_BUSY;
+    return cluster_era(c, member)->cluster_version == NEW ? STATUS_OK : STATUS_BUSY;
 }
 
 static void upgrade(struct cluster *c, uint32_t member)
@@ -70,10 +70,10 @@ static void nothing_new_is_said_before_every_voter_knows_it(void **state)
     cluster_restart(c, 0);
     assert_true(cluster_run_until_leader(c, 10 * SEC) >= 0);
     assert_int_equal(raise(c, 0), STATUS_OK);
-    assert_int_equal(cluster_era(c, 1)->level, NEW);
+    assert_int_equal(cluster_era(c, 1)->cluster_version, NEW);
     cluster_restart(c, 2);
     cluster_run(c, 2 * SEC);
-    assert_int_equal(cluster_era(c, 2)->level, NEW);
+    assert_int_equal(cluster_era(c, 2)->cluster_version, NEW);
     finish(c);
 }
 
@@ -97,7 +97,7 @@ static void nothing_new_is_said_by_who_does_not_know_the_voters(void **state)
     assert_true(cluster_votes(c, 5));
     cluster_heal(c);
     write_through(c, 0, 1);
-    assert_int_equal(cluster_era(c, 0)->level, 1);
+    assert_int_equal(cluster_era(c, 0)->cluster_version, 1);
     assert_true(cluster_votes(c, 5));
     finish(c);
 }
@@ -112,10 +112,10 @@ static void who_has_lost_its_disk_does_not_call_the_others_old(void **state)
         cluster_cut(c, i, 2, true);
     cluster_restart(c, 2);
     cluster_run(c, SEC);
-    assert_int_equal(replica_raise_level(cluster_replica(c, 2), OLD), STATUS_BUSY);
+    assert_int_equal(replica_raise_version(cluster_replica(c, 2), OLD), STATUS_BUSY);
     cluster_heal(c);
     cluster_run(c, 3 * SEC);
-    assert_int_equal(replica_raise_level(cluster_replica(c, 2), OLD), STATUS_OK);
+    assert_int_equal(replica_raise_version(cluster_replica(c, 2), OLD), STATUS_OK);
     finish(c);
 }
 

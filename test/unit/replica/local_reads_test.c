@@ -210,7 +210,7 @@ static void direct_acknowledgements_come_an_era_after_their_level(void **state)
     (void)state;
     cluster_use_engine(&engine_multipaxos);
     struct cluster *c = cluster_new_far(regions, 3, 3, 0, 0);
-    cluster_install(c, TOKYO, ERA_LEVEL_DIRECT_ACKS - 1);
+    cluster_install(c, TOKYO, CLUSTER_VERSION_DIRECT_ACKS - 1);
     cluster_run(c, 3 * SECOND);
     cluster_change_to(c, VIRGINIA, &direct);
     assert_int_equal(cluster_changed(c), STATUS_INVALID);

@@ -56,7 +56,7 @@ static struct message sample(enum message_kind kind)
         m.round = 17;
         m.node = 18;
         m.slot = 19;
-        m.level = 20;
+        m.cluster_version = 20;
         m.inner = bytes_text("disks");
         break;
     default: /* they have no fields */
@@ -87,7 +87,7 @@ static void every_kind_survives_the_round_trip(void **state)
         assert_true(got.records == sent.records && got.met == sent.met);
         assert_true(got.met_log == sent.met_log && got.voted == sent.voted &&
                     got.recall == sent.recall && got.round == sent.round);
-        assert_true(got.node == sent.node && got.level == sent.level);
+        assert_true(got.node == sent.node && got.cluster_version == sent.cluster_version);
         assert_true(bytes_equal(got.inner, sent.inner));
     }
 }

@@ -559,7 +559,7 @@ static void boot(void *owner, uint64_t argument)
 void cluster_install(struct cluster *c, uint32_t member, uint16_t level)
 {
     cluster_crash(c, member, false);
-    c->sim.members[member].level = level;
+    c->sim.members[member].cluster_version = level;
     sim_at(&c->sim, c->sim.now, boot, &c->sim.members[member], 0);
     cluster_run(c, MS);
 }

@@ -54,7 +54,7 @@ static enum refusal ask(struct command command)
 static void assert_version(uint16_t version)
 {
     for (uint32_t i = 0; i < 3; i++)
-        assert_int_equal(cluster_era(c, i)->level, version);
+        assert_int_equal(cluster_era(c, i)->cluster_version, version);
 }
 
 static struct command users(enum users_verb verb, const char *name, const char *value)
@@ -143,10 +143,10 @@ static void a_user_without_permission_does_not_raise_it(void **state)
     assert_int_equal(ask(command), REFUSAL_DENIED);
     command.who = &(struct principal){T(""), 0};
     assert_int_not_equal(ask(command), REFUSAL_NONE);
-    assert_version(USERS_LEVEL);
+    assert_version(USERS_CLUSTER_VERSION);
     command.who = &(struct principal){T("root"), revision};
     assert_int_equal(ask(command), REFUSAL_NONE);
-    assert_version(CONSUL_LEVEL);
+    assert_version(CONSUL_CLUSTER_VERSION);
 }
 
 static void a_request_that_is_too_large_does_not_raise_it(void **state)
@@ -169,7 +169,7 @@ static void a_broadcast_stores_nothing_but_needs_the_version(void **state)
     assert_int_equal(ask((struct command){COMMAND_STREAM_BROADCAST,
                                           .payload = STREAM_PAYLOAD(.name = T("news"))}),
                      REFUSAL_NONE);
-    assert_version(CLOCK_LEVEL);
+    assert_version(CLOCK_CLUSTER_VERSION);
 }
 
 static void a_member_that_is_behind_does_not_refuse(void **state)
@@ -185,7 +185,7 @@ static void a_member_that_is_behind_does_not_refuse(void **state)
     begin(&call, follower, token_for("ann"));
     cluster_heal(c);
     assert_int_equal(end(&call), REFUSAL_NONE);
-    assert_version(CONSUL_LEVEL);
+    assert_version(CONSUL_CLUSTER_VERSION);
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)

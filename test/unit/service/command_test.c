@@ -125,7 +125,7 @@ static void unknown_kinds_are_unsupported_and_deep_nesting_is_invalid(void **sta
         outer->kind = COMMAND_TXN;
         outer->txn.success = depth > 1 ? &nested[depth - 2] : NULL;
         outer->txn.success_count = depth > 1;
-        assert_int_equal(command_level(outer), depth <= 8 ? 1 : 3);
+        assert_int_equal(command_cluster_version(outer), depth <= 8 ? 1 : 3);
         bool allowed = depth <= COMMAND_TXN_DEPTH_MAX;
         enum status status = command_decode(encode(&f.buffer, outer), &f.arena, &decoded);
         assert_int_equal(status, allowed ? STATUS_OK : STATUS_INVALID);

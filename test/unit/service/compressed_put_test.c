@@ -34,7 +34,7 @@ static void begin(struct feed *feed, uint16_t level)
     compressor.decompress = faulty_decompress;
     faults = reports = 0;
     struct era era = era_of(3);
-    era.level = level;
+    era.cluster_version = level;
     feed_init(feed);
     machine_free(feed->machine);
     feed->machine = machine_new(&feed->mem, &era);
@@ -91,8 +91,8 @@ static void check_history(size_t size)
     struct feed feed;
     struct feed plain;
     struct command puts[10];
-    begin(&feed, ERA_LEVEL);
-    begin(&plain, ERA_LEVEL);
+    begin(&feed, CLUSTER_VERSION_LATEST);
+    begin(&plain, CLUSTER_VERSION_LATEST);
     struct store *store = machine_store(feed.machine);
     store_prefer_fast_compression(store);
     for (size_t i = 0; i < COUNT_OF(puts); i++) {
@@ -131,7 +131,7 @@ static void an_earlier_cluster_version_refuses_them(void **state)
 {
     (void)state;
     struct feed feed;
-    begin(&feed, ERA_LEVEL_FAST_COMPRESSION - 1);
+    begin(&feed, CLUSTER_VERSION_FAST_COMPRESSION - 1);
     struct command put = put_of(&feed, "key", VALUE_SIZE, 32, 0);
     assert_true(encode(&feed, &put, compressor_system()) > 0);
     assert_false(apply(&feed));
@@ -143,7 +143,7 @@ static void a_damaged_value_is_never_stored(void **state)
 {
     (void)state;
     struct feed feed;
-    begin(&feed, ERA_LEVEL);
+    begin(&feed, CLUSTER_VERSION_LATEST);
     struct command put = put_of(&feed, "key", VALUE_SIZE, 32, 0);
     assert_true(encode(&feed, &put, compressor_system()) > 0);
     for (size_t bit = (size_t)8 * (BATCH_HEADER_SIZE + FLAGS_AT); bit < 8 * feed.buffer.size;
@@ -166,7 +166,7 @@ static void a_damaged_value_has_the_digest_of_an_unknown_command(void **state)
     uint64_t digests[2];
     for (unsigned i = 0; i < COUNT_OF(digests); i++) {
         struct feed feed;
-        begin(&feed, (uint16_t)(ERA_LEVEL_FAST_COMPRESSION - i));
+        begin(&feed, (uint16_t)(CLUSTER_VERSION_FAST_COMPRESSION - i));
         struct command put = put_of(&feed, "key", VALUE_SIZE, 32, 0);
         assert_true(encode(&feed, &put, compressor_system()) > 0);
         feed.buffer.data[feed.buffer.size - 1] ^= 1;
@@ -185,7 +185,7 @@ static void a_local_fault_stops_the_member_however_long_it_lasts(void **state)
     (void)state;
     for (unsigned length = 1; length <= 4; length++) {
         struct feed feed;
-        begin(&feed, ERA_LEVEL);
+        begin(&feed, CLUSTER_VERSION_LATEST);
         struct command put = put_of(&feed, "key", VALUE_SIZE, 32, 0);
         const struct command puts[] = {put, put_of(&feed, "other", VALUE_SIZE, 32, 0)};
         struct command txn = {.kind = COMMAND_TXN, .txn = {.success = puts, .success_count = 2}};
@@ -201,7 +201,7 @@ static void small_random_and_very_repetitive_values_stay_plain(void **state)
 {
     (void)state;
     struct feed feed;
-    begin(&feed, ERA_LEVEL);
+    begin(&feed, CLUSTER_VERSION_LATEST);
     const struct command puts[] = {put_of(&feed, "small", COMPRESS_SIZE_MIN - 1, 32, 0),
                                    put_of(&feed, "random", VALUE_SIZE, 1, 0),
                                    put_of(&feed, "repetitive", VALUE_SIZE, VALUE_SIZE, 0)};
@@ -215,7 +215,7 @@ static void one_command_decompresses_a_bounded_amount(void **state)
     (void)state;
     struct feed feed;
     size_t size = COMPRESSED_VALUE_MAX / 2 + 1;
-    begin(&feed, ERA_LEVEL);
+    begin(&feed, CLUSTER_VERSION_LATEST);
     const struct command puts[] = {put_of(&feed, "a", size, 32, 0),
                                    put_of(&feed, "b", size, 32, 0)};
     struct command txn = {.kind = COMMAND_TXN, .txn = {.success = puts, .success_count = 2}};

@@ -28,10 +28,10 @@ static struct machine *reload(bool backup)
     while (machine_save_next(saver, &buffer))
         continue;
     machine_save_end(saver);
-    era.level = 1;
+    era.cluster_version = 1;
     struct machine *copy = machine_new(&consul_feed.mem, &era);
     struct machine_loader *loader =
-        backup ? machine_load_extras(copy) : machine_load(copy, ERA_LEVEL);
+        backup ? machine_load_extras(copy) : machine_load(copy, CLUSTER_VERSION_LATEST);
     bool loaded = machine_load_piece(loader, buffer_bytes(&buffer)) == STATUS_OK;
     loaded &= machine_load_end(loader) == STATUS_OK;
     buffer_release(&buffer);
@@ -60,7 +60,7 @@ static void a_restored_backup_leaps_and_keeps_sessions(void **state)
     populate();
     struct machine *copy = reload(true);
     assert_non_null(copy);
-    assert_int_equal(machine_era(copy)->level, CONSUL_LEVEL);
+    assert_int_equal(machine_era(copy)->cluster_version, CONSUL_CLUSTER_VERSION);
     uint64_t leap = consul_indexes(copy)->latest;
     assert_true(leap > LATEST + LEAP);
     assert_int_equal(consul_prefix_index(copy, T("p/")), leap);
@@ -79,7 +79,7 @@ static void a_backup_without_consul_data_needs_no_newer_version(void **state)
     (void)state;
     struct machine *copy = reload(true);
     assert_non_null(copy);
-    assert_int_equal(machine_era(copy)->level, CLOCK_LEVEL);
+    assert_int_equal(machine_era(copy)->cluster_version, CLOCK_CLUSTER_VERSION);
     assert_int_equal(consul_indexes(copy)->latest, 0);
     machine_free(copy);
 }

@@ -104,7 +104,7 @@ static void a_command_of_the_future_is_refused_alone(void **state)
 static void assert_machines_equal(struct machine *a, struct machine *b)
 {
     assert_int_equal(machine_term(a), machine_term(b));
-    assert_int_equal(machine_era(a)->level, machine_era(b)->level);
+    assert_int_equal(machine_era(a)->cluster_version, machine_era(b)->cluster_version);
     assert_int_equal(machine_slot(a), machine_slot(b));
     assert_int_equal(machine_digest(a), machine_digest(b));
     assert_int_equal(hash_at_once(machine_store(a), 0), hash_at_once(machine_store(b), 0));
@@ -388,7 +388,7 @@ static void what_came_later_than_the_level_is_refused_by_all(void **state)
 {
     (void)state;
     struct era era = era_of(3);
-    era.level = 0; /* below every command */
+    era.cluster_version = 0; /* below every command */
     struct feed feed;
     feed_init(&feed);
     machine_free(feed.machine);
@@ -430,14 +430,15 @@ static void a_level_rises_and_a_snapshot_of_it_is_for_those_who_know_it(void **s
     (void)state;
     struct feed feed;
     feed_init(&feed);
-    struct command raise = {.kind = COMMAND_LEVEL, .level = {ERA_LEVEL + 2}};
-    assert_int_equal(load_at(&feed, ERA_LEVEL), STATUS_OK);
+    struct command raise = {.kind = COMMAND_CLUSTER_VERSION,
+                            .cluster_version = {CLUSTER_VERSION_LATEST + 2}};
+    assert_int_equal(load_at(&feed, CLUSTER_VERSION_LATEST), STATUS_OK);
     assert_int_equal(feed_apply(&feed, &raise)->refusal, REFUSAL_NONE);
-    raise.level.level = ERA_LEVEL + 1;
+    raise.cluster_version.cluster_version = CLUSTER_VERSION_LATEST + 1;
     feed_apply(&feed, &raise);
-    assert_int_equal(machine_era(feed.machine)->level, ERA_LEVEL + 2);
-    assert_int_equal(load_at(&feed, ERA_LEVEL + 1), STATUS_UNSUPPORTED);
-    assert_int_equal(load_at(&feed, ERA_LEVEL + 2), STATUS_OK);
+    assert_int_equal(machine_era(feed.machine)->cluster_version, CLUSTER_VERSION_LATEST + 2);
+    assert_int_equal(load_at(&feed, CLUSTER_VERSION_LATEST + 1), STATUS_UNSUPPORTED);
+    assert_int_equal(load_at(&feed, CLUSTER_VERSION_LATEST + 2), STATUS_OK);
     feed_release(&feed);
 }
 

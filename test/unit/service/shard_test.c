@@ -162,8 +162,9 @@ static void a_scope_counts_as_touching_its_prefix(void **state)
     assert_int_equal(end_freeze(feed, COMMAND_SHARD_THAW, "b/", number), NONE);
     move_away(feed, "");
     assert_int_equal(grant(feed, 3, ""), MOVED);
-    assert_int_equal(command_level(&(struct command){COMMAND_PUT, .scope = bytes_text("b")}),
-                     FENCE_LEVEL);
+    assert_int_equal(
+        command_cluster_version(&(struct command){COMMAND_PUT, .scope = bytes_text("b")}),
+        FENCE_CLUSTER_VERSION);
 }
 
 static void a_freeze_ends_by_the_log_clock_and_its_number_is_not_reused(void **state)

@@ -70,7 +70,8 @@ static int setup(void **state)
     put = (struct command){.kind = COMMAND_PUT, .put.key = T("result")};
     put_result = (struct txn){.success = &put, .success_count = 1};
     feed_init(&feed);
-    apply(&(struct command){.kind = COMMAND_LEVEL, .level = {CLOCK_LEVEL}});
+    apply(&(struct command){.kind = COMMAND_CLUSTER_VERSION,
+                            .cluster_version = {CLOCK_CLUSTER_VERSION}});
     pass(0);
     return 0;
 }

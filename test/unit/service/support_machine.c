@@ -171,8 +171,9 @@ static struct command random_cluster(struct prng *prng)
         command.digest.slot = prng_below(prng, 3) * MACHINE_DIGEST_INTERVAL;
         command.digest.digest = prng_below(prng, 2);
     } else if (kind == 3) {
-        command.kind = COMMAND_LEVEL;
-        command.level.level = (uint16_t)prng_below(prng, ERA_LEVEL + 1);
+        command.kind = COMMAND_CLUSTER_VERSION;
+        command.cluster_version.cluster_version =
+            (uint16_t)prng_below(prng, CLUSTER_VERSION_LATEST + 1);
     } else {
         command.lessor.node = (uint16_t)prng_below(prng, 3);
         command.lessor.round = prng_below(prng, 5);
@@ -338,7 +339,7 @@ struct machine *machine_copy(struct machine *machine, struct mem *mem, const str
         continue;
     machine_save_end(saver);
     struct machine *copy = machine_new(mem, era);
-    struct machine_loader *loader = machine_load(copy, ERA_LEVEL);
+    struct machine_loader *loader = machine_load(copy, CLUSTER_VERSION_LATEST);
     for (size_t at = 0; at < buffer.size;) {
         size_t size = 1 + (size_t)prng_below(prng, 100);
         if (size > buffer.size - at)

@@ -55,7 +55,8 @@ static int setup(void **state)
 {
     (void)state;
     feed_init(&feed);
-    feed_apply(&feed, &(struct command){.kind = COMMAND_LEVEL, .level = {CLOCK_LEVEL}});
+    feed_apply(&feed, &(struct command){.kind = COMMAND_CLUSTER_VERSION,
+                                        .cluster_version = {CLOCK_CLUSTER_VERSION}});
     assert_int_equal(rows(), 0);
     acl = (struct znode_acl){ZNODE_MAY_ALL, {T("world"), T("anyone")}};
     client = (struct znode_command){.session = {.seat = 1, .timeout_ms = 1000}};

@@ -18,7 +18,7 @@ static void pair_init(struct pair *pair)
     *pair = (struct pair){0};
     feed_init(&pair->feed);
     pair->truth = truth_new(&pair->feed.mem);
-    pair->truth->level = ERA_LEVEL; /* as the feed begins */
+    pair->truth->cluster_version = CLUSTER_VERSION_LATEST; /* as the feed begins */
     struct machine_events none = {0};
     machine_listen(pair->feed.machine, &none);
 }

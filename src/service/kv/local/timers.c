@@ -230,23 +230,24 @@ static bool checkpoint_due(struct lessor *l, uint64_t now)
     return visited == CHECKPOINT_BATCH_MAX;
 }
 
-static bool lacks_level(const struct lessor *l)
+static bool lacks_version(const struct lessor *l)
 {
     return l->config.checkpoint_ns != 0 &&
-           machine_era(replica_machine(l->replica))->level < ERA_LEVEL_LEASE_CHECKPOINTS;
+           machine_era(replica_machine(l->replica))->cluster_version <
+               CLUSTER_VERSION_LEASE_CHECKPOINTS;
 }
 
 /* Earlier releases accept and ignore etcd's flags for lease checkpoints. So these flags are no
  * consent to losing the rollback in a cluster that such a release may have run. */
-static bool wants_level(const struct lessor *l)
+static bool wants_version(const struct lessor *l)
 {
-    return lacks_level(l) && (l->config.checkpoint_consent ||
-                              replica_born_with(l->replica, ERA_LEVEL_LEASE_CHECKPOINTS));
+    return lacks_version(l) && (l->config.checkpoint_consent ||
+                                replica_born_with(l->replica, CLUSTER_VERSION_LEASE_CHECKPOINTS));
 }
 
 static void warn_if_off(struct lessor *l)
 {
-    if (l->warned || !lacks_level(l) || !replica_ready(l->replica) || wants_level(l))
+    if (l->warned || !lacks_version(l) || !replica_ready(l->replica) || wants_version(l))
         return;
     l->warned = true;
     replica_log(l->replica, LOG_WARN,
@@ -263,10 +264,10 @@ static void checkpoints_tick(struct lessor *l, uint64_t now)
     l->checkpoint_ns = now + min_u64(CHECKPOINT_PAUSE_NS, l->config.checkpoint_ns);
     if (!replica_proposes(l->replica) || replica_crowded(l->replica))
         return;
-    if (lacks_level(l)) {
+    if (lacks_version(l)) {
         l->checkpoint_ns = now + replica_election_timeout(l->replica);
-        if (wants_level(l))
-            (void)replica_raise_level(l->replica, ERA_LEVEL_LEASE_CHECKPOINTS);
+        if (wants_version(l))
+            (void)replica_raise_version(l->replica, CLUSTER_VERSION_LEASE_CHECKPOINTS);
     } else if (checkpoint_due(l, now)) {
         l->checkpoint_ns = now + MILLISECOND;
     }
@@ -323,7 +324,7 @@ uint64_t timers_deadline(const struct lessor *l)
     const struct heap_item *top = heap_top(&l->due);
     const struct lease_timer *next = checkpoint_next(l);
     uint64_t wake = top != NULL ? max_u64(top->key, l->expire_ns) : TIME_NEVER;
-    if (wants_level(l))
+    if (wants_version(l))
         wake = min_u64(wake, l->checkpoint_ns);
     if (next != NULL)
         wake = min_u64(wake, max_u64(next->checkpoint_ns, l->checkpoint_ns));

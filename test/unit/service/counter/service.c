@@ -70,7 +70,7 @@ static enum status check_rows(struct machine *machine, bool backup)
 
 static const struct command_type types[] = {
     /* The example is never released, so it needs no cluster version of its own. */
-    [INDEX_OF(COMMAND_COUNTER_ADD)] = {.level = CLOCK_LEVEL,
+    [INDEX_OF(COMMAND_COUNTER_ADD)] = {.cluster_version = CLOCK_CLUSTER_VERSION,
                                        .data = true,
                                        .code = code_add,
                                        .check = check_add,
