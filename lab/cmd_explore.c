@@ -242,11 +242,11 @@ static bool read_voters(struct explore_options *o, const char *text)
 {
     uint32_t era = 0;
     for (; *text != '\0'; text++) {
-        uint32_t place = (uint32_t)*text - '1';
+        uint32_t index = (uint32_t)*text - '1';
         if (*text == ',' && o->voters[era] != 0 && era + 1 < EXPLORE_ERAS_MAX)
             era++;
-        else if (place < o->members && place < EXPLORE_MEMBERS_MAX)
-            o->voters[era] |= (uint8_t)(1u << place);
+        else if (index < o->members && index < EXPLORE_MEMBERS_MAX)
+            o->voters[era] |= (uint8_t)(1u << index);
         else
             return false;
     }

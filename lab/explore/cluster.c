@@ -138,21 +138,21 @@ static bool skipped(const struct explore *x, const struct change *c, uint32_t sl
 /* Whoever delivers a slot first knows of a phase 2 quorum that has it. A disk that was lost counts
  * only for those that have not heard of the loss, or had heard of the quorum before; and for
  * those that may only have been told of it: where slots have owners, all but who suggested. */
-static bool counted(const struct explore *x, const struct change *c, uint32_t place, uint32_t slot,
+static bool counted(const struct explore *x, const struct change *c, uint32_t index, uint32_t slot,
                     uint32_t value)
 {
     const struct explore_state *state = c->state;
     const struct explore_standing *own =
-        &explore_component_at(x, state->components[place])->voter_status;
+        &explore_component_at(x, state->components[index])->voter_status;
     const struct configuration *era = explore_era_of(x, &c->ledger, slot);
     bool told = x->options.engine->owner != NULL &&
-                (value == 0 || x->options.engine->owner(era, slot) != place);
+                (value == 0 || x->options.engine->owner(era, slot) != index);
     member_set holders = 0;
     for (uint32_t i = 0; i < x->options.members; i++) {
         const struct explore_component *component = explore_component_at(x, state->components[i]);
         uint8_t held = component->holds[slot];
         if (held == value + 1 || held == HOLDS_SNAPSHOT ||
-            (i != place && own->met[i] != component->voter_status.start) ||
+            (i != index && own->met[i] != component->voter_status.start) ||
             (told && component->voter_status.start > 0))
             holders |= (member_set)1 << i;
     }
@@ -160,7 +160,7 @@ static bool counted(const struct explore *x, const struct change *c, uint32_t pl
 }
 
 /* Agreement: what was delivered at a slot once is delivered there by all, in every life. */
-static void change_deliver(struct explore *x, struct change *c, uint32_t place, uint32_t argument)
+static void change_deliver(struct explore *x, struct change *c, uint32_t index, uint32_t argument)
 {
     uint32_t slot = argument >> 8;
     uint32_t value = argument & 255;
@@ -172,43 +172,43 @@ static void change_deliver(struct explore *x, struct change *c, uint32_t place, 
         if (slot > c->ledger.highest)
             c->ledger.highest = (uint8_t)slot;
         bool at_once = slot == c->applied + 1u; /* else it may have waited for the one before */
-        if (at_once && !counted(x, c, place, slot, value))
+        if (at_once && !counted(x, c, index, slot, value))
             explore_violate(x,
                             "member %u delivered slot %u with %s, which no quorum has on its disks",
-                            place + 1, slot, explore_value(value, here));
+                            index + 1, slot, explore_value(value, here));
     } else if (c->ledger.chosen[slot] != value + 1) {
-        explore_violate(x, "member %u delivered %s at slot %u, where %s was chosen", place + 1,
+        explore_violate(x, "member %u delivered %s at slot %u, where %s was chosen", index + 1,
                         explore_value(value, here), slot,
                         explore_value(c->ledger.chosen[slot] - 1u, there));
     }
 }
 
 /* Linearizability: a read sees everything that was delivered anywhere before it was asked. */
-static void change_read_ok(struct explore *x, struct change *c, uint32_t place, uint32_t argument)
+static void change_read_ok(struct explore *x, struct change *c, uint32_t index, uint32_t argument)
 {
     uint32_t token = argument >> 8;
     uint32_t slot = argument & 255;
     ensure(token < EXPLORE_READS_MAX);
     if (c->ledger.floors[token] == 0)
-        explore_violate(x, "member %u answered read %u twice", place + 1, token);
+        explore_violate(x, "member %u answered read %u twice", index + 1, token);
     else if (slot < c->ledger.floors[token] - 1u)
         explore_violate(x,
                         "member %u serves read %u at slot %u, but slot %u was delivered before it "
                         "was asked",
-                        place + 1, token, slot, c->ledger.floors[token] - 1u);
+                        index + 1, token, slot, c->ledger.floors[token] - 1u);
     c->ledger.floors[token] = 0;
     c->ledger_changed = true;
 }
 
-static void change_leader(struct explore *x, struct change *c, uint32_t place, uint32_t ballot)
+static void change_leader(struct explore *x, struct change *c, uint32_t index, uint32_t ballot)
 {
     struct explore_ledger *ledger = &c->ledger;
     for (uint32_t i = 0; i < ledger->leaders_count; i++) {
         if (ledger->leaders[i].ballot != ballot)
             continue;
-        if (ledger->leaders[i].place != place)
+        if (ledger->leaders[i].index != index)
             explore_violate(x, "members %u and %u lead in the same ballot %u.%u",
-                            ledger->leaders[i].place + 1, place + 1, ballot >> 8 & 0xffff,
+                            ledger->leaders[i].index + 1, index + 1, ballot >> 8 & 0xffff,
                             ballot & 255);
         return;
     }
@@ -221,11 +221,11 @@ static void change_leader(struct explore *x, struct change *c, uint32_t place, u
     for (; at > 0 && ledger->leaders[at - 1].ballot > ballot; at--)
         ledger->leaders[at] = ledger->leaders[at - 1];
     ledger->leaders[at].ballot = ballot;
-    ledger->leaders[at].place = place;
+    ledger->leaders[at].index = index;
     c->ledger_changed = true;
 }
 
-static void change_item(struct explore *x, struct change *c, uint32_t place, uint32_t item)
+static void change_item(struct explore *x, struct change *c, uint32_t index, uint32_t item)
 {
     uint32_t argument = item & 0xfffffff;
     switch ((enum explore_item_kind)(item >> 28)) {
@@ -233,19 +233,19 @@ static void change_item(struct explore *x, struct change *c, uint32_t place, uin
         change_send(x, c, argument);
         break;
     case ITEM_DELIVER:
-        change_deliver(x, c, place, argument);
+        change_deliver(x, c, index, argument);
         break;
     case ITEM_INSTALL:
         break; /* the state of a peer: what it holds was delivered there */
     case ITEM_READ_OK:
-        change_read_ok(x, c, place, argument);
+        change_read_ok(x, c, index, argument);
         break;
     case ITEM_READ_FAIL:
         c->ledger.floors[argument] = 0;
         c->ledger_changed = true;
         break;
     case ITEM_LEADER:
-        change_leader(x, c, place, argument);
+        change_leader(x, c, index, argument);
         break;
     case ITEM_CUT:
         c->cut = true;
@@ -254,11 +254,11 @@ static void change_item(struct explore *x, struct change *c, uint32_t place, uin
 }
 
 /* One step of a member. False: a violation. */
-static bool change_step(struct explore *x, struct change *c, uint32_t place,
+static bool change_step(struct explore *x, struct change *c, uint32_t index,
                         enum explore_action kind, uint32_t argument)
 {
     uint32_t items[EXPLORE_ITEMS_MAX];
-    uint32_t before = c->state->components[place];
+    uint32_t before = c->state->components[index];
     const struct explore_outcome *outcome = explore_host_step(x, before, kind, argument);
     if (outcome == NULL)
         return false;
@@ -270,25 +270,25 @@ static bool change_step(struct explore *x, struct change *c, uint32_t place,
         return true;
     c->changed = true;
     c->applied = explore_component_at(x, before)->applied;
-    c->state->components[place] = after;
+    c->state->components[index] = after;
     for (uint32_t i = 0; i < count; i++)
-        change_item(x, c, place, items[i]);
+        change_item(x, c, index, items[i]);
     return x->violation[0] == '\0';
 }
 
-static bool change_sync(struct explore *x, struct change *c, uint32_t place)
+static bool change_sync(struct explore *x, struct change *c, uint32_t index)
 {
-    while (explore_component_at(x, c->state->components[place])->pending > 0)
-        if (!change_step(x, c, place, ACTION_SYNC, 0))
+    while (explore_component_at(x, c->state->components[index])->pending > 0)
+        if (!change_step(x, c, index, ACTION_SYNC, 0))
             return false;
     return true;
 }
 
 /* One member's part in the action. */
-static bool change_member(struct explore *x, struct change *c, uint32_t place,
+static bool change_member(struct explore *x, struct change *c, uint32_t index,
                           enum explore_action kind, uint32_t argument)
 {
-    return change_step(x, c, place, kind, argument) && (!c->synced || change_sync(x, c, place));
+    return change_step(x, c, index, kind, argument) && (!c->synced || change_sync(x, c, index));
 }
 
 static bool change_prompt(struct explore *x, struct change *c)
@@ -323,36 +323,36 @@ static const uint8_t action_limits[ACTIONS] = {
 
 /* The same step of all but one, about that one. */
 static bool change_others(struct explore *x, struct change *c, enum explore_action kind,
-                          uint32_t place)
+                          uint32_t index)
 {
     for (uint32_t i = 0; i < x->options.members; i++)
-        if (i != place && !change_member(x, c, i, kind, place))
+        if (i != index && !change_member(x, c, i, kind, index))
             return false;
     return true;
 }
 
 /* The member greets all others; after a new start they greet it as well. */
-static bool change_connect(struct explore *x, struct change *c, uint32_t place, bool both)
+static bool change_connect(struct explore *x, struct change *c, uint32_t index, bool both)
 {
     for (uint32_t i = 0; i < x->options.members; i++)
-        if (i != place && ((both && !change_member(x, c, i, STEP_CONNECT, place)) ||
-                           !change_member(x, c, place, STEP_CONNECT, i)))
+        if (i != index && ((both && !change_member(x, c, i, STEP_CONNECT, index)) ||
+                           !change_member(x, c, index, STEP_CONNECT, i)))
             return false;
     return true;
 }
 
 /* One that lost its disk is met in its new start: what it sent before is dead. Others may know that
  * only when it is durable. */
-static bool change_meet(struct explore *x, struct change *c, uint32_t place, uint32_t whom)
+static bool change_meet(struct explore *x, struct change *c, uint32_t index, uint32_t whom)
 {
     struct explore_state *state = c->state;
     uint8_t start = explore_component_at(x, state->components[whom])->voter_status.start;
-    if (!change_member(x, c, place, ACTION_MEET, (uint32_t)start << 3 | whom) ||
-        !change_sync(x, c, place))
+    if (!change_member(x, c, index, ACTION_MEET, (uint32_t)start << 3 | whom) ||
+        !change_sync(x, c, index))
         return false;
     for (uint32_t i = state->count; i > 0; i--) {
         const struct explore_message *message = explore_message_at(x, state->messages[i - 1]);
-        if (message->to == place && message->from == whom && message->start < start)
+        if (message->to == index && message->from == whom && message->start < start)
             state_remove(state, state->messages[i - 1]);
     }
     return true;
@@ -362,40 +362,40 @@ static bool change_meet(struct explore *x, struct change *c, uint32_t place, uin
 static bool change_act(struct explore *x, struct change *c)
 {
     enum explore_action kind = action_kind(c->action);
-    uint32_t place = action_place(c->action);
+    uint32_t index = action_member(c->action);
     uint32_t argument = action_argument(c->action);
     if (kind == ACTION_DROP) {
         c->changed = true;
         return true;
     }
     if (kind == ACTION_BREAK)
-        return change_others(x, c, kind, place);
+        return change_others(x, c, kind, index);
     if (kind == ACTION_MEET)
-        return change_meet(x, c, place, argument);
+        return change_meet(x, c, index, argument);
     if (kind == ACTION_TELL)
-        return change_sync(x, c, place) &&
+        return change_sync(x, c, index) &&
                change_member(x, c, argument, kind,
-                             explore_component_at(x, c->state->components[place])->word | place);
+                             explore_component_at(x, c->state->components[index])->word | index);
     if (kind == ACTION_READ) {
         c->ledger.floors[argument] = (uint8_t)(c->ledger.highest + 1);
         c->ledger_changed = true;
     }
-    if (!change_member(x, c, place, kind == ACTION_DUPLICATE ? ACTION_DELIVER : kind, argument))
+    if (!change_member(x, c, index, kind == ACTION_DUPLICATE ? ACTION_DELIVER : kind, argument))
         return false;
     if (kind == ACTION_LOSE)
-        return change_others(x, c, ACTION_BREAK, place);
-    return kind != ACTION_CRASH || change_connect(x, c, place, true);
+        return change_others(x, c, ACTION_BREAK, index);
+    return kind != ACTION_CRASH || change_connect(x, c, index, true);
 }
 
 /* One without a vote gets the next chosen slot from whoever has it. False: a violation. */
-static bool change_serve(struct explore *x, struct change *c, uint32_t place, uint8_t slot)
+static bool change_serve(struct explore *x, struct change *c, uint32_t index, uint8_t slot)
 {
     bool ok = true;
     c->serving = true;
     for (uint32_t i = 0; ok && i < x->options.members; i++)
         if (explore_component_at(x, c->state->components[i])->applied >= slot &&
-            explore_component_at(x, c->state->components[place])->applied < slot)
-            ok = change_member(x, c, i, STEP_SERVE, (uint32_t)slot << 3 | place) &&
+            explore_component_at(x, c->state->components[index])->applied < slot)
+            ok = change_member(x, c, i, STEP_SERVE, (uint32_t)slot << 3 | index) &&
                  change_prompt(x, c);
     c->serving = false;
     return ok;
@@ -407,16 +407,16 @@ static bool change_recall(struct explore *x, struct change *c)
 {
     uint8_t reach;
     uint32_t word;
-    for (uint32_t place = 0; place < x->options.members; place++) {
-        const uint32_t *component = &c->state->components[place];
-        if (!explore_may_recall(x, c->state, place, &reach, &word))
+    for (uint32_t index = 0; index < x->options.members; index++) {
+        const uint32_t *component = &c->state->components[index];
+        if (!explore_may_recall(x, c->state, index, &reach, &word))
             continue;
         for (uint8_t slot = explore_component_at(x, *component)->applied + 1; slot <= reach; slot++)
-            if (!change_serve(x, c, place, slot))
+            if (!change_serve(x, c, index, slot))
                 return false;
         if (explore_component_at(x, *component)->applied < reach)
             continue;
-        if (!change_member(x, c, place, STEP_RECALL, word) || !change_connect(x, c, place, false) ||
+        if (!change_member(x, c, index, STEP_RECALL, word) || !change_connect(x, c, index, false) ||
             !change_prompt(x, c))
             return false;
     }
@@ -499,61 +499,61 @@ struct possible {
     uint32_t capacity;
 };
 
-static void possible_add(struct possible *p, enum explore_action kind, uint32_t place,
+static void possible_add(struct possible *p, enum explore_action kind, uint32_t index,
                          uint32_t argument)
 {
     uint8_t limit = action_limits[kind];
     if (limit != LIMITS && p->state->used[limit] >= p->x->options.limits[limit])
         return;
     ensure(p->count < p->capacity);
-    p->actions[p->count++] = action_of(kind, place, argument);
+    p->actions[p->count++] = action_of(kind, index, argument);
 }
 
 /* What leads towards a vote again for one that lost its disk. */
-static void possible_after_loss(struct possible *p, uint32_t place)
+static void possible_after_loss(struct possible *p, uint32_t index)
 {
-    member_set meet = explore_may_meet(p->x, p->state, place);
-    member_set tell = explore_may_tell(p->x, p->state, place);
+    member_set meet = explore_may_meet(p->x, p->state, index);
+    member_set tell = explore_may_tell(p->x, p->state, index);
     for (uint32_t i = 0; i < p->x->options.members; i++) {
         if (meet >> i & 1)
-            possible_add(p, ACTION_MEET, i, place);
+            possible_add(p, ACTION_MEET, i, index);
         if (tell >> i & 1)
-            possible_add(p, ACTION_TELL, i, place);
+            possible_add(p, ACTION_TELL, i, index);
     }
 }
 
-static void possible_at_member(struct possible *p, uint32_t place)
+static void possible_at_member(struct possible *p, uint32_t index)
 {
     const struct explore *x = p->x;
     const struct explore_component *component =
-        explore_component_at(x, p->state->components[place]);
+        explore_component_at(x, p->state->components[index]);
     const uint8_t *used = p->state->used;
     if (component->pending > 0)
-        possible_add(p, ACTION_SYNC, place, 0);
+        possible_add(p, ACTION_SYNC, index, 0);
     if (component->votes) /* else it only says that it is there */
-        possible_add(p, ACTION_TIMEOUT, place, 0);
+        possible_add(p, ACTION_TIMEOUT, index, 0);
     if (component->votes && x->options.members > 1 && !x->options.heartbeats)
-        possible_add(p, ACTION_TIMEOUT_UNHEARD, place, 0);
+        possible_add(p, ACTION_TIMEOUT_UNHEARD, index, 0);
     if (component->room && used[LIMIT_PROPOSALS] < EXPLORE_VALUES_MAX)
-        possible_add(p, ACTION_PROPOSE, place, used[LIMIT_PROPOSALS] + 1u);
+        possible_add(p, ACTION_PROPOSE, index, used[LIMIT_PROPOSALS] + 1u);
     uint32_t next = component->era + 1u;
     if (component->room && next < EXPLORE_ERAS_MAX && x->options.voters[next] != 0)
-        possible_add(p, ACTION_END, place, 0);
+        possible_add(p, ACTION_END, index, 0);
     if (used[LIMIT_READS] < EXPLORE_READS_MAX)
-        possible_add(p, ACTION_READ, place, used[LIMIT_READS]);
+        possible_add(p, ACTION_READ, index, used[LIMIT_READS]);
     for (uint32_t kept = 0; kept <= component->pending; kept++)
-        possible_add(p, ACTION_CRASH, place, kept);
+        possible_add(p, ACTION_CRASH, index, kept);
     if (component->applied > component->snapshot)
-        possible_add(p, ACTION_SNAPSHOT, place, 0);
+        possible_add(p, ACTION_SNAPSHOT, index, 0);
     if (component->leads)
         for (uint32_t to = 0; to < x->options.members; to++)
-            if (to != place)
-                possible_add(p, ACTION_TRANSFER, place, to);
+            if (to != index)
+                possible_add(p, ACTION_TRANSFER, index, to);
     if (x->options.members > 1)
-        possible_add(p, ACTION_BREAK, place, 0);
-    possible_add(p, ACTION_PAUSE, place, 0);
-    possible_add(p, ACTION_LOSE, place, 0);
-    possible_after_loss(p, place);
+        possible_add(p, ACTION_BREAK, index, 0);
+    possible_add(p, ACTION_PAUSE, index, 0);
+    possible_add(p, ACTION_LOSE, index, 0);
+    possible_after_loss(p, index);
 }
 
 uint32_t explore_actions(struct explore *x, const struct explore_state *state,
@@ -566,8 +566,8 @@ uint32_t explore_actions(struct explore *x, const struct explore_state *state,
         possible_add(&p, ACTION_DUPLICATE, to, state->messages[i]);
         possible_add(&p, ACTION_DROP, to, state->messages[i]);
     }
-    for (uint32_t place = 0; place < x->options.members; place++)
-        possible_at_member(&p, place);
+    for (uint32_t index = 0; index < x->options.members; index++)
+        possible_at_member(&p, index);
     return p.count;
 }
 
@@ -578,9 +578,9 @@ static bool settle(struct explore *x, struct explore_state *state)
 {
     for (;;) {
         uint32_t action = ACTIONS;
-        for (uint32_t place = 0; place < x->options.members && action == ACTIONS; place++)
-            if (explore_component_at(x, state->components[place])->pending > 0)
-                action = action_of(ACTION_SYNC, place, 0);
+        for (uint32_t index = 0; index < x->options.members && action == ACTIONS; index++)
+            if (explore_component_at(x, state->components[index])->pending > 0)
+                action = action_of(ACTION_SYNC, index, 0);
         if (action == ACTIONS && state->count == 0)
             return true;
         if (action == ACTIONS)
@@ -613,8 +613,8 @@ bool explore_begin(struct explore *x)
     memset(&ledger, 0, sizeof ledger);
     memset(state, 0, sizeof *state);
     state->ledger = explore_name_ledger(x, &ledger);
-    for (uint32_t place = 0; place < x->options.members; place++) {
-        state->components[place] = explore_host_boot(x, place);
+    for (uint32_t index = 0; index < x->options.members; index++) {
+        state->components[index] = explore_host_boot(x, index);
         for (uint32_t i = 0; i < x->items_count; i++)
             if (x->items[i] >> 28 == ITEM_SEND && state->count < EXPLORE_MESSAGES_MAX)
                 state->messages[state->count++] = x->items[i] & 0xfffffff;

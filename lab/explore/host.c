@@ -29,7 +29,7 @@ static noreturn void host_panic(const char *file, int line, const char *what)
     }
     x->may_panic = false;
     const char *name = strrchr(file, '/');
-    explore_violate(x, "member %u panicked at %s:%d: %s", x->place + 1,
+    explore_violate(x, "member %u panicked at %s:%d: %s", x->index + 1,
                     name == NULL ? file : name + 1, line, what);
     longjmp(x->panic, 1);
 }
@@ -50,7 +50,7 @@ void explore_narrate(struct explore *x, const char *format, ...)
         return;
     va_list list;
     va_start(list, format);
-    fprintf(x->narration, "        %u ", x->place + 1);
+    fprintf(x->narration, "        %u ", x->index + 1);
     vfprintf(x->narration, format, list);
     fprintf(x->narration, "\n");
     va_end(list);
@@ -85,7 +85,7 @@ static uint32_t host_message(struct explore *x, enum explore_message_kind kind, 
     memset(&message, 0, sizeof message);
     ensure(head.size <= EXPLORE_HEAD_MAX);
     message.kind = (uint8_t)kind;
-    message.from = (uint8_t)x->place;
+    message.from = (uint8_t)x->index;
     message.to = (uint8_t)to;
     message.start = x->image->voter_status.start;
     message.era = kind == CARRIES_SNAPSHOT ? x->image->snapshot_era : x->image->era;
@@ -102,7 +102,7 @@ static uint32_t host_message(struct explore *x, enum explore_message_kind kind, 
     message.heartbeat =
         kind == CARRIES_ERA ||
         (kind == CARRIES_ENGINE && head_is_heartbeat(x->options.engine->messages, head));
-    uint64_t hash = hash_u64((uint64_t)kind << 32 | x->place << 24 | to << 16 |
+    uint64_t hash = hash_u64((uint64_t)kind << 32 | x->index << 24 | to << 16 |
                              (uint64_t)message.start << 8 | value);
     hash = hash_fold(hash_bytes(hash, bytes_of(words.data, words.size)), slot);
     hash = hash_fold(hash, (uint64_t)message.era << 8 | message.era_slot);
@@ -179,7 +179,7 @@ static void host_persist(struct explore *x, const struct effect *effect)
 static void host_gate(struct explore *x, const struct effect *effect)
 {
     struct explore_image *image = x->image;
-    int to = configuration_place(&x->eras[0], effect->to);
+    int to = configuration_index(&x->eras[0], effect->to);
     ensure(to >= 0);
     uint32_t name = host_message(x, CARRIES_ENGINE, (uint32_t)to, 0, effect->head,
                                  host_value(x, effect->entry));
@@ -219,7 +219,7 @@ static void host_deliver(struct explore *x, const struct effect *effect)
     explore_narrate(x, "delivers slot %llu: %s", (unsigned long long)effect->slot,
                     explore_value(value, buffer));
     if (effect->slot != (uint64_t)image->applied + 1)
-        explore_violate(x, "member %u delivered slot %llu after slot %u", x->place + 1,
+        explore_violate(x, "member %u delivered slot %llu after slot %u", x->index + 1,
                         (unsigned long long)effect->slot, image->applied);
     if (effect->slot > EXPLORE_SLOTS_MAX) {
         host_item(x, ITEM_CUT, 0);
@@ -259,7 +259,7 @@ static void host_fetch(struct explore *x, uint64_t slot)
 {
     struct engine_status status;
     x->options.engine->status(x->image->engine, &status);
-    int to = configuration_place(&x->eras[0], engine_source(&status, NODE_NONE));
+    int to = configuration_index(&x->eras[0], engine_source(&status, NODE_NONE));
     ensure(to >= 0);
     explore_host_ask(x, CARRIES_FETCH, (uint32_t)to, slot);
 }
@@ -287,7 +287,7 @@ static void host_execute(struct explore *x, const struct effect *effect)
         host_item(x, ITEM_READ_FAIL, (uint32_t)effect->token);
         break;
     case EFFECT_REJECT:
-        explore_violate(x, "member %u rejected a proposal that it had room for", x->place + 1);
+        explore_violate(x, "member %u rejected a proposal that it had room for", x->index + 1);
         break;
     case EFFECT_FETCH:
         if (!x->image->voter_status.lost) /* or it is brought what it needs: cluster.c */
@@ -295,7 +295,7 @@ static void host_execute(struct explore *x, const struct effect *effect)
         break;
     case EFFECT_CONFLICT:
         explore_violate(x, "member %u has something else at slot %llu, which is settled",
-                        x->place + 1, (unsigned long long)effect->slot);
+                        x->index + 1, (unsigned long long)effect->slot);
         break;
     case EFFECT_ROLE:
         host_role(x, effect);
@@ -337,7 +337,7 @@ void explore_host_input(struct explore *x, struct input input)
             return;
         explore_host_input_once(x, (struct input){.kind = INPUT_TIME});
     }
-    explore_violate(x, "member %u is busy without time passing", x->place + 1);
+    explore_violate(x, "member %u is busy without time passing", x->index + 1);
 }
 
 static bool host_only_heartbeats(const struct explore *x)
@@ -404,7 +404,7 @@ void explore_host_engine(struct explore *x)
     const struct configuration *configuration = &x->eras[image->era];
     uint32_t first = (uint32_t)__builtin_ctzll(configuration_voters(configuration));
     struct engine_config config = {
-        .self = configuration->members[x->place].node,
+        .self = configuration->members[x->index].node,
         .begin_slot = image->era_slot,
         .begin_round = image->era,
         .first = x->booting ? NODE_NONE : configuration->members[first].node,
@@ -416,7 +416,7 @@ void explore_host_engine(struct explore *x)
         .window_bytes = 4096,
         .tail_slots = x->options.tail_slots,
         .tail_bytes = 4096,
-        .seed = (uint64_t)image->era << 16 | (uint64_t)image->lives << 8 | x->place,
+        .seed = (uint64_t)image->era << 16 | (uint64_t)image->lives << 8 | x->index,
     };
     memset(image->engine, 0, x->image_size - sizeof *image);
     x->options.engine->init(image->engine, &config);
@@ -425,7 +425,7 @@ void explore_host_engine(struct explore *x)
 void explore_host_begin(struct explore *x)
 {
     member_set voters = configuration_voters(&x->eras[x->image->era]);
-    if (x->image->voter_status.lost || (voters >> x->place & 1) == 0)
+    if (x->image->voter_status.lost || (voters >> x->index & 1) == 0)
         explore_host_input_once(x, (struct input){.kind = INPUT_FORGET});
     explore_host_input(x, (struct input){.kind = INPUT_START});
 }
@@ -672,7 +672,7 @@ static uint64_t host_fingerprint(const struct explore *x)
 {
     const struct explore_image *image = x->image;
     uint64_t hash = x->options.engine->fingerprint(image->engine);
-    hash = hash_fold(hash, x->place);
+    hash = hash_fold(hash, x->index);
     for (uint16_t i = 0; i < image->records_count; i++)
         hash = fold_record(x, hash, image->records[i]);
     hash = hash_fold(hash, image_last(image) - image->durable);
@@ -724,17 +724,17 @@ const struct explore_outcome *explore_host_step(struct explore *x, uint32_t comp
     return explore_step_keep(x, key, after);
 }
 
-uint32_t explore_host_boot(struct explore *x, uint32_t place)
+uint32_t explore_host_boot(struct explore *x, uint32_t index)
 {
-    x->place = place;
+    x->index = index;
     x->items_count = 0;
     x->persisted = 0;
     memset(x->image, 0, x->image_size);
     x->image->lsn_first = 1;
     x->image->lives = 1;
     explore_host_start(x);
-    x->bases[place] = explore_memory(NULL, x->image_size);
-    memcpy(x->bases[place], x->image, x->image_size);
+    x->bases[index] = explore_memory(NULL, x->image_size);
+    memcpy(x->bases[index], x->image, x->image_size);
     return explore_name_component(x, host_fingerprint(x));
 }
 

@@ -113,7 +113,7 @@ struct explore_component {
     uint64_t fingerprint; /* of all that decides what the member will do, but clocks */
     uint64_t delta_first;
     uint32_t delta_count;
-    uint8_t place;
+    uint8_t index;
     uint8_t pending; /* records that are not durable */
     uint8_t applied;
     uint8_t snapshot;
@@ -152,9 +152,9 @@ enum explore_action {
 };
 
 /* An action of a path: kind, place, argument. */
-static inline uint32_t action_of(enum explore_action kind, uint32_t place, uint32_t argument)
+static inline uint32_t action_of(enum explore_action kind, uint32_t index, uint32_t argument)
 {
-    return (uint32_t)kind << 27 | place << 24 | argument;
+    return (uint32_t)kind << 27 | index << 24 | argument;
 }
 
 static inline enum explore_action action_kind(uint32_t action)
@@ -162,7 +162,7 @@ static inline enum explore_action action_kind(uint32_t action)
     return (enum explore_action)(action >> 27);
 }
 
-static inline uint32_t action_place(uint32_t action)
+static inline uint32_t action_member(uint32_t action)
 {
     return action >> 24 & 7;
 }
@@ -203,7 +203,7 @@ struct explore_ledger {
     uint8_t unused[2];
     struct {
         uint32_t ballot; /* as in ITEM_LEADER */
-        uint32_t place;
+        uint32_t index;
     } leaders[EXPLORE_LEADERS_MAX];
 };
 
@@ -315,7 +315,7 @@ struct explore {
     /* The step that is being made. */
     uint32_t items[EXPLORE_ITEMS_MAX];
     uint32_t items_count;
-    uint32_t place;
+    uint32_t index;
     uint64_t persisted;
     bool booting;
     bool over;       /* the era of the member at work has just ended */
@@ -377,7 +377,7 @@ static inline const struct explore_ledger *explore_ledger_at(const struct explor
 void explore_host_init(struct explore *x);
 void explore_host_free(struct explore *x);
 /* The first state of a member; its items are in x->items. */
-uint32_t explore_host_boot(struct explore *x, uint32_t place);
+uint32_t explore_host_boot(struct explore *x, uint32_t index);
 /* What an action does to a member in that state; NULL: a violation. */
 const struct explore_outcome *explore_host_step(struct explore *x, uint32_t component,
                                                 enum explore_action kind, uint32_t argument);
@@ -435,12 +435,12 @@ uint64_t explore_standing_fold(const struct explore_image *image, uint64_t hash)
 /* Who may take the next step towards a vote for the member at that place: those that have to meet
  * it, then those that have to tell. */
 member_set explore_may_meet(const struct explore *x, const struct explore_state *state,
-                            uint32_t place);
+                            uint32_t index);
 member_set explore_may_tell(const struct explore *x, const struct explore_state *state,
-                            uint32_t place);
+                            uint32_t index);
 /* Has it been told enough to vote again, once it has delivered that slot? The word is what it has
  * to recall. */
-bool explore_may_recall(const struct explore *x, const struct explore_state *state, uint32_t place,
+bool explore_may_recall(const struct explore *x, const struct explore_state *state, uint32_t index,
                         uint8_t *ret_slot, uint32_t *ret_word);
 
 /* cluster.c */

@@ -90,11 +90,11 @@ void explore_lose(struct explore *x)
 
 void explore_meet(struct explore *x, uint32_t argument)
 {
-    uint32_t place = argument & 7;
-    x->image->voter_status.met[place] = (uint8_t)(argument >> 3);
-    x->image->voter_status.words[place] = 0;
+    uint32_t index = argument & 7;
+    x->image->voter_status.met[index] = (uint8_t)(argument >> 3);
+    x->image->voter_status.words[index] = 0;
     explore_host_input(x, (struct input){.kind = INPUT_PEER,
-                                         .from = x->eras[0].members[place].node,
+                                         .from = x->eras[0].members[index].node,
                                          .up = true,
                                          .anew = true});
 }
@@ -125,50 +125,50 @@ uint64_t explore_standing_fold(const struct explore_image *image, uint64_t hash)
 
 /* --- What is possible ------------------------------------------------------------------------- */
 
-static bool has_met(const struct explore *x, const struct explore_state *state, uint32_t place,
+static bool has_met(const struct explore *x, const struct explore_state *state, uint32_t index,
                     uint32_t whom)
 {
-    return explore_component_at(x, state->components[place])->voter_status.met[whom] ==
+    return explore_component_at(x, state->components[index])->voter_status.met[whom] ==
            explore_component_at(x, state->components[whom])->voter_status.start;
 }
 
-static bool seeks_vote(const struct explore *x, const struct explore_state *state, uint32_t place)
+static bool seeks_vote(const struct explore *x, const struct explore_state *state, uint32_t index)
 {
     const struct explore_standing *voter_status =
-        &explore_component_at(x, state->components[place])->voter_status;
+        &explore_component_at(x, state->components[index])->voter_status;
     return voter_status->lost && voter_status->whole_lsn == 0;
 }
 
 /* What the others have told it, and of those that only met its start what they would. */
 static struct recovery_plan judge(const struct explore *x, const struct explore_state *state,
-                                  uint32_t place, struct handshake greetings[EXPLORE_MEMBERS_MAX])
+                                  uint32_t index, struct handshake greetings[EXPLORE_MEMBERS_MAX])
 {
-    const uint32_t *words = explore_component_at(x, state->components[place])->voter_status.words;
+    const uint32_t *words = explore_component_at(x, state->components[index])->voter_status.words;
     for (uint32_t i = 0; i < x->options.members; i++) {
         greetings[i] = (struct handshake){0};
-        if (i != place && has_met(x, state, i, place))
+        if (i != index && has_met(x, state, i, index))
             greetings[i] = greeting_of(
                 words[i] != 0 ? words[i] : explore_component_at(x, state->components[i])->word);
     }
-    return recovery_decide(&x->eras[0], place, greetings, 0);
+    return recovery_decide(&x->eras[0], index, greetings, 0);
 }
 
 member_set explore_may_meet(const struct explore *x, const struct explore_state *state,
-                            uint32_t place)
+                            uint32_t index)
 {
     member_set set = 0;
-    for (uint32_t i = 0; seeks_vote(x, state, place) && i < x->options.members; i++)
-        if (i != place && !has_met(x, state, i, place))
+    for (uint32_t i = 0; seeks_vote(x, state, index) && i < x->options.members; i++)
+        if (i != index && !has_met(x, state, i, index))
             set |= (member_set)1 << i;
     return set;
 }
 
 member_set explore_may_tell(const struct explore *x, const struct explore_state *state,
-                            uint32_t place)
+                            uint32_t index)
 {
     struct handshake greetings[EXPLORE_MEMBERS_MAX];
     member_set set = 0;
-    if (!seeks_vote(x, state, place) || !judge(x, state, place, greetings).prepares)
+    if (!seeks_vote(x, state, index) || !judge(x, state, index, greetings).prepares)
         return 0;
     for (uint32_t i = 0; i < x->options.members; i++)
         if (greetings[i].known && !handshake_is_final(&greetings[i]))
@@ -176,13 +176,13 @@ member_set explore_may_tell(const struct explore *x, const struct explore_state 
     return set;
 }
 
-bool explore_may_recall(const struct explore *x, const struct explore_state *state, uint32_t place,
+bool explore_may_recall(const struct explore *x, const struct explore_state *state, uint32_t index,
                         uint8_t *ret_slot, uint32_t *ret_word)
 {
     struct handshake greetings[EXPLORE_MEMBERS_MAX];
-    if (!seeks_vote(x, state, place))
+    if (!seeks_vote(x, state, index))
         return false;
-    struct recovery_plan recall = judge(x, state, place, greetings);
+    struct recovery_plan recall = judge(x, state, index, greetings);
     *ret_slot = recall.at_once ? 0 : (uint8_t)recall.slot;
     *ret_word = word_of(recall.ballot, recall.slot);
     return recall.complete;

@@ -114,7 +114,7 @@ void explore_describe_action(const struct explore *x, uint32_t action, struct te
         return;
     }
     text_add(text, "member ");
-    text_u64(text, action_place(action) + 1);
+    text_u64(text, action_member(action) + 1);
     text_add(text, what[kind]);
     if (about_member(action))
         text_u64(text, argument + 1);
@@ -131,7 +131,7 @@ void explore_write_action(const struct explore *x, uint32_t action, struct text 
         text_hex(text, hash & 0xffffffff);
         return;
     }
-    text_u64(text, action_place(action) + 1);
+    text_u64(text, action_member(action) + 1);
     if (kind == ACTION_CRASH || about_member(action)) {
         text_add(text, ".");
         text_u64(text, action_argument(action) + (about_member(action) ? 1 : 0));

@@ -122,7 +122,7 @@ uint32_t explore_name_ledger(struct explore *x, const struct explore_ledger *led
 /* --- Members ---------------------------------------------------------------------------------- */
 
 struct delta {
-    uint32_t place;
+    uint32_t index;
     uint32_t count;
     uint16_t *places;
     uint64_t *words;
@@ -132,7 +132,7 @@ static bool same_component(const struct explore *x, uint32_t name, const void *w
 {
     const struct delta *delta = what;
     const struct explore_component *component = explore_component_at(x, name);
-    return component->place == delta->place && component->delta_count == delta->count &&
+    return component->index == delta->index && component->delta_count == delta->count &&
            memcmp(explore_array_at(&x->delta_places, component->delta_first), delta->places,
                   delta->count * sizeof *delta->places) == 0 &&
            memcmp(explore_array_at(&x->delta_words, component->delta_first), delta->words,
@@ -142,11 +142,11 @@ static bool same_component(const struct explore *x, uint32_t name, const void *w
 /* The words in which the member at work differs from its first state. */
 static struct delta component_delta(struct explore *x, uint64_t *ret_hash)
 {
-    const uint64_t *base = (const uint64_t *)x->bases[x->place];
+    const uint64_t *base = (const uint64_t *)x->bases[x->index];
     const uint64_t *image = (const uint64_t *)x->image;
     struct delta delta = {
-        .place = x->place, .places = x->delta_spare_places, .words = x->delta_spare_words};
-    uint64_t hash = x->place;
+        .index = x->index, .places = x->delta_spare_places, .words = x->delta_spare_words};
+    uint64_t hash = x->index;
     for (size_t i = 0; i < x->image_size / 8; i++) {
         if (image[i] == base[i])
             continue;
@@ -186,13 +186,13 @@ uint32_t explore_name_component(struct explore *x, uint64_t fingerprint)
         .fingerprint = fingerprint,
         .delta_first = x->delta_words.count,
         .delta_count = delta.count,
-        .place = (uint8_t)x->place,
+        .index = (uint8_t)x->index,
         .pending = (uint8_t)(image->lsn_first + image->records_count - 1 - image->durable),
         .applied = image->applied,
         .snapshot = image->snapshot,
         .era = image->era,
         .votes = image->voter_status.lost == 0 &&
-                 (configuration_voters(&x->eras[image->era]) >> x->place & 1) != 0,
+                 (configuration_voters(&x->eras[image->era]) >> x->index & 1) != 0,
         .room = x->options.engine->capacity(image->engine) > 0,
         .leads = status.role == ROLE_LEADER,
         .word = explore_word(image, &status),
@@ -209,8 +209,8 @@ uint32_t explore_name_component(struct explore *x, uint64_t fingerprint)
 void explore_load_component(struct explore *x, uint32_t name)
 {
     const struct explore_component *component = explore_component_at(x, name);
-    x->place = component->place;
-    memcpy(x->image, x->bases[x->place], x->image_size);
+    x->index = component->index;
+    memcpy(x->image, x->bases[x->index], x->image_size);
     const uint16_t *places = explore_array_at(&x->delta_places, component->delta_first);
     const uint64_t *words = explore_array_at(&x->delta_words, component->delta_first);
     uint64_t *image = (uint64_t *)x->image;

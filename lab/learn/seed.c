@@ -79,15 +79,15 @@ static void phrase(struct story *story, const struct sim_sight *sight, struct st
         event->text = story_text(story, "%s %" PRIu64 " %" PRIu64, sight->what, sight->a, sight->b);
 }
 
-static const char *value_of(const struct recorder *r, uint32_t place, uint64_t slot)
+static const char *value_of(const struct recorder *r, uint32_t index, uint64_t slot)
 {
-    uint16_t hash = r->logs[place][slot % SLOTS_KEPT].hash;
+    uint16_t hash = r->logs[index][slot % SLOTS_KEPT].hash;
     return hash == 0 ? "no-op" : story_text(r->story, "%04x", hash);
 }
 
 static struct story_event event_of(const struct recorder *r, const struct sim_sight *sight)
 {
-    uint16_t here = (uint16_t)(sight->place + 1);
+    uint16_t here = (uint16_t)(sight->index + 1);
     uint16_t peer = (uint16_t)(sight->a + 1);
     struct story_event event = {.kind = STORY_NOTE, .from = here, .text = sight->what};
     if (sight->kind == SIGHT_SEND)
@@ -103,29 +103,29 @@ static struct story_event event_of(const struct recorder *r, const struct sim_si
     bool commits = sight->kind == SIGHT_DELIVERY;
     event.kind = commits ? STORY_COMMIT : STORY_DISK;
     event.text = story_text(r->story, "%s %s in slot %" PRIu64, commits ? "commits" : "stores",
-                            value_of(r, sight->place, sight->a), sight->a);
+                            value_of(r, sight->index, sight->a), sight->a);
     return event;
 }
 
 static void portray(const struct recorder *r, const struct sim *sim, struct story_scene *scene)
 {
     scene->members_count = r->options->members;
-    for (uint32_t place = 0; place < scene->members_count; place++) {
-        struct story_member *m = &scene->members[place];
+    for (uint32_t index = 0; index < scene->members_count; index++) {
+        struct story_member *m = &scene->members[index];
         struct engine_status status;
-        uint64_t last = r->delivered[place];
+        uint64_t last = r->delivered[index];
         *m = (struct story_member){.role = "down"};
-        if (sim_member_status(sim, place, &status))
+        if (sim_member_status(sim, index, &status))
             story_role(r->story, m, &status);
-        m->note = sim_paused(sim, place)     ? "paused"
-                  : !sim_belongs(sim, place) ? "not a member"
+        m->note = sim_paused(sim, index)     ? "paused"
+                  : !sim_belongs(sim, index) ? "not a member"
                                              : NULL;
         for (uint64_t slot = last < SLOTS_SHOWN ? 1 : last - SLOTS_SHOWN + 1;
              slot <= last + SLOTS_SHOWN; slot++)
-            if (r->logs[place][slot % SLOTS_KEPT].slot == slot)
+            if (r->logs[index][slot % SLOTS_KEPT].slot == slot)
                 story_log(m,
                           (struct story_cell){slot, slot <= last ? STORY_COMMITTED : STORY_ACCEPTED,
-                                              value_of(r, place, slot)});
+                                              value_of(r, index, slot)});
     }
 }
 
@@ -134,14 +134,14 @@ static void follow_log(struct recorder *r, const struct sim_sight *sight)
     if (sight->kind == SIGHT_ENTRY || sight->kind == SIGHT_DELIVERY) {
         uint64_t hash =
             sight->entry == NULL ? 0 : hash_bytes(0, blob_bytes(sight->entry)) % UINT16_MAX + 1;
-        r->logs[sight->place][sight->a % SLOTS_KEPT] = (struct held){sight->a, (uint16_t)hash};
+        r->logs[sight->index][sight->a % SLOTS_KEPT] = (struct held){sight->a, (uint16_t)hash};
     }
     if (sight->kind == SIGHT_DELIVERY || strcmp(sight->what, "installed") == 0)
-        r->delivered[sight->place] = sight->a;
+        r->delivered[sight->index] = sight->a;
     if (strcmp(sight->what, "boot") ==
         0) { /* what its disk has kept shows when it delivers again */
-        memset(r->logs[sight->place], 0, sizeof r->logs[0]);
-        r->delivered[sight->place] = 0;
+        memset(r->logs[sight->index], 0, sizeof r->logs[0]);
+        r->delivered[sight->index] = 0;
     }
 }
 

@@ -16,26 +16,26 @@ struct question {
     uint8_t bytes[];
 };
 
-static void seed_set(struct sim *sim, uint32_t place, uint32_t port)
+static void seed_set(struct sim *sim, uint32_t index, uint32_t port)
 {
-    struct text url = text_of(sim->members[place].url, sizeof sim->members[place].url);
-    sim_url(place, port, &url);
-    sim->seeds[place] = url.data;
+    struct text url = text_of(sim->members[index].url, sizeof sim->members[index].url);
+    sim_url(index, port, &url);
+    sim->seeds[index] = url.data;
 }
 
-void addresses_init(struct sim *sim, uint32_t place)
+void addresses_init(struct sim *sim, uint32_t index)
 {
-    sim->members[place].only_port = SIM_PORTS;
-    seed_set(sim, place, 0);
+    sim->members[index].only_port = SIM_PORTS;
+    seed_set(sim, index, 0);
 }
 
-uint32_t addresses_port(uint32_t place, struct bytes address)
+uint32_t addresses_port(uint32_t index, struct bytes address)
 {
     uint32_t port = 0;
     for (; port < SIM_PORTS; port++) {
         char buffer[SIM_URL_MAX];
         struct text url = text_of(buffer, sizeof buffer);
-        sim_url(place, port, &url);
+        sim_url(index, port, &url);
         if (bytes_is(address, url.data))
             break;
     }
@@ -47,12 +47,12 @@ bool addresses_listens(const struct sim_member *m, uint32_t port)
     return port < SIM_PORTS && (m->only_port == SIM_PORTS || m->only_port == port);
 }
 
-void addresses_move(struct sim *sim, uint32_t place, uint32_t port)
+void addresses_move(struct sim *sim, uint32_t index, uint32_t port)
 {
-    sim_trace(sim, place, "moves to port", port, 0);
-    sim->members[place].only_port = port;
-    seed_set(sim, place, port);
-    network_peers_changed(sim, place);
+    sim_trace(sim, index, "moves to port", port, 0);
+    sim->members[index].only_port = port;
+    seed_set(sim, index, port);
+    network_peers_changed(sim, index);
 }
 
 /* The operator moves a machine as soon as any member has applied the change. */
@@ -66,11 +66,11 @@ void addresses_tick(struct sim *sim)
         sim->addresses_slot = machine_slot(r->machine);
         const struct configuration *configuration = &machine_era(r->machine)->configuration;
         for (uint32_t k = 0; k < configuration->count; k++) {
-            uint32_t place = configuration->members[k].node - 1U;
+            uint32_t index = configuration->members[k].node - 1U;
             struct command_member known = members_known(r, &configuration->members[k]);
-            uint32_t port = addresses_port(place, known.peer_urls[0]);
-            if (port < SIM_PORTS && !bytes_is(known.peer_urls[0], sim->seeds[place]))
-                addresses_move(sim, place, port);
+            uint32_t port = addresses_port(index, known.peer_urls[0]);
+            if (port < SIM_PORTS && !bytes_is(known.peer_urls[0], sim->seeds[index]))
+                addresses_move(sim, index, port);
         }
     }
 }
@@ -112,9 +112,9 @@ void addresses_ask(struct sim_member *m, const char *url, struct bytes question)
         if (port == SIM_PORTS)
             continue;
         struct question *q = mem_alloc(&sim->pool.mem, sizeof *q + question.size);
-        *q = (struct question){sim, m->place, to, port, m->life, question.size};
+        *q = (struct question){sim, m->index, to, port, m->life, question.size};
         bytes_copy(q->bytes, question);
-        uint64_t delay = regions_delay_ns(&sim->options, m->place, to) + sim->options.delay_ns;
+        uint64_t delay = regions_delay_ns(&sim->options, m->index, to) + sim->options.delay_ns;
         sim_at(sim, sim->now + 4 * delay, question_arrives, q, 0);
     }
 }

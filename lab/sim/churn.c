@@ -81,7 +81,7 @@ static bool decide(const struct configuration *configuration, uint32_t machines)
 
 bool member_decides_alone(const struct sim_member *m, const struct era *era)
 {
-    return decide(&era->configuration, 1u << m->place);
+    return decide(&era->configuration, 1u << m->index);
 }
 
 /* Until a new era has an entry, it needs the quorums of the old one as well. */
@@ -109,13 +109,13 @@ uint32_t machines_voting(const struct sim *sim)
 
 bool member_belongs(const struct sim_member *m)
 {
-    return configuration_place(&m->sim->newest.configuration, (uint16_t)(m->place + 1)) >= 0;
+    return configuration_index(&m->sim->newest.configuration, (uint16_t)(m->index + 1)) >= 0;
 }
 
-void sim_url(uint32_t place, uint32_t port, struct text *text)
+void sim_url(uint32_t index, uint32_t port, struct text *text)
 {
     text_add(text, "http://m");
-    text_u64(text, place + 1);
+    text_u64(text, index + 1);
     text_add(text, ":");
     text_u64(text, port);
 }
@@ -127,7 +127,7 @@ static bool introduced(const struct sim_member *m, const struct sim_member *othe
     for (uint32_t port = 0; port < SIM_PORTS; port++) {
         char room[32];
         struct text url = text_of(room, sizeof room);
-        sim_url(m->place, port, &url);
+        sim_url(m->index, port, &url);
         if (replica_introduce(other->replica, bytes_of(url.data, url.size), ret_found) == STATUS_OK)
             return true;
     }
@@ -160,7 +160,7 @@ static void admit(struct sim *sim, struct sim_member *m)
         m->identity = found;
         m->identity.disk = prng_next(prng_of(sim)) | 1;
         m->spare = false;
-        sim_trace(sim, m->place, "joins", i + 1, 0);
+        sim_trace(sim, m->index, "joins", i + 1, 0);
         member_boot_later(m, draw_between(prng_of(sim), 1, 500 * MS));
         return;
     }
@@ -199,7 +199,7 @@ void churn_judge(struct sim *sim)
                 dialled[peer] = m;
             if (m->dials[peer] != dialled[peer]->dials[peer])
                 sim_violation(sim, "links", "member %u looks for m%u at port %u, member %u at %u",
-                              i + 1, peer + 1, m->dials[peer], dialled[peer]->place + 1,
+                              i + 1, peer + 1, m->dials[peer], dialled[peer]->index + 1,
                               dialled[peer]->dials[peer]);
         }
     }

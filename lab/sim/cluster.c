@@ -80,7 +80,7 @@ static bool wait_for_it(struct sim *sim, const struct sim_event *event)
 {
     if (event->kind != EVENT_PACKET && event->kind != EVENT_DISK)
         return false;
-    struct sim_member *m = &sim->members[event->place];
+    struct sim_member *m = &sim->members[event->index];
     if (!m->paused)
         return false;
     if (m->waiting_count == m->waiting_capacity) {
@@ -96,7 +96,7 @@ static bool wait_for_it(struct sim *sim, const struct sim_event *event)
 
 static void dispatch(struct sim *sim, const struct sim_event *event)
 {
-    struct sim_member *m = &sim->members[event->place];
+    struct sim_member *m = &sim->members[event->index];
     if (wait_for_it(sim, event))
         return;
     switch (event->kind) {
@@ -114,7 +114,7 @@ static void dispatch(struct sim *sim, const struct sim_event *event)
             member_boot(m);
         break;
     case EVENT_LINK:
-        network_link_due(sim, event->place, (uint32_t)event->argument);
+        network_link_due(sim, event->index, (uint32_t)event->argument);
         break;
     }
 }
@@ -257,10 +257,10 @@ uint32_t machines_whole(const struct sim *sim)
     return whole;
 }
 
-bool members_may_lose(const struct sim *sim, uint32_t place)
+bool members_may_lose(const struct sim *sim, uint32_t index)
 {
-    return member_gone(&sim->members[place]) ||
-           machines_decide(sim, machines_whole(sim) & ~(1u << place));
+    return member_gone(&sim->members[index]) ||
+           machines_decide(sim, machines_whole(sim) & ~(1u << index));
 }
 
 bool members_founded(const struct sim *sim)
@@ -306,14 +306,14 @@ uint32_t sim_members(const struct sim *sim)
     return sim->options.members;
 }
 
-bool sim_belongs(const struct sim *sim, uint32_t place)
+bool sim_belongs(const struct sim *sim, uint32_t index)
 {
-    return member_belongs(&sim->members[place]);
+    return member_belongs(&sim->members[index]);
 }
 
-struct replica *sim_replica(struct sim *sim, uint32_t place)
+struct replica *sim_replica(struct sim *sim, uint32_t index)
 {
-    struct sim_member *m = &sim->members[place];
+    struct sim_member *m = &sim->members[index];
     if (m->state != MEMBER_UP && m->state != MEMBER_STOPPING)
         return NULL;
     if (sim->running == NULL)
@@ -321,14 +321,14 @@ struct replica *sim_replica(struct sim *sim, uint32_t place)
     return m->replica;
 }
 
-bool sim_paused(const struct sim *sim, uint32_t place)
+bool sim_paused(const struct sim *sim, uint32_t index)
 {
-    return sim->members[place].paused;
+    return sim->members[index].paused;
 }
 
-uint64_t sim_life(const struct sim *sim, uint32_t place)
+uint64_t sim_life(const struct sim *sim, uint32_t index)
 {
-    return sim->members[place].life;
+    return sim->members[index].life;
 }
 
 /* --- Violations ------------------------------------------------------------------------------ */

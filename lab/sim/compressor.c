@@ -70,7 +70,7 @@ struct compressor *sim_compressor(uint16_t cluster_version)
                                                                                        : &older;
 }
 
-enum compression_mode sim_compression_mode(const struct sim *sim, uint32_t place)
+enum compression_mode sim_compression_mode(const struct sim *sim, uint32_t index)
 {
     const struct sim_options *options = &sim->options;
     static const enum compression_mode modes[] = {COMPRESSION_ON, COMPRESSION_ON, COMPRESSION_FAST,
@@ -79,7 +79,7 @@ enum compression_mode sim_compression_mode(const struct sim *sim, uint32_t place
         return COMPRESSION_OFF;
     if (sim->compression_forced)
         return COMPRESSION_FAST;
-    return place == 0 ? COMPRESSION_ON : modes[hash_fold(options->seed, place) % COUNT_OF(modes)];
+    return index == 0 ? COMPRESSION_ON : modes[hash_fold(options->seed, index) % COUNT_OF(modes)];
 }
 
 void compression_upgrade_all(struct sim *sim)

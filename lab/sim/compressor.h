@@ -11,7 +11,7 @@ struct sim;
 /* That of the release with this cluster version; 0: the current one. */
 struct compressor *sim_compressor(uint16_t cluster_version);
 /* With the option `compression`, the first machine turns it on, and the others have any mode. */
-enum compression_mode sim_compression_mode(const struct sim *sim, uint32_t place);
+enum compression_mode sim_compression_mode(const struct sim *sim, uint32_t index);
 /* Restarts the members of older releases with this one, so that the run ends with compression.
  * If nothing has been compressed yet, all members are restarted with it turned on. */
 void compression_upgrade_all(struct sim *sim);

@@ -110,11 +110,11 @@ uint8_t *file_byte(struct sim_disk *disk, struct disk_file *file, uint64_t offse
 const uint8_t *file_medium(const struct disk_file *file, uint64_t sector)
 {
     uint64_t number = sector / PAGE_SECTORS;
-    uint64_t place = sector % PAGE_SECTORS;
+    uint64_t index = sector % PAGE_SECTORS;
     if (number >= file->pages_count || file->pages[number].data == NULL)
         return zeros;
-    if ((file->pages[number].unsynced >> place & 1) == 0)
-        return file->pages[number].data + place * DISK_SECTOR;
+    if ((file->pages[number].unsynced >> index & 1) == 0)
+        return file->pages[number].data + index * DISK_SECTOR;
     const struct disk_sector *old = file->unsynced;
     while (old->number != sector)
         old = old->next;
@@ -137,8 +137,8 @@ static struct disk_sector *lie_take(struct sim_disk *disk, const struct disk_fil
 static void sector_before(struct sim_disk *disk, struct disk_file *file, struct disk_page *page,
                           bool fresh, uint64_t number, bool goes_on)
 {
-    uint32_t place = (uint32_t)(number % PAGE_SECTORS);
-    uint8_t bit = (uint8_t)(1u << place);
+    uint32_t index = (uint32_t)(number % PAGE_SECTORS);
+    uint8_t bit = (uint8_t)(1u << index);
     struct disk_sector *old;
     if (page->unsynced & bit) {
         /* The system may have written the sector back between two writes. */
@@ -147,14 +147,14 @@ static void sector_before(struct sim_disk *disk, struct disk_file *file, struct 
         for (old = file->unsynced; old->number != number; old = old->next)
             ;
         if (!old->zero)
-            memcpy(old->data, page->data + (size_t)place * DISK_SECTOR, DISK_SECTOR);
+            memcpy(old->data, page->data + (size_t)index * DISK_SECTOR, DISK_SECTOR);
         return;
     }
     if (page->lied & bit) {
         old = lie_take(disk, file, number);
         page->lied &= (uint8_t)~bit;
     } else {
-        const uint8_t *data = page->data + (size_t)place * DISK_SECTOR;
+        const uint8_t *data = page->data + (size_t)index * DISK_SECTOR;
         old = sector_new(disk, file, number, fresh ? NULL : data);
     }
     page->unsynced |= bit;

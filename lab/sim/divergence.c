@@ -53,7 +53,7 @@ static void inject(struct divergence *d)
     d->base_slot = machine_base_slot(machine);
     d->slot = machine_slot(machine);
     sim->result->faults++;
-    sim_trace(sim, m->place, "diverges", d->slot, 0);
+    sim_trace(sim, m->index, "diverges", d->slot, 0);
 }
 
 static bool differs_now(const struct divergence *d, const struct sim_member *m)
@@ -65,7 +65,7 @@ static bool differs_now(const struct divergence *d, const struct sim_member *m)
 static bool reports_difference(const struct report *report, const struct sim_member *peer)
 {
     for (uint32_t i = 0; i < report->peers_count; i++) {
-        if (report->peers[i].node == peer->place + 1)
+        if (report->peers[i].node == peer->index + 1)
             return (report->differing_peers >> i & 1) != 0;
     }
     return false;
@@ -74,11 +74,11 @@ static bool reports_difference(const struct report *report, const struct sim_mem
 static bool can_report_to(const struct divergence *d, const struct sim_member *from,
                           const struct sim_member *to)
 {
-    const struct link *link = &d->sim->links[from->place][to->place];
+    const struct link *link = &d->sim->links[from->index][to->index];
     return from->healed && member_works(from) && link->up && !link->cut &&
            d->sim->now >= d->sim->sick.drained_ns && link->lives[1] == to->life &&
            machine_slot(from->replica->machine) >= d->slot &&
-           metadata_of(from->replica, (uint16_t)(to->place + 1)).cluster_version >=
+           metadata_of(from->replica, (uint16_t)(to->index + 1)).cluster_version >=
                REPORT_CLUSTER_VERSION;
 }
 
@@ -99,20 +99,20 @@ static bool comparable(const struct divergence *d, const struct sim_member *a,
 static void judge_pair(struct divergence *d, const struct sim_member *m,
                        const struct sim_member *peer)
 {
-    struct reporter *reporter = &d->reporters[m->place];
-    uint64_t *since = &reporter->wrong_since[peer->place];
+    struct reporter *reporter = &d->reporters[m->index];
+    uint64_t *since = &reporter->wrong_since[peer->index];
     bool reported = reports_difference(&reporter->report, peer);
     demand(d, !reported || m == d->victim || peer == d->victim, "divergence",
-           "member %u reports that member %u differs, but their states are equal", m->place + 1,
-           peer->place + 1);
-    reported |= reports_difference(&d->reporters[peer->place].report, m);
+           "member %u reports that member %u differs, but their states are equal", m->index + 1,
+           peer->index + 1);
+    reported |= reports_difference(&d->reporters[peer->index].report, m);
     if (!can_report_to(d, m, peer) || !can_report_to(d, peer, m) || !comparable(d, m, peer) ||
         reported == (differs_now(d, m) || differs_now(d, peer)))
         *since = 0;
     else if (*since == 0)
         *since = d->sim->now;
     demand(d, *since == 0 || d->sim->now - *since < NOTICE_NS, "divergence",
-           "after 5 s, a difference between members %u and %u is %s", m->place + 1, peer->place + 1,
+           "after 5 s, a difference between members %u and %u is %s", m->index + 1, peer->index + 1,
            reported ? "still reported" : "not reported");
 }
 
@@ -141,31 +141,31 @@ static bool is_outnumbered(const struct divergence *d)
 static void judge_victim(struct divergence *d)
 {
     const struct sim_member *m = d->victim;
-    if (!is_outnumbered(d) || d->reporters[m->place].outvoted)
+    if (!is_outnumbered(d) || d->reporters[m->index].outvoted)
         d->outnumbered_since = 0;
     else if (d->outnumbered_since == 0)
         d->outnumbered_since = d->sim->now;
     demand(d, d->outnumbered_since == 0 || d->sim->now - d->outnumbered_since < NOTICE_NS,
            "divergence", "after 5 s, member %u still serves a state that a majority contradicts",
-           m->place + 1);
+           m->index + 1);
 }
 
 static void on_outvoted(struct divergence *d, struct sim_member *m, uint64_t slot)
 {
     demand(d, m == d->victim || d->sole_voter, "divergence",
-           "member %u is outvoted, but its state is sound", m->place + 1);
-    d->reporters[m->place].outvoted = true;
+           "member %u is outvoted, but its state is sound", m->index + 1);
+    d->reporters[m->index].outvoted = true;
     if (d->sim->now + 2 * TICK_NS >= d->sim->options.safety_ns)
         return;
     replica_diverge(m->replica, slot);
     demand(d, !m->replica->diverged || !replica_recent(m->replica), "divergence",
-           "member %u has diverged, and still serves reads", m->place + 1);
+           "member %u has diverged, and still serves reads", m->index + 1);
 }
 
 static void compare_and_report(struct divergence *d, struct sim_member *m)
 {
     static struct replica_status status; /* large */
-    struct reporter *reporter = &d->reporters[m->place];
+    struct reporter *reporter = &d->reporters[m->index];
     if (reporter->life != m->life)
         *reporter = (struct reporter){.life = m->life};
     replica_status(m->replica, &status);

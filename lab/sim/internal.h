@@ -28,7 +28,7 @@ enum sim_event_kind {
 
 struct sim_event {
     enum sim_event_kind kind;
-    uint32_t place;
+    uint32_t index;
     uint64_t argument;
     void *at;
     void (*fn)(void *owner, uint64_t argument);
@@ -73,7 +73,7 @@ enum death {
 struct sim_member {
     struct world world;
     struct sim *sim;
-    uint32_t place;
+    uint32_t index;
     enum member_state state;
     struct pool pool; /* the memory of the process */
     struct sim_disk disk;
@@ -289,11 +289,11 @@ void sickness_cure(struct sim_member *m);
 uint64_t regions_delay_ns(const struct sim_options *options, uint32_t from, uint32_t to);
 
 /* addresses.c */
-void addresses_init(struct sim *sim, uint32_t place);
+void addresses_init(struct sim *sim, uint32_t index);
 /* SIM_PORTS: it is not an address of that machine. */
-uint32_t addresses_port(uint32_t place, struct bytes address);
+uint32_t addresses_port(uint32_t index, struct bytes address);
 bool addresses_listens(const struct sim_member *m, uint32_t port);
-void addresses_move(struct sim *sim, uint32_t place, uint32_t port);
+void addresses_move(struct sim *sim, uint32_t index, uint32_t port);
 void addresses_tick(struct sim *sim);
 void addresses_ask(struct sim_member *m, const char *url, struct bytes question);
 
@@ -331,7 +331,7 @@ void loop_run(struct sim *sim);
 void loop_run_both(struct sim *a, struct sim *b);
 
 /* member.c */
-void member_init(struct sim *sim, uint32_t place);
+void member_init(struct sim *sim, uint32_t index);
 void member_boot(struct sim_member *m);
 /* Plans a start after so long. */
 void member_boot_later(struct sim_member *m, uint64_t delay);
@@ -373,7 +373,7 @@ void member_vanish(struct sim_member *m, enum death how) __attribute__((__noretu
 /* A point at which it may crash. */
 void member_crash_point(struct sim_member *m);
 /* How many may be lost for good besides those that are. */
-bool members_may_lose(const struct sim *sim, uint32_t place);
+bool members_may_lose(const struct sim *sim, uint32_t index);
 /* Those that remember all that they promised, and have promised something. */
 uint32_t machines_whole(const struct sim *sim);
 /* All know how the cluster began. Before that no disk may be lost: nobody else could say it. */
@@ -388,13 +388,13 @@ void member_set_timer(struct sim_member *m);
 void network_send(struct sim *sim, uint32_t from, uint32_t to, struct bytes head,
                   struct blob *entry);
 /* What the member at `place` can see of its links with a peer. */
-struct world_link network_link_state(struct sim *sim, uint32_t place, uint32_t peer);
+struct world_link network_link_state(struct sim *sim, uint32_t index, uint32_t peer);
 void network_deliver(struct sim *sim, void *packet);
 void network_drop(struct sim *sim, void *packet);
 /* Whom this member knows. */
-void network_peers_changed(struct sim *sim, uint32_t place);
-void network_member_up(struct sim *sim, uint32_t place);
-void network_member_died(struct sim *sim, uint32_t place, enum death how);
+void network_peers_changed(struct sim *sim, uint32_t index);
+void network_member_up(struct sim *sim, uint32_t index);
+void network_member_died(struct sim *sim, uint32_t index, enum death how);
 void network_link_due(struct sim *sim, uint32_t from, uint32_t to);
 void network_cut(struct sim *sim, uint32_t from, uint32_t to, bool cut);
 void network_clog(struct sim *sim, uint32_t from, uint32_t to, uint64_t until);
@@ -413,13 +413,13 @@ enum trace_kind {
     TRACE_KINDS,
 };
 void trace_begin(struct sim *sim);
-void trace_fold(struct sim *sim, enum trace_kind kind, uint32_t place, uint64_t a, uint64_t b);
-void trace_message(struct sim *sim, enum trace_kind kind, uint32_t place, uint32_t peer,
+void trace_fold(struct sim *sim, enum trace_kind kind, uint32_t index, uint64_t a, uint64_t b);
+void trace_message(struct sim *sim, enum trace_kind kind, uint32_t index, uint32_t peer,
                    struct bytes head, uint64_t entry_size);
 /* For a witness alone: a message will never arrive; an engine writes or delivers an entry. */
 void trace_loss(struct sim *sim, uint32_t from, uint32_t to, struct bytes head);
-void trace_effect(struct sim *sim, uint32_t place, const struct effect *effect);
+void trace_effect(struct sim *sim, uint32_t index, const struct effect *effect);
 /* A line of text for people alone. */
-void trace_note(struct sim *sim, uint32_t place, const char *what, const char *more);
+void trace_note(struct sim *sim, uint32_t index, const char *what, const char *more);
 
 #endif

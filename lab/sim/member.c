@@ -47,7 +47,7 @@ void member_drift(struct sim_member *m, int64_t drift)
 {
     clock_rebase(m);
     m->drift = drift;
-    if (m->sim->timers[m->place].at != TIME_NEVER)
+    if (m->sim->timers[m->index].at != TIME_NEVER)
         member_set_timer(m);
 }
 
@@ -55,7 +55,7 @@ void member_jump(struct sim_member *m, uint64_t forward)
 {
     clock_rebase(m);
     m->base_local += forward;
-    if (m->sim->timers[m->place].at != TIME_NEVER)
+    if (m->sim->timers[m->index].at != TIME_NEVER)
         member_set_timer(m);
 }
 
@@ -69,7 +69,7 @@ static void clock_start(struct sim_member *m)
 
 static void no_dues(struct sim_member *m)
 {
-    m->sim->timers[m->place].at = m->sim->turns[m->place].at = TIME_NEVER;
+    m->sim->timers[m->index].at = m->sim->turns[m->index].at = TIME_NEVER;
 }
 
 /* --- What it shows --------------------------------------------------------------------------- */
@@ -77,18 +77,18 @@ static void no_dues(struct sim_member *m)
 static void on_anew(void *owner)
 {
     struct sim_member *m = owner;
-    sim_trace(m->sim, m->place, "begins anew", 0, 0);
+    sim_trace(m->sim, m->index, "begins anew", 0, 0);
     if (!m->lost && !m->inherited)
-        sim_violation(m->sim, "boot", "member %u gives up a log that nobody damaged", m->place + 1);
+        sim_violation(m->sim, "boot", "member %u gives up a log that nobody damaged", m->index + 1);
     m->first_slot = oracle_complete_at(m->sim->oracle, m->sim->now);
-    oracle_member_down(m->sim->oracle, m->place, true);
+    oracle_member_down(m->sim->oracle, m->index, true);
 }
 
 static void on_recovered(void *owner, uint64_t lsn_last)
 {
     struct sim_member *m = owner;
-    const struct replica_observer *o = oracle_observer(m->sim->oracle, m->place);
-    sim_trace(m->sim, m->place, "recovered", lsn_last, 0);
+    const struct replica_observer *o = oracle_observer(m->sim->oracle, m->index);
+    sim_trace(m->sim, m->index, "recovered", lsn_last, 0);
     if (o->on_recovered != NULL)
         o->on_recovered(o->owner, lsn_last);
 }
@@ -96,15 +96,15 @@ static void on_recovered(void *owner, uint64_t lsn_last)
 static void on_era(void *owner, const struct era *era)
 {
     struct sim_member *m = owner;
-    const struct replica_observer *o = oracle_observer(m->sim->oracle, m->place);
+    const struct replica_observer *o = oracle_observer(m->sim->oracle, m->index);
     m->sim->engines[era->number % SIM_ERAS] = era->engine;
     churn_on_era(m->sim, era);
     m->sovereign |= member_decides_alone(m, era);
     if (era->number > m->sim->result->eras)
         m->sim->result->eras = era->number;
-    sim_trace(m->sim, m->place, "era", era->number, era->engine);
+    sim_trace(m->sim, m->index, "era", era->number, era->engine);
     for (uint32_t i = 0; i < era->configuration.count; i++)
-        sim_trace(m->sim, m->place, "with", era->configuration.members[i].node,
+        sim_trace(m->sim, m->index, "with", era->configuration.members[i].node,
                   configuration_voters(&era->configuration) >> i & 1);
     o->on_era(o->owner, era);
 }
@@ -112,7 +112,7 @@ static void on_era(void *owner, const struct era *era)
 static void on_input(void *owner, const struct input *input)
 {
     struct sim_member *m = owner;
-    const struct replica_observer *o = oracle_observer(m->sim->oracle, m->place);
+    const struct replica_observer *o = oracle_observer(m->sim->oracle, m->index);
     if (o->on_input != NULL)
         o->on_input(o->owner, input);
 }
@@ -120,18 +120,18 @@ static void on_input(void *owner, const struct input *input)
 static void on_effect(void *owner, const struct effect *effect)
 {
     struct sim_member *m = owner;
-    const struct replica_observer *o = oracle_observer(m->sim->oracle, m->place);
+    const struct replica_observer *o = oracle_observer(m->sim->oracle, m->index);
     if (m->state != MEMBER_BOOTING)
         member_crash_point(m);
     if (effect->kind == EFFECT_ROLE)
-        sim_trace(m->sim, m->place,
+        sim_trace(m->sim, m->index,
                   effect->role == ROLE_LEADER      ? "leads"
                   : effect->role == ROLE_CANDIDATE ? "campaigns"
                                                    : "follows",
                   effect->to, effect->ballot.round);
     if (effect->kind == EFFECT_DELIVER)
         slow_apply_begin(m, blob_bytes(effect->entry));
-    trace_effect(m->sim, m->place, effect);
+    trace_effect(m->sim, m->index, effect);
     if (o->on_effect != NULL)
         o->on_effect(o->owner, effect);
 }
@@ -139,7 +139,7 @@ static void on_effect(void *owner, const struct effect *effect)
 static void on_release(void *owner, uint16_t to, uint64_t lsn)
 {
     struct sim_member *m = owner;
-    const struct replica_observer *o = oracle_observer(m->sim->oracle, m->place);
+    const struct replica_observer *o = oracle_observer(m->sim->oracle, m->index);
     if (o->on_release != NULL)
         o->on_release(o->owner, to, lsn);
 }
@@ -147,10 +147,10 @@ static void on_release(void *owner, uint16_t to, uint64_t lsn)
 static void on_applied(void *owner, uint64_t slot, const struct machine *machine)
 {
     struct sim_member *m = owner;
-    const struct replica_observer *o = oracle_observer(m->sim->oracle, m->place);
+    const struct replica_observer *o = oracle_observer(m->sim->oracle, m->index);
     const struct store *store = machine_store((struct machine *)(uintptr_t)machine);
     m->sim->result->compressed |= store_logical_size(store) > store_size(store);
-    trace_fold(m->sim, TRACE_APPLIED, m->place, slot, machine_digest(machine));
+    trace_fold(m->sim, TRACE_APPLIED, m->index, slot, machine_digest(machine));
     if (o->on_applied != NULL)
         o->on_applied(o->owner, slot, machine);
     slow_apply_end(m);
@@ -159,8 +159,8 @@ static void on_applied(void *owner, uint64_t slot, const struct machine *machine
 static void on_installed(void *owner, uint64_t slot, const struct machine *machine)
 {
     struct sim_member *m = owner;
-    const struct replica_observer *o = oracle_observer(m->sim->oracle, m->place);
-    sim_trace(m->sim, m->place, "installed", slot, machine_digest(machine));
+    const struct replica_observer *o = oracle_observer(m->sim->oracle, m->index);
+    sim_trace(m->sim, m->index, "installed", slot, machine_digest(machine));
     if (o->on_installed != NULL)
         o->on_installed(o->owner, slot, machine);
 }
@@ -169,7 +169,7 @@ static void on_installed(void *owner, uint64_t slot, const struct machine *machi
 
 void member_want_turn(struct sim_member *m)
 {
-    struct due *turn = &m->sim->turns[m->place];
+    struct due *turn = &m->sim->turns[m->index];
     if (turn->at != TIME_NEVER || m->in_turn ||
         (m->state != MEMBER_UP && m->state != MEMBER_STOPPING))
         return;
@@ -180,9 +180,9 @@ void member_want_turn(struct sim_member *m)
 static void front_turn(struct sim_member *m)
 {
     m->in_turn = true; /* what they look at is no new input */
-    workload_turn(m->sim->workload, m->place);
+    workload_turn(m->sim->workload, m->index);
     if (m->sim->move != NULL)
-        move_turn(m->sim, m->place);
+        move_turn(m->sim, m->index);
     m->in_turn = false;
 }
 
@@ -197,7 +197,7 @@ static void after_turn(struct sim_member *m)
     demand(m, slot >= m->first_slot || !replica_recent(m->replica), "stale",
            "member %u serves slot %" PRIu64 ", but slot %" PRIu64
            " was complete before its log began",
-           m->place + 1, slot, m->first_slot);
+           m->index + 1, slot, m->first_slot);
     if (++m->turns % CHECK_EVERY == 0 && m->replica->ops->check != NULL)
         m->replica->ops->check(m->replica->engine);
     front_turn(m);
@@ -206,7 +206,7 @@ static void after_turn(struct sim_member *m)
 
 void member_turn(struct sim_member *m)
 {
-    m->sim->turns[m->place].at = TIME_NEVER;
+    m->sim->turns[m->index].at = TIME_NEVER;
     if (m->resumed) {
         m->resumed = false;
         front_turn(m);
@@ -222,8 +222,8 @@ void member_turn(struct sim_member *m)
 
 void member_timer(struct sim_member *m)
 {
-    m->sim->timers[m->place].at = TIME_NEVER;
-    trace_fold(m->sim, TRACE_TIMER, m->place, 0, 0);
+    m->sim->timers[m->index].at = TIME_NEVER;
+    trace_fold(m->sim, TRACE_TIMER, m->index, 0, 0);
     m->sim->running = m;
     m->world_events.on_timer(m->world_events.owner);
     m->sim->running = NULL;
@@ -232,9 +232,9 @@ void member_timer(struct sim_member *m)
 
 void member_pause(struct sim_member *m)
 {
-    sim_trace(m->sim, m->place, "paused", 0, 0);
+    sim_trace(m->sim, m->index, "paused", 0, 0);
     m->paused = true;
-    m->sim->paused |= 1u << m->place;
+    m->sim->paused |= 1u << m->index;
 }
 
 void member_resume(struct sim_member *m)
@@ -242,19 +242,19 @@ void member_resume(struct sim_member *m)
     struct sim *sim = m->sim;
     if (!m->paused || sim->now < m->blocked_until)
         return;
-    sim_trace(sim, m->place, "resumed", 0, 0);
+    sim_trace(sim, m->index, "resumed", 0, 0);
     m->paused = false;
-    sim->paused &= ~(1u << m->place);
+    sim->paused &= ~(1u << m->index);
     m->resumed = true;
     /* A process that goes on finds its sockets full and its timer overdue: how much of the one it
      * reads before it looks at the other is open. */
-    bool timer_due = sim->timers[m->place].at <= sim->now;
+    bool timer_due = sim->timers[m->index].at <= sim->now;
     uint64_t before = prng_below(prng_of(m), m->waiting_count + 1);
     for (uint32_t i = 0; i <= m->waiting_count; i++) {
         if (i == before && timer_due)
-            sim->timers[m->place] = (struct due){sim->now, sim->sequence++};
+            sim->timers[m->index] = (struct due){sim->now, sim->sequence++};
         if (i == before)
-            sim->turns[m->place] = (struct due){sim->now, sim->sequence++};
+            sim->turns[m->index] = (struct due){sim->now, sim->sequence++};
         if (i < m->waiting_count)
             event_push(sim, sim->now, &m->waiting[i]);
     }
@@ -264,7 +264,7 @@ void member_resume(struct sim_member *m)
 static void member_upgrade(struct sim_member *m)
 {
     if (m->cluster_version != 0)
-        sim_trace(m->sim, m->place, "is upgraded", 0, 0);
+        sim_trace(m->sim, m->index, "is upgraded", 0, 0);
     m->cluster_version = 0;
 }
 
@@ -273,13 +273,13 @@ static void member_upgrade(struct sim_member *m)
 static void on_fatal(void *owner, const char *what)
 {
     struct sim_member *m = owner;
-    trace_note(m->sim, m->place, "cannot go on", what);
-    sim_trace(m->sim, m->place, "fatal", 0, 0);
+    trace_note(m->sim, m->index, "cannot go on", what);
+    sim_trace(m->sim, m->index, "fatal", 0, 0);
     /* Nobody goes back to the version before, but where a test does it by hand. */
     if (what == version_too_old && m->sim->options.old > 0 &&
-        (machines_voting(m->sim) >> m->place & 1) != 0)
+        (machines_voting(m->sim) >> m->index & 1) != 0)
         sim_violation(m->sim, "boot", "member %u votes, and does not know what is in the log",
-                      m->place + 1);
+                      m->index + 1);
     member_upgrade(m); /* as it says */
     m->told_to_join = what == discovery_lost_cluster;
     if (m->sim->running != m)
@@ -292,7 +292,7 @@ static void on_fatal(void *owner, const char *what)
 static void on_ready(void *owner)
 {
     struct sim_member *m = owner;
-    sim_trace(m->sim, m->place, "ready", 0, 0);
+    sim_trace(m->sim, m->index, "ready", 0, 0);
 }
 
 static void disk_faults_set(struct sim_member *m)
@@ -323,7 +323,7 @@ void member_faults_changed(struct sim_member *m)
 static void on_removed(void *owner)
 {
     struct sim_member *m = owner;
-    sim_trace(m->sim, m->place, "was removed", 0, 0);
+    sim_trace(m->sim, m->index, "was removed", 0, 0);
     m->left = !m->sim->options.rejoin;
 }
 
@@ -334,7 +334,7 @@ static enum status bootstrap(struct sim_member *m, struct text *error)
     for (uint32_t i = 0; i < m->identity.members_count; i++) {
         struct identity_member *self = &m->identity.members[i];
         if (self->node == m->identity.self)
-            snprintf(self->name, sizeof self->name, "m%u", m->place + 1);
+            snprintf(self->name, sizeof self->name, "m%u", m->index + 1);
     }
     enum status status =
         m->adopts ? identity_write(&m->world, &m->pool.mem, &m->identity, error) : STATUS_OK;
@@ -353,7 +353,7 @@ static enum status bootstrap(struct sim_member *m, struct text *error)
 static uint8_t rank_of(const struct sim_member *m)
 {
     uint32_t ranks = m->sim->options.ranks;
-    for (uint32_t i = 0; i < m->place; i++)
+    for (uint32_t i = 0; i < m->index; i++)
         ranks /= 10;
     return (uint8_t)(ranks % 10);
 }
@@ -361,7 +361,7 @@ static uint8_t rank_of(const struct sim_member *m)
 static enum status open_replica(struct sim_member *m, struct text *error)
 {
     const struct sim_options *o = &m->sim->options;
-    bool local = (o->local_reads >> m->place & 1) != 0;
+    bool local = (o->local_reads >> m->index & 1) != 0;
     struct replica_config config = {.world = &m->world,
                                     .mem = &m->pool.mem,
                                     .identity = &m->identity,
@@ -370,7 +370,7 @@ static enum status open_replica(struct sim_member *m, struct text *error)
                                     .rank = rank_of(m),
                                     .heartbeat_ns = o->heartbeat_ns,
                                     .election_ns = o->election_ns,
-                                    .adaptive = (o->adaptive >> m->place & 1) != 0,
+                                    .adaptive = (o->adaptive >> m->index & 1) != 0,
                                     .apply_allowance =
                                         o->slow_apply_ns > 0 ? slow_apply_allowance : NULL,
                                     .lease_ns = o->lease_ns,
@@ -380,7 +380,7 @@ static enum status open_replica(struct sim_member *m, struct text *error)
                                     .learners_max = 2,
                                     .quota_bytes = o->quota_bytes,
                                     .compressor = sim_compressor(m->cluster_version),
-                                    .compression = sim_compression_mode(m->sim, m->place),
+                                    .compression = sim_compression_mode(m->sim, m->index),
                                     .compression_backlog_bytes = o->compression_backlog_bytes,
                                     .snapshot_bytes = o->snapshot_bytes,
                                     .snapshot_slots = o->snapshot_slots,
@@ -424,13 +424,13 @@ static void boot_failed(struct sim_member *m, enum status status, const char *wh
     bool struck = m->boot_struck;
     bool mistaken = m->mistaken && status == STATUS_MISMATCH;
     bool old = m->cluster_version != 0 && status == STATUS_UNSUPPORTED;
-    sim_trace(sim, m->place, "does not start", (uint64_t)status, 0);
-    trace_note(sim, m->place, "does not start:", why);
+    sim_trace(sim, m->index, "does not start", (uint64_t)status, 0);
+    trace_note(sim, m->index, "does not start:", why);
     if (why[0] == '\0')
         sim_violation(sim, "boot", "member %u does not start, and does not say why (%s)",
-                      m->place + 1, status_text(status));
+                      m->index + 1, status_text(status));
     else if (!damaged && !struck && !mistaken && !old)
-        sim_violation(sim, "boot", "member %u does not start: %s", m->place + 1, why);
+        sim_violation(sim, "boot", "member %u does not start: %s", m->index + 1, why);
     member_die(m, DEATH_KILL);
     if (mistaken)
         member_wipe(m);
@@ -466,9 +466,9 @@ void member_boot(struct sim_member *m)
     m->start = 0;
     m->met = 0;
     m->honest = m->disk.lies == NULL;
-    sim_trace(sim, m->place, "boot", m->life, 0);
+    sim_trace(sim, m->index, "boot", m->life, 0);
     if (m->lost)
-        oracle_member_down(sim->oracle, m->place, true);
+        oracle_member_down(sim->oracle, m->index, true);
     world_init(m);
     disk_faults_set(m);
     sim->running = m;
@@ -486,11 +486,11 @@ void member_boot(struct sim_member *m)
     sim->result->restarts += m->life > 1;
     disk_faults_set(m);
     m->world_events = replica_events(m->replica);
-    network_member_up(sim, m->place);
+    network_member_up(sim, m->index);
     sim->running = m;
     replica_start(m->replica);
     sim->running = NULL;
-    workload_member_up(sim->workload, m->place);
+    workload_member_up(sim->workload, m->index);
     member_want_turn(m);
 }
 
@@ -502,7 +502,7 @@ void member_boot_later(struct sim_member *m, uint64_t delay)
         m->state != MEMBER_DOWN)
         return;
     m->boot_at = sim->now + delay;
-    struct sim_event event = {.kind = EVENT_BOOT, .place = m->place, .argument = m->life};
+    struct sim_event event = {.kind = EVENT_BOOT, .index = m->index, .argument = m->life};
     event_push(sim, m->boot_at, &event);
 }
 
@@ -519,7 +519,7 @@ static void forget_waiting(struct sim_member *m)
 
 static void process_over(struct sim_member *m, enum death how)
 {
-    oracle_member_down(m->sim->oracle, m->place, member_gone(m));
+    oracle_member_down(m->sim->oracle, m->index, member_gone(m));
     pool_release(&m->pool);
     m->replica = NULL;
     m->state = MEMBER_DOWN;
@@ -527,12 +527,12 @@ static void process_over(struct sim_member *m, enum death how)
     clock_rebase(m); /* its clock may be ahead, at the end of a slow apply */
     m->base_true = m->sim->now;
     m->blocked_until = 0;
-    m->sim->paused &= ~(1u << m->place);
+    m->sim->paused &= ~(1u << m->index);
     no_dues(m);
     for (uint32_t i = 0; i < DISK_QUEUES; i++)
         list_init(&m->queues[i]);
     forget_waiting(m);
-    network_member_died(m->sim, m->place, how);
+    network_member_died(m->sim, m->index, how);
 }
 
 void member_die(struct sim_member *m, enum death how)
@@ -540,10 +540,10 @@ void member_die(struct sim_member *m, enum death how)
     struct sim *sim = m->sim;
     if (m->state == MEMBER_DOWN)
         return;
-    sim_trace(sim, m->place, how == DEATH_POWER ? "loses power" : "is killed", m->life, 0);
+    sim_trace(sim, m->index, how == DEATH_POWER ? "loses power" : "is killed", m->life, 0);
     sim->result->crashes++;
     if (m->state == MEMBER_UP || m->state == MEMBER_STOPPING)
-        workload_member_down(sim->workload, m->place);
+        workload_member_down(sim->workload, m->index);
     for (uint32_t i = 0; i < DISK_QUEUES; i++) {
         if (!list_empty(&m->queues[i]))
             disk_interrupt(&m->disk, container_of(m->queues[i].next, struct disk_job, link));
@@ -567,7 +567,7 @@ void member_stop(struct sim_member *m)
 {
     if (m->state != MEMBER_UP || m->paused)
         return;
-    sim_trace(m->sim, m->place, "is asked to stop", 0, 0);
+    sim_trace(m->sim, m->index, "is asked to stop", 0, 0);
     m->state = MEMBER_STOPPING;
     m->sim->running = m;
     replica_stop(m->replica, m, on_stopped);
@@ -582,12 +582,12 @@ static void finish_stop(struct sim_member *m)
     replica_close(m->replica);
     m->replica = NULL;
     if (m->pool.mem.used != 0)
-        sim_violation(sim, "leak", "member %u stopped and left %zu bytes behind", m->place + 1,
+        sim_violation(sim, "leak", "member %u stopped and left %zu bytes behind", m->index + 1,
                       m->pool.mem.used);
     if (m->disk.handles_open != 0)
-        sim_violation(sim, "leak", "member %u stopped and left %u files open", m->place + 1,
+        sim_violation(sim, "leak", "member %u stopped and left %u files open", m->index + 1,
                       m->disk.handles_open);
-    sim_trace(sim, m->place, "stopped", 0, 0);
+    sim_trace(sim, m->index, "stopped", 0, 0);
     disk_close_all(&m->disk);
     process_over(m, DEATH_KILL);
     member_boot_later(m, draw_exponential(prng_of(m), sim->options.down_ns));
@@ -596,7 +596,7 @@ static void finish_stop(struct sim_member *m)
 void member_settle(struct sim_member *m)
 {
     if (m->state == MEMBER_STOPPING && m->stopped) {
-        workload_member_down(m->sim->workload, m->place);
+        workload_member_down(m->sim->workload, m->index);
         replica_halt(m->replica);
         m->state = MEMBER_DRAINING;
         no_dues(m);
@@ -614,7 +614,7 @@ static void lose(struct sim_member *m)
 
 void member_wipe(struct sim_member *m)
 {
-    sim_trace(m->sim, m->place, "wiped", 0, 0);
+    sim_trace(m->sim, m->index, "wiped", 0, 0);
     bool whole = !m->lost;
     lose(m);
     if (whole && m->sim->options.restore > 0) {
@@ -632,7 +632,7 @@ void member_wipe(struct sim_member *m)
 
 void member_find(struct sim_member *m)
 {
-    sim_trace(m->sim, m->place, "finds its disk", m->backup_life, m->life);
+    sim_trace(m->sim, m->index, "finds its disk", m->backup_life, m->life);
     m->mislaid = m->spare = false;
     m->lost_life = m->life;
     m->aged = m->born; /* somebody may hold its start on the empty disk for one with a vote */
@@ -643,7 +643,7 @@ void member_find(struct sim_member *m)
 
 void member_restore(struct sim_member *m)
 {
-    sim_trace(m->sim, m->place, "restored", m->backup_life, m->life);
+    sim_trace(m->sim, m->index, "restored", m->backup_life, m->life);
     lose(m);
     m->aged = true;
     m->first_slot = 0;
@@ -663,7 +663,7 @@ void member_mistake(struct sim_member *m, const struct sim_member *other)
         member_wipe(m);
         return;
     }
-    sim_trace(m->sim, m->place, "takes the disk of", other->place + 1, 0);
+    sim_trace(m->sim, m->index, "takes the disk of", other->index + 1, 0);
     lose(m);
     m->mistaken = true;
     disk_copy(&m->disk, &other->disk);
@@ -673,7 +673,7 @@ void member_mistake(struct sim_member *m, const struct sim_member *other)
 static bool met_by_all(const struct sim_member *m)
 {
     uint32_t all = machines_voting(m->sim);
-    return (all & ~m->met & ~(1u << m->place)) == 0;
+    return (all & ~m->met & ~(1u << m->index)) == 0;
 }
 
 /* A disk that was put back passes for whole until somebody knows better, or nobody does. */
@@ -701,7 +701,7 @@ void member_note(struct sim_member *m)
         bool overflowed = r->metadata->incarnations_count == INCARNATIONS_MAX;
         if (m->voted && m->lost_life == 0 && !m->boot_struck && !overflowed)
             sim_violation(m->sim, "boot", "member %u has forgotten its vote, and its disk is sound",
-                          m->place + 1);
+                          m->index + 1);
         m->lost = true;
         m->lost_life = m->life - 1;
     }
@@ -711,7 +711,7 @@ void member_note(struct sim_member *m)
         machine_slot(r->machine) < r->metadata->reach || !r->engine_started || !r->origin->recorded)
         return;
     m->lost = m->mislaid = false;
-    sim_trace(m->sim, m->place, "whole again", 0, 0);
+    sim_trace(m->sim, m->index, "whole again", 0, 0);
 }
 
 static bool may_damage(void *owner)
@@ -719,10 +719,10 @@ static bool may_damage(void *owner)
     struct sim_member *m = owner;
     struct sim *sim = m->sim;
     if (sim->nemesis.phase != PHASE_SAFETY || !members_founded(sim) ||
-        (!sim->options.damage_all_copies && !members_may_lose(sim, m->place)))
+        (!sim->options.damage_all_copies && !members_may_lose(sim, m->index)))
         return false;
     if (!m->lost)
-        sim_trace(sim, m->place, "tainted", 0, 0);
+        sim_trace(sim, m->index, "tainted", 0, 0);
     m->lost = true;
     m->lost_life = m->life;
     return true;
@@ -737,10 +737,10 @@ static void identity_init(struct sim_member *m)
 {
     struct sim *sim = m->sim;
     m->identity = (struct identity){.cluster = 77,
-                                    .disk = 1000 + m->place,
+                                    .disk = 1000 + m->index,
                                     .era = 1,
                                     .engine = sim->options.engine,
-                                    .self = (uint16_t)(m->place + 1),
+                                    .self = (uint16_t)(m->index + 1),
                                     .founders = sim_founders(sim),
                                     .members_count = sim_founders(sim)};
     for (uint32_t i = 0; i < sim_founders(sim); i++) {
@@ -754,11 +754,11 @@ static void identity_init(struct sim_member *m)
     }
 }
 
-void member_init(struct sim *sim, uint32_t place)
+void member_init(struct sim *sim, uint32_t index)
 {
-    struct sim_member *m = &sim->members[place];
+    struct sim_member *m = &sim->members[index];
     m->sim = sim;
-    m->place = place;
+    m->index = index;
     pool_init(&m->pool);
     disk_init(&m->disk, &sim->pool.mem, &sim->streams[STREAM_DISK]);
     disk_init(&m->backup, &sim->pool.mem, &sim->streams[STREAM_DISK]);
@@ -779,8 +779,8 @@ void member_init(struct sim *sim, uint32_t place)
                                             .on_applied = on_applied,
                                             .on_installed = on_installed};
     identity_init(m);
-    addresses_init(sim, place);
-    m->spare = place >= sim_founders(sim);
+    addresses_init(sim, index);
+    m->spare = index >= sim_founders(sim);
     if (draw_chance(prng_of(m), sim->options.old))
         m->cluster_version = (uint16_t)draw_between(prng_of(m), 1, CLUSTER_VERSION_LATEST - 1);
     clock_start(m);

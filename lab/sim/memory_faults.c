@@ -37,7 +37,7 @@ static uint8_t *flip(struct sim_member *m, struct bytes bytes, const char *what)
     uint8_t *byte = (uint8_t *)(uintptr_t)bytes.data + prng_below(prng_of(m), bytes.size);
     *byte ^= 1;
     m->sim->result->faults++;
-    sim_trace(m->sim, m->place, what, 0, 0);
+    sim_trace(m->sim, m->index, what, 0, 0);
     return byte;
 }
 
@@ -129,9 +129,9 @@ static struct bytes draw_stored(struct sim_member *m)
         return row.value;
     if (store->history.count == 0 || store->compaction.active)
         return BYTES_EMPTY;
-    struct history_place place = history_seek(
+    struct history_position index = history_seek(
         &store->history, (int64_t)prng_below(prng_of(m), (uint64_t)store->revision), 0);
-    const struct version *v = history_next(&store->history, &place);
+    const struct version *v = history_next(&store->history, &index);
     if (v == NULL)
         return BYTES_EMPTY;
     return version_stored(v->form == VALUE_PLAIN ? v->key->newest : v);

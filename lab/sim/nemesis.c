@@ -168,8 +168,8 @@ static void clog_link(struct sim *sim)
 {
     if (sim->options.members < 2 || !strikes(sim, sim->options.clog))
         return;
-    uint32_t from = anybody(sim)->place;
-    uint32_t to = anybody(sim)->place;
+    uint32_t from = anybody(sim)->index;
+    uint32_t to = anybody(sim)->index;
     uint64_t until = sim->now + draw_exponential(prng_of(sim), SECONDS);
     if (from != to)
         network_clog(sim, from, to, until);
@@ -178,15 +178,15 @@ static void clog_link(struct sim *sim)
 static void on_swizzle(void *owner, uint64_t argument)
 {
     struct sim *sim = owner;
-    uint32_t place = (uint32_t)(argument & 7);
+    uint32_t index = (uint32_t)(argument & 7);
     uint64_t until = argument >> 3;
     if (sim->nemesis.phase != PHASE_SAFETY)
         return;
     for (uint32_t peer = 0; peer < sim->options.members; peer++) {
-        if (peer == place)
+        if (peer == index)
             continue;
-        network_clog(sim, place, peer, until);
-        network_clog(sim, peer, place, until);
+        network_clog(sim, index, peer, until);
+        network_clog(sim, peer, index, until);
     }
 }
 
@@ -195,12 +195,12 @@ static void swizzle(struct sim *sim)
 {
     if (sim->options.members < 2 || !strikes(sim, sim->options.swizzle))
         return;
-    for (uint32_t place = 0; place < sim->options.members; place++) {
+    for (uint32_t index = 0; index < sim->options.members; index++) {
         if (draw_percent(prng_of(sim), 40))
             continue;
         uint64_t stop = sim->now + prng_below(prng_of(sim), SECONDS);
         uint64_t until = sim->now + SECONDS + prng_below(prng_of(sim), 2 * SECONDS);
-        sim_at(sim, stop, on_swizzle, sim, until << 3 | place);
+        sim_at(sim, stop, on_swizzle, sim, until << 3 | index);
     }
 }
 
@@ -220,14 +220,14 @@ static void disks(struct sim *sim)
         m->disk_slow_until = sim->now + draw_exponential(prng_of(sim), SECONDS);
     if (strikes(sim, o->disk_full)) {
         m->disk_full_until = sim->now + draw_exponential(prng_of(sim), 2 * SECONDS);
-        sim_trace(sim, m->place, "disk full", m->disk_full_until, 0);
-        sim_at(sim, m->disk_full_until, on_disk_better, sim, m->place);
+        sim_trace(sim, m->index, "disk full", m->disk_full_until, 0);
+        sim_at(sim, m->disk_full_until, on_disk_better, sim, m->index);
         member_faults_changed(m);
     }
     if (draw_chance(prng_of(sim), o->rot) && m->born && member_may_damage(m) &&
         disk_rot(&m->disk)) {
         sim->result->faults++;
-        sim_trace(sim, m->place, "rot", 0, 0);
+        sim_trace(sim, m->index, "rot", 0, 0);
     }
     if (m->disk.lies != NULL && draw_percent(prng_of(sim), 10))
         disk_evict(&m->disk);
@@ -263,7 +263,7 @@ static void note_meetings(struct sim *sim)
             continue;
         for (uint32_t k = 0; k < sim->options.members; k++) {
             struct sim_member *other = &sim->members[k];
-            int at = configuration_place(&m->replica->era.configuration, (uint16_t)(k + 1));
+            int at = configuration_index(&m->replica->era.configuration, (uint16_t)(k + 1));
             if (other->start != 0 && at >= 0 && m->replica->metadata->met[at].voted == other->start)
                 other->met |= 1u << i;
         }
@@ -289,7 +289,7 @@ static void replace_disk(struct sim *sim)
 {
     const struct sim_options *o = &sim->options;
     struct sim_member *m = anybody(sim);
-    uint32_t others = machines_voting(sim) & ~(1u << m->place);
+    uint32_t others = machines_voting(sim) & ~(1u << m->index);
     if (m->spare || m->left || m->early || m->adopts)
         return;
     if (o->restore > 0 && m->born && !m->lost && m->state != MEMBER_BOOTING && !m->sovereign &&
@@ -301,7 +301,7 @@ static void replace_disk(struct sim *sim)
         member_find(m);
     if (m->state != MEMBER_DOWN || member_gone(m) || !members_founded(sim) || !remembered(sim, m))
         return;
-    bool may = members_may_lose(sim, m->place);
+    bool may = members_may_lose(sim, m->index);
     if ((may || o->damage_all_copies) && strikes(sim, o->wipe))
         member_wipe(m);
     else if (may && strikes(sim, o->mistake))
@@ -333,7 +333,7 @@ static void processes(struct sim *sim)
             member_pause(m);
             uint64_t mean =
                 draw_percent(prng_of(sim), 50) ? o->election_ns / 2 : 3 * o->election_ns;
-            in_a_while(sim, mean, on_pause_over, m->life << 3 | m->place);
+            in_a_while(sim, mean, on_pause_over, m->life << 3 | m->index);
         }
     }
     replace_disk(sim);
@@ -406,10 +406,10 @@ static bool heal_quorum(struct sim *sim)
     uint32_t whole = machines_whole(sim);
     while (needed < count && !machines_decide(sim, healed & whole)) {
         uint64_t other = needed + prng_below(prng_of(sim), count - needed);
-        uint32_t place = places[other];
+        uint32_t index = places[other];
         places[other] = places[needed];
-        places[needed++] = place;
-        healed |= 1u << place;
+        places[needed++] = index;
+        healed |= 1u << index;
     }
     if (!machines_decide(sim, healed & whole))
         return false;
@@ -449,7 +449,7 @@ static void heal_for_era(struct sim *sim)
         if (m->healed || m->halted || (member_gone(m) && !lost) || m->spare || m->left)
             continue;
         heal(sim, m);
-        healed |= (uint32_t)!lost << m->place;
+        healed |= (uint32_t)!lost << m->index;
     }
     heal_links(sim, NO_HUB);
 }
@@ -481,7 +481,7 @@ static uint64_t slot_of(const struct sim_member *m)
 static bool unacquainted(const struct sim_member *m)
 {
     uint32_t voting = machines_voting(m->sim);
-    return m->state == MEMBER_UP && (voting >> m->place & 1) == 0 &&
+    return m->state == MEMBER_UP && (voting >> m->index & 1) == 0 &&
            (m->peers & voting & machines_healed(m->sim)) == 0;
 }
 
@@ -619,7 +619,7 @@ static bool led_by_rank(const struct sim *sim)
     for (uint32_t i = 0; i < configuration->count; i++) {
         const struct member *member = &configuration->members[i];
         const struct sim_member *m = &sim->members[member->node - 1];
-        if ((voting >> m->place & 1) == 0 || m->state != MEMBER_UP)
+        if ((voting >> m->index & 1) == 0 || m->state != MEMBER_UP)
             continue;
         highest = member->rank > highest ? member->rank : highest;
         if (m->replica->role == ROLE_LEADER)

@@ -50,12 +50,12 @@ static bool faulty(const struct sim *sim, uint32_t from, uint32_t to)
 
 /* --- Connections ----------------------------------------------------------------------------- */
 
-static void tell(struct sim *sim, uint32_t place, uint32_t peer, bool up)
+static void tell(struct sim *sim, uint32_t index, uint32_t peer, bool up)
 {
-    struct sim_member *m = &sim->members[place];
+    struct sim_member *m = &sim->members[index];
     if (!sim->options.hints || m->paused || m->replica == NULL || m->state == MEMBER_DRAINING)
         return;
-    sim_trace(sim, place, up ? "link up" : "link down", peer + 1, 0);
+    sim_trace(sim, index, up ? "link up" : "link down", peer + 1, 0);
     sim->running = m;
     m->world_events.on_peer(m->world_events.owner, (uint16_t)(peer + 1), up);
     sim->running = NULL;
@@ -69,7 +69,7 @@ static void link_plan(struct sim *sim, uint32_t from, uint32_t to, uint64_t afte
     if (link->due != 0)
         return;
     link->due = sim->now + after;
-    struct sim_event event = {.kind = EVENT_LINK, .place = from, .argument = to};
+    struct sim_event event = {.kind = EVENT_LINK, .index = from, .argument = to};
     event_push(sim, link->due, &event);
 }
 
@@ -146,40 +146,40 @@ void network_link_due(struct sim *sim, uint32_t from, uint32_t to)
     tell(sim, from, to, true);
 }
 
-void network_peers_changed(struct sim *sim, uint32_t place)
+void network_peers_changed(struct sim *sim, uint32_t index)
 {
     for (uint32_t peer = 0; peer < sim->options.members; peer++) {
-        if (peer == place)
+        if (peer == index)
             continue;
-        link_plan(sim, place, peer, 1 + draw_exponential(prng_of(sim), sim->options.delay_ns));
-        link_plan(sim, peer, place, 1 + draw_exponential(prng_of(sim), sim->options.delay_ns));
+        link_plan(sim, index, peer, 1 + draw_exponential(prng_of(sim), sim->options.delay_ns));
+        link_plan(sim, peer, index, 1 + draw_exponential(prng_of(sim), sim->options.delay_ns));
     }
 }
 
-void network_member_up(struct sim *sim, uint32_t place)
+void network_member_up(struct sim *sim, uint32_t index)
 {
     for (uint32_t peer = 0; peer < sim->options.members; peer++) {
-        if (peer == place)
+        if (peer == index)
             continue;
-        struct link *link = &sim->links[place][peer];
+        struct link *link = &sim->links[index][peer];
         link->up = false;
         link->due = 0;
-        link_plan(sim, place, peer, 1 + draw_exponential(prng_of(sim), sim->options.delay_ns));
+        link_plan(sim, index, peer, 1 + draw_exponential(prng_of(sim), sim->options.delay_ns));
     }
 }
 
 /* A process that is killed takes its connections with it, and its system says so. A host without
  * power says nothing. */
-void network_member_died(struct sim *sim, uint32_t place, enum death how)
+void network_member_died(struct sim *sim, uint32_t index, enum death how)
 {
     for (uint32_t peer = 0; peer < sim->options.members; peer++) {
-        struct link *link = &sim->links[peer][place];
-        sim->links[place][peer].up = false;
-        if (peer == place || !link->up)
+        struct link *link = &sim->links[peer][index];
+        sim->links[index][peer].up = false;
+        if (peer == index || !link->up)
             continue;
         link->due = 0;
-        bool silent = how == DEATH_POWER || sim->links[place][peer].cut;
-        link_plan(sim, peer, place,
+        bool silent = how == DEATH_POWER || sim->links[index][peer].cut;
+        link_plan(sim, peer, index,
                   silent ? SILENCE_NS : 1 + draw_exponential(prng_of(sim), sim->options.delay_ns));
     }
 }
@@ -238,16 +238,16 @@ static uint64_t transmitted_at(const struct sim_options *o, uint64_t at, uint64_
     return flowed / o->flow_ns * period + flowed % o->flow_ns;
 }
 
-struct world_link network_link_state(struct sim *sim, uint32_t place, uint32_t peer)
+struct world_link network_link_state(struct sim *sim, uint32_t index, uint32_t peer)
 {
-    const struct link *out = &sim->links[place][peer];
-    const struct link *in = &sim->links[peer][place];
-    bool receiving = in->up && in->busy_until > sim->now && link_sound(sim, peer, place);
+    const struct link *out = &sim->links[index][peer];
+    const struct link *in = &sim->links[peer][index];
+    bool receiving = in->up && in->busy_until > sim->now && link_sound(sim, peer, index);
     bool flows = receiving && in->clog_until <= sim->now && !stalled(&sim->options, sim->now);
     return (struct world_link){.up = out->up,
                                .sending = out->up && out->busy_until > sim->now,
                                .receiving = receiving,
-                               .heard_ns = flows ? member_clock(&sim->members[place]) : 0,
+                               .heard_ns = flows ? member_clock(&sim->members[index]) : 0,
                                .bytes_sent = out->bytes_sent,
                                .bytes_received = in->bytes_received};
 }
@@ -296,7 +296,7 @@ static void launch(struct sim *sim, struct packet *packet, bool ordered)
         at = link->arrival + 1;
     if (ordered)
         link->arrival = at;
-    struct sim_event event = {.kind = EVENT_PACKET, .place = packet->to, .at = packet};
+    struct sim_event event = {.kind = EVENT_PACKET, .index = packet->to, .at = packet};
     event_push(sim, at, &event);
 }
 

@@ -36,7 +36,7 @@ static void check_prefix(struct member_watch *watch, uint64_t slot)
     struct oracle *o = watch->oracle;
     if (slot != watch->delivered + 1 && sim_oracle_on(o->sim, "prefix"))
         sim_violation(o->sim, "prefix", "member %u delivers slot %llu behind slot %llu",
-                      watch->place + 1, (unsigned long long)slot,
+                      watch->index + 1, (unsigned long long)slot,
                       (unsigned long long)watch->delivered);
 }
 
@@ -45,7 +45,7 @@ static void check_agreement(struct member_watch *watch, uint64_t slot, uint64_t 
     struct oracle *o = watch->oracle;
     if (truth_at_slot(o->truth, slot)->entry != entry && sim_oracle_on(o->sim, "agreement"))
         sim_violation(o->sim, "agreement", "member %u delivers another entry at slot %llu",
-                      watch->place + 1, (unsigned long long)slot);
+                      watch->index + 1, (unsigned long long)slot);
 }
 
 static void on_deliver(struct member_watch *watch, const struct effect *effect)
@@ -66,7 +66,7 @@ static void on_deliver(struct member_watch *watch, const struct effect *effect)
     watch->log = hash_fold(watch->log, oracle_entry_hash(entry));
 }
 
-void oracle_sent(struct oracle *o, uint32_t place, struct bytes head, struct blob *entry)
+void oracle_sent(struct oracle *o, uint32_t index, struct bytes head, struct blob *entry)
 {
     struct message message;
     if (message_decode(head, &message) != STATUS_OK || message.kind != MESSAGE_LOG ||
@@ -75,7 +75,7 @@ void oracle_sent(struct oracle *o, uint32_t place, struct bytes head, struct blo
         return;
     if (sim_oracle_on(o->sim, "agreement"))
         sim_violation(o->sim, "agreement", "member %u hands out another entry at slot %llu",
-                      place + 1, (unsigned long long)message.slot);
+                      index + 1, (unsigned long long)message.slot);
 }
 
 /* --- States ---------------------------------------------------------------------------------- */
@@ -96,7 +96,7 @@ static void check_digest(struct member_watch *watch, uint64_t slot, uint64_t dig
         *seen = (struct digest_seen){watch->log, digest};
     else if (seen->log == watch->log && seen->digest != digest && sim_oracle_on(o->sim, "digest"))
         sim_violation(o->sim, "digest", "member %u is in another state behind slot %llu",
-                      watch->place + 1, (unsigned long long)slot);
+                      watch->index + 1, (unsigned long long)slot);
 }
 
 /* What can be seen at a glance; the whole state is compared now and then. */
@@ -111,7 +111,7 @@ static void check_model(struct member_watch *watch, uint64_t slot, struct store 
         sim_violation(o->sim, "model",
                       "member %u has revision %lld, compacted %lld, %llu keys, %llu leases behind "
                       "slot %llu; should be %lld, %lld, %u, %u",
-                      watch->place + 1, (long long)store_revision(store),
+                      watch->index + 1, (long long)store_revision(store),
                       (long long)store_compacted(store), (unsigned long long)store_keys(store),
                       (unsigned long long)store_leases(store), (unsigned long long)slot,
                       (long long)truth->revision, (long long)truth->compacted, truth->keys,
@@ -142,7 +142,7 @@ static void on_installed(void *owner, uint64_t slot, const struct machine *machi
     struct oracle *o = watch->oracle;
     if ((slot <= watch->delivered || slot > o->truth->slot) && sim_oracle_on(o->sim, "prefix"))
         sim_violation(o->sim, "prefix", "member %u installs slot %llu behind slot %llu",
-                      watch->place + 1, (unsigned long long)slot,
+                      watch->index + 1, (unsigned long long)slot,
                       (unsigned long long)watch->delivered);
     watch->delivered = slot;
     if (slot > o->truth->slot)
@@ -152,7 +152,7 @@ static void on_installed(void *owner, uint64_t slot, const struct machine *machi
     consul_oracle_state(o, machine, true);
     check_digest(watch, slot, machine_digest(machine));
     check_model(watch, slot, machine_store(unlocked(machine)));
-    state_compare(o, watch->place, unlocked(machine));
+    state_compare(o, watch->index, unlocked(machine));
 }
 
 /* --- Observer -------------------------------------------------------------------------------- */
@@ -171,7 +171,7 @@ static void on_input(void *owner, const struct input *input)
 {
     struct member_watch *watch = owner;
     if (input->kind == INPUT_PROPOSE && watch->oracle->streams != NULL)
-        stream_oracle_proposed(watch->oracle->streams, watch->place, blob_bytes(input->entry));
+        stream_oracle_proposed(watch->oracle->streams, watch->index, blob_bytes(input->entry));
     engine_on_input(watch, input);
 }
 
@@ -190,9 +190,9 @@ static void on_release(void *owner, uint16_t to, uint64_t lsn)
     engine_on_release(owner, lsn);
 }
 
-const struct replica_observer *oracle_observer(struct oracle *o, uint32_t place)
+const struct replica_observer *oracle_observer(struct oracle *o, uint32_t index)
 {
-    return &o->watches[place].observer;
+    return &o->watches[index].observer;
 }
 
 /* --- Life ------------------------------------------------------------------------------------ */
@@ -211,7 +211,7 @@ struct oracle *oracle_new(struct sim *sim)
     for (uint32_t i = 0; i < o->members; i++) {
         struct member_watch *watch = &o->watches[i];
         watch->oracle = o;
-        watch->place = i;
+        watch->index = i;
         watch->observer = (struct replica_observer){.owner = watch,
                                                     .on_recovered = on_recovered,
                                                     .on_era = on_era,
@@ -237,16 +237,16 @@ void oracle_free(struct oracle *o)
     mem_free(mem, o, sizeof *o);
 }
 
-void oracle_member_up(struct oracle *o, uint32_t place)
+void oracle_member_up(struct oracle *o, uint32_t index)
 {
-    struct replica *replica = sim_replica(o->sim, place);
+    struct replica *replica = sim_replica(o->sim, index);
     if (replica != NULL)
-        state_compare(o, place, replica_machine(replica));
+        state_compare(o, index, replica_machine(replica));
 }
 
-void oracle_member_down(struct oracle *o, uint32_t place, bool wiped)
+void oracle_member_down(struct oracle *o, uint32_t index, bool wiped)
 {
-    struct member_watch *watch = &o->watches[place];
+    struct member_watch *watch = &o->watches[index];
     struct replica_observer observer = watch->observer;
     struct member_watch kept = {.released = watch->released,
                                 .promised = watch->promised,
@@ -255,7 +255,7 @@ void oracle_member_down(struct oracle *o, uint32_t place, bool wiped)
     if (wiped)
         kept = (struct member_watch){0};
     kept.oracle = o;
-    kept.place = place;
+    kept.index = index;
     kept.observer = observer;
     *watch = kept;
 }

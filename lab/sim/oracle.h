@@ -24,14 +24,14 @@ struct truth;
 struct oracle *oracle_new(struct sim *sim);
 void oracle_free(struct oracle *oracle);
 /* For replica_config.observer of this member; stays the same over its lives. */
-const struct replica_observer *oracle_observer(struct oracle *oracle, uint32_t place);
+const struct replica_observer *oracle_observer(struct oracle *oracle, uint32_t index);
 /* It sends this: what it hands out from its log must be what was chosen. */
-void oracle_sent(struct oracle *oracle, uint32_t place, struct bytes head, struct blob *entry);
+void oracle_sent(struct oracle *oracle, uint32_t index, struct bytes head, struct blob *entry);
 /* It was opened: its whole state is compared with the truth. */
-void oracle_member_up(struct oracle *oracle, uint32_t place);
+void oracle_member_up(struct oracle *oracle, uint32_t index);
 /* It died. With `wiped` it also lost its disk, or a part of it that no crash can take: what it
  * promised is gone with it. */
-void oracle_member_down(struct oracle *oracle, uint32_t place, bool wiped);
+void oracle_member_down(struct oracle *oracle, uint32_t index, bool wiped);
 /* All have converged: the last words. */
 void oracle_judge(struct oracle *oracle);
 

@@ -44,7 +44,7 @@ void engine_on_recovered(struct member_watch *watch, uint64_t lsn_last)
     if (lsn_last < watch->released && sim_oracle_on(o->sim, "durability"))
         sim_violation(
             o->sim, "durability", "member %u found %llu records, but told others of record %llu",
-            watch->place + 1, (unsigned long long)lsn_last, (unsigned long long)watch->released);
+            watch->index + 1, (unsigned long long)lsn_last, (unsigned long long)watch->released);
     watch->written = lsn_last;
     watch->durable = lsn_last;
 }
@@ -76,7 +76,7 @@ static struct ballot_owner *ballot_owner(struct oracle *o, uint32_t era, struct 
     for (uint32_t i = o->ballots_count; i > at; i--)
         o->ballots[i] = o->ballots[i - 1];
     o->ballots_count++;
-    o->ballots[at] = (struct ballot_owner){.era = era, .ballot = ballot, .place = UINT32_MAX};
+    o->ballots[at] = (struct ballot_owner){.era = era, .ballot = ballot, .index = UINT32_MAX};
     return &o->ballots[at];
 }
 
@@ -86,22 +86,22 @@ static void check_ballot(struct member_watch *watch, const struct effect *effect
     if (effect->to == NODE_NONE && effect->role != ROLE_LEADER)
         return;
     struct ballot_owner *owner = ballot_owner(o, watch->era, ballot_of(watch, effect->ballot));
-    uint64_t life = sim_life(o->sim, watch->place);
+    uint64_t life = sim_life(o->sim, watch->index);
     bool other =
         owner->leader != NODE_NONE && effect->to != NODE_NONE && owner->leader != effect->to;
     if (effect->role == ROLE_LEADER) {
         other |=
-            owner->place != UINT32_MAX && (owner->place != watch->place || owner->life != life);
-        other |= effect->to != watch->place + 1;
-        o->counts.leader_changes += owner->place == UINT32_MAX;
-        owner->place = watch->place;
+            owner->index != UINT32_MAX && (owner->index != watch->index || owner->life != life);
+        other |= effect->to != watch->index + 1;
+        o->counts.leader_changes += owner->index == UINT32_MAX;
+        owner->index = watch->index;
         owner->life = life;
     }
     if (effect->to != NODE_NONE)
         owner->leader = effect->to;
     if (other && sim_oracle_on(o->sim, "ballot"))
         sim_violation(o->sim, "ballot", "member %u: ballot %llu.%u has a second leader, %u",
-                      watch->place + 1, (unsigned long long)effect->ballot.round,
+                      watch->index + 1, (unsigned long long)effect->ballot.round,
                       effect->ballot.node, effect->to);
 }
 
@@ -114,7 +114,7 @@ static void check_monotone(struct member_watch *watch, struct ballot ballot)
     fell |= watch->ballot_known && ballot_compare(ballot, watch->ballot) < 0;
     if (fell && sim_oracle_on(o->sim, "monotone"))
         sim_violation(o->sim, "monotone", "member %u: its ballot falls to %llu.%u from %llu.%u",
-                      watch->place + 1, (unsigned long long)ballot.round, ballot.node,
+                      watch->index + 1, (unsigned long long)ballot.round, ballot.node,
                       (unsigned long long)watch->promised.round, watch->promised.node);
     watch->ballot = ballot;
     watch->ballot_known = true;
@@ -142,7 +142,7 @@ static void check_proposal(struct member_watch *watch, const struct effect *effe
     proposal->only = NULL;
     if (proposal->entry != entry && sim_oracle_on(o->sim, "proposal"))
         sim_violation(o->sim, "proposal", "member %u records another entry for slot %u",
-                      watch->place + 1, slot);
+                      watch->index + 1, slot);
 }
 
 /* Unlike a leader, the owner of a slot goes on in its ballot after a crash. What had reached
@@ -180,7 +180,7 @@ static void check_index(struct member_watch *watch, uint64_t token, uint64_t slo
     if (slot < floor && sim_oracle_on(o->sim, "index"))
         sim_violation(o->sim, "index",
                       "member %u may read at slot %llu, but slot %llu was complete before",
-                      watch->place + 1, (unsigned long long)slot, (unsigned long long)floor);
+                      watch->index + 1, (unsigned long long)slot, (unsigned long long)floor);
 }
 
 /* --- All of it ------------------------------------------------------------------------------- */
@@ -222,7 +222,7 @@ void engine_on_effect(struct member_watch *watch, const struct effect *effect)
     case EFFECT_CONFLICT:
         sim_violation(watch->oracle->sim, "agreement",
                       "member %u has another entry than a leader at slot %llu, which is settled",
-                      watch->place + 1, (unsigned long long)effect->slot);
+                      watch->index + 1, (unsigned long long)effect->slot);
         break;
     case EFFECT_SEND:
     case EFFECT_SEND_EARLY:

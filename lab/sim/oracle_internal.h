@@ -34,7 +34,7 @@ void truth_txn(struct truth *truth, const struct txn *txn);
 
 struct member_watch {
     struct oracle *oracle;
-    uint32_t place;
+    uint32_t index;
     struct replica_observer observer;
 
     /* Of this life. */
@@ -65,7 +65,7 @@ struct ballot_owner {
     uint32_t era;
     struct ballot ballot;
     uint16_t leader; /* as followers were told; 0: not told yet */
-    uint32_t place;  /* that said it leads; UINT32_MAX: nobody yet */
+    uint32_t index;  /* that said it leads; UINT32_MAX: nobody yet */
     uint64_t life;
 };
 
@@ -124,7 +124,7 @@ void engine_on_release(struct member_watch *watch, uint64_t lsn);
 /* --- oracle_state.c -------------------------------------------------------------------------- */
 
 /* Every key, version number and lease of a member against the truth at its slot. */
-void state_compare(struct oracle *oracle, uint32_t place, struct machine *machine);
+void state_compare(struct oracle *oracle, uint32_t index, struct machine *machine);
 bool oracle_kv_equal(const struct kv *kv, const struct truth_version *version);
 
 #endif

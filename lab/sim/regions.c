@@ -4,12 +4,12 @@
 #include "quorum/quorum.h"
 
 /* Where a member stands: members of one run take turns in as many regions as it has. */
-static uint32_t region_of(const struct sim_options *options, uint32_t place)
+static uint32_t region_of(const struct sim_options *options, uint32_t index)
 {
     if (options->placed != 0)
-        return (options->placed >> 4 * (place % options->regions) & 15) % REGIONS;
+        return (options->placed >> 4 * (index % options->regions) & 15) % REGIONS;
     uint32_t first = (uint32_t)(hash_u64(options->seed) % REGIONS);
-    return (first + place % options->regions * 5) % REGIONS;
+    return (first + index % options->regions * 5) % REGIONS;
 }
 
 uint64_t regions_delay_ns(const struct sim_options *options, uint32_t from, uint32_t to)

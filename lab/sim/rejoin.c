@@ -17,7 +17,7 @@
 
 static bool may_return(const struct sim_member *m)
 {
-    return m->place < m->sim->newest.node_last && !member_belongs(m) && m->born && !m->early &&
+    return m->index < m->sim->newest.node_last && !member_belongs(m) && m->born && !m->early &&
            !m->adopts && !m->spare && !m->left && !m->halted;
 }
 
@@ -33,7 +33,7 @@ const char *sim_removed_url(const struct sim *sim)
 bool rejoin_awaits_disk(const struct sim_member *m, const struct identity *identity)
 {
     const struct identity_member *self = identity_member(identity, identity->self);
-    for (uint32_t i = 0; i < m->place && m->life == 0 && self->peer_urls_count == 2; i++) {
+    for (uint32_t i = 0; i < m->index && m->life == 0 && self->peer_urls_count == 2; i++) {
         const struct sim_member *other = &m->sim->members[i];
         if (may_return(other) && strcmp(other->url, self->peer_urls[1]) == 0)
             return true;
@@ -46,7 +46,7 @@ void rejoin_on_replaced(void *owner, const struct identity *identity)
     struct sim_member *m = owner;
     struct sim_member *next = &m->sim->members[identity->self - 1];
     demand(m, m->early ? next == m : !member_belongs(m), "rejoin",
-           "member %u gives up its identity, and has not been removed", m->place + 1);
+           "member %u gives up its identity, and has not been removed", m->index + 1);
     if (m->successor != NULL)
         return;
     m->successor = next;
@@ -66,7 +66,7 @@ static void take_over(struct sim_member *m)
     m->left = next != m;
     if (m->left && !moves)
         return;
-    sim_trace(m->sim, next->place, "joins with the disk of", m->place + 1, 0);
+    sim_trace(m->sim, next->index, "joins with the disk of", m->index + 1, 0);
     if (moves)
         disk_copy(&next->disk, &m->disk);
     next->identity = next->told;
@@ -85,7 +85,7 @@ static void start_early(struct sim_member *m)
     identity->cluster += identity->self;
     m->spare = false;
     m->early = true;
-    sim_trace(m->sim, m->place, "starts before it is added", 0, 0);
+    sim_trace(m->sim, m->index, "starts before it is added", 0, 0);
     member_boot_later(m, 1);
 }
 

@@ -37,9 +37,9 @@ bool sim_sick(const struct sim *sim)
     return sim->nemesis.phase == PHASE_SICKNESS;
 }
 
-bool sim_was_starved(const struct sim *sim, uint32_t place)
+bool sim_was_starved(const struct sim *sim, uint32_t index)
 {
-    return (sim->sick.starved >> place & 1) != 0;
+    return (sim->sick.starved >> index & 1) != 0;
 }
 
 /* --- Falling sick ---------------------------------------------------------------------------- */
@@ -50,7 +50,7 @@ static void starve(void *owner, uint64_t argument)
     (void)argument;
     if (m->sickness != SICK_STARVED)
         return;
-    m->sim->sick.starved |= 1U << m->place;
+    m->sim->sick.starved |= 1U << m->index;
     uint64_t percent = m->paused ? 3 : 97;
     sim_at(m->sim, m->sim->now + m->severity / 100 * percent, starve, m, 0);
     if (m->paused)
@@ -80,11 +80,11 @@ static void cut_partly(struct sim_member *m)
 {
     struct sim *sim = m->sim;
     for (uint32_t peer = 0; peer < sim->options.members; peer++) {
-        uint64_t how = peer == m->place ? 0 : prng_below(prng_of(sim), 8);
+        uint64_t how = peer == m->index ? 0 : prng_below(prng_of(sim), 8);
         if (how == 1 || how == 2 || how == 3)
-            network_cut(sim, m->place, peer, true);
+            network_cut(sim, m->index, peer, true);
         if (how == 2 || how == 3 || how == 4)
-            network_cut(sim, peer, m->place, true);
+            network_cut(sim, peer, m->index, true);
     }
 }
 
@@ -100,7 +100,7 @@ static void sicken(struct sim_member *m)
                       ? draw_logarithmic(prng_of(sim), 500, 20000)
                       : draw_logarithmic(prng_of(sim), election / 10, 3 * election);
     sim->result->faults++;
-    sim_trace(sim, m->place, "falls sick", m->sickness, m->severity);
+    sim_trace(sim, m->index, "falls sick", m->sickness, m->severity);
     if (m->sickness == SICK_HUNG)
         m->disk_hangs = (1U << DISK_QUEUES) - 1;
     if (m->sickness == SICK_CUT)
@@ -145,7 +145,7 @@ bool sickness_begin(struct sim *sim)
         if (i == 0 && leader != NULL && draw_percent(prng_of(sim), 75))
             m = leader;
         uint32_t healthy = machines_healthy(sim);
-        if ((healthy >> m->place & 1) != 0 && sick_are_minority(sim, healthy & ~(1U << m->place)))
+        if ((healthy >> m->index & 1) != 0 && sick_are_minority(sim, healthy & ~(1U << m->index)))
             sicken(m);
     }
     if (machines_healthy(sim) == before)
@@ -162,7 +162,7 @@ void sickness_cure(struct sim_member *m)
     struct sim *sim = m->sim;
     for (uint32_t i = 0; i < sim->options.members && m->sickness == SICK_THROTTLED; i++) {
         uint64_t end =
-            max_u64(sim->links[m->place][i].busy_until, sim->links[i][m->place].busy_until);
+            max_u64(sim->links[m->index][i].busy_until, sim->links[i][m->index].busy_until);
         sim->sick.drained_ns = max_u64(sim->sick.drained_ns, end);
     }
     m->sickness = SICK_NONE;
@@ -196,20 +196,20 @@ static bool connected_quorum(const struct sim *sim, uint32_t members)
 
 /* A member of an earlier release sends no probes. Its link to a peer is known only to the voters
  * that hear from that peer. */
-static bool link_known(const struct sim *sim, uint32_t place, uint32_t peer, uint32_t voters)
+static bool link_known(const struct sim *sim, uint32_t index, uint32_t peer, uint32_t voters)
 {
-    bool known = sends_probes(&sim->members[place]) || place == peer;
+    bool known = sends_probes(&sim->members[index]) || index == peer;
     for (uint32_t i = 0; i < sim->options.members; i++)
-        known |= i != place && (voters >> i & 1) != 0 && !cut_between(sim, i, peer);
+        known |= i != index && (voters >> i & 1) != 0 && !cut_between(sim, i, peer);
     return known;
 }
 
-static uint32_t reach_of(const struct sim *sim, uint32_t place, uint32_t voters)
+static uint32_t reach_of(const struct sim *sim, uint32_t index, uint32_t voters)
 {
     uint32_t reach = 0;
     for (uint32_t i = 0; i < sim->options.members; i++)
-        reach += member_belongs(&sim->members[i]) && !cut_between(sim, place, i) &&
-                 link_known(sim, place, i, voters) &&
+        reach += member_belongs(&sim->members[i]) && !cut_between(sim, index, i) &&
+                 link_known(sim, index, i, voters) &&
                  (member_works(&sim->members[i]) || sim->members[i].sickness != SICK_NONE);
     return reach;
 }
@@ -219,13 +219,13 @@ bool sickness_excuses(const struct sim *sim, const struct sim_member *m,
 {
     uint32_t voters = machines_healthy(sim) & machines_voting(sim);
     bool transfers = sends_probes(leader);
-    bool replaceable = connected_quorum(sim, voters & ~(1U << leader->place));
-    if (!cut_between(sim, m->place, leader->place))
+    bool replaceable = connected_quorum(sim, voters & ~(1U << leader->index));
+    if (!cut_between(sim, m->index, leader->index))
         return false;
     for (uint32_t i = 0; i < sim->options.members; i++) {
         if ((voters >> i & 1) != 0 &&
-            reach_of(sim, i, voters) > reach_of(sim, leader->place, UINT32_MAX) &&
-            (replaceable || (transfers && !cut_between(sim, i, leader->place))))
+            reach_of(sim, i, voters) > reach_of(sim, leader->index, UINT32_MAX) &&
+            (replaceable || (transfers && !cut_between(sim, i, leader->index))))
             return false;
     }
     return true;
@@ -243,7 +243,7 @@ static void on_written(struct request *request, enum status status, const struct
 static bool writes_promptly(struct sim *sim, struct sim_member *m)
 {
     const struct sim_options *o = &sim->options;
-    struct sick_write *write = &sim->sick.writes[m->place];
+    struct sick_write *write = &sim->sick.writes[m->index];
     uint64_t prompt = period_of(sim) + 20 * (o->delay_ns + o->disk_ns) + (o->regions > 0) * SECONDS;
     if (m->state != MEMBER_UP)
         return false;

@@ -63,26 +63,26 @@ uint32_t sim_members(const struct sim *sim);
 /* A peer address of the machine at that place; addresses.c says at which ports it listens. */
 #define SIM_PORTS 4u
 #define SIM_URL_MAX 32
-void sim_url(uint32_t place, uint32_t port, struct text *text);
+void sim_url(uint32_t index, uint32_t port, struct text *text);
 /* With `rejoin`: the address of a removed member that would like to return, or NULL. */
 const char *sim_removed_url(const struct sim *sim);
 /* What this run could change and has not so far: bits of enum sim_change. */
 uint32_t sim_unchanged(const struct sim *sim);
 /* Is the machine at that place a member, as the newest era says that any member has entered? */
-bool sim_belongs(const struct sim *sim, uint32_t place);
+bool sim_belongs(const struct sim *sim, uint32_t index);
 /* NULL while it is down. It may be paused: then it does nothing, and requests to it wait. */
-struct replica *sim_replica(struct sim *sim, uint32_t place);
-bool sim_paused(const struct sim *sim, uint32_t place);
+struct replica *sim_replica(struct sim *sim, uint32_t index);
+bool sim_paused(const struct sim *sim, uint32_t index);
 /* True while a minority is kept sick. A reconfiguration would then count as a change of leader. */
 bool sim_sick(const struct sim *sim);
 /* True once that member has been starved of CPU, which pauses it again and again. */
-bool sim_was_starved(const struct sim *sim, uint32_t place);
+bool sim_was_starved(const struct sim *sim, uint32_t index);
 /* The time that all members together have spent in slow applies. */
 uint64_t sim_blocked_ns(const struct sim *sim);
 /* The true time at which that member acts: in the rest of a slow step, the end of its apply. */
-uint64_t sim_now_at(const struct sim *sim, uint32_t place);
+uint64_t sim_now_at(const struct sim *sim, uint32_t index);
 /* Grows with each start: a request of an earlier life died with it, its outcome is unknown. */
-uint64_t sim_life(const struct sim *sim, uint32_t place);
+uint64_t sim_life(const struct sim *sim, uint32_t index);
 
 /* The seed is lost: notes what is wrong (the first one counts), and the run ends soon. `oracle` is
  * a short name that stays the same, like "agreement". */
@@ -98,6 +98,6 @@ bool sim_oracle_on(const struct sim *sim, const char *oracle);
 
 /* A line of the trace: folded into the trace's hash always, printed where it is asked for. `what`
  * is a short literal, a and b are numbers that matter. */
-void sim_trace(struct sim *sim, uint32_t place, const char *what, uint64_t a, uint64_t b);
+void sim_trace(struct sim *sim, uint32_t index, const char *what, uint64_t a, uint64_t b);
 
 #endif

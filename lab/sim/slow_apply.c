@@ -51,7 +51,7 @@ uint64_t sim_blocked_ns(const struct sim *sim)
     return sim->blocked_ns;
 }
 
-uint64_t sim_now_at(const struct sim *sim, uint32_t place)
+uint64_t sim_now_at(const struct sim *sim, uint32_t index)
 {
-    return max_u64(sim->now, sim->members[place].blocked_until);
+    return max_u64(sim->now, sim->members[index].blocked_until);
 }

@@ -19,10 +19,10 @@ static const char *const message_names[] = {
     "greet",   "full",     "founding",      "report"};
 static const char *const standing_names[] = {"", "new", "lost", "whole"};
 
-static void fold(struct sim *sim, uint64_t what, uint32_t place, uint64_t a, uint64_t b)
+static void fold(struct sim *sim, uint64_t what, uint32_t index, uint64_t a, uint64_t b)
 {
     uint64_t hash = hash_fold(sim->hash, sim->now ^ what << 48);
-    hash = hash_fold(hash, a + ((uint64_t)place << 56));
+    hash = hash_fold(hash, a + ((uint64_t)index << 56));
     sim->hash = hash_fold(hash, b);
 }
 
@@ -48,14 +48,14 @@ static void print_member(const struct sim_member *m, bool acts)
     printf("%c%c%c%6" PRIu64, mark, role, m->paused ? 'p' : ' ', slot);
 }
 
-static void line_begin(struct sim *sim, uint32_t place)
+static void line_begin(struct sim *sim, uint32_t index)
 {
     if (sim->label != NULL)
         printf("%s ", sim->label);
     printf("%6" PRIu64 ".%06" PRIu64 " ", sim->now / MS, sim->now % MS);
     for (uint32_t i = 0; i < sim->options.members; i++) {
         printf("|");
-        print_member(&sim->members[i], i == place);
+        print_member(&sim->members[i], i == index);
     }
     printf("| ");
 }
@@ -125,12 +125,12 @@ static void show(struct sim *sim, struct sim_sight sight)
         sim->options.witness->see(sim->options.witness, sim, &sight);
 }
 
-static void show_message(struct sim *sim, enum sight_kind kind, uint32_t place, uint32_t peer,
+static void show_message(struct sim *sim, enum sight_kind kind, uint32_t index, uint32_t peer,
                          struct bytes head)
 {
     char line[WORDS_MAX];
     if (sim->options.witness != NULL && describe(sim, head, line))
-        show(sim, (struct sim_sight){.kind = kind, .place = place, .what = line, .a = peer});
+        show(sim, (struct sim_sight){.kind = kind, .index = index, .what = line, .a = peer});
 }
 
 void trace_loss(struct sim *sim, uint32_t from, uint32_t to, struct bytes head)
@@ -138,17 +138,17 @@ void trace_loss(struct sim *sim, uint32_t from, uint32_t to, struct bytes head)
     show_message(sim, SIGHT_LOSS, from, to, head);
 }
 
-void trace_effect(struct sim *sim, uint32_t place, const struct effect *effect)
+void trace_effect(struct sim *sim, uint32_t index, const struct effect *effect)
 {
     bool delivers = effect->kind == EFFECT_DELIVER;
     if (delivers || (effect->kind == EFFECT_PERSIST && effect->type == RECORD_ENTRY))
-        show(sim, (struct sim_sight){delivers ? SIGHT_DELIVERY : SIGHT_ENTRY, place, "",
+        show(sim, (struct sim_sight){delivers ? SIGHT_DELIVERY : SIGHT_ENTRY, index, "",
                                      effect->slot, 0, effect->entry});
 }
 
-bool sim_member_status(const struct sim *sim, uint32_t place, struct engine_status *ret_status)
+bool sim_member_status(const struct sim *sim, uint32_t index, struct engine_status *ret_status)
 {
-    const struct sim_member *m = &sim->members[place];
+    const struct sim_member *m = &sim->members[index];
     if (m->replica == NULL || (m->state != MEMBER_UP && m->state != MEMBER_STOPPING))
         return false;
     *ret_status = (struct engine_status){
@@ -158,28 +158,28 @@ bool sim_member_status(const struct sim *sim, uint32_t place, struct engine_stat
 
 /* --- What is traced -------------------------------------------------------------------------- */
 
-void trace_fold(struct sim *sim, enum trace_kind kind, uint32_t place, uint64_t a, uint64_t b)
+void trace_fold(struct sim *sim, enum trace_kind kind, uint32_t index, uint64_t a, uint64_t b)
 {
-    fold(sim, kind, place, a, b);
+    fold(sim, kind, index, a, b);
     if (sim->options.columns) {
-        line_begin(sim, place);
+        line_begin(sim, index);
         print_fold(kind, a, b);
     }
 }
 
-void trace_message(struct sim *sim, enum trace_kind kind, uint32_t place, uint32_t peer,
+void trace_message(struct sim *sim, enum trace_kind kind, uint32_t index, uint32_t peer,
                    struct bytes head, uint64_t entry_size)
 {
     /* The sizes, and the bytes at both ends, tell one message from another well enough. */
     uint64_t ends = head.size < 8 ? 0 : load_u64(head.data + head.size - 8);
     if (head.size >= 24)
         ends = hash_fold(ends, load_u64(head.data + 16));
-    fold(sim, (uint64_t)kind | (uint64_t)peer << 8, place, entry_size << 16 | head.size, ends);
-    show_message(sim, kind == TRACE_SEND ? SIGHT_SEND : SIGHT_ARRIVAL, place, peer, head);
+    fold(sim, (uint64_t)kind | (uint64_t)peer << 8, index, entry_size << 16 | head.size, ends);
+    show_message(sim, kind == TRACE_SEND ? SIGHT_SEND : SIGHT_ARRIVAL, index, peer, head);
     if (!sim->options.columns)
         return;
-    line_begin(sim, place);
-    printf("m%u %s m%u ", place + 1, kind == TRACE_SEND ? "->" : "<-", peer + 1);
+    line_begin(sim, index);
+    printf("m%u %s m%u ", index + 1, kind == TRACE_SEND ? "->" : "<-", peer + 1);
     char line[WORDS_MAX];
     (void)describe(sim, head, line);
     printf("%s", line);
@@ -188,20 +188,20 @@ void trace_message(struct sim *sim, enum trace_kind kind, uint32_t place, uint32
     printf("\n");
 }
 
-void trace_note(struct sim *sim, uint32_t place, const char *what, const char *more)
+void trace_note(struct sim *sim, uint32_t index, const char *what, const char *more)
 {
     if (!sim->options.columns)
         return;
-    line_begin(sim, place);
-    printf("m%u: %s %s\n", place + 1, what, more);
+    line_begin(sim, index);
+    printf("m%u: %s %s\n", index + 1, what, more);
 }
 
-void sim_trace(struct sim *sim, uint32_t place, const char *what, uint64_t a, uint64_t b)
+void sim_trace(struct sim *sim, uint32_t index, const char *what, uint64_t a, uint64_t b)
 {
-    fold(sim, hash_bytes(TRACE_KINDS, bytes_text(what)), place, a, b);
-    show(sim, (struct sim_sight){SIGHT_NOTE, place, what, a, b, NULL});
+    fold(sim, hash_bytes(TRACE_KINDS, bytes_text(what)), index, a, b);
+    show(sim, (struct sim_sight){SIGHT_NOTE, index, what, a, b, NULL});
     if (!sim->options.columns)
         return;
-    line_begin(sim, place);
-    printf("m%u: %s %" PRIu64 " %" PRIu64 "\n", place + 1, what, a, b);
+    line_begin(sim, index);
+    printf("m%u: %s %" PRIu64 " %" PRIu64 "\n", index + 1, what, a, b);
 }

@@ -17,7 +17,7 @@ enum sight_kind {
 /* Borrowed for the call. */
 struct sim_sight {
     enum sight_kind kind;
-    uint32_t place;
+    uint32_t index;
     const char *what; /* never NULL */
     uint64_t a;
     uint64_t b;
@@ -29,6 +29,6 @@ struct sim_witness {
 };
 
 /* Role, leader and ballot, as a member's engine last told them. False: it is not running. */
-bool sim_member_status(const struct sim *sim, uint32_t place, struct engine_status *ret_status);
+bool sim_member_status(const struct sim *sim, uint32_t index, struct engine_status *ret_status);
 
 #endif

@@ -74,17 +74,17 @@ void workload_object(struct workload *w, const char *oracle, const char *what,
         sim_violation(w->sim, oracle, "%s (%lld, %lld)", what, (long long)a, (long long)b);
     else
         sim_violation(w->sim, oracle, "%s (%lld, %lld), client %u at member %u", what, (long long)a,
-                      (long long)b, ask->client, ask->place + 1);
+                      (long long)b, ask->client, ask->index + 1);
 }
 
-bool workload_up(struct workload *w, uint32_t place)
+bool workload_up(struct workload *w, uint32_t index)
 {
-    return sim_replica(w->sim, place) != NULL;
+    return sim_replica(w->sim, index) != NULL;
 }
 
-struct store *workload_store(struct workload *w, uint32_t place)
+struct store *workload_store(struct workload *w, uint32_t index)
 {
-    return machine_store(replica_machine(sim_replica(w->sim, place)));
+    return machine_store(replica_machine(sim_replica(w->sim, index)));
 }
 
 /* --- Clients --------------------------------------------------------------------------------- */
@@ -113,30 +113,30 @@ static uint64_t client_pause(struct workload *w, uint32_t client)
 }
 
 /* Can it be asked? In the end, nobody waits for one that stands still. */
-static bool place_open(struct workload *w, uint32_t place)
+static bool place_open(struct workload *w, uint32_t index)
 {
     /* A removed member that keeps running is in the end taken off the clients' lists. */
-    if (w->calm && w->options->rejoin && !sim_belongs(w->sim, place))
+    if (w->calm && w->options->rejoin && !sim_belongs(w->sim, index))
         return false;
-    return workload_up(w, place) && !(w->calm && sim_paused(w->sim, place));
+    return workload_up(w, index) && !(w->calm && sim_paused(w->sim, index));
 }
 
 /* Mostly the member of last time; another one when that is down. In the end, each in turn, so that
  * all show that they work. */
-static uint32_t client_place(struct workload *w, uint32_t client)
+static uint32_t client_member(struct workload *w, uint32_t client)
 {
     uint32_t members = sim_members(w->sim);
-    uint32_t place = w->clients[client].place;
+    uint32_t index = w->clients[client].index;
     uint32_t moves = w->clients[client].holder ? 3 : 10; /* times out of a hundred */
     if (w->calm) {
-        place = w->rotate++ % members;
-    } else if (!workload_up(w, place) || draw_percent(w->prng, moves)) {
-        place = (uint32_t)prng_below(w->prng, members);
+        index = w->rotate++ % members;
+    } else if (!workload_up(w, index) || draw_percent(w->prng, moves)) {
+        index = (uint32_t)prng_below(w->prng, members);
     }
-    for (uint32_t i = 0; i < members && !place_open(w, place); i++)
-        place = (place + 1) % members;
-    w->clients[client].place = place;
-    return place_open(w, place) ? place : NOWHERE;
+    for (uint32_t i = 0; i < members && !place_open(w, index); i++)
+        index = (index + 1) % members;
+    w->clients[client].index = index;
+    return place_open(w, index) ? index : NOWHERE;
 }
 
 static void client_wake(void *owner, uint64_t argument)
@@ -151,10 +151,10 @@ static void client_wake(void *owner, uint64_t argument)
         c->sleeping = true;
         return;
     }
-    uint32_t place = client_place(w, client);
-    if (place != NOWHERE) {
+    uint32_t index = client_member(w, client);
+    if (index != NOWHERE) {
         w->issued++;
-        ask_something(w, client, place);
+        ask_something(w, client, index);
     }
     if (c->ask == NULL)
         client_later(w, client, client_pause(w, client));
@@ -162,13 +162,13 @@ static void client_wake(void *owner, uint64_t argument)
 
 /* --- Requests -------------------------------------------------------------------------------- */
 
-struct ask *ask_new(struct workload *w, enum ask_kind kind, uint32_t client, uint32_t place)
+struct ask *ask_new(struct workload *w, enum ask_kind kind, uint32_t client, uint32_t index)
 {
     struct ask *ask = mem_zero(w->mem, sizeof *ask);
     ask->workload = w;
     ask->kind = kind;
     ask->client = client;
-    ask->place = place;
+    ask->index = index;
     ask->number = ++w->ask_next;
     ask->call_ns = sim_now(w->sim);
     ask->complete = w->oracle->complete;
@@ -199,7 +199,7 @@ static void ask_give_up(struct ask *ask)
     if (!ask->waiting)
         answer_lost(ask);
     w->counts.unknown++;
-    sim_trace(w->sim, ask->place, "unanswered", ask->client, ask->number);
+    sim_trace(w->sim, ask->index, "unanswered", ask->client, ask->number);
     ask_end(ask);
 }
 
@@ -214,7 +214,7 @@ static void on_timeout(void *owner, uint64_t argument)
 static void ask_transfer(struct ask *ask)
 {
     struct workload *w = ask->workload;
-    struct replica *replica = sim_replica(w->sim, ask->place);
+    struct replica *replica = sim_replica(w->sim, ask->index);
     struct replica_status status;
     replica_status(replica, &status);
     uint64_t to = status.member;
@@ -257,7 +257,7 @@ static void draw_quorums(struct workload *w, const struct replica_agreement *now
 
 static void ask_era(struct ask *ask)
 {
-    struct replica *replica = sim_replica(ask->workload->sim, ask->place);
+    struct replica *replica = sim_replica(ask->workload->sim, ask->index);
     struct prng *prng = ask->workload->prng;
     char room[2][1024];
     struct text quorums = text_of(room[0], sizeof room[0]);
@@ -296,7 +296,7 @@ static void ask_era(struct ask *ask)
 static void ask_member(struct ask *ask)
 {
     struct workload *w = ask->workload;
-    struct replica *replica = sim_replica(w->sim, ask->place);
+    struct replica *replica = sim_replica(w->sim, ask->index);
     const struct era *era = machine_era(replica_machine(replica));
     const struct configuration *configuration = &era->configuration;
     uint64_t what = prng_below(w->prng, 100);
@@ -324,7 +324,7 @@ static void ask_member(struct ask *ask)
 
 static void ask_hand_over(struct ask *ask)
 {
-    struct replica *replica = sim_replica(ask->workload->sim, ask->place);
+    struct replica *replica = sim_replica(ask->workload->sim, ask->index);
     ask->waiting = false;
     switch (ask->kind) {
     case ASK_WRITE:
@@ -374,13 +374,13 @@ void ask_submit(struct ask *ask)
      */
     if (w->calm)
         timeout += (sim_now(w->sim) - w->calm_ns) / (20 * SECOND) * SECOND;
-    sim_trace(w->sim, ask->place, "ask", ask->client, ask->number);
+    sim_trace(w->sim, ask->index, "ask", ask->client, ask->number);
     /* Over slow disks eras can follow each other so fast that no lessor gets to answer. */
     bool of_lessor = ask->kind == ASK_RENEW || ask->kind == ASK_QUERY;
     bool due = !of_lessor || ask->call_ns > w->truth->lessor_ns + 2 * SECOND;
-    w->asked[ask->kind] += due && w->calm && w->progress[ask->place] > w->calm_ns;
+    w->asked[ask->kind] += due && w->calm && w->progress[ask->index] > w->calm_ns;
     sim_at(w->sim, ask->call_ns + timeout, on_timeout, w, number << CLIENT_BITS | ask->client);
-    ask->waiting = sim_paused(w->sim, ask->place);
+    ask->waiting = sim_paused(w->sim, ask->index);
     if (ask->waiting)
         return;
     ask->submitting = true;
@@ -397,7 +397,7 @@ void workload_start(struct workload *w)
     ensure(!w->started && w->options->clients < 1u << CLIENT_BITS);
     w->started = true;
     for (uint32_t i = 0; i < w->options->clients; i++) {
-        w->clients[i].place = (uint32_t)prng_below(w->prng, sim_members(w->sim));
+        w->clients[i].index = (uint32_t)prng_below(w->prng, sim_members(w->sim));
         w->clients[i].holder = w->options->weight_lease > 0 && i % 4 == 2;
         client_later(w, i, client_pause(w, i));
     }
@@ -407,36 +407,36 @@ void workload_start(struct workload *w)
     }
 }
 
-void workload_member_up(struct workload *w, uint32_t place)
+void workload_member_up(struct workload *w, uint32_t index)
 {
-    oracle_member_up(w->oracle, place);
+    oracle_member_up(w->oracle, index);
 }
 
-void workload_member_down(struct workload *w, uint32_t place)
+void workload_member_down(struct workload *w, uint32_t index)
 {
-    watches_member_down(w, place);
+    watches_member_down(w, index);
     for (uint32_t i = 0; i < WORKLOAD_PARTS_MAX; i++) {
         if (w->parts[i] != NULL)
-            workload_parts[i]->member_down(w->parts[i], place);
+            workload_parts[i]->member_down(w->parts[i], index);
     }
     list_each (at, &w->asks) {
         struct ask *ask = container_of(at, struct ask, link);
-        if (ask->place == place)
+        if (ask->index == index)
             ask_give_up(ask);
     }
 }
 
-void workload_turn(struct workload *w, uint32_t place)
+void workload_turn(struct workload *w, uint32_t index)
 {
     for (uint32_t i = 0; w->asks_count > 0 && i < w->options->clients; i++) {
         struct ask *ask = w->clients[i].ask;
-        if (ask != NULL && ask->waiting && ask->place == place)
+        if (ask != NULL && ask->waiting && ask->index == index)
             ask_hand_over(ask);
     }
-    watches_turn(w, place);
+    watches_turn(w, index);
     for (uint32_t i = 0; i < WORKLOAD_PARTS_MAX; i++) {
         if (w->parts[i] != NULL)
-            workload_parts[i]->turn(w->parts[i], place);
+            workload_parts[i]->turn(w->parts[i], index);
     }
 }
 
@@ -473,9 +473,9 @@ bool workload_quiet(const struct workload *w)
     return true;
 }
 
-bool workload_progressed(const struct workload *w, uint32_t place, uint64_t since)
+bool workload_progressed(const struct workload *w, uint32_t index, uint64_t since)
 {
-    return w->progress[place] > since;
+    return w->progress[index] > since;
 }
 
 void workload_counts(const struct workload *w, struct workload_counts *ret_counts)

@@ -48,10 +48,10 @@ void workload_free(struct workload *workload);
 void workload_start(struct workload *workload);
 /* A member is up (it was opened and started) or is about to go down (crash, stop, wipe): requests
  * and watchers of it are over. */
-void workload_member_up(struct workload *workload, uint32_t place);
-void workload_member_down(struct workload *workload, uint32_t place);
+void workload_member_up(struct workload *workload, uint32_t index);
+void workload_member_down(struct workload *workload, uint32_t index);
 /* After every turn of a member, as a front: pull what its watchers have. */
-void workload_turn(struct workload *workload, uint32_t place);
+void workload_turn(struct workload *workload, uint32_t index);
 /* No new chaos of its own: for the liveness phase, clients go on at a moderate pace. */
 void workload_calm(struct workload *workload);
 /* Clients ask nothing new. */
@@ -59,7 +59,7 @@ void workload_stop(struct workload *workload);
 /* Nobody waits any more, and every lease that must end has ended. */
 bool workload_quiet(const struct workload *workload);
 /* Has some write through this member, asked for after `since`, succeeded? For liveness. */
-bool workload_progressed(const struct workload *workload, uint32_t place, uint64_t since);
+bool workload_progressed(const struct workload *workload, uint32_t index, uint64_t since);
 /* The end: every live member is converged; histories go to the checkers, final state is compared,
  * vacuous runs are counted. Violations are reported to the sim. */
 void workload_judge(struct workload *workload);

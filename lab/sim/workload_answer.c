@@ -152,7 +152,7 @@ void answer_lost(struct ask *ask)
 bool ask_answered(struct ask *ask, enum status status, enum refusal refusal)
 {
     struct workload *w = ask->workload;
-    sim_trace(w->sim, ask->place, "answer", ask->number, (uint64_t)status << 8 | (uint64_t)refusal);
+    sim_trace(w->sim, ask->index, "answer", ask->number, (uint64_t)status << 8 | (uint64_t)refusal);
     bool sure = ask->submitting || status == STATUS_OK;
     bool full = status == STATUS_NO_SPACE || refusal == REFUSAL_NO_SPACE;
     w->heard[ask->kind] += status == STATUS_OK && ask->number != 0;
@@ -198,8 +198,8 @@ void on_written(struct request *request, enum status status, const struct result
 {
     struct ask *ask = container_of(request, struct ask, request);
     struct workload *w = ask->workload;
-    if (status == STATUS_OK && ask->call_ns > w->progress[ask->place])
-        w->progress[ask->place] = ask->call_ns;
+    if (status == STATUS_OK && ask->call_ns > w->progress[ask->index])
+        w->progress[ask->index] = ask->call_ns;
     if (ask_answered(ask, status, status == STATUS_OK ? result->refusal : REFUSAL_NONE)) {
         int64_t revision = result->revision;
         check_written(ask, &ask->command, result, revision);
@@ -243,10 +243,10 @@ static void check_found(struct workload *w, const struct ask *ask, const struct 
 
 /* Is it right that this was refused, or that it was not? What is read below a compaction has no
  * meaning: then this is the only objection. */
-static enum refusal check_refusal(struct workload *w, const struct ask *ask, uint32_t place,
+static enum refusal check_refusal(struct workload *w, const struct ask *ask, uint32_t index,
                                   int64_t revision, enum refusal refusal)
 {
-    uint64_t slot = machine_slot(replica_machine(sim_replica(w->sim, place)));
+    uint64_t slot = machine_slot(replica_machine(sim_replica(w->sim, index)));
     const struct truth_slot *truth = truth_at_slot(w->truth, slot);
     enum refusal right = REFUSAL_NONE;
     if (revision > truth->revision)
@@ -260,15 +260,15 @@ static enum refusal check_refusal(struct workload *w, const struct ask *ask, uin
 }
 
 /* Reads the state of the member, in the middle of its callback or at any time. */
-static enum refusal read_state(struct workload *w, const struct ask *ask, uint32_t place,
+static enum refusal read_state(struct workload *w, const struct ask *ask, uint32_t index,
                                const struct range_query *query, struct range_result *ret_found)
 {
-    struct store *store = workload_store(w, place);
-    if (replica_installing(sim_replica(w->sim, place)))
+    struct store *store = workload_store(w, index);
+    if (replica_installing(sim_replica(w->sim, index)))
         workload_object(w, "answer", "a read is served from a vacated store", ask,
                         store_revision(store), 0);
     enum refusal refusal = store_range(store, query, &w->scratch, ret_found);
-    refusal = check_refusal(w, ask, place, query->revision, refusal);
+    refusal = check_refusal(w, ask, index, query->revision, refusal);
     if (refusal == REFUSAL_NONE)
         check_found(w, ask, query, query->revision > 0 ? query->revision : store_revision(store),
                     ret_found);
@@ -278,7 +278,7 @@ static enum refusal read_state(struct workload *w, const struct ask *ask, uint32
 /* If not, the read is asked for again, as a front would. */
 static bool ask_read_holds(struct ask *ask)
 {
-    struct replica *replica = sim_replica(ask->workload->sim, ask->place);
+    struct replica *replica = sim_replica(ask->workload->sim, ask->index);
     if (replica_read_holds(replica, &ask->request))
         return true;
     replica_read(replica, &ask->request);
@@ -293,13 +293,13 @@ void on_read(struct request *request, enum status status, const struct result *r
     struct range_result found = {0};
     const struct range_query *query = &ask->command.range;
     enum refusal refusal =
-        status == STATUS_OK ? read_state(w, ask, ask->place, query, &found) : REFUSAL_NONE;
+        status == STATUS_OK ? read_state(w, ask, ask->index, query, &found) : REFUSAL_NONE;
     if (status == STATUS_OK && !ask_read_holds(ask)) {
         arena_reset(&w->scratch);
         return;
     }
     if (ask_answered(ask, status, refusal)) {
-        int64_t revision = store_revision(workload_store(w, ask->place));
+        int64_t revision = store_revision(workload_store(w, ask->index));
         note_found(w, history_ok(w->history, ask->history, ++w->clock, revision, true), &found);
         oracle_complete(w->oracle, revision);
         if (found.kvs_count > 0 && query->revision == 0)
@@ -315,7 +315,7 @@ static void check_age(const struct ask *ask)
 {
     struct workload *w = ask->workload;
     uint64_t bound = w->options->staleness_ns;
-    uint64_t slot = machine_slot(replica_machine(sim_replica(w->sim, ask->place)));
+    uint64_t slot = machine_slot(replica_machine(sim_replica(w->sim, ask->index)));
     if (bound == 0 || ask->call_ns < bound || w->options->drift > LEASE_DRIFT)
         return;
     uint64_t complete = oracle_complete_at(w->oracle, ask->call_ns - bound);
@@ -333,10 +333,10 @@ void on_stale_read(struct request *request, enum status status, const struct res
     enum refusal refusal = REFUSAL_NONE;
     if (status == STATUS_OK) {
         check_age(ask);
-        refusal = read_state(w, ask, ask->place, &ask->command.range, &found);
+        refusal = read_state(w, ask, ask->index, &ask->command.range, &found);
     }
     if (ask_answered(ask, status, refusal)) {
-        int64_t revision = store_revision(workload_store(w, ask->place));
+        int64_t revision = store_revision(workload_store(w, ask->index));
         note_found(w, history_ok(w->history, ask->history, ++w->clock, revision, true), &found);
     }
     arena_reset(&w->scratch);
@@ -350,7 +350,7 @@ void on_txn_read(struct request *request, enum status status, const struct resul
     struct result read = {0};
     (void)result;
     if (status == STATUS_OK) {
-        struct machine *machine = replica_machine(sim_replica(w->sim, ask->place));
+        struct machine *machine = replica_machine(sim_replica(w->sim, ask->index));
         machine_txn_read(machine, &ask->command.txn, &w->scratch, UINT64_MAX, &read);
     }
     if (status == STATUS_OK && !ask_read_holds(ask)) {

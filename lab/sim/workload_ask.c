@@ -161,12 +161,12 @@ bool workload_admit(struct workload *w, const struct command *command)
 
 /* --- Writes ---------------------------------------------------------------------------------- */
 
-static void ask_write(struct workload *w, uint32_t client, uint32_t place,
+static void ask_write(struct workload *w, uint32_t client, uint32_t index,
                       const struct command *command)
 {
     if (!workload_admit(w, command))
         return;
-    struct ask *ask = ask_new(w, ASK_WRITE, client, place);
+    struct ask *ask = ask_new(w, ASK_WRITE, client, index);
     ask->command = *command;
     history_note(ask);
     ask_submit(ask);
@@ -320,26 +320,26 @@ static struct command build_nested(struct workload *w, uint32_t client)
     return txn_command(&outer);
 }
 
-static void ask_txn_read(struct workload *w, uint32_t client, uint32_t place)
+static void ask_txn_read(struct workload *w, uint32_t client, uint32_t index)
 {
     struct build b = build_new(w);
     build_if(w, &b, client);
     build_then(&b, get_command(w, workload_pick_key(w)));
     build_then(&b, range_command(w));
     build_else(&b, get_command(w, workload_pick_key(w)));
-    struct ask *ask = ask_new(w, ASK_TXN_READ, client, place);
+    struct ask *ask = ask_new(w, ASK_TXN_READ, client, index);
     ask->command = txn_command(&b);
     history_note(ask);
     ask_submit(ask);
 }
 
-static void ask_txn(struct workload *w, uint32_t client, uint32_t place)
+static void ask_txn(struct workload *w, uint32_t client, uint32_t index)
 {
     struct command command;
     struct build b;
     switch (prng_below(w->prng, 8)) {
     case 0:
-        ask_txn_read(w, client, place);
+        ask_txn_read(w, client, index);
         return;
     case 1:
         command = build_nested(w, client);
@@ -355,16 +355,16 @@ static void ask_txn(struct workload *w, uint32_t client, uint32_t place)
         command = txn_command(&b);
         break;
     }
-    ask_write(w, client, place, &command);
+    ask_write(w, client, index, &command);
 }
 
 /* --- Reads and the rest ---------------------------------------------------------------------- */
 
-static void ask_read(struct workload *w, uint32_t client, uint32_t place, bool range)
+static void ask_read(struct workload *w, uint32_t client, uint32_t index, bool range)
 {
     struct command command = range ? range_command(w) : get_command(w, workload_pick_key(w));
     uint64_t how = prng_below(w->prng, 10);
-    int64_t revision = store_revision(workload_store(w, place));
+    int64_t revision = store_revision(workload_store(w, index));
     if (how < 2) {
         int64_t back = (int64_t)prng_below(w->prng, 30);
         command.range.revision = revision > back ? revision - back : 1;
@@ -372,33 +372,33 @@ static void ask_read(struct workload *w, uint32_t client, uint32_t place, bool r
             command.range.revision = revision + 1 + (int64_t)prng_below(w->prng, 3);
     }
     command.range.serializable = how > 7;
-    struct ask *ask = ask_new(w, how > 7 ? ASK_STALE : ASK_READ, client, place);
+    struct ask *ask = ask_new(w, how > 7 ? ASK_STALE : ASK_READ, client, index);
     ask->command = command;
     history_note(ask);
     ask_submit(ask);
 }
 
-static void ask_compact(struct workload *w, uint32_t client, uint32_t place)
+static void ask_compact(struct workload *w, uint32_t client, uint32_t index)
 {
-    int64_t revision = store_revision(workload_store(w, place)) + 1;
+    int64_t revision = store_revision(workload_store(w, index)) + 1;
     revision -= (int64_t)draw_between(w->prng, 0, draw_percent(w->prng, 50) ? 5 : 40);
-    struct ask *ask = ask_new(w, ASK_COMPACT, client, place);
+    struct ask *ask = ask_new(w, ASK_COMPACT, client, index);
     ask->command =
         (struct command){.kind = COMMAND_COMPACT, .payload = COMPACT_PAYLOAD(.revision = revision)};
     ask_submit(ask);
 }
 
-static void ask_simple(struct workload *w, enum ask_kind kind, uint32_t client, uint32_t place,
+static void ask_simple(struct workload *w, enum ask_kind kind, uint32_t client, uint32_t index,
                        struct command command)
 {
-    struct ask *ask = ask_new(w, kind, client, place);
+    struct ask *ask = ask_new(w, kind, client, index);
     ask->command = command;
     ask_submit(ask);
 }
 
 /* Users and roles come and go, but nobody is asked who he is: what matters is that all members have
  * the same, and that the log gets the level with which they came. */
-static void ask_users(struct workload *w, uint32_t client, uint32_t place)
+static void ask_users(struct workload *w, uint32_t client, uint32_t index)
 {
     static const enum users_verb verbs[] = {USERS_ADD,    USERS_DELETE, USERS_GRANT,
                                             USERS_REVOKE, ROLES_ADD,    ROLES_DELETE};
@@ -406,11 +406,11 @@ static void ask_users(struct workload *w, uint32_t client, uint32_t place)
     USERS_COMMAND(&command)->verb = verbs[prng_below(w->prng, sizeof verbs / sizeof verbs[0])];
     USERS_COMMAND(&command)->name = workload_key(w, (uint32_t)prng_below(w->prng, 3));
     USERS_COMMAND(&command)->value = workload_key(w, (uint32_t)prng_below(w->prng, 3));
-    ask_simple(w, ASK_USERS, client, place, command);
+    ask_simple(w, ASK_USERS, client, index, command);
 }
 
 /* For want of space: delete, compact, lower the alarm. */
-static void ask_chore(struct workload *w, uint32_t client, uint32_t place)
+static void ask_chore(struct workload *w, uint32_t client, uint32_t index)
 {
     struct client *c = &w->clients[client];
     static const uint8_t zero[1] = {0};
@@ -418,14 +418,14 @@ static void ask_chore(struct workload *w, uint32_t client, uint32_t place)
     c->chores--;
     if (c->chores == 2) {
         command.delete.range = (struct key_range){bytes_of(zero, 1), bytes_of(zero, 1)};
-        ask_write(w, client, place, &command);
+        ask_write(w, client, index, &command);
     } else if (c->chores == 1) {
         command = (struct command){.kind = COMMAND_COMPACT};
-        COMPACT_COMMAND(&command)->revision = store_revision(workload_store(w, place));
-        ask_simple(w, ASK_COMPACT, client, place, command);
+        COMPACT_COMMAND(&command)->revision = store_revision(workload_store(w, index));
+        ask_simple(w, ASK_COMPACT, client, index, command);
     } else {
         command = (struct command){.kind = COMMAND_ALARM, .alarm = {.alarm = ALARM_NO_SPACE}};
-        ask_simple(w, ASK_ALARM, client, place, command);
+        ask_simple(w, ASK_ALARM, client, index, command);
     }
 }
 
@@ -449,7 +449,7 @@ static uint32_t overdue(const struct workload *w, uint32_t instead_of)
     return o->weight_era > 0 ? KIND_ERA : instead_of;
 }
 
-void ask_something(struct workload *w, uint32_t client, uint32_t place)
+void ask_something(struct workload *w, uint32_t client, uint32_t index)
 {
     const struct sim_options *o = w->options;
     const uint32_t weights[] = {o->weight_put,
@@ -464,7 +464,7 @@ void ask_something(struct workload *w, uint32_t client, uint32_t place)
                                 w->calm ? 0 : o->weight_member};
     uint64_t sum = 0;
     if (w->clients[client].chores > 0) {
-        ask_chore(w, client, place);
+        ask_chore(w, client, index);
         return;
     }
     if (w->clients[client].probe != 0) {
@@ -472,7 +472,7 @@ void ask_something(struct workload *w, uint32_t client, uint32_t place)
         return;
     }
     if (w->clients[client].holder && draw_percent(w->prng, 80)) {
-        lease_hold(w, client, place);
+        lease_hold(w, client, index);
         return;
     }
     for (uint32_t i = 0; i < KINDS; i++)
@@ -486,36 +486,36 @@ void ask_something(struct workload *w, uint32_t client, uint32_t place)
     switch (what) {
     case 1:
     case 2:
-        ask_read(w, client, place, what == 2);
+        ask_read(w, client, index, what == 2);
         break;
     case 3:
         command = delete_command(w);
-        ask_write(w, client, place, &command);
+        ask_write(w, client, index, &command);
         break;
     case 4:
-        ask_txn(w, client, place);
+        ask_txn(w, client, index);
         break;
     case 5:
         if (draw_percent(w->prng, 15))
-            ask_users(w, client, place);
+            ask_users(w, client, index);
         else
-            ask_compact(w, client, place);
+            ask_compact(w, client, index);
         break;
     case 6:
-        lease_ask(w, client, place);
+        lease_ask(w, client, index);
         break;
     case 7:
-        ask_simple(w, ASK_TRANSFER, client, place, (struct command){.kind = COMMAND_RANGE});
+        ask_simple(w, ASK_TRANSFER, client, index, (struct command){.kind = COMMAND_RANGE});
         break;
     case KIND_ERA:
-        ask_simple(w, ASK_ERA, client, place, (struct command){.kind = COMMAND_RANGE});
+        ask_simple(w, ASK_ERA, client, index, (struct command){.kind = COMMAND_RANGE});
         break;
     case KIND_MEMBER:
-        ask_simple(w, ASK_MEMBER, client, place, (struct command){.kind = COMMAND_RANGE});
+        ask_simple(w, ASK_MEMBER, client, index, (struct command){.kind = COMMAND_RANGE});
         break;
     default:
         command = put_command(w, workload_pick_key(w));
-        ask_write(w, client, place, &command);
+        ask_write(w, client, index, &command);
         break;
     }
 }

@@ -46,7 +46,7 @@ struct ask {
     struct workload *workload;
     enum ask_kind kind;
     uint32_t client;
-    uint32_t place;
+    uint32_t index;
     uint64_t number;
     uint64_t call_ns;
     bool submitting;   /* inside the call that hands it over: a failure now is a sure one */
@@ -60,7 +60,7 @@ struct ask {
 };
 
 struct client {
-    uint32_t place;  /* the member that it likes */
+    uint32_t index;  /* the member that it likes */
     struct ask *ask; /* NULL: it thinks */
     bool planned;    /* its next thought is under way: never two, or they would multiply */
     bool sleeping;   /* it has asked enough for this phase */
@@ -92,7 +92,7 @@ struct known_lease {
 struct watch {
     struct workload *workload;
     struct watcher *watcher; /* NULL: closed */
-    uint32_t place;          /* NOWHERE: closed */
+    uint32_t index;          /* NOWHERE: closed */
     uint32_t number;         /* of this opening: an earlier one's wake-up is not for it */
     struct key_range range;
     bool no_put;
@@ -118,8 +118,8 @@ struct workload_part {
     /* Returns what the others are called with, in memory of the run; NULL: not in this run. */
     void *(*start)(struct workload *w);
     /* As those of workload.h. */
-    void (*member_down)(void *part, uint32_t place);
-    void (*turn)(void *part, uint32_t place);
+    void (*member_down)(void *part, uint32_t index);
+    void (*turn)(void *part, uint32_t index);
     bool (*quiet)(const void *part);
     void (*judge)(void *part);
 };
@@ -173,20 +173,20 @@ struct workload {
 /* --- workload.c ------------------------------------------------------------------------------ */
 
 /* A request of this kind to this member, not handed over yet. */
-struct ask *ask_new(struct workload *w, enum ask_kind kind, uint32_t client, uint32_t place);
+struct ask *ask_new(struct workload *w, enum ask_kind kind, uint32_t client, uint32_t index);
 /* Hands it over, at once or when its member goes on. */
 void ask_submit(struct ask *ask);
 /* It was answered, or nobody waits any more: the client goes on. Frees it. */
 void ask_end(struct ask *ask);
-struct store *workload_store(struct workload *w, uint32_t place);
-bool workload_up(struct workload *w, uint32_t place);
+struct store *workload_store(struct workload *w, uint32_t index);
+bool workload_up(struct workload *w, uint32_t index);
 void workload_object(struct workload *w, const char *oracle, const char *what,
                      const struct ask *ask, int64_t a, int64_t b);
 
 /* --- workload_ask.c -------------------------------------------------------------------------- */
 
 /* What the client does next. */
-void ask_something(struct workload *w, uint32_t client, uint32_t place);
+void ask_something(struct workload *w, uint32_t client, uint32_t index);
 struct bytes workload_key(struct workload *w, uint32_t key);
 struct bytes workload_value(struct workload *w);
 uint32_t workload_pick_key(struct workload *w);
@@ -211,12 +211,12 @@ void answer_lost(struct ask *ask);
 
 /* --- workload_lease.c ------------------------------------------------------------------------ */
 
-void lease_ask(struct workload *w, uint32_t client, uint32_t place);
+void lease_ask(struct workload *w, uint32_t client, uint32_t index);
 void lease_submit(struct ask *ask);
 /* Asks some member about the lease that it ended. */
 void lease_probe(struct workload *w, uint32_t client);
 /* What a client does that holds a lease. */
-void lease_hold(struct workload *w, uint32_t client, uint32_t place);
+void lease_hold(struct workload *w, uint32_t client, uint32_t index);
 /* A lease that may live, to hang a key on; 0: none. */
 int64_t lease_pick(struct workload *w);
 /* The id for a lease that a part grants and renews itself; other clients meddle with it. */
@@ -233,8 +233,8 @@ void lease_judge(struct workload *w);
 
 void watches_init(struct workload *w);
 void watches_start(struct workload *w);
-void watches_member_down(struct workload *w, uint32_t place);
-void watches_turn(struct workload *w, uint32_t place);
+void watches_member_down(struct workload *w, uint32_t index);
+void watches_turn(struct workload *w, uint32_t index);
 void watches_judge(struct workload *w);
 void watches_release(struct workload *w);
 

@@ -269,12 +269,12 @@ static struct known_lease *lease_new(struct workload *w)
     return known(w, lease_reserve(w, 0));
 }
 
-static struct known_lease *lease_grant(struct workload *w, uint32_t client, uint32_t place)
+static struct known_lease *lease_grant(struct workload *w, uint32_t client, uint32_t index)
 {
-    int64_t least = lease_ttl_min(sim_replica(w->sim, place));
+    int64_t least = lease_ttl_min(sim_replica(w->sim, index));
     struct known_lease *lease = lease_new(w);
     lease->ttl = least + (int64_t)prng_below(w->prng, 4);
-    struct ask *ask = ask_new(w, ASK_GRANT, client, place);
+    struct ask *ask = ask_new(w, ASK_GRANT, client, index);
     ask->lease = lease->id;
     ask->epoch = lease->epoch;
     ask->command = (struct command){.kind = COMMAND_LEASE_GRANT,
@@ -283,7 +283,7 @@ static struct known_lease *lease_grant(struct workload *w, uint32_t client, uint
     return lease;
 }
 
-static void lease_put(struct workload *w, uint32_t client, uint32_t place, int64_t id)
+static void lease_put(struct workload *w, uint32_t client, uint32_t index, int64_t id)
 {
     struct command command = {.kind = COMMAND_PUT};
     char raw[24];
@@ -293,32 +293,32 @@ static void lease_put(struct workload *w, uint32_t client, uint32_t place, int64
     command.put.lease = id;
     if (!workload_admit(w, &command))
         return;
-    struct ask *ask = ask_new(w, ASK_WRITE, client, place);
+    struct ask *ask = ask_new(w, ASK_WRITE, client, index);
     ask->command = command;
     history_note(ask);
     ask_submit(ask);
 }
 
 static struct ask *lease_speak_new(struct workload *w, enum ask_kind kind, uint32_t client,
-                                   uint32_t place, struct known_lease *lease)
+                                   uint32_t index, struct known_lease *lease)
 {
-    struct ask *ask = ask_new(w, kind, client, place);
+    struct ask *ask = ask_new(w, kind, client, index);
     lease->asked_ns = sim_now(w->sim);
     ask->lease = lease->id;
     ask->epoch = lease->epoch;
     return ask;
 }
 
-static void lease_speak(struct workload *w, enum ask_kind kind, uint32_t client, uint32_t place,
+static void lease_speak(struct workload *w, enum ask_kind kind, uint32_t client, uint32_t index,
                         struct known_lease *lease)
 {
-    ask_submit(lease_speak_new(w, kind, client, place, lease));
+    ask_submit(lease_speak_new(w, kind, client, index, lease));
 }
 
-static void lease_take_back(struct workload *w, uint32_t client, uint32_t place,
+static void lease_take_back(struct workload *w, uint32_t client, uint32_t index,
                             struct known_lease *lease)
 {
-    struct ask *ask = lease_speak_new(w, ASK_REVOKE, client, place, lease);
+    struct ask *ask = lease_speak_new(w, ASK_REVOKE, client, index, lease);
     lease->revoking = true;
     lease->revocations++;
     ask->command =
@@ -327,23 +327,23 @@ static void lease_take_back(struct workload *w, uint32_t client, uint32_t place,
     ask_submit(ask);
 }
 
-void lease_ask(struct workload *w, uint32_t client, uint32_t place)
+void lease_ask(struct workload *w, uint32_t client, uint32_t index)
 {
     uint64_t what = prng_below(w->prng, 10);
     if (w->leases_count == 0 || what < 2) {
-        (void)lease_grant(w, client, place);
+        (void)lease_grant(w, client, index);
         return;
     }
     int64_t id = lease_pick(w);
     if (what < 5) {
-        lease_put(w, client, place, id);
+        lease_put(w, client, index, id);
         return;
     }
     struct known_lease *lease = known(w, id);
     if (what == 5)
-        lease_take_back(w, client, place, lease);
+        lease_take_back(w, client, index, lease);
     else
-        lease_speak(w, what == 6 ? ASK_QUERY : ASK_RENEW, client, place, lease);
+        lease_speak(w, what == 6 ? ASK_QUERY : ASK_RENEW, client, index, lease);
 }
 
 /* Best of all one that stands still: when it goes on, it may believe that it still keeps leases. */
@@ -351,21 +351,21 @@ void lease_probe(struct workload *w, uint32_t client)
 {
     struct known_lease *lease = known(w, w->clients[client].probe);
     uint32_t members = sim_members(w->sim);
-    uint32_t place = (uint32_t)prng_below(w->prng, members);
+    uint32_t index = (uint32_t)prng_below(w->prng, members);
     w->clients[client].probe = 0;
-    for (uint32_t i = 0; i < members && !sim_paused(w->sim, place); i++)
-        place = (place + 1) % members;
-    if (workload_up(w, place))
-        lease_speak(w, draw_percent(w->prng, 70) ? ASK_RENEW : ASK_QUERY, client, place, lease);
+    for (uint32_t i = 0; i < members && !sim_paused(w->sim, index); i++)
+        index = (index + 1) % members;
+    if (workload_up(w, index))
+        lease_speak(w, draw_percent(w->prng, 70) ? ASK_RENEW : ASK_QUERY, client, index, lease);
 }
 
 /* Renews in time, mostly; now and then about when the lease ends; and gives it up in the end. */
-void lease_hold(struct workload *w, uint32_t client, uint32_t place)
+void lease_hold(struct workload *w, uint32_t client, uint32_t index)
 {
     struct client *c = &w->clients[client];
     struct known_lease *lease = known(w, c->held);
     if (lease == NULL || lease->epoch != c->held_epoch || lease->revoking) {
-        lease = lease_grant(w, client, place);
+        lease = lease_grant(w, client, index);
         c->held = lease->id;
         c->held_epoch = lease->epoch;
         return;
@@ -374,16 +374,16 @@ void lease_hold(struct workload *w, uint32_t client, uint32_t place)
     if (what == 0)
         c->held = 0; /* it may run out now */
     else if (what == 1)
-        lease_take_back(w, client, place, lease);
+        lease_take_back(w, client, index, lease);
     else if (what < 5)
-        lease_put(w, client, place, lease->id);
+        lease_put(w, client, index, lease->id);
     else
-        lease_speak(w, what == 5 ? ASK_QUERY : ASK_RENEW, client, place, lease);
+        lease_speak(w, what == 5 ? ASK_QUERY : ASK_RENEW, client, index, lease);
 }
 
 void lease_submit(struct ask *ask)
 {
-    struct replica *replica = sim_replica(ask->workload->sim, ask->place);
+    struct replica *replica = sim_replica(ask->workload->sim, ask->index);
     if (ask->kind == ASK_RENEW) {
         request_init(&ask->request, on_renewed);
         lease_renew(replica, &ask->request, ask->lease);

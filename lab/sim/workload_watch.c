@@ -21,7 +21,7 @@ static void object(struct watch *watch, const char *what, int64_t a, int64_t b)
     struct workload *w = watch->workload;
     if (sim_oracle_on(w->sim, "watch"))
         sim_violation(w->sim, "watch", "%s (%lld, %lld), watcher %u at member %u", what,
-                      (long long)a, (long long)b, (unsigned)(watch - w->watches), watch->place + 1);
+                      (long long)a, (long long)b, (unsigned)(watch - w->watches), watch->index + 1);
 }
 
 /* --- The finger ------------------------------------------------------------------------------ */
@@ -66,7 +66,7 @@ static void check_previous(struct watch *watch, const struct event *event,
             object(watch, "a previous value is wrong", v->mod, event->previous.mod_revision);
         return;
     }
-    int64_t compacted = store_compacted(workload_store(watch->workload, watch->place));
+    int64_t compacted = store_compacted(workload_store(watch->workload, watch->index));
     if (watch->previous && before != NULL && v->mod > compacted)
         object(watch, "a previous value is missing", v->mod, before->mod);
 }
@@ -93,12 +93,12 @@ static void watch_quit(struct watch *watch, bool close, uint64_t pause)
 {
     struct workload *w = watch->workload;
     if (watch->ready)
-        w->ready[watch->place]--;
+        w->ready[watch->index]--;
     watch->ready = false;
     if (close)
-        watch_close(workload_store(w, watch->place), watch->watcher);
+        watch_close(workload_store(w, watch->index), watch->watcher);
     watch->watcher = NULL;
-    watch->place = NOWHERE;
+    watch->index = NOWHERE;
     watch->number++;
     if (!w->stopped)
         sim_at(w->sim, sim_now(w->sim) + pause, watch_wake, w,
@@ -109,7 +109,7 @@ static void watch_quit(struct watch *watch, bool close, uint64_t pause)
 static void watch_compacted(struct watch *watch, int64_t compacted)
 {
     struct workload *w = watch->workload;
-    if (compacted != store_compacted(workload_store(w, watch->place)) || watch->next >= compacted)
+    if (compacted != store_compacted(workload_store(w, watch->index)) || watch->next >= compacted)
         object(watch, "cancelled for a compaction that did not overtake it", watch->next,
                compacted);
     watch->next = compacted;
@@ -134,7 +134,7 @@ static bool watch_pull(struct watch *watch, uint64_t bytes, uint32_t revisions)
     struct workload *w = watch->workload;
     struct watch_batch batch;
     arena_reset(&w->scratch);
-    enum watch_state state = watch_next(workload_store(w, watch->place), watch->watcher,
+    enum watch_state state = watch_next(workload_store(w, watch->index), watch->watcher,
                                         &w->scratch, bytes, revisions, &batch);
     switch (state) {
     case WATCH_COMPACTED:
@@ -142,7 +142,7 @@ static bool watch_pull(struct watch *watch, uint64_t bytes, uint32_t revisions)
         return false;
     case WATCH_IDLE:
         watch->ready = false;
-        w->ready[watch->place]--;
+        w->ready[watch->index]--;
         watch_given(watch, &batch);
         return false;
     case WATCH_LARGE: /* there are not so many keys */
@@ -161,7 +161,7 @@ static void on_ready(void *owner, struct watcher *watcher)
     struct watch *watch = *(struct watch **)owner;
     (void)watcher;
     if (!watch->ready)
-        watch->workload->ready[watch->place]++;
+        watch->workload->ready[watch->index]++;
     watch->ready = true;
 }
 
@@ -170,18 +170,18 @@ static void watch_progress(struct watch *watch)
 {
     if (watch->watcher == NULL)
         return;
-    const struct store *store = workload_store(watch->workload, watch->place);
+    const struct store *store = workload_store(watch->workload, watch->index);
     if (watch_synced(store, watch->watcher))
         check_complete(watch, store_revision(store));
 }
 
-void watches_turn(struct workload *w, uint32_t place)
+void watches_turn(struct workload *w, uint32_t index)
 {
-    if (w->ready[place] > 0 && replica_installing(sim_replica(w->sim, place)))
+    if (w->ready[index] > 0 && replica_installing(sim_replica(w->sim, index)))
         return; /* a front parks its watches */
-    for (uint32_t i = 0; w->ready[place] > 0 && i < w->options->watchers; i++) {
+    for (uint32_t i = 0; w->ready[index] > 0 && i < w->options->watchers; i++) {
         struct watch *watch = &w->watches[i];
-        if (watch->place != place || !watch->ready)
+        if (watch->index != index || !watch->ready)
             continue;
         if (watch->lazy && !draw_percent(w->prng, 15))
             continue;
@@ -229,10 +229,10 @@ static void watch_choose(struct watch *watch, int64_t revision, int64_t *ret_sta
     watch->at = truth_seek(w->truth, watch->next);
 }
 
-static void watch_begin(struct watch *watch, uint32_t place)
+static void watch_begin(struct watch *watch, uint32_t index)
 {
     struct workload *w = watch->workload;
-    struct store *store = workload_store(w, place);
+    struct store *store = workload_store(w, index);
     int64_t start = watch->next;
     if (watch->left == 0)
         watch_choose(watch, store_revision(store), &start);
@@ -244,7 +244,7 @@ static void watch_begin(struct watch *watch, uint32_t place)
                               .owner = &watch,
                               .owner_size = sizeof watch,
                               .on_ready = on_ready};
-    watch->place = place;
+    watch->index = index;
     watch->watcher = watch_open(store, &spec);
 }
 
@@ -254,9 +254,9 @@ static void watch_wake(void *owner, uint64_t argument)
     struct watch *watch = &w->watches[argument & ((UINT64_C(1) << WATCH_NUMBER_BITS) - 1)];
     if (watch->number != argument >> WATCH_NUMBER_BITS || watch->watcher != NULL || w->stopped)
         return;
-    uint32_t place = (uint32_t)prng_below(w->prng, sim_members(w->sim));
-    if (workload_up(w, place) && !sim_paused(w->sim, place)) {
-        watch_begin(watch, place);
+    uint32_t index = (uint32_t)prng_below(w->prng, sim_members(w->sim));
+    if (workload_up(w, index) && !sim_paused(w->sim, index)) {
+        watch_begin(watch, index);
         return;
     }
     sim_at(w->sim, sim_now(w->sim) + 20 * WORKLOAD_MS, watch_wake, w, argument);
@@ -269,7 +269,7 @@ void watches_init(struct workload *w)
     w->watches = mem_zero(w->mem, w->options->watchers * sizeof *w->watches);
     for (uint32_t i = 0; i < w->options->watchers; i++) {
         w->watches[i].workload = w;
-        w->watches[i].place = NOWHERE;
+        w->watches[i].index = NOWHERE;
     }
 }
 
@@ -284,10 +284,10 @@ void watches_start(struct workload *w)
         sim_at(w->sim, sim_now(w->sim) + prng_below(w->prng, 500 * WORKLOAD_MS), watch_wake, w, i);
 }
 
-void watches_member_down(struct workload *w, uint32_t place)
+void watches_member_down(struct workload *w, uint32_t index)
 {
     for (uint32_t i = 0; i < w->options->watchers; i++) {
-        if (w->watches[i].place == place)
+        if (w->watches[i].index == index)
             watch_quit(&w->watches[i], true, 1 + prng_below(w->prng, 100 * WORKLOAD_MS));
     }
 }

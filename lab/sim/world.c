@@ -25,7 +25,7 @@ void member_crash_point(struct sim_member *m)
         return;
     if (draw_chance(&sim->streams[STREAM_PROCESS], sim->options.crash_at_effect)) {
         sim->result->faults++;
-        sim_trace(sim, m->place, "crash point", 0, 0);
+        sim_trace(sim, m->index, "crash point", 0, 0);
         member_vanish(m,
                       draw_percent(&sim->streams[STREAM_PROCESS], 50) ? DEATH_POWER : DEATH_KILL);
     }
@@ -54,7 +54,7 @@ static uint64_t op_wall(struct world *world)
     uint64_t now = m->sim->now;
     if (error == 0)
         return sim_wall_ms(member_clock(m));
-    uint64_t drawn = hash_u64(hash_fold(m->sim->options.seed, now / SECONDS << 8 | m->place));
+    uint64_t drawn = hash_u64(hash_fold(m->sim->options.seed, now / SECONDS << 8 | m->index));
     return sim_wall_ms(now) - error + drawn % (2 * error + 1);
 }
 
@@ -85,7 +85,7 @@ static uint64_t true_time(const struct sim_member *m, uint64_t local)
 void member_set_timer(struct sim_member *m)
 {
     uint64_t at = true_time(m, m->timer_local);
-    m->sim->timers[m->place] =
+    m->sim->timers[m->index] =
         (struct due){at < m->sim->now ? m->sim->now : at, m->sim->sequence++};
 }
 
@@ -103,14 +103,14 @@ static void op_set_peers(struct world *world, const struct world_peer *peers, ui
     uint32_t before = m->peers;
     m->peers = 0;
     for (uint32_t i = 0; i < count; i++) {
-        uint32_t place = peers[i].node - 1u;
-        m->dials[place] = addresses_port(place, bytes_text(peers[i].url));
-        m->peers |= (uint32_t)(m->dials[place] < SIM_PORTS) << place;
-        if (m->dials[place] % SIM_PORTS != 0) /* nobody begins there */
+        uint32_t index = peers[i].node - 1u;
+        m->dials[index] = addresses_port(index, bytes_text(peers[i].url));
+        m->peers |= (uint32_t)(m->dials[index] < SIM_PORTS) << index;
+        if (m->dials[index] % SIM_PORTS != 0) /* nobody begins there */
             m->sim->result->changes |= CHANGE_ADDRESS;
     }
     if (m->peers != before)
-        network_peers_changed(m->sim, m->place);
+        network_peers_changed(m->sim, m->index);
 }
 
 static void op_ask(struct world *world, const char *url, struct bytes question)
@@ -124,8 +124,8 @@ static void op_send(struct world *world, uint16_t to, struct bytes head, struct 
     member_crash_point(m);
     if (to == 0 || to > m->sim->options.members)
         panic("a message to nobody");
-    oracle_sent(m->sim->oracle, m->place, head, entry);
-    network_send(m->sim, m->place, (uint32_t)to - 1, head, entry);
+    oracle_sent(m->sim->oracle, m->index, head, entry);
+    network_send(m->sim, m->index, (uint32_t)to - 1, head, entry);
 }
 
 static bool op_link(struct world *world, uint16_t node, struct world_link *ret_link)
@@ -133,7 +133,7 @@ static bool op_link(struct world *world, uint16_t node, struct world_link *ret_l
     struct sim_member *m = member_of(world);
     if (node == 0 || node > m->sim->options.members)
         return false;
-    *ret_link = network_link_state(m->sim, m->place, (uint32_t)node - 1);
+    *ret_link = network_link_state(m->sim, m->index, (uint32_t)node - 1);
     return true;
 }
 
@@ -149,7 +149,7 @@ static enum status op_disk_run(struct world *world, struct disk_job *job)
     if (m->state == MEMBER_BOOTING && sim->nemesis.phase == PHASE_SAFETY && sim->running == m &&
         draw_chance(&sim->streams[STREAM_PROCESS], sim->options.crash_at_boot)) {
         sim->result->faults++;
-        sim_trace(sim, m->place, "crash at boot", m->boot_jobs, job->op);
+        sim_trace(sim, m->index, "crash at boot", m->boot_jobs, job->op);
         disk_interrupt(&m->disk, job);
         member_vanish(m,
                       draw_percent(&sim->streams[STREAM_PROCESS], 50) ? DEATH_POWER : DEATH_KILL);
@@ -157,7 +157,7 @@ static enum status op_disk_run(struct world *world, struct disk_job *job)
     uint64_t struck = m->disk.faults_struck;
     enum status status = disk_perform(&m->disk, DISK_QUEUE_LOG, job);
     m->boot_struck |= m->disk.faults_struck != struck;
-    trace_fold(sim, TRACE_DISK, m->place, (uint64_t)job->op << 8 | (uint64_t)status, job->moved);
+    trace_fold(sim, TRACE_DISK, m->index, (uint64_t)job->op << 8 | (uint64_t)status, job->moved);
     return status;
 }
 
@@ -180,7 +180,7 @@ static void queue_start(struct sim_member *m, uint64_t queue)
     struct disk_job *job = container_of(m->queues[queue].next, struct disk_job, link);
     job->took_ns = disk_time(m, job);
     struct sim_event event = {
-        .kind = EVENT_DISK, .place = m->place, .argument = m->life << 1 | queue};
+        .kind = EVENT_DISK, .index = m->index, .argument = m->life << 1 | queue};
     event_push(m->sim, m->sim->now + job->took_ns, &event);
 }
 
@@ -208,7 +208,7 @@ void member_disk_done(struct sim_member *m, uint64_t argument)
     if (m->life != argument >> 1 || m->state == MEMBER_DOWN)
         return;
     if (m->disk_hangs >> queue & 1) {
-        struct sim_event event = {.kind = EVENT_DISK, .place = m->place, .argument = argument};
+        struct sim_event event = {.kind = EVENT_DISK, .index = m->index, .argument = argument};
         event_push(sim, sim->now + MS, &event);
         return;
     }
@@ -218,12 +218,12 @@ void member_disk_done(struct sim_member *m, uint64_t argument)
     if (turns && sim->nemesis.phase == PHASE_SAFETY && m->state == MEMBER_UP &&
         draw_chance(&sim->streams[STREAM_PROCESS], sim->options.crash_at_name)) {
         sim->result->faults++;
-        sim_trace(sim, m->place, "crash at name", job->op, 0);
+        sim_trace(sim, m->index, "crash at name", job->op, 0);
         crash_around(m);
         return;
     }
     enum status status = disk_perform(&m->disk, (enum disk_queue)queue, job);
-    trace_fold(sim, TRACE_DISK, m->place, (uint64_t)job->op << 8 | (uint64_t)status, job->offset);
+    trace_fold(sim, TRACE_DISK, m->index, (uint64_t)job->op << 8 | (uint64_t)status, job->offset);
     list_remove(&job->link);
     sim->running = m;
     member_crash_point(m); /* durable, and nobody knows */
@@ -240,7 +240,7 @@ static void op_log(struct world *world, enum log_level level, const char *messag
 {
     struct sim_member *m = member_of(world);
     if (level >= LOG_INFO)
-        trace_note(m->sim, m->place, message, fields);
+        trace_note(m->sim, m->index, message, fields);
 }
 
 void world_init(struct sim_member *m)

@@ -56,8 +56,8 @@ static void tell(struct naive *n, member_set whom, struct note note, struct effe
 static void gossip(struct naive *n, struct note news, member_set from, struct effects *fx)
 {
     uint32_t count = n->my.config.configuration->count;
-    member_set neighbours = 1u << (n->my.place + 1) % count;
-    neighbours |= 1u << (n->my.place + count - 1) % count;
+    member_set neighbours = 1u << (n->my.index + 1) % count;
+    neighbours |= 1u << (n->my.index + count - 1) % count;
     if (news.member == NODE_NONE || news.at <= n->alive_ns[news.member - 1])
         return;
     n->alive_ns[news.member - 1] = news.at;
@@ -68,7 +68,7 @@ static member_set heard_of(const struct naive *n)
 {
     member_set heard = n->my.self;
     peers_each (peer, &n->my)
-        if (n->my.now < n->alive_ns[peer->place] + n->my.config.election_ns)
+        if (n->my.now < n->alive_ns[peer->index] + n->my.config.election_ns)
             heard |= peer_bit(peer);
     return heard;
 }
@@ -138,7 +138,7 @@ static void on_input(void *engine, const struct input *input, struct effects *fx
     } else if (input->kind == INPUT_START) {
         n->beat_ns = input->now + n->my.config.heartbeat_ns;
         peers_each (peer, &n->my)
-            n->alive_ns[peer->place] = input->now;
+            n->alive_ns[peer->index] = input->now;
     } else if (input->kind == INPUT_TIME) {
         n->beat_ns = input->now + n->my.config.heartbeat_ns;
         gossip(n, (struct note){.kind = ALIVE, .member = n->my.config.self, .at = input->now}, 0,

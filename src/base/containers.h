@@ -80,7 +80,7 @@ static inline void list_splice(struct list *list, struct list *from)
 struct heap_item {
     uint64_t key;  /* the deadline */
     uint64_t key2; /* decides between equal deadlines */
-    uint32_t place;
+    uint32_t index;
 };
 
 struct heap {

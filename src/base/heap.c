@@ -18,12 +18,12 @@ void heap_release(struct heap *heap)
 
 void heap_item_init(struct heap_item *item)
 {
-    *item = (struct heap_item){.place = HEAP_NOWHERE};
+    *item = (struct heap_item){.index = HEAP_NOWHERE};
 }
 
 bool heap_contains(const struct heap_item *item)
 {
-    return item->place != HEAP_NOWHERE;
+    return item->index != HEAP_NOWHERE;
 }
 
 static bool heap_before(const struct heap_item *a, const struct heap_item *b)
@@ -31,28 +31,28 @@ static bool heap_before(const struct heap_item *a, const struct heap_item *b)
     return a->key != b->key ? a->key < b->key : a->key2 < b->key2;
 }
 
-static void heap_put(struct heap *heap, uint32_t place, struct heap_item *item)
+static void heap_put(struct heap *heap, uint32_t index, struct heap_item *item)
 {
-    heap->items[place] = item;
-    item->place = place;
+    heap->items[index] = item;
+    item->index = index;
 }
 
 static void heap_up(struct heap *heap, struct heap_item *item)
 {
-    while (item->place > 0) {
-        struct heap_item *parent = heap->items[(item->place - 1) / 2];
+    while (item->index > 0) {
+        struct heap_item *parent = heap->items[(item->index - 1) / 2];
         if (!heap_before(item, parent))
             return;
-        uint32_t place = parent->place;
-        heap_put(heap, item->place, parent);
-        heap_put(heap, place, item);
+        uint32_t index = parent->index;
+        heap_put(heap, item->index, parent);
+        heap_put(heap, index, item);
     }
 }
 
 static void heap_down(struct heap *heap, struct heap_item *item)
 {
     for (;;) {
-        uint32_t child = item->place * 2 + 1;
+        uint32_t child = item->index * 2 + 1;
         if (child >= heap->count)
             return;
         if (child + 1 < heap->count && heap_before(heap->items[child + 1], heap->items[child]))
@@ -60,9 +60,9 @@ static void heap_down(struct heap *heap, struct heap_item *item)
         struct heap_item *least = heap->items[child];
         if (!heap_before(least, item))
             return;
-        uint32_t place = item->place;
+        uint32_t index = item->index;
         heap_put(heap, child, item);
-        heap_put(heap, place, least);
+        heap_put(heap, index, least);
     }
 }
 
@@ -83,13 +83,13 @@ void heap_remove(struct heap *heap, struct heap_item *item)
 {
     if (!heap_contains(item))
         return;
-    ensure(item->place < heap->count && heap->items[item->place] == item);
+    ensure(item->index < heap->count && heap->items[item->index] == item);
     struct heap_item *last = heap->items[--heap->count];
-    uint32_t place = item->place;
-    item->place = HEAP_NOWHERE;
+    uint32_t index = item->index;
+    item->index = HEAP_NOWHERE;
     if (last == item)
         return;
-    heap_put(heap, place, last);
+    heap_put(heap, index, last);
     heap_up(heap, last);
     heap_down(heap, last);
 }

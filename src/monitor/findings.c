@@ -22,10 +22,11 @@ static uint32_t take_first(const struct view *view, member_set *set)
 {
     uint32_t first = (uint32_t)__builtin_ctzll(*set);
     for (uint32_t i = first; i < MEMBERS_MAX; i++) {
-        if ((*set & PLACE(i)) && strverscmp(view->members[i].name, view->members[first].name) < 0)
+        if ((*set & MEMBER_BIT(i)) &&
+            strverscmp(view->members[i].name, view->members[first].name) < 0)
             first = i;
     }
-    *set &= ~PLACE(first);
+    *set &= ~MEMBER_BIT(first);
     return first;
 }
 
@@ -68,7 +69,7 @@ static bool has_intact_quorum(const struct view *view, const struct cluster_verd
     for (uint32_t i = 0; i < view->configuration->count; i++) {
         const struct view_member *member = &view->members[i];
         if (member->reported && (!member->report.votes || member->report.directory_lost))
-            intact &= ~PLACE(i);
+            intact &= ~MEMBER_BIT(i);
     }
     return quorum_suffices(&view->configuration->quorums, intact);
 }
@@ -87,11 +88,12 @@ static void say_since(const struct view *view, uint64_t silent_ms, char *ret_tex
 }
 
 /* Of two members that refuse each other, the one that gets on with nobody is to blame. */
-static void find_refusal(const struct view *view, uint32_t place, struct cluster_verdict *verdict)
+static void find_refusal(const struct view *view, uint32_t index, struct cluster_verdict *verdict)
 {
-    const struct view_member *member = &view->members[place];
+    const struct view_member *member = &view->members[index];
     const char *self = view->members[view->self].name;
-    member_set blamed = PLACE(place) | (verdict->alive == PLACE(view->self) ? verdict->alive : 0);
+    member_set blamed =
+        MEMBER_BIT(index) | (verdict->alive == MEMBER_BIT(view->self) ? verdict->alive : 0);
     struct names names = view_names(view, blamed, " or ");
     if (member->trouble == LINK_TLS)
         add(verdict, "certificate", blamed,
@@ -100,8 +102,9 @@ static void find_refusal(const struct view *view, uint32_t place, struct cluster
             "(--peer-cert-file, --peer-key-file), and that CA's certificate "
             "(--peer-trusted-ca-file). Changed files are reloaded without a restart.",
             names.text, self, member->name, member->reason,
-            blamed == PLACE(place) ? ""
-                                   : "Check the status on the other members to see which one. ");
+            blamed == MEMBER_BIT(index)
+                ? ""
+                : "Check the status on the other members to see which one. ");
     else
         add(verdict, "rejected", blamed,
             "%s does not accept %s as its peer: %s\n"
@@ -109,36 +112,36 @@ static void find_refusal(const struct view *view, uint32_t place, struct cluster
             member->name, self, member->reason, member->peer_url);
 }
 
-static void find_absent(const struct view *view, uint32_t place, struct cluster_verdict *verdict)
+static void find_absent(const struct view *view, uint32_t index, struct cluster_verdict *verdict)
 {
-    const struct view_member *member = &view->members[place];
+    const struct view_member *member = &view->members[index];
     const char *name = member->name;
     char since[64];
-    uint64_t silent = verdict->silent_ms[place];
+    uint64_t silent = verdict->silent_ms[index];
     bool connected =
-        report_peer(&view->members[view->self].report, view->configuration->members[place].node)
+        report_peer(&view->members[view->self].report, view->configuration->members[index].node)
             .connected;
     say_since(view, silent, since, sizeof since);
-    if (view->running & PLACE(place))
-        add(verdict, "cut off", PLACE(place),
+    if (view->running & MEMBER_BIT(index))
+        add(verdict, "cut off", MEMBER_BIT(index),
             "%s is cut off%s: it is running and responds to this client, but cannot reach %s\n"
             "Repair the network between them: check firewalls and routes to and from %s.",
             name, since, view_names(view, verdict->alive, " or ").text, member->peer_url);
     else if (member->trouble == LINK_CLOSED && view->bootstrapping)
-        add(verdict, "down", PLACE(place),
+        add(verdict, "down", MEMBER_BIT(index),
             "%s is silent%s: its machine is up, but the process is not running\n"
             "Start %s with the same --initial-cluster as the other members.",
             name, since, name);
     else if (member->unnamed && silent >= SILENT_EVER &&
              (member->trouble == LINK_CLOSED || member->trouble == LINK_UNREACHABLE))
-        add(verdict, member->trouble == LINK_CLOSED ? "down" : "silent", PLACE(place),
+        add(verdict, member->trouble == LINK_CLOSED ? "down" : "silent", MEMBER_BIT(index),
             "%s is silent: it was added, but has not started%s\n"
             "Run the command that `synod member add` printed, on the machine at %s. To undo the "
             "addition, run `synod member remove %s`.",
             name, member->trouble == LINK_CLOSED ? "" : " or is unreachable", member->peer_url,
             name);
     else if (member->trouble == LINK_CLOSED)
-        add(verdict, "down", PLACE(place),
+        add(verdict, "down", MEMBER_BIT(index),
             "%s is silent%s: its machine is up, but the process is not running\n"
             "Start %s again. Check the end of its log; if it ends abruptly, look for an "
             "out-of-memory kill. %s",
@@ -149,13 +152,13 @@ static void find_absent(const struct view *view, uint32_t place, struct cluster_
                   "recover`.");
     else if (member->trouble == LINK_MUTE ||
              (member->trouble == LINK_FINE && connected && silent >= FROZEN_MS))
-        add(verdict, "frozen", PLACE(place),
+        add(verdict, "frozen", MEMBER_BIT(index),
             "%s is silent%s: its connections are still open, so the process is frozen, or a proxy "
             "in front of it is\n"
             "Resume %s if it was paused (`kill -CONT`); otherwise kill and restart it.",
             name, since, name);
     else
-        add(verdict, "silent", PLACE(place),
+        add(verdict, "silent", MEMBER_BIT(index),
             "%s is silent%s: nothing answers at %s\n"
             "Check its machine and the network, and start %s. %s",
             name, since, member->peer_url, name,
@@ -167,12 +170,13 @@ static void find_absent(const struct view *view, uint32_t place, struct cluster_
 /* --- Links between members that are alive -----------------------------------------------------*/
 
 /* Whom a member does not hear; a link that is cut both ways counts for its first end only. */
-static member_set unheard(const struct cluster_verdict *verdict, uint32_t place, bool one_way)
+static member_set unheard(const struct cluster_verdict *verdict, uint32_t index, bool one_way)
 {
     member_set found = 0;
-    for (uint32_t i = one_way ? 0 : place; i < MEMBERS_MAX && (verdict->alive & PLACE(place)); i++)
-        found |= ((verdict->hears[i] & PLACE(place)) != 0) == one_way ? PLACE(i) : 0;
-    return found & verdict->alive & ~verdict->hears[place];
+    for (uint32_t i = one_way ? 0 : index; i < MEMBERS_MAX && (verdict->alive & MEMBER_BIT(index));
+         i++)
+        found |= ((verdict->hears[i] & MEMBER_BIT(index)) != 0) == one_way ? MEMBER_BIT(i) : 0;
+    return found & verdict->alive & ~verdict->hears[index];
 }
 
 /* Members that miss the same others share a finding. */
@@ -182,10 +186,10 @@ static void find_cuts(const struct view *view, bool one_way, struct cluster_verd
     for (uint32_t a = 0; a < view->configuration->count; a++) {
         member_set senders = unheard(verdict, a, one_way);
         member_set deaf = 0;
-        if (senders == 0 || (told & PLACE(a)))
+        if (senders == 0 || (told & MEMBER_BIT(a)))
             continue;
         for (uint32_t b = a; b < view->configuration->count; b++)
-            deaf |= unheard(verdict, b, one_way) == senders ? PLACE(b) : 0;
+            deaf |= unheard(verdict, b, one_way) == senders ? MEMBER_BIT(b) : 0;
         told |= deaf;
         struct names from = view_names(view, senders, " and ");
         struct names to = view_names(view, deaf, " and ");
@@ -199,32 +203,32 @@ static void find_cuts(const struct view *view, bool one_way, struct cluster_verd
 
 /* --- What members say of themselves -----------------------------------------------------------*/
 
-static void find_disk(const struct view *view, uint32_t place, struct cluster_verdict *verdict)
+static void find_disk(const struct view *view, uint32_t index, struct cluster_verdict *verdict)
 {
-    const struct report *report = &view->members[place].report;
-    const char *name = view->members[place].name;
+    const struct report *report = &view->members[index].report;
+    const char *name = view->members[index].name;
     bool stuck = report->disk_wait_ms >= STUCK_MS;
     if (report->directory_lost && has_intact_quorum(view, verdict))
-        add(verdict, "lost directory", PLACE(place),
+        add(verdict, "lost directory", MEMBER_BIT(index),
             LOST_DIRECTORY "Keep the other members running, and restart %s with " TO_JOIN
                            ". It recovers its data from them.",
             name, name);
     else if (report->directory_lost)
-        add(verdict, "lost directory", PLACE(place),
+        add(verdict, "lost directory", MEMBER_BIT(index),
             LOST_DIRECTORY "Keep %s running: too few other voters are up with their data. First "
                            "take a backup from it with "
                            "`synod snapshot save FILE --endpoints %s`. Then start any voter that "
                            "is down. If half or more of the voters "
                            "have lost their data, restore that backup or see `synod help recover`.",
-            name, name, view->members[place].client_url);
+            name, name, view->members[index].client_url);
     else if (report->disk_full)
-        add(verdict, "full disk", PLACE(place),
+        add(verdict, "full disk", MEMBER_BIT(index),
             "the disk of %s is full: it rejects writes\n"
             "Free space on that disk, but do not delete anything in the data directory. The member "
             "resumes automatically.",
             name);
     else if (stuck || report->sync_median_us >= SLOW_SYNC_US)
-        add(verdict, "slow disk", PLACE(place),
+        add(verdict, "slow disk", MEMBER_BIT(index),
             "%s has a slow disk: a sync takes %s %" PRIu64 " ms, and should take under 10 ms\n"
             "Stop other workloads on the disk of %s, or move its data directory to a faster disk.",
             name, stuck ? "over" : "about",
@@ -232,38 +236,38 @@ static void find_disk(const struct view *view, uint32_t place, struct cluster_ve
 }
 
 /* A member that gets little CPU also answers late, so that cause is checked first. */
-static void find_speed(const struct view *view, uint32_t place, struct cluster_verdict *verdict)
+static void find_speed(const struct view *view, uint32_t index, struct cluster_verdict *verdict)
 {
-    const struct view_member *member = &view->members[place];
+    const struct view_member *member = &view->members[index];
     const char *name = member->name;
     if (member->report.starved)
-        add(verdict, "little CPU", PLACE(place),
+        add(verdict, "little CPU", MEMBER_BIT(index),
             "%s gets little CPU: it often has to wait 20 ms or more before it runs\n"
             "Raise or remove the CPU limit of %s, and check its machine for other workloads, "
             "swapping and steal time.",
             name, name);
     else if (member->slow_ms > 0 && member->report.votes)
-        add(verdict, "slow link", PLACE(place),
+        add(verdict, "slow link", MEMBER_BIT(index),
             "%s answers its peers late: its round trips take %" PRIu64 " ms longer than usual\n"
             "Check the network of %s for bandwidth limits, congestion and packet loss, and its "
             "machine for CPU limits.",
             name, member->slow_ms, name);
 }
 
-static void find_log(const struct view *view, uint32_t place, struct cluster_verdict *verdict)
+static void find_log(const struct view *view, uint32_t index, struct cluster_verdict *verdict)
 {
-    const char *name = view->members[place].name;
-    if (view->members[place].report.log_blocked)
-        add(verdict, "blocked log", PLACE(place),
+    const char *name = view->members[index].name;
+    if (view->members[index].report.log_blocked)
+        add(verdict, "blocked log", MEMBER_BIT(index),
             "%s is dropping log lines: its log output is blocked or full\n"
             "Check the log collector or the file that receives the log of %s.",
             name, name);
 }
 
-static bool has_diverged(const struct view *view, uint32_t place)
+static bool has_diverged(const struct view *view, uint32_t index)
 {
-    const struct view_member *member = &view->members[place];
-    return member->reported && (member->report.diverged || (view->corrupt & PLACE(place)));
+    const struct view_member *member = &view->members[index];
+    return member->reported && (member->report.diverged || (view->corrupt & MEMBER_BIT(index)));
 }
 
 /* Has the reporter found that its state differs from that of this node? */
@@ -279,30 +283,30 @@ static bool reports_difference(const struct report *report, uint16_t node)
 /* The members whose state differs from this one's. One side's report is enough: only the member
  * that is ahead may be able to compare. Earlier versions do not compare, but may be at the same
  * slot. */
-static member_set conflicts_of(const struct view *view, uint32_t place)
+static member_set conflicts_of(const struct view *view, uint32_t index)
 {
     const struct member *members = view->configuration->members;
-    const struct report *own = &view->members[place].report;
+    const struct report *own = &view->members[index].report;
     member_set conflicts = 0;
-    for (uint32_t i = 0; i < view->configuration->count && view->members[place].reported; i++) {
+    for (uint32_t i = 0; i < view->configuration->count && view->members[index].reported; i++) {
         const struct report *other = &view->members[i].report;
         if (!view->members[i].reported || has_diverged(view, i))
             continue;
         if (reports_difference(own, members[i].node) ||
-            reports_difference(other, members[place].node) ||
+            reports_difference(other, members[index].node) ||
             (own->slot == other->slot && own->digest != 0 && other->digest != 0 &&
              own->digest != other->digest))
-            conflicts |= PLACE(i);
+            conflicts |= MEMBER_BIT(i);
     }
     return conflicts;
 }
 
 /* Of two members that differ, the one with more conflicts is on the smaller side, and is named. In
  * a tie both are. */
-static void find_difference(const struct view *view, uint32_t place,
+static void find_difference(const struct view *view, uint32_t index,
                             struct cluster_verdict *verdict)
 {
-    member_set others = conflicts_of(view, place);
+    member_set others = conflicts_of(view, index);
     bool outnumbered = false;
     for (member_set left = others; left != 0; left &= left - 1) {
         member_set theirs = conflicts_of(view, (uint32_t)__builtin_ctzll(left));
@@ -310,41 +314,41 @@ static void find_difference(const struct view *view, uint32_t place,
     }
     if (!outnumbered)
         return;
-    verdict->differing |= PLACE(place);
-    add(verdict, "differs", PLACE(place),
+    verdict->differing |= MEMBER_BIT(index);
+    add(verdict, "differs", MEMBER_BIT(index),
         "%s has another state than %s: too many disks were lost or restored at once, or a machine "
         "is faulty\n"
         "Each side may hold acknowledged writes that the other lacks, so run `synod snapshot save "
         "FILE` against each. Then stop the side that you want to discard, and start it with an "
         "empty data directory, " TO_JOIN
         ". If that side is half or more of the voters, see `synod help recover` instead.",
-        view->members[place].name, view_names(view, others, " and ").text);
+        view->members[index].name, view_names(view, others, " and ").text);
 }
 
-static void find_state(const struct view *view, uint32_t place, struct cluster_verdict *verdict)
+static void find_state(const struct view *view, uint32_t index, struct cluster_verdict *verdict)
 {
-    const struct view_member *member = &view->members[place];
+    const struct view_member *member = &view->members[index];
     const struct report *report = &member->report;
     const char *name = member->name;
-    bool voter = (configuration_voters(view->configuration) & PLACE(place)) ||
-                 view->configuration->members[place].awaits;
-    if (has_diverged(view, place))
+    bool voter = (configuration_voters(view->configuration) & MEMBER_BIT(index)) ||
+                 view->configuration->members[index].awaits;
+    if (has_diverged(view, index))
         return;
     member_set missing = configuration_all(view->configuration) & ~verdict->alive;
     if (report->installing)
-        add(verdict, "installing", PLACE(place),
+        add(verdict, "installing", MEMBER_BIT(index),
             "%s is installing a snapshot: it does not vote or serve until the snapshot is loaded\n"
             "Keep it and the other members running. It resumes automatically.",
             name);
     else if (view->bootstrapping && missing != 0 && !report->votes)
-        add(verdict, "no vote", PLACE(place),
+        add(verdict, "no vote", MEMBER_BIT(index),
             "%s has no vote yet: it is waiting for the remaining initial members (%s)\n"
             "Start them: a new cluster bootstraps only with all its initial members. To bootstrap "
             "without one that has never had data, restart the others with "
             "--initial-cluster-without NAME.",
             name, view_names(view, missing, " and ").text);
     else if (voter && !report->votes)
-        add(verdict, "no vote", PLACE(place),
+        add(verdict, "no vote", MEMBER_BIT(index),
             "%s has no vote yet: its data directory is %s\n"
             "%s%s If half or more of the voters have lost their data for good, see `synod help "
             "recover`.",
@@ -358,23 +362,23 @@ static void find_state(const struct view *view, uint32_t place, struct cluster_v
                                 : " If the directory was only moved, restart the member once with "
                                   "--data-dir-moved.");
     else if (report->catching_up && !voter)
-        add(verdict, "catching up", PLACE(place),
+        add(verdict, "catching up", MEMBER_BIT(index),
             "%s is catching up: it serves no data until it has received the cluster's\n"
             "Keep it running. If this persists, check its log and its links to the other members.",
             name);
     else if (member->lag_s >= LAGGING_S)
-        add(verdict, "lagging", PLACE(place),
+        add(verdict, "lagging", MEMBER_BIT(index),
             "%s is lagging: it is %" PRIu64 " slot%s and at least %" PRIu64 " s behind\n"
             "If the lag does not shrink and no other warning explains it, give %s more network "
             "bandwidth or CPU, or reduce the write load.",
             name, member->lag_slots, member->lag_slots == 1 ? "" : "s", member->lag_s, name);
 }
 
-static void find_lost_writes(const struct view *view, uint32_t place,
+static void find_lost_writes(const struct view *view, uint32_t index,
                              struct cluster_verdict *verdict)
 {
-    const struct view_member *member = &view->members[place];
-    add(verdict, "lost writes", PLACE(place),
+    const struct view_member *member = &view->members[index];
+    add(verdict, "lost writes", MEMBER_BIT(index),
         "%s has writes that the cluster has lost, up to its revision %" PRIu64
         ": a member ran on an old copy of its disk, and the majority continued from there\n"
         "%s has stopped serving. Save its state with `synod snapshot save FILE --endpoints %s`. "
@@ -385,11 +389,11 @@ static void find_lost_writes(const struct view *view, uint32_t place,
         member->name, member->report.revision, member->name, member->client_url);
 }
 
-static void find_doubt(const struct view *view, uint32_t place, struct cluster_verdict *verdict)
+static void find_doubt(const struct view *view, uint32_t index, struct cluster_verdict *verdict)
 {
-    const struct view_member *member = &view->members[place];
-    if (member->report.doubtful_slot != 0 && !has_diverged(view, place))
-        add(verdict, "lost writes", PLACE(place),
+    const struct view_member *member = &view->members[index];
+    if (member->report.doubtful_slot != 0 && !has_diverged(view, index))
+        add(verdict, "lost writes", MEMBER_BIT(index),
             "%s had writes that the cluster may have lost, up to slot %" PRIu64
             ": a member ran on an old copy of its disk\n"
             "Check the writes from around the time when that copy was restored. Then restart %s "
@@ -398,9 +402,9 @@ static void find_doubt(const struct view *view, uint32_t place, struct cluster_v
 }
 
 /* A clock is off unless most clocks agree with it; the judge's own is no better than another. */
-static void find_clock(const struct view *view, uint32_t place, struct cluster_verdict *verdict)
+static void find_clock(const struct view *view, uint32_t index, struct cluster_verdict *verdict)
 {
-    const struct view_member *member = &view->members[place];
+    const struct view_member *member = &view->members[index];
     int agreeing = 0;
     int64_t ahead = INT64_MAX;
     for (uint32_t i = 0; i < view->configuration->count; i++) {
@@ -412,7 +416,7 @@ static void find_clock(const struct view *view, uint32_t place, struct cluster_v
             ahead = difference;
     }
     if (agreeing <= 0)
-        add(verdict, "clock off", PLACE(place),
+        add(verdict, "clock off", MEMBER_BIT(index),
             "the clock of %s is off: it is %lld s %s the others\n"
             "Correct the clock of %s and run NTP. Consensus does not depend on it; certificates, "
             "tokens and timestamps do.",
@@ -453,17 +457,17 @@ void verdict_find(const struct view *view, struct cluster_verdict *verdict)
     static void (*const checks[])(const struct view *, uint32_t, struct cluster_verdict *) = {
         find_disk, find_state, find_speed, find_doubt, find_clock, find_log};
     for (uint32_t i = 0; i < view->configuration->count; i++) {
-        verdict->differing |= has_diverged(view, i) ? PLACE(i) : 0;
+        verdict->differing |= has_diverged(view, i) ? MEMBER_BIT(i) : 0;
         if (view->members[i].reported && view->members[i].report.abandoned)
             find_lost_writes(view, i, verdict);
         else if (has_diverged(view, i) && view->configuration->count == 1)
-            add(verdict, "corrupt", PLACE(i),
+            add(verdict, "corrupt", MEMBER_BIT(i),
                 "%s has diverged: the CORRUPT alarm is raised\n"
                 "It is the only member, so keep its data directory. Restore a backup into a new "
                 "directory, or accept its state with `synod alarm disarm`.",
                 view->members[i].name);
         else if (has_diverged(view, i))
-            add(verdict, "corrupt", PLACE(i),
+            add(verdict, "corrupt", MEMBER_BIT(i),
                 "%s has diverged: its state differs from that of the other members\n"
                 "It serves no data. It may hold acknowledged writes that the others lack, so run "
                 "`synod snapshot save FILE` against it. Then stop it, move its data directory "
@@ -481,15 +485,16 @@ void verdict_find(const struct view *view, struct cluster_verdict *verdict)
         if (member->trouble == LINK_TLS || member->trouble == LINK_REJECTED)
             find_refusal(view, i, verdict);
         else if (member->restarts > 0 && verdict->silent_ms[i] < SILENT_MS)
-            add(verdict, "restarting", PLACE(i),
+            add(verdict, "restarting", MEMBER_BIT(i),
                 "%s keeps restarting: it has restarted %" PRIu32 " times in a row\n"
                 "Read the end of its log from before a restart. If that ends abruptly, look for an "
                 "out-of-memory kill or a failing liveness probe, which should use /livez.",
                 member->name, member->restarts);
-        else if (!(verdict->alive & PLACE(i)))
+        else if (!(verdict->alive & MEMBER_BIT(i)))
             find_absent(view, i, verdict);
-        else if (!member->reported && !member->older && (verdict->hears[view->self] & PLACE(i)))
-            add(verdict, "no report", PLACE(i),
+        else if (!member->reported && !member->older &&
+                 (verdict->hears[view->self] & MEMBER_BIT(i)))
+            add(verdict, "no report", MEMBER_BIT(i),
                 "%s does not report yet: it is connected, and may be starting or catching up\n"
                 "If this persists, check its log.",
                 member->name);

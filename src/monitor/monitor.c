@@ -250,9 +250,9 @@ static void view_reports(struct monitor *m)
         view->members[i].slow_ms = m->status.slow_ns / MILLISECOND;
     }
     for (uint32_t i = 0; i < m->status.peers_count; i++) {
-        int place = configuration_place(configuration, m->status.peers[i].node);
-        if (place >= 0)
-            view_peer(m, &m->status.peers[i], &view->members[place]);
+        int index = configuration_index(configuration, m->status.peers[i].node);
+        if (index >= 0)
+            view_peer(m, &m->status.peers[i], &view->members[index]);
     }
 }
 
@@ -272,7 +272,7 @@ static void monitor_judge(struct monitor *m, const struct monitor_question *ques
         else if (view->members[i].reported)
             view_lag(m, &view->members[i]);
         if (machine_alarmed(machine, ALARM_CORRUPT, view->configuration->members[i].id))
-            view->corrupt |= PLACE(i);
+            view->corrupt |= MEMBER_BIT(i);
     }
     view->running = question->era == machine_era(machine)->number ? question->running : 0;
     view->bootstrapping = m->status.bootstrapping;
@@ -297,7 +297,7 @@ uint32_t monitor_voter_reports(struct monitor *m, const struct report *ret_repor
     view_reports(m);
     for (uint32_t i = 0; i < m->view.configuration->count; i++) {
         const struct view_member *member = &m->view.members[i];
-        if (configuration_voters(m->view.configuration) & PLACE(i))
+        if (configuration_voters(m->view.configuration) & MEMBER_BIT(i))
             ret_reports[count++] = member->reported ? &member->report : NULL;
     }
     return count;
@@ -361,10 +361,10 @@ static json_t *ids(const struct view *view, member_set set)
     return array;
 }
 
-static json_t *report_of(const struct view *view, uint32_t place)
+static json_t *report_of(const struct view *view, uint32_t index)
 {
-    const struct report *report = &view->members[place].report;
-    const struct member *member = &view->configuration->members[place];
+    const struct report *report = &view->members[index].report;
+    const struct member *member = &view->configuration->members[index];
     const char *role = report->diverged                 ? "diverged"
                        : report->installing             ? "installing"
                        : !report->votes                 ? "learner"
@@ -380,33 +380,33 @@ static json_t *report_of(const struct view *view, uint32_t place)
 }
 
 /* In a word or two: the first finding about it. */
-static const char *state_of(const struct cluster_verdict *verdict, uint32_t place)
+static const char *state_of(const struct cluster_verdict *verdict, uint32_t index)
 {
     for (uint32_t i = 0; i < verdict->findings_count; i++) {
-        if (verdict->findings[i].members & PLACE(place))
+        if (verdict->findings[i].members & MEMBER_BIT(index))
             return verdict->findings[i].kind;
     }
-    return verdict->alive & PLACE(place) ? "up" : "silent";
+    return verdict->alive & MEMBER_BIT(index) ? "up" : "silent";
 }
 
-static json_t *member_of(const struct monitor *m, uint32_t place)
+static json_t *member_of(const struct monitor *m, uint32_t index)
 {
     const struct view *view = &m->view;
-    const struct view_member *member = &view->members[place];
-    const struct member *listed = &view->configuration->members[place];
+    const struct view_member *member = &view->members[index];
+    const struct member *listed = &view->configuration->members[index];
     json_t *object = json_pack("{so si}", "id", id(listed->id), "node", listed->node);
     json_object_set_new(object, "name", string(member->name));
     json_object_set_new(object, "client_url", string(member->client_url));
     json_object_set_new(object, "metrics_url", string(member->report.metrics_url));
-    json_object_set_new(object, "alive", json_boolean(m->verdict.alive & PLACE(place)));
-    json_object_set_new(object, "state", string(state_of(&m->verdict, place)));
-    if (m->verdict.silent_ms[place] < SILENT_EVER)
-        json_object_set_new(object, "silent_ms", number(m->verdict.silent_ms[place]));
+    json_object_set_new(object, "alive", json_boolean(m->verdict.alive & MEMBER_BIT(index)));
+    json_object_set_new(object, "state", string(state_of(&m->verdict, index)));
+    if (m->verdict.silent_ms[index] < SILENT_EVER)
+        json_object_set_new(object, "silent_ms", number(m->verdict.silent_ms[index]));
     if (member->reported) {
-        json_object_set_new(object, "hears", ids(view, m->verdict.hears[place]));
+        json_object_set_new(object, "hears", ids(view, m->verdict.hears[index]));
         json_object_set_new(object, "round_trip_us", number(member->round_trip_us));
         json_object_set_new(object, "lag_slots", number(member->lag_slots));
-        json_object_set_new(object, "report", report_of(view, place));
+        json_object_set_new(object, "report", report_of(view, index));
     }
     return object;
 }
@@ -503,7 +503,7 @@ static json_t *notices_of(const struct monitor *m)
     member_set stale = 0;
     for (uint32_t i = 0; i < m->view.configuration->count; i++) {
         if (m->view.members[i].reported && m->view.members[i].report.server_lines_differ)
-            stale |= PLACE(i);
+            stale |= MEMBER_BIT(i);
     }
     if (stale == 0)
         return json_array();

@@ -24,24 +24,24 @@ static uint32_t size_of(member_set set)
 
 /* The word of another member counts if it heard this one well after the judge did: it may not have
  * reported yet that it lost it too. */
-static void find_alive(const struct view *view, uint32_t place, struct cluster_verdict *verdict)
+static void find_alive(const struct view *view, uint32_t index, struct cluster_verdict *verdict)
 {
-    uint16_t node = view->configuration->members[place].node;
+    uint16_t node = view->configuration->members[index].node;
     struct report_peer own = report_peer(&view->members[view->self].report, node);
-    verdict->silent_ms[place] = SILENT_EVER;
+    verdict->silent_ms[index] = SILENT_EVER;
     for (uint32_t i = 0; i < view->configuration->count; i++) {
         const struct view_member *hearer = &view->members[i];
         struct report_peer peer = report_peer(&hearer->report, node);
         uint64_t silent = peer.silent_ms + hearer->report_age_ms;
         if (!hearer->reported)
             continue;
-        if (silent < verdict->silent_ms[place])
-            verdict->silent_ms[place] = silent;
+        if (silent < verdict->silent_ms[index])
+            verdict->silent_ms[index] = silent;
         if (peer.connected && peer.silent_ms < CUT_MS)
-            verdict->hears[i] |= PLACE(place);
+            verdict->hears[i] |= MEMBER_BIT(index);
         if (peer.connected && silent < SILENT_MS &&
             (i == view->self || silent + HEARSAY_MS < own.silent_ms))
-            verdict->alive |= PLACE(place);
+            verdict->alive |= MEMBER_BIT(index);
     }
 }
 
@@ -51,16 +51,17 @@ static void find_links(struct judge *judge, struct cluster_verdict *verdict)
     const struct view_member *members = judge->view->members;
     for (uint32_t a = 0; a < judge->count; a++) {
         for (uint32_t b = 0; b < judge->count && !members[a].reported; b++) {
-            if (!members[b].reported || (verdict->hears[b] & PLACE(a)))
-                verdict->hears[a] |= PLACE(b);
+            if (!members[b].reported || (verdict->hears[b] & MEMBER_BIT(a)))
+                verdict->hears[a] |= MEMBER_BIT(b);
         }
-        verdict->hears[a] =
-            verdict->alive & PLACE(a) ? (verdict->hears[a] & verdict->alive) | PLACE(a) : 0;
+        verdict->hears[a] = verdict->alive & MEMBER_BIT(a)
+                                ? (verdict->hears[a] & verdict->alive) | MEMBER_BIT(a)
+                                : 0;
     }
     for (uint32_t a = 0; a < judge->count; a++) {
         for (uint32_t b = 0; b < judge->count; b++) {
-            if ((verdict->hears[a] & PLACE(b)) && (verdict->hears[b] & PLACE(a)))
-                judge->linked[a] |= PLACE(b);
+            if ((verdict->hears[a] & MEMBER_BIT(b)) && (verdict->hears[b] & MEMBER_BIT(a)))
+                judge->linked[a] |= MEMBER_BIT(b);
         }
     }
 }
@@ -70,20 +71,20 @@ static void find_able(struct judge *judge, member_set alive)
     for (uint32_t i = 0; i < judge->count; i++) {
         const struct view_member *member = &judge->view->members[i];
         const struct report *report = &member->report;
-        if (!(alive & judge->voters & PLACE(i)))
+        if (!(alive & judge->voters & MEMBER_BIT(i)))
             continue;
         if (member->reported &&
             (!report->votes || report->disk_full || report->disk_wait_ms >= STUCK_MS))
             continue;
-        judge->able |= PLACE(i);
-        if (judge->linked[i] == PLACE(i) && !quorum_phase2(judge->quorums, PLACE(i)))
+        judge->able |= MEMBER_BIT(i);
+        if (judge->linked[i] == MEMBER_BIT(i) && !quorum_phase2(judge->quorums, MEMBER_BIT(i)))
             continue; /* for the others it has failed already */
         if (member->restarts > 0)
             continue;
         if (member->reported
                 ? !report->diverged && !report->directory_lost && member->lag_s < LAGGING_S
                 : member->older)
-            judge->sound |= PLACE(i);
+            judge->sound |= MEMBER_BIT(i);
     }
 }
 
@@ -99,7 +100,7 @@ static bool is_quorum(const struct judge *judge, member_set set)
 static bool can_go_on(const struct judge *judge, member_set set)
 {
     for (uint32_t i = 0; i < judge->count; i++) {
-        if ((set & PLACE(i)) && is_quorum(judge, set & judge->linked[i]))
+        if ((set & MEMBER_BIT(i)) && is_quorum(judge, set & judge->linked[i]))
             return true;
     }
     return false;
@@ -134,9 +135,9 @@ static int find_leader(const struct judge *judge)
             bool follows = member->reported &&
                            member->report.leader == view->configuration->members[leader].node;
             named |= follows;
-            followers |= follows || !member->reported ? PLACE(i) : 0;
+            followers |= follows || !member->reported ? MEMBER_BIT(i) : 0;
         }
-        if (named && (followers & PLACE(leader)) &&
+        if (named && (followers & MEMBER_BIT(leader)) &&
             quorum_phase2(judge->quorums, followers & judge->able & judge->linked[leader]))
             return (int)leader;
     }
@@ -148,7 +149,7 @@ static bool is_stalled(const struct judge *judge, int leader)
 {
     for (uint32_t i = 0; i < judge->count; i++) {
         const struct view_member *member = &judge->view->members[i];
-        if ((judge->sound & judge->linked[leader] & PLACE(i)) && member->reported &&
+        if ((judge->sound & judge->linked[leader] & MEMBER_BIT(i)) && member->reported &&
             member->report.stalled_ms >= STUCK_MS + CUT_MS && member->lag_slots == 0)
             return true;
     }
@@ -174,7 +175,7 @@ static void say_margin(struct judge *judge, struct cluster_verdict *verdict, str
            holds_for_any(judge, can_go_on, sound, sound, verdict->tolerated + 1))
         verdict->tolerated++;
     for (uint32_t i = 0; i < judge->count; i++)
-        needed |= can_go_on(judge, sound & ~PLACE(i)) ? 0 : sound & PLACE(i);
+        needed |= can_go_on(judge, sound & ~MEMBER_BIT(i)) ? 0 : sound & MEMBER_BIT(i);
     if (verdict->health != HEALTH_GOOD) /* a comma between two names would make a list of them */
         text_add(text, verdict->tolerated == 0 && needed != sound ? "; " : ", ");
     if (verdict->tolerated > 0) {
@@ -199,10 +200,10 @@ static void say_wanted(struct judge *judge, member_set present, member_set missi
     member_set each = 0;
     member_set wanted = missing;
     for (uint32_t i = judge->count; i-- > 0;) {
-        if ((missing & PLACE(i)) && is_quorum(judge, present | PLACE(i)))
-            each |= PLACE(i);
-        if (is_quorum(judge, present | (wanted & ~PLACE(i))))
-            wanted &= ~PLACE(i);
+        if ((missing & MEMBER_BIT(i)) && is_quorum(judge, present | MEMBER_BIT(i)))
+            each |= MEMBER_BIT(i);
+        if (is_quorum(judge, present | (wanted & ~MEMBER_BIT(i))))
+            wanted &= ~MEMBER_BIT(i);
     }
     if (each == 0 && wanted != missing &&
         holds_for_any(judge, is_quorum, present, missing, size_of(wanted))) {
@@ -223,7 +224,7 @@ static void say_remedy(struct judge *judge, const struct cluster_verdict *verdic
     member_set answering = 0; /* something does, at their address */
     for (uint32_t i = 0; i < judge->count; i++) {
         enum link_trouble trouble = view->members[i].trouble;
-        answering |= trouble == LINK_CLOSED || trouble == LINK_UNREACHABLE ? 0 : PLACE(i);
+        answering |= trouble == LINK_CLOSED || trouble == LINK_UNREACHABLE ? 0 : MEMBER_BIT(i);
     }
     if (is_quorum(judge, present)) { /* only through the judge, which cannot lead */
         text_print(text, "reconnect %s", view_names(view, present, " and ").text);
@@ -250,7 +251,7 @@ void verdict_reach(const struct view *view, struct cluster_verdict *ret_verdict)
         return;
     }
     ensure(view->members[view->self].reported);
-    ret_verdict->alive = PLACE(view->self);
+    ret_verdict->alive = MEMBER_BIT(view->self);
     for (uint32_t i = 0; i < judge.count; i++)
         find_alive(view, i, ret_verdict);
     find_links(&judge, ret_verdict);

@@ -17,7 +17,7 @@
 #define LAGGING_S 3
 #define FINDINGS_MAX 16
 
-#define PLACE(i) ((member_set)1 << (i))
+#define MEMBER_BIT(i) ((member_set)1 << (i))
 
 /* A member, as the judge knows it. */
 struct view_member {

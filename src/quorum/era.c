@@ -103,14 +103,14 @@ bool era_valid(const struct era *era)
             configuration->members[i].node > era->node_last)
             return false;
     }
-    return (era->first == 0 || configuration_place(configuration, era->first) >= 0) &&
+    return (era->first == 0 || configuration_index(configuration, era->first) >= 0) &&
            quorum_system_valid(&configuration->quorums, configuration->count);
 }
 
 /* Members: from node numbers to places and sets. Configurations have a handful of members, so a
  * walk over the array is the fastest index. */
 
-int configuration_place(const struct configuration *configuration, uint16_t node)
+int configuration_index(const struct configuration *configuration, uint16_t node)
 {
     for (uint32_t i = 0; i < configuration->count; i++)
         if (configuration->members[i].node == node)

@@ -6,7 +6,7 @@
 
 #include "base/base.h"
 
-static uint64_t quorum_first_places(uint32_t members)
+static uint64_t quorum_first_indexes(uint32_t members)
 {
     ensure(members >= 1);
     ensure(members <= 64);
@@ -64,7 +64,7 @@ struct quorum_system quorum_all_of(uint64_t set)
 struct quorum_system quorum_flexible(uint32_t members, uint32_t phase1, uint32_t phase2)
 {
     struct quorum_system system = {0};
-    uint64_t all = quorum_first_places(members);
+    uint64_t all = quorum_first_indexes(members);
     system.phase1 = quorum_add(&system, quorum_count(all, phase1));
     system.phase2 =
         phase1 == phase2 ? system.phase1 : quorum_add(&system, quorum_count(all, phase2));
@@ -75,7 +75,7 @@ struct quorum_system quorum_weighted(uint32_t members, const uint8_t *weights)
 {
     ensure(members <= 32);
     struct quorum_system system = {0};
-    struct quorum_node node = {.kind = QUORUM_WEIGHT, .set = quorum_first_places(members)};
+    struct quorum_node node = {.kind = QUORUM_WEIGHT, .set = quorum_first_indexes(members)};
     uint32_t total = 0;
     for (uint32_t i = 0; i < members; i++) {
         node.weights[i] = weights[i];
@@ -117,7 +117,7 @@ static uint32_t quorum_weight(const struct quorum_node *node, uint64_t set)
     return weight;
 }
 
-struct quorum_system quorum_placed(const struct quorum_system *system, const uint8_t *places)
+struct quorum_system quorum_placed(const struct quorum_system *system, const uint8_t *indexes)
 {
     struct quorum_system moved = *system;
     for (uint32_t i = 0; i < system->count; i++) {
@@ -125,12 +125,12 @@ struct quorum_system quorum_placed(const struct quorum_system *system, const uin
         struct quorum_node *to = &moved.nodes[i];
         to->set = 0;
         memset(to->weights, 0, sizeof to->weights);
-        for (uint32_t place = 0; place < 32 && from->set >> place != 0; place++) {
-            if ((from->set >> place & 1) == 0)
+        for (uint32_t index = 0; index < 32 && from->set >> index != 0; index++) {
+            if ((from->set >> index & 1) == 0)
                 continue;
-            ensure(places[place] < 32);
-            to->set |= UINT64_C(1) << places[place];
-            to->weights[places[place]] = from->weights[place];
+            ensure(indexes[index] < 32);
+            to->set |= UINT64_C(1) << indexes[index];
+            to->weights[indexes[index]] = from->weights[index];
         }
     }
     return moved;
@@ -143,8 +143,8 @@ uint64_t quorum_voters(const struct quorum_system *system)
         const struct quorum_node *node = &system->nodes[i];
         if (node->kind == QUORUM_COUNT)
             voters |= node->set;
-        for (uint32_t place = 0; node->kind == QUORUM_WEIGHT && place < 32; place++)
-            voters |= node->weights[place] > 0 ? node->set & (UINT64_C(1) << place) : 0;
+        for (uint32_t index = 0; node->kind == QUORUM_WEIGHT && index < 32; index++)
+            voters |= node->weights[index] > 0 ? node->set & (UINT64_C(1) << index) : 0;
     }
     return voters;
 }
@@ -256,7 +256,7 @@ static bool quorum_overlaps(const struct quorum_system *system, uint64_t all)
 
 bool quorum_meets_in(const struct quorum_system *system, uint32_t members, uint64_t set)
 {
-    uint64_t outside = quorum_first_places(members) & ~set;
+    uint64_t outside = quorum_first_indexes(members) & ~set;
     if (quorum_set_size(set) > QUORUM_CHECKED_MEMBERS_MAX)
         return false;
     /* Every way to part the set: all outside may be on both sides. */
@@ -272,7 +272,7 @@ bool quorum_meets_in(const struct quorum_system *system, uint32_t members, uint6
  * quorum? */
 static bool quorum_phases_meet(const struct quorum_system *system, uint32_t members)
 {
-    uint64_t all = quorum_first_places(members);
+    uint64_t all = quorum_first_indexes(members);
     return members <= QUORUM_CHECKED_MEMBERS_MAX ? quorum_overlaps(system, all)
                                                  : quorum_overlaps_by_counting(system, all);
 }
@@ -288,7 +288,7 @@ bool quorum_system_valid(const struct quorum_system *system, uint32_t members)
 {
     if (members < 1 || members > 32)
         return false;
-    uint64_t all = quorum_first_places(members);
+    uint64_t all = quorum_first_indexes(members);
     return quorum_well_formed(system, all) && quorum_phase1(system, all) &&
            quorum_phase2(system, all) && quorum_phases_meet(system, members);
 }

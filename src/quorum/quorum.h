@@ -50,7 +50,7 @@ struct quorum_system quorum_hierarchical(const uint64_t *groups, uint32_t groups
 /* Q1 = some full row, Q2 = one member of each row; row i is the set rows[i]. */
 struct quorum_system quorum_grid(const uint64_t *rows, uint32_t rows_count);
 /* The same system over other places: whoever was at place i is at places[i]. */
-struct quorum_system quorum_placed(const struct quorum_system *system, const uint8_t *places);
+struct quorum_system quorum_placed(const struct quorum_system *system, const uint8_t *indexes);
 
 /* Whose word counts in some quorum. */
 uint64_t quorum_voters(const struct quorum_system *system);
@@ -120,7 +120,7 @@ struct configuration {
 };
 
 /* The place of a node, or -1. */
-int configuration_place(const struct configuration *configuration, uint16_t node);
+int configuration_index(const struct configuration *configuration, uint16_t node);
 /* The member with this id, or NULL. */
 const struct member *configuration_member(const struct configuration *configuration, uint64_t id);
 /* Those that are in some quorum. The others only learn. */

@@ -63,7 +63,7 @@ static bool parse_number(const struct parser *p, struct bytes word, struct bytes
 
 /* Finds the member of that name and adds it to those that were `seen`. */
 static bool parse_member(const struct parser *p, struct bytes word, struct bytes name,
-                         uint64_t *seen, uint32_t *ret_place)
+                         uint64_t *seen, uint32_t *ret_index)
 {
     uint32_t i = 0;
     while (i < p->members && !bytes_is(name, p->names[i]))
@@ -80,7 +80,7 @@ static bool parse_member(const struct parser *p, struct bytes word, struct bytes
         return text_fail(p->error, " is listed twice");
     }
     *seen |= (uint64_t)1 << i;
-    *ret_place = i;
+    *ret_index = i;
     return true;
 }
 
@@ -144,12 +144,12 @@ static bool parse_weights(struct parser *p, struct quorum_system *ret_system)
     for (struct bytes word = next_word(p); word.size > 0; word = next_word(p)) {
         struct bytes digits = word;
         struct bytes name = bytes_cut(&digits, '=');
-        uint32_t place;
+        uint32_t index;
         uint32_t weight;
-        if (!parse_member(p, word, name, &seen, &place) ||
+        if (!parse_member(p, word, name, &seen, &index) ||
             !parse_number(p, word, digits, 0, UINT8_MAX, &weight))
             return false;
-        weights[place] = (uint8_t)weight;
+        weights[index] = (uint8_t)weight;
     }
     if (!all_seen(p, seen, ": give every member a weight, or 0 for no vote"))
         return false;
@@ -167,12 +167,12 @@ static bool parse_group(const struct parser *p, struct bytes word, uint64_t *see
         list = word;
     *ret_group = 0;
     for (bool more = true; more;) {
-        uint32_t place;
+        uint32_t index;
         more = memchr(list.data, '+', list.size) != NULL;
         struct bytes name = bytes_cut(&list, '+');
-        if (!parse_member(p, word, name, seen, &place))
+        if (!parse_member(p, word, name, seen, &index))
             return false;
-        *ret_group |= (uint64_t)1 << place;
+        *ret_group |= (uint64_t)1 << index;
     }
     return true;
 }

@@ -24,22 +24,23 @@ static void compaction_free(struct store *store, struct version *v)
 
 /* Marks the version for the pass to free when it comes by; one that earlier passes left is behind
  * the pass's end, and is freed now. */
-static void compaction_drop(struct store *store, struct history_place *place, struct version *v)
+static void compaction_drop(struct store *store, struct history_position *position,
+                            struct version *v)
 {
     if (v->mod >= store->compaction.floor) {
         v->flags |= VERSION_GARBAGE;
         return;
     }
     ensure(v->prev == NULL && !version_tombstone(v));
-    struct history_place at = history_seek(&store->history, v->mod, v->sub);
+    struct history_position at = history_seek(&store->history, v->mod, v->sub);
     struct version *found = history_next(&store->history, &at);
     ensure(found == v);
     at.index--;
     history_remove(&store->history, &at);
-    if (at.chunk == place->chunk)
-        place->index--;
-    else if (at.chunk + 1 < place->chunk && history_tidy(&store->history, at.chunk))
-        place->chunk--;
+    if (at.chunk == position->chunk)
+        position->index--;
+    else if (at.chunk + 1 < position->chunk && history_tidy(&store->history, at.chunk))
+        position->chunk--;
     compaction_free(store, v);
 }
 
@@ -57,7 +58,8 @@ static void compaction_tombstone(struct store *store, struct version *v)
     v->key->newest = NULL;
 }
 
-static void compaction_visit(struct store *store, struct history_place *place, struct version *v)
+static void compaction_visit(struct store *store, struct history_position *position,
+                             struct version *v)
 {
     struct version *prev = v->prev;
     bool garbage = (v->flags & VERSION_GARBAGE) != 0;
@@ -67,11 +69,11 @@ static void compaction_visit(struct store *store, struct history_place *place, s
     } else {
         if (!garbage)
             compaction_tombstone(store, v);
-        history_remove(&store->history, place);
+        history_remove(&store->history, position);
         compaction_free(store, v);
     }
     if (prev != NULL)
-        compaction_drop(store, place, prev);
+        compaction_drop(store, position, prev);
 }
 
 /* The chunks around the end of the pass were thinned while it stood in them: tidied last. */
@@ -89,20 +91,21 @@ static void compaction_end(struct store *store, size_t chunk)
 bool compaction_slice(struct store *store, uint32_t budget)
 {
     struct compaction *compaction = &store->compaction;
-    struct history_place place = history_seek(&store->history, compaction->mod, compaction->sub);
-    size_t chunk = place.chunk;
+    struct history_position position =
+        history_seek(&store->history, compaction->mod, compaction->sub);
+    size_t chunk = position.chunk;
     for (; budget > 0; budget--) {
-        struct version *v = history_prev(&store->history, &place);
-        if (place.chunk != chunk)
+        struct version *v = history_prev(&store->history, &position);
+        if (position.chunk != chunk)
             history_tidy(&store->history, chunk);
         if (v == NULL || v->mod < compaction->floor) {
-            compaction_end(store, place.chunk);
+            compaction_end(store, position.chunk);
             return false;
         }
         compaction->mod = v->mod;
         compaction->sub = v->sub;
-        compaction_visit(store, &place, v);
-        chunk = place.chunk;
+        compaction_visit(store, &position, v);
+        chunk = position.chunk;
     }
     return true;
 }

@@ -166,9 +166,10 @@ bool store_compress(struct store *store, uint64_t budget)
     if (store_compression_backlog(store) == 0 ||
         (store->compaction.active && compression->mod <= store->compaction.target))
         return false;
-    struct history_place place = history_seek(&store->history, compression->mod, compression->sub);
+    struct history_position position =
+        history_seek(&store->history, compression->mod, compression->sub);
     for (uint64_t spent = 0; spent < budget;) {
-        struct version *v = history_next(&store->history, &place);
+        struct version *v = history_next(&store->history, &position);
         if (v == NULL) {
             compression->backlog = 0;
             break;

@@ -67,11 +67,11 @@ static void hash_add(struct store_hasher *h, const struct writer *w, struct byte
 static void hash_version(struct store_hasher *h, const struct version *v, struct kv kv)
 {
     uint8_t room[48];
-    uint8_t place[18] = {[8] = '_', [17] = 't'};
+    uint8_t position[18] = {[8] = '_', [17] = 't'};
     struct writer w = writer_of(room, sizeof room);
-    store_be64(place, (uint64_t)v->mod);
-    store_be64(place + 9, v->sub);
-    write_bytes(&w, bytes_of(place, version_tombstone(v) ? 18 : 17));
+    store_be64(position, (uint64_t)v->mod);
+    store_be64(position + 9, v->sub);
+    write_bytes(&w, bytes_of(position, version_tombstone(v) ? 18 : 17));
     write_field(&w, 1 << 3 | 2, kv.key.size);
     hash_add(h, &w, kv.key);
     if (version_tombstone(v))
@@ -113,11 +113,11 @@ static uint64_t hash_visit(const struct store *store, struct store_hasher *h,
 void hash_slice(const struct store *store, struct store_hasher *h, uint64_t budget)
 {
     ensure(store->compaction.target <= h->compacted);
-    struct history_place place = history_seek(&store->history, h->mod, h->sub);
+    struct history_position position = history_seek(&store->history, h->mod, h->sub);
     struct arena arena;
     arena_init(&arena, store->mem.parent);
     for (uint64_t spent = 0; spent < budget && !h->done;) {
-        const struct version *v = history_next(&store->history, &place);
+        const struct version *v = history_next(&store->history, &position);
         if (v != NULL && v->mod <= h->revision) {
             spent += hash_visit(store, h, v, &arena);
             h->mod = v->mod;
@@ -125,7 +125,7 @@ void hash_slice(const struct store *store, struct store_hasher *h, uint64_t budg
         } else if (h->living == 0 && h->compacted > 0 && h->living_at > h->compacted) {
             /* Where no key lives, etcd counts all that the compaction has left. */
             rewind_to_front(h, h->compacted);
-            place = history_seek(&store->history, 0, 0);
+            position = history_seek(&store->history, 0, 0);
         } else {
             h->done = true;
         }

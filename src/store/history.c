@@ -54,60 +54,60 @@ static size_t history_seek_chunk(const struct history *history, int64_t mod, uin
     return low == 0 ? 0 : low - 1;
 }
 
-struct history_place history_seek(const struct history *history, int64_t mod, uint32_t sub)
+struct history_position history_seek(const struct history *history, int64_t mod, uint32_t sub)
 {
-    struct history_place place = {history_seek_chunk(history, mod, sub), 0};
+    struct history_position position = {history_seek_chunk(history, mod, sub), 0};
     if (history->count == 0)
-        return place;
-    const struct history_chunk *chunk = history->chunks[place.chunk];
+        return position;
+    const struct history_chunk *chunk = history->chunks[position.chunk];
     uint32_t high = chunk->count;
-    while (place.index < high) {
-        uint32_t middle = (place.index + high) / 2;
+    while (position.index < high) {
+        uint32_t middle = (position.index + high) / 2;
         if (before(chunk->versions[middle]->mod, chunk->versions[middle]->sub, mod, sub))
-            place.index = middle + 1;
+            position.index = middle + 1;
         else
             high = middle;
     }
-    return place;
+    return position;
 }
 
-struct version *history_next(const struct history *history, struct history_place *place)
+struct version *history_next(const struct history *history, struct history_position *position)
 {
-    while (place->chunk < history->count) {
-        const struct history_chunk *chunk = history->chunks[place->chunk];
-        if (place->index < chunk->count)
-            return chunk->versions[place->index++];
-        *place = (struct history_place){place->chunk + 1, 0};
+    while (position->chunk < history->count) {
+        const struct history_chunk *chunk = history->chunks[position->chunk];
+        if (position->index < chunk->count)
+            return chunk->versions[position->index++];
+        *position = (struct history_position){position->chunk + 1, 0};
     }
     return NULL;
 }
 
-struct version *history_prev(const struct history *history, struct history_place *place)
+struct version *history_prev(const struct history *history, struct history_position *position)
 {
-    while (place->index == 0) {
-        if (place->chunk == 0)
+    while (position->index == 0) {
+        if (position->chunk == 0)
             return NULL;
-        place->chunk--;
-        place->index = history->chunks[place->chunk]->count;
+        position->chunk--;
+        position->index = history->chunks[position->chunk]->count;
     }
-    return history->chunks[place->chunk]->versions[--place->index];
+    return history->chunks[position->chunk]->versions[--position->index];
 }
 
 void history_replace(struct history *history, const struct version *old, struct version *version)
 {
-    struct history_place place = history_seek(history, old->mod, old->sub);
-    const struct version *found = history_next(history, &place);
+    struct history_position position = history_seek(history, old->mod, old->sub);
+    const struct version *found = history_next(history, &position);
     ensure(found == old);
-    history->chunks[place.chunk]->versions[place.index - 1] = version;
+    history->chunks[position.chunk]->versions[position.index - 1] = version;
 }
 
-void history_remove(struct history *history, const struct history_place *place)
+void history_remove(struct history *history, const struct history_position *position)
 {
-    struct history_chunk *chunk = history->chunks[place->chunk];
-    ensure(place->index < chunk->count);
+    struct history_chunk *chunk = history->chunks[position->chunk];
+    ensure(position->index < chunk->count);
     chunk->count--;
-    memmove(chunk->versions + place->index, chunk->versions + place->index + 1,
-            (chunk->count - place->index) * sizeof chunk->versions[0]);
+    memmove(chunk->versions + position->index, chunk->versions + position->index + 1,
+            (chunk->count - position->index) * sizeof chunk->versions[0]);
 }
 
 bool history_tidy(struct history *history, size_t chunk)

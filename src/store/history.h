@@ -24,7 +24,7 @@ struct history { /* all zero but `mem`: empty */
 };
 
 /* A place before a version, or at the end. Chunks between places may be empty. */
-struct history_place {
+struct history_position {
     size_t chunk;
     uint32_t index;
 };
@@ -33,15 +33,15 @@ struct history_place {
 void history_release(struct history *history);
 void history_append(struct history *history, struct version *version);
 /* The place before the first version that is not before (mod, sub). */
-struct history_place history_seek(const struct history *history, int64_t mod, uint32_t sub);
+struct history_position history_seek(const struct history *history, int64_t mod, uint32_t sub);
 /* The version behind the place, which then moves past it; NULL at the end. */
-struct version *history_next(const struct history *history, struct history_place *place);
+struct version *history_next(const struct history *history, struct history_position *position);
 /* The version before the place, which then moves before it; NULL at the front. */
-struct version *history_prev(const struct history *history, struct history_place *place);
+struct version *history_prev(const struct history *history, struct history_position *position);
 /* Puts a version with the same revision and sub-revision in the place of `old`. */
 void history_replace(struct history *history, const struct version *old, struct version *version);
 /* Takes out the version behind the place. */
-void history_remove(struct history *history, const struct history_place *place);
+void history_remove(struct history *history, const struct history_position *position);
 /* Frees the chunk if it is empty, or joins it with the next if both are thin. True if there is now
  * one chunk less. */
 bool history_tidy(struct history *history, size_t chunk);

@@ -152,7 +152,7 @@ static bool walk_visit(const struct store *store, struct range_walk *walk, const
 }
 
 /* Where it goes on. One that goes backward, for the last few of many keys, has only one slice. */
-static struct tree_cursor walk_place(const struct tree *keys, const struct range_walk *walk,
+static struct tree_cursor walk_index(const struct tree *keys, const struct range_walk *walk,
                                      bool backward)
 {
     const struct key_range *range = &walk->query.range;
@@ -176,7 +176,7 @@ static void walk_slice(const struct store *store, struct range_walk *walk, struc
         return;
     uint64_t room = range_filters(query) ? 0 : min_u64(walk_expects(walk), slice->keys_max);
     slice->kvs = arena_alloc(slice->arena, room * sizeof *slice->kvs);
-    for (struct tree_cursor at = walk_place(&store->keys, walk, backward); !walk_enough(walk);
+    for (struct tree_cursor at = walk_index(&store->keys, walk, backward); !walk_enough(walk);
          backward ? tree_prev(&at) : tree_next(&at)) {
         struct kv kv;
         if (current && !backward) /* a lock leaves a deleted key behind for each of its holders */

@@ -281,10 +281,10 @@ static size_t saver_describe(struct store_saver *saver, const struct version *v,
     return saver->values.used;
 }
 
-static bool saver_next(struct store_saver *saver, struct history_place *place,
+static bool saver_next(struct store_saver *saver, struct history_position *position,
                        struct store_change *ret_change)
 {
-    const struct version *v = history_next(&saver->store->history, place);
+    const struct version *v = history_next(&saver->store->history, position);
     if (v == NULL || v->mod > saver->header.begin.revision) {
         if (!saver->rewinds && saver->content != 0)
             store_report_damage(saver->store, 0);
@@ -320,12 +320,12 @@ bool store_save_next(struct store_saver *saver, struct buffer *slice)
             save_record(slice, &(struct record){RECORD_LEASE, .lease = saver->leases[i]});
         saver->begun = true;
     }
-    struct history_place place = history_seek(&saver->store->history, saver->mod, saver->sub);
+    struct history_position position = history_seek(&saver->store->history, saver->mod, saver->sub);
     struct record record = {.kind = RECORD_VERSION};
     saver->decompressed = 0;
     for (size_t end = slice->size + SLICE_BYTES;
          slice->size + saver->decompressed < end && !slice->failed;) {
-        if (!saver_next(saver, &place, &record.change)) {
+        if (!saver_next(saver, &position, &record.change)) {
             save_record(slice, &(struct record){RECORD_END, .versions = saver->versions});
             return false;
         }
@@ -354,8 +354,8 @@ const struct lease_info *store_save_leases(const struct store_saver *saver, uint
 bool store_save_change(struct store_saver *saver, struct store_change *ret_change)
 {
     ensure(saver->store != NULL && saver->ready);
-    struct history_place place = history_seek(&saver->store->history, saver->mod, saver->sub);
-    return saver_next(saver, &place, ret_change);
+    struct history_position position = history_seek(&saver->store->history, saver->mod, saver->sub);
+    return saver_next(saver, &position, ret_change);
 }
 
 void store_save_again(struct store_saver *saver)

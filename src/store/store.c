@@ -25,9 +25,9 @@ struct store *store_new(struct mem *mem)
  * oldest one frees the key, so a newer one must not look at it any more. */
 static void store_free_keys(struct store *store)
 {
-    struct history_place place = {0, 0};
+    struct history_position position = {0, 0};
     struct version *v;
-    while ((v = history_next(&store->history, &place)) != NULL) {
+    while ((v = history_next(&store->history, &position)) != NULL) {
         if (v->prev == NULL && v->key->newest == NULL)
             key_free(&store->mem, v->key);
     }

@@ -154,18 +154,19 @@ static bool pull_full(const struct watch_pull *pull)
 
 /* Goes on in a revision, from `at` in the history: to its end, for a slice, or for `bytes_max`. */
 static void pull_revision(struct watch_pull *pull, const struct history *history,
-                          struct history_place *at, struct watch_place *place, uint64_t bytes_max)
+                          struct history_position *at, struct watch_position *position,
+                          uint64_t bytes_max)
 {
     struct key_range range = watch_range(pull->watcher);
     uint64_t bytes = pull->bytes;
     for (uint32_t end = pull->passed + WATCH_SLICE;; pull->passed++) {
-        struct history_place next = *at;
+        struct history_position next = *at;
         const struct version *v = history_next(history, &next);
-        place->done = v == NULL || v->mod != place->revision;
-        if (place->done || pull->passed == end || pull->bytes - bytes >= bytes_max)
+        position->done = v == NULL || v->mod != position->revision;
+        if (position->done || pull->passed == end || pull->bytes - bytes >= bytes_max)
             return;
         *at = next;
-        place->sub = v->sub + 1;
+        position->sub = v->sub + 1;
         if (watcher_wants(pull->watcher, v) && key_range_contains(&range, key_bytes(v->key)))
             pull_add(pull, v);
     }
@@ -174,17 +175,17 @@ static void pull_revision(struct watch_pull *pull, const struct history *history
 /* Goes along the history; returns the revision that comes next for the watcher. */
 static int64_t pull_history(struct watch_pull *pull, const struct store *store, bool *ret_large)
 {
-    struct history_place place = history_seek(&store->history, pull->watcher->next, 0);
+    struct history_position position = history_seek(&store->history, pull->watcher->next, 0);
     for (;;) {
-        struct history_place at = place;
+        struct history_position at = position;
         const struct version *v = history_next(&store->history, &at);
         if (v == NULL || v->mod > store->revision)
             return store->revision + 1;
         if (pull_full(pull) || pull->passed >= (pull->count > 0 ? WATCH_STRETCH : WATCH_SLICE))
             return v->mod;
-        struct watch_place whole = {.revision = v->mod};
+        struct watch_position whole = {.revision = v->mod};
         uint32_t count = pull->count;
-        pull_revision(pull, &store->history, &place, &whole, REVISION_BYTES);
+        pull_revision(pull, &store->history, &position, &whole, REVISION_BYTES);
         if (!whole.done) { /* too large: nothing of it is taken */
             pull->count = count;
             *ret_large = count == 0;
@@ -262,16 +263,16 @@ void watch_skip(struct watcher *watcher)
 /* --- Revisions in parts -----------------------------------------------------------------------*/
 
 enum watch_state watch_part(const struct store *store, const struct watcher *watcher,
-                            struct watch_place *place, struct arena *arena, uint64_t bytes_max,
-                            struct watch_batch *ret_batch)
+                            struct watch_position *position, struct arena *arena,
+                            uint64_t bytes_max, struct watch_batch *ret_batch)
 {
-    *ret_batch = (struct watch_batch){.revision = place->revision};
+    *ret_batch = (struct watch_batch){.revision = position->revision};
     if (watch_overtaken(store, watcher))
         return WATCH_COMPACTED;
     struct watch_pull pull = {
-        .store = store, .watcher = watcher, .arena = arena, .sizes_only = place->sizes_only};
-    struct history_place at = history_seek(&store->history, place->revision, place->sub);
-    pull_revision(&pull, &store->history, &at, place, bytes_max);
+        .store = store, .watcher = watcher, .arena = arena, .sizes_only = position->sizes_only};
+    struct history_position at = history_seek(&store->history, position->revision, position->sub);
+    pull_revision(&pull, &store->history, &at, position, bytes_max);
     ret_batch->events = pull.events;
     ret_batch->count = pull.count;
     return WATCH_EVENTS;

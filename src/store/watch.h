@@ -62,7 +62,7 @@ enum watch_state watch_next(const struct store *store, struct watcher *watcher, 
                             uint64_t bytes_max, uint32_t revisions_max,
                             struct watch_batch *ret_batch);
 /* A place in a revision that is read in parts, from {revision, 0} on. */
-struct watch_place {
+struct watch_position {
     int64_t revision;
     uint32_t sub;
     bool done;       /* there is nothing behind it */
@@ -73,8 +73,8 @@ struct watch_place {
  * thousand changes; perhaps none. May be read more than once; watch_pass ends that. WATCH_COMPACTED
  * if it is gone, else WATCH_EVENTS. */
 enum watch_state watch_part(const struct store *store, const struct watcher *watcher,
-                            struct watch_place *place, struct arena *arena, uint64_t bytes_max,
-                            struct watch_batch *ret_batch);
+                            struct watch_position *position, struct arena *arena,
+                            uint64_t bytes_max, struct watch_batch *ret_batch);
 /* The watcher was given the whole revision. */
 void watch_pass(struct watcher *watcher, int64_t revision);
 /* For an owner that reads the state instead of the events: it is idle from now on. */

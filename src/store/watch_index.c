@@ -329,9 +329,9 @@ void watch_index_notify(struct watch_index *index, const struct history *history
 {
     if (index->singles == 0 && index->ranges == 0)
         return;
-    struct history_place place = history_seek(history, revision, 0);
+    struct history_position position = history_seek(history, revision, 0);
     struct version *v;
-    while ((v = history_next(history, &place)) != NULL) {
+    while ((v = history_next(history, &position)) != NULL) {
         if (index->singles > 0)
             wake_singles(index, v);
         wake_ranges(index, index->root, v);

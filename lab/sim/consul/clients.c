@@ -15,7 +15,7 @@
 struct call {
     struct request request;
     struct consul_clients *all;
-    uint32_t place; /* NOWHERE: none is pending */
+    uint32_t index; /* NOWHERE: none is pending */
 };
 
 struct watch_call {
@@ -51,21 +51,21 @@ struct consul_clients {
 static struct replica *call_begin(struct call *call, request_done_fn done)
 {
     struct sim *sim = call->all->w->sim;
-    uint32_t place = (uint32_t)prng_below(&call->all->prng, sim_members(sim));
-    struct replica *replica = sim_paused(sim, place) ? NULL : sim_replica(sim, place);
+    uint32_t index = (uint32_t)prng_below(&call->all->prng, sim_members(sim));
+    struct replica *replica = sim_paused(sim, index) ? NULL : sim_replica(sim, index);
     if (replica != NULL && replica_installing(replica))
         replica = NULL; /* the front refuses the call */
     if (replica != NULL)
-        call->place = place;
+        call->index = index;
     request_init(&call->request, done);
     return replica;
 }
 
 static void call_cancel(struct call *call)
 {
-    if (call->place != NOWHERE)
+    if (call->index != NOWHERE)
         replica_cancel(&call->request);
-    call->place = NOWHERE;
+    call->index = NOWHERE;
 }
 
 /* --- Commands --------------------------------------------------------------------------------- */
@@ -74,12 +74,12 @@ static void on_result(struct request *request, enum status status, const struct 
 {
     struct consul_client *c = container_of(request, struct consul_client, call.request);
     struct consul_clients *all = c->call.all;
-    sim_trace(all->w->sim, c->call.place, "consul answer", c->kind, status);
-    uint32_t place = c->call.place;
-    c->call.place = NOWHERE;
+    sim_trace(all->w->sim, c->call.index, "consul answer", c->kind, status);
+    uint32_t index = c->call.index;
+    c->call.index = NOWHERE;
     if (status != STATUS_OK)
         return;
-    bool tried = machine_era(replica_machine(sim_replica(all->w->sim, place)))->cluster_version <
+    bool tried = machine_era(replica_machine(sim_replica(all->w->sim, index)))->cluster_version <
                  CONSUL_CLUSTER_VERSION;
     all->w->counts.consul_answers++;
     consul_oracle_result(all->model, c->command, c->sent_slot, tried ? &c->trial : NULL, result);
@@ -133,7 +133,7 @@ static void send_command(struct consul_client *c)
                                .slack_ms =
                                    5 * (w->options->delay_ns + w->options->disk_ns) / WORKLOAD_MS};
     if (r.replica == NULL || !next_command(c, &r, &command)) {
-        c->call.place = NOWHERE;
+        c->call.index = NOWHERE;
         return;
     }
     c->kind = command.kind;
@@ -150,14 +150,14 @@ static void on_woken(struct request *request, enum status status, const struct r
 {
     struct watch_call *watch = container_of(request, struct watch_call, call.request);
     struct workload *w = watch->call.all->w;
-    uint32_t place = watch->call.place;
+    uint32_t index = watch->call.index;
     (void)result;
-    sim_trace(w->sim, place, "consul woken", watch->query.view, status);
-    watch->call.place = NOWHERE;
+    sim_trace(w->sim, index, "consul woken", watch->query.view, status);
+    watch->call.index = NOWHERE;
     if (status != STATUS_OK)
         return;
     w->counts.consul_queries++;
-    consul_query_end(watch->call.all->model, sim_replica(w->sim, place), &watch->query);
+    consul_query_end(watch->call.all->model, sim_replica(w->sim, index), &watch->query);
 }
 
 static void send_query(struct watch_call *watch)
@@ -186,14 +186,14 @@ static void wake(void *owner, uint64_t argument)
     for (struct watch_call *watch = c->watches; watch < c->watches + QUERIES; watch++) {
         if (leaves || draw_percent(&all->prng, 2))
             call_cancel(&watch->call);
-        else if (watch->call.place == NOWHERE)
+        else if (watch->call.index == NOWHERE)
             send_query(watch);
     }
     if (leaves) {
         all->busy--;
         return;
     }
-    if (c->call.place == NOWHERE)
+    if (c->call.index == NOWHERE)
         send_command(c);
     uint64_t most_ns = draw_percent(&all->prng, 2) ? 2 * WORKLOAD_S : 120 * WORKLOAD_MS;
     sim_at(w->sim, sim_now(w->sim) + draw_between(&all->prng, 1, most_ns), wake, c, 0);
@@ -211,7 +211,7 @@ static void *start(struct workload *w)
                                    .busy = o->consul_clients};
     all->clients = mem_zero(w->mem, o->consul_clients * sizeof *all->clients);
     for (struct consul_client *c = all->clients; c < all->clients + o->consul_clients; c++) {
-        c->call = (struct call){.all = all, .place = NOWHERE};
+        c->call = (struct call){.all = all, .index = NOWHERE};
         for (uint32_t i = 0; i < QUERIES; i++)
             c->watches[i].call = c->call;
         sim_at(w->sim, sim_now(w->sim), wake, c, 0);
@@ -219,37 +219,37 @@ static void *start(struct workload *w)
     return all;
 }
 
-static void member_down(void *part, uint32_t place)
+static void member_down(void *part, uint32_t index)
 {
     const struct consul_clients *all = part;
     for (uint32_t i = 0; i < all->w->options->consul_clients; i++) {
         struct consul_client *c = &all->clients[i];
-        if (c->call.place == place)
+        if (c->call.index == index)
             call_cancel(&c->call);
         for (uint32_t k = 0; k < QUERIES; k++) {
-            if (c->watches[k].call.place == place)
+            if (c->watches[k].call.index == index)
                 call_cancel(&c->watches[k].call);
         }
     }
 }
 
-static void turn(void *part, uint32_t place)
+static void turn(void *part, uint32_t index)
 {
     struct consul_clients *all = part;
     struct workload *w = all->w;
-    struct replica *replica = sim_replica(w->sim, place);
+    struct replica *replica = sim_replica(w->sim, index);
     if (replica == NULL)
         return;
     if (w->stopped) {
         heartbeat_free(consul_part_of(replica));
-    } else if (all->announced[place] != sim_life(w->sim, place) + 1) {
-        all->announced[place] = sim_life(w->sim, place) + 1;
-        consul_announce(replica, bytes_text(plain_nodes[PLAIN_FIRST_MEMBER + place]),
-                        consul_machine_address(place), 8500);
+    } else if (all->announced[index] != sim_life(w->sim, index) + 1) {
+        all->announced[index] = sim_life(w->sim, index) + 1;
+        consul_announce(replica, bytes_text(plain_nodes[PLAIN_FIRST_MEMBER + index]),
+                        consul_machine_address(index), 8500);
     }
     for (uint32_t i = 0; i < w->options->consul_clients * QUERIES; i++) {
         struct watch_call *watch = &all->clients[i / QUERIES].watches[i % QUERIES];
-        if (watch->call.place == place)
+        if (watch->call.index == index)
             consul_query_check(all->model, replica, &watch->query);
     }
 }
@@ -263,10 +263,10 @@ static bool quiet(const void *part)
 static void judge(void *part)
 {
     const struct consul_clients *all = part;
-    for (uint32_t place = 0; place < sim_members(all->w->sim); place++) {
-        const struct replica *replica = sim_replica(all->w->sim, place);
+    for (uint32_t index = 0; index < sim_members(all->w->sim); index++) {
+        const struct replica *replica = sim_replica(all->w->sim, index);
         demand(all->w, replica == NULL || consul_wait_counts(replica).waiting == 0, "blocking",
-               "member %u keeps a cancelled query", place + 1);
+               "member %u keeps a cancelled query", index + 1);
     }
 }
 

@@ -21,11 +21,11 @@ static struct command command_of(enum command_kind kind, struct consul_command c
     return (struct command){.kind = kind, .payload = PAYLOAD_OF(struct consul_command, c)};
 }
 
-struct bytes consul_machine_address(uint32_t place)
+struct bytes consul_machine_address(uint32_t index)
 {
     static const char *const addresses[SIM_MEMBERS_MAX] = {
         "10.0.0.1", "10.0.0.2", "10.0.0.3", "10.0.0.4", "10.0.0.5", "10.0.0.6", "10.0.0.7"};
-    return bytes_text(addresses[place]);
+    return bytes_text(addresses[index]);
 }
 
 /* Mostly a caller's node; sometimes the external one, or that of a member. */

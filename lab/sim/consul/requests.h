@@ -25,7 +25,7 @@ struct consul_request {
 };
 
 /* The address of a member's or a caller's machine. */
-struct bytes consul_machine_address(uint32_t place);
+struct bytes consul_machine_address(uint32_t index);
 /* Creates, renews or destroys `r->session`. */
 struct command consul_draw_session(struct consul_request *r, enum command_kind kind);
 /* Any other command of a client or a prober. */

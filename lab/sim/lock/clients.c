@@ -8,25 +8,25 @@
 #define THINK_NS (60 * WORKLOAD_MS)
 
 /* One that runs now; NOWHERE if the draw has hit none. */
-static uint32_t some_place(struct workload *w)
+static uint32_t some_member(struct workload *w)
 {
     for (int tries = 0; tries < 4; tries++) {
-        uint32_t place = (uint32_t)prng_below(w->prng, sim_members(w->sim));
-        if (!sim_paused(w->sim, place) && workload_up(w, place))
-            return place;
+        uint32_t index = (uint32_t)prng_below(w->prng, sim_members(w->sim));
+        if (!sim_paused(w->sim, index) && workload_up(w, index))
+            return index;
     }
     return NOWHERE;
 }
 
 /* Looking at a member from outside gives it a turn. */
-static void poke(void *owner, uint64_t place)
+static void poke(void *owner, uint64_t index)
 {
-    (void)workload_up(owner, (uint32_t)place);
+    (void)workload_up(owner, (uint32_t)index);
 }
 
-static void poke_at(struct workload *w, uint32_t place, uint64_t ns)
+static void poke_at(struct workload *w, uint32_t index, uint64_t ns)
 {
-    sim_at(w->sim, ns, poke, w, place);
+    sim_at(w->sim, ns, poke, w, index);
 }
 
 /* --- Requests that do not wait --------------------------------------------------------------- */
@@ -36,14 +36,14 @@ struct errand {
     struct list link;
     struct lockers *all;
     struct locker *locker;
-    uint32_t place;
+    uint32_t index;
     int64_t token; /* that it releases */
 };
 
-static struct errand *errand_new(struct lockers *all, uint32_t place, request_done_fn done)
+static struct errand *errand_new(struct lockers *all, uint32_t index, request_done_fn done)
 {
     struct errand *errand = arena_alloc(&all->w->arena, sizeof *errand);
-    *errand = (struct errand){.all = all, .place = place};
+    *errand = (struct errand){.all = all, .index = index};
     request_init(&errand->request, done);
     list_push(&all->errands, &errand->link);
     return errand;
@@ -61,12 +61,12 @@ static void on_done(struct request *request, enum status status, const struct re
     errand->locker->token = 0;
 }
 
-static void send(struct locker *locker, uint32_t place, struct command command, int64_t releases)
+static void send(struct locker *locker, uint32_t index, struct command command, int64_t releases)
 {
-    struct errand *errand = errand_new(locker->all, place, on_done);
+    struct errand *errand = errand_new(locker->all, index, on_done);
     errand->locker = locker;
     errand->token = releases;
-    replica_submit(sim_replica(locker->all->w->sim, place), &errand->request, &command);
+    replica_submit(sim_replica(locker->all->w->sim, index), &errand->request, &command);
 }
 
 /* --- Calls that wait ------------------------------------------------------------------------- */
@@ -91,7 +91,7 @@ static void abandon(struct locker *locker)
         return;
     locker->attempt = NULL;
     attempt->end_ns = sim_now(w->sim) + draw_logarithmic(w->prng, WORKLOAD_MS, 3 * WORKLOAD_S);
-    poke_at(w, attempt->place, attempt->end_ns);
+    poke_at(w, attempt->index, attempt->end_ns);
 }
 
 static void hear(struct locker *locker, enum wait_event event, const struct wait_state *state)
@@ -107,7 +107,7 @@ static void hear(struct locker *locker, enum wait_event event, const struct wait
     } else if (event == WAIT_GRANTED && state->command.kind == COMMAND_LOCK) {
         locker->key = arena_copy(&w->arena, state->key);
         locker->token = state->token;
-        locker->since = store_revision(workload_store(w, locker->attempt->place));
+        locker->since = store_revision(workload_store(w, locker->attempt->index));
         locker->releasing = false;
     } else if (event == WAIT_GRANTED && draw_percent(w->prng, 85)) {
         ARRIVE_COMMAND(&locker->command)->phase = state->phase;
@@ -119,7 +119,7 @@ static void on_event(void *owner, enum wait_event event, const struct wait_state
     struct attempt *attempt = owner;
     struct workload *w = attempt->locker->all->w;
     bool heard = attempt->locker->attempt == attempt;
-    sim_trace(w->sim, attempt->place, "lock news", event, (uint64_t)state->token);
+    sim_trace(w->sim, attempt->index, "lock news", event, (uint64_t)state->token);
     judge_news(attempt, event, state);
     w->counts.grants += event == WAIT_GRANTED;
     attempt->granted |= event == WAIT_GRANTED;
@@ -141,17 +141,17 @@ static void vary_lock(struct locker *locker, struct command_lock *lock, struct w
     spec->hold = draw_percent(w->prng, 30);
 }
 
-static void attempt_begin(struct locker *locker, uint32_t place)
+static void attempt_begin(struct locker *locker, uint32_t index)
 {
     struct lockers *all = locker->all;
     struct workload *w = all->w;
-    struct replica *replica = sim_replica(w->sim, place);
+    struct replica *replica = sim_replica(w->sim, index);
     if (replica_readable(replica) == STATUS_CORRUPT) /* a front refuses the call */
         return;
     struct attempt *attempt = arena_alloc(&w->arena, sizeof *attempt);
     struct command command = locker->command;
     struct wait_spec spec = {&command, WAIT_FOREVER, .owner = attempt, .on_event = on_event};
-    all->fronts[place].used = true;
+    all->fronts[index].used = true;
     if (draw_percent(w->prng, 20))
         spec.limit_ns = prng_below(w->prng, 3) * THINK_NS;
     if (locker->lease == 0) {
@@ -164,13 +164,13 @@ static void attempt_begin(struct locker *locker, uint32_t place)
         struct command grant = {COMMAND_LEASE_GRANT,
                                 .payload = LEASE_PAYLOAD(locker->lease, spec.grant_ttl)};
         if (spec.grant_ttl != 0)
-            send(locker, place, grant, 0);
+            send(locker, index, grant, 0);
         spec.grant_ttl = 0;
         ARRIVE_COMMAND(&command)->lease = locker->lease;
         ARRIVE_COMMAND(&command)->parties += draw_percent(w->prng, 2) && !w->calm;
     }
     *attempt = (struct attempt){.locker = locker,
-                                .place = place,
+                                .index = index,
                                 .complete = w->oracle->complete,
                                 .end_ns = WAIT_FOREVER,
                                 .hold = spec.hold};
@@ -182,28 +182,28 @@ static void attempt_begin(struct locker *locker, uint32_t place)
 
 /* --- Clients --------------------------------------------------------------------------------- */
 
-static void go_on_holding(struct locker *locker, uint32_t place)
+static void go_on_holding(struct locker *locker, uint32_t index)
 {
     struct workload *w = locker->all->w;
     if (!locker->releasing && draw_percent(w->prng, 45)) {
         struct put put = {locker->key, workload_value(w), .lease = locker->lease};
         if (locker->all->subject == SUBJECT_ELECTION)
-            send(locker, place, lock_proclaim(&w->arena, &put, locker->token), 0);
+            send(locker, index, lock_proclaim(&w->arena, &put, locker->token), 0);
         return;
     }
     abandon(locker);
     locker->releasing = true; /* again and again, until one is answered */
-    send(locker, place, lock_release(&w->arena, locker->key, locker->token), locker->token);
+    send(locker, index, lock_release(&w->arena, locker->key, locker->token), locker->token);
 }
 
 /* Its key alone: the arrivals stay. */
-static void reset_barrier(struct locker *locker, uint32_t place)
+static void reset_barrier(struct locker *locker, uint32_t index)
 {
     struct workload *w = locker->all->w;
     struct bytes name = bytes_text(LOCK_NAME);
     struct kv kv;
-    if (store_get(workload_store(w, place), name, NULL, &kv))
-        send(locker, place, lock_release(&w->arena, name, kv.create_revision), 0);
+    if (store_get(workload_store(w, index), name, NULL, &kv))
+        send(locker, index, lock_release(&w->arena, name, kv.create_revision), 0);
 }
 
 static void locker_wake(void *owner, uint64_t unused)
@@ -215,27 +215,27 @@ static void locker_wake(void *owner, uint64_t unused)
         return; /* what still waits is granted, or ends with its lease */
     uint64_t think = w->calm ? 4 * THINK_NS : THINK_NS;
     sim_at(w->sim, now + draw_exponential(w->prng, think), locker_wake, locker, unused);
-    uint32_t place = some_place(w);
+    uint32_t index = some_member(w);
     uint64_t what = prng_below(w->prng, 1000);
-    if (place == NOWHERE)
+    if (index == NOWHERE)
         return;
     bool renewed = locker->attempt != NULL && locker->attempt->hold;
     if (locker->lease != 0 && now >= locker->renew_ns && !renewed) {
         locker->renew_ns = now + 400 * WORKLOAD_MS;
         lease_spoken_of(w, locker->lease);
-        lease_renew(sim_replica(w->sim, place), &errand_new(locker->all, place, on_done)->request,
+        lease_renew(sim_replica(w->sim, index), &errand_new(locker->all, index, on_done)->request,
                     locker->lease);
     }
     if (what < (locker->all->subject == SUBJECT_BARRIER ? 40 : 5)) { /* it dies, and comes back */
         abandon(locker);
         locker->lease = locker->token = 0;
     } else if (what < 55 && locker->all->subject == SUBJECT_BARRIER) {
-        reset_barrier(locker, place);
+        reset_barrier(locker, index);
     } else if (locker->token != 0) {
-        go_on_holding(locker, place);
+        go_on_holding(locker, index);
     } else if (locker->attempt == NULL || what < 150) {
         abandon(locker);
-        attempt_begin(locker, place);
+        attempt_begin(locker, index);
     }
 }
 
@@ -249,9 +249,9 @@ static void on_ready(void *owner)
 
 static void onlooker_leave(struct onlooker *onlooker)
 {
-    if (onlooker->place != NOWHERE)
-        observer_close(&onlooker->observer, workload_store(onlooker->all->w, onlooker->place));
-    onlooker->place = NOWHERE;
+    if (onlooker->index != NOWHERE)
+        observer_close(&onlooker->observer, workload_store(onlooker->all->w, onlooker->index));
+    onlooker->index = NOWHERE;
 }
 
 static void on_fresh(struct request *request, enum status status, const struct result *result)
@@ -261,10 +261,10 @@ static void on_fresh(struct request *request, enum status status, const struct r
     (void)result;
     list_remove(&errand->link);
     if (status != STATUS_OK || request != onlooker->asking ||
-        !replica_read_holds(sim_replica(errand->all->w->sim, errand->place), request))
+        !replica_read_holds(sim_replica(errand->all->w->sim, errand->index), request))
         return;
     onlooker->observer = (struct observer){bytes_text(LOCK_NAME), .wakeup = {on_ready, onlooker}};
-    onlooker->place = errand->place;
+    onlooker->index = errand->index;
     onlooker->ready = onlooker->moved = true;
 }
 
@@ -272,16 +272,16 @@ static void onlooker_move(void *owner, uint64_t unused)
 {
     struct onlooker *onlooker = owner;
     struct workload *w = onlooker->all->w;
-    uint32_t place = some_place(w);
+    uint32_t index = some_member(w);
     if (w->stopped)
         return;
     sim_at(w->sim, sim_now(w->sim) + draw_exponential(w->prng, 10 * THINK_NS), onlooker_move, owner,
            unused);
-    if (place == NOWHERE)
+    if (index == NOWHERE)
         return;
     onlooker_leave(onlooker);
-    onlooker->asking = &errand_new(onlooker->all, place, on_fresh)->request;
-    replica_read(sim_replica(w->sim, place), onlooker->asking);
+    onlooker->asking = &errand_new(onlooker->all, index, on_fresh)->request;
+    replica_read(sim_replica(w->sim, index), onlooker->asking);
 }
 
 /* It reads slowly. */
@@ -289,11 +289,11 @@ static void onlooker_turn(struct onlooker *onlooker)
 {
     struct workload *w = onlooker->all->w;
     struct observation seen;
-    if (replica_installing(sim_replica(w->sim, onlooker->place)) || !draw_percent(w->prng, 20))
+    if (replica_installing(sim_replica(w->sim, onlooker->index)) || !draw_percent(w->prng, 20))
         return;
     while (onlooker->ready) {
         onlooker->ready = false;
-        if (observer_next(&onlooker->observer, workload_store(w, onlooker->place), &w->scratch,
+        if (observer_next(&onlooker->observer, workload_store(w, onlooker->index), &w->scratch,
                           &seen) == REFUSAL_NONE)
             judge_observation(onlooker, &seen);
         arena_reset(&w->scratch);
@@ -328,7 +328,7 @@ static void *start(struct workload *w)
     all->w = w;
     all->subject = (enum subject)w->options->lock_subject;
     all->lockers = arena_alloc(&w->arena, w->options->lockers * sizeof *all->lockers);
-    all->onlooker = (struct onlooker){.all = all, .place = NOWHERE};
+    all->onlooker = (struct onlooker){.all = all, .index = NOWHERE};
     list_init(&all->attempts);
     list_init(&all->errands);
     list_init(&all->recorded);
@@ -343,62 +343,62 @@ static void *start(struct workload *w)
     return all;
 }
 
-static void end_attempts(struct lockers *all, uint32_t place, uint64_t until)
+static void end_attempts(struct lockers *all, uint32_t index, uint64_t until)
 {
     list_each (at, &all->attempts) {
         struct attempt *attempt = container_of(at, struct attempt, link);
-        if (attempt->place == place && attempt->end_ns <= until)
+        if (attempt->index == index && attempt->end_ns <= until)
             attempt_end(attempt, true);
     }
 }
 
-static void member_down(void *part, uint32_t place)
+static void member_down(void *part, uint32_t index)
 {
     struct lockers *all = part;
-    end_attempts(all, place, WAIT_FOREVER);
+    end_attempts(all, index, WAIT_FOREVER);
     list_each (at, &all->errands) {
         struct errand *errand = container_of(at, struct errand, link);
-        if (errand->place != place)
+        if (errand->index != index)
             continue;
         replica_cancel(&errand->request);
         list_remove(at);
     }
-    if (all->onlooker.place == place)
+    if (all->onlooker.index == index)
         onlooker_leave(&all->onlooker);
-    all->fronts[place] = (struct lock_front){0};
+    all->fronts[index] = (struct lock_front){0};
 }
 
-static void turn(void *part, uint32_t place)
+static void turn(void *part, uint32_t index)
 {
     struct lockers *all = part;
     struct workload *w = all->w;
-    struct lock_front *front = &all->fronts[place];
+    struct lock_front *front = &all->fronts[index];
     record_ends(all, w->oracle->complete);
-    if (all->onlooker.place == place)
+    if (all->onlooker.index == index)
         onlooker_turn(&all->onlooker);
     if (!front->used)
         return;
-    end_attempts(all, place, sim_now(w->sim));
-    if (replica_installing(sim_replica(w->sim, place)) ||
-        replica_readable(sim_replica(w->sim, place)) == STATUS_CORRUPT) { /* no service runs */
+    end_attempts(all, index, sim_now(w->sim));
+    if (replica_installing(sim_replica(w->sim, index)) ||
+        replica_readable(sim_replica(w->sim, index)) == STATUS_CORRUPT) { /* no service runs */
         front->was_busy = true;
         return;
     }
     /* Its news comes with its next loop iteration. A forgotten wake-up shows as silence below. */
-    bool busy = locks_busy(locks_of(sim_replica(w->sim, place)));
+    bool busy = locks_busy(locks_of(sim_replica(w->sim, index)));
     if (busy)
-        poke_at(w, place, sim_now(w->sim));
+        poke_at(w, index, sim_now(w->sim));
     if (busy || front->was_busy)
         front->judged = 0;
     front->was_busy = busy;
     if (busy)
         return;
-    int64_t revision = store_revision(workload_store(w, place));
+    int64_t revision = store_revision(workload_store(w, index));
     list_each (at, &all->attempts) {
         const struct attempt *attempt = container_of(at, struct attempt, link);
-        if (attempt->place == place && attempt->granted)
+        if (attempt->index == index && attempt->granted)
             judge_hold(attempt);
-        if (attempt->place == place && attempt->state != NULL && front->judged != revision)
+        if (attempt->index == index && attempt->state != NULL && front->judged != revision)
             judge_silence(attempt, revision);
     }
     front->judged = revision;

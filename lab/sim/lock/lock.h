@@ -50,7 +50,7 @@ struct attempt {
     struct locker *locker;
     struct wait *wait;
     const struct wait_state *state; /* NULL until it has a place */
-    uint32_t place;
+    uint32_t index;
     uint64_t complete; /* the slot that was when it began */
     uint64_t end_ns;   /* its member sees then that the client is gone */
     bool hold;
@@ -73,7 +73,7 @@ struct locker {
 struct onlooker {
     struct lockers *all;
     struct observer observer;
-    uint32_t place;         /* NOWHERE: between two */
+    uint32_t index;         /* NOWHERE: between two */
     struct request *asking; /* the read behind which it goes on */
     bool ready;
     const struct truth_version *seen;

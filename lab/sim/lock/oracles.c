@@ -3,15 +3,15 @@
 #include "machine/service.h"
 #include "sim/lock/lock.h"
 
-static int64_t revision_at(struct workload *w, uint32_t place)
+static int64_t revision_at(struct workload *w, uint32_t index)
 {
-    return store_revision(workload_store(w, place));
+    return store_revision(workload_store(w, index));
 }
 
 static void object(const struct attempt *attempt, const char *oracle, const char *what, int64_t a)
 {
     sim_violation(attempt->locker->all->w->sim, oracle, "%s (%lld), at member %u", what,
-                  (long long)a, attempt->place + 1);
+                  (long long)a, attempt->index + 1);
 }
 
 /* --- Locks and candidates -------------------------------------------------------------------- */
@@ -40,7 +40,7 @@ static int64_t revision_known(const struct attempt *attempt)
 {
     const struct lockers *all = attempt->locker->all;
     uint64_t now = sim_now(all->w->sim);
-    uint64_t age = locks_tolerance(locks_of(sim_replica(all->w->sim, attempt->place)));
+    uint64_t age = locks_tolerance(locks_of(sim_replica(all->w->sim, attempt->index)));
     age = (age < 5 * WORKLOAD_S ? age : 5 * WORKLOAD_S) / 50 * 51; /* clocks drift */
     uint64_t slot = now < age ? 0 : oracle_complete_at(all->w->oracle, now - age);
     return truth_at_slot(all->w->truth, slot > attempt->complete ? slot : attempt->complete)
@@ -132,7 +132,7 @@ void judge_news(const struct attempt *attempt, enum wait_event event,
                 const struct wait_state *state)
 {
     struct workload *w = attempt->locker->all->w;
-    int64_t revision = revision_at(w, attempt->place);
+    int64_t revision = revision_at(w, attempt->index);
     if (event == WAIT_GRANTED && state->command.kind == COMMAND_LOCK)
         judge_grant(attempt, state, revision);
     else if (event == WAIT_GRANTED && !was_open(w->truth, state, revision))
@@ -179,7 +179,7 @@ void judge_phase(struct oracle *oracle, uint64_t slot, const struct store *store
 void judge_observation(struct onlooker *onlooker, const struct observation *seen)
 {
     struct workload *w = onlooker->all->w;
-    int64_t revision = seen != NULL ? seen->revision : revision_at(w, onlooker->place);
+    int64_t revision = seen != NULL ? seen->revision : revision_at(w, onlooker->index);
     const struct truth_version *last = onlooker->seen;
     const struct truth_version *v =
         model_older(w->truth, onlooker->observer.name, INT64_MAX, revision).first;

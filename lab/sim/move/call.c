@@ -54,11 +54,11 @@ void call_conclude(struct call *call, enum refusal refusal)
 static void hand_over(struct call *call)
 {
     struct sim *sim = sim_of(call);
-    struct replica *replica = sim_replica(sim, call->place);
-    sim_trace(sim, call->place, "call", call->kind, call->command.kind);
+    struct replica *replica = sim_replica(sim, call->index);
+    sim_trace(sim, call->index, "call", call->kind, call->command.kind);
     if (replica == NULL)
         call_answer(call, OUTCOME_NOT_SENT);
-    else if (sim_paused(sim, call->place))
+    else if (sim_paused(sim, call->index))
         list_push(&call->move->waiting[call->side], &call->link);
     else
         front_serve(call, replica);
@@ -76,17 +76,17 @@ static void on_arrival(void *owner, uint64_t argument)
         etcd_serve(call);
         return;
     }
-    call->place = (uint32_t)prng_below(&move->prng, sim_members(sim_of(call)));
+    call->index = (uint32_t)prng_below(&move->prng, sim_members(sim_of(call)));
     hand_over(call);
 }
 
-void calls_resume(struct move *move, enum side side, uint32_t place)
+void calls_resume(struct move *move, enum side side, uint32_t index)
 {
-    if (sim_paused(move->sims[side], place))
+    if (sim_paused(move->sims[side], index))
         return;
     list_each (at, &move->waiting[side]) {
         struct call *call = container_of(at, struct call, link);
-        if (call->place != place)
+        if (call->index != index)
             continue;
         list_remove(&call->link);
         hand_over(call);

@@ -5,7 +5,7 @@
 
 static struct replica *replica_of(const struct call *call)
 {
-    return call->move->sims[call->side]->members[call->place].replica;
+    return call->move->sims[call->side]->members[call->index].replica;
 }
 
 static struct machine *machine_of(const struct call *call)

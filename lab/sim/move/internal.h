@@ -102,7 +102,7 @@ struct call {
     struct move *move;
     struct request request;
     struct list link; /* while its member is paused */
-    uint32_t place;
+    uint32_t index;
     enum cue cue;
     bool arrived;
     bool answered;
@@ -223,7 +223,7 @@ void call_answer(struct call *call, enum outcome outcome);
 void call_conclude(struct call *call, enum refusal refusal);
 /* Lets the late calls arrive that wait for this cue. */
 void calls_release(struct move *move, enum cue cue);
-void calls_resume(struct move *move, enum side side, uint32_t place);
+void calls_resume(struct move *move, enum side side, uint32_t index);
 
 /* front.c */
 void front_serve(struct call *call, struct replica *replica);

@@ -20,9 +20,9 @@ void move_chosen(struct sim *sim, uint64_t slot, struct bytes entry)
     (void)log_apply(sim->move, side_of(sim), slot, entry);
 }
 
-void move_turn(struct sim *sim, uint32_t place)
+void move_turn(struct sim *sim, uint32_t index)
 {
-    calls_resume(sim->move, side_of(sim), place);
+    calls_resume(sim->move, side_of(sim), index);
 }
 
 bool move_over(const struct move *move)

@@ -4,10 +4,10 @@
 
 void restore_keep(struct move *move, enum side side, struct machine *restored)
 {
-    struct machine **place = &move->backups[side][move->backups_count[side]++ % BACKUPS_MAX];
-    if (*place != NULL)
-        machine_free(*place);
-    *place = restored;
+    struct machine **index = &move->backups[side][move->backups_count[side]++ % BACKUPS_MAX];
+    if (*index != NULL)
+        machine_free(*index);
+    *index = restored;
 }
 
 static bool answers_reads(const struct move *move, const struct machine *machine)

@@ -25,9 +25,9 @@ const char *survey_verdict(const struct survey *survey, const char *key)
     return survey_text(json_object_get(survey->best, "verdict"), key);
 }
 
-static json_t *member_at(const json_t *document, size_t place)
+static json_t *member_at(const json_t *document, size_t index)
 {
-    return place < MEMBERS_MAX ? json_array_get(json_object_get(document, "members"), place) : NULL;
+    return index < MEMBERS_MAX ? json_array_get(json_object_get(document, "members"), index) : NULL;
 }
 
 json_t *survey_member(const json_t *document, const char *id)

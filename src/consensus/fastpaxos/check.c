@@ -41,7 +41,7 @@ static uint64_t fold_coordinator(uint64_t hash, const struct local *my,
                                  const struct fastpaxos_coordinator *c)
 {
     peers_each (peer, my)
-        hash = hash_fold(hash, c->ids[peer->place]);
+        hash = hash_fold(hash, c->ids[peer->index]);
     return FOLD(hash, c->penalty, c->backoff, c->fast, my->now >= c->until);
 }
 

@@ -26,7 +26,7 @@ void fastpaxos_on_ask(struct fastpaxos *f, const struct peer *peer, uint64_t id,
                                      .flags = f->coordinator.fast ? FLAG_FAST : 0,
                                      .slot = f->classic.next_slot,
                                      .id = id};
-    f->coordinator.ids[peer->place] = id;
+    f->coordinator.ids[peer->index] = id;
     if (f->classic.barrier != 0)
         fastpaxos_send(f, fx, peer->node, any, NULL);
 }
@@ -36,7 +36,7 @@ static member_set present(const struct fastpaxos *f)
 {
     member_set set = peers_connected(&f->classic.my);
     peers_each (peer, &f->classic.my)
-        if (f->coordinator.ids[peer->place] == 0)
+        if (f->coordinator.ids[peer->index] == 0)
             set &= ~peer_bit(peer);
     return set;
 }
@@ -68,8 +68,8 @@ void fastpaxos_pump_mode(struct fastpaxos *f, struct effects *fx)
     c->fast = !c->fast;
     c->penalty = 0;
     peers_each (peer, my)
-        if (c->ids[peer->place] != 0)
-            fastpaxos_on_ask(f, peer, c->ids[peer->place], fx);
+        if (c->ids[peer->index] != 0)
+            fastpaxos_on_ask(f, peer, c->ids[peer->index], fx);
 }
 
 /* --- A proposal comes ------------------------------------------------------------------------ */
@@ -131,8 +131,8 @@ static void close_round(struct fastpaxos *f, struct tally *tally, const struct w
             continue;
         }
         fastpaxos_send(f, fx, peer->node, chosen, NULL);
-        if (p->acceptors[peer->place].acked_upto < cell->slot) /* a transfer waits for this */
-            p->acceptors[peer->place].acked_upto = cell->slot;
+        if (p->acceptors[peer->index].acked_upto < cell->slot) /* a transfer waits for this */
+            p->acceptors[peer->index].acked_upto = cell->slot;
     }
 }
 

@@ -26,7 +26,7 @@ uint32_t fastpaxos_absent_max(const struct quorum_system *quorums)
 
 bool fastpaxos_quorum(const struct fastpaxos *f, member_set set)
 {
-    int coordinator = configuration_place(f->classic.my.config.configuration, f->ballot.node);
+    int coordinator = configuration_index(f->classic.my.config.configuration, f->ballot.node);
     if (coordinator < 0 || (set >> coordinator & 1) == 0)
         return false;
     return (uint32_t)__builtin_popcountll(f->classic.my.voters & ~set) <= f->absent_max;

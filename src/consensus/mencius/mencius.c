@@ -86,7 +86,7 @@ static void on_skip(struct mencius *m, const struct peer *peer,
 {
     struct multipaxos *p = &m->paxos;
     uint64_t next = p->log.delivered_upto + 1;
-    uint64_t slot = mencius_slot_of(m, peer->place, message->from > next ? message->from : next);
+    uint64_t slot = mencius_slot_of(m, peer->index, message->from > next ? message->from : next);
     while (slot <= message->slot && local_may_add(&p->my, fx) && mencius_learn(m, slot, NULL, fx))
         slot += mencius_rotation(m);
 }
@@ -120,7 +120,7 @@ static bool entitled(const struct mencius *m, const struct peer *peer,
     bool ours =
         p->election.phase >= PHASE_CANDIDATE && ballot_compare(message->ballot, p->ballot) == 0;
     return !ballot_is_zero(message->ballot) && (!ours || mencius_in_turn(m, message->slot)) &&
-           mencius_owner(p->my.config.configuration, message->slot) == peer->place;
+           mencius_owner(p->my.config.configuration, message->slot) == peer->index;
 }
 
 static void mencius_on_message(void *engine, const struct input *input, struct effects *fx)
@@ -165,7 +165,7 @@ static void mencius_on_forget(void *engine, const struct input *input, struct ef
 {
     struct mencius *m = engine;
     multipaxos_on_forget(engine, input, fx);
-    m->members[m->paxos.my.place].turn_from = m->index = 0;
+    m->members[m->paxos.my.index].turn_from = m->index = 0;
 }
 
 /* Its vote comes back, and not yet its slots: a skip or a suggestion may be known only to somebody
@@ -215,7 +215,7 @@ static size_t mencius_size(const struct engine_config *config)
 /* A slot of the leader lets the others complete the rotation that it begins. */
 static uint64_t rotation_end(const struct multipaxos *p)
 {
-    return mencius_slot_of((const struct mencius *)p, p->my.place, p->log.last + 1) - 1;
+    return mencius_slot_of((const struct mencius *)p, p->my.index, p->log.last + 1) - 1;
 }
 
 static void mencius_init(void *engine, const struct engine_config *config)
@@ -246,7 +246,7 @@ static void mencius_on_time(void *engine, const struct input *input, struct effe
 static void expose(struct mencius *m)
 {
     struct multipaxos *p = &m->paxos;
-    uint64_t slot = mencius_slot_of(m, p->my.place, p->log.delivered_upto + 1);
+    uint64_t slot = mencius_slot_of(m, p->my.index, p->log.delivered_upto + 1);
     while (window_find(&p->log, slot) != NULL && window_find(&p->log, slot)->chosen)
         slot += mencius_rotation(m);
     if (slot - 1 > p->log.delivered_upto && slot - 1 > p->reads.exposed_upto)
@@ -317,7 +317,7 @@ static void mencius_check(const void *engine)
     if (!mencius_has_turn(m))
         return;
     ensure(multipaxos_may_vote(p));
-    for (uint64_t slot = mencius_slot_of(m, p->my.place, p->log.delivered_upto + 1);
+    for (uint64_t slot = mencius_slot_of(m, p->my.index, p->log.delivered_upto + 1);
          slot < m->index; slot += mencius_rotation(m)) {
         if (!mencius_in_turn(m, slot))
             continue;

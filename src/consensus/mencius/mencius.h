@@ -75,7 +75,7 @@ uint32_t mencius_owner(const struct configuration *configuration, uint64_t slot)
 /* The slots of one rotation: as many as there are voters. */
 uint32_t mencius_rotation(const struct mencius *m);
 /* The first slot of the voter at that place from `slot` on. */
-uint64_t mencius_slot_of(const struct mencius *m, uint32_t place, uint64_t slot);
+uint64_t mencius_slot_of(const struct mencius *m, uint32_t index, uint64_t slot);
 /* Is the slot left to its owner in this ballot, as far as this member knows? */
 bool mencius_in_turn(const struct mencius *m, uint64_t slot);
 /* Does this member propose in this ballot? */

@@ -26,12 +26,12 @@ uint32_t mencius_rotation(const struct mencius *m)
     return (uint32_t)__builtin_popcountll(m->paxos.my.voters);
 }
 
-uint64_t mencius_slot_of(const struct mencius *m, uint32_t place, uint64_t slot)
+uint64_t mencius_slot_of(const struct mencius *m, uint32_t index, uint64_t slot)
 {
     member_set voters = m->paxos.my.voters;
-    ensure(place < MEMBERS_MAX && voters != 0);
+    ensure(index < MEMBERS_MAX && voters != 0);
     uint32_t count = mencius_rotation(m);
-    uint32_t before = (uint32_t)__builtin_popcountll(voters & (((member_set)1 << place) - 1));
+    uint32_t before = (uint32_t)__builtin_popcountll(voters & (((member_set)1 << index) - 1));
     return slot + (count + before - (slot - 1) % count) % count;
 }
 
@@ -51,7 +51,7 @@ bool mencius_has_turn(const struct mencius *m)
 void mencius_take_turn(struct mencius *m, uint64_t slot)
 {
     ensure(slot > m->forgotten_upto);
-    m->members[m->paxos.my.place].turn_from = m->index = slot;
+    m->members[m->paxos.my.index].turn_from = m->index = slot;
     m->durable_upto = m->paxos.log.delivered_upto;
 }
 
@@ -60,7 +60,7 @@ static bool proposes(const struct mencius *m, uint64_t slot)
 {
     const struct local *my = &m->paxos.my;
     if (mencius_in_turn(m, slot))
-        return mencius_owner(my->config.configuration, slot) == my->place;
+        return mencius_owner(my->config.configuration, slot) == my->index;
     return multipaxos_leads(&m->paxos);
 }
 
@@ -69,7 +69,7 @@ static bool proposes(const struct mencius *m, uint64_t slot)
 uint64_t mencius_horizon(const struct mencius *m)
 {
     const struct multipaxos *p = &m->paxos;
-    int leader = configuration_place(p->my.config.configuration, m->ballot.node);
+    int leader = configuration_index(p->my.config.configuration, m->ballot.node);
     ensure(leader >= 0);
     uint64_t last = p->log.last > p->barrier ? p->log.last : p->barrier;
     return mencius_slot_of(m, (uint32_t)leader, last + 1) - 1;
@@ -109,7 +109,7 @@ uint32_t mencius_capacity(const void *engine)
     if (!mencius_has_turn(m) || m->index <= mencius_horizon(m) ||
         election_leaving(&p->election, &p->my, &p->reads.lease))
         return 0;
-    uint32_t left = window_left(&p->log, mencius_slot_of(m, p->my.place, m->index));
+    uint32_t left = window_left(&p->log, mencius_slot_of(m, p->my.index, m->index));
     return (left + mencius_rotation(m) - 1) / mencius_rotation(m);
 }
 
@@ -121,7 +121,7 @@ void mencius_on_propose(void *engine, const struct input *input, struct effects 
         effects_reject(fx, input->token, m->paxos.election.leader);
         return;
     }
-    uint64_t slot = mencius_slot_of(m, m->paxos.my.place, m->index);
+    uint64_t slot = mencius_slot_of(m, m->paxos.my.index, m->index);
     m->index = slot + 1;
     suggest(m, slot, input->entry, fx);
 }
@@ -266,19 +266,19 @@ void mencius_owner_tick(struct mencius *m)
     for (uint32_t i = 0; mencius_has_turn(m) && i < p->my.config.configuration->count; i++) {
         struct mencius_member *member = &m->members[i];
         const struct peer *peer = &p->my.peers[i];
-        uint64_t upto = i == p->my.place ? p->log.delivered_upto : peer->delivered_upto;
+        uint64_t upto = i == p->my.index ? p->log.delivered_upto : peer->delivered_upto;
         if (upto != member->stuck_upto)
             member->stuck_ticks = 0;
         member->stuck_upto = upto;
-        if (upto >= mencius_horizon(m) || (i != p->my.place && !peer_up(&p->my, peer))) {
+        if (upto >= mencius_horizon(m) || (i != p->my.index && !peer_up(&p->my, peer))) {
             member->stuck_ticks = 0;
             continue;
         }
-        if (i == p->my.place && peers_excused_silence(&p->my) > 0)
+        if (i == p->my.index && peers_excused_silence(&p->my) > 0)
             continue; /* the owner that it waits for may be applying a slow entry */
         uint32_t ticks = member->stuck_ticks++;
         bool due = (ticks & (ticks - 1)) == 0 || ticks % RESEND_TICKS_MAX == 0;
-        if (due && i != p->my.place && !peer_backlogged(&p->my, peer) &&
+        if (due && i != p->my.index && !peer_backlogged(&p->my, peer) &&
             ticks * p->my.config.heartbeat_ns > 2 * peer->round_trip_ns)
             member->resend_next = upto + 1;
     }
@@ -300,7 +300,7 @@ static void resend(const struct mencius *m, const struct peer *peer, const struc
 void mencius_pump_resend(struct mencius *m, const struct peer *peer, struct effects *fx)
 {
     struct multipaxos *p = &m->paxos;
-    uint64_t *next = &m->members[peer->place].resend_next;
+    uint64_t *next = &m->members[peer->index].resend_next;
     if (*next == 0 || !mencius_has_turn(m))
         return;
     if (*next <= p->log.delivered_upto)

@@ -26,7 +26,7 @@ void mencius_pump_barrier(struct mencius *m)
     if (p->election.phase != PHASE_LEADING || p->barrier != 0)
         return;
     uint64_t last = p->takeover_next > m->forgotten_upto ? p->takeover_next : m->forgotten_upto;
-    p->barrier = mencius_slot_of(m, p->my.place, last + 1) - 1;
+    p->barrier = mencius_slot_of(m, p->my.index, last + 1) - 1;
     mencius_take_turn(m, p->barrier + 1);
     m->index = p->takeover_next;
     m->laboured = local_passed(&p->my, m->entered_ns, 2 * p->my.config.election_ns);
@@ -60,7 +60,7 @@ void mencius_on_claim(struct mencius *m, struct peer *peer,
                       const struct multipaxos_message *message, struct effects *fx)
 {
     const struct multipaxos *p = &m->paxos;
-    struct mencius_member *member = &m->members[peer->place];
+    struct mencius_member *member = &m->members[peer->index];
     if (p->barrier == 0 || ballot_compare(message->ballot, m->ballot) != 0)
         return;
     peer->hears_us = true;
@@ -71,7 +71,7 @@ void mencius_on_claim(struct mencius *m, struct peer *peer,
         member->unfit_ticks = 0;
     else if (member->unfit_ticks <= patience(&p->my))
         member->unfit_ticks += 2; /* each tick takes one off */
-    bool barred = m->barred_ticks[peer->place] > 0 || (p->my.sick & peer_bit(peer)) != 0;
+    bool barred = m->barred_ticks[peer->index] > 0 || (p->my.sick & peer_bit(peer)) != 0;
     if (member->turn_from == 0 && reaches && keeps_up && !barred)
         member->turn_from = m->index > p->barrier ? m->index : p->barrier + 1;
     if (member->turn_from == 0)
@@ -100,20 +100,20 @@ void mencius_on_peer(void *engine, const struct input *input, struct effects *fx
     struct mencius *m = engine;
     const struct peer *peer = local_peer(&m->paxos.my, input->from);
     multipaxos_on_peer(engine, input, fx);
-    if (input->anew && m->members[peer->place].turn_from != 0)
+    if (input->anew && m->members[peer->index].turn_from != 0)
         m->lost |= peer_bit(peer);
     if (input->up && mencius_has_turn(m))
-        m->members[peer->place].resend_next = peer->delivered_upto + 1;
+        m->members[peer->index].resend_next = peer->delivered_upto + 1;
 }
 
 void mencius_revocation_tick(struct mencius *m)
 {
     m->claimed = false;
     peers_each (peer, &m->paxos.my) {
-        if (m->barred_ticks[peer->place] > 0)
-            m->barred_ticks[peer->place]--;
-        if (m->members[peer->place].unfit_ticks > 0)
-            m->members[peer->place].unfit_ticks--;
+        if (m->barred_ticks[peer->index] > 0)
+            m->barred_ticks[peer->index]--;
+        if (m->members[peer->index].unfit_ticks > 0)
+            m->members[peer->index].unfit_ticks--;
     }
 }
 
@@ -123,9 +123,9 @@ static void revoke_if_held_up(struct mencius *m, struct effects *fx)
     struct multipaxos *p = &m->paxos;
     uint64_t slot = p->log.delivered_upto + 1;
     uint32_t owner = mencius_owner(p->my.config.configuration, slot);
-    if (slot > mencius_horizon(m) || owner == p->my.place || !mencius_in_turn(m, slot))
+    if (slot > mencius_horizon(m) || owner == p->my.index || !mencius_in_turn(m, slot))
         return;
-    const struct mencius_member *own = &m->members[p->my.place];
+    const struct mencius_member *own = &m->members[p->my.index];
     member_set connected = peers_connected(&p->my);
     /* Phase 1 must not depend on a sick owner, or the revocation would only add to the wait. */
     bool sick = (p->my.sick >> owner & 1) != 0 && local_suffice(&p->my, connected & ~p->my.sick);

@@ -129,7 +129,7 @@ uint64_t multipaxos_fingerprint(const void *engine)
     hash = fold_learner(hash, p);
     hash = fold_election(hash, p);
     peers_each (peer, &p->my)
-        hash = fold_peer(hash, p, &p->acceptors[peer->place]);
+        hash = fold_peer(hash, p, &p->acceptors[peer->index]);
     for (uint32_t i = 0; i < p->log.capacity; i++)
         hash = fold_cell(hash, p, &p->log.cells[i]);
     return read_index_fold(&p->reads, &p->my, hash);

@@ -36,7 +36,7 @@ bool multipaxos_direct_chosen(const struct multipaxos *p, const struct window_ce
     if (!p->my.started || !multipaxos_may_vote(p) || cell->lsn.value > p->my.durable.value)
         return false;
     peers_each (peer, &p->my) {
-        const struct multipaxos_votes *votes = &p->acceptors[peer->place].votes;
+        const struct multipaxos_votes *votes = &p->acceptors[peer->index].votes;
         if (ballot_compare(votes->ballot, cell->vbal) == 0 && votes->first <= cell->slot &&
             cell->slot <= votes->last)
             set |= peer_bit(peer);

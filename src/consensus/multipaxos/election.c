@@ -12,7 +12,7 @@ static member_set followers(const struct multipaxos *p)
     member_set set = p->my.self;
     peers_each (peer, &p->my)
         if (peer_hears(&p->my, peer) && peer->hears_us &&
-            ballot_compare(p->acceptors[peer->place].promised, p->ballot) == 0)
+            ballot_compare(p->acceptors[peer->index].promised, p->ballot) == 0)
             set |= peer_bit(peer);
     return set;
 }
@@ -62,7 +62,7 @@ void multipaxos_election_start(struct multipaxos *p, struct effects *fx)
 void multipaxos_heard(struct multipaxos *p, struct peer *peer,
                       const struct multipaxos_message *message)
 {
-    struct multipaxos_acceptor *acceptor = &p->acceptors[peer->place];
+    struct multipaxos_acceptor *acceptor = &p->acceptors[peer->index];
     bool state = message->kind == MESSAGE_HEARTBEAT; /* the others may come out of order */
     peer_heard(&p->my, peer, message->delivered_upto, state);
     if (state || ballot_compare(message->ballot, acceptor->promised) > 0)
@@ -136,7 +136,7 @@ void multipaxos_on_pre_promise(struct multipaxos *p, struct peer *peer,
     if (p->election.phase != PHASE_PRE_CANDIDATE || message->id != p->election.attempt)
         return;
     peer->hears_us = true;
-    p->acceptors[peer->place].floor = message->from;
+    p->acceptors[peer->index].floor = message->from;
     if (message->flags & FLAG_WILLING)
         p->willing |= peer_bit(peer);
 }
@@ -180,7 +180,7 @@ void multipaxos_on_peer(void *engine, const struct input *input, struct effects 
     struct multipaxos *p = engine;
     struct peer *peer = local_peer(&p->my, input->from);
     if (input->anew)
-        multipaxos_peer_anew(p, peer->place);
+        multipaxos_peer_anew(p, peer->index);
     if (input->up) {
         send_heartbeat(p, peer, fx);
         if (multipaxos_leads(p))
@@ -199,7 +199,7 @@ void multipaxos_pump_election(struct multipaxos *p, struct effects *fx)
         return;
     peers_each (peer, &p->my) {
         if ((p->willing & peer_bit(peer)) == 0 ||
-            p->acceptors[peer->place].floor <= p->log.delivered_upto)
+            p->acceptors[peer->index].floor <= p->log.delivered_upto)
             continue;
         if (local_passed(&p->my, p->missing.asked_ns, p->my.config.heartbeat_ns / 2))
             multipaxos_fetch(p, fx);

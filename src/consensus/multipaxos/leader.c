@@ -70,7 +70,7 @@ void multipaxos_on_accepted(struct multipaxos *p, struct peer *peer,
                             const struct multipaxos_message *message)
 {
     if (p->my.config.direct_acks)
-        multipaxos_direct_hear(&p->acceptors[peer->place].votes, message);
+        multipaxos_direct_hear(&p->acceptors[peer->index].votes, message);
     bool other = ballot_compare(message->ballot, p->ballot) != 0;
     if (!multipaxos_leads(p) || other)
         return; /* an answer to somebody else, or to an earlier self */
@@ -79,7 +79,7 @@ void multipaxos_on_accepted(struct multipaxos *p, struct peer *peer,
         return;
     }
     peer->hears_us = true;
-    struct multipaxos_acceptor *acceptor = &p->acceptors[peer->place];
+    struct multipaxos_acceptor *acceptor = &p->acceptors[peer->index];
     acceptor->acked_upto = max_u64(acceptor->acked_upto, message->slot);
     struct window_cell *cell = window_find(&p->log, message->slot);
     if (cell == NULL || message->slot <= p->log.delivered_upto)
@@ -106,11 +106,11 @@ void multipaxos_pump_votes(struct multipaxos *p)
 }
 
 /* The first slot that the peer has not accepted; 0 if there is none. */
-static uint64_t leader_first_unacked(const struct multipaxos *p, uint32_t place)
+static uint64_t leader_first_unacked(const struct multipaxos *p, uint32_t index)
 {
     for (uint64_t slot = p->log.delivered_upto + 1; slot < leader_frontier(p); slot++) {
         const struct window_cell *cell = window_find(&p->log, slot);
-        if (cell != NULL && (cell->acks >> place & 1) == 0)
+        if (cell != NULL && (cell->acks >> index & 1) == 0)
             return slot;
     }
     return 0;
@@ -119,7 +119,7 @@ static uint64_t leader_first_unacked(const struct multipaxos *p, uint32_t place)
 /* Sends again from the first slot that is not delivered; only as far as the peer's window goes. */
 void multipaxos_resend(struct multipaxos *p, const struct peer *peer)
 {
-    struct multipaxos_acceptor *acceptor = &p->acceptors[peer->place];
+    struct multipaxos_acceptor *acceptor = &p->acceptors[peer->index];
     uint64_t end = leader_frontier(p) - 1;
     end = min_u64(end, peer->delivered_upto + p->my.config.window_slots);
     acceptor->resend_next = p->log.delivered_upto + 1;
@@ -128,7 +128,7 @@ void multipaxos_resend(struct multipaxos *p, const struct peer *peer)
 
 static void leader_pump_resend(struct multipaxos *p, const struct peer *peer, struct effects *fx)
 {
-    struct multipaxos_acceptor *acceptor = &p->acceptors[peer->place];
+    struct multipaxos_acceptor *acceptor = &p->acceptors[peer->index];
     if (acceptor->resend_next != 0 && acceptor->resend_next <= p->log.delivered_upto)
         acceptor->resend_next = p->log.delivered_upto + 1;
     while (acceptor->resend_next != 0 && acceptor->resend_next <= acceptor->resend_end) {
@@ -148,9 +148,9 @@ static void leader_pump_resend(struct multipaxos *p, const struct peer *peer, st
 /* What stayed unanswered for a whole interval is sent again, at growing intervals. */
 void multipaxos_resend_if_stalled(struct multipaxos *p, const struct peer *peer)
 {
-    struct multipaxos_acceptor *acceptor = &p->acceptors[peer->place];
+    struct multipaxos_acceptor *acceptor = &p->acceptors[peer->index];
     uint64_t heartbeat_ns = p->my.config.heartbeat_ns;
-    uint64_t unacked = leader_first_unacked(p, peer->place);
+    uint64_t unacked = leader_first_unacked(p, peer->index);
     if (unacked == 0 || unacked != acceptor->unacked_slot) {
         acceptor->unacked_slot = unacked;
         acceptor->resend_pause = heartbeat_ns;
@@ -165,15 +165,15 @@ void multipaxos_resend_if_stalled(struct multipaxos *p, const struct peer *peer)
         acceptor->resend_pause *= 2;
 }
 
-void multipaxos_peer_anew(struct multipaxos *p, uint32_t place)
+void multipaxos_peer_anew(struct multipaxos *p, uint32_t index)
 {
-    member_set bit = (member_set)1 << place;
+    member_set bit = (member_set)1 << index;
     p->promises &= ~bit;
     p->willing &= ~bit;
-    p->acceptors[place].promised = (struct ballot){0};
-    p->acceptors[place].acked_upto = 0;
-    p->acceptors[place].pages_upto = 0;
-    p->acceptors[place].votes = (struct multipaxos_votes){0};
+    p->acceptors[index].promised = (struct ballot){0};
+    p->acceptors[index].acked_upto = 0;
+    p->acceptors[index].pages_upto = 0;
+    p->acceptors[index].votes = (struct multipaxos_votes){0};
     for (uint64_t slot = p->log.delivered_upto + 1; slot <= p->log.last; slot++) {
         struct window_cell *cell = window_find(&p->log, slot);
         if (cell != NULL)
@@ -183,7 +183,7 @@ void multipaxos_peer_anew(struct multipaxos *p, uint32_t place)
 
 static uint64_t leader_progress_of(const struct multipaxos *p, const struct peer *peer)
 {
-    uint64_t acked_upto = p->acceptors[peer->place].acked_upto;
+    uint64_t acked_upto = p->acceptors[peer->index].acked_upto;
     return acked_upto > peer->delivered_upto ? acked_upto : peer->delivered_upto;
 }
 

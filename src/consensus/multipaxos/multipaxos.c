@@ -229,7 +229,7 @@ struct peer *multipaxos_receive(struct multipaxos *p, const struct input *input,
         !head_decode(p->variant->messages, input->head, ret_message) ||
         (multipaxos_is_owners(ret_message) && ret_message->ballot.node != input->from) ||
         (!ballot_is_zero(ret_message->ballot) &&
-         configuration_place(p->my.config.configuration, ret_message->ballot.node) < 0)) {
+         configuration_index(p->my.config.configuration, ret_message->ballot.node) < 0)) {
         p->my.counters.dropped++;
         return NULL;
     }

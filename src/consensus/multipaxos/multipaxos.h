@@ -265,7 +265,7 @@ void multipaxos_on_transfer(void *engine, const struct input *input, struct effe
 void multipaxos_resend(struct multipaxos *p, const struct peer *peer);
 void multipaxos_resend_if_stalled(struct multipaxos *p, const struct peer *peer);
 /* A peer has lost its past: what it answered counts no more. */
-void multipaxos_peer_anew(struct multipaxos *p, uint32_t place);
+void multipaxos_peer_anew(struct multipaxos *p, uint32_t index);
 void multipaxos_pump_votes(struct multipaxos *p);
 void multipaxos_pump_leader(struct multipaxos *p, struct effects *fx);
 uint32_t multipaxos_capacity(const void *engine);

@@ -10,7 +10,7 @@
 static void takeover_send_prepare(struct multipaxos *p, const struct peer *peer, struct effects *fx)
 {
     struct multipaxos_message message = multipaxos_compose(p, MESSAGE_PREPARE);
-    message.slot = p->acceptors[peer->place].pages_upto + 1;
+    message.slot = p->acceptors[peer->index].pages_upto + 1;
     effects_send(fx, peer->node, effects_head(fx, &multipaxos_messages, &message), NULL);
 }
 
@@ -26,8 +26,8 @@ void multipaxos_prepare(struct multipaxos *p, struct effects *fx)
      * used again after a restart. */
     multipaxos_promise(p, p->ballot, fx);
     peers_each (peer, &p->my) {
-        p->acceptors[peer->place].floor = 0;
-        p->acceptors[peer->place].pages_upto = p->log.delivered_upto;
+        p->acceptors[peer->index].floor = 0;
+        p->acceptors[peer->index].pages_upto = p->log.delivered_upto;
         takeover_send_prepare(p, peer, fx);
     }
 }
@@ -70,7 +70,7 @@ void multipaxos_on_promise(struct multipaxos *p, struct peer *peer,
 {
     if (p->election.phase != PHASE_CANDIDATE || ballot_compare(page->ballot, p->ballot) != 0)
         return;
-    struct multipaxos_acceptor *acceptor = &p->acceptors[peer->place];
+    struct multipaxos_acceptor *acceptor = &p->acceptors[peer->index];
     member_set bit = peer_bit(peer);
     if ((p->promises & bit) != 0)
         return;

@@ -18,7 +18,7 @@ static void check_leader(const struct raft *p)
     if (p->self_acked > p->log.delivered_upto)
         ensure(window_find(&p->log, p->self_acked)->lsn.value <= p->my.durable.value);
     peers_each (peer, &p->my) {
-        const struct raft_progress *progress = &p->progress[peer->place];
+        const struct raft_progress *progress = &p->progress[peer->index];
         ensure(progress->match <= p->log.last);
         ensure(progress->next <= p->log.last + 1);
         ensure(progress->next > progress->match || progress->stream == RAFT_LAGGING);

@@ -12,7 +12,7 @@ static member_set followers(const struct raft *p)
 {
     member_set set = p->my.self;
     peers_each (peer, &p->my)
-        if (peer_hears(&p->my, peer) && peer->hears_us && p->progress[peer->place].term == p->term)
+        if (peer_hears(&p->my, peer) && peer->hears_us && p->progress[peer->index].term == p->term)
             set |= peer_bit(peer);
     return set;
 }
@@ -79,7 +79,7 @@ static void send_beat(struct raft *p, struct peer *peer, struct effects *fx)
 {
     struct raft_message message = raft_compose(p, RAFT_BEAT);
     if (raft_leads(p)) {
-        const struct raft_progress *progress = &p->progress[peer->place];
+        const struct raft_progress *progress = &p->progress[peer->index];
         message.flags |= RAFT_FLAG_LEADING;
         raft_fill_probe(p, progress, &message);
         if (progress->stream != RAFT_STREAMING || progress->match + 1 < progress->next)
@@ -112,7 +112,7 @@ static bool is_mere_question(const struct raft *p, const struct raft_message *me
 void raft_heard(struct raft *p, struct peer *peer, const struct raft_message *message,
                 struct effects *fx)
 {
-    struct raft_progress *progress = &p->progress[peer->place];
+    struct raft_progress *progress = &p->progress[peer->index];
     bool state = message->kind == RAFT_BEAT; /* the others may come out of order */
     peer_heard(&p->my, peer, message->delivered_upto, state);
     if (state || message->term > progress->term)
@@ -404,7 +404,7 @@ void raft_on_peer(void *engine, const struct input *input, struct effects *fx)
     struct raft *p = engine;
     struct peer *peer = local_peer(&p->my, input->from);
     if (input->anew)
-        raft_peer_anew(p, peer->place);
+        raft_peer_anew(p, peer->index);
     if (input->up)
         send_beat(p, peer, fx);
     else

@@ -52,7 +52,7 @@ void raft_on_propose(void *engine, const struct input *input, struct effects *fx
 
 void raft_on_appended(struct raft *p, struct peer *peer, const struct raft_message *message)
 {
-    struct raft_progress *progress = &p->progress[peer->place];
+    struct raft_progress *progress = &p->progress[peer->index];
     if (!raft_leads(p) || message->term != p->term)
         return; /* an answer to somebody else, or to an earlier self */
     if (message->slot > p->log.last) {
@@ -76,7 +76,7 @@ void raft_on_appended(struct raft *p, struct peer *peer, const struct raft_messa
 static uint64_t leader_backtrack(const struct raft *p, const struct peer *peer,
                                  const struct raft_message *message)
 {
-    uint64_t match = p->progress[peer->place].match;
+    uint64_t match = p->progress[peer->index].match;
     uint64_t next = message->first;
     if (message->log_term != 0) {
         uint64_t at = message->slot - 1 < p->log.last ? message->slot - 1 : p->log.last;
@@ -95,7 +95,7 @@ static uint64_t leader_backtrack(const struct raft *p, const struct peer *peer,
 
 void raft_on_reject(struct raft *p, struct peer *peer, const struct raft_message *message)
 {
-    struct raft_progress *progress = &p->progress[peer->place];
+    struct raft_progress *progress = &p->progress[peer->index];
     if (!raft_leads(p) || message->term != p->term)
         return;
     peer->hears_us = true;
@@ -119,8 +119,8 @@ void raft_pump_commit(struct raft *p)
         return;
     uint64_t held[MEMBERS_MAX];
     peers_each (peer, &p->my)
-        held[peer->place] = p->progress[peer->place].match;
-    held[p->my.place] = p->self_acked = term_log_durable(&p->history, p->self_acked);
+        held[peer->index] = p->progress[peer->index].match;
+    held[p->my.index] = p->self_acked = term_log_durable(&p->history, p->self_acked);
     uint64_t slot = local_quorum_slot(&p->my, held);
     uint64_t limit = read_index_limit(&p->reads, &p->my);
     slot = slot < limit ? slot : limit;
@@ -137,10 +137,10 @@ void raft_fill_probe(const struct raft *p, const struct raft_progress *progress,
     message->prev_term = term_log_term(&p->history, message->slot);
 }
 
-void raft_peer_anew(struct raft *p, uint32_t place)
+void raft_peer_anew(struct raft *p, uint32_t index)
 {
-    struct raft_progress *progress = &p->progress[place];
-    p->granted &= ~((member_set)1 << place);
+    struct raft_progress *progress = &p->progress[index];
+    p->granted &= ~((member_set)1 << index);
     progress->match = 0;
     progress->term = 0;
     leader_probe_from(progress, p->log.last + 1);
@@ -150,7 +150,7 @@ void raft_peer_anew(struct raft *p, uint32_t place)
 void raft_leader_tick(struct raft *p)
 {
     peers_each (peer, &p->my) {
-        struct raft_progress *progress = &p->progress[peer->place];
+        struct raft_progress *progress = &p->progress[peer->index];
         if (progress->stream == RAFT_STREAMING && !peer_up(&p->my, peer)) {
             leader_probe_from(progress, progress->match + 1);
             progress->asked = true;
@@ -175,7 +175,7 @@ void raft_on_transfer(void *engine, const struct input *input, struct effects *f
 static void leader_pump_transfer(struct raft *p, struct effects *fx)
 {
     const struct peer *successor = election_successor(&p->election, &p->my);
-    if (successor == NULL || !raft_ready(p) || p->progress[successor->place].match < p->log.last)
+    if (successor == NULL || !raft_ready(p) || p->progress[successor->index].match < p->log.last)
         return;
     election_told_successor(&p->election, &p->my);
     struct raft_message message = raft_compose(p, RAFT_TRANSFER_NOW);
@@ -184,7 +184,7 @@ static void leader_pump_transfer(struct raft *p, struct effects *fx)
 
 static void leader_send_append(const struct raft *p, const struct peer *peer, struct effects *fx)
 {
-    const struct window_cell *cell = window_find(&p->log, p->progress[peer->place].next);
+    const struct window_cell *cell = window_find(&p->log, p->progress[peer->index].next);
     ensure(cell != NULL);
     struct raft_message message = raft_compose(p, RAFT_APPEND);
     message.slot = cell->slot;
@@ -195,7 +195,7 @@ static void leader_send_append(const struct raft *p, const struct peer *peer, st
 
 static void leader_ask(struct raft *p, const struct peer *peer, struct effects *fx)
 {
-    struct raft_progress *progress = &p->progress[peer->place];
+    struct raft_progress *progress = &p->progress[peer->index];
     if (progress->asked)
         return;
     progress->asked = true;
@@ -215,7 +215,7 @@ static void leader_ask(struct raft *p, const struct peer *peer, struct effects *
 
 static void leader_pump_peer(struct raft *p, const struct peer *peer, struct effects *fx)
 {
-    struct raft_progress *progress = &p->progress[peer->place];
+    struct raft_progress *progress = &p->progress[peer->index];
     if (progress->stream != RAFT_LAGGING && progress->next <= p->log.base) {
         progress->stream = RAFT_LAGGING;
         progress->asked = false;
@@ -238,7 +238,7 @@ static void leader_announce(struct raft *p, const bool *appended, struct effects
     p->announced_upto = p->log.delivered_upto;
     struct raft_message commit = raft_compose(p, RAFT_COMMIT);
     peers_each (peer, &p->my)
-        if (!appended[peer->place])
+        if (!appended[peer->index])
             raft_send(p, fx, peer->node, &commit, NULL);
 }
 
@@ -248,10 +248,10 @@ void raft_pump_leader(struct raft *p, struct effects *fx)
         return;
     bool appended[MEMBERS_MAX] = {false};
     peers_each (peer, &p->my) {
-        const struct raft_progress *progress = &p->progress[peer->place];
+        const struct raft_progress *progress = &p->progress[peer->index];
         uint64_t next = progress->next;
         leader_pump_peer(p, peer, fx);
-        appended[peer->place] = progress->next > next;
+        appended[peer->index] = progress->next > next;
     }
     local_told(&p->my, p->log.delivered_upto);
     leader_announce(p, appended, fx);

@@ -199,7 +199,7 @@ void raft_on_appended(struct raft *p, struct peer *peer, const struct raft_messa
 void raft_on_reject(struct raft *p, struct peer *peer, const struct raft_message *message);
 void raft_on_transfer(void *engine, const struct input *input, struct effects *fx);
 /* A peer has lost its past: what it answered counts no more. */
-void raft_peer_anew(struct raft *p, uint32_t place);
+void raft_peer_anew(struct raft *p, uint32_t index);
 /* The previous slot and its term, for an empty append to this peer. */
 void raft_fill_probe(const struct raft *p, const struct raft_progress *progress,
                      struct raft_message *message);

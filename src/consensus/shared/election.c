@@ -201,8 +201,8 @@ void election_support(struct election *e, const struct local *my)
 
 bool election_supports(const struct election *e, const struct local *my, uint16_t node)
 {
-    int place = configuration_place(my->config.configuration, node);
-    return place >= 0 && !my->peers[place].down && e->promised_ns != 0 &&
+    int index = configuration_index(my->config.configuration, node);
+    return index >= 0 && !my->peers[index].down && e->promised_ns != 0 &&
            my->now - e->promised_ns < candidacy(my);
 }
 
@@ -350,7 +350,7 @@ static uint16_t furthest(const struct local *my, const uint64_t progress[MEMBERS
     const struct peer *best = NULL;
     peers_each (peer, my)
         if (peer_up(my, peer) && peer->hears_us &&
-            (best == NULL || progress[peer->place] > progress[best->place]))
+            (best == NULL || progress[peer->index] > progress[best->index]))
             best = peer;
     return best == NULL ? NODE_NONE : best->node;
 }
@@ -360,8 +360,8 @@ void election_transfer(struct election *e, const struct local *my, const struct 
 {
     if (node == NODE_NONE)
         node = furthest(my, progress);
-    int place = configuration_place(my->config.configuration, node);
-    if (place < 0 || (uint32_t)place == my->place)
+    int index = configuration_index(my->config.configuration, node);
+    if (index < 0 || (uint32_t)index == my->index)
         return;
     uint64_t free_at = read_lease_free_at(lease, node);
     e->transfer_to = node;
@@ -379,9 +379,9 @@ const struct peer *election_successor(const struct election *e, const struct loc
 {
     if (e->transfer_to == NODE_NONE || my->now < e->transfer_at)
         return NULL;
-    int place = configuration_place(my->config.configuration, e->transfer_to);
-    ensure(place >= 0);
-    return &my->peers[place];
+    int index = configuration_index(my->config.configuration, e->transfer_to);
+    ensure(index >= 0);
+    return &my->peers[index];
 }
 
 void election_told_successor(struct election *e, const struct local *my)

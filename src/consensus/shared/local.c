@@ -6,20 +6,20 @@
 
 void local_init(struct local *my, const struct engine_config *config)
 {
-    int place = configuration_place(config->configuration, config->self);
-    ensure(place >= 0);
+    int index = configuration_index(config->configuration, config->self);
+    ensure(index >= 0);
     ensure(config->window_slots > 0);
     ensure(config->heartbeat_ns > 0);
     ensure(config->election_ns >= config->heartbeat_ns);
     memset(my, 0, sizeof *my);
     my->config = *config;
-    my->place = (uint32_t)place;
-    my->self = (member_set)1 << place;
+    my->index = (uint32_t)index;
+    my->self = (member_set)1 << index;
     my->everybody = configuration_all(config->configuration);
     my->voters = configuration_voters(config->configuration);
     my->observes = (my->voters & my->self) == 0;
     for (uint32_t i = 0; i < config->configuration->count; i++)
-        my->peers[i] = (struct peer){.node = config->configuration->members[i].node, .place = i};
+        my->peers[i] = (struct peer){.node = config->configuration->members[i].node, .index = i};
 }
 
 uint64_t local_alive(const struct local *my)
@@ -29,8 +29,8 @@ uint64_t local_alive(const struct local *my)
 
 struct peer *local_peer(const struct local *my, uint16_t node)
 {
-    int place = configuration_place(my->config.configuration, node);
-    return place < 0 || (uint32_t)place == my->place ? NULL : (struct peer *)&my->peers[place];
+    int index = configuration_index(my->config.configuration, node);
+    return index < 0 || (uint32_t)index == my->index ? NULL : (struct peer *)&my->peers[index];
 }
 
 bool local_phase1(const struct local *my, member_set set)
@@ -97,10 +97,10 @@ void local_status(const struct local *my, struct engine_status *ret_status)
 
 struct peer *peer_next(const struct local *my, const struct peer *last)
 {
-    uint32_t place = last == NULL ? 0 : last->place + 1;
-    if (place == my->place)
-        place++;
-    return place < my->config.configuration->count ? (struct peer *)&my->peers[place] : NULL;
+    uint32_t index = last == NULL ? 0 : last->index + 1;
+    if (index == my->index)
+        index++;
+    return index < my->config.configuration->count ? (struct peer *)&my->peers[index] : NULL;
 }
 
 /* Drops the allowances of the slots that the peer has applied. Only the others still excuse it. */
@@ -291,7 +291,7 @@ uint64_t local_fold_lsn(const struct local *my, uint64_t hash, struct lsn lsn)
 
 uint64_t local_fold(const struct local *my, uint64_t hash)
 {
-    hash = hash_fold(hash, (uint64_t)my->place << 3 | (uint64_t)my->started << 2 |
+    hash = hash_fold(hash, (uint64_t)my->index << 3 | (uint64_t)my->started << 2 |
                                (uint64_t)my->nonvoting << 1 | (uint64_t)my->again);
     for (uint32_t i = 0; i < my->config.configuration->count; i++) {
         const struct peer *peer = &my->peers[i];
@@ -335,7 +335,7 @@ static bool may_be_arriving(const struct local *my, uint64_t slot)
 {
     peers_each (peer, my)
         if (peer->delivered_upto < slot && peer_arriving(my, peer) &&
-            (my->sick >> peer->place & 1) == 0)
+            (my->sick >> peer->index & 1) == 0)
             return true;
     return false;
 }

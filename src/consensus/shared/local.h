@@ -20,7 +20,7 @@ struct allowance {
 
 struct peer {
     uint16_t node;
-    uint32_t place;
+    uint32_t index;
     bool down;     /* the host said so, and nothing came since */
     bool hears_us; /* it said so */
     uint64_t delivered_upto;
@@ -44,7 +44,7 @@ struct peer {
 
 struct local {
     struct engine_config config;
-    uint32_t place; /* of this member */
+    uint32_t index; /* of this member */
     member_set self;
     member_set everybody;
     member_set voters;
@@ -90,8 +90,8 @@ void local_status(const struct local *my, struct engine_status *ret_status);
 struct peer *peer_next(const struct local *my, const struct peer *last);
 static inline member_set peer_bit(const struct peer *peer)
 {
-    ensure(peer->place < MEMBERS_MAX);
-    return (member_set)1 << peer->place;
+    ensure(peer->index < MEMBERS_MAX);
+    return (member_set)1 << peer->index;
 }
 
 /* A message came. `state`: it says how things are now; others may have been overtaken. */

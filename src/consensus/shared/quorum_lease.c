@@ -28,11 +28,11 @@ static bool share_holds(const struct share *share, uint64_t now)
 
 /* Gives the member at that place a share of what is left of `lease`, and tells it of `slot`.
  * Returns for how long the holder may count on it; 0: there is nothing to share. */
-static uint64_t shares_grant(struct shares *shares, uint32_t place, const struct read_lease *lease,
+static uint64_t shares_grant(struct shares *shares, uint32_t index, const struct read_lease *lease,
                              uint64_t now, uint64_t slot)
 {
-    ensure(place < MEMBERS_MAX);
-    struct share *share = &shares->of[place];
+    ensure(index < MEMBERS_MAX);
+    struct share *share = &shares->of[index];
     uint64_t left = lease->held_until > now ? lease->held_until - now : 0;
     uint64_t drift = 2 * read_lease_margin(lease, left); /* this clock fast, the holder's slow */
     if (left <= drift)
@@ -40,7 +40,7 @@ static uint64_t shares_grant(struct shares *shares, uint32_t place, const struct
     /* A new holder hears of the slot with its share, or has none. But a renewal may be lost while
      * the share before it still holds. */
     share_take(share, now, left, share_holds(share, now) ? share->slot : slot);
-    shares->holders |= (member_set)1 << place;
+    shares->holders |= (member_set)1 << index;
     return left - drift;
 }
 
@@ -60,11 +60,11 @@ static uint64_t shares_expire(struct shares *shares, uint64_t now)
 {
     uint64_t next = TIME_NEVER;
     for (member_set left = shares->holders; left != 0; left &= left - 1) {
-        int place = __builtin_ctzll(left);
-        if (!share_holds(&shares->of[place], now))
-            shares->holders &= ~((member_set)1 << place);
-        else if (shares->of[place].until < next)
-            next = shares->of[place].until;
+        int index = __builtin_ctzll(left);
+        if (!share_holds(&shares->of[index], now))
+            shares->holders &= ~((member_set)1 << index);
+        else if (shares->of[index].until < next)
+            next = shares->of[index].until;
     }
     return next;
 }
@@ -117,7 +117,7 @@ static void announce(const struct local_reads *local, const struct peer *to, str
 {
     struct share_message message = {.life = local->life, .slot = local->announced_upto};
     if ((local->shares.holders & peer_bit(to)) != 0 &&
-        local->shares.of[to->place].slot < local->announced_upto)
+        local->shares.of[to->index].slot < local->announced_upto)
         send(to->node, SHARE_ANNOUNCE, message, fx);
 }
 
@@ -144,7 +144,7 @@ static void on_ask(struct read_index *reads, struct read_index_view view, const 
         read_lease_share(&reads->lease);
         message.slot = local->announced_upto;
         message.lease =
-            shares_grant(&local->shares, from->place, &reads->lease, view.my->now, message.slot);
+            shares_grant(&local->shares, from->index, &reads->lease, view.my->now, message.slot);
     }
     send(from->node, SHARE_GRANT, message, fx);
 }
@@ -203,7 +203,7 @@ bool local_reads_on_message(struct read_index *reads, struct read_index_view vie
         share_note(&local->share, message.slot);
         send(from->node, SHARE_NOTED, message, fx);
     } else if (message.kind == SHARE_NOTED && message.life == local->life) {
-        share_note(&local->shares.of[from->place], message.slot);
+        share_note(&local->shares.of[from->index], message.slot);
     } else if (message.kind == SHARE_MODE) {
         from->reads_locally_ns = view.my->now;
     }

@@ -215,9 +215,9 @@ static void on_ack(struct read_index *reads, struct read_index_view view, struct
         struct read_index_round *round = &reads->rounds[i];
         if (round->id == 0 || round->id != message->id)
             continue;
-        round->acks |= (member_set)1 << from->place;
+        round->acks |= (member_set)1 << from->index;
         if (round->lease != 0 && message->lease == round->lease)
-            round->grants |= (member_set)1 << from->place;
+            round->grants |= (member_set)1 << from->index;
         round_confirm(reads, view, round, fx);
         return;
     }

@@ -60,7 +60,7 @@ void zab_campaign(struct zab *z, bool unasked, struct effects *fx)
 {
     uint64_t highest = z->accepted_epoch;
     peers_each (peer, &z->my)
-        highest = z->epochs[peer->place] > highest ? z->epochs[peer->place] : highest;
+        highest = z->epochs[peer->index] > highest ? z->epochs[peer->index] : highest;
     if (z->election.phase != PHASE_PRE_CANDIDATE)
         zab_step_down(z);
     if (!term_log_may_vote(&z->history) || highest >= HEAD_NUMBER_MAX) {
@@ -161,7 +161,7 @@ void zab_on_discovery(struct zab *z, const struct zab_message *m, struct effects
     } else if (kind == ZAB_ACKEPOCH && same && phase == PHASE_CANDIDATE) {
         z->answered |= peer_bit(m->from);
         m->from->hears_us = true;
-        z->followers[m->from->place].summary = zab_summary_of(&m->head);
+        z->followers[m->from->index].summary = zab_summary_of(&m->head);
     } else if (kind == ZAB_PULL && same) {
         on_pull(z, m, fx);
     } else if (kind == ZAB_HISTORY && same && m->from->node == z->source) {
@@ -177,7 +177,7 @@ static uint16_t select_history(struct zab *z, struct effects *fx)
     struct zab_summary best = own_summary(z);
     uint16_t owner = NODE_NONE;
     peers_each (peer, &z->my) {
-        struct zab_summary s = z->followers[peer->place].summary;
+        struct zab_summary s = z->followers[peer->index].summary;
         if ((z->answered & peer_bit(peer)) == 0)
             continue;
         /* More slots of earlier epochs cannot continue these: too many disks have forgotten, and

@@ -28,13 +28,13 @@ void zab_lead(struct zab *z, uint64_t upto, struct effects *fx)
     z->initial_lsn = zab_accept_history(z, upto, fx);
     z->initial_upto = z->log.last;
     z->announced_upto = z->log.delivered_upto;
-    z->acked[z->my.place] = 0;
+    z->acked[z->my.index] = 0;
     peers_each (peer, &z->my) {
-        struct zab_summary summary = z->followers[peer->place].summary;
-        z->followers[peer->place] = (struct zab_follower){0};
-        z->acked[peer->place] = 0;
+        struct zab_summary summary = z->followers[peer->index].summary;
+        z->followers[peer->index] = (struct zab_follower){0};
+        z->acked[peer->index] = 0;
         if (z->answered & peer_bit(peer))
-            synchronise(z, &z->followers[peer->place], summary);
+            synchronise(z, &z->followers[peer->index], summary);
         else
             zab_ping(z, peer, fx);
     }
@@ -44,14 +44,14 @@ void zab_lead(struct zab *z, uint64_t upto, struct effects *fx)
 /* A leader's shows the follower what it has missed, so nothing is sent again on a timer. */
 void zab_ping(const struct zab *z, const struct peer *peer, struct effects *fx)
 {
-    const struct zab_follower *f = &z->followers[peer->place];
+    const struct zab_follower *f = &z->followers[peer->index];
     struct zab_head head = {.kind = ZAB_PING, .stamp = z->my.now, .echo = peer_echo(&z->my, peer)};
     if (peer_hears(&z->my, peer) && term_log_may_vote(&z->history))
         head.flags |= ZAB_FLAG_HEARS_YOU;
     if (zab_leads(z) && f->session != 0) {
         head.session = f->session;
         head.slot = f->sent_upto;
-        if ((z->answered & peer_bit(peer)) == 0 || z->acked[peer->place] < f->sent_upto)
+        if ((z->answered & peer_bit(peer)) == 0 || z->acked[peer->index] < f->sent_upto)
             head.flags |= ZAB_FLAG_ANSWER;
     }
     zab_send(z, peer->node, head, fx);
@@ -59,8 +59,8 @@ void zab_ping(const struct zab *z, const struct peer *peer, struct effects *fx)
 
 void zab_on_follower(struct zab *z, const struct zab_message *m)
 {
-    uint32_t place = m->from->place;
-    struct zab_follower *f = &z->followers[place];
+    uint32_t index = m->from->index;
+    struct zab_follower *f = &z->followers[index];
     if (m->head.epoch != z->accepted_epoch)
         return;
     /* All that is under way behind a gap is refused: only the first refusal names this session. */
@@ -69,7 +69,7 @@ void zab_on_follower(struct zab *z, const struct zab_message *m)
     if (m->head.kind == ZAB_ACK && m->head.slot <= z->log.last) {
         m->from->hears_us = true;
         z->answered |= peer_bit(m->from);
-        z->acked[place] = max_u64(z->acked[place], m->head.slot);
+        z->acked[index] = max_u64(z->acked[index], m->head.slot);
     }
 }
 
@@ -92,11 +92,11 @@ void zab_leader_tick(struct zab *z)
 {
     member_set following = z->my.self;
     peers_each (peer, &z->my) {
-        z->followers[peer->place].began_at = 0;
+        z->followers[peer->index].began_at = 0;
         if (!peer_up(&z->my, peer))
-            z->followers[peer->place].session = 0;
+            z->followers[peer->index].session = 0;
         if (peer_hears(&z->my, peer) && peer->hears_us &&
-            z->epochs[peer->place] == z->accepted_epoch)
+            z->epochs[peer->index] == z->accepted_epoch)
             following |= peer_bit(peer);
     }
     if (!election_leader_tick(&z->election, &z->my, following))
@@ -109,7 +109,7 @@ static void commit(struct zab *z, struct effects *fx)
 {
     if (z->initial_lsn.value <= z->my.durable.value) {
         z->answered |= z->my.self;
-        z->acked[z->my.place] = term_log_durable(&z->history, z->acked[z->my.place]);
+        z->acked[z->my.index] = term_log_durable(&z->history, z->acked[z->my.index]);
     }
     uint64_t slot = local_quorum_slot(&z->my, z->acked);
     uint64_t limit = read_index_limit(&z->reads, &z->my);
@@ -145,13 +145,13 @@ void zab_pump_leader(struct zab *z, struct effects *fx)
     commit(z, fx);
     peers_each (peer, &z->my) {
         uint32_t before = fx->count; /* every message says how far all is committed */
-        stream(z, peer->node, &z->followers[peer->place], fx);
+        stream(z, peer->node, &z->followers[peer->index], fx);
         if (fx->count == before && z->announced_upto < z->log.delivered_upto)
             zab_send(z, peer->node, (struct zab_head){.kind = ZAB_COMMIT}, fx);
     }
     z->announced_upto = z->log.delivered_upto;
     const struct peer *next = election_successor(&z->election, &z->my);
-    if (next != NULL && zab_established(z) && z->acked[next->place] == z->log.last) {
+    if (next != NULL && zab_established(z) && z->acked[next->index] == z->log.last) {
         election_told_successor(&z->election, &z->my);
         zab_send(z, next->node, (struct zab_head){.kind = ZAB_TRANSFER_NOW}, fx);
     }

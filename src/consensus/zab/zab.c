@@ -64,7 +64,7 @@ static void on_read(void *engine, const struct input *input, struct effects *fx)
 static void heard(struct zab *z, struct peer *peer, const struct zab_head *head, struct effects *fx)
 {
     peer_heard(&z->my, peer, head->delivered_upto, head->kind == ZAB_PING);
-    z->epochs[peer->place] = max_u64(z->epochs[peer->place], head->epoch);
+    z->epochs[peer->index] = max_u64(z->epochs[peer->index], head->epoch);
     if (head->epoch > z->accepted_epoch && z->election.phase >= PHASE_CANDIDATE)
         zab_step_down(z); /* the sender can never follow in this epoch */
     if (head->kind != ZAB_PING)
@@ -136,7 +136,7 @@ static void on_peer(void *engine, const struct input *input, struct effects *fx)
     struct peer *peer = local_peer(&z->my, input->from);
     if (input->anew) {
         z->answered &= ~peer_bit(peer);
-        z->acked[peer->place] = z->followers[peer->place].session = 0;
+        z->acked[peer->index] = z->followers[peer->index].session = 0;
     }
     if (input->up)
         zab_ping(z, peer, fx);

@@ -25,7 +25,7 @@
 struct watch_large {
     struct watch *watch; /* NULL: there is none */
     bool measured;
-    struct watch_place place;
+    struct watch_position position;
     uint64_t size; /* of the events */
 };
 
@@ -140,13 +140,13 @@ static void large_begin_message(struct call *call, struct watch_large *large)
 {
     Etcdserverpb__WatchResponse response = ETCDSERVERPB__WATCH_RESPONSE__INIT;
     response.watch_id = large->watch->id.id;
-    struct bytes head =
-        message_pack(&call->front->slice, with_header(call, &response.base, large->place.revision));
+    struct bytes head = message_pack(&call->front->slice,
+                                     with_header(call, &response.base, large->position.revision));
     large->measured = true;
     if (large->size == 0 || !call_begin_message(call, head.size + large->size))
         return;
     call_write(call, head);
-    large->place = (struct watch_place){.revision = large->place.revision};
+    large->position = (struct watch_position){.revision = large->position.revision};
 }
 
 static void large_write(struct call *call, struct watch_large *large,
@@ -158,9 +158,9 @@ static void large_write(struct call *call, struct watch_large *large,
     struct bytes encoded = watch_events_encoded(events, 0, events->count);
     if (large->watch->fragment) {
         large->size += encoded.size;
-        if (encoded.size > 0 || (large->place.done && large->size > 0))
-            say_encoded(large->watch, large->place.revision, encoded, !large->place.done);
-    } else if (encoded.size > large->size || (large->place.done && encoded.size < large->size)) {
+        if (encoded.size > 0 || (large->position.done && large->size > 0))
+            say_encoded(large->watch, large->position.revision, encoded, !large->position.done);
+    } else if (encoded.size > large->size || (large->position.done && encoded.size < large->size)) {
         call_fail(call, failure_not_taken); /* cannot be: the revision is the same */
     } else {
         large->size -= encoded.size;
@@ -175,8 +175,8 @@ static void large_go_on(struct call *call, struct watch_large *large)
     struct watch_batch batch;
     uint64_t bytes_max = large->measured ? ANSWER_PIECE : UINT64_MAX;
     arena_reset(&front->slice);
-    large->place.sizes_only = !large->measured;
-    if (watch_part(front_store(front), watcher_of(large->watch), &large->place, &front->slice,
+    large->position.sizes_only = !large->measured;
+    if (watch_part(front_store(front), watcher_of(large->watch), &large->position, &front->slice,
                    bytes_max, &batch) == WATCH_COMPACTED) {
         call_fail(call, failure_not_taken); /* in the middle of a message; the client asks again */
         return;
@@ -185,10 +185,10 @@ static void large_go_on(struct call *call, struct watch_large *large)
         large_write(call, large, &batch);
     else
         large->size += watch_events_size(&batch);
-    if (large->place.done && !large->measured)
+    if (large->position.done && !large->measured)
         large_begin_message(call, large);
-    if (large->place.done && large->measured) {
-        watch_pass(watcher_of(large->watch), large->place.revision);
+    if (large->position.done && large->measured) {
+        watch_pass(watcher_of(large->watch), large->position.revision);
         large->watch = NULL;
     }
 }
@@ -285,7 +285,7 @@ static uint32_t watch_pull(struct watch *watch)
         break;
     case WATCH_LARGE:
         stream->large = (struct watch_large){watch, .measured = watch->fragment,
-                                             .place.revision = batch.revision + 1};
+                                             .position.revision = batch.revision + 1};
         watch->quiet = false;
         watch_enqueue(watch);
         break;

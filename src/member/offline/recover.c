@@ -207,7 +207,7 @@ static bool was_recovered(const struct recovery *recovery)
     const struct identity *identity = &recovery->identity;
     for (uint32_t i = 0; i < identity->founders; i++) {
         uint16_t node = identity->members[i].node;
-        if (node != identity->self && configuration_place(members_of(recovery), node) >= 0)
+        if (node != identity->self && configuration_index(members_of(recovery), node) >= 0)
             return false;
     }
     return identity->generation != 0;

@@ -18,7 +18,7 @@ const struct command_member *members_published(const struct replica *r, uint64_t
 
 int members_index(const struct replica *r, uint16_t node)
 {
-    return configuration_place(&r->era.configuration, node);
+    return configuration_index(&r->era.configuration, node);
 }
 
 uint64_t members_id(const struct replica *r, uint16_t node)
@@ -26,7 +26,7 @@ uint64_t members_id(const struct replica *r, uint16_t node)
     int index = members_index(r, node);
     if (index >= 0)
         return r->era.configuration.members[index].id;
-    index = configuration_place(&r->previous, node);
+    index = configuration_index(&r->previous, node);
     return index < 0 ? 0 : r->previous.members[index].id;
 }
 
@@ -110,13 +110,13 @@ bool members_vote(const struct replica *r)
 bool members_removed(const struct replica *r, uint16_t node)
 {
     const struct era *era = machine_era(r->machine);
-    return node <= era->node_last && configuration_place(&era->configuration, node) < 0;
+    return node <= era->node_last && configuration_index(&era->configuration, node) < 0;
 }
 
 bool members_outside(const struct replica *r)
 {
     const struct configuration *configuration = &machine_era(r->machine)->configuration;
-    return configuration_place(configuration, r->self) < 0;
+    return configuration_index(configuration, r->self) < 0;
 }
 
 bool replica_learns(const struct replica *r, uint64_t id)

@@ -66,7 +66,7 @@ void health_on_reconfigured(struct replica *r)
     struct health before = *r->health;
     *r->health = (struct health){0};
     for (uint32_t i = 0; i < configuration->count; i++) {
-        int index = configuration_place(&r->previous, configuration->members[i].node);
+        int index = configuration_index(&r->previous, configuration->members[i].node);
         if (index >= 0)
             r->health->of[i] = before.of[index];
     }

@@ -8,14 +8,14 @@ static void adopt(struct replica *r)
     struct configuration *configuration = &r->era.configuration;
     uint16_t self = r->self;
     r->era = *machine_era(r->machine);
-    if (configuration_place(configuration, self) < 0) {
+    if (configuration_index(configuration, self) < 0) {
         ensure(configuration->count < MEMBERS_MAX);
         configuration->members[configuration->count++] =
             (struct member){.id = identity_member(r->config.identity, self)->id, .node = self};
     }
     if (r->config.alone)
         configuration->quorums =
-            quorum_majority_of((member_set)1 << configuration_place(configuration, self));
+            quorum_majority_of((member_set)1 << configuration_index(configuration, self));
 }
 
 static const struct engine_ops *engine_of(const struct replica *r, const struct era *era)

@@ -195,7 +195,7 @@ void replica_go_alone(struct replica *r, struct request *request)
 {
     struct era next = *machine_era(r->machine);
     struct configuration *configuration = &next.configuration;
-    int index = configuration_place(configuration, r->self);
+    int index = configuration_index(configuration, r->self);
     ensure(r->config.alone);
     if (index < 0) {
         request_refuse(request, REFUSAL_MEMBER_NOT_FOUND);
@@ -404,7 +404,7 @@ static void give_votes(struct replica *r, uint64_t now)
 static void ask_for_rank(struct replica *r, uint64_t now)
 {
     struct era next = *machine_era(r->machine);
-    int index = configuration_place(&next.configuration, r->self);
+    int index = configuration_index(&next.configuration, r->self);
     r->changes->wants_rank = voter_is_new(r) || voter_can_vote(r); /* still an initial member */
     if (index < 0 || !voter_can_vote(r) || handover_rank_paused(r, now) ||
         replica_proposer(r) == NODE_NONE)

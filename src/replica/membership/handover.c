@@ -48,7 +48,7 @@ void handover_init(struct replica *r)
 static member_set able(const struct replica *r)
 {
     const struct configuration *configuration = &r->era.configuration;
-    int self = configuration_place(configuration, r->self);
+    int self = configuration_index(configuration, r->self);
     return voters_healthy(r, configuration) & configuration_voters(configuration) &
            disks_with_space(r, replica_now(r)) & ~((member_set)1 << self);
 }

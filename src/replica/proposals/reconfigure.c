@@ -10,7 +10,7 @@ struct command reconfigure_command(const struct replica *r, struct era *next,
 {
     member_set voters = configuration_voters(&next->configuration);
     member_set up = voters_healthy(r, &next->configuration) & voters;
-    int leader = configuration_place(&next->configuration, r->leader);
+    int leader = configuration_index(&next->configuration, r->leader);
     bool stays = leader >= 0 && (voters >> leader & 1) != 0;
     next->number++;
     next->round = r->ballot.round;

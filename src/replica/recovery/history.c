@@ -209,7 +209,7 @@ void history_on_reconfigured(struct replica *r)
     member_set unchecked = 0;
     member_set suspended = 0;
     for (uint32_t i = 0; i < r->era.configuration.count; i++) {
-        int index = configuration_place(&r->previous, r->era.configuration.members[i].node);
+        int index = configuration_index(&r->previous, r->era.configuration.members[i].node);
         h->histories[i] = index < 0 ? (struct peer_history){0} : before[index];
         unchecked |= index < 0 ? 0 : (h->unchecked >> index & 1) << i;
         suspended |= index < 0 ? 0 : (h->suspended >> index & 1) << i;

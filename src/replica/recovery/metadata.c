@@ -215,7 +215,7 @@ void metadata_on_reconfigured(struct replica *r)
     struct peer_record met[MEMBERS_MAX];
     memcpy(met, metadata->met, sizeof met);
     for (uint32_t i = 0; i < r->era.configuration.count; i++) {
-        int index = configuration_place(&r->previous, r->era.configuration.members[i].node);
+        int index = configuration_index(&r->previous, r->era.configuration.members[i].node);
         metadata->met[i] = index < 0 ? (struct peer_record){0} : met[index];
     }
 }

@@ -6,7 +6,7 @@
 
 struct item {
     uint32_t key;
-    uint32_t place;
+    uint32_t index;
 };
 
 static int compare_items(const void *a, const void *b, const void *context)
@@ -30,12 +30,12 @@ static void items_come_out_in_order_and_equal_ones_as_they_came(void **state)
             items[i] = (struct item){(uint32_t)prng_below(&prng, 40), i};
         sort_stable(items, scratch, count, sizeof items[0], compare_items, &context);
         for (uint32_t i = 0; i < count; i++) {
-            seen += items[i].place + 1u;
+            seen += items[i].index + 1u;
             if (i == 0)
                 continue;
             assert_true(items[i - 1].key <= items[i].key);
             if (items[i - 1].key == items[i].key)
-                assert_true(items[i - 1].place < items[i].place);
+                assert_true(items[i - 1].index < items[i].index);
         }
         assert_int_equal(seen, (uint64_t)count * (count + 1) / 2);
     }

@@ -44,43 +44,43 @@ bool cluster_chance(struct cluster *c, uint32_t percent)
     return percent > 0 && prng_below(&c->prng, 100) < percent;
 }
 
-const void *cluster_engine(const struct cluster *c, uint32_t place)
+const void *cluster_engine(const struct cluster *c, uint32_t index)
 {
-    return c->members[place].host.engine;
+    return c->members[index].host.engine;
 }
 
-struct engine_status cluster_status(const struct cluster *c, uint32_t place)
+struct engine_status cluster_status(const struct cluster *c, uint32_t index)
 {
     struct engine_status status;
-    c->options.ops->status(c->members[place].host.engine, &status);
+    c->options.ops->status(c->members[index].host.engine, &status);
     return status;
 }
 
 /* The host. */
 
 /* When its sync is done is known as soon as a record is written; so is whether it is survived. */
-static void host_written(struct cluster *c, uint32_t place, const struct effect *effect)
+static void host_written(struct cluster *c, uint32_t index, const struct effect *effect)
 {
-    struct cluster_member *m = &c->members[place];
+    struct cluster_member *m = &c->members[index];
     uint64_t time = c->now + cluster_random(c, c->options.disk_min_ns, c->options.disk_max_ns);
     if (time < m->durable_time)
         time = m->durable_time;
     m->durable_time = time;
-    struct cluster_event *event = cluster_event_new(c, EVENT_DURABLE, place, time);
+    struct cluster_event *event = cluster_event_new(c, EVENT_DURABLE, index, time);
     event->lsn = effect->lsn.value;
     cluster_event_push(c, event);
     bool hard = effect->type == RECORD_HARD;
     if (cluster_chance(c, hard ? c->options.crash_on_hard : c->options.crash_on_value))
         cluster_event_push(
-            c, cluster_event_new(c, EVENT_CRASH, place, c->now + 1 + cluster_network_delay(c)));
+            c, cluster_event_new(c, EVENT_CRASH, index, c->now + 1 + cluster_network_delay(c)));
 }
 
 /* M1, M5: one value a slot for ever, in order, without a gap. */
-static void host_deliver(struct cluster *c, uint32_t place, uint64_t slot, const struct blob *entry)
+static void host_deliver(struct cluster *c, uint32_t index, uint64_t slot, const struct blob *entry)
 {
-    uint64_t applied = c->members[place].host.applied.slot;
+    uint64_t applied = c->members[index].host.applied.slot;
     if (slot != applied + 1)
-        cluster_fail(c, "member %u delivered slot %llu after %llu", place + 1,
+        cluster_fail(c, "member %u delivered slot %llu after %llu", index + 1,
                      (unsigned long long)slot, (unsigned long long)applied);
     if (slot >= CLUSTER_SLOTS)
         cluster_fail(c, "the table of slots is full");
@@ -88,34 +88,34 @@ static void host_deliver(struct cluster *c, uint32_t place, uint64_t slot, const
     if (c->chosen[slot] == 0)
         c->chosen[slot] = value + 1;
     if (c->chosen[slot] != value + 1)
-        cluster_fail(c, "member %u delivered %llu at slot %llu, where %llu was chosen", place + 1,
+        cluster_fail(c, "member %u delivered %llu at slot %llu, where %llu was chosen", index + 1,
                      (unsigned long long)value, (unsigned long long)slot,
                      (unsigned long long)c->chosen[slot] - 1);
     if (slot > c->delivered_max)
         c->delivered_max = slot;
 }
 
-static void host_read_ok(struct cluster *c, uint32_t place, const struct effect *effect)
+static void host_read_ok(struct cluster *c, uint32_t index, const struct effect *effect)
 {
-    struct cluster_member *m = &c->members[place];
+    struct cluster_member *m = &c->members[index];
     m->reads_ok++;
     m->read_slot_last = effect->slot;
     if (effect->slot < c->read_floor[effect->token % CLUSTER_READS])
         cluster_fail(c, "a read at member %u is stale: slot %llu, but %llu was delivered before",
-                     place + 1, (unsigned long long)effect->slot,
+                     index + 1, (unsigned long long)effect->slot,
                      (unsigned long long)c->read_floor[effect->token % CLUSTER_READS]);
 }
 
-static void host_fetch(struct cluster *c, uint32_t place, const struct effect *effect)
+static void host_fetch(struct cluster *c, uint32_t index, const struct effect *effect)
 {
-    struct cluster_member *m = &c->members[place];
-    struct engine_status status = cluster_status(c, place);
+    struct cluster_member *m = &c->members[index];
+    struct engine_status status = cluster_status(c, index);
     uint16_t node = engine_source(&status, m->fetched_from);
     if (node == NODE_NONE || m->fetching_until > c->now)
         return;
     uint32_t from = cluster_place(c, node);
     m->fetched_from = node;
-    if (c->cut[place][from])
+    if (c->cut[index][from])
         return;
     m->fetching_until = c->now + 2 * c->options.delay_max_ns + 2 * MS;
     struct cluster_event *event =
@@ -126,17 +126,17 @@ static void host_fetch(struct cluster *c, uint32_t place, const struct effect *e
 }
 
 /* Ballots grow with every change of leader, and the leader of a ballot is its owner. */
-static void host_role(struct cluster *c, uint32_t place, const struct effect *effect)
+static void host_role(struct cluster *c, uint32_t index, const struct effect *effect)
 {
-    struct cluster_member *m = &c->members[place];
+    struct cluster_member *m = &c->members[index];
     if (effect->role == ROLE_LEADER) {
         if (effect->ballot.node != m->host.node)
-            cluster_fail(c, "member %u leads in another's ballot", place + 1);
+            cluster_fail(c, "member %u leads in another's ballot", index + 1);
         if (m->role != ROLE_LEADER && ballot_compare(effect->ballot, m->ballot) < 0)
-            cluster_fail(c, "member %u leads in an old ballot", place + 1);
+            cluster_fail(c, "member %u leads in an old ballot", index + 1);
     }
     if (c->trace)
-        printf("%10.3f  %u role %u leader %u ballot %llu.%u\n", (double)c->now / 1e6, place + 1,
+        printf("%10.3f  %u role %u leader %u ballot %llu.%u\n", (double)c->now / 1e6, index + 1,
                effect->role, effect->to, (unsigned long long)effect->ballot.round,
                effect->ballot.node);
     m->role = effect->role;
@@ -153,17 +153,17 @@ static void host_send(struct engine_host *host, struct host_message *message)
 static void host_effect(struct engine_host *host, const struct effect *effect)
 {
     struct cluster *c = host->owner;
-    uint32_t place = cluster_place(c, host->node);
-    struct cluster_member *m = &c->members[place];
+    uint32_t index = cluster_place(c, host->node);
+    struct cluster_member *m = &c->members[index];
     switch (effect->kind) {
     case EFFECT_PERSIST:
-        host_written(c, place, effect);
+        host_written(c, index, effect);
         break;
     case EFFECT_DELIVER:
-        host_deliver(c, place, effect->slot, effect->entry);
+        host_deliver(c, index, effect->slot, effect->entry);
         break;
     case EFFECT_READ_OK:
-        host_read_ok(c, place, effect);
+        host_read_ok(c, index, effect);
         break;
     case EFFECT_READ_FAIL:
         m->reads_failed++;
@@ -172,14 +172,14 @@ static void host_effect(struct engine_host *host, const struct effect *effect)
         m->rejected++;
         break;
     case EFFECT_FETCH:
-        host_fetch(c, place, effect);
+        host_fetch(c, index, effect);
         break;
     case EFFECT_CONFLICT:
-        fail_msg("member %u has another entry at slot %llu", place + 1,
+        fail_msg("member %u has another entry at slot %llu", index + 1,
                  (unsigned long long)effect->slot);
         break;
     case EFFECT_ROLE:
-        host_role(c, place, effect);
+        host_role(c, index, effect);
         break;
     case EFFECT_SEND:
     case EFFECT_SEND_EARLY:
@@ -187,10 +187,10 @@ static void host_effect(struct engine_host *host, const struct effect *effect)
     }
 }
 
-static void host_step(struct cluster *c, uint32_t place, struct input input)
+static void host_step(struct cluster *c, uint32_t index, struct input input)
 {
     c->steps++;
-    engine_host_step(&c->members[place].host, input, c->now);
+    engine_host_step(&c->members[index].host, input, c->now);
 }
 
 /* Catch-up: from the durable log what is in it, otherwise the snapshot. */
@@ -204,12 +204,12 @@ static void event_mark(struct cluster_event *event, const struct host_mark *mark
 
 static void host_serve_fetch(struct cluster *c, const struct cluster_event *request)
 {
-    const struct cluster_member *m = &c->members[request->place];
+    const struct cluster_member *m = &c->members[request->index];
     const struct engine_host *host = &m->host;
     const struct host_mark *snapshot = engine_host_newest(host);
     uint64_t applied = host->applied.slot;
     uint32_t to = cluster_place(c, request->from);
-    if (!c->members[to].alive || c->cut[request->place][to])
+    if (!c->members[to].alive || c->cut[request->index][to])
         return;
     uint64_t time = c->now + cluster_network_delay(c);
     for (uint64_t slot = request->slot; slot < request->slot + 8 && slot <= applied; slot++) {
@@ -235,9 +235,9 @@ static void host_serve_fetch(struct cluster *c, const struct cluster_event *requ
     }
 }
 
-static void host_trim(struct cluster *c, uint32_t place)
+static void host_trim(struct cluster *c, uint32_t index)
 {
-    struct engine_host *host = &c->members[place].host;
+    struct engine_host *host = &c->members[index].host;
     if (host->restated == 0 || host->restated > host->durable)
         return;
     uint64_t spared = cluster_random(c, 0, 4);
@@ -246,10 +246,10 @@ static void host_trim(struct cluster *c, uint32_t place)
     host->restated = 0;
 }
 
-static void host_snapshot_durable(struct cluster *c, uint32_t place,
+static void host_snapshot_durable(struct cluster *c, uint32_t index,
                                   const struct cluster_event *event)
 {
-    struct cluster_member *m = &c->members[place];
+    struct cluster_member *m = &c->members[index];
     const struct host_mark *newest = engine_host_newest(&m->host);
     if (newest != NULL && event->slot <= newest->slot)
         return;
@@ -261,40 +261,40 @@ static void host_snapshot_durable(struct cluster *c, uint32_t place,
         &m->host, host_mark_of(event->slot, bytes_of(event->head, event->head_size)), c->now);
 }
 
-static void host_durable(struct cluster *c, uint32_t place, uint64_t lsn)
+static void host_durable(struct cluster *c, uint32_t index, uint64_t lsn)
 {
-    struct engine_host *host = &c->members[place].host;
+    struct engine_host *host = &c->members[index].host;
     if (lsn <= host->durable)
         return;
     engine_host_durable(host, lsn, c->now);
-    host_trim(c, place);
+    host_trim(c, index);
 }
 
 static void host_event(struct cluster *c, const struct cluster_event *event)
 {
-    uint32_t place = event->place;
-    struct cluster_member *m = &c->members[place];
+    uint32_t index = event->index;
+    struct cluster_member *m = &c->members[index];
     if (!m->alive || (event->boot != 0 && event->boot != m->boot))
         return;
     switch (event->kind) {
     case EVENT_MESSAGE:
-        host_step(c, place,
+        host_step(c, index,
                   (struct input){.kind = INPUT_MESSAGE,
                                  .from = event->from,
                                  .head = bytes_of(event->head, event->head_size),
                                  .entry = event->entry});
         break;
     case EVENT_DURABLE:
-        host_durable(c, place, event->lsn);
+        host_durable(c, index, event->lsn);
         break;
     case EVENT_FETCH:
         host_serve_fetch(c, event);
         break;
     case EVENT_CHOSEN:
-        c->members[place].fetched_from = NODE_NONE;
+        c->members[index].fetched_from = NODE_NONE;
         if (event->up) /* the last part of an answer */
             m->fetching_until = 0;
-        host_step(c, place,
+        host_step(c, index,
                   (struct input){.kind = INPUT_CHOSEN,
                                  .slot = event->slot,
                                  .head = bytes_of(event->head, event->head_size),
@@ -302,14 +302,14 @@ static void host_event(struct cluster *c, const struct cluster_event *event)
         break;
     case EVENT_SNAPSHOT:
     case EVENT_INSTALL:
-        host_snapshot_durable(c, place, event);
+        host_snapshot_durable(c, index, event);
         break;
     case EVENT_CRASH:
-        cluster_crash(c, place);
-        cluster_restart(c, place);
+        cluster_crash(c, index);
+        cluster_restart(c, index);
         break;
     case EVENT_PEER:
-        host_step(c, place,
+        host_step(c, index,
                   (struct input){.kind = INPUT_PEER, .from = event->from, .up = event->up});
         break;
     }
@@ -336,10 +336,10 @@ struct cluster_options cluster_options_default(const struct engine_ops *ops, uin
     };
 }
 
-static struct engine_config cluster_engine_config(struct cluster *c, uint32_t place)
+static struct engine_config cluster_engine_config(struct cluster *c, uint32_t index)
 {
     return (struct engine_config){
-        .self = c->members[place].host.node,
+        .self = c->members[index].host.node,
         .configuration = &c->configuration,
         .heartbeat_ns = c->options.heartbeat_ns,
         .election_ns = c->options.election_ns,
@@ -354,11 +354,11 @@ static struct engine_config cluster_engine_config(struct cluster *c, uint32_t pl
     };
 }
 
-static void cluster_boot(struct cluster *c, uint32_t place)
+static void cluster_boot(struct cluster *c, uint32_t index)
 {
-    struct cluster_member *m = &c->members[place];
+    struct cluster_member *m = &c->members[index];
     const struct host_mark *snapshot = engine_host_newest(&m->host);
-    struct engine_config config = cluster_engine_config(c, place);
+    struct engine_config config = cluster_engine_config(c, index);
     m->boot++;
     m->alive = true;
     m->paused = false;
@@ -368,52 +368,52 @@ static void cluster_boot(struct cluster *c, uint32_t place)
     m->durable_time = c->now;
     m->log_from = snapshot == NULL ? 1 : snapshot->slot + 1;
     engine_host_boot(&m->host, &config, c->now);
-    cluster_protocol_of(c)->remembered(c, place);
-    host_step(c, place, (struct input){.kind = INPUT_START});
+    cluster_protocol_of(c)->remembered(c, index);
+    host_step(c, index, (struct input){.kind = INPUT_START});
 }
 
-static void cluster_hint(struct cluster *c, uint32_t place, uint32_t about, bool up)
+static void cluster_hint(struct cluster *c, uint32_t index, uint32_t about, bool up)
 {
-    if (!c->options.hints || !c->members[place].alive)
+    if (!c->options.hints || !c->members[index].alive)
         return;
     uint64_t time = c->now + cluster_random(c, MS / 10, MS);
-    if (time <= c->arrived[about][place])
-        time = c->arrived[about][place] + 1; /* a connection ends after what was sent on it */
-    struct cluster_event *event = cluster_event_new(c, EVENT_PEER, place, time);
+    if (time <= c->arrived[about][index])
+        time = c->arrived[about][index] + 1; /* a connection ends after what was sent on it */
+    struct cluster_event *event = cluster_event_new(c, EVENT_PEER, index, time);
     event->from = c->members[about].host.node;
     event->up = up;
     cluster_event_push(c, event);
 }
 
-void cluster_crash(struct cluster *c, uint32_t place)
+void cluster_crash(struct cluster *c, uint32_t index)
 {
-    struct cluster_member *m = &c->members[place];
+    struct cluster_member *m = &c->members[index];
     if (!m->alive)
         return;
     m->alive = false;
     /* What was being written may be there or not. */
     engine_host_crash(&m->host, cluster_random(c, m->host.durable, m->host.written));
     for (uint32_t i = 0; i < c->options.members; i++)
-        if (i != place && !c->cut[place][i])
-            cluster_hint(c, i, place, false);
+        if (i != index && !c->cut[index][i])
+            cluster_hint(c, i, index, false);
 }
 
-void cluster_restart(struct cluster *c, uint32_t place)
+void cluster_restart(struct cluster *c, uint32_t index)
 {
-    if (c->members[place].alive)
+    if (c->members[index].alive)
         return;
-    cluster_boot(c, place);
+    cluster_boot(c, index);
     for (uint32_t i = 0; i < c->options.members; i++) {
-        if (i == place || !c->members[i].alive || c->cut[place][i] || c->cut[i][place])
+        if (i == index || !c->members[i].alive || c->cut[index][i] || c->cut[i][index])
             continue;
-        cluster_hint(c, i, place, true);
-        cluster_hint(c, place, i, true);
+        cluster_hint(c, i, index, true);
+        cluster_hint(c, index, i, true);
     }
 }
 
-void cluster_pause(struct cluster *c, uint32_t place, bool paused)
+void cluster_pause(struct cluster *c, uint32_t index, bool paused)
 {
-    c->members[place].paused = paused;
+    c->members[index].paused = paused;
 }
 
 void cluster_cut(struct cluster *c, uint32_t from, uint32_t to, bool cut)
@@ -427,11 +427,11 @@ void cluster_cut_both(struct cluster *c, uint32_t a, uint32_t b, bool cut)
     c->cut[b][a] = cut;
 }
 
-void cluster_isolate(struct cluster *c, uint32_t place, bool cut)
+void cluster_isolate(struct cluster *c, uint32_t index, bool cut)
 {
     for (uint32_t i = 0; i < c->options.members; i++)
-        if (i != place)
-            cluster_cut_both(c, place, i, cut);
+        if (i != index)
+            cluster_cut_both(c, index, i, cut);
 }
 
 void cluster_heal(struct cluster *c)
@@ -507,21 +507,21 @@ static uint64_t cluster_next_wake(const struct cluster *c, uint32_t *ret_place)
 /* One event or one deadline; false if there is none until then. */
 static bool cluster_advance(struct cluster *c, uint64_t until)
 {
-    uint32_t place = 0;
-    uint64_t wake = cluster_next_wake(c, &place);
+    uint32_t index = 0;
+    uint64_t wake = cluster_next_wake(c, &index);
     uint64_t event_time = c->events_count > 0 ? c->events[0]->time : TIME_NEVER;
     if (wake > until && event_time > until)
         return false;
     if (wake <= event_time) {
         if (wake > c->now)
             c->now = wake;
-        host_step(c, place, (struct input){.kind = INPUT_TIME});
+        host_step(c, index, (struct input){.kind = INPUT_TIME});
         return true;
     }
     if (event_time > c->now)
         c->now = event_time;
     struct cluster_event *event = cluster_event_pop(c);
-    if (c->members[event->place].paused && c->members[event->place].alive) {
+    if (c->members[event->index].paused && c->members[event->index].alive) {
         event->time = c->now + MS;
         cluster_event_push(c, event);
         return true;
@@ -560,52 +560,52 @@ uint64_t cluster_run_until(struct cluster *c, bool (*done)(struct cluster *c), u
     return c->now - begin;
 }
 
-bool cluster_propose(struct cluster *c, uint32_t place)
+bool cluster_propose(struct cluster *c, uint32_t index)
 {
-    struct cluster_member *m = &c->members[place];
+    struct cluster_member *m = &c->members[index];
     if (!m->alive || m->paused || c->options.ops->capacity(m->host.engine) == 0)
         return false;
     uint8_t bytes[64] = {0};
     store_u64(bytes, ++c->values);
     struct blob *entry = blob_copy(&c->mem, bytes_of(bytes, cluster_random(c, 8, 64)));
     uint64_t rejected = m->rejected;
-    host_step(c, place, (struct input){.kind = INPUT_PROPOSE, .entry = entry, .token = c->values});
+    host_step(c, index, (struct input){.kind = INPUT_PROPOSE, .entry = entry, .token = c->values});
     blob_drop(entry);
     if (m->rejected != rejected)
-        cluster_fail(c, "member %u rejected a proposal that it had room for", place + 1);
+        cluster_fail(c, "member %u rejected a proposal that it had room for", index + 1);
     return true;
 }
 
-void cluster_read(struct cluster *c, uint32_t place)
+void cluster_read(struct cluster *c, uint32_t index)
 {
-    if (!c->members[place].alive || c->members[place].paused)
+    if (!c->members[index].alive || c->members[index].paused)
         return;
     c->read_floor[c->reads % CLUSTER_READS] = c->delivered_max;
-    host_step(c, place, (struct input){.kind = INPUT_READ, .token = c->reads++});
+    host_step(c, index, (struct input){.kind = INPUT_READ, .token = c->reads++});
 }
 
-void cluster_transfer(struct cluster *c, uint32_t place, uint16_t node)
+void cluster_transfer(struct cluster *c, uint32_t index, uint16_t node)
 {
-    if (c->members[place].alive && !c->members[place].paused)
-        host_step(c, place, (struct input){.kind = INPUT_TRANSFER, .node = node});
+    if (c->members[index].alive && !c->members[index].paused)
+        host_step(c, index, (struct input){.kind = INPUT_TRANSFER, .node = node});
 }
 
-void cluster_snapshot(struct cluster *c, uint32_t place)
+void cluster_snapshot(struct cluster *c, uint32_t index)
 {
-    struct cluster_member *m = &c->members[place];
+    struct cluster_member *m = &c->members[index];
     const struct host_mark *newest = engine_host_newest(&m->host);
     if (!m->alive || m->host.applied.slot <= (newest == NULL ? 0 : newest->slot))
         return;
     struct cluster_event *event = cluster_event_new(
-        c, EVENT_SNAPSHOT, place,
+        c, EVENT_SNAPSHOT, index,
         c->now + cluster_random(c, c->options.disk_min_ns, 4 * c->options.disk_max_ns));
     event_mark(event, &m->host.applied);
     cluster_event_push(c, event);
 }
 
-void cluster_give(struct cluster *c, uint32_t place, struct input input)
+void cluster_give(struct cluster *c, uint32_t index, struct input input)
 {
-    host_step(c, place, input);
+    host_step(c, index, input);
 }
 
 void cluster_inject(struct cluster *c, uint32_t to, uint16_t from, struct bytes head,

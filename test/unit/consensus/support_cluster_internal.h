@@ -23,7 +23,7 @@ struct cluster_event {
     uint64_t time;
     uint64_t sequence;
     enum event_kind kind;
-    uint32_t place; /* whom it concerns */
+    uint32_t index; /* whom it concerns */
     uint32_t boot;
     uint16_t from;
     bool up;
@@ -39,7 +39,7 @@ noreturn void cluster_fail(const struct cluster *c, const char *format, ...);
 
 void cluster_event_push(struct cluster *c, struct cluster_event *event);
 struct cluster_event *cluster_event_pop(struct cluster *c);
-struct cluster_event *cluster_event_new(struct cluster *c, enum event_kind kind, uint32_t place,
+struct cluster_event *cluster_event_new(struct cluster *c, enum event_kind kind, uint32_t index,
                                         uint64_t time);
 void cluster_event_free(struct cluster_event *event);
 uint32_t cluster_place(const struct cluster *c, uint16_t node);
@@ -54,7 +54,7 @@ struct cluster_protocol {
     void (*sent)(struct cluster *c, uint32_t from, uint16_t to, struct bytes head,
                  const struct blob *entry);
     /* A member has read its log back: is all there that it ever claimed? */
-    void (*remembered)(const struct cluster *c, uint32_t place);
+    void (*remembered)(const struct cluster *c, uint32_t index);
 };
 
 extern const struct cluster_protocol cluster_multipaxos;

@@ -84,16 +84,16 @@ static bool oracle_holds_chosen(const struct cluster *c, const struct window_cel
     return c->chosen[cell->slot] == value || o->known[cell->slot] == value;
 }
 
-static void oracle_remembered(const struct cluster *c, uint32_t place)
+static void oracle_remembered(const struct cluster *c, uint32_t index)
 {
     const struct oracle *o = c->oracle;
-    const struct cluster_member *m = &c->members[place];
+    const struct cluster_member *m = &c->members[index];
     const struct multipaxos *p = m->host.engine;
-    const struct ballot *accepted_sent = o->members[place].accepted_sent;
+    const struct ballot *accepted_sent = o->members[index].accepted_sent;
     if (!multipaxos_may_vote(p))
         return; /* it knows that it forgot */
-    if (ballot_compare(p->promised, o->members[place].promise_sent) < 0)
-        cluster_fail(c, "member %u forgot a promise", place + 1);
+    if (ballot_compare(p->promised, o->members[index].promise_sent) < 0)
+        cluster_fail(c, "member %u forgot a promise", index + 1);
     for (uint64_t slot = p->log.delivered_upto + 1; slot < CLUSTER_SLOTS; slot++) {
         const struct window_cell *cell = window_find(&p->log, slot);
         if (ballot_is_zero(accepted_sent[slot]) || (cell != NULL && cell->chosen))
@@ -101,7 +101,7 @@ static void oracle_remembered(const struct cluster *c, uint32_t place)
         if (oracle_holds_chosen(c, cell))
             continue;
         if (cell == NULL || ballot_compare(cell->vbal, accepted_sent[slot]) < 0)
-            cluster_fail(c, "member %u forgot what it accepted at slot %llu", place + 1,
+            cluster_fail(c, "member %u forgot what it accepted at slot %llu", index + 1,
                          (unsigned long long)slot);
     }
 }

@@ -47,13 +47,13 @@ struct cluster_event *cluster_event_pop(struct cluster *c)
     return top;
 }
 
-struct cluster_event *cluster_event_new(struct cluster *c, enum event_kind kind, uint32_t place,
+struct cluster_event *cluster_event_new(struct cluster *c, enum event_kind kind, uint32_t index,
                                         uint64_t time)
 {
     struct cluster_event *event = calloc(1, sizeof *event);
     event->kind = kind;
-    event->place = place;
-    event->boot = c->members[place].boot;
+    event->index = index;
+    event->boot = c->members[index].boot;
     event->time = time;
     event->sequence = c->sequence++;
     return event;
@@ -69,9 +69,9 @@ void cluster_event_free(struct cluster_event *event)
 
 uint32_t cluster_place(const struct cluster *c, uint16_t node)
 {
-    int place = configuration_place(&c->configuration, node);
-    assert_true(place >= 0);
-    return (uint32_t)place;
+    int index = configuration_index(&c->configuration, node);
+    assert_true(index >= 0);
+    return (uint32_t)index;
 }
 
 uint64_t cluster_network_delay(struct cluster *c)
@@ -115,10 +115,10 @@ static void claims_nothing(struct cluster *c, uint32_t from, uint16_t to, struct
     (void)entry;
 }
 
-static void remembers_nothing(const struct cluster *c, uint32_t place)
+static void remembers_nothing(const struct cluster *c, uint32_t index)
 {
     (void)c;
-    (void)place;
+    (void)index;
 }
 
 const struct cluster_protocol *cluster_protocol_of(const struct cluster *c)

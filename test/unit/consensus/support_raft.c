@@ -127,20 +127,20 @@ static void oracle_sent(struct cluster *c, uint32_t from, uint16_t to, struct by
         oracle_acked(c, from, &message);
 }
 
-static void oracle_remembered(const struct cluster *c, uint32_t place)
+static void oracle_remembered(const struct cluster *c, uint32_t index)
 {
     const struct oracle *o = c->oracle;
-    const struct raft *p = c->members[place].host.engine;
+    const struct raft *p = c->members[index].host.engine;
     if (!term_log_may_vote(&p->history))
         return; /* it knows that it forgot */
-    if (p->term < o->members[place].term)
-        cluster_fail(c, "member %u forgot a term", place + 1);
-    if (p->term == o->members[place].term && o->members[place].vote != NODE_NONE &&
-        p->vote != o->members[place].vote)
-        cluster_fail(c, "member %u forgot a vote", place + 1);
-    if (p->term == o->members[place].acked_term && p->log.last < o->members[place].acked)
-        cluster_fail(c, "member %u forgot what it acknowledged up to slot %llu", place + 1,
-                     (unsigned long long)o->members[place].acked);
+    if (p->term < o->members[index].term)
+        cluster_fail(c, "member %u forgot a term", index + 1);
+    if (p->term == o->members[index].term && o->members[index].vote != NODE_NONE &&
+        p->vote != o->members[index].vote)
+        cluster_fail(c, "member %u forgot a vote", index + 1);
+    if (p->term == o->members[index].acked_term && p->log.last < o->members[index].acked)
+        cluster_fail(c, "member %u forgot what it acknowledged up to slot %llu", index + 1,
+                     (unsigned long long)o->members[index].acked);
 }
 
 const struct cluster_protocol cluster_raft = {

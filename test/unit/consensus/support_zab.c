@@ -67,14 +67,14 @@ static void sent(struct cluster *c, uint32_t from, uint16_t to, struct bytes hea
         *claims = (struct claims){h.epoch, h.epoch, h.slot};
 }
 
-static void remembered(const struct cluster *c, uint32_t place)
+static void remembered(const struct cluster *c, uint32_t index)
 {
-    const struct claims *claims = &((const struct oracle *)c->oracle)->members[place];
-    const struct zab *z = cluster_engine(c, place);
+    const struct claims *claims = &((const struct oracle *)c->oracle)->members[index];
+    const struct zab *z = cluster_engine(c, index);
     bool shorter = z->accepted_epoch == claims->current && z->log.last < claims->acked;
     if (term_log_may_vote(&z->history) &&
         (z->accepted_epoch < claims->accepted || z->current_epoch < claims->current || shorter))
-        cluster_fail(c, "member %u forgot an epoch, or what it acknowledged in it", place + 1);
+        cluster_fail(c, "member %u forgot an epoch, or what it acknowledged in it", index + 1);
 }
 
 const struct cluster_protocol cluster_zab = {&engine_zab, sizeof(struct oracle), sent, remembered};

@@ -126,7 +126,7 @@ static void links_count_as_members_do(void **state)
     assert_string_equal(headline(), "No quorum: reconnect m2 or m3");
     begin(3, "majority");
     stop(3);
-    view.running = PLACE(2);
+    view.running = MEMBER_BIT(2);
     view.zone_minutes = -90;
     assert_string_equal(headline(),
                         "Degraded: m3 is cut off since 12:32, no further failure is safe");
@@ -254,20 +254,20 @@ static void a_reported_difference_names_the_smaller_side(void **state)
     for (uint32_t i = 0; i < 5; i++)
         view.members[i].report.slot = 100 - i;
     for (uint32_t i = 0; i < 3; i++)
-        view.members[i].report.differing_peers = PLACE(3) | PLACE(4);
+        view.members[i].report.differing_peers = MEMBER_BIT(3) | MEMBER_BIT(4);
     assert_string_equal(
         headline(),
         "Degraded: m4 has another state than m1, m2 and m3, no further failure is safe");
-    assert_int_equal(verdict.differing, PLACE(3) | PLACE(4));
+    assert_int_equal(verdict.differing, MEMBER_BIT(3) | MEMBER_BIT(4));
     stop(4);
     stop(5);
     verdict_reach(&view, &verdict);
     assert_int_equal(verdict.differing, 0);
 
     begin(5, "majority");
-    view.members[4].report.differing_peers = PLACE(1); /* nobody else has compared yet */
+    view.members[4].report.differing_peers = MEMBER_BIT(1); /* nobody else has compared yet */
     assert_non_null(strstr(headline(), "Degraded: m2 has another state than m5"));
-    assert_int_equal(verdict.differing, PLACE(1) | PLACE(4));
+    assert_int_equal(verdict.differing, MEMBER_BIT(1) | MEMBER_BIT(4));
 }
 
 /* On its first flags, a member that began alone would make a second cluster. */

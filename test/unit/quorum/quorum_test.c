@@ -196,8 +196,8 @@ static void members_are_found_by_node(void **state)
     struct configuration configuration = {.count = 3};
     for (uint32_t i = 0; i < 3; i++)
         configuration.members[i].node = (uint16_t)(10 * (i + 1));
-    assert_int_equal(configuration_place(&configuration, 20), 1);
-    assert_int_equal(configuration_place(&configuration, 21), -1);
+    assert_int_equal(configuration_index(&configuration, 20), 1);
+    assert_int_equal(configuration_index(&configuration, 21), -1);
     assert_int_equal(configuration_all(&configuration), 7);
 }
 

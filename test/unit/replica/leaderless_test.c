@@ -32,7 +32,7 @@ static void turns_init(void *engine, const struct engine_config *config)
     struct turns *t = engine;
     memset(t, 0, sizeof *t);
     local_init(&t->my, config);
-    t->next = t->my.place + 1;
+    t->next = t->my.index + 1;
     t->beat_at = TIME_NEVER;
 }
 
@@ -56,7 +56,7 @@ static void tell(struct turns *t, uint64_t slot, struct blob *entry, struct effe
     for (uint32_t i = 0; i < t->my.config.configuration->count; i++) {
         const struct peer *peer = &t->my.peers[i];
         uint64_t head[2] = {slot, peer_hears(&t->my, peer)};
-        if (i != t->my.place)
+        if (i != t->my.index)
             effects_send(fx, peer->node, bytes_of(head, sizeof head), entry);
     }
 }

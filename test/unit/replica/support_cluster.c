@@ -586,7 +586,7 @@ void cluster_change_member(struct cluster *c, uint32_t via, enum member_verb ver
     sim_url(whom, verb == MEMBER_UPDATE, &url);
     struct bytes urls[] = {bytes_of(url.data, url.size)};
     struct member_change change = {.verb = verb};
-    int place = configuration_place(&era->configuration, (uint16_t)(whom + 1));
+    int place = configuration_index(&era->configuration, (uint16_t)(whom + 1));
     if (place >= 0)
         change.id = era->configuration.members[place].id;
     if (verb != MEMBER_PROMOTE && verb != MEMBER_REMOVE) {

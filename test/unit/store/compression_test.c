@@ -407,7 +407,7 @@ static void damage_is_reported_and_never_read(void **state)
     uint8_t *flipped = arena_alloc(&f.arena, saved.size);
     for (size_t bit = 0; bit < saved.size * 8; bit += 3) {
         struct store *copy = new_store(&f);
-        struct history_place place = {0, 0};
+        struct history_position place = {0, 0};
         struct arena arena;
         arena_init(&arena, &f.mem);
         bytes_copy(flipped, saved);
@@ -457,7 +457,7 @@ static void a_value_is_decompressed_for_its_first_snapshot_only(void **state)
 
 static void flip_stored(struct fixture *f, int64_t revision)
 {
-    struct history_place place = history_seek(&f->store->history, revision, 0);
+    struct history_position place = history_seek(&f->store->history, revision, 0);
     struct bytes stored = version_stored(history_next(&f->store->history, &place));
     ((uint8_t *)(uintptr_t)stored.data)[stored.size / 2] ^= 0x80;
 }

@@ -441,7 +441,7 @@ static void a_revision_with_very_many_changes_is_read_in_parts(void **state)
     assert_int_equal(watch_next(f.store, watcher, &f.arena, much, 9, &batch), WATCH_LARGE);
     assert_int_equal(batch.revision, large - 1);
     for (int round = 0; round < 2; round++) {
-        struct watch_place place = {.revision = large};
+        struct watch_position place = {.revision = large};
         uint32_t seen = 0;
         while (!place.done) {
             assert_int_equal(watch_part(f.store, watcher, &place, &f.arena, 20000, &batch),
