@@ -120,6 +120,8 @@ struct journal_stats {
     bool full; /* as journal_full says */
 };
 void journal_stats(const struct journal *journal, struct journal_stats *ret_stats);
+/* Asserts the invariants of the whole state. For the simulator and tests, outside callbacks. */
+void journal_check(const struct journal *journal);
 
 /* What is left of a log and its snapshots when some of it is damaged. The member begins anew and
  * learns everything from the others; until it has done so, the old files are kept in the directory

@@ -49,7 +49,15 @@ void clock_tick(struct machine *machine, const struct stamp *stamp)
 {
     if (stamp->owner == 0)
         return;
+    const struct clock before = machine->clock;
+    const struct clock *clock = &machine->clock;
     advance(&machine->clock, stamp);
+    /* No timeout expires early: only the current owner's stamps of the current epoch advance the
+     * clock, and a new owner counts from the current value. */
+    bool current = stamp->owner == before.owner && stamp->epoch == before.epoch;
+    ensure(current ? clock->now >= before.now : clock->now == before.now);
+    ensure(stamp->owner == before.owner ||
+           (clock->epoch == before.epoch + 1 && clock->base == clock->now));
     for (uint32_t work = 0; work < CLOCK_TIMERS_MAX;) {
         uint64_t due;
         const struct service *service = first_due(machine, &due);

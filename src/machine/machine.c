@@ -152,7 +152,9 @@ static enum refusal apply_encoded(struct machine *machine, struct bytes encoded)
         return refusal;
     if (machine->era.cluster_version >= CLUSTER_VERSION_COMPRESSION)
         store_fold_checksums(machine->store);
-    return command_type(command.kind)->apply(machine, &command);
+    const struct command_type *type = command_type(command.kind);
+    ensure(type->cluster_version <= machine->era.cluster_version); /* every member knows it */
+    return type->apply(machine, &command);
 }
 
 /* --- Batches ---------------------------------------------------------------------------------- */
@@ -207,6 +209,7 @@ static enum batch_outcome batch_admit(struct machine *machine, const struct batc
         return BATCH_DUPLICATE;
     if (header->sequence > last + 1)
         return BATCH_GAP;
+    ensure(header->sequence == last + 1); /* in order, and at most once */
     session->incarnation = header->incarnation;
     session->sequence = header->sequence;
     return BATCH_APPLIED;
@@ -269,13 +272,42 @@ static enum batch_outcome machine_apply_batch(struct machine *machine, struct by
     return outcome;
 }
 
+/* What no entry may move backwards, whatever it contains. */
+struct monotonic {
+    uint64_t era_slot;
+    uint64_t term;
+    uint64_t moment_ms;
+    uint32_t era;
+    uint32_t lessor_era;
+    uint16_t cluster_version;
+};
+
+static struct monotonic monotonic_of(const struct machine *machine)
+{
+    return (struct monotonic){machine->era.slot,           machine_term(machine),
+                              machine->moment_ms,          machine->era.number,
+                              machine->cluster.lessor.era, machine->era.cluster_version};
+}
+
+static void ensure_monotonic(struct monotonic before, struct monotonic after)
+{
+    /* An entry starts the next configuration, or keeps the current one. */
+    ensure(after.era == before.era + (after.era_slot != before.era_slot));
+    ensure(after.cluster_version >= before.cluster_version);
+    ensure(after.term >= before.term);
+    ensure(after.lessor_era >= before.lessor_era);
+    ensure(after.moment_ms >= before.moment_ms);
+}
+
 void machine_apply(struct machine *machine, uint64_t slot, struct bytes entry)
 {
     ensure(slot == machine->slot + 1);
     digests_record(machine);
     machine->digest = hash_fold(machine->digest, slot);
     if (entry.size > 0) {
+        struct monotonic before = monotonic_of(machine);
         enum batch_outcome outcome = machine_apply_batch(machine, entry);
+        ensure_monotonic(before, monotonic_of(machine));
         machine->invalid_batches += outcome == BATCH_INVALID;
         machine->digest = hash_fold(machine->digest, (uint64_t)outcome << 32 | crc32c(0, entry));
         arena_reset(&machine->scratch);

@@ -190,6 +190,9 @@ uint64_t machine_term(const struct machine *machine);
 /* The node number of the lessor, and the round of its claim; 0: there is none yet. */
 uint16_t machine_lessor(const struct machine *machine, uint64_t *ret_round);
 uint64_t machine_invalid_batches(const struct machine *machine);
+/* Asserts the invariants of the whole state. For the simulator and tests only, outside callbacks:
+ * a crafted snapshot could violate them. */
+void machine_check(const struct machine *machine);
 
 /* Saves a snapshot of the current slot, including the store, in slices. The calls work like the
  * store's. */

@@ -44,9 +44,13 @@ void journal_segment_drop(struct journal *journal, struct segment *segment)
 void journal_note(struct journal *journal, struct segment *segment,
                   const struct record_header *header, uint64_t offset)
 {
-    if (header->flags & RECORD_LOCATED)
+    if (header->flags & RECORD_LOCATED) {
         positions_put(&journal->positions, header->slot,
                       (struct position){segment->number, offset});
+        /* A read must never find the record that this one supersedes. */
+        struct position found = positions_get(&journal->positions, header->slot);
+        ensure(found.segment == 0 || (found.segment == segment->number && found.offset == offset));
+    }
     segment->slot_max = max_u64(segment->slot_max, header->slot);
     segment->lsn_last = header->lsn;
 }
@@ -78,6 +82,8 @@ void journal_fail(struct journal *journal, const char *doing, const struct disk_
 {
     if (journal->failed)
         return;
+    /* A full disk is fatal only if it fails a sync of the log. */
+    ensure(job->status != STATUS_NO_SPACE || job == &journal->write_job);
     journal->failed = true;
     struct text text = text_of(journal->failure, sizeof journal->failure);
     disk_explain(&text, doing, job);
@@ -136,7 +142,10 @@ static void note_sync(struct journal_stats *stats, uint64_t took_ns)
 static void note_batch(struct journal *journal, const struct batch *batch)
 {
     struct segment *segment = journal_active(journal);
-    ensure(segment->used + batch->size <= segment->size);
+    const struct disk_job *job = &journal->write_job;
+    /* Only the sync that belongs to the write proves durability. A repeated sync does not. */
+    ensure(job->op == DISK_WRITE && job->sync && job->status == STATUS_OK && !journal->failed);
+    ensure(job->file == segment->file && job->offset == segment->used);
     for (uint32_t i = 0; i < batch->count; i++) {
         const struct batch_item *item = &batch->items[i];
         const struct record_header *header = &item->header;
@@ -200,6 +209,8 @@ void journal_flush(struct journal *journal)
     struct segment *segment = journal_active(journal);
     /* No sector with an acknowledged record changes again. */
     ensure(segment->used % SECTOR_SIZE == 0);
+    /* Recovery relies on every earlier batch being durable before this one is written. */
+    ensure(!journal->writing && batch->items[0].header.lsn == journal->lsn_durable + 1);
     journal->chain = batch_seal(batch, segment->seed, journal->chain);
     journal->flying = batch;
     journal_write(journal);
@@ -210,6 +221,7 @@ void journal_write(struct journal *journal)
     if (journal->writing || journal->failed)
         return;
     const struct segment *segment = journal_active(journal);
+    ensure(segment->used + journal->flying->size <= segment->size);
     journal->writing = true;
     journal->write_job = (struct disk_job){
         .op = DISK_WRITE,

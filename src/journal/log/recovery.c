@@ -28,11 +28,14 @@ struct recovery {
     struct segment current; /* being scanned */
     struct listing files;
     uint32_t files_seen;
+    bool names_synced;          /* the directory was synced after it was listed */
     struct reading readings[2]; /* one is read while the one before it is scanned */
 };
 
 static enum status run(struct recovery *recovery, const char *doing, struct disk_job *job)
 {
+    ensure(job->op != DISK_REMOVE || recovery->names_synced);
+    recovery->names_synced |= job->op == DISK_SYNC_DIRECTORY; /* a failure ends the recovery */
     return disk_try(recovery->journal->config.world, job, doing, recovery->error);
 }
 
@@ -49,6 +52,10 @@ static void on_record(void *owner, const struct scan_record *found)
         .slot = header->slot,
         .head = found->head,
     };
+    /* Replay has no gaps. Only the first segment of a trimmed log may begin above lsn 1. */
+    ensure(header->lsn == journal->lsn_last + 1 ||
+           (journal->lsn_last == 0 && journal->segments_count == 0));
+    journal->lsn_last = header->lsn;
     journal_note(journal, &recovery->current, header, found->offset);
     if (found->entry.size > 0)
         record.entry = blob_copy(journal->config.mem, found->entry);
@@ -134,6 +141,8 @@ static enum status recover_segments(struct recovery *recovery)
 static enum status remove_now(struct recovery *recovery, uint64_t number, const char *suffix)
 {
     struct disk_job job = {.op = DISK_REMOVE};
+    /* The highest floor is the only evidence of what was trimmed. */
+    ensure(strcmp(suffix, LOG_SUFFIX_FLOOR) != 0 || number < recovery->journal->floor);
     name_format(job.name, LOG_DIRECTORY, number, suffix);
     return run(recovery, "cannot remove an unused log file:", &job);
 }
@@ -179,6 +188,8 @@ static enum status check_floor(struct recovery *recovery)
 static enum status remove_unused(struct recovery *recovery)
 {
     struct journal *journal = recovery->journal;
+    /* Only a torn tail may be dropped, here and in write_tail. Damage is never truncated. */
+    ensure(recovery->scan.end != SCAN_END_DAMAGED && recovery->scan.later_segment == 0);
     while (journal->segments_count > 0) {
         const struct segment *segment = journal_active(journal);
         if (segment->number == recovery->scan.tail_segment)
@@ -282,7 +293,6 @@ static enum status journal_recover(const struct journal_config *config, journal_
     recovery.scan.cluster = config->cluster;
     recovery.scan.member = config->member;
     enum status status = recover(&recovery);
-    journal->lsn_last = recovery.scan.lsn_next - 1;
     journal->lsn_durable = journal->lsn_last;
     journal->chain = recovery.scan.chain;
     listing_release(&recovery.files);

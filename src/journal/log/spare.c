@@ -81,6 +81,7 @@ static void on_step(struct disk_job *job)
         spare->state = SPARE_WRITING;
         disk_start(journal->config.world, job, DISK_WRITE, on_step);
     } else if (spare->state == SPARE_WRITING) {
+        ensure(job->op == DISK_WRITE && job->sync); /* the header is durable before the rename */
         spare->state = SPARE_NAMING;
         disk_start(journal->config.world, job, DISK_RENAME, on_step);
     } else {

@@ -66,6 +66,7 @@ static void on_step(struct disk_job *job)
         journal->floor = first_leaving(journal)->slot_max;
         removal_start(journal);
     } else {
+        ensure(first_leaving(journal)->slot_max <= journal->floor);
         buffer_consume(&journal->leaving, sizeof(struct segment));
         removal_start(journal);
     }

@@ -21,6 +21,7 @@ struct draft {
     void (*over)(struct draft *draft);    /* after draft_end */
     enum status status;
     bool opened;
+    bool durable; /* the last write was followed by a sync */
     uint64_t sync_every;
     uint64_t size;       /* with the write that is under way */
     struct disk_job job; /* keeps name and file from one to the next */
@@ -42,6 +43,8 @@ static void on_done(struct disk_job *job)
 {
     struct draft *draft = job->owner;
     draft->opened |= job->op == DISK_CREATE && job->status == STATUS_OK;
+    if (job->op == DISK_WRITE || job->op == DISK_SYNC)
+        draft->durable = job->op == DISK_SYNC || job->sync;
     draft_note(draft, job->status);
     draft->advance(draft);
 }
@@ -90,6 +93,7 @@ static void on_over(struct disk_job *job)
 static void on_closed(struct disk_job *job)
 {
     struct draft *draft = job->owner;
+    ensure(draft->status != STATUS_OK || draft->durable); /* synced before it is renamed */
     name_format(job->to, SNAPSHOT_DIRECTORY, draft->slot, SNAPSHOT_SUFFIX);
     draft_submit(draft, draft->status == STATUS_OK ? DISK_RENAME : DISK_REMOVE, on_over);
 }

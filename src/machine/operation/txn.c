@@ -261,9 +261,12 @@ enum refusal operation_apply(struct machine *machine, const struct command *comm
 {
     struct txn_run run = {machine->store, &machine->scratch, machine->answers,
                           .budget = RESULT_BUDGET};
+    uint64_t before = (uint64_t)store_revision(machine->store);
     store_begin(machine->store);
     result->refusal = run_operation(&run, command, result);
     result->revision = store_commit(machine->store);
+    /* Atomicity: all changes share one revision, and a refused transaction makes none. */
+    ensure((uint64_t)result->revision - before <= (result->refusal == REFUSAL_NONE ? 1U : 0U));
     machine->result.incomplete |= run.exhausted;
     return result->refusal;
 }

@@ -112,6 +112,7 @@ enum status host_open(struct host *host)
     struct text error = text_of(host->error, sizeof host->error);
     enum status status = journal_open(&host->config, replay, &error, &host->journal);
     if (status == STATUS_OK) {
+        journal_check(host->journal);
         host->life++;
         host->appended = journal_last(host->journal);
         if (host->appended != host->replayed || host->appended < host->durable)
@@ -138,6 +139,7 @@ void host_append(struct host *host, uint32_t count)
         record.lsn = 0;
         host->appended = journal_append(host->journal, &record);
         blob_drop(record.entry);
+        journal_check(host->journal);
         if (host->appended != lsn)
             host->foreign = true;
     }

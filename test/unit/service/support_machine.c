@@ -312,6 +312,7 @@ const struct result *feed_apply(struct feed *feed, const struct command *command
     uint32_t results = feed->results;
     encode_batch(&feed->buffer, &header, command);
     machine_apply(feed->machine, ++feed->slot, buffer_bytes(&feed->buffer));
+    machine_check(feed->machine);
     assert_int_equal(feed->results, results + 1);
     assert_int_equal(feed->outcome, BATCH_APPLIED);
     return &feed->result;
