@@ -1,3 +1,4 @@
+/* Helpers for both checkers (check.h): formats operations, and detects vacuous histories. */
 #include "check/check.h"
 
 #include "check/check_internal.h"

@@ -1,8 +1,9 @@
-/* General: tier B. It believes no revision, so that a wrong one cannot mislead it: it looks for an
- * order of the operations, any order that respects real time, in which every answer is right.
+/*
+ * The general checker (tier B). It ignores revisions, so a wrong one cannot mislead it. It searches
+ * for any order of the operations that respects real time and makes every answer correct.
  *
- * Invariant: it shares no model with tier A. What both say they say for reasons of their
- * own. */
+ * Invariant: it shares no model with the revision checker, so their verdicts are independent.
+ */
 #include "check/check_internal.h"
 #include "check/general_internal.h"
 
@@ -19,7 +20,7 @@ void gen_say_slot(const struct general *g, struct text *text, uint32_t key, uint
     check_describe_string(g->h, g->slots[slot].value, text);
 }
 
-/* The key that a sentence about the operation is about. */
+/* The key to mention when reporting this operation. */
 static uint32_t key_of_op(const struct general *g, const struct gen_op *op)
 {
     if (op->tests.from < op->tests.to)
@@ -29,7 +30,7 @@ static uint32_t key_of_op(const struct general *g, const struct gen_op *op)
     return key < g->keys_count ? key : 0;
 }
 
-/* Operations that overlap with it, and so might have come before it or after. */
+/* Counts the operations that overlap this one in time. */
 static uint32_t count_concurrent(const struct history *h, uint32_t number)
 {
     const struct history_operation *o = &h->operations[number];
@@ -60,8 +61,8 @@ static void refute(struct general *g, const struct gen_result *result)
         v->prefix[i] = g->ops[result->prefix[i]].number;
 }
 
-/* The search that is quick to refute goes by what comes later; people want to know which operation
- * is the first that cannot be placed. */
+/* The pruning search may fail early because of a later operation. Search again without pruning, to
+ * report the first operation that cannot be placed. */
 static void explain(struct general *g, uint32_t partition, struct gen_result *result)
 {
     struct gen_result plain;
@@ -79,7 +80,7 @@ static enum check_outcome check_partitions(struct general *g)
     for (uint32_t i = 0; i < g->partitions_count; i++) {
         struct gen_result result;
         uint64_t steps = g->verdict->steps;
-        g->verdict->steps = 0; /* the budget is that of one partition */
+        g->verdict->steps = 0; /* the budget is per partition */
         gen_search(g, i, true, &result);
         g->verdict->steps += steps;
         undecided |= result.outcome == CHECK_UNDECIDED;

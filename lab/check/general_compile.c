@@ -1,5 +1,7 @@
-/* Compile: strings become keys and slots, operations become tests and steps, once, so that the
- * search compares nothing but numbers. */
+/*
+ * Compiles a history for the general checker. Strings become key and slot numbers, and operations
+ * become tests and steps (general_internal.h), so that the search compares only integers.
+ */
 #include "check/general_internal.h"
 
 #define SEED_HIGH 0x5eed0001u
@@ -110,7 +112,7 @@ static struct gen_span keys_of(const struct general *g, const struct history_op 
     return keys;
 }
 
-/* For each lease the keys that ever hung on it; a key may be there more than once. */
+/* Lists, for each lease, the keys that were ever attached to it. A key may appear repeatedly. */
 static void find_attached(struct general *g)
 {
     const struct history *h = g->h;
@@ -134,7 +136,7 @@ static void find_attached(struct general *g)
         if (pass == 0)
             g->attached = arena_alloc(&g->arena, from[g->leases_count + 1] * sizeof *g->attached);
     }
-    /* Every beginning moved to the end of its own: that is the next one's beginning. */
+    /* Each start has advanced to the start of the next lease, so shift them back. */
     for (uint32_t l = g->leases_count + 1; l > 0; l--)
         from[l] = from[l - 1];
     from[0] = 0;
@@ -182,8 +184,8 @@ static void note_name(struct general *g, uint32_t key_string, int64_t mod, uint3
     map_put(&g->names, name, (void *)(uintptr_t)slot);
 }
 
-/* A compare of a mod revision is the only place where this tier looks at one, and then only as the
- * name of a value: the one that was written or found with it. */
+/* This checker uses revisions only to evaluate comparisons of a mod revision. It treats that as a
+ * name for the value that was written or read with it. */
 static void find_names(struct general *g)
 {
     const struct history *h = g->h;
@@ -221,7 +223,7 @@ static void compile_test(struct general *g, const struct history_compare *c)
 
 static uint32_t lease_of(const struct general *g, int64_t lease)
 {
-    /* Where nothing is ever revoked a lease is of no consequence. */
+    /* Leases do not matter if none is ever revoked. */
     return lease == 0 || !g->revokes ? 0
                                      : (uint32_t)(uintptr_t)map_get(&g->lease_of, (uint64_t)lease);
 }
@@ -260,14 +262,14 @@ static struct gen_span compile_branch(struct general *g, const struct history_op
 {
     struct gen_span branch = {.from = g->steps_count};
     for (uint32_t i = 0; i < count; i++) {
-        if (ops[i].at == 0) /* what was read in the past says nothing about now */
+        if (ops[i].at == 0) /* a read of a past revision does not constrain the order */
             compile_step(g, &ops[i], answered);
     }
     branch.to = g->steps_count;
     return branch;
 }
 
-/* Does an answered branch change nothing, by its own account? */
+/* Whether an answered branch changed nothing, according to its answers. */
 static bool is_pure(const struct general *g, struct gen_span branch)
 {
     for (uint32_t i = branch.from; i < branch.to; i++) {

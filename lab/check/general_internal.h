@@ -1,14 +1,18 @@
-/* Tier B to its own parts:
+/*
+ * State shared by the files of the general checker (tier B), which searches for a linearization:
  *
- *     general.c            the verdict: each partition of the keys by itself
- *     general_compile.c    the history as small numbers: keys, slots, operations
- *     general_unknown.c    unknown operations: which must have happened, which nobody can notice
- *     general_partition.c  keys that operations link; the order of each partition's operations
- *     general_model.c      a keyspace that can go back
- *     general_search.c     Wing and Gong's search with Lowe's memory
+ * - general.c: checks each partition of the keys separately, and reports the verdict
+ * - general_compile.c: converts the history to small integers: keys, slots, operations
+ * - general_unknown.c: classifies operations with an unknown outcome
+ * - general_partition.c: groups the keys that operations link, and orders each group's operations
+ * - general_model.c: a key-value model with undo
+ * - general_prepare.c: the search's tables and its cache of visited states
+ * - general_search.c: Wing and Gong's search with Lowe's memoisation
  *
- * A *slot* is a key with one value it ever had; slot 0 is a key that does not exist. The state of a
- * key is its slot (and its lease, where leases are revoked). */
+ * A "slot" here is a pair of a key and one of its values. Slot 0 means that the key does not exist.
+ * The state of a key is its slot, plus its lease if the history revokes any. To "place" an
+ * operation is to append it to the linearization.
+ */
 #ifndef SYNOD_CHECK_GENERAL_INTERNAL_H
 #define SYNOD_CHECK_GENERAL_INTERNAL_H
 
@@ -24,24 +28,24 @@ struct gen_slot {
     uint32_t value;    /* string */
     uint32_t writers;  /* operations that may write it */
     uint32_t writer;   /* 1 + the last of them */
-    uint32_t readers;  /* operations that found it */
+    uint32_t readers;  /* operations that read it */
     uint32_t compared; /* compares that name it */
-    uint64_t read_end; /* when the first of its readers was done; UINT64_MAX without any */
+    uint64_t read_end; /* the earliest return of its readers; UINT64_MAX: none */
     struct gen_hash hash;
 };
 
 enum gen_truth {
     GEN_NO,
     GEN_YES,
-    GEN_MAYBE, /* depends on revisions that the history does not tell */
+    GEN_MAYBE, /* depends on revisions that the history does not contain */
 };
 
 struct gen_test {
     enum history_compare_kind kind;
     uint32_t key;
-    uint32_t slot; /* of a value, or of the value that carried the mod */
+    uint32_t slot; /* of the value, or of the value that had this mod revision */
     bool exists;
-    bool nameless; /* no value, or several, are known to have carried it */
+    bool nameless; /* no value, or several, are known to have had this mod revision */
 };
 
 struct gen_step {
@@ -65,9 +69,9 @@ struct gen_span {
 };
 
 enum gen_role {
-    GEN_REQUIRED, /* answered, or unknown but noticed: it happened */
+    GEN_REQUIRED, /* answered, or unknown but observed: it took effect */
     GEN_OPTIONAL,
-    GEN_LOOSE, /* serializable: its answer was true some time before its end */
+    GEN_LOOSE, /* serializable: its answer was true at some time before it returned */
     GEN_LEFT_OUT,
 };
 
@@ -75,14 +79,14 @@ struct gen_op {
     uint32_t number;
     uint32_t partition;
     enum gen_role role;
-    bool pure;   /* changes nothing: it can be placed as soon as it fits */
-    bool forced; /* the branch is known, from the answer or from who saw its values */
+    bool pure;   /* read-only: it can be placed as soon as its answer matches */
+    bool forced; /* the branch is known, from the answer or from reads of its values */
     bool succeeded;
     uint64_t call;
     uint64_t end;
     struct gen_span tests;
     struct gen_span branches[2]; /* [succeeded] */
-    uint32_t twin;               /* 1 + an earlier optional one that does the same; 0: none */
+    uint32_t twin;               /* 1 + an earlier, equivalent optional operation; 0: none */
     uint32_t place;              /* in its partition */
     struct gen_hash hash;
 };
@@ -106,15 +110,15 @@ struct gen_model {
     struct buffer log;    /* of struct gen_change */
 };
 
-/* What of a slot is still to come, and the loose operations that found it. */
+/* A slot's readers and writers that are not placed yet, and the serializable reads that found
+ * it. */
 struct gen_count {
     uint32_t readers;
     uint32_t writers;
     uint32_t list; /* 1 + the first listing; 0: none */
 };
 
-/* The loose operations that a change of a key may make true, whatever it becomes, and if it then
- * does not exist. */
+/* The serializable reads that a change of a key may satisfy: any change, or a deletion. */
 struct gen_lists {
     uint32_t any;
     uint32_t missing;
@@ -126,7 +130,7 @@ struct general {
     struct check_verdict *verdict;
     uint64_t steps_max;
 
-    uint32_t *key_of;  /* by string: 1 + its key; 0: it is none */
+    uint32_t *key_of;  /* by string: 1 + its key number; 0: not a key */
     uint32_t *strings; /* by key */
     uint32_t keys_count;
     uint32_t slots_count;
@@ -137,7 +141,7 @@ struct general {
     uint32_t steps_count;
     uint32_t found_count;
     uint32_t partitions_count;
-    bool ordered; /* the keys are numbered in their order: there are ranges */
+    bool ordered; /* the history has ranges, so keys are numbered in sort order */
     bool revokes; /* leases matter */
 
     struct map slot_of; /* key and value -> slot */
@@ -155,7 +159,7 @@ struct general {
     uint32_t *order;          /* operations by partition, then by call */
     uint32_t *partition_from; /* into `order`, and one more for the end */
 
-    /* For the search of one partition at a time; no two share a key, or a slot. */
+    /* Used by one partition's search at a time. Partitions share no key or slot. */
     struct gen_model model;
     struct gen_count *counts; /* by slot */
     struct gen_lists *lists;  /* by key */
@@ -165,7 +169,7 @@ void gen_compile(struct general *g);
 void gen_unknown(struct general *g);
 void gen_partition(struct general *g);
 void gen_say_slot(const struct general *g, struct text *text, uint32_t key, uint32_t slot);
-/* An answer that nobody's write explains. False after noting it. */
+/* Returns false, and fills in the verdict, if some answer is explained by no write. */
 bool gen_explained(struct general *g);
 
 /* --- the model ----------------------------------------------------------------------------- */
@@ -173,7 +177,7 @@ bool gen_explained(struct general *g);
 void gen_model_init(struct gen_model *m, struct general *g);
 void gen_model_release(struct gen_model *m);
 enum gen_truth gen_model_test(const struct gen_model *m, struct gen_span tests);
-/* Plays a branch. False: its answers do not fit, and what it did must be taken back. */
+/* Applies a branch. False if its answers do not match; the caller must then undo it. */
 bool gen_model_play(struct gen_model *m, struct gen_span branch);
 void gen_model_undo(struct gen_model *m, size_t log_size);
 
@@ -182,13 +186,13 @@ void gen_model_undo(struct gen_model *m, size_t log_size);
 struct gen_result {
     enum check_outcome outcome;
     uint32_t culprit; /* operation of `ops` */
-    uint32_t state;   /* the slot in which its first key was then */
-    uint32_t *prefix; /* operations of `ops`, in an order that fits; in the arena */
+    uint32_t state;   /* the slot of its first key at that point */
+    uint32_t *prefix; /* indexes into `ops`, in a valid order; in the arena */
     uint32_t prefix_count;
 };
 
-/* `clever`: leaves out orders that cannot end well. Without it the culprit is the first operation,
- * by its end, that cannot be placed. */
+/* Searches one partition. `prune` skips orders that cannot succeed. Without it, the culprit is the
+ * first operation, by return time, that cannot be placed. */
 void gen_search(struct general *g, uint32_t partition, bool clever, struct gen_result *ret_result);
 
 #endif

@@ -1,5 +1,7 @@
-/* Model: the values of keys, without any revision, as a search needs them: each change is logged,
- * and the hash of the whole state follows along. */
+/*
+ * The general checker's model: the value of each key, without revisions. Every change is logged so
+ * that the search can undo it, and a hash of the whole state is updated incrementally.
+ */
 #include "check/general_internal.h"
 
 void gen_model_init(struct gen_model *m, struct general *g)
@@ -67,7 +69,7 @@ static enum gen_truth test(const struct gen_model *m, const struct gen_test *t)
         return GEN_MAYBE;
     if (slot != t->slot)
         return GEN_NO;
-    /* A value that was written twice carried another revision each time. */
+    /* A value that was written twice had a different revision each time. */
     return m->g->slots[slot].writers > 1 ? GEN_MAYBE : GEN_YES;
 }
 

@@ -1,6 +1,8 @@
-/* Partition: keys that no operation links can be checked one by one, for a history is linearizable
- * exactly if it is so for each of them (Herlihy and Wing's locality). An operation links all the
- * keys that it reads, writes or compares. */
+/*
+ * Partitions the keys for the general checker, by union-find. An operation links all the keys that
+ * it reads, writes or compares. Unlinked sets of keys can be checked separately, because a history
+ * is linearizable if and only if it is for each set (Herlihy and Wing's locality).
+ */
 #include "check/general_internal.h"
 
 struct forest {

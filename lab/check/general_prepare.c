@@ -1,8 +1,11 @@
-/* Prepare: what a search of one partition needs to know before it begins: who comes next, whose
- * ends press, who waits for which value, and where the state is certain. And its memory. */
+/*
+ * Prepares the general checker's search of one partition: the operations in order of call and of
+ * return, the readers and writers of each value, and the points at which only one state is
+ * possible. Also implements the cache of visited states.
+ */
 #include "check/general_search.h"
 
-/* --- memory -------------------------------------------------------------------------------- */
+/* --- visited states ------------------------------------------------------------------------ */
 
 static void memory_grow(struct gen_memory *m)
 {
@@ -82,7 +85,7 @@ static const uint32_t *step_found(const struct gen_search *s, const struct gen_s
     return step->kind == HISTORY_RANGE ? s->g->found + step->found_from : &step->slot;
 }
 
-/* Adds `by` to the counts of what the operation finds, and of what it may write. */
+/* Adds `by` to the counts of the slots that the operation reads, and of those that it may write. */
 void gen_search_count(struct gen_search *s, const struct gen_op *op, uint32_t by)
 {
     struct gen_span branches = gen_branches(op);
@@ -105,7 +108,7 @@ static void list_loose(struct gen_search *s, uint32_t *list, uint32_t place)
     *list = ++s->listings_count;
 }
 
-/* A loose operation can become true only by a change to what it found, or compared. */
+/* A serializable read can become true only through a change to a key that it read or compared. */
 static void list_op(struct gen_search *s, uint32_t place, bool count_only, uint32_t *count)
 {
     const struct gen_op *op = gen_op_at(s, place);
@@ -123,7 +126,7 @@ static void list_op(struct gen_search *s, uint32_t place, bool count_only, uint3
             if (at < found_count && s->g->slots[found[at]].key == key)
                 list_loose(s, &s->counts[found[at++]].list, place);
             else if (at == found_count && step->count > found_count)
-                list_loose(s, &s->lists[key].any, place); /* behind its limit */
+                list_loose(s, &s->lists[key].any, place); /* beyond its limit */
             else
                 list_loose(s, &s->lists[key].missing, place);
         }
@@ -146,7 +149,7 @@ static void list_all(struct gen_search *s)
 
 /* --- certainty ----------------------------------------------------------------------------- */
 
-/* The one key of the partition, if there is only one. */
+/* Whether the partition has only one key. */
 static bool is_single(const struct gen_search *s)
 {
     uint32_t key = GEN_NONE;
@@ -171,7 +174,7 @@ static bool is_single(const struct gen_search *s)
     return true;
 }
 
-/* An answer that tells the whole state of a partition of one key. */
+/* Whether the answer reveals the whole state of a partition with one key. */
 static bool tells_state(const struct gen_search *s, const struct gen_op *op)
 {
     struct gen_span steps = op->branches[op->succeeded];
@@ -183,13 +186,14 @@ static bool tells_state(const struct gen_search *s, const struct gen_op *op)
     return false;
 }
 
-/* Where everything called so far has returned there is a cut. The state at a cut is certain if it
- * was so at the one before and one operation at most has changed it since, or if the history has
- * only one key and nobody changed it since the cut before, but somebody read it. */
+/* A cut is a point at which every operation called so far has returned. The state at a cut is
+ * certain in two cases. Either it was certain at the previous cut, and at most one operation has
+ * changed it since. Or the partition has one key, which was read but not changed since the previous
+ * cut. */
 static void find_certain(struct gen_search *s)
 {
     if (s->listings_count > 0)
-        return; /* which states a path went through is not told by where it is */
+        return; /* serializable reads depend on the path, not only on the current state */
     uint64_t end = 0;
     bool sure = true;
     uint32_t writes = 0;

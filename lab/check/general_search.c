@@ -1,22 +1,25 @@
-/* Search: Wing and Gong's algorithm. From the state so far, place next any operation that no other
- * one must precede, if its answer fits; go back when none does. Lowe: a set of placed operations
- * with the state that they led to is tried once.
+/*
+ * The general checker's search, after Wing and Gong. From the current state, it places any
+ * operation that no unplaced operation must precede and whose answer matches, and backtracks when
+ * there is none. Following Lowe, it visits each pair of placed set and resulting state only once.
  *
- * What makes it fast, and leaves nothing out:
- *   - what only reads is placed as soon as it fits: later is never better;
- *   - a value that somebody still has to find is not overwritten, if nobody else can write it;
- *   - of operations that may have happened and do the same, the first called goes first;
- *   - one that may have happened is placed right before the first that notices it, or not at all;
- *   - where all that was called has returned, and the state can only be one, it never looks back.
+ * These optimisations lose no valid order:
  *
- * Invariant: the trail leads back, change by change, to every earlier state of the search.
+ * - A read is placed as soon as it matches, because placing it later never helps.
+ * - A value that an unplaced read needs is not overwritten, unless it can be written again.
+ * - Among equivalent unanswered operations, the one that was called first goes first.
+ * - An unanswered operation is placed just before the first one that observes it, or not at all.
+ * - The search never backtracks past a point at which all calls have returned and only one state is
+ *   possible.
+ *
+ * Invariant: undoing the trail, change by change, restores every earlier state of the search.
  */
 #include "check/general_search.h"
 
 enum step_result {
     STEP_OPEN, /* operations can be tried from here */
     STEP_DONE, /* everything is placed */
-    STEP_DEAD, /* was here before */
+    STEP_DEAD, /* this state was visited before */
 };
 
 static void toggle(struct gen_search *s, const struct gen_op *op)
@@ -64,7 +67,7 @@ static bool branch_fits(const struct gen_search *s, const struct gen_op *op)
     return truth == GEN_MAYBE || truth == (op->succeeded ? GEN_YES : GEN_NO);
 }
 
-/* A loose operation that is true now need not be so later. It changes nothing. */
+/* Places a serializable read if it matches now. It changes nothing, and need not match later. */
 static void match(struct gen_search *s, uint32_t what)
 {
     const struct gen_op *op = gen_op_at(s, what);
@@ -83,7 +86,7 @@ static void match_list(struct gen_search *s, uint32_t listing)
         match(s, s->listings[listing - 1].op);
 }
 
-/* Loose operations that the changes since this size of the log made true. */
+/* Places the serializable reads that the changes since this size of the undo log have satisfied. */
 static void match_loose(struct gen_search *s, size_t log)
 {
     for (size_t at = log; s->listings_count > 0 && at < s->model->log.size;
@@ -96,7 +99,7 @@ static void match_loose(struct gen_search *s, size_t log)
     }
 }
 
-/* Did a change since then take away a value that somebody still has to find, for good? */
+/* Whether a change since then has permanently overwritten a value that an unplaced read needs. */
 static bool is_hopeless(const struct gen_search *s, size_t log)
 {
     for (size_t at = log; at < s->model->log.size; at += sizeof(struct gen_change)) {
@@ -129,7 +132,7 @@ static bool place_branch(struct gen_search *s, uint32_t what, bool succeeded)
     const struct gen_op *op = gen_op_at(s, what);
     size_t log = s->model->log.size;
     bool fits = gen_model_play(s->model, op->branches[succeeded]) &&
-                /* If it changes nothing, that it happened explains nothing. */
+                /* An optional operation that changes nothing explains nothing. */
                 (op->role != GEN_OPTIONAL || s->model->log.size > log);
     if (!fits) {
         gen_model_undo(s->model, log);
@@ -146,7 +149,7 @@ static bool place_branch(struct gen_search *s, uint32_t what, bool succeeded)
     return true;
 }
 
-/* Places it if it fits; `ret_other`: with the other branch it might fit too. */
+/* Places the operation if it matches. Sets `*ret_other` if its other branch might match too. */
 static bool place_any(struct gen_search *s, uint32_t what, bool *ret_other)
 {
     const struct gen_op *op = gen_op_at(s, what);
@@ -158,11 +161,11 @@ static bool place_any(struct gen_search *s, uint32_t what, bool *ret_other)
     return place_branch(s, what, truth != GEN_NO);
 }
 
-/* --- what is not noticed yet --------------------------------------------------------------- */
+/* --- unobserved writes --------------------------------------------------------------------- */
 
-/* Pending are the operations at the end of the sequence that may have happened, do nothing but
- * write one key, and were placed for somebody to notice. If the next one does not notice one of
- * them, then that could as well be placed behind it. */
+/* An operation at the end of the sequence is "pending" if it is unanswered, writes just one key,
+ * and was placed for a later operation to observe. If the next operation does not observe it, it
+ * could equally be placed after that one, so this order can be skipped. */
 static bool is_pending(const struct gen_search *s)
 {
     return s->pending_from < s->sequence_count;
@@ -206,7 +209,7 @@ static bool notices(const struct gen_search *s, const struct gen_op *op, uint32_
     return false;
 }
 
-/* Everything that was pending before sequence[until]. */
+/* Whether the operation observes every write that was pending before sequence[until]. */
 static bool notices_pending(const struct gen_search *s, const struct gen_op *op, uint32_t until)
 {
     for (uint32_t i = s->pending_from; i < until; i++) {
@@ -225,7 +228,7 @@ static void note_pending(struct gen_search *s, uint32_t at)
         s->pending_from = s->sequence_count;
 }
 
-/* After reads were placed from sequence[from] on: false if none of them notices what is pending. */
+/* After reads were placed from sequence[from] on: false if none observes the pending writes. */
 static bool settle_pending(struct gen_search *s, uint32_t from)
 {
     bool fine = s->pending_from >= from || s->sequence_count == from;
@@ -248,13 +251,13 @@ static void advance_front(struct gen_search *s)
     s->front = front;
 }
 
-/* Whatever is placed next was called by then: before the first that has to be placed returned. */
+/* The earliest return of an unplaced operation. The next one placed must be called by then. */
 static uint64_t horizon(const struct gen_search *s)
 {
     return gen_op_at(s, s->by_end[s->front])->end;
 }
 
-/* Places all that only reads and fits. False: everything that is required is placed. */
+/* Places every read that matches. Returns false once all required operations are placed. */
 static bool settle(struct gen_search *s)
 {
     for (;;) {
@@ -277,7 +280,7 @@ static bool settle(struct gen_search *s)
     }
 }
 
-/* What its first key holds: of a branch that ends a lease, the first that hangs on it. */
+/* The slot of the operation's first key; for a revocation, of the lease's first key. */
 static uint32_t first_state(const struct gen_search *s, const struct gen_op *op)
 {
     const struct general *g = s->g;
@@ -313,7 +316,7 @@ static void copy_best(struct gen_search *s)
     s->best_new = false;
 }
 
-/* Nothing before here can have been otherwise. */
+/* Discards the backtracking state, because no other order of the prefix needs to be tried. */
 static void forget_past(struct gen_search *s)
 {
     copy_best(s);
@@ -324,7 +327,7 @@ static void forget_past(struct gen_search *s)
     gen_memory_forget(&s->memory);
 }
 
-/* Where the search is: what was placed, what came of it, and what waits to be noticed. */
+/* The hash of the search state: the placed set, the model's state and the pending writes. */
 static struct gen_hash hash_here(const struct gen_search *s)
 {
     struct gen_hash here = {s->hash.high ^ s->model->hash.high, s->hash.low ^ s->model->hash.low};
@@ -368,7 +371,7 @@ static bool is_candidate(const struct gen_search *s, uint32_t at)
     return !is_pending(s) || is_simple(s, op) || notices_pending(s, op, s->sequence_count);
 }
 
-/* The next operation to try from a frame; GEN_NONE: all were. */
+/* The next operation to try from a frame; GEN_NONE if all have been tried. */
 static uint32_t next_candidate(struct gen_search *s, struct gen_frame *frame)
 {
     uint64_t until = horizon(s);
@@ -389,7 +392,7 @@ static uint32_t next_candidate(struct gen_search *s, struct gen_frame *frame)
     }
 }
 
-/* Goes on from the last frame that has something left to try. False: none has. */
+/* Resumes at the last frame that has an untried candidate. False if there is none. */
 static bool go_on(struct gen_search *s)
 {
     while (s->frames.size > 0) {

@@ -1,14 +1,17 @@
-/* Unknown: what can be said about operations without an answer before any search.
+/*
+ * Classifies the operations with an unknown outcome before the general checker's search.
  *
- * One whose value was found, and that alone may have written it, has happened: before the first
- * that found it was done. One that nobody can notice is left out: whatever order explains the
- * history with it explains it without. What remains may have happened, or not. */
+ * If a value was read and only one operation can have written it, that operation took effect,
+ * before the first of those reads returned. An operation that nothing can observe is left out,
+ * because any order that explains the history with it also explains the history without it. The
+ * rest are optional: they may or may not have taken effect.
+ */
 #include "check/general_internal.h"
 
-/* What others could notice of a key besides the values that they found. */
+/* The ways in which a key is observed, other than by reading its values. */
 struct key_notice {
     bool blind;   /* compared, counted, deleted with an answer, or revoked with a lease */
-    bool missing; /* somebody found nothing there */
+    bool missing; /* a read found it missing */
 };
 
 /* Visits the steps of every branch that the operation may have taken. */
@@ -96,7 +99,7 @@ static void require_proven(struct general *g, struct gen_op *op)
     op->succeeded = proof.branches[1];
 }
 
-/* --- what nobody can notice ---------------------------------------------------------------- */
+/* --- what cannot be observed --------------------------------------------------------------- */
 
 static void note_blind_op(struct general *g, struct gen_op *op, struct key_notice *notices)
 {
@@ -104,7 +107,7 @@ static void note_blind_op(struct general *g, struct gen_op *op, struct key_notic
         notices[g->tests[i].key].blind = true;
 }
 
-/* Of a range with an answer: the keys that it did not find were missing, or behind its limit. */
+/* The keys that an answered range did not return were missing, or beyond its limit. */
 static void note_range(struct general *g, const struct gen_step *step, struct key_notice *notices)
 {
     uint32_t at = 0;
@@ -162,11 +165,11 @@ static uint64_t fold_step(const struct general *g, uint64_t hash, const struct g
     hash = hash_fold(hash, step->from);
     hash = hash_fold(hash, step->to);
     hash = hash_fold(hash, step->lease);
-    /* Which value it writes is of no consequence if nobody ever found or compared it. */
+    /* The value that it writes does not matter if it was never read or compared. */
     return hash_fold(hash, slot->readers + slot->compared > 0 ? step->slot : 0);
 }
 
-/* What an unanswered operation asks for, as a number. */
+/* A hash of an unanswered operation's request, which is equal for equivalent operations. */
 static uint64_t twin_of(const struct general *g, const struct gen_op *op)
 {
     uint64_t hash = 0;
@@ -230,7 +233,7 @@ void gen_unknown(struct general *g)
 
 struct orphan {
     uint32_t op;
-    uint32_t slot; /* 0: a count of keys that there never were */
+    uint32_t slot; /* 0: it counted keys that never existed */
     bool there;
 };
 

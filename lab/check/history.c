@@ -1,3 +1,4 @@
+/* Records a history (history.h): an array of operations, and a hash table of interned strings. */
 #include "check/history.h"
 
 #define HISTORY_SEED 0x68697374

@@ -1,9 +1,11 @@
-/* History: what concurrent clients asked and what they heard, in memory. Whoever runs clients (the
- * simulator, a program of the tests) records into it; the checkers (check/check.h) read it;
- * check/history_file.h writes it down and reads it back (doc/formats/history.md).
+/*
+ * An in-memory history of concurrent clients' calls and results. The simulator or a test program
+ * records into it, and the checkers (check/check.h) read it. check/history_file.h saves and loads
+ * it (doc/formats/history.md).
  *
- * Every operation is a transaction: compares, operations if all of them hold, operations if not. A
- * plain put, get, range, delete or revoke is one without compares and with one operation.
+ * Every operation is a transaction: comparisons, a branch for when all of them hold, and a branch
+ * for when they do not. A plain put, get, range, delete or revoke is a transaction with no
+ * comparisons and one operation.
  *
  *     uint32_t id = history_call(h, client, now, &(struct history_request){
  *         .then = &(struct history_op){.kind = HISTORY_PUT, .key = k, .value = v},
@@ -13,12 +15,13 @@
  *     ops[0].count = deleted;                                     (of a delete)
  *     history_found(h, &ops[0], pairs, pairs_count, total, more); (of a get or a range)
  *
- * Invariant: an operation is unknown until its end is told: whoever forgets to tell it, or
- * dies, weakens what the checkers find, but never makes them cry wolf.
+ * Invariant: an operation's outcome is unknown until its end is recorded. A client that dies or
+ * omits the end weakens the check, but never causes a false violation.
  *
- * Strings are interned: equal bytes, equal number, and 0 is no string. Times may be of any clock
- * that all clients share; A is before B if A.end < B.call. Where several things happen at the same
- * instant of a virtual clock, a counter of events tells more. */
+ * Strings are interned: equal bytes get the same number, and 0 means no string. Times may come from
+ * any clock that all clients share, and A precedes B if A.end < B.call. If several events happen at
+ * one instant of a virtual clock, an event counter orders them more precisely.
+ */
 #ifndef SYNOD_CHECK_HISTORY_H
 #define SYNOD_CHECK_HISTORY_H
 
@@ -27,7 +30,7 @@
 enum history_outcome {
     HISTORY_UNKNOWN, /* may take effect at any time after the call, or never */
     HISTORY_OK,
-    HISTORY_FAILED, /* surely without effect, now and later */
+    HISTORY_FAILED, /* certainly has no effect, now or later */
 };
 
 enum history_op_kind {
@@ -35,11 +38,12 @@ enum history_op_kind {
     HISTORY_GET,   /* one key: no range, so there is no count */
     HISTORY_RANGE, /* [key, end), or one key if end is 0; end "\0": every key from key on */
     HISTORY_DELETE,
-    HISTORY_REVOKE, /* ends a lease: its keys are deleted. An expiry is one with an unknown outcome
-                     * (and the time of the grant as its call, if no better one is known) */
+    /* Ends a lease and deletes its keys. An expiry is a revoke with an unknown outcome, called at
+     * the time of the grant if no later time is known. */
+    HISTORY_REVOKE,
 };
 
-/* A key as it was found. Of the revisions of a key, only tier A believes anything. */
+/* A key as a read returned it. Only check_revisions() verifies its revisions. */
 struct history_pair {
     uint32_t key;
     uint32_t value;
@@ -50,18 +54,18 @@ struct history_pair {
 
 struct history_op {
     enum history_op_kind kind;
-    /* What was asked. */
+    /* The request. */
     uint32_t key;
     uint32_t end;   /* range, delete */
     uint32_t value; /* put */
-    int64_t lease;  /* put: hangs on it (0: on none); revoke: which one */
-    int64_t limit;  /* range: at most so many pairs; 0: all */
-    int64_t at;     /* get, range: in the state of this revision; 0: the current one */
-    /* What was answered; only in the branch taken by an operation that is HISTORY_OK. */
+    int64_t lease;  /* put: the lease to attach (0: none); revoke: the lease */
+    int64_t limit;  /* range: maximum number of pairs; 0: all */
+    int64_t at;     /* get, range: the revision to read; 0: the current one */
+    /* The response; set only in the taken branch of a HISTORY_OK operation. */
     const struct history_pair *found; /* get, range: in order of the keys */
     uint32_t found_count;
     bool more;
-    int64_t count; /* range: keys in it, whatever the limit; delete: keys deleted */
+    int64_t count; /* range: keys in it, ignoring the limit; delete: keys deleted */
 };
 
 enum history_compare_kind {
@@ -104,37 +108,37 @@ struct history_operation {
     struct history_op *otherwise;
 };
 
-/* Open to readers; changed only by the functions below. */
+/* Callers may read the fields. Only the functions below change them. */
 struct history {
     struct mem *mem;
     struct arena arena;
-    struct history_operation *operations; /* their place in it is their number */
+    struct history_operation *operations; /* indexed by operation number */
     uint32_t count;
     uint32_t capacity;
     struct bytes *strings; /* [0] stands for no string */
     uint64_t *hashes;
     uint32_t strings_count;
     uint32_t strings_capacity;
-    uint32_t *table; /* of numbers of strings, 0: free */
+    uint32_t *table; /* hash table of string numbers; 0: free */
     uint32_t table_capacity;
 };
 
 struct history *history_new(struct mem *mem);
 void history_free(struct history *history);
-/* The number of these bytes; the same for equal ones, never 0. They are copied. */
+/* Interns a copy of the bytes. Equal bytes get the same number, which is never 0. */
 uint32_t history_string(struct history *history, struct bytes bytes);
-/* A client begins an operation, at or after every call recorded before. The request is copied.
- * Returns the operation's number, 0, 1, 2, ... */
+/* Records the call of an operation, and returns its number, counted from 0. `now` must not be
+ * before any earlier call. The request is copied. */
 uint32_t history_call(struct history *history, uint32_t client, uint64_t now,
                       const struct history_request *request);
-/* It was answered. Returns the operations of the branch taken, for the caller to state what each
- * of them answered. */
+/* Records a successful return. Returns the operations of the taken branch, for the caller to fill
+ * in their responses. */
 struct history_op *history_ok(struct history *history, uint32_t number, uint64_t now,
                               int64_t revision, bool succeeded);
 /* What a get or a range found; the pairs are copied. `total` and `more` are of ranges. */
 void history_found(struct history *history, struct history_op *op, const struct history_pair *pairs,
                    uint32_t pairs_count, int64_t total, bool more);
-/* It was refused, or surely never arrived. */
+/* Records that the operation was refused, or certainly never arrived. */
 void history_failed(struct history *history, uint32_t number, uint64_t now);
 /* The operations of the branch that an OK operation took. */
 const struct history_op *history_taken(const struct history_operation *operation,

@@ -1,17 +1,18 @@
-/* Reading a history: a line is parsed into `struct parsed`, checked as a whole, and only then
- * recorded; so a bad line leaves nothing behind. Nothing here calls itself: the format has a fixed
- * depth, and so has its reader. */
+/*
+ * Reads a history file (history_file.h). Each line is parsed into `struct parsed`, validated as a
+ * whole, and only then recorded, so a bad line adds no operation. The format has a fixed depth, so
+ * the reader does not recurse.
+ */
 #include "check/history_file.h"
 
 #include "check/json_in.h"
 
-/* What one line holds, before it is recorded. Ops name their pairs by place, for the array moves
- * while it grows. */
+/* One parsed operation. It refers to its pairs by index, because their array moves as it grows. */
 struct parsed_op {
     struct history_op op;
     size_t pairs_begin;
     uint32_t seen; /* its fields, by bit */
-    bool array;    /* what it found is one */
+    bool array;    /* its "found" field is an array */
 };
 
 struct parsed {
@@ -39,7 +40,7 @@ enum branch {
     BRANCH_ELSE,
 };
 
-/* Reads a field's name; returns its place in `names` and notes its bit, or fails and returns -1. */
+/* Reads a field name, sets its bit in `seen` and returns its index in `names`; -1 on failure. */
 static int read_field(struct json_in *in, const char *const *names, uint32_t *seen)
 {
     struct bytes name = json_in_name(in);
@@ -138,7 +139,7 @@ static const char *const op_names[] = {"put",   "get",   "range", "delete",  "re
                                        "value", "end",   "lease", "limit",   "at",
                                        "found", "count", "more",  "deleted", NULL};
 
-/* null, one pair, or several: which one is right is known when the whole operation is read. */
+/* Accepts null, one pair or an array. The form is validated once the operation's kind is known. */
 static void read_found(struct parsed *p, struct parsed_op *parsed)
 {
     parsed->pairs_begin = p->pairs.size / sizeof(struct history_pair);
@@ -218,7 +219,7 @@ static const struct {
     {OP_REVOKE, HISTORY_REVOKE, 0, 0, 0},
 };
 
-/* Which operation it is, and whether its fields are those of one that was (not) answered. */
+/* Determines the operation's kind, and validates its fields as answered or unanswered. */
 static void read_op_close(struct parsed *p, struct parsed_op *parsed, bool answered)
 {
     for (size_t i = 0; i < sizeof op_kinds / sizeof op_kinds[0]; i++) {
@@ -237,7 +238,7 @@ static void read_op_close(struct parsed *p, struct parsed_op *parsed, bool answe
     json_in_fail(&p->in, "an operation without put, get, range, delete or revoke");
 }
 
-/* Answers belong to what was done, and only where the outcome is ok. */
+/* Only the taken branch of a successful operation has answers. */
 static void read_close_branches(struct parsed *p)
 {
     for (int b = 0; b < 4; b++) {
@@ -376,7 +377,7 @@ static void read_operation_field(struct parsed *p, int field)
     }
 }
 
-/* Fields fit together, and times to the operation before. */
+/* Checks that the fields are consistent, and that the call is not before the previous line's. */
 static void read_operation_close(struct parsed *p)
 {
     uint32_t needed = BIT(FIELD_CLIENT) | BIT(FIELD_CALL) | BIT(FIELD_RETURN) | BIT(FIELD_OUTCOME);
@@ -408,7 +409,7 @@ static void read_operation_close(struct parsed *p)
         json_in_fail(&p->in, "something behind the operation");
 }
 
-/* A revocation stands alone: leases are no part of transactions. */
+/* A revocation must be the only operation, because transactions cannot revoke leases. */
 static void read_check_revoke(struct parsed *p)
 {
     for (int b = 0; b < 4; b++) {
@@ -541,7 +542,7 @@ static void parsed_init(struct parsed *p, struct history *history, struct buffer
                         struct text *error)
 {
     *p = (struct parsed){.history = history, .in = {.scratch = scratch, .error = error}};
-    /* What a line becomes is bounded by the line: no buffer can outgrow it by more than this. */
+    /* These buffers need no limit of their own: the length of a line bounds their size. */
     size_t limit = SIZE_MAX / 2;
     buffer_init(scratch, history->mem, limit);
     buffer_init(&p->pairs, history->mem, limit);

@@ -1,4 +1,4 @@
-/* Writing a history: one way only, so that equal histories are equal files. */
+/* Writes a history file (history_file.h) in canonical form, so equal histories give equal files. */
 #include "check/history_file.h"
 
 #include "check/utf8.h"

@@ -1,3 +1,4 @@
+/* The pull parser of json_in.h. It is strict: strings must be valid UTF-8, and numbers whole. */
 #include "check/json_in.h"
 
 #include "check/utf8.h"
@@ -66,7 +67,7 @@ static int hex_digit(uint8_t byte)
     return -1;
 }
 
-/* The four digits behind \u. */
+/* Reads the four digits after \u. */
 static uint32_t json_in_code(struct json_in *in)
 {
     uint32_t code = 0;

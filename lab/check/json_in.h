@@ -1,8 +1,10 @@
-/* JSON in: a cursor over one line of JSON, for a reader that knows what must come next. It builds
- * no tree: whoever reads asks for an object, a name, a number, and is told when it is not there.
+/*
+ * A pull parser for one line of JSON. It builds no tree: the caller asks for the object, name or
+ * number that it expects next, and the parser fails if something else is there.
  *
- * Invariant: the first failure stays, with its reason; after it every call returns at once
- * with zero or empty, so a reader may go on to the end of what it reads and ask once. */
+ * Invariant: the first failure and its reason are kept. Every later call returns zero or empty at
+ * once, so the caller can check for failure once, at the end.
+ */
 #ifndef SYNOD_CHECK_JSON_IN_H
 #define SYNOD_CHECK_JSON_IN_H
 
@@ -11,25 +13,25 @@
 struct json_in {
     const uint8_t *at;
     const uint8_t *end;
-    struct buffer *scratch; /* strings are unescaped here: a string is valid until the next one */
+    struct buffer *scratch; /* holds an unescaped string, until the next one is read */
     struct text *error;
     bool failed;
 };
 
-/* Notes why; the first time only. */
+/* Marks the parse as failed. Only the first reason is kept. */
 void json_in_fail(struct json_in *in, const char *why);
 /* The same, with the name of a field in it: `"name" why`. */
 void json_in_fail_field(struct json_in *in, const char *name, const char *why);
-/* The next character that is no blank; 0 at the end. It is not taken. */
+/* The next non-whitespace character, without consuming it; 0 at the end. */
 uint8_t json_in_peek(struct json_in *in);
-/* Takes this character, or fails. */
+/* Consumes this character, or fails. */
 void json_in_take(struct json_in *in, char character);
-/* Takes it if it is there. */
+/* Consumes this character if it is next. */
 bool json_in_took(struct json_in *in, char character);
-/* For loops over an object or an array: `first` starts true. False at its end (which is taken), and
- * after a failure; otherwise the comma between two items was taken. */
+/* The condition of a loop over an object or array; `*first` must start as true. Consumes the comma
+ * between items. Returns false after consuming `close`, or after a failure. */
 bool json_in_more(struct json_in *in, char close, bool *first);
-/* A string, and what a string in hexadecimal stands for: {"hex":"00ff"}. */
+/* Read a string. The second also accepts its hexadecimal form: {"hex":"00ff"}. */
 struct bytes json_in_string(struct json_in *in);
 struct bytes json_in_string_or_hex(struct json_in *in);
 /* The name of a field and its colon. */

@@ -1,16 +1,18 @@
-/* Revisions: tier A. The header of every reply states the revision at which it was given, so the
- * order of all writes is known, and all that is left is to verify it:
+/*
+ * The revision checker (tier A). The header of every reply states its revision, so the order of all
+ * writes is known and only has to be verified:
  *
- *     every write has a revision of its own, and every revision its write
- *     every reply is what the writes before it make of it: values, revisions, versions, counts,
- *         branches
- *     no operation is ordered before one that had returned when it was called
+ * - Every write has its own revision, and every revision has a write.
+ * - Every reply follows from the writes before it: values, revisions, versions, counts and
+ *   branches.
+ * - No operation is ordered before one that had already returned when it was called.
  *
- * A write without an answer is at the revision at which its value was seen; one that nobody saw may
- * be what fills a gap between the revisions, and must be where there is no other.
+ * An unanswered write belongs at the revision at which its value was read. If its value was never
+ * read, it may fill a gap between revisions, and must do so if no other write can.
  *
- * Invariant: it is exact. It takes n log n steps for n operations, but for the gaps: there
- * it searches, within a budget. */
+ * Invariant: the result is exact. It takes O(n log n) steps for n operations, except for gaps,
+ * which need a search within a budget.
+ */
 #include "check/check_internal.h"
 #include "check/revisions_internal.h"
 
@@ -55,7 +57,7 @@ void rev_say_pair(const struct revisions *a, struct text *text, uint32_t key, ui
     text_add(text, ")");
 }
 
-/* The order so far, each operation once. */
+/* Stores the order so far in the verdict, with each operation once. */
 static void take_prefix(struct revisions *a, const struct buffer *chosen, uint32_t items)
 {
     const struct rev_chosen *gap = (const void *)chosen->data;
@@ -78,7 +80,7 @@ static void take_prefix(struct revisions *a, const struct buffer *chosen, uint32
     v->prefix_count = count;
 }
 
-/* True: every pass was content. */
+/* True if every pass succeeds. */
 static bool run(struct revisions *a, bool partial, struct buffer *chosen, bool *ret_undecided)
 {
     if (!rev_order(a) || !rev_resolve(a, partial))
@@ -89,7 +91,7 @@ static bool run(struct revisions *a, bool partial, struct buffer *chosen, bool *
     return partial ? rev_partial(a) : rev_search(a, chosen, ret_undecided);
 }
 
-/* What stopped attempts before the one that went through. */
+/* Clears the failures of attempts that preceded the successful one. */
 static void clear_refutation(struct check_verdict *v)
 {
     v->rule = NULL;

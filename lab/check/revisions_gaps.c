@@ -1,18 +1,20 @@
-/* Gaps: the replay of a complete history, and the search for who wrote the revisions that no answer
- * claims. Only operations with an unknown outcome can have (and revocations, whose answers do not
- * say whether they did): each gap tries them in the order of their calls, and goes back to an
- * earlier gap when none fits. Histories without gaps need no search, and gaps whose values were
- * seen none either: rev_resolve has closed those.
+/*
+ * Replays a complete history for the revision checker, and searches for the writers of its gaps:
+ * the revisions that no answer claims. The candidates are operations with an unknown outcome, and
+ * revocations, whose answers do not say whether they wrote. Each gap tries them in call order, and
+ * the search backtracks to an earlier gap when none fits. Gaps whose values were read need no
+ * search, because rev_resolve() has filled them.
  *
- * Invariant: a candidate is left out only if it cannot be the one, or if an interchangeable
- * one was tried in its place. */
+ * Invariant: a candidate is skipped only if it cannot be the writer, or if an equivalent one was
+ * tried instead.
+ */
 #include "check/revisions_internal.h"
 
 struct candidate {
     uint32_t op;
-    uint32_t twin; /* 1 + an earlier candidate that does the same; 0: none */
+    uint32_t twin; /* 1 + an earlier, equivalent candidate; 0: none */
     bool used;
-    bool matters; /* it may have to do with the failure that the search is going back from */
+    bool matters; /* it may affect the failure that the search is backtracking from */
 };
 
 /* A pair that was found in the state of a revision. */
@@ -21,7 +23,7 @@ struct evidence {
     const struct history_pair *pair;
 };
 
-/* A gap that must have written this key, for somebody saw it. */
+/* A gap that must have written this key, because a client saw that revision on it. */
 struct demand {
     int64_t revision;
     uint32_t key;
@@ -37,12 +39,12 @@ struct choice {
 struct search {
     struct revisions *a;
     struct rev_replay replay;
-    uint64_t *deadlines; /* by item: the earliest return of it and those behind it */
+    uint64_t *deadlines; /* by item: the earliest return of it and all later items */
     struct candidate *candidates;
     uint32_t candidates_count;
     struct evidence *evidence; /* by key, then by revision: see evidence_from */
     uint32_t *evidence_from;   /* by key, and one more for the end */
-    int64_t *absent_until;     /* by key: nobody can have written it before */
+    int64_t *absent_until;     /* by key: it cannot have been written up to this revision */
     struct demand *demands;    /* by revision */
     uint32_t demands_count;
     struct buffer choices;
@@ -77,7 +79,7 @@ static bool is_candidate(const struct revisions *a, uint32_t number)
            (o->outcome == HISTORY_UNKNOWN && !a->resolved[number] && rev_may_write(o));
 }
 
-/* Values that were seen or compared: puts of others on the same key are interchangeable. */
+/* Marks the values that were read or compared. Puts of other values to one key are equivalent. */
 static bool *find_seen(struct revisions *a)
 {
     const struct history *h = a->h;
@@ -96,7 +98,7 @@ static bool *find_seen(struct revisions *a)
     return seen;
 }
 
-/* What the operation does, as a number, or 0 if it is nobody's twin. */
+/* A hash that is equal for equivalent operations; 0 if this one has no equivalents. */
 static uint64_t twin_hash(const struct history_operation *o, const bool *seen)
 {
     if (o->outcome == HISTORY_OK || o->compares_count > 0 || o->then_count != 1)
@@ -132,7 +134,7 @@ static void find_candidates(struct search *s)
     map_release(&twins);
 }
 
-/* More gaps up to some item than operations that might have written them: no search can help. */
+/* Fails without a search if, up to some item, there are more gaps than possible writers. */
 static bool check_counts(struct search *s)
 {
     struct revisions *a = s->a;
@@ -200,7 +202,8 @@ static void note_evidence(struct search *s, int64_t revision, const struct histo
         s->demands[s->demands_count++] = (struct demand){pair->create, key};
 }
 
-/* Compares of mod revisions that held demand the same of a gap. Counts them if there is no room. */
+/* A mod revision comparison that held also ties a gap to a key. Records these, or only counts
+ * them. */
 static void note_compares(struct search *s, bool count_only)
 {
     struct revisions *a = s->a;
@@ -253,7 +256,7 @@ static void find_evidence(struct search *s)
     for (size_t i = keys; i > 0; i--)
         s->evidence_from[i] = s->evidence_from[i - 1];
     s->evidence_from[0] = 0;
-    /* A transaction's reads may be of the state before its own revision: nearly sorted is not. */
+    /* A transaction may read the state before its own revision, so this is only nearly sorted. */
     struct evidence *scratch = arena_alloc(&a->arena, total * sizeof *scratch);
     for (size_t i = 0; i < keys; i++)
         sort_stable(&s->evidence[s->evidence_from[i]], scratch,
@@ -270,7 +273,7 @@ static void note_absent(struct search *s, const bool *deleted, uint32_t key, int
         s->absent_until[number] = revision;
 }
 
-/* A key that was found missing, and that nobody can have deleted, did not exist before. */
+/* A key that was found missing, and that no operation can have deleted, did not exist before. */
 static void find_absent(struct search *s)
 {
     struct revisions *a = s->a;
@@ -314,7 +317,7 @@ static void find_absent(struct search *s)
 
 /* --- one gap ------------------------------------------------------------------------------- */
 
-/* The key just became what it is: does the next pair that was found of it allow that? */
+/* Whether the key's new state is consistent with the next read of it. */
 static bool evidence_allows(const struct search *s, uint32_t key, int64_t revision)
 {
     uint32_t from = s->evidence_from[key];
@@ -361,7 +364,7 @@ static bool demands_met(const struct search *s, int64_t revision)
     return true;
 }
 
-/* Plays a candidate at a gap. False: it cannot have been this one, and nothing is changed. */
+/* Tries a candidate at a gap. Returns false, with nothing changed, if it cannot be the writer. */
 static bool gap_try(struct search *s, uint32_t index, int64_t revision, uint32_t place)
 {
     const struct candidate *c = &s->candidates[index];
@@ -383,7 +386,8 @@ static bool gap_try(struct search *s, uint32_t index, int64_t revision, uint32_t
     return false;
 }
 
-/* Fills the gap with the first candidate from `index` on that fits; with `only`, that matters. */
+/* Fills the gap with the first fitting candidate from `index` on. With `only`, it must also
+ * matter. */
 static bool gap_fill(struct search *s, uint32_t index, bool only, int64_t revision, uint32_t place)
 {
     size_t undo = s->replay.undo.size;
@@ -403,7 +407,7 @@ static bool gap_fill(struct search *s, uint32_t index, bool only, int64_t revisi
     return false;
 }
 
-/* --- going back ---------------------------------------------------------------------------- */
+/* --- backtracking -------------------------------------------------------------------------- */
 
 /* Does an operation look at any key of [from, to)? */
 static bool looks_at(const struct revisions *a, const struct history_operation *o, uint32_t from,
@@ -428,7 +432,7 @@ static bool looks_at(const struct revisions *a, const struct history_operation *
     return false;
 }
 
-/* May what the candidate writes have to do with what this operation found? */
+/* Whether the candidate's writes may affect what the failed operation read. */
 static bool may_matter(const struct revisions *a, const struct history_operation *candidate,
                        const struct history_operation *failed)
 {
@@ -456,24 +460,26 @@ static void find_matters(struct search *s, uint32_t failed)
         s->candidates[i].matters = may_matter(s->a, &s->a->h->operations[s->candidates[i].op], o);
 }
 
-/* Another candidate that matters and was called in time. It may have been tried here before: that
- * it failed then may have had to do with an earlier gap. */
+/* Whether an unused candidate matters and was called in time. It may have been tried here already,
+ * but that failure may have been caused by an earlier gap. */
 static bool another_matters(const struct search *s, const struct choice *choice)
 {
     for (uint32_t i = 0; i < s->candidates_count; i++) {
         const struct candidate *c = &s->candidates[i];
         if (s->a->h->operations[c->op].call > s->deadlines[choice->place])
-            return false; /* and so are those behind it */
+            return false; /* all later candidates are too late as well */
         if (c->matters && !c->used)
             return true;
     }
     return false;
 }
 
-/* Goes back to the last gap that another candidate fits. False: there is none.
+/*
+ * Backtracks to the last gap that another candidate fits. False if there is none.
  *
- * If it was an item that failed, gaps where neither the chosen candidate nor another one has to do
- * with what the item found are passed over: whoever filled them, it would fail again. */
+ * If an item failed, this skips the gaps at which neither the chosen candidate nor any other
+ * affects what the item read. The item would fail again however they were filled.
+ */
 static bool gap_again(struct search *s, bool item_failed, uint32_t *ret_place)
 {
     if (item_failed && s->choices.size > 0)
@@ -493,7 +499,7 @@ static bool gap_again(struct search *s, bool item_failed, uint32_t *ret_place)
         if (gap_fill(s, choice.candidate + 1, item_failed && !matters, choice.revision,
                      choice.place))
             return true;
-        item_failed = false; /* it may be for want of candidates that others took */
+        item_failed = false; /* earlier gaps may have used the candidates that it needs */
     }
     return false;
 }
@@ -517,8 +523,9 @@ static bool search_begin(struct search *s)
     return true;
 }
 
-/* An attempt failed, and there are others. Most violations are none of the gaps' making: the replay
- * that lets anybody fill them finds those at once, where a search would try every combination. */
+/* Runs once, after the first failure that could be retried. Most violations do not depend on the
+ * gaps. The partial replay, which allows any write in a gap, finds those at once, whereas the
+ * search would try every combination. */
 static bool search_is_futile(struct search *s)
 {
     if (s->lenient_passed || s->choices.size == 0)

@@ -1,14 +1,17 @@
-/* Tier A to its own parts:
+/*
+ * State shared by the files of the revision checker (tier A), which verifies the order that the
+ * replies' revisions claim:
  *
- *     revisions.c          the verdict: which passes run, in which order
- *     revisions_order.c    keys, and the order of all operations by revision; real time
- *     revisions_resolve.c  unknown operations whose values were seen
- *     revisions_replay.c   the model: every reply against the state at its revision
- *     revisions_gaps.c     which unknown operation wrote a revision that nobody claims
- *     revisions_partial.c  the same replies where others wrote as well
+ * - revisions.c: runs the passes and reports the verdict
+ * - revisions_order.c: numbers the keys, sorts operations by revision, and checks real-time order
+ * - revisions_resolve.c: finds the unanswered writes whose values were read
+ * - revisions_replay.c: checks every reply against the model's state at its revision
+ * - revisions_gaps.c: searches for the unanswered write behind each unclaimed revision
+ * - revisions_partial.c: checks the replies of a history that omits some writers
  *
- * An *item* is an operation at its place in the order: a write at its revision, then what was read
- * at that revision. A *gap* is a revision that no item writes. */
+ * An "item" is an operation at its position in the order: each revision's write, followed by the
+ * reads at that revision. A "gap" is a revision that no item writes.
+ */
 #ifndef SYNOD_CHECK_REVISIONS_INTERNAL_H
 #define SYNOD_CHECK_REVISIONS_INTERNAL_H
 
@@ -16,7 +19,7 @@
 
 enum rev_kind {
     REV_WRITE,
-    REV_READ, /* also a revocation: whether it wrote is seen when the replay gets there */
+    REV_READ, /* also a revocation; the replay finds out whether it wrote */
     REV_PAST, /* what an operation read at an older revision than its own (op.at) */
 };
 
@@ -25,19 +28,19 @@ struct rev_item {
     uint64_t call;
     uint32_t op;
     enum rev_kind kind;
-    bool succeeded; /* the branch; of unknown ones it was found out */
+    bool succeeded; /* the taken branch; inferred for unanswered operations */
 };
 
 struct rev_key {
     uint32_t value;  /* 0: the key does not exist */
-    uint32_t writer; /* 1 + the operation that made it so; 0: nobody */
+    uint32_t writer; /* 1 + the operation that last changed it; 0: none */
     int64_t create;
     int64_t mod;
     int64_t version;
     int64_t lease;
 };
 
-/* Every key that ever hung on a lease: sorted by lease, then by key. */
+/* A key that was ever attached to a lease. The array is sorted by lease, then by key. */
 struct rev_attachment {
     int64_t lease;
     uint32_t key;
@@ -45,11 +48,11 @@ struct rev_attachment {
 
 struct revisions {
     const struct history *h;
-    struct arena arena; /* all that lives as long as the check */
+    struct arena arena; /* lasts for the check */
     struct check_verdict *verdict;
     uint64_t steps_max;
 
-    uint32_t *key_of;  /* by string: 1 + its key; 0: it is none */
+    uint32_t *key_of;  /* by string: 1 + its key number; 0: not a key */
     uint32_t *strings; /* by key; in their order if `ordered` */
     uint32_t keys_count;
     bool ordered;
@@ -62,14 +65,14 @@ struct revisions {
     struct map writes; /* revision -> 1 + number of the OK or resolved operation that wrote it */
     bool *resolved;    /* by operation: an unknown one that has its item */
 
-    /* The best attempt so far: how far it came, and what stopped it. */
+    /* The attempt that got furthest so far: the index that it reached, and why it failed. */
     uint32_t best;
     bool refuted;
     struct text said;
     char nothing[1];
 };
 
-/* True if the operation surely changed something at its revision: its answer says so. */
+/* True if the operation's answer shows that it changed something at its revision. */
 bool rev_wrote(const struct history_operation *operation);
 /* True if a request may change something. */
 bool rev_may_write(const struct history_operation *operation);
@@ -83,7 +86,7 @@ void rev_range(const struct revisions *a, uint32_t key, uint32_t end, uint32_t *
 /* The attachments of a lease, as [from, to). */
 void rev_lease(const struct revisions *a, int64_t lease, uint32_t *ret_from, uint32_t *ret_to);
 
-/* These return false after noting a refutation. */
+/* These return false after recording a violation. */
 bool rev_order(struct revisions *a);
 bool rev_resolve(struct revisions *a, bool partial);
 bool rev_sort(struct revisions *a);
@@ -92,8 +95,8 @@ void rev_add_item(struct revisions *a, int64_t revision, uint32_t op, enum rev_k
                   bool succeeded);
 bool rev_partial(struct revisions *a);
 
-/* The operation cannot be placed at this item. Returns where to write why; what did not come as far
- * as an earlier attempt is written for nobody. */
+/* Records that the operation cannot be linearized at this item, and returns the text for the
+ * reason. The text is discarded if an earlier attempt got further. */
 struct text *rev_refute(struct revisions *a, uint32_t place, const char *rule, uint32_t op,
                         uint32_t other);
 void rev_say_string(const struct revisions *a, struct text *text, uint32_t string);
@@ -112,25 +115,25 @@ struct rev_replay {
     struct revisions *a;
     struct rev_key *keys;
     uint64_t *present; /* bits by key */
-    int64_t revision;  /* everything up to it happened */
+    int64_t revision;  /* all writes up to it are applied */
     bool logging;
     struct buffer undo; /* of struct rev_undo */
 };
 
 void rev_replay_init(struct rev_replay *r, struct revisions *a);
 void rev_replay_release(struct rev_replay *r);
-/* Plays one item; false after a refutation. `place` is its place, for the refutation. */
+/* Replays one item. False after recording a violation, for which it needs the item's index. */
 bool rev_replay_item(struct rev_replay *r, const struct rev_item *item, uint32_t place);
 /* Do the operation's compares hold now? */
 bool rev_replay_holds(const struct rev_replay *r, const struct history_operation *operation);
-/* Plays the writes of a branch at a revision, checking nothing. True if anything changed. */
+/* Applies the writes of a branch at a revision, without checks. True if anything changed. */
 bool rev_replay_branch(struct rev_replay *r, uint32_t op, bool succeeded, int64_t revision);
-/* Takes back what was logged beyond this size of the log. */
+/* Undoes changes until the undo log has this size. */
 void rev_replay_undo(struct rev_replay *r, size_t size);
 bool rev_replay_lease_in_use(const struct rev_replay *r, int64_t lease);
 
-/* Plays all items and fills the gaps. False: refuted, or `*ret_undecided`. On success `chosen`
- * holds who wrote the gaps. */
+/* rev_search() replays all items and fills the gaps. It returns false on a violation, or with
+ * `*ret_undecided` set. On success, `chosen` holds one of these for the writer of each gap. */
 struct rev_chosen {
     int64_t revision;
     uint32_t op;

@@ -1,5 +1,7 @@
-/* Order: the keys of a history, its operations in the order that their revisions claim, and whether
- * that order is possible in real time. */
+/*
+ * The first passes of the revision checker: number the keys of a history, sort its operations into
+ * the order that their revisions claim, and check that order against real time.
+ */
 #include "check/revisions_internal.h"
 
 bool rev_wrote(const struct history_operation *operation)
@@ -267,9 +269,9 @@ bool rev_sort(struct revisions *a)
 
 /* --- real time ----------------------------------------------------------------------------- */
 
-/* `later` was called after the item had returned, and is ordered before it. Whose fault is that? Of
- * two operations that were answered, that of the one that did not see the other; but nobody may see
- * what was not even asked for. */
+/* Reports that `later` was called after the item had returned, but is ordered before it. If both
+ * were answered, the culprit is `later`, which missed the item's effect. The item is the culprit if
+ * it saw an operation that had not been called yet. */
 static bool refute_time(struct revisions *a, uint32_t place, uint32_t later, bool from_future)
 {
     const struct rev_item *item = &a->items[place];
@@ -291,14 +293,14 @@ static bool refute_time(struct revisions *a, uint32_t place, uint32_t later, boo
     return false;
 }
 
-/* Points in time can be given to the operations in this order exactly if none returned before one
- * that is not behind it was called. A serializable read has to find a state that was there before
- * it returned, but may be as old as it likes. */
+/* Linearization points exist for this order if and only if no operation returned before an earlier
+ * one in the order was called. A serializable read must see a state that existed before it
+ * returned, but that state may be arbitrarily old. */
 bool rev_real_time(struct revisions *a)
 {
     uint64_t point = 0;
     uint32_t point_op = CHECK_NOBODY;
-    uint64_t state = 0; /* when the state of this revision came into being, at the earliest */
+    uint64_t state = 0; /* the earliest time at which this revision can have existed */
     uint32_t state_op = CHECK_NOBODY;
     int64_t revision = 0;
     for (uint32_t i = 0; i < a->items_count; i++) {

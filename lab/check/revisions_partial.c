@@ -1,13 +1,16 @@
-/* Partial: the replay where others wrote as well, of whom nothing is known but the revisions that
- * nobody in the history wrote. What they did shows only in what is read afterwards.
+/*
+ * The revision checker's replay of a partial history, which omits some writers. All that is known
+ * about those is the gaps: the revisions that no recorded operation wrote. Their effects show only
+ * in later reads.
  *
- * Invariant: a *fact* is what the key was at revision `seen`, as far as the history forces
- * it. A gap since then may have changed everything about it, and one gap every key at once. */
+ * Invariant: a "fact" is the state of a key at revision `seen`, as far as the history determines
+ * it. Any later gap may have changed it completely, and one gap may change every key.
+ */
 #include "check/revisions_internal.h"
 
 struct fact {
     uint32_t value;  /* 0: it does not exist */
-    uint32_t writer; /* 1 + who wrote or showed it */
+    uint32_t writer; /* 1 + the operation that wrote or read it */
     int64_t create;  /* 0: not known */
     int64_t mod;
     int64_t version; /* 0: not known */
@@ -81,7 +84,7 @@ static bool refute(struct partial *p, const char *rule, uint32_t key,
     return false;
 }
 
-/* Could others have turned the fact into the pair, in the gaps between? */
+/* Whether writes in the gaps could have turned the fact into the pair: NULL, or the broken rule. */
 static const char *adoption_flaw(const struct partial *p, const struct fact *fact,
                                  const struct history_pair *pair, int64_t revision)
 {
@@ -187,7 +190,7 @@ static void partial_put(struct partial *p, const struct history_op *op, int64_t 
     fact->seen = revision;
 }
 
-/* Keys that existed for sure, and those that perhaps did. */
+/* The count must lie between the keys that certainly existed and those that may have. */
 static bool partial_delete(struct partial *p, const struct history_op *op, int64_t revision,
                            bool answered)
 {
@@ -203,7 +206,7 @@ static bool partial_delete(struct partial *p, const struct history_op *op, int64
         most += !known || fact->value != 0;
         *fact = (struct fact){.writer = p->item->op + 1, .seen = revision};
     }
-    /* There may be keys in a range of which this history knows nothing. */
+    /* A range may contain keys that this history never mentions. */
     bool open = op->end != 0 && gaps(p, 1, revision - 1) > 0;
     if (!answered || (op->count >= least && (open || op->count <= most)))
         return true;
@@ -227,7 +230,7 @@ static bool observe_nothing(struct partial *p, const struct history_op *op, int6
     return true;
 }
 
-/* Only what cannot be: a compare of a key that nobody can have touched says the opposite. */
+/* False only if the taken branch contradicts comparisons of keys that no gap can have changed. */
 static bool holds_or_may(const struct partial *p, const struct history_operation *o, bool succeeded,
                          int64_t revision)
 {
@@ -270,7 +273,7 @@ static bool partial_op(struct partial *p, const struct history_op *op, bool answ
         if (!write || (answered && op->count == 0))
             return observe_nothing(p, op, revision - write);
         return partial_delete(p, op, revision, answered);
-    case HISTORY_REVOKE: /* it may have been the gap */
+    case HISTORY_REVOKE: /* it may have written a gap */
         break;
     }
     return true;

@@ -1,8 +1,10 @@
-/* Replay: the keyspace as the writes make it, one revision after the other, and every answer held
- * against it.
+/*
+ * The revision checker's model. It applies the writes one revision after another, and checks every
+ * answer against the resulting state.
  *
- * Invariant: `keys` is the state at `revision`; with `logging`, the log leads back to every
- * earlier size of it. */
+ * Invariant: `keys` is the state at `revision`. With `logging`, the undo log can restore the state
+ * at each of its earlier sizes.
+ */
 #include "check/revisions_internal.h"
 
 void rev_replay_init(struct rev_replay *r, struct revisions *a)
@@ -184,13 +186,13 @@ static void say_state(const struct rev_replay *r, struct text *text, uint32_t ke
     }
 }
 
-/* Who made the key what it is. */
+/* The operation that last changed the key. */
 static uint32_t made_by(const struct rev_replay *r, uint32_t key)
 {
     return r->keys[key].writer - 1;
 }
 
-/* Is `pair` (NULL: missing) what the key is now? */
+/* Checks that `pair` (NULL: missing) is the key's current state. */
 static bool check_pair(struct rev_replay *r, uint32_t key, const struct history_pair *pair,
                        uint32_t number, uint32_t place)
 {
@@ -304,7 +306,7 @@ static bool play_op(struct rev_replay *r, const struct history_op *op, const str
     case HISTORY_DELETE:
         break;
     case HISTORY_REVOKE:
-        /* If it was this one that wrote its revision then it has done so: see the gaps. */
+        /* If this revocation wrote its revision, the gap search has already applied it. */
         return !rev_replay_lease_in_use(r, op->lease) ||
                refute_count(r, "revoked lease", "keys deleted: ", 0, 1, item->op, place);
     }
@@ -313,7 +315,7 @@ static bool play_op(struct rev_replay *r, const struct history_op *op, const str
            refute_count(r, "deleted", "keys deleted: ", op->count, deleted, item->op, place);
 }
 
-/* What an operation read at an older revision, when the replay is there. */
+/* Checks an operation's reads of an older revision, when the replay reaches that revision. */
 static bool play_past(struct rev_replay *r, const struct rev_item *item, uint32_t place)
 {
     uint32_t count;

@@ -1,9 +1,11 @@
-/* Resolve: which unknown operations took effect, as far as their values tell. A value that was seen
- * at a revision that no answered operation wrote was written there by the one unknown operation
- * that might have written it, if there is only one. */
+/*
+ * Finds the unanswered writes that reads prove to have taken effect, for the revision checker.
+ * Suppose that a value was read with a mod revision that no answered operation wrote. If only one
+ * unanswered operation can have written that value, it did so at that revision.
+ */
 #include "check/revisions_internal.h"
 
-/* A put of an operation that is not OK: who might have written this value. */
+/* A put by a failed or unanswered operation: a possible writer of a value. */
 struct put_by {
     struct put_by *next; /* of the same key and value */
     uint32_t op;
@@ -67,7 +69,7 @@ static bool resolve_pair(struct resolver *r, uint32_t reader, const struct histo
         return refute_phantom(r, reader, pair, failed);
     if (unknown == 1 && a->resolved[found->op] && !r->partial)
         return refute_phantom(r, reader, pair, CHECK_NOBODY); /* it wrote another revision */
-    /* With several that might be meant, the search tries them. */
+    /* If there are several possible writers, the gap search tries them. */
     if (unknown != 1 || a->resolved[found->op])
         return true;
     a->resolved[found->op] = true;

@@ -1,3 +1,4 @@
+/* Validates and encodes UTF-8, for the strings in history files (utf8.h). */
 #include "check/utf8.h"
 
 static bool utf8_continues(uint8_t byte)

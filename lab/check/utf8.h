@@ -1,11 +1,13 @@
-/* UTF-8: is a run of bytes text that JSON can hold? Well-formed only: no overlong forms, no
- * surrogates, nothing above U+10FFFF. */
+/*
+ * UTF-8 validation and encoding, to decide whether JSON can hold a byte string as text. Only
+ * well-formed UTF-8 passes: no overlong forms, no surrogates, nothing above U+10FFFF.
+ */
 #ifndef SYNOD_CHECK_UTF8_H
 #define SYNOD_CHECK_UTF8_H
 
 #include "base/base.h"
 
-/* Bytes of the character that the span begins with; 0: it begins with none. */
+/* The length of the first character in bytes; 0 if there is no valid one. */
 size_t utf8_length(struct bytes bytes);
 bool utf8_is(struct bytes bytes);
 /* Writes a character's bytes, 1 to 4; returns how many. */

@@ -1,7 +1,10 @@
-/* Who belongs to the simulated cluster, as the newest era says that any member has entered.
- * Machines beyond the founders are spare: they join when the log has given them a place, each once.
+/*
+ * Membership of the simulated cluster, according to the newest era (configuration) that any member
+ * has entered. Machines beyond the initial members are spare. Each joins once, after the log has
+ * added a member for it.
  *
- * Invariant: the member on the machine at place i has node number i + 1. */
+ * Invariant: the member on the machine at index i has node number i + 1.
+ */
 #include "replica/internal.h"
 #include "sim/internal.h"
 
@@ -22,7 +25,7 @@ void churn_init(struct sim *sim)
     sim->before = sim->newest.configuration;
 }
 
-/* Of the same members, who must agree? */
+/* Whether two configurations of the same members have the same quorums. */
 static bool quorums_alike(const struct configuration *a, const struct configuration *b)
 {
     for (member_set set = 0; set >> a->count == 0; set++) {
@@ -63,7 +66,7 @@ uint32_t sim_unchanged(const struct sim *sim)
     return possible & ~sim->result->changes;
 }
 
-/* Machines as places of a configuration. */
+/* Converts a set of machines to a set of indexes in a configuration. */
 static member_set places_of(const struct configuration *configuration, uint32_t machines)
 {
     member_set set = 0;
@@ -120,7 +123,7 @@ void sim_url(uint32_t index, uint32_t port, struct text *text)
     text_u64(text, port);
 }
 
-/* The other member knows who has one of this machine's addresses. */
+/* Asks `other` for the identity of the member that has one of this machine's addresses. */
 static bool introduced(const struct sim_member *m, const struct sim_member *other,
                        struct identity *ret_found)
 {
@@ -134,7 +137,7 @@ static bool introduced(const struct sim_member *m, const struct sim_member *othe
     return false;
 }
 
-/* Faults are over for so long that an operator looks at what the members print. */
+/* Faults ended so long ago that an operator would have read the members' logs and intervened. */
 static bool stuck(const struct sim *sim)
 {
     return sim->nemesis.phase > PHASE_SAFETY && sim->now - sim->nemesis.since > 30 * SECONDS;
@@ -145,7 +148,7 @@ static bool current(const struct sim_member *m)
     return member_belongs(m) && m->replica->era.number == m->sim->newest.number;
 }
 
-/* As `synod serve --initial-cluster-state existing` does it. */
+/* Joins a spare machine, like `synod serve --initial-cluster-state existing`. */
 static void admit(struct sim *sim, struct sim_member *m)
 {
     static struct identity found;
@@ -188,7 +191,7 @@ void churn_tick(struct sim *sim)
 
 void churn_judge(struct sim *sim)
 {
-    const struct sim_member *dialled[SIM_MEMBERS_MAX] = {0}; /* who named its address first */
+    const struct sim_member *dialled[SIM_MEMBERS_MAX] = {0}; /* the first to dial each peer */
     for (uint32_t i = 0; i < sim->options.members; i++) {
         const struct sim_member *m = &sim->members[i];
         for (uint32_t peer = 0; peer < sim->options.members; peer++) {

@@ -1,14 +1,16 @@
-/* The cluster as a whole: the queue of events, virtual time, and what the other parts of this
- * module ask about members.
+/*
+ * The simulator's event loop and virtual time, the accessors of sim.h, and the reporting of
+ * violations.
  *
- * Invariant: the loop is the only caller of product code (through members), so a crash in
- * the middle of it comes back here by one jump, with nothing else on the stack. */
+ * Invariant: all product code is called from this loop, through a member. A simulated crash can
+ * therefore return to the loop with one longjmp, and nothing else on the stack is lost.
+ */
 #include "sim/internal.h"
 
 #include <stdarg.h>
 #include <stdio.h>
 
-/* More than any honest run needs: a member that wakes itself for ever at one moment is stuck. */
+/* More than a correct run needs. A member that keeps waking at one instant is livelocked. */
 #define EVENTS_A_MOMENT_MAX 200000u
 #define EVENTS_MAX UINT64_C(20000000)
 
@@ -75,7 +77,7 @@ static struct sim_event event_pop(struct sim *sim)
 
 /* --- The loop -------------------------------------------------------------------------------- */
 
-/* Events of a process that stands still wait for it. */
+/* Holds back the packets and disk completions of a paused process until it resumes. */
 static bool wait_for_it(struct sim *sim, const struct sim_event *event)
 {
     if (event->kind != EVENT_PACKET && event->kind != EVENT_DISK)
@@ -124,7 +126,7 @@ static bool due_earlier(const struct due *due, const struct event_key *key)
     return due->at < key->time || (due->at == key->time && due->sequence < key->sequence);
 }
 
-/* Timers and turns stand beside the queue: they change too often for it. */
+/* Timers and loop iterations are kept outside the heap, because they are rescheduled so often. */
 static struct sim_member *next_of_members(struct sim *sim, struct event_key *key, bool *ret_turn)
 {
     struct sim_member *next = NULL;
@@ -145,7 +147,7 @@ static struct sim_member *next_of_members(struct sim *sim, struct event_key *key
     return next;
 }
 
-/* A timer of a process that was paused is late. */
+/* `time` may be in the past, for the timer of a process that was paused. */
 static void move_on(struct sim *sim, uint64_t time)
 {
     if (time > sim->now) {
@@ -272,7 +274,7 @@ bool members_founded(const struct sim *sim)
     return true;
 }
 
-/* --- What others ask ------------------------------------------------------------------------- */
+/* --- Accessors ------------------------------------------------------------------------------- */
 
 const struct sim_options *sim_options(const struct sim *sim)
 {
@@ -348,8 +350,7 @@ const char *sim_oracle(size_t i)
     return i < sizeof oracles / sizeof *oracles ? oracles[i] : NULL;
 }
 
-/* Whoever objects under a name that is not in the list could not be switched off, nor be shown to
- * be needed. */
+/* An oracle that is missing from the list could not be switched off to show that it is needed. */
 static bool oracle_known(const char *oracle)
 {
     for (size_t i = 0; oracles[i] != NULL; i++) {

@@ -1,4 +1,4 @@
-/* Value compression in the simulator. */
+/* Value compression in the simulator: a deterministic compressor, and each member's mode. */
 #ifndef SYNOD_SIM_COMPRESSOR_H
 #define SYNOD_SIM_COMPRESSOR_H
 
@@ -8,7 +8,7 @@
 struct sim;
 
 /* Its output does not depend on any library. */
-/* That of the release with this cluster version; 0: the current one. */
+/* The compressor of the release with this cluster version; 0 selects the current release. */
 struct compressor *sim_compressor(uint16_t cluster_version);
 /* With the option `compression`, the first machine turns it on, and the others have any mode. */
 enum compression_mode sim_compression_mode(const struct sim *sim, uint32_t index);

@@ -1,4 +1,7 @@
-/* Jobs of a simulated disk; see disk.h. */
+/*
+ * A simulated disk's directory, file handles and jobs, with their injected faults. disk.h describes
+ * the fault model, and disk_file.c stores the content of files.
+ */
 #include "sim/disk.h"
 
 #include "sim/disk_file.h"
@@ -48,7 +51,7 @@ static void name_point(struct sim_disk *disk, struct disk_file **at, struct disk
     *at = file;
 }
 
-/* Names that point nowhere are forgotten. */
+/* Drops the names that have neither a current nor a durable file. */
 static void names_sweep(struct sim_disk *disk)
 {
     uint32_t kept = 0;
@@ -211,7 +214,7 @@ static uint64_t parts_size(const struct disk_job *job)
     return size;
 }
 
-/* The first `size` bytes of the job's parts. */
+/* Writes the first `size` bytes of the job's parts. */
 static void write_parts(struct sim_disk *disk, struct disk_job *job, uint64_t size)
 {
     struct disk_file *file = handle_file(disk, job->file);
@@ -226,7 +229,7 @@ static void write_parts(struct sim_disk *disk, struct disk_job *job, uint64_t si
     }
 }
 
-/* Somewhere between nothing and all, in whole sectors. */
+/* A random number of bytes from 0 to `size`, in whole sectors. */
 static uint64_t some_of(struct sim_disk *disk, uint64_t size)
 {
     return prng_below(disk->prng, size / DISK_SECTOR + 1) * DISK_SECTOR;
@@ -238,7 +241,7 @@ static void arm_lies(struct sim_disk *disk, enum disk_queue queue)
         lie->armed |= lie->queue == queue;
 }
 
-/* What was written lands on another place of the file, too. */
+/* Copies the written sectors to a random offset of the same file, on the medium only. */
 static void misdirect(struct sim_disk *disk, enum disk_queue queue, struct disk_file *file,
                       uint64_t first, uint64_t last)
 {
@@ -256,7 +259,7 @@ static void misdirect(struct sim_disk *disk, enum disk_queue queue, struct disk_
     }
 }
 
-/* The sync behind a write, which may lie. */
+/* The sync of a write, which may silently lose or misdirect it. */
 static void sync_or_lie(struct sim_disk *disk, enum disk_queue queue, struct disk_job *job)
 {
     struct disk_file *file = handle_file(disk, job->file);
@@ -389,7 +392,7 @@ enum status disk_begin(struct sim_disk *disk, struct disk_job *job)
     panic("a disk job of no known kind");
 }
 
-/* Of what was done to names. */
+/* Makes a change to a directory durable. */
 static enum status finish_names(struct sim_disk *disk, enum disk_queue queue, struct disk_job *job)
 {
     if (strikes(disk, disk->faults.error / 2))
@@ -480,7 +483,7 @@ void disk_evict(struct sim_disk *disk)
     lies_come_true(disk, false);
 }
 
-/* A page of the file that holds anything; pages_count: none does. */
+/* A random page of the file that has data; pages_count if none has. */
 static uint64_t pick_page(struct sim_disk *disk, const struct disk_file *file)
 {
     uint64_t pages = 0;
@@ -495,8 +498,8 @@ static uint64_t pick_page(struct sim_disk *disk, const struct disk_file *file)
     return page;
 }
 
-/* Each file is as likely as the next, large or small, but for those beside the directories: who a
- * member is takes less room than what it knows. */
+/* Files are equally likely to be hit, whatever their size. Top-level files are hit a tenth as
+ * often, because a member's identity is much smaller than its data. */
 bool disk_rot(struct sim_disk *disk)
 {
     if (disk->names_count == 0)

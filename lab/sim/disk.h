@@ -1,13 +1,17 @@
-/* One member's disk, as unkind as a disk may be. What was written and not synced is a set of
- * sectors: when the power goes, any subset of them survives. Names are apart from files: a new one
- * needs the sync of its directory. A process that dies leaves what it had written in the page
- * cache, up to where it had come.
+/*
+ * One member's simulated disk. Data that was written but not synced is a set of sectors, and any
+ * subset of them may survive a power cut. Directory entries are separate from file contents: a new
+ * name is durable only after its directory is synced. If only the process dies, what it had written
+ * so far stays in the page cache.
  *
- * It also fails: errors, a full device, slowness. And it lies: bits rot, a write is confirmed and
- * lost, or lands elsewhere. Invariant of the lies: they can be found out. A write that was
- * lost comes to light (the page cache forgets it) only when a later one of the same queue is
- * durable: a disk that loses the very last write and nothing else cannot be told from one that was
- * never asked, and no protocol withstands it. */
+ * The disk also has visible faults (I/O errors, no space, slowness) and silent ones: bit rot, and
+ * writes that are acknowledged but lost or misdirected. A "lie" is a sector whose content on the
+ * medium differs from what the disk has acknowledged.
+ *
+ * Invariant: every silent fault is detectable. A lost write becomes visible (is evicted from the
+ * page cache) only after a later write of the same queue is durable. A disk that loses only its
+ * very last write looks like one that never received it, and no protocol can tolerate that.
+ */
 #ifndef SYNOD_SIM_DISK_H
 #define SYNOD_SIM_DISK_H
 
@@ -18,14 +22,14 @@
 
 struct disk_file;
 
-/* Part of a sector's story: what the medium holds, where that is not what reads see. */
+/* The content of a sector on the medium, kept while it differs from what reads return. */
 struct disk_sector {
     struct disk_sector *next;
     struct disk_file *file;
     uint64_t number;
-    uint32_t queue; /* a lie: told to this queue, */
-    bool armed;     /* and something later is durable */
-    bool zero;      /* nothing but zeros: `data` is not there */
+    uint32_t queue; /* for a lie: the queue of the faulty write */
+    bool armed;     /* for a lie: a later write is durable, so it may become visible */
+    bool zero;      /* all zeros; `data` is not allocated */
     uint8_t data[];
 };
 
@@ -35,13 +39,13 @@ struct disk_name {
     struct disk_file *media;
 };
 
-/* What it does wrong, in parts per million of the jobs it may happen to. */
+/* Fault rates, in parts per million of the jobs that each fault applies to. */
 struct disk_faults {
     uint32_t error;
     uint32_t read_error;
     uint32_t misdirect;
     uint32_t lost_write;
-    uint32_t keep; /* of a sector that was not synced, when the power goes */
+    uint32_t keep; /* chance that an unsynced sector survives a power cut */
     bool full;
 };
 
@@ -51,7 +55,7 @@ struct sim_disk {
     struct disk_faults faults;
     bool lazy;          /* nothing is written back before its sync */
     bool copy_on_write; /* when it is full, overwrites fail too */
-    /* May something be damaged for good? Asked before each lie. */
+    /* Called before each lost or misdirected write; returns whether permanent damage is allowed. */
     void *owner;
     bool (*may_damage)(void *owner);
     struct disk_name *names;
@@ -62,37 +66,37 @@ struct sim_disk {
     uint32_t handles_open;
     struct disk_sector *lies; /* over all files */
     uint64_t births;          /* files created so far */
-    uint64_t faults_struck;   /* errors and lies so far */
+    uint64_t faults_struck;   /* faults injected so far */
 };
 
 void disk_init(struct sim_disk *disk, struct mem *mem, struct prng *prng);
-/* As new: every file and every name is gone. No process has it open. */
+/* Removes every file and name. No process may have the disk open. */
 void disk_wipe(struct sim_disk *disk);
-/* What was on it is replaced by what reads see of another one, all of it durable. No process has
- * either open. */
+/* Replaces the disk's content with what reads of `from` return, all of it durable. No process may
+ * have either disk open. */
 void disk_copy(struct sim_disk *disk, const struct sim_disk *from);
 /* disk_copy() works like a volume snapshot. After this, the files are new ones, as after `cp`. */
 void disk_renew_files(struct sim_disk *disk);
-/* Does the whole job now. */
+/* Runs the whole job at once. */
 enum status disk_perform(struct sim_disk *disk, enum disk_queue queue, struct disk_job *job);
-/* The same in its two halves: what reads see changes, and that is made to last. The second one only
- * if the first went well. */
+/* The two halves of disk_perform(): disk_begin() changes what reads return, and disk_finish() makes
+ * that durable. Call the second only if the first succeeded. */
 enum status disk_begin(struct sim_disk *disk, struct disk_job *job);
 enum status disk_finish(struct sim_disk *disk, enum disk_queue queue, struct disk_job *job);
-/* The process dies while this job is under way: some first part of it happens, perhaps all. */
+/* The process dies during this job: a prefix of the job takes effect, possibly all of it. */
 void disk_interrupt(struct sim_disk *disk, struct disk_job *job);
-/* The process is gone, and with it what it had open; the page cache stays. */
+/* The process has died: closes its files. The page cache survives. */
 void disk_close_all(struct sim_disk *disk);
-/* The power goes: besides, what was not synced is kept or lost, sector by sector, name by name. */
+/* Closes all files, then keeps or loses each unsynced sector and name at random. */
 void disk_power_cut(struct sim_disk *disk);
-/* Damages something that is at rest. False: there is nothing. */
+/* Flips bits in a random durable sector. Returns false if the draw finds none. */
 bool disk_rot(struct sim_disk *disk);
-/* The page cache forgets: reads see the medium, with all its lies that are armed. */
+/* Evicts the page cache: every armed lie becomes visible to reads. */
 void disk_evict(struct sim_disk *disk);
 
-/* The file of that name as reads see it; NULL: there is none. */
+/* The file that currently has this name, or NULL. */
 struct disk_file *disk_find(const struct sim_disk *disk, const char *name);
-/* A new file of so many zeros in the place of whatever has that name, durable at once. */
+/* Creates a durable file of `size` zero bytes, replacing any file of that name. */
 struct disk_file *disk_put(struct sim_disk *disk, const char *name, uint64_t size);
 
 #endif

@@ -1,4 +1,7 @@
-/* Files of a simulated disk; see disk_file.h. */
+/*
+ * The content of simulated files: the page cache, and for each unsynced or silently damaged sector
+ * what the medium holds instead. disk_file.h states the invariant.
+ */
 #include "sim/disk_file.h"
 
 #include "sim/draw.h"
@@ -121,7 +124,7 @@ const uint8_t *file_medium(const struct disk_file *file, uint64_t sector)
     return old->zero ? zeros : old->data;
 }
 
-/* Takes the lie about a sector out of the list. */
+/* Unlinks and returns the lie about a sector. */
 static struct disk_sector *lie_take(struct sim_disk *disk, const struct disk_file *file,
                                     uint64_t number)
 {
@@ -133,7 +136,7 @@ static struct disk_sector *lie_take(struct sim_disk *disk, const struct disk_fil
     return lie;
 }
 
-/* Before a sector changes: what does the medium have, in case that the power goes? */
+/* Before a sector is overwritten, saves what the medium holds, in case of a power cut. */
 static void sector_before(struct sim_disk *disk, struct disk_file *file, struct disk_page *page,
                           bool fresh, uint64_t number, bool goes_on)
 {
@@ -215,7 +218,7 @@ void file_sync_fails(struct sim_disk *disk, struct disk_file *file, uint32_t que
         file->media_size = file->size;
 }
 
-/* Reads see this from now on. */
+/* Copies the medium's content of a sector into the page cache. */
 static void sector_show(struct disk_page *page, const struct disk_sector *sector)
 {
     memcpy(page->data + (size_t)(sector->number % PAGE_SECTORS) * DISK_SECTOR,
@@ -260,7 +263,7 @@ void file_power_cut(struct sim_disk *disk, struct disk_file *file)
     if (file->size != file->media_size && draw_percent(disk->prng, 50))
         file->size = file->media_size;
     file->media_size = file->size;
-    /* What lies behind the end is no part of the file, and must not come back when it grows. */
+    /* Data beyond the end of the file must not reappear when the file grows. */
     for (uint64_t i = (file->size + DISK_PAGE - 1) / DISK_PAGE; i < file->pages_count; i++) {
         if (file->pages[i].data == NULL || file->pages[i].lied != 0)
             continue;

@@ -1,8 +1,12 @@
-/* Files of a simulated disk: pages of what reads see, and beside them what the medium holds where
- * that differs. Only disk*.c include this, and tests that look at what is on a disk.
+/*
+ * Files of a simulated disk. A file holds the pages that reads return, plus the medium's content of
+ * each sector that differs from them. Only disk*.c and tests that inspect a disk include this
+ * header.
  *
- * Invariant: a sector whose bit `unsynced` is set has one entry in its file's list of that
- * name; one whose bit `lied` is set has one in the disk's list of lies; never both. */
+ * Invariant: a sector whose `unsynced` bit is set has one entry in its file's `unsynced` list. A
+ * sector whose `lied` bit is set has one entry in the disk's list of lies (see disk.h). No sector
+ * has both bits set.
+ */
 #ifndef SYNOD_SIM_DISK_FILE_H
 #define SYNOD_SIM_DISK_FILE_H
 
@@ -17,7 +21,7 @@ struct disk_page {
 };
 
 struct disk_file {
-    uint32_t references; /* names, names on the medium, handles */
+    uint32_t references; /* from current names, durable names and handles */
     uint64_t birth;      /* as struct file_origin reports it */
     uint64_t size;
     uint64_t media_size;
@@ -31,30 +35,30 @@ struct disk_file {
 
 struct disk_file *file_new(struct sim_disk *disk);
 void file_keep(struct disk_file *file);
-/* The last reference frees. NULL is allowed. */
+/* Frees the file with its last reference. Accepts NULL. */
 void file_drop(struct sim_disk *disk, struct disk_file *file);
 void file_read(const struct disk_file *file, uint64_t offset, void *into, uint64_t size);
-/* This byte as reads see it, and the rest of its page behind it: to look at, to fill, to damage. */
+/* Points at this byte in the page cache. The caller may read or change it, up to the page's end. */
 uint8_t *file_byte(struct sim_disk *disk, struct disk_file *file, uint64_t offset);
-/* What the medium holds of a sector, where nobody has lied about it. */
+/* The medium's content of a sector that is not subject to a lie. */
 const uint8_t *file_medium(const struct disk_file *file, uint64_t sector);
-/* Into the page cache only. With `goes_on` it is one write with the bytes before it: no sector is
- * ever seen between the two. */
+/* Writes to the page cache only. With `continues`, this is part of the same write as the preceding
+ * bytes, so a sector that they share is never written back between the two. */
 void file_write(struct sim_disk *disk, struct disk_file *file, uint64_t offset, struct bytes bytes,
                 bool goes_on);
 void file_sync(struct sim_disk *disk, struct disk_file *file);
-/* The sync failed: the system takes the sectors for clean, and the medium has only some. */
+/* A failed sync: all sectors are marked clean, but only some have reached the medium. */
 void file_sync_fails(struct sim_disk *disk, struct disk_file *file, uint32_t queue);
-/* The sync says that it did all, but what was written to these sectors is lost. */
+/* A sync that reports success but loses the writes to sectors `first` to `last`. */
 void file_sync_without(struct sim_disk *disk, struct disk_file *file, uint32_t queue,
                        uint64_t first, uint64_t last);
 void file_power_cut(struct sim_disk *disk, struct disk_file *file);
-/* From now on the medium holds this, whatever reads see. Not for a sector that is unsynced or lied
- * about already. */
+/* Changes a sector on the medium without changing what reads return. The sector must not be
+ * unsynced or already subject to a lie. */
 void file_lie(struct sim_disk *disk, struct disk_file *file, uint64_t sector, uint32_t queue,
               const uint8_t *data);
 bool file_may_lie(const struct disk_file *file, uint64_t sector);
-/* Reads see what the medium holds, for each lie that is armed; the others never happened. */
+/* Makes every armed lie visible to reads. With `all_end`, also discards the unarmed ones. */
 void lies_come_true(struct sim_disk *disk, bool all_end);
 
 #endif

@@ -1,7 +1,7 @@
-/* Draws; see draw.h. Logarithms are computed by squaring, in fixed point with 16 bits behind the
- * point.
- *
- * Invariant: no floating point. */
+/*
+ * Random distributions without floating point, whose results could differ between compilers.
+ * Logarithms are computed by repeated squaring, in fixed point with 16 fractional bits.
+ */
 #include "sim/draw.h"
 
 #define POINT 16
@@ -38,7 +38,7 @@ uint64_t draw_between(struct prng *prng, uint64_t first, uint64_t last)
 /* Log2 of 1 <= x < 2, where x is mantissa / 2^63, by squaring: a bit each time. */
 static uint64_t log2_squaring(uint64_t mantissa)
 {
-    uint64_t x = mantissa >> 32; /* 31 bits behind the point */
+    uint64_t x = mantissa >> 32; /* 31 fractional bits */
     uint64_t result = 0;
     for (int bit = POINT - 1; bit >= 0; bit--) {
         x = x * x >> 31;
@@ -50,7 +50,7 @@ static uint64_t log2_squaring(uint64_t mantissa)
     return result;
 }
 
-/* The same from a table of 256 pieces, straight in between. */
+/* The same by linear interpolation in a table of 256 intervals. */
 static uint64_t log2_mantissa(uint64_t mantissa)
 {
     static uint32_t table[TABLE_SIZE + 1];

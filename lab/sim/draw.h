@@ -1,13 +1,15 @@
-/* Draws: random numbers of several shapes, in integers alone, so that every compiler on every
- * machine draws the same. */
+/*
+ * Random distributions for the simulator. They use only integer arithmetic, so a seed gives the
+ * same numbers with every compiler and on every machine.
+ */
 #ifndef SYNOD_SIM_DRAW_H
 #define SYNOD_SIM_DRAW_H
 
 #include "base/base.h"
 
-/* The randomness of one concern of one seed. */
+/* An independent random stream, derived from the seed and a stream number. */
 struct prng draw_stream(uint64_t seed, uint32_t stream);
-/* True so many times out of a hundred, or of a million. Draws nothing where the answer is plain. */
+/* True with the given probability. draw_chance() consumes no random number if it is 0. */
 bool draw_percent(struct prng *prng, uint32_t percent);
 bool draw_chance(struct prng *prng, uint32_t millionths);
 /* Uniform, both ends included. */

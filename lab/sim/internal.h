@@ -1,7 +1,14 @@
-/* The simulator to itself: the cluster, its members, its links, and the queue of what happens next.
+/*
+ * The simulator's internal state: the cluster, its members, their links and the event queue. Code
+ * outside the simulator's core uses sim.h.
  *
- * Invariant: everything happens in the order of (virtual time, sequence), and the sequence
- * is given in the order in which things were asked for. */
+ * A "machine" is a simulated host, which may or may not be a member of the cluster. A set of
+ * machines is a bit mask of their indexes. An "era" is a configuration: a section of the log with
+ * fixed members, quorums and algorithm. An "incarnation" is one run of a member's process.
+ *
+ * Invariant: events run in order of (virtual time, sequence number), and sequence numbers are
+ * assigned in the order of scheduling.
+ */
 #ifndef SYNOD_SIM_INTERNAL_H
 #define SYNOD_SIM_INTERNAL_H
 
@@ -21,9 +28,9 @@
 enum sim_event_kind {
     EVENT_CALL,   /* fn(owner, argument) */
     EVENT_PACKET, /* at: a packet that arrives */
-    EVENT_DISK,   /* place, argument: the first job of this queue is done */
-    EVENT_BOOT,   /* place, argument: start it, if its life is still this one */
-    EVENT_LINK,   /* place -> argument: something about this link is due */
+    EVENT_DISK,   /* index, argument: the first job of this queue completes */
+    EVENT_BOOT,   /* index, argument: boot, unless the incarnation has changed */
+    EVENT_LINK,   /* link index -> argument: time to dial or check it */
 };
 
 struct sim_event {
@@ -50,7 +57,7 @@ struct events {
 };
 
 struct due {
-    uint64_t at; /* TIME_NEVER: nothing */
+    uint64_t at; /* TIME_NEVER: not scheduled */
     uint64_t sequence;
 };
 
@@ -67,7 +74,7 @@ enum member_state {
 /* How a process ends. */
 enum death {
     DEATH_KILL,  /* the page cache stays */
-    DEATH_POWER, /* it does not */
+    DEATH_POWER, /* the page cache is lost */
 };
 
 struct sim_member {
@@ -77,64 +84,64 @@ struct sim_member {
     enum member_state state;
     struct pool pool; /* the memory of the process */
     struct sim_disk disk;
-    struct list queues[DISK_QUEUES]; /* of disk jobs; the first is being done */
+    struct list queues[DISK_QUEUES]; /* of disk jobs; the first is in progress */
     struct identity identity;
-    member_set absent;        /* founders that it is told to begin without */
-    bool sovereign;           /* its disk may be in an era in which it decides without any other */
-    bool told_to_join;        /* it ended, and said that it is to come anew with an empty disk */
-    bool alone;               /* it gives the others up (replica_config) */
-    uint16_t cluster_version; /* what its program knows; 0: all that there is */
+    member_set absent;        /* initial members to bootstrap without */
+    bool sovereign;           /* its disk may hold an era in which it alone is a quorum */
+    bool told_to_join;        /* it exited, asking to rejoin with an empty disk */
+    bool alone;               /* forced to form a cluster alone (replica_config) */
+    uint16_t cluster_version; /* the highest that its release supports; 0: the latest */
     struct replica *replica;  /* NULL: down */
     struct world_events world_events;
     struct replica_observer observer;
     uint64_t life;
-    uint64_t boot_at;                /* a start is planned; TIME_NEVER: none */
-    uint64_t boot_jobs;              /* disk jobs of this start so far */
-    bool boot_struck;                /* some of them were made to fail */
+    uint64_t boot_at;                /* time of the next boot; TIME_NEVER: none */
+    uint64_t boot_jobs;              /* disk jobs of this boot so far */
+    bool boot_struck;                /* a fault was injected into one of them */
     bool spare;                      /* it has not joined yet */
-    bool left;                       /* it was removed, and says so */
+    bool left;                       /* it has reported its own removal */
     bool early;                      /* it runs under the identity of a cluster of its own */
     bool adopts;                     /* `identity` is yet to be written over that on its disk */
     bool inherited;                  /* its disk still has the log of another identity */
-    struct sim_member *successor;    /* that has been given its address; NULL: none is known */
+    struct sim_member *successor;    /* the machine that has its address now, or NULL */
     struct identity told;            /* the identity that it is about to take */
-    uint32_t peers;                  /* machines that it connects to, and listens to; a bit each, */
-    uint32_t dials[SIM_MEMBERS_MAX]; /* and at which of their ports */
-    uint32_t only_port;              /* at which it listens; SIM_PORTS: at all */
+    uint32_t peers;                  /* the machines that it dials and accepts */
+    uint32_t dials[SIM_MEMBERS_MAX]; /* the port that it dials on each */
+    uint32_t only_port;              /* the port that it listens on; SIM_PORTS: all */
     char url[SIM_URL_MAX];
-    bool moved; /* its next start has the override for a copied directory */
+    bool moved; /* its next boot has the override for a copied directory */
     bool paused;
-    bool installing;         /* its replica was, after the last turn */
-    uint64_t first_slot;     /* was complete when its log began, so every answer must include it */
-    bool in_turn;            /* its fronts look at it */
-    bool resumed;            /* after a pause, its fronts come first */
-    bool stopped;            /* the replica says that it may be halted */
-    bool old_disk;           /* an earlier disk was put back since the last wipe */
-    bool born;               /* a log and an identity were made on this disk */
-    bool founded;            /* it knows durably with which disks the cluster began */
-    bool lost;               /* its disk was wiped, damaged or restored, and it cannot vote yet */
-    uint64_t lost_life;      /* in this life, or behind it */
-    bool honest;             /* when it started, its disk showed all that is wrong with it */
-    bool aged;               /* the disk was put back, and it does not know yet */
-    bool voted;              /* it has had a vote, durably, since it lost what it knew */
-    bool mislaid;            /* the backup is all that it had when it got an empty disk */
-    bool mistaken;           /* the disk is another member's */
-    struct sim_disk backup;  /* a copy of its disk, */
-    uint64_t backup_life;    /* made in this life, or behind it; 0: none */
-    bool halted;             /* it said that its disk is damaged, and ended for good */
-    bool healed;             /* one of the quorum that must make progress */
-    uint64_t batches_before; /* of its own that were applied by then */
+    bool installing;           /* was loading a snapshot after the last iteration */
+    uint64_t first_slot;       /* completed before its log began; every answer must include it */
+    bool in_turn;              /* its clients are running; they schedule no iteration */
+    bool resumed;              /* after a pause, its clients run first */
+    bool stopped;              /* the replica is ready to be halted */
+    bool old_disk;             /* an earlier disk was put back since the last wipe */
+    bool born;                 /* a log and an identity were made on this disk */
+    bool founded;              /* it has durably recorded the cluster's initial disks */
+    bool lost;                 /* its disk was wiped, damaged or restored, and it cannot vote yet */
+    uint64_t lost_life;        /* the incarnation during or after which it was lost */
+    bool honest;               /* at boot, its disk had no hidden damage */
+    bool aged;                 /* an old disk was restored, and it has not noticed yet */
+    bool voted;                /* it has durably been an intact voter */
+    bool mislaid;              /* `backup` is its complete disk from before a wipe */
+    bool mistaken;             /* the disk is another member's */
+    struct sim_disk backup;    /* a copy of its disk */
+    uint64_t backup_life;      /* incarnation during or after which it was made; 0: none */
+    bool halted;               /* it reported a damaged disk and exited permanently */
+    bool healed;               /* free of faults, and required to make progress */
+    uint64_t batches_before;   /* its own batches that were applied when it was healed */
     struct sim_event *waiting; /* events that came while it was paused, in order */
     uint32_t waiting_count;
     uint32_t waiting_capacity;
-    uint64_t start; /* the number of this life, as it was seen; 0: not yet */
-    uint32_t met;   /* who has met it durably, a bit each */
+    uint64_t start; /* the replica's id of this incarnation; 0: not seen yet */
+    uint32_t met;   /* machines that have durably recorded it as a voter */
 
     /* Its clock: local = base_local + (true - base_true) * (1 + drift / a million). */
     uint64_t base_local;
     uint64_t base_true;
     int64_t drift;
-    uint64_t timer_local; /* what it armed; sim->timers has the same as true time */
+    uint64_t timer_local; /* its local deadline; sim->timers has it in true time */
     uint64_t turns;
     uint64_t blocked_until; /* a slow apply ends then; the rest of its step happens at that time */
     uint64_t apply_ns;      /* how long the entry that is being applied takes */
@@ -143,27 +150,27 @@ struct sim_member {
     uint64_t disk_full_until;
     enum sickness sickness;
     uint64_t severity; /* bytes a second if it is throttled; otherwise a sync's time, or a period */
-    uint32_t disk_hangs; /* a bit for each queue: its jobs are not done */
+    uint32_t disk_hangs; /* a bit for each queue whose jobs never complete */
 };
 
-/* slow_apply.c: the longest time that an entry takes; and before and after a member applies it. */
+/* slow_apply.c: the longest time that an entry may take, and the hooks around its apply. */
 uint64_t slow_apply_allowance(struct world *world, struct bytes entry);
 void slow_apply_begin(struct sim_member *m, struct bytes entry);
 void slow_apply_end(struct sim_member *m);
 
 /* --- network.c ------------------------------------------------------------------------------- */
 
-/* From one member to another: a connection of its own. */
+/* One direction between two members. Each direction has its own connection. */
 struct link {
-    bool cut;            /* nothing arrives any more, and nobody is told */
+    bool cut;            /* messages are dropped silently */
     bool up;             /* the sender has a connection */
-    uint64_t lives[2];   /* of sender and receiver, when it was made */
-    uint64_t clog_until; /* what is sent waits */
-    uint64_t arrival;    /* of the last message that keeps the order */
+    uint64_t lives[2];   /* of sender and receiver, when it was established */
+    uint64_t clog_until; /* messages are delayed until then */
+    uint64_t arrival;    /* of the last in-order message */
     uint64_t busy_until; /* a slow link has transmitted all that was sent by then */
     uint64_t bytes_sent;
     uint64_t bytes_received;
-    uint64_t due; /* an EVENT_LINK is under way for this time; 0: none */
+    uint64_t due; /* time of the pending EVENT_LINK; 0: none */
 };
 
 /* --- nemesis.c ------------------------------------------------------------------------------- */
@@ -171,23 +178,23 @@ struct link {
 enum phase {
     PHASE_SAFETY,   /* everything may fail */
     PHASE_LIVENESS, /* a quorum is healed, the others stay as they are */
-    PHASE_RECOVERY, /* all are healed that can be */
+    PHASE_RECOVERY, /* every member that can be is healed */
     PHASE_SICKNESS, /* a minority stays sick; PHASE_RECOVERY follows again */
-    PHASE_QUIET,    /* the clients ask nothing any more */
+    PHASE_QUIET,    /* clients send no new requests */
     PHASE_OVER,
 };
 
 struct nemesis {
     uint32_t era; /* in which a quorum was healed */
-    bool star;    /* of those, only one hears all others */
+    bool star;    /* the healed members reach each other only through one hub */
     enum phase phase;
-    uint64_t since;    /* this phase began */
-    uint64_t deadline; /* and must have reached its end */
+    uint64_t since;    /* start of this phase */
+    uint64_t deadline; /* by which this phase must end */
     uint64_t target;   /* the slot that the healed members must reach; 0: not known yet */
     uint64_t quiet_since;
     uint64_t quiet_slot;
-    uint64_t partition; /* number of the last one */
-    bool partitioned;   /* it is on */
+    uint64_t partition; /* number of the latest partition */
+    bool partitioned;   /* it is still in effect */
 };
 
 /* --- sick.c ---------------------------------------------------------------------------------- */
@@ -207,7 +214,7 @@ struct sick {
     uint64_t served_ns;  /* when they had first been steady for long enough; 0: not yet */
     bool long_run;
     uint32_t starved; /* a bit for each machine that has had that sickness */
-    uint32_t ticks;   /* since then */
+    uint32_t ticks;   /* since served_ns */
     uint32_t unsteady_ticks;
     const struct sim_member *leader;
     struct ballot ballot;
@@ -232,18 +239,18 @@ struct sim {
     uint64_t events_done;
     uint64_t blocked_ns;
     struct events events;
-    /* What is due to members, apart from them so that looking for the next is quick. */
+    /* Each member's next timer and loop iteration, in arrays that are quick to scan. */
     struct due timers[SIM_MEMBERS_MAX];
     struct due turns[SIM_MEMBERS_MAX];
     uint32_t paused;            /* a bit for each */
-    uint16_t engines[SIM_ERAS]; /* which runs each era, for the trace */
+    uint16_t engines[SIM_ERAS]; /* the engine of each era, for the trace */
     struct sim_member members[SIM_MEMBERS_MAX];
     struct link links[SIM_MEMBERS_MAX][SIM_MEMBERS_MAX];
     const char *seeds[SIM_MEMBERS_MAX]; /* the current address of each machine */
-    uint64_t addresses_slot;            /* of the log, which these reflect */
+    uint64_t addresses_slot;            /* the log slot that `seeds` reflects */
     struct nemesis nemesis;
     struct sick sick;
-    struct era newest; /* that any member has entered, */
+    struct era newest; /* the newest era that any member has entered */
     struct configuration before;
     struct workload *workload;
     struct oracle *oracle;
@@ -258,12 +265,12 @@ struct sim {
     bool violated;
     bool panicked;
     struct sim_result *result;
-    jmp_buf crash; /* out of the code of the member that runs, to the event loop */
+    jmp_buf crash; /* jumps from a dying member's code to the event loop */
     enum death crash_as;
     jmp_buf exit; /* out of the run */
     uint64_t packets_flying;
-    uint64_t moment_events; /* at this very time */
-    uint64_t fatals;        /* members that ended because of their disk */
+    uint64_t moment_events; /* events at the current virtual time */
+    uint64_t fatals;        /* members that exited with a fatal error */
 };
 
 /* divergence.c */
@@ -274,23 +281,24 @@ bool divergence_settled(const struct sim *sim);
 /* sick.c */
 /* Makes a minority sick, once in a run. False if the run has no sickness, or no member to spare. */
 bool sickness_begin(struct sim *sim);
-/* Lets the healthy members write, and judges their service. */
+/* Writes through the healthy members, and checks their service. */
 enum sick_outcome sickness_watch(struct sim *sim);
-/* A member that is cut from the leader need not be served if no healthy voter reaches more members
- * than the leader does; it could then just as well be the sick one. Only a voter counts that can
- * take over: by a transfer, or elected by members that all reach each other. */
+/* Whether a member that is cut off from the leader may go unserved. It may if no healthy voter
+ * reaches more members than the leader, because the member could then just as well be the sick one.
+ * Only voters that can take over count: by a transfer, or by an election among members that all
+ * reach each other. */
 bool sickness_excuses(const struct sim *sim, const struct sim_member *m,
                       const struct sim_member *leader);
-/* Ends all but the cuts of its links, and a pause. */
+/* Ends the member's sickness. Cut links and a pause remain. */
 void sickness_cure(struct sim_member *m);
 
 /* regions.c */
-/* What a message takes at least. */
+/* The minimum one-way delay between two members. */
 uint64_t regions_delay_ns(const struct sim_options *options, uint32_t from, uint32_t to);
 
 /* addresses.c */
 void addresses_init(struct sim *sim, uint32_t index);
-/* SIM_PORTS: it is not an address of that machine. */
+/* The port in `address`, or SIM_PORTS if the address is not that machine's. */
 uint32_t addresses_port(uint32_t index, struct bytes address);
 bool addresses_listens(const struct sim_member *m, uint32_t port);
 void addresses_move(struct sim *sim, uint32_t index, uint32_t port);
@@ -301,7 +309,7 @@ void addresses_ask(struct sim_member *m, const char *url, struct bytes question)
 void rejoin_tick(struct sim *sim);
 /* replica_config.on_replaced */
 void rejoin_on_replaced(void *owner, const struct identity *identity);
-/* Is this spare machine, whose identity that is, waiting for the disk of a removed member? */
+/* Whether this spare machine, with this identity, waits for the disk of a removed member. */
 bool rejoin_awaits_disk(const struct sim_member *m, const struct identity *identity);
 
 /* churn.c */
@@ -309,21 +317,22 @@ uint32_t sim_founders(const struct sim *sim);
 void churn_init(struct sim *sim);
 void churn_on_era(struct sim *sim, const struct era *era);
 bool member_decides_alone(const struct sim_member *m, const struct era *era);
-/* Could these machines (a bit each) decide, whatever the others do? */
+/* Whether this set of machines is a quorum on its own. */
 bool machines_decide(const struct sim *sim, uint32_t machines);
-/* Do any two quorums meet among them, so that whoever has lost its data gets its vote back? */
+/* Whether any two quorums intersect within this set, so that a member that has lost its data can
+ * recover its vote from it. */
 bool machines_remember(const struct sim *sim, uint32_t machines);
 uint32_t machines_voting(const struct sim *sim);
-/* Is it a member, as the newest era says? */
+/* Whether the machine is a member in the newest era. */
 bool member_belongs(const struct sim_member *m);
-/* Lets those in that have a place, and ends those that have none any more. */
+/* Starts the machines that have been added, and stops those that have been removed. */
 void churn_tick(struct sim *sim);
-/* The last word: do all members have the same addresses? */
+/* Final check: all members must dial each peer at the same address. */
 void churn_judge(struct sim *sim);
 
 /* cluster.c */
 void loop_init(struct sim *sim);
-/* Plans an event. */
+/* Schedules an event. */
 void event_push(struct sim *sim, uint64_t time, const struct sim_event *event);
 /* Runs until sim->over. */
 void loop_run(struct sim *sim);
@@ -333,65 +342,66 @@ void loop_run_both(struct sim *a, struct sim *b);
 /* member.c */
 void member_init(struct sim *sim, uint32_t index);
 void member_boot(struct sim_member *m);
-/* Plans a start after so long. */
+/* Schedules a boot after `delay`. */
 void member_boot_later(struct sim_member *m, uint64_t delay);
 void member_die(struct sim_member *m, enum death how);
-/* Asks it politely. */
+/* Begins a graceful shutdown. */
 void member_stop(struct sim_member *m);
-/* After product code ran: carries on a polite stop. */
+/* Call after product code has run: advances a graceful shutdown. */
 void member_settle(struct sim_member *m);
 void member_pause(struct sim_member *m);
 void member_resume(struct sim_member *m);
 void member_wipe(struct sim_member *m);
-/* The disk that it had before it was wiped is there again. */
+/* Gives back the disk that the member had before it was wiped. */
 void member_find(struct sim_member *m);
-/* The disk is what it was when the copy was made. */
+/* Replaces the disk with its block-level backup. */
 void member_restore(struct sim_member *m);
-/* The same, copied file by file: the member can tell. */
+/* The same with a file-level copy, which the member can detect. */
 void member_restore_files(struct sim_member *m);
-/* Somebody takes the wrong disk. */
+/* Replaces the disk with a copy of another member's, as by an operator's mistake. */
 void member_mistake(struct sim_member *m, const struct sim_member *other);
-/* What can be seen of its memory: has it its vote back? */
+/* Updates the simulator's view of the member's voter status, for example after vote recovery. */
 void member_note(struct sim_member *m);
 void member_drift(struct sim_member *m, int64_t drift);
 void member_jump(struct sim_member *m, uint64_t forward);
 uint64_t member_clock(const struct sim_member *m);
-/* What its disk does wrong has to be looked at again. */
+/* Recomputes the fault rates of its disk. */
 void member_faults_changed(struct sim_member *m);
-/* May its disk be damaged for good? It counts as lost then. */
+/* Whether its disk may be damaged permanently. If so, the member counts as lost from now on. */
 bool member_may_damage(struct sim_member *m);
 void member_want_turn(struct sim_member *m);
 void member_turn(struct sim_member *m);
 void member_timer(struct sim_member *m);
 void member_disk_done(struct sim_member *m, uint64_t queue);
-/* It is up, and nothing keeps it from working. */
+/* Whether the member is running and not paused. */
 bool member_works(const struct sim_member *m);
-/* It is not to be missed: it has lost what was on its disk, and perhaps does not know it yet. */
+/* Whether the member has lost data from its disk, even if it has not noticed yet. */
 bool member_gone(const struct sim_member *m);
-/* Ends the process of the member whose code is running, now. */
+/* Kills the member whose code is running, by a jump to the event loop. */
 void member_vanish(struct sim_member *m, enum death how) __attribute__((__noreturn__));
-/* A point at which it may crash. */
+/* A point at which the member may be made to crash. */
 void member_crash_point(struct sim_member *m);
-/* How many may be lost for good besides those that are. */
+/* Whether a quorum would remain if this member lost its data too. */
 bool members_may_lose(const struct sim *sim, uint32_t index);
-/* Those that remember all that they promised, and have promised something. */
+/* The voters that have kept all their promises on disk. */
 uint32_t machines_whole(const struct sim *sim);
-/* All know how the cluster began. Before that no disk may be lost: nobody else could say it. */
+/* Whether all initial members have recorded the bootstrap. No disk may be lost before that, because
+ * no other member could supply the information. */
 bool members_founded(const struct sim *sim);
 
 /* world.c */
 void world_init(struct sim_member *m);
-/* From the local deadline that it armed, to true time. */
+/* Schedules the member's timer, converting its local deadline to true time. */
 void member_set_timer(struct sim_member *m);
 
 /* network.c */
 void network_send(struct sim *sim, uint32_t from, uint32_t to, struct bytes head,
                   struct blob *entry);
-/* What the member at `place` can see of its links with a peer. */
+/* What the member at `index` can observe of its links with a peer. */
 struct world_link network_link_state(struct sim *sim, uint32_t index, uint32_t peer);
 void network_deliver(struct sim *sim, void *packet);
 void network_drop(struct sim *sim, void *packet);
-/* Whom this member knows. */
+/* Call when the member's set of peers, or its address, has changed. */
 void network_peers_changed(struct sim *sim, uint32_t index);
 void network_member_up(struct sim *sim, uint32_t index);
 void network_member_died(struct sim *sim, uint32_t index, enum death how);
@@ -403,7 +413,7 @@ void network_clog(struct sim *sim, uint32_t from, uint32_t to, uint64_t until);
 void nemesis_start(struct sim *sim);
 
 /* trace.c */
-/* What happened, of the kinds that happen all the time. */
+/* The frequent kinds of trace events. */
 enum trace_kind {
     TRACE_ARRIVE,
     TRACE_SEND,
@@ -416,10 +426,10 @@ void trace_begin(struct sim *sim);
 void trace_fold(struct sim *sim, enum trace_kind kind, uint32_t index, uint64_t a, uint64_t b);
 void trace_message(struct sim *sim, enum trace_kind kind, uint32_t index, uint32_t peer,
                    struct bytes head, uint64_t entry_size);
-/* For a witness alone: a message will never arrive; an engine writes or delivers an entry. */
+/* Reported only to the run's listener: a message is lost; an engine writes or delivers an entry. */
 void trace_loss(struct sim *sim, uint32_t from, uint32_t to, struct bytes head);
 void trace_effect(struct sim *sim, uint32_t index, const struct effect *effect);
-/* A line of text for people alone. */
+/* Prints a line in the trace without changing the trace hash. */
 void trace_note(struct sim *sim, uint32_t index, const char *what, const char *more);
 
 #endif

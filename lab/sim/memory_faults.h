@@ -1,4 +1,4 @@
-/* Memory faults of single members (`bit_flip`). */
+/* Injects bit flips into the memory of single members (option `bit_flip`). */
 #ifndef SYNOD_SIM_MEMORY_FAULTS_H
 #define SYNOD_SIM_MEMORY_FAULTS_H
 

@@ -1,8 +1,7 @@
-/* The nemesis: what goes wrong when, and the judgement after it. First the safety phase, in which
- * everything may fail that the seed has drawn. Then a random quorum is healed, the others stay in
- * whatever state they are in, and the quorum must make progress through each of its members. Then
- * all are healed that can be. In some runs a minority then falls sick (sick.c), and is healed
- * again. All must end alike.
+/* The nemesis injects faults and drives the phases of a run (enum phase). First, every fault that
+ * the seed has drawn may occur. Then a random quorum is healed, and must make progress through each
+ * of its members while the others stay as they are. Then all are healed that can be. In some runs a
+ * minority then falls sick (sick.c) and is healed again. All must end in the same state.
  *
  * Invariant: no data is lost or damaged after the safety phase. */
 #include "replica/membership/membership.h"
@@ -61,7 +60,7 @@ static void on_partition_over(void *owner, uint64_t argument)
     sim->nemesis.partitioned = false;
 }
 
-/* Two sides; the links between them are cut, in one direction if the seed says so. */
+/* Cuts the links between `side` and the rest, possibly in one direction only. */
 static void cut_between(struct sim *sim, uint32_t side)
 {
     bool one_way = sim->options.partition_one_way && draw_percent(prng_of(sim), 60);
@@ -76,7 +75,7 @@ static void cut_between(struct sim *sim, uint32_t side)
     }
 }
 
-/* Some links, each by itself; every member still hears somebody, often. */
+/* Cuts each link independently, which often leaves every member connected to some peer. */
 static void cut_at_random(struct sim *sim)
 {
     uint32_t percent = (uint32_t)draw_between(prng_of(sim), 10, 60);
@@ -91,7 +90,7 @@ static void cut_at_random(struct sim *sim)
     }
 }
 
-/* Two sides that only one member in the middle hears both of. */
+/* Splits the cluster in two, except for one member that reaches both sides. */
 static void cut_but_bridge(struct sim *sim)
 {
     uint32_t n = sim->options.members;
@@ -116,8 +115,8 @@ static void on_deafer(void *owner, uint64_t argument)
     }
 }
 
-/* The leader is not heard any more, and hears old news for a while: as long as it can be it
- * believes that it leads, while the others have elected another. */
+/* Drops the leader's messages and delays those sent to it, so that it believes for as long as
+ * possible that it still leads while the others elect a new leader. */
 static void cut_off_leader(struct sim *sim)
 {
     uint32_t leader = 0;
@@ -190,7 +189,7 @@ static void on_swizzle(void *owner, uint64_t argument)
     }
 }
 
-/* Links of some members stop one member after the other, and return in another order. */
+/* Clogs the links of several members one after another, and frees them in a different order. */
 static void swizzle(struct sim *sim)
 {
     if (sim->options.members < 2 || !strikes(sim, sim->options.swizzle))
@@ -251,7 +250,7 @@ static void on_pause_over(void *owner, uint64_t argument)
         member_resume(m);
 }
 
-/* Who holds whose newest start for one with a vote, durably? */
+/* Notes which members have durably recorded each member's current incarnation as a voter. */
 static void note_meetings(struct sim *sim)
 {
     for (uint32_t i = 0; i < sim->options.members; i++)
@@ -270,7 +269,7 @@ static void note_meetings(struct sim *sim)
     }
 }
 
-/* Somebody else remembers that there is a cluster. */
+/* Whether another member still has the record of the cluster's bootstrap. */
 static bool remembered(const struct sim *sim, const struct sim_member *m)
 {
     for (uint32_t i = 0; i < sim->options.members; i++) {
@@ -281,10 +280,11 @@ static bool remembered(const struct sim *sim, const struct sim_member *m)
     return false;
 }
 
-/* What people do with the disk of a member that is down: it is empty (and the old one turns up
- * again, perhaps), or another member's, or what it was some time ago. The last is noticed by
- * whoever has seen more of that member: so all must have, and it must need them to decide. A copy
- * that was made file by file needs no such witness, once it has the file "origin". */
+/* Operator mistakes with the disk of a member that is down: it is wiped (and the old one may turn
+ * up again), swapped for another member's, or restored from an old copy. Only a peer that has seen
+ * a later incarnation can detect a block-level restore. So all other voters must have seen one, and
+ * the member must not be a quorum by itself. A file-level copy needs no such peer once it has the
+ * file "origin". */
 static void replace_disk(struct sim *sim)
 {
     const struct sim_options *o = &sim->options;
@@ -343,7 +343,7 @@ static void clocks(struct sim *sim)
 {
     const struct sim_options *o = &sim->options;
     if (o->drift > 0 && draw_percent(prng_of(sim), 2)) {
-        struct sim_member *m = anybody(sim); /* no two draws in one expression: what comes first? */
+        struct sim_member *m = anybody(sim); /* drawn first: argument order is unspecified */
         member_drift(m, (int64_t)prng_below(prng_of(sim), 2 * o->drift + 1) - (int64_t)o->drift);
     }
     if (strikes(sim, o->jump)) {
@@ -375,8 +375,7 @@ static void heal(struct sim *sim, struct sim_member *m)
     member_faults_changed(m);
 }
 
-/* All links between members that are healed; or a star of them, whose points are cut off from each
- * other. */
+/* Repairs all links between healed members, or only those of the hub if there is one. */
 static void heal_links(struct sim *sim, uint32_t hub)
 {
     sim->nemesis.star = hub != NO_HUB;
@@ -390,8 +389,7 @@ static void heal_links(struct sim *sim, uint32_t hub)
     }
 }
 
-/* A random quorum of those that can still be healed; false: there is none left. All of them, if the
- * cluster is not made yet: nobody may make it without the others. */
+/* Heals a random quorum, or all members if the bootstrap is incomplete. False if none is left. */
 static bool heal_quorum(struct sim *sim)
 {
     uint32_t places[SIM_MEMBERS_MAX] = {0};
@@ -422,7 +420,7 @@ static bool heal_quorum(struct sim *sim)
     bool star = founded && draw_percent(prng_of(sim), 25);
     for (uint32_t i = 0; i < chosen; i++) {
         heal(sim, &sim->members[places[i]]);
-        /* Everybody knows the founders, however far behind. */
+        /* Every member knows the initial members, however far behind it is. */
         if (star && hub == NO_HUB && places[i] < sim_founders(sim) &&
             (machines_voting(sim) >> places[i] & 1) != 0)
             hub = places[i];
@@ -432,9 +430,9 @@ static bool heal_quorum(struct sim *sim)
     return true;
 }
 
-/* Members have changed since a quorum was healed, or one of it has no vote after all: as many more
- * are healed as it takes. If it takes one that has lost its data, all are: it gets its vote back
- * when it has heard from all. */
+/* Heals more members if the healed ones are no longer a quorum, because the membership changed or
+ * one of them turned out to have no vote. If that needs a member that has lost its data, heals all,
+ * because vote recovery needs an answer from every peer. */
 static void heal_for_era(struct sim *sim)
 {
     uint32_t healed = 0;
@@ -471,13 +469,13 @@ static uint32_t machines_healed(const struct sim *sim)
     return healed;
 }
 
-/* The member says so itself, without a turn of its own. */
+/* Unlike sim_replica(), this schedules no loop iteration. */
 static uint64_t slot_of(const struct sim_member *m)
 {
     return m->state == MEMBER_UP ? machine_slot(replica_machine(m->replica)) : 0;
 }
 
-/* A learner that knows none of the healed voters yet, and so takes no link from them. */
+/* A learner that knows none of the healed voters yet, and so accepts no connection from them. */
 static bool unacquainted(const struct sim_member *m)
 {
     uint32_t voting = machines_voting(m->sim);
@@ -485,14 +483,14 @@ static bool unacquainted(const struct sim_member *m)
            (m->peers & voting & machines_healed(m->sim)) == 0;
 }
 
-/* Once all are healed, those that lost their disks have to come back as well. */
+/* Whether the member must make progress. Once all are healed, even those that lost data must. */
 static bool counts(const struct sim_member *m)
 {
     bool all = m->sim->nemesis.phase > PHASE_LIVENESS;
     return m->healed && member_belongs(m) && !(all ? m->halted : member_gone(m) || unacquainted(m));
 }
 
-/* What holds the phase up, for people. */
+/* Reports a liveness violation, with the state of every member. */
 static void explain(struct sim *sim, const char *what)
 {
     char line[400] = "";
@@ -513,12 +511,11 @@ static void explain(struct sim *sim, const char *what)
                                  (unsigned long long)slot_of(m), progress ? "" : ", no progress");
     }
     sim_violation(sim, "liveness", "%s%s", what, line);
-    sim->over = true; /* also where nobody may object */
+    sim->over = true; /* even if the oracle is switched off */
 }
 
-/* Over a far link that still loses messages a write can take longer than any request may wait. Then
- * it is enough that the member's writes are applied: more batches than it can have had under way.
- */
+/* Over a long-distance, lossy link, a write can outlast any request's timeout. It then suffices
+ * that the member's writes are applied: more batches than it can have had in flight. */
 static bool writes_late(const struct sim *sim, const struct sim_member *m,
                         const struct sim_member *leader)
 {
@@ -527,9 +524,9 @@ static bool writes_late(const struct sim *sim, const struct sim_member *m,
            m->replica->counts.batches > m->batches_before + UINT64_C(2) * BATCHES_INFLIGHT_MAX;
 }
 
-/* A healed member without a way to the leader or back, whom others of the quorum reach, and who
- * serves them. Its clients have to go to those others; it must keep up all the same. One that only
- * learns may take somebody for the leader who is not any more: nobody else tells it. */
+/* A healed member need not serve clients if it cannot exchange messages with the leader, while the
+ * leader serves other members of the quorum. Its clients must use those, but it must still keep up.
+ * A non-voting member may follow a deposed leader, because no other member corrects it. */
 static bool excused(struct sim *sim, const struct sim_member *m)
 {
     if (m->state != MEMBER_UP)
@@ -551,7 +548,7 @@ static bool excused(struct sim *sim, const struct sim_member *m)
     return false;
 }
 
-/* Every member that counts is up and has done something for a client. */
+/* Whether every member that counts is up and has completed a client's write. */
 static bool all_progress(struct sim *sim)
 {
     for (uint32_t i = 0; i < sim->options.members; i++) {
@@ -583,8 +580,8 @@ static bool all_reached(struct sim *sim, uint64_t slot)
     return true;
 }
 
-/* Whoever lost its vote gets it back, once all are healed; or once those are who can decide without
- * it, as long as they hear each other, and the leader, who gives it back, hears that member. */
+/* A member must recover its vote once all are healed; earlier if the healed members are a quorum
+ * without it and reach each other, and the leader, which restores the vote, can hear it. */
 static bool all_vote(struct sim *sim)
 {
     uint32_t healed = machines_healed(sim);
@@ -600,7 +597,7 @@ static bool all_vote(struct sim *sim)
     return true;
 }
 
-/* Progress, and then everybody has what the furthest had at that moment. */
+/* First all make progress. Then all must reach the highest slot that any had at that time. */
 static bool progressed_and_converged(struct sim *sim)
 {
     struct nemesis *n = &sim->nemesis;
@@ -609,7 +606,7 @@ static bool progressed_and_converged(struct sim *sim)
     return n->target != 0 && all_reached(sim, n->target - 1);
 }
 
-/* Of those that could lead nobody has a higher rank than who does. */
+/* Whether the leader has the highest rank among the running voters. */
 static bool led_by_rank(const struct sim *sim)
 {
     const struct configuration *configuration = &sim->newest.configuration;
@@ -640,7 +637,7 @@ static bool holds_hints(const struct sim *sim)
     return false;
 }
 
-/* Nobody waits, and all have had the same state for a while. */
+/* No request is pending, and all members have been at the same slot for QUIET_NS. */
 static bool settled(struct sim *sim)
 {
     struct nemesis *n = &sim->nemesis;
@@ -653,7 +650,7 @@ static bool settled(struct sim *sim)
     return sim->now - n->quiet_since >= QUIET_NS && (sim->move == NULL || move_over(sim->move));
 }
 
-/* Too much is damaged: nothing can be asked for but the truth. */
+/* Too much is damaged for progress. The run ends, and only its safety is checked. */
 static void surrender(struct sim *sim)
 {
     for (uint32_t i = 0; i < sim->options.members; i++)
@@ -663,8 +660,8 @@ static void surrender(struct sim *sim)
     sim->over = true;
 }
 
-/* Other quorums, asked for when all had their data, were decided after a member had lost its own:
- * and without it nobody can decide, or give it its vote back. */
+/* New quorums were requested while all members had their data, but committed after one had lost it.
+ * Without that member there is no quorum, and its vote cannot be recovered. */
 static bool doomed(const struct sim *sim)
 {
     uint32_t machines = 0;
@@ -683,7 +680,7 @@ static void liveness_begin(struct sim *sim)
         surrender(sim);
 }
 
-/* The last words; then everybody is asked to stop. */
+/* Runs the final checks, then shuts all members down gracefully. */
 static void judge(struct sim *sim)
 {
     oracle_judge(sim->oracle);
@@ -774,7 +771,7 @@ static void tick(void *owner, uint64_t argument)
 {
     struct sim *sim = owner;
     (void)argument;
-    /* First of all: whatever is done to a process may end in its death, which jumps out of here. */
+    /* Schedule the next tick first: a member that crashes below jumps out of this function. */
     sim_at(sim, sim->now + TICK_NS, tick, sim, 0);
     note_meetings(sim);
     addresses_tick(sim);

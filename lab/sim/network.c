@@ -1,13 +1,16 @@
-/* Links between members. Each direction has a connection of its own, as in production: it is made
- * by dialling, breaks when a process dies or nothing arrives for long, and takes what is on its way
- * with it. On top of that it loses, doubles, delays and reorders, more than TCP ever would.
+/*
+ * The simulated network between members. As in production, each direction has its own connection.
+ * It is established by dialling, and breaks when a process dies or after a long silence, which
+ * loses the messages in flight. The network also drops, duplicates, delays and reorders single
+ * messages, which TCP would not.
  *
- * Invariant: a message is delivered whole or not at all, with the bytes that were sent. */
+ * Invariant: a message is delivered whole and unchanged, or not at all.
+ */
 #include "replica/message.h"
 #include "sim/internal.h"
 
 #define PACKETS_FLYING_MAX 20000u
-#define SILENCE_NS (5 * SECONDS) /* after which a system gives a connection up */
+#define SILENCE_NS (5 * SECONDS) /* after which the kernel closes a connection */
 #define DIAL_NS (50 * MS)
 #define BACKLOG_NS_MAX                                                                             \
     (20 * SECONDS) /* a slow link drops messages beyond this, like a full queue */
@@ -41,7 +44,7 @@ static struct prng *prng_of(struct sim *sim)
     return &sim->streams[STREAM_NETWORK];
 }
 
-/* A link between two members that are both to make progress has no faults any more. */
+/* No message faults occur between two healed members, or in the sickness phase. */
 static bool faulty(const struct sim *sim, uint32_t from, uint32_t to)
 {
     return sim->nemesis.phase != PHASE_SICKNESS &&
@@ -78,7 +81,7 @@ static bool process_there(const struct sim_member *m)
     return m->replica != NULL && m->state != MEMBER_DRAINING;
 }
 
-/* Members connect to those whom they know as members, and refuse others. */
+/* Members connect only to known peers, and refuse others. */
 static bool acquainted(const struct sim *sim, uint32_t from, uint32_t to)
 {
     const struct sim_member *a = &sim->members[from];
@@ -101,7 +104,7 @@ static void link_break(struct sim *sim, uint32_t from, uint32_t to)
     tell(sim, from, to, false);
 }
 
-/* The one that is dialled has no place for the other: both hear of it. */
+/* The dialled member does not know the caller. Both are notified. */
 static void link_refuse(struct sim *sim, uint32_t from, uint32_t to)
 {
     struct sim_member *m = &sim->members[from];
@@ -124,7 +127,7 @@ void network_link_due(struct sim *sim, uint32_t from, uint32_t to)
         return;
     link->due = 0;
     if (!process_there(m))
-        return; /* its next life dials anew */
+        return; /* its next incarnation dials again */
     if (link->up) {
         if (!link_sound(sim, from, to))
             link_break(sim, from, to);
@@ -168,8 +171,8 @@ void network_member_up(struct sim *sim, uint32_t index)
     }
 }
 
-/* A process that is killed takes its connections with it, and its system says so. A host without
- * power says nothing. */
+/* When a process is killed, its kernel resets its connections. After a power cut, peers notice only
+ * by a timeout. */
 void network_member_died(struct sim *sim, uint32_t index, enum death how)
 {
     for (uint32_t peer = 0; peer < sim->options.members; peer++) {
@@ -313,7 +316,7 @@ void network_send(struct sim *sim, uint32_t from, uint32_t to, struct bytes head
     }
     if (!link_sound(sim, from, to)) {
         trace_loss(sim, from, to, head);
-        /* The other side is another process now, and says so. */
+        /* The peer has restarted, and resets the connection. */
         if (process_there(&sim->members[to]))
             link_plan(sim, from, to, 1 + draw_exponential(prng_of(sim), o->delay_ns));
         return;

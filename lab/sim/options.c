@@ -1,8 +1,11 @@
-/* What a seed draws. Swarm testing: most kinds of faults are absent from most seeds, so that each
- * combination comes up, and none drowns the others. Limits are tiny, so that their edges are met.
+/*
+ * Draws a run's options from its seed, and sets and prints them by name. Most kinds of faults are
+ * absent from most seeds (swarm testing), so every combination occurs and no fault masks the
+ * others. Limits are tiny, so that runs reach them.
  *
- * Invariant: the draws come from a stream of their own, so nothing that a run does can
- * change what was drawn. */
+ * Invariant: options are drawn from their own random streams, so nothing that happens in a run can
+ * change them.
+ */
 #include "sim/options.h"
 
 #include "consensus/engine.h"
@@ -242,8 +245,8 @@ void sim_options_command(const struct sim_options *options, struct text *text)
 
 /* --- Drawing --------------------------------------------------------------------------------- */
 
-/* Present in `percent` of the seeds, then between 1 and `most` parts per million, small ones as
- * likely as large ones. */
+/* A rate that is 0 except in `percent` of the seeds. There it is log-uniform between about most /
+ * 50 and `most` parts per million. */
 static uint32_t rate(struct prng *prng, uint32_t percent, uint32_t most)
 {
     uint32_t drawn = (uint32_t)draw_logarithmic(prng, most / 50 + 1, most);
@@ -337,7 +340,7 @@ static void draw_workload(struct prng *prng, struct sim_options *o)
     o->keys = (uint32_t)draw_logarithmic(prng, 2, 100);
     o->value_bytes = (uint32_t)draw_logarithmic(prng, 100, 1000);
     o->think_ns = o->safety_ns * o->clients / (o->operations + o->operations / 4);
-    /* A client that waits for less than a few round trips never hears anything. */
+    /* With a timeout below a few round trips, a client would never get an answer. */
     uint64_t patience = 200 * MS + 40 * (o->delay_ns + o->disk_ns);
     o->timeout_ns = draw_logarithmic(prng, patience, patience + 5 * SECONDS);
     o->watchers = (uint32_t)prng_below(prng, 5);
@@ -364,7 +367,7 @@ void sim_options_calm(struct sim_options *o)
     o->sickness = SICK_NONE;
 }
 
-/* Some seeds are calm: what happens without any fault must be right too, and fast. */
+/* Some seeds have no faults: the fault-free path must be correct and fast too. */
 static void draw_calm(struct prng *prng, struct sim_options *o)
 {
     if (draw_percent(prng, 5))
@@ -378,7 +381,7 @@ static void draw_leases(struct prng *prng, struct sim_options *o)
     o->lease_reads = o->lease_ns > 0 && draw_percent(prng, 70);
 }
 
-/* A few clusters span the world, with the timings that members have by default. */
+/* A few clusters span several regions, with the default timeouts of production. */
 static void draw_regions(struct prng *prng, struct sim_options *o)
 {
     if (!draw_percent(prng, 6))
@@ -391,8 +394,8 @@ static void draw_regions(struct prng *prng, struct sim_options *o)
         o->lease_ns = o->election_ns;
 }
 
-/* In a quarter of the clusters all members read locally, or some; by leases that outlast most round
- * trips. */
+/* In a quarter of the clusters, some or all members use follower read leases, which outlast most
+ * round trips. */
 static void draw_local_reads(struct prng *prng, struct sim_options *o)
 {
     uint32_t all = (1U << SIM_MEMBERS_MAX) - 1;
@@ -402,8 +405,8 @@ static void draw_local_reads(struct prng *prng, struct sim_options *o)
     o->lease_ns = draw_between(prng, o->election_ns / 3, o->election_ns);
 }
 
-/* Every run changes its engine, its quorums, its members and their addresses. Those that come are
- * some of the machines that were drawn, or further ones. */
+/* Every run changes its engine, quorums, members and addresses. The machines that join are either
+ * some of those already drawn, or additional ones. */
 static void draw_eras(struct prng *prng, struct sim_options *o)
 {
     o->weight_era = (uint32_t)draw_between(prng, 1, 5);
@@ -422,7 +425,7 @@ static void draw_staleness(struct prng *prng, struct sim_options *o)
     o->staleness_ns = draw_percent(prng, 50) ? draw_logarithmic(prng, 20 * MS, 2 * SECONDS) : 0;
 }
 
-/* Somebody wants what is new all the time. */
+/* With members of earlier releases, clients keep trying to raise the cluster version. */
 static void draw_versions(struct prng *prng, struct sim_options *o)
 {
     o->old = draw_percent(prng, 20) ? SIM_MILLION / 2 : 0;

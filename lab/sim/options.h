@@ -1,8 +1,10 @@
-/* Options: everything that a run depends on. A seed draws them all (swarm testing: each seed has
- * its own cluster, its own few kinds of faults, its own limits); shrinking and the command line
- * change single ones.
+/*
+ * Options: everything that a run depends on. A seed draws all of them, so each seed has its own
+ * cluster, limits and few kinds of faults (swarm testing). Shrinking and the command line override
+ * single options.
  *
- * Rates are parts per million, per opportunity; times are nanoseconds. 0 means never. */
+ * Rates are parts per million per opportunity, and 0 means never. Times are nanoseconds.
+ */
 #ifndef SYNOD_SIM_OPTIONS_H
 #define SYNOD_SIM_OPTIONS_H
 
@@ -36,71 +38,70 @@ struct sim_options {
     uint16_t engine;  /* engine_ops.id */
 
     /* Lengths. */
-    uint32_t founders; /* so many machines begin the cluster, the others may join; 0: all */
-    uint32_t
-        ranks; /* a decimal digit each, that of the first member last; 0: all have the usual one */
-    uint64_t safety_ns;   /* of the phase in which everything may fail */
+    uint32_t founders;  /* initial members; the other machines may join; 0: all */
+    uint32_t ranks;     /* leader priorities, a decimal digit each, first member last; 0: default */
+    uint64_t safety_ns; /* of the phase in which everything may fail */
     uint64_t liveness_ns; /* within which a healed quorum must make progress and converge */
-    uint32_t operations;  /* asked by clients in the safety phase, at most */
+    uint32_t operations;  /* maximum client requests in the safety phase */
 
     /* Network. */
-    uint32_t regions; /* of the world, in which members stand; 0: all in one data center */
-    uint32_t placed;  /* which: a hexadecimal digit each, the first one last; 0: as the seed says */
+    uint32_t regions;  /* number of cloud regions; 0: all members in one data center */
+    uint32_t placed;   /* the regions, a hex digit each, first one last; 0: drawn from the seed */
     uint64_t delay_ns; /* mean of an exponential one-way delay, on top of the distance */
     uint32_t loss;
     uint32_t duplicate;
-    uint32_t reorder;    /* a message leaves the order of its link */
-    uint32_t late;       /* a message outlives the processes that sent and should get it */
-    uint32_t clog;       /* a link stops for a while, and nothing of it is lost */
+    uint32_t reorder;    /* a message is delivered out of order */
+    uint32_t late;       /* a message survives a restart of its sender or receiver */
+    uint32_t clog;       /* a link stalls for a while, and loses nothing */
     uint32_t partition;  /* per nemesis tick */
-    uint32_t swizzle;    /* links of a random subset stop one by one, return in another order */
+    uint32_t swizzle;    /* random members are clogged in one order and freed in another */
     uint32_t slow_links; /* machines whose links have the following limits, a bit each */
     uint64_t bandwidth;  /* bytes a second in each direction; 0: unlimited */
-    uint64_t stall_ns;   /* such a link pauses for this long, */
-    uint64_t flow_ns;    /* each time that it has worked for this long */
+    uint64_t stall_ns;   /* length of such a link's pauses */
+    uint64_t flow_ns;    /* time between its pauses */
 
     /* Disk. */
     uint64_t disk_ns;    /* mean time of a sync */
-    uint32_t disk_keep;  /* of a sector that was not synced: it survives a power cut */
+    uint32_t disk_keep;  /* chance that an unsynced sector survives a power cut */
     uint32_t disk_slow;  /* a disk gets a hundred times slower for a while */
     uint32_t disk_error; /* of a write or a sync: the member must stop */
     uint32_t disk_read_error;
-    uint32_t install_faults; /* of a crash in each turn, or a failed read, while installing */
+    uint32_t install_faults; /* of a crash per iteration, or a failed read, while installing */
     uint32_t disk_full;      /* for a while */
-    uint32_t rot;            /* bits of what is at rest; the atlas keeps a good copy elsewhere */
-    uint32_t misdirect;      /* a write goes to another place of its file */
+    uint32_t rot;            /* durable bits flip, while a quorum keeps a good copy */
+    uint32_t misdirect;      /* a write lands at another offset of its file */
     uint32_t lost_write;     /* a write is acknowledged and never happens */
 
     /* Processes. */
     uint32_t crash;    /* per nemesis tick; the disk loses what was not synced, sector by sector */
     uint32_t kill;     /* the process dies, the page cache stays */
     uint32_t blackout; /* all members lose their power at once */
-    uint32_t crash_at_effect; /* per effect, and per call of the world */
-    uint32_t crash_at_name;   /* per disk job that changes names: the turns of a log's life */
-    uint32_t crash_at_boot;   /* per disk job of a start */
-    uint32_t stop;            /* politely, as by SIGTERM */
+    uint32_t crash_at_effect; /* per engine effect, and per call into world.h */
+    uint32_t crash_at_name;   /* per disk job that creates, renames or removes a file */
+    uint32_t crash_at_boot;   /* per disk job during a boot */
+    uint32_t stop;            /* graceful shutdown, as by SIGTERM */
     uint32_t pause;
     uint32_t wipe;     /* comes back with an empty disk; at most a minority at a time */
-    uint32_t mistake;  /* with another member's */
-    uint32_t restore;  /* with its own as it was in an earlier life */
-    uint32_t old;      /* begins with the version before, and is upgraded at some start */
+    uint32_t mistake;  /* comes back with another member's disk */
+    uint32_t restore;  /* comes back with an old copy of its own disk */
+    uint32_t old;      /* runs an earlier release, and is upgraded at some restart */
     uint32_t diverge;  /* per 100 ms, once: its store differs; 0: members send no reports either */
     uint32_t bit_flip; /* per use of an entry: a bit flips in its memory (memory_faults.c) */
     enum sickness sickness;
     uint64_t down_ns; /* mean time until it is started again */
 
     /* Clocks. */
-    uint32_t drift;         /* each member's clock runs up to so many millionths faster or slower */
-    uint32_t jump;          /* negative: beyond the bound */
-    uint32_t wall_error_ms; /* wall clocks are within that of the true time; 0: they are anywhere */
+    uint32_t drift;         /* maximum error of each member's clock rate, in ppm */
+    uint32_t jump;          /* a clock jumps beyond the drift bound; for negative tests */
+    uint32_t wall_error_ms; /* maximum error of wall clocks; 0: unsynchronised */
 
     /* Limits of the members. */
-    uint64_t turn_ns; /* so much input at most is handed over in one turn */
+    uint64_t turn_ns; /* delay from an input to the loop iteration that handles it */
     uint64_t heartbeat_ns;
     uint64_t election_ns;
     uint64_t checkpoint_ns; /* interval of lease checkpoints; 0: off */
     uint64_t lease_ns;      /* for reads, at most; 0: none */
-    uint64_t staleness_ns;  /* bound of what serializable reads show; 0: none */
+    uint64_t staleness_ns;  /* maximum staleness of serializable reads; 0: none */
     uint64_t snapshot_slots;
     uint64_t snapshot_bytes;
     uint64_t segment_bytes;
@@ -114,21 +115,21 @@ struct sim_options {
     bool compression;       /* on in every drawn run */
     uint32_t adaptive;      /* machines that adapt their election timeout, a bit each */
     uint64_t slow_apply_ns; /* one entry in 16 blocks a member for up to this long */
-    uint32_t local_reads;   /* machines that read by shares of the leader's lease, a bit each */
+    uint32_t local_reads;   /* machines that use follower read leases, a bit each */
 
     /* Workload. */
     uint32_t clients;
-    uint32_t stream_clients; /* besides; if any, at least three */
-    uint32_t znode_clients;  /* besides, of ZooKeeper's tree */
-    uint32_t consul_clients; /* besides, of the Consul service */
+    uint32_t stream_clients; /* additional clients of streams; if any, at least 3 */
+    uint32_t znode_clients;  /* additional clients of ZooKeeper's tree */
+    uint32_t consul_clients; /* additional clients of the Consul service */
     uint32_t keys;
     uint32_t value_bytes;  /* at most */
     uint64_t think_ns;     /* mean pause of a client */
     uint64_t timeout_ns;   /* of a request */
     uint32_t lock_subject; /* 0 a lock, 1 an election, 2 a barrier */
-    uint32_t lockers;      /* its clients */
+    uint32_t lockers;      /* clients of that subject */
     uint32_t watchers;
-    uint32_t weight_put; /* weights of what a client does next */
+    uint32_t weight_put; /* relative weights of a client's next request */
     uint32_t weight_get;
     uint32_t weight_range;
     uint32_t weight_delete;
@@ -136,8 +137,8 @@ struct sim_options {
     uint32_t weight_compact;
     uint32_t weight_lease;
     uint32_t weight_transfer;
-    uint32_t weight_member; /* somebody joins, is promoted or removed */
-    uint32_t weight_era;    /* the cluster goes on with another engine, or other quorums */
+    uint32_t weight_member; /* add, promote, remove or readdress a member */
+    uint32_t weight_era;    /* change the engine or the quorums */
     uint32_t direct_acks;   /* of such changes: to Multi-Paxos with direct acknowledgements */
 
     /* Only in a run with a move. */
@@ -150,17 +151,17 @@ struct sim_options {
     uint32_t proxy_pause; /* per call */
     uint32_t answer_loss;
 
-    /* Of the above, what is there or not. */
+    /* Switches for the features above. */
     bool partition_one_way;
     bool rejoin;            /* members start before they are added, and return (rejoin.c) */
     bool hints;             /* members hear of broken and new connections, as over TCP */
-    bool damage_all_copies; /* negative: the only right answer is to halt and say so */
-    bool lease_reads;       /* leaders read by leases */
+    bool damage_all_copies; /* any disk may be damaged; members must then halt, not guess */
+    bool lease_reads;       /* leaders serve reads under leases */
 
     /* How it is run. */
     bool columns;                /* print the trace */
     const char *without;         /* this oracle is switched off; NULL: none */
-    struct sim_witness *witness; /* witness.h; NULL: none */
+    struct sim_witness *witness; /* observes the run; may be NULL */
 };
 
 /* Draws everything from the seed. */
@@ -173,10 +174,10 @@ struct sim_options sim_options_source(const struct sim_options *target);
 const char *sim_move_name(size_t i);
 /* Switches off the random faults of network, disks and processes. */
 void sim_options_calm(struct sim_options *o);
-/* Changes one by name ("members", "3"). False: there is none of that name, or it takes no such
- * value. */
+/* Sets an option by name, such as ("members", "3"). False if the name or value is invalid. */
 bool sim_options_set(struct sim_options *options, const char *name, const char *value);
-/* The next one that can be set, from *cursor == 0 on; NULL at the end. `ret_value` is its value. */
+/* Iterates over the options, starting with *cursor == 0. Returns the next name and stores its
+ * value, or returns NULL at the end. */
 const char *sim_options_next(const struct sim_options *options, uint32_t *cursor,
                              uint64_t *ret_value);
 /* The command line that runs exactly these options: `synod sim --engine E --seed S --set ...`. */

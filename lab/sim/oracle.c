@@ -1,7 +1,9 @@
-/* The observer of every member, and the oracles that compare members with each other and with the
- * truth, slot by slot: agreement, prefix, digest, model.
+/*
+ * Observes every member, and compares members with each other and with the reference model, slot by
+ * slot. Implements the oracles `agreement`, `prefix`, `digest` and `model`.
  *
- * Invariant: the first member that delivers a slot defines it; nobody changes it later. */
+ * Invariant: the first member to deliver a slot defines its entry, which never changes afterwards.
+ */
 #include "sim/consul/oracle.h"
 #include "sim/lock/lock.h"
 #include "sim/move/move.h"
@@ -82,7 +84,7 @@ void oracle_sent(struct oracle *o, uint32_t index, struct bytes head, struct blo
 
 static struct machine *unlocked(const struct machine *machine)
 {
-    return (struct machine *)(uintptr_t)machine; /* its store is only looked at */
+    return (struct machine *)(uintptr_t)machine; /* its store is only read */
 }
 
 static void check_digest(struct member_watch *watch, uint64_t slot, uint64_t digest)
@@ -99,7 +101,7 @@ static void check_digest(struct member_watch *watch, uint64_t slot, uint64_t dig
                       watch->index + 1, (unsigned long long)slot);
 }
 
-/* What can be seen at a glance; the whole state is compared now and then. */
+/* Compares only counters. state_compare() compares the whole state, less often. */
 static void check_model(struct member_watch *watch, uint64_t slot, struct store *store)
 {
     struct oracle *o = watch->oracle;
@@ -122,7 +124,7 @@ static void on_applied(void *owner, uint64_t slot, const struct machine *machine
 {
     struct member_watch *watch = owner;
     if (slot > watch->oracle->truth->slot)
-        return; /* it was delivered behind a gap */
+        return; /* it was delivered after a gap */
     if (watch->oracle->streams != NULL &&
         truth_at_slot(watch->oracle->truth, slot)->log == watch->log)
         stream_oracle_applied(watch->oracle->streams, machine);
@@ -135,7 +137,7 @@ static void on_applied(void *owner, uint64_t slot, const struct machine *machine
     check_model(watch, slot, machine_store(unlocked(machine)));
 }
 
-/* A snapshot says what was applied before: at boot, or when another member gave it. */
+/* A snapshot stands for all slots up to its own. It is loaded at boot or received from a peer. */
 static void on_installed(void *owner, uint64_t slot, const struct machine *machine)
 {
     struct member_watch *watch = owner;
@@ -195,7 +197,7 @@ const struct replica_observer *oracle_observer(struct oracle *o, uint32_t index)
     return &o->watches[index].observer;
 }
 
-/* --- Life ------------------------------------------------------------------------------------ */
+/* --- Lifecycle ------------------------------------------------------------------------------- */
 
 struct oracle *oracle_new(struct sim *sim)
 {

@@ -1,18 +1,20 @@
-/* The oracles: what must hold at every moment of a run, whatever fails. They watch every member
- * through its observer, and keep the truth that no member has: the whole.
+/*
+ * The oracles: safety checks that must hold throughout a run, whatever fails. They watch every
+ * member through its replica_observer, so they have a global view that no member has.
  *
- *     agreement    one value a slot, in every life of every member, for ever; and what one member
- *                  delivered, all have delivered in the end
- *     prefix       deliveries without gaps, from 1 or from behind an installed snapshot
- *     ballot       one leader a ballot
- *     proposal     what one ballot records at a slot is one value, on all disks
- *     durability   a message that left is covered by what its sender finds after a crash
- *     monotone     a member's promised ballot never falls, not even over a restart
- *     index        a read is told a slot that holds all that was complete before it was asked for
- *     digest       the same log gives the same state, on all members
- *     model        and that state is the one which the rules give (oracle_truth.h)
+ * - agreement: each slot has one value, in every incarnation of every member. What one member has
+ *   delivered, all have delivered in the end.
+ * - prefix: deliveries have no gaps, starting at slot 1 or after an installed snapshot.
+ * - ballot: each ballot has at most one leader.
+ * - proposal: one ballot records only one value at a slot, on all disks.
+ * - durability: after a crash, a member recovers every record that its sent messages relied on.
+ * - monotone: a member's promised ballot never decreases, even across a restart.
+ * - index: a read index covers every operation that completed before the read was requested.
+ * - digest: the same log gives the same state on all members.
+ * - model: that state equals the reference model's (oracle_truth.h).
  *
- * Invariant: an oracle never looks inside an engine: what it demands, it demands of all. */
+ * Invariant: no oracle looks inside an engine, so the same checks apply to all engines.
+ */
 #ifndef SYNOD_SIM_ORACLE_H
 #define SYNOD_SIM_ORACLE_H
 
@@ -23,24 +25,24 @@ struct truth;
 
 struct oracle *oracle_new(struct sim *sim);
 void oracle_free(struct oracle *oracle);
-/* For replica_config.observer of this member; stays the same over its lives. */
+/* The member's replica_config.observer, which is the same in all its incarnations. */
 const struct replica_observer *oracle_observer(struct oracle *oracle, uint32_t index);
-/* It sends this: what it hands out from its log must be what was chosen. */
+/* The member sends a message. An entry that it serves from its log must be the chosen one. */
 void oracle_sent(struct oracle *oracle, uint32_t index, struct bytes head, struct blob *entry);
-/* It was opened: its whole state is compared with the truth. */
+/* The member has booted: compares its whole state with the reference model. */
 void oracle_member_up(struct oracle *oracle, uint32_t index);
-/* It died. With `wiped` it also lost its disk, or a part of it that no crash can take: what it
- * promised is gone with it. */
+/* The member has died. With `wiped`, it has also lost durable data, so its earlier promises no
+ * longer bind it. */
 void oracle_member_down(struct oracle *oracle, uint32_t index, bool wiped);
-/* All have converged: the last words. */
+/* The final checks, once all members have converged. */
 void oracle_judge(struct oracle *oracle);
 
-/* What happened, for the workload to compare answers with. */
+/* The reference model, against which the workload checks answers. */
 struct truth *oracle_truth(struct oracle *oracle);
-/* A client was answered on the state of this revision: whatever begins now must see it. */
+/* A client has seen this revision, so every request that begins from now on must see it too. */
 void oracle_complete(struct oracle *oracle, int64_t revision);
 
-/* The slot that was complete at that time. */
+/* The highest slot that clients had seen by that time. */
 uint64_t oracle_complete_at(const struct oracle *oracle, uint64_t ns);
 
 struct oracle_counts {

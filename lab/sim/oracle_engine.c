@@ -1,13 +1,15 @@
-/* What an engine says to its host: who leads, what was promised, what is durable, where a read is
- * safe.
+/*
+ * Oracles on the inputs and effects of a consensus engine: who leads, what was promised, what is
+ * durable, and at which slot a read is safe.
  *
- * Invariant: only what could be seen from outside counts. A promise that never became
- * durable was never given. */
+ * Invariant: only externally visible behaviour counts. A promise that never became durable is
+ * treated as never given.
+ */
 #include "sim/oracle_internal.h"
 
-/* Where a round has one leader, the node in a ballot only says who that is, as far as it is known.
- * Elsewhere two members may lead in the same round, one after the other, each with a ballot of
- * its own. */
+/* If the engine allows only one leader per round, a ballot's node merely names that leader, if
+ * known, so it is ignored. In other engines, two members may lead in the same round one after the
+ * other, each with its own ballot. */
 static struct ballot ballot_of(const struct member_watch *watch, struct ballot ballot)
 {
     if (!engine_by_id(watch->engine)->electors_meet)
@@ -17,7 +19,7 @@ static struct ballot ballot_of(const struct member_watch *watch, struct ballot b
 
 /* --- Durability and promises ----------------------------------------------------------------- */
 
-/* Record by record, what it will still know after a crash grows. */
+/* Notes the current ballot, which becomes a binding promise once the last record is durable. */
 static void promise_note(struct member_watch *watch)
 {
     if (watch->ballot_known && watch->started && watch->era > watch->promised_era) {
@@ -108,7 +110,7 @@ static void check_ballot(struct member_watch *watch, const struct effect *effect
 static void check_monotone(struct member_watch *watch, struct ballot ballot)
 {
     struct oracle *o = watch->oracle;
-    /* While it replays its records, its promises grow again; from its start on they count. */
+    /* Promises are rebuilt during replay, so the durable one binds only after INPUT_START. */
     bool fell = watch->started && watch->era == watch->promised_era &&
                 ballot_compare(ballot, watch->promised) < 0;
     fell |= watch->ballot_known && ballot_compare(ballot, watch->ballot) < 0;
@@ -145,8 +147,8 @@ static void check_proposal(struct member_watch *watch, const struct effect *effe
                       watch->index + 1, slot);
 }
 
-/* Unlike a leader, the owner of a slot goes on in its ballot after a crash. What had reached
- * neither its disk nor any other log by then was never proposed. */
+/* Unlike a leader, the owner of a slot (Mencius) keeps its ballot after a crash. A proposal that
+ * had reached neither its disk nor another member's log is treated as never made. */
 void engine_on_down(struct member_watch *watch)
 {
     struct oracle *o = watch->oracle;
@@ -183,7 +185,7 @@ static void check_index(struct member_watch *watch, uint64_t token, uint64_t slo
                       watch->index + 1, (unsigned long long)slot, (unsigned long long)floor);
 }
 
-/* --- All of it ------------------------------------------------------------------------------- */
+/* --- Dispatch -------------------------------------------------------------------------------- */
 
 /* Ballots of one era say nothing about those of another. */
 void engine_on_era(struct member_watch *watch, const struct era *era)

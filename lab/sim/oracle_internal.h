@@ -1,10 +1,11 @@
-/* The oracles to themselves.
+/*
+ * State that the files of the consensus oracles share.
  *
- *     oracle.c            the observer; agreement, prefix, digest, model
- *     oracle_engine.c     ballot, proposal, durability, monotone, index
- *     oracle_state.c      a member's whole state against the truth
- *     oracle_truth.c      the truth: keys, leases, compaction
- *     oracle_truth_txn.c  the truth: transactions
+ * - oracle.c: the observer; agreement, prefix, digest, model
+ * - oracle_engine.c: ballot, proposal, durability, monotone, index
+ * - oracle_state.c: compares a member's whole state with the reference model
+ * - oracle_truth.c: the reference model of keys, leases and compaction
+ * - oracle_truth_txn.c: the reference model of transactions
  */
 #ifndef SYNOD_SIM_ORACLE_INTERNAL_H
 #define SYNOD_SIM_ORACLE_INTERNAL_H
@@ -12,7 +13,7 @@
 #include "sim/oracle.h"
 #include "sim/oracle_truth.h"
 
-/* Makes room for `needed` items, cleared; the array may move. */
+/* Grows an array to at least `needed` items, and zeroes the new ones. The array may move. */
 void *sim_grow(struct mem *mem, void *items, uint32_t *capacity, uint32_t needed, size_t size);
 /* Never 0. */
 uint64_t oracle_entry_hash(struct bytes entry);
@@ -20,7 +21,7 @@ uint64_t oracle_entry_hash(struct bytes entry);
 /* --- oracle_truth.c, oracle_truth_txn.c ------------------------------------------------------ */
 
 struct truth_key *truth_key(const struct truth *truth, struct bytes key);
-/* Its current version; NULL if it does not live. `key` may be NULL. */
+/* The key's current version, or NULL if it does not exist. `key` may be NULL. */
 const struct truth_version *truth_living(const struct truth_key *key);
 bool truth_lease_lives(const struct truth *truth, int64_t id);
 enum refusal truth_put_refused(const struct truth *truth, const struct put *put);
@@ -30,19 +31,19 @@ void truth_txn(struct truth *truth, const struct txn *txn);
 
 /* --- oracle.c -------------------------------------------------------------------------------- */
 
-#define READS_REMEMBERED 64u /* questions under way at one member */
+#define READS_REMEMBERED 64u /* pending read index requests at one member */
 
 struct member_watch {
     struct oracle *oracle;
     uint32_t index;
     struct replica_observer observer;
 
-    /* Of this life. */
+    /* Reset with each incarnation. */
     uint64_t delivered; /* 0: nothing yet */
     uint64_t log;       /* hash of what it has delivered so far */
     bool started;
     uint32_t era;
-    uint16_t engine; /* which runs it */
+    uint16_t engine; /* of that era */
     struct ballot ballot;
     bool ballot_known;
     struct {
@@ -50,13 +51,13 @@ struct member_watch {
         uint64_t floor; /* the answer may not be below this slot */
     } reads[READS_REMEMBERED];
 
-    /* Over all lives, until its disk is wiped. */
-    uint64_t released;           /* the highest record that a message which left claims */
-    uint64_t written;            /* the last record of this life */
-    uint64_t durable;            /* as the disk said, in this life */
+    /* `released` and the durable promise survive restarts, until the disk is wiped. */
+    uint64_t released;           /* the highest record that a sent message relied on */
+    uint64_t written;            /* the last record of this incarnation */
+    uint64_t durable;            /* the last that the disk reported durable */
     uint32_t promised_era;       /* of the newest promise */
     struct ballot promised;      /* the highest that was durable */
-    struct ballot promised_next; /* known when record `promised_lsn` is */
+    struct ballot promised_next; /* durable once record `promised_lsn` is */
     uint64_t promised_lsn;
 };
 
@@ -64,12 +65,12 @@ struct member_watch {
 struct ballot_owner {
     uint32_t era;
     struct ballot ballot;
-    uint16_t leader; /* as followers were told; 0: not told yet */
-    uint32_t index;  /* that said it leads; UINT32_MAX: nobody yet */
+    uint16_t leader; /* as followers report it; 0: none has yet */
+    uint32_t index;  /* the member that claimed to lead; UINT32_MAX: none yet */
     uint64_t life;
 };
 
-/* By slot: what was recorded there under which head. */
+/* An entry that was recorded at a slot under one header. Each slot has a list of these. */
 struct proposal {
     struct proposal *next;
     uint64_t head;
@@ -92,14 +93,14 @@ struct digest_seen {
 struct oracle {
     struct sim *sim;
     struct mem *mem;
-    struct arena arena;   /* what stays */
+    struct arena arena;   /* lasts for the run */
     struct arena scratch; /* of one comparison */
     struct truth *truth;
     struct stream_oracle *streams; /* NULL: this run has none */
     uint32_t members;
     struct member_watch watches[MEMBERS_MAX];
-    uint64_t complete;              /* this slot was the answer of a client */
-    struct completion *completions; /* how that grew */
+    uint64_t complete;              /* the highest slot that a client has seen */
+    struct completion *completions; /* the history of `complete` */
     uint32_t completions_count;
     uint32_t completions_capacity;
     struct digest_seen *digests; /* by slot */
@@ -123,7 +124,7 @@ void engine_on_release(struct member_watch *watch, uint64_t lsn);
 
 /* --- oracle_state.c -------------------------------------------------------------------------- */
 
-/* Every key, version number and lease of a member against the truth at its slot. */
+/* Compares every key, version and lease of a member with the reference model at its slot. */
 void state_compare(struct oracle *oracle, uint32_t index, struct machine *machine);
 bool oracle_kv_equal(const struct kv *kv, const struct truth_version *version);
 

@@ -1,5 +1,7 @@
-/* A member's whole state, key by key and lease by lease, against the truth at its slot. Digests
- * are folded from changes; only this sees what a snapshot lost, or what compaction took too much.
+/*
+ * Compares a member's whole state, key by key and lease by lease, with the reference model at the
+ * same slot. Digests are computed from changes, so only this comparison detects data that a
+ * snapshot lost or that compaction wrongly removed.
  */
 #include "sim/oracle_internal.h"
 
@@ -63,7 +65,7 @@ static void compare_leases(struct oracle *o, uint32_t index, struct store *store
         const struct truth_lease *lease = o->truth->leases[i];
         if (lease->slot_granted > slot || (lease->slot_ended != 0 && lease->slot_ended <= slot))
             continue;
-        /* Inside one slot a lease may come and go; those that lived in between don't matter. */
+        /* A lease that was granted and ended within one slot is skipped above. */
         struct lease_info info;
         uint32_t keys;
         lived++;
@@ -90,9 +92,9 @@ void state_compare(struct oracle *o, uint32_t index, struct machine *machine)
     struct store *store = machine_store(machine);
     if (truth->log != o->watches[index].log || truth->revision != store_revision(store) ||
         truth->compacted != store_compacted(store))
-        return; /* said elsewhere */
+        return; /* reported by another oracle */
     compare_keys(o, index, store, truth->revision);
-    /* An older revision that must still be there: the oldest, or one in between. */
+    /* Older revisions must still be readable: check the oldest, and one in between. */
     if (truth->compacted > 0)
         compare_keys(o, index, store, truth->compacted);
     if (truth->revision > truth->compacted + 2)

@@ -1,4 +1,7 @@
-/* The truth's state, its log of events, and the commands but for transactions. */
+/*
+ * The reference model (oracle_truth.h): its keys, leases and events, and the execution of every
+ * command except transactions, which are in oracle_truth_txn.c.
+ */
 #include "sim/oracle_truth.h"
 
 #include "machine/service.h"
@@ -38,7 +41,7 @@ void truth_free(struct truth *t)
     mem_free(t->mem, t, sizeof *t);
 }
 
-/* --- Looking -------------------------------------------------------------------------------- */
+/* --- Queries -------------------------------------------------------------------------------- */
 
 uint32_t truth_find(const struct truth *t, struct bytes key)
 {
@@ -104,7 +107,7 @@ bool truth_lease_lives(const struct truth *t, int64_t id)
     return lease != NULL && lease->slot_ended == 0;
 }
 
-/* --- Changing ------------------------------------------------------------------------------- */
+/* --- Changes -------------------------------------------------------------------------------- */
 
 static struct truth_key *key_make(struct truth *t, struct bytes bytes)
 {
@@ -167,7 +170,7 @@ void truth_delete(struct truth *t, const struct key_range *range)
     }
 }
 
-/* What changed since the last call is one revision. */
+/* All changes since the last call form one revision. */
 static void close_revision(struct truth *t)
 {
     if (t->open == 0)
@@ -281,7 +284,7 @@ static void apply_era(struct truth *t, const struct command *command)
     consul_model_apply(t, command);
 }
 
-/* Who has run out of space. */
+/* Tracks which members have the NOSPACE alarm. */
 static void alarm_note(struct truth *t, const struct command *command)
 {
     uint64_t member = command->alarm.member;
@@ -346,8 +349,9 @@ static void model_cluster(struct truth *t, const struct command *command)
         alarm_note(t, command);
 }
 
-/* A model for each service that simulated clients use. Bytes, checks and costs are taken from the
- * product's table; what a command does is written a second time, or nothing would be proved. */
+/* A model for each service that simulated clients use. Encoding, validation and costs come from the
+ * product's command table. The effect of each command is implemented independently, since the
+ * comparison would otherwise prove nothing. */
 static void (*const models[SERVICES_MAX])(struct truth *t, const struct command *command) = {
     [SERVICE_OF(COMMAND_PUT)] = model_kv,
     [SERVICE_OF(COMMAND_LEASE_GRANT)] = model_lease,
@@ -371,7 +375,7 @@ static void apply_command(struct truth *t, const struct command *command)
         t->on_command(t->command_owner, command);
 }
 
-/* Is it this batch's turn in its session? Each takes effect once, in order. */
+/* Whether this batch is the next of its session. Each batch takes effect once, in order. */
 static bool admit(struct truth *t, const struct batch_header *header)
 {
     if (header->origin >= TRUTH_ORIGINS_MAX)

@@ -1,9 +1,11 @@
-/* The truth: the one history of the cluster, as the log tells it. It takes each slot's entry when
- * the first member delivers it, and carries it out with rules of its own, written from what etcd
- * promises and not from the product's store: every answer, every watch and every member's state is
- * compared with it.
+/*
+ * The reference model, or "truth": the cluster's one history, according to the log. It takes each
+ * slot's entry when the first member delivers it, and executes it independently. Its rules are
+ * written from etcd's documented behaviour, not from the product's store. Every answer, every watch
+ * and every member's state is compared with it.
  *
- * Invariant: it forgets nothing. What compaction takes from the members stays here. */
+ * Invariant: it forgets nothing. It keeps the versions that members discard by compaction.
+ */
 #ifndef SYNOD_SIM_ORACLE_TRUTH_H
 #define SYNOD_SIM_ORACLE_TRUTH_H
 
@@ -17,9 +19,9 @@
 /* One change of a key. Also the event that watchers of it see. */
 struct truth_version {
     struct truth_key *key;
-    struct truth_version *before; /* of the same key; NULL: the first one ever */
+    struct truth_version *before; /* of the same key; NULL for the first */
     int64_t mod;
-    int64_t create; /* of the life that it belongs to; 0 for a deletion */
+    int64_t create; /* the key's create revision; 0 for a deletion */
     int64_t number;
     int64_t lease;
     uint64_t slot;
@@ -35,26 +37,26 @@ struct truth_key {
 struct truth_lease {
     int64_t id;
     int64_t ttl;
-    uint64_t generation;             /* the how-manieth of all, from 1 */
+    uint64_t generation;             /* unique among all leases, from 1 */
     int64_t remaining;               /* seconds, by its checkpoint; 0: it has none */
     uint64_t slot_checkpoint;        /* of the last change to these two; 0: none */
     const struct truth_lease *older; /* a copy from before that change */
     uint64_t slot_granted;
-    uint64_t slot_ended; /* 0: it lives */
+    uint64_t slot_ended; /* 0: not ended */
     uint64_t granted_ns;
     uint64_t ended_ns;
-    uint32_t keys_ended; /* that went with it, */
-    int64_t revision;    /* at this one; 0: none went */
+    uint32_t keys_ended; /* keys that were deleted with it */
+    int64_t revision;    /* of that deletion; 0: it had no keys */
     bool expired;        /* by its lessor; else it was revoked */
 };
 
-/* How things stand behind a slot. */
+/* The state after a slot. */
 struct truth_slot {
     uint64_t log;   /* hash of all entries so far */
     uint64_t entry; /* of this one */
     int64_t revision;
     int64_t compacted;
-    uint32_t keys; /* that live */
+    uint32_t keys; /* that exist */
     uint32_t leases;
 };
 
@@ -67,7 +69,7 @@ struct truth_session {
 
 struct truth {
     struct mem *mem;
-    struct arena arena;   /* what stays */
+    struct arena arena;   /* lasts for the run */
     struct arena scratch; /* of one entry */
 
     struct truth_key **keys; /* in key order */
@@ -100,38 +102,38 @@ struct truth {
     uint16_t lessor;
     uint64_t lessor_round;
     uint32_t lessor_era;
-    uint64_t lessor_ns;                   /* since when */
+    uint64_t lessor_ns;                   /* when the lessor last changed */
     uint64_t no_space[TRUTH_ORIGINS_MAX]; /* ids of members whose alarm is on */
     uint32_t no_space_count;
-    uint64_t now;         /* of the entry that is being carried out */
-    uint64_t wall_ms;     /* in its header, */
-    uint64_t incarnation; /* as is this */
+    uint64_t now;         /* time of the entry that is being applied */
+    uint64_t wall_ms;     /* from its header */
+    uint64_t incarnation; /* from its header */
     struct clock clock;
     struct stream_model *streams; /* NULL: this run has none */
     struct tree_model *tree;      /* likewise */
     struct consul_model *consul;  /* likewise */
 
     void *owner;
-    void (*on_lease_ended)(void *owner, const struct truth_lease *lease); /* NULL: nobody asks */
-    void (*on_lease_checkpoint)(void *owner, const struct truth_lease *lease); /* the same */
+    void (*on_lease_ended)(void *owner, const struct truth_lease *lease);      /* may be NULL */
+    void (*on_lease_checkpoint)(void *owner, const struct truth_lease *lease); /* or NULL */
     void *command_owner;
     void (*on_command)(void *owner, const struct command *command); /* after each; or NULL */
 };
 
 struct truth *truth_new(struct mem *mem);
 void truth_free(struct truth *truth);
-/* The entry of the next slot. */
+/* Applies the entry of the next slot. */
 void truth_apply(struct truth *truth, uint64_t slot, struct bytes entry, uint64_t now);
 
-/* How it was behind a slot that is known. */
+/* The state after a slot that has been applied. */
 const struct truth_slot *truth_at_slot(const struct truth *truth, uint64_t slot);
-/* The first event of a revision or behind it; events_count if there is none. */
+/* Index of the first event at or after a revision; events_count if there is none. */
 uint32_t truth_seek(const struct truth *truth, int64_t revision);
-/* The slot that made a revision; 0 for the first one, which nothing made. */
+/* The slot that created a revision; 0 for the initial revision. */
 uint64_t truth_slot_of(const struct truth *truth, int64_t revision);
 /* Index of the first key that is not before this one. */
 uint32_t truth_find(const struct truth *truth, struct bytes key);
-/* The version of a key at a revision; NULL if it did not live. */
+/* The version of a key at a revision; NULL if the key did not exist then. */
 const struct truth_version *truth_version_at(const struct truth_key *key, int64_t revision);
 /* The newest lease of that id; NULL if there never was one. */
 struct truth_lease *truth_lease(const struct truth *truth, int64_t id);

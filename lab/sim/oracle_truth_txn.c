@@ -1,12 +1,14 @@
-/* Transactions, as the truth carries them out: which branches are taken is decided on the state
- * before, all of it; then either everything may be done, or nothing is.
+/*
+ * Transactions in the reference model. All branches, including those of nested transactions, are
+ * chosen on the state before the transaction. Then either all operations are executed or none is.
  *
- * Invariant: deciding and refusing change nothing. */
+ * Invariant: choosing branches and checking for refusals change no state.
+ */
 #include "sim/oracle_internal.h"
 
 struct walk {
     struct truth *truth;
-    bool *taken; /* of each transaction on the way, in the order in which they are met */
+    bool *taken; /* the branch of each transaction reached, in traversal order */
     uint32_t at;
 };
 
@@ -25,7 +27,7 @@ static bool number_holds(enum compare_result result, int64_t found, int64_t want
     return true;
 }
 
-/* NULL: there is no such key. It has zeros for numbers, and no value that could equal any. */
+/* `v` is NULL for a missing key. Its numbers are 0, and every comparison of its value fails. */
 static bool version_holds(const struct compare *compare, const struct truth_version *v)
 {
     switch (compare->target) {

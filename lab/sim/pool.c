@@ -1,7 +1,11 @@
-/* Pools; see pool.h. Small sizes come in classes of powers of two, cut from blocks; large ones are
- * blocks of their own. Sizes are known to whoever frees, so nothing carries a header.
+/*
+ * The allocator behind pool.h. Small allocations are rounded up to a power of two and cut from
+ * shared blocks. Each large one is its own block. Callers pass the size when they free, so small
+ * allocations need no header.
  *
- * Under AddressSanitizer every allocation is one of malloc's, so that it sees their bounds. */
+ * Under AddressSanitizer and MemorySanitizer, every allocation comes from malloc, so that the
+ * sanitizer knows its bounds.
+ */
 #include "sim/pool.h"
 
 #include <stdlib.h>
@@ -136,7 +140,7 @@ static void give(struct pool *pool, void *at, size_t size)
     block_give(block);
 }
 
-/* Does the memory of the old size do for the new one? */
+/* Whether an allocation can be resized without moving. */
 static int same_place(void *at, size_t size_old, size_t size_new)
 {
     if (size_old <= SMALL_MAX || size_new <= SMALL_MAX)

@@ -1,10 +1,12 @@
-/* Pools: memory that is given back all at once. Each simulated process has one, so that a crash
- * frees what the process held without asking it; the run itself has one, so that a run that ended
- * by a panic leaves nothing behind.
+/*
+ * Memory pools, which are freed all at once. Each simulated process has one, so a crash frees its
+ * memory without running its code. The run has one too, so a run that ends in a panic leaks
+ * nothing.
  *
- * Invariant: whatever was allocated from a pool is gone when it is released. Blocks go back
- * to a store of the process (the real one), which the next seed draws from; nothing that a run does
- * depends on where its memory lies. */
+ * Invariant: releasing a pool frees everything that was allocated from it. Its blocks go to a free
+ * list of the real process, for the next seed to reuse. No behaviour of a run depends on memory
+ * addresses.
+ */
 #ifndef SYNOD_SIM_POOL_H
 #define SYNOD_SIM_POOL_H
 
@@ -17,7 +19,7 @@ struct pool_free {
 };
 
 struct pool {
-    struct mem mem; /* what is handed out */
+    struct mem mem; /* the allocator interface */
     struct list blocks;
     uint8_t *at; /* the rest of the newest block */
     uint8_t *end;
@@ -25,7 +27,7 @@ struct pool {
 };
 
 void pool_init(struct pool *pool);
-/* Everything goes; the pool can be used again. */
+/* Frees all allocations. The pool can be used again. */
 void pool_release(struct pool *pool);
 
 #endif

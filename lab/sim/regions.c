@@ -1,9 +1,9 @@
-/* Members far apart: round trips between cloud regions. */
+/* Network delays between members in different cloud regions, from a table of round-trip times. */
 #include "sim/internal.h"
 
 #include "quorum/quorum.h"
 
-/* Where a member stands: members of one run take turns in as many regions as it has. */
+/* Members are assigned to the run's regions round-robin. */
 static uint32_t region_of(const struct sim_options *options, uint32_t index)
 {
     if (options->placed != 0)

@@ -1,16 +1,18 @@
-/* One seed from beginning to end.
+/*
+ * Runs one seed: builds the cluster, runs the event loop and collects the result.
  *
- * Invariant: whatever happens, even a panic of the product, the run ends here with a
- * result, and nothing of it stays. */
+ * Invariant: every run ends here with a result and frees all its memory, even after a panic of the
+ * product.
+ */
 #include "sim/internal.h"
 
 #include "sim/memory_faults.h"
 
 #include <stdio.h>
 
-static struct sim *current; /* for the hook, which is given nothing */
+static struct sim *current; /* for the panic hook, which has no context argument */
 
-/* An invariant of the product is broken: the run is over, and all of its memory with it. */
+/* An assertion of the product has failed. Ends the run; its pools are then released. */
 static void on_panic(const char *file, int line, const char *what)
 {
     struct sim *sim = current;
@@ -53,7 +55,7 @@ static void run(struct sim *sim, struct sim *source)
     else
         loop_run(sim);
     if (!sim->judged && !sim->violated)
-        workload_judge(sim->workload); /* nobody is left, but what clients heard must be true */
+        workload_judge(sim->workload); /* the run ended early; answers must still be correct */
 }
 
 /* Adds the cluster's figures to the result, and frees its memory. */

@@ -1,4 +1,4 @@
-/* One seed, from the first boot to the verdict. */
+/* The simulator's entry points: run one seed from first boot to result, and shrink a failure. */
 #ifndef SYNOD_SIM_RUN_H
 #define SYNOD_SIM_RUN_H
 
@@ -9,14 +9,14 @@
 
 enum sim_change {
     CHANGE_ENGINE = 1,
-    CHANGE_QUORUMS = 2, /* of the same members, */
-    CHANGE_MEMBERS = 4, /* or who has a vote */
+    CHANGE_QUORUMS = 2, /* with the same members */
+    CHANGE_MEMBERS = 4, /* the members, or which of them vote */
     CHANGE_ADDRESS = 8, /* of a member */
 };
 
 struct sim_result {
     bool failed;
-    char oracle[32];     /* that objected; "liveness", "panic", ... */
+    char oracle[32];     /* that failed: "liveness", "panic", ... */
     char violation[512]; /* what is wrong */
     uint64_t hash;       /* of the whole trace */
     uint64_t simulated_ns;
@@ -26,9 +26,9 @@ struct sim_result {
     uint64_t vacated;      /* times that a member freed its state to load a snapshot */
     uint64_t loads_failed; /* of those, ended by a fatal error */
     uint64_t faults;       /* injected, of every kind */
-    uint64_t eras;         /* that some member has entered, from 1 */
-    uint32_t changes;      /* at any time: bits of enum sim_change */
-    uint64_t halted;       /* members that found their disk damaged, and said so */
+    uint64_t eras;         /* the highest that any member has entered */
+    uint32_t changes;      /* what changed in the run: bits of enum sim_change */
+    uint64_t halted;       /* members that reported a damaged disk and exited */
     bool compressed;       /* some member has held a compressed value */
     bool unrecoverable;    /* faults destroyed the quorum, so the run ended early */
     struct workload_counts workload;
@@ -36,21 +36,24 @@ struct sim_result {
     struct move_counts move;
 };
 
-/* Runs a seed. Frees all that it used: a process runs as many as it likes, one after the other.
+/*
+ * Runs one seed, and frees all memory that it used. A process can run any number of seeds in
+ * sequence.
  *
- * The oracles of this module, besides those of oracle.h and workload.h:
+ * These oracles apply in addition to those of oracle.h and workload.h:
  *
- *     panic     no invariant of the product's own is broken
- *     livelock  no moment goes on for ever
- *     boot      a member whose disk is sound starts; one that does not says why
- *     liveness  a quorum that is healed makes progress through each of its members, and converges;
- *               then so do all
- *     links     in the end, members look for each other where the log says
- *     leak      a member that was stopped politely has freed and closed everything */
+ * - panic: no assertion of the product fails.
+ * - livelock: virtual time keeps advancing.
+ * - boot: a member with an intact disk starts, and a member that does not start says why.
+ * - liveness: a healed quorum makes progress through each of its members, and converges. Then all
+ *   members do.
+ * - links: in the end, all members dial each peer at the same address.
+ * - leak: after a graceful shutdown, a member has freed all memory and closed all files.
+ */
 void sim_run(const struct sim_options *options, struct sim_result *ret_result);
 
-/* Makes the options of a failed run smaller, as long as the same oracle objects. `tried` is called
- * after each attempt; NULL: nobody wants to know. */
+/* Reduces the options of a failed run for as long as the same oracle fails. Calls `tried`, which
+ * may be NULL, after each attempt. */
 void sim_shrink(struct sim_options *options, struct sim_result *result, void *owner,
                 void (*tried)(void *owner, const struct sim_options *options, bool kept));
 

@@ -1,7 +1,9 @@
-/* Shrinking: fewer faults, fewer operations, fewer members, a shorter run, as long as the same
- * oracle objects. One pass after the other until nothing more can go.
+/*
+ * Shrinks a failing run to fewer faults, operations and members and a shorter duration, for as long
+ * as the same oracle fails. It makes passes until nothing more can be removed, at most 8.
  *
- * Invariant: what is kept was run, and failed with the same oracle. */
+ * Invariant: every set of options that is kept has been run, and failed the same oracle.
+ */
 #include "sim/run.h"
 
 #include <stdio.h>
@@ -49,7 +51,7 @@ static bool attempt_set(struct shrink *s, const char *name, uint64_t value)
     return attempt(s, &candidate);
 }
 
-/* Each kind of fault and of work that can be left out is left out. */
+/* Tries to switch off each kind of fault and of request. */
 static bool drop_kinds(struct shrink *s)
 {
     static const char *const kinds[] = {"loss",
@@ -133,7 +135,7 @@ static bool halve(struct shrink *s, const char *name, uint64_t value, uint64_t m
 
 static bool shorten(struct shrink *s)
 {
-    /* The run need not go on behind the moment of the violation. */
+    /* The safety phase need not last beyond the violation. */
     bool any = s->result->simulated_ns + 1 < s->options->safety_ns &&
                attempt_set(s, "safety_ns", s->result->simulated_ns + 1);
     any |= halve(s, "operations", s->options->operations, 1);

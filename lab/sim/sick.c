@@ -1,9 +1,13 @@
-/* Lasting sickness. A minority of a working cluster, usually with the leader, falls sick and stays
- * so until the healthy members have shown that they serve all the same.
+/*
+ * Lasting partial failures, or "sickness" (enum sickness). A minority of a working cluster, usually
+ * including the leader, stays sick until the healthy members have shown that they still serve
+ * clients.
  *
- * The demand, in periods of the health rule: within SETTLE, STEADY begin in which no leader is
- * elected, and every write through every healthy member is prompt. Some runs last until a deposed
- * leader may return, and must be steady for three quarters of that time. */
+ * Times are in periods of 1 s or one election timeout, whichever is longer. Within SETTLE periods,
+ * a stretch of STEADY periods must begin in which no leader is elected and every write through
+ * every healthy member is prompt. Some runs continue for LONG_RUN periods, long enough for a
+ * deposed leader to return, and must be steady for three quarters of that time.
+ */
 #include "replica/internal.h"
 #include "sim/internal.h"
 
@@ -123,8 +127,8 @@ static struct sim_member *leader_of(struct sim *sim)
     return found;
 }
 
-/* One of two voters is no minority, even if the other is a quorum by its weight: nobody can tell
- * which end of their only link is slow. */
+/* One of two voters is not a minority, even if the other is a quorum by its weight: neither can
+ * tell which end of their only link is slow. */
 static bool sick_are_minority(const struct sim *sim, uint32_t healthy)
 {
     uint32_t voters = machines_voting(sim);
@@ -169,7 +173,7 @@ void sickness_cure(struct sim_member *m)
     m->disk_hangs = 0;
 }
 
-/* --- The demand ------------------------------------------------------------------------------ */
+/* --- The liveness check ---------------------------------------------------------------------- */
 
 static bool cut_between(const struct sim *sim, uint32_t a, uint32_t b)
 {
@@ -239,7 +243,7 @@ static void on_written(struct request *request, enum status status, const struct
     write->failed = status != STATUS_OK;
 }
 
-/* Keeps one write under way through the member. False if it is late, or has failed. */
+/* Keeps one write pending at the member. False if it is late or has failed. */
 static bool writes_promptly(struct sim *sim, struct sim_member *m)
 {
     const struct sim_options *o = &sim->options;
@@ -269,7 +273,7 @@ enum sick_outcome sickness_watch(struct sim *sim)
     const struct sim_member *leader = leader_of(sim);
     uint32_t healthy = machines_healthy(sim);
     if (!sick_are_minority(sim, healthy))
-        return SICK_SERVED; /* a reconfiguration that was under way has changed the quorums */
+        return SICK_SERVED; /* a pending reconfiguration has changed the quorums */
     /* Mencius takes a new ballot whenever it revokes an owner. */
     struct ballot ballot = leader != NULL ? leader->replica->ballot : (struct ballot){0};
     bool steady =

@@ -1,8 +1,10 @@
-/* The trace: every event of a run, folded into one number, and printed in columns for people who
- * ask: the time, a column for each member (its role and the slot that it has applied), and what
- * happens, at the member that is marked.
+/*
+ * The trace: every event of a run, folded into one hash and optionally printed. A printed line has
+ * the time, a column for each member (its role and applied slot), and the event. A star marks the
+ * member at which the event happens.
  *
- * Invariant: what is folded does not depend on whether it is printed. */
+ * Invariant: the hash does not depend on whether the trace is printed.
+ */
 #include "sim/internal.h"
 
 #include "replica/internal.h"
@@ -26,7 +28,7 @@ static void fold(struct sim *sim, uint64_t what, uint32_t index, uint64_t a, uin
     sim->hash = hash_fold(hash, b);
 }
 
-/* --- For people ------------------------------------------------------------------------------ */
+/* --- Printing -------------------------------------------------------------------------------- */
 
 static void print_member(const struct sim_member *m, bool acts)
 {
@@ -72,7 +74,7 @@ void trace_begin(struct sim *sim)
     printf("| what\n");
 }
 
-/* Puts a message into words. False: it is a heartbeat, or as routine as one. */
+/* Formats a message. Returns false for heartbeats and similarly routine messages. */
 static bool describe(const struct sim *sim, struct bytes head, char line[WORDS_MAX])
 {
     struct message m;
@@ -117,7 +119,7 @@ static void print_fold(enum trace_kind kind, uint64_t a, uint64_t b)
     printf("\n");
 }
 
-/* --- For a witness --------------------------------------------------------------------------- */
+/* --- The listener ---------------------------------------------------------------------------- */
 
 static void show(struct sim *sim, struct sim_sight sight)
 {
@@ -156,7 +158,7 @@ bool sim_member_status(const struct sim *sim, uint32_t index, struct engine_stat
     return true;
 }
 
-/* --- What is traced -------------------------------------------------------------------------- */
+/* --- Recording ------------------------------------------------------------------------------- */
 
 void trace_fold(struct sim *sim, enum trace_kind kind, uint32_t index, uint64_t a, uint64_t b)
 {
@@ -170,7 +172,7 @@ void trace_fold(struct sim *sim, enum trace_kind kind, uint32_t index, uint64_t 
 void trace_message(struct sim *sim, enum trace_kind kind, uint32_t index, uint32_t peer,
                    struct bytes head, uint64_t entry_size)
 {
-    /* The sizes, and the bytes at both ends, tell one message from another well enough. */
+    /* The sizes and a few bytes from each end distinguish messages well enough. */
     uint64_t ends = head.size < 8 ? 0 : load_u64(head.data + head.size - 8);
     if (head.size >= 24)
         ends = hash_fold(ends, load_u64(head.data + 16));

@@ -1,8 +1,10 @@
-/* The workload's life: clients wake, choose a member, ask, and wait until they are answered or have
- * waited long enough.
+/*
+ * The client loop of the workload: a client wakes, picks a member, sends a request, and waits for
+ * the answer or a timeout. Also builds the requests for reconfigurations and leader transfers.
  *
- * Invariant: a client has at most one request under way, and a request that was cancelled
- * is never answered: its outcome stays unknown. */
+ * Invariant: a client has at most one pending request. A cancelled request is never answered, so
+ * its outcome stays unknown.
+ */
 #include "replica/internal.h"
 #include "sim/draw.h"
 #include "sim/lock/lock.h"
@@ -92,7 +94,7 @@ struct store *workload_store(struct workload *w, uint32_t index)
 static void client_later(struct workload *w, uint32_t client, uint64_t pause)
 {
     if (w->clients[client].planned)
-        return; /* it was refused at once, and has planned that already */
+        return; /* its request was refused at once, which scheduled the wake-up */
     w->clients[client].planned = true;
     sim_at(w->sim, sim_now(w->sim) + pause, client_wake, w, client);
 }
@@ -112,22 +114,22 @@ static uint64_t client_pause(struct workload *w, uint32_t client)
     return draw_exponential(w->prng, think + 1);
 }
 
-/* Can it be asked? In the end, nobody waits for one that stands still. */
+/* Whether clients may use this member. After the safety phase they avoid paused members. */
 static bool place_open(struct workload *w, uint32_t index)
 {
-    /* A removed member that keeps running is in the end taken off the clients' lists. */
+    /* After the safety phase, clients also avoid a removed member that keeps running. */
     if (w->calm && w->options->rejoin && !sim_belongs(w->sim, index))
         return false;
     return workload_up(w, index) && !(w->calm && sim_paused(w->sim, index));
 }
 
-/* Mostly the member of last time; another one when that is down. In the end, each in turn, so that
- * all show that they work. */
+/* Usually the same member as last time, unless that is down. After the safety phase, members are
+ * used round-robin, so that each can show progress. */
 static uint32_t client_member(struct workload *w, uint32_t client)
 {
     uint32_t members = sim_members(w->sim);
     uint32_t index = w->clients[client].index;
-    uint32_t moves = w->clients[client].holder ? 3 : 10; /* times out of a hundred */
+    uint32_t moves = w->clients[client].holder ? 3 : 10; /* percent */
     if (w->calm) {
         index = w->rotate++ % members;
     } else if (!workload_up(w, index) || draw_percent(w->prng, moves)) {
@@ -188,7 +190,7 @@ void ask_end(struct ask *ask)
         client_later(w, client, client_pause(w, client));
 }
 
-/* Nobody will say how it ended. */
+/* Abandons a request that will get no answer. */
 static void ask_give_up(struct ask *ask)
 {
     struct workload *w = ask->workload;
@@ -224,8 +226,8 @@ static void ask_transfer(struct ask *ask)
     replica_transfer(replica, &ask->request, to);
 }
 
-/* Mostly a majority, for members can only change then; but others first. Some are not safe, and
- * have to be refused. */
+/* Usually a majority, because members can change only under majority quorums; but another kind
+ * until the quorums have changed once. Some draws are unsafe, and must be refused. */
 static void draw_quorums(struct workload *w, const struct replica_agreement *now, struct text *text)
 {
     struct prng *prng = w->prng;
@@ -292,7 +294,7 @@ static void ask_era(struct ask *ask)
         on_other(&ask->request, STATUS_OK, NULL); /* a refusal is an answer */
 }
 
-/* The next spare machine joins, or somebody gets his vote, another address, or has to go. */
+/* Adds the next spare machine, or promotes, readdresses or removes a member. */
 static void ask_member(struct ask *ask)
 {
     struct workload *w = ask->workload;
@@ -370,12 +372,12 @@ void ask_submit(struct ask *ask)
     uint64_t timeout = w->options->timeout_ns;
     if (w->calm && timeout > w->options->election_ns + CALM_TIMEOUT_NS)
         timeout = w->options->election_ns + CALM_TIMEOUT_NS;
-    /* They back off: else their retries alone can keep a slow leader's queue longer than they wait.
-     */
+    /* Clients back off. Otherwise their retries alone could keep a slow leader's queue longer than
+     * their timeout. */
     if (w->calm)
         timeout += (sim_now(w->sim) - w->calm_ns) / (20 * SECOND) * SECOND;
     sim_trace(w->sim, ask->index, "ask", ask->client, ask->number);
-    /* Over slow disks eras can follow each other so fast that no lessor gets to answer. */
+    /* With slow disks, eras can change so quickly that no lessor has time to answer. */
     bool of_lessor = ask->kind == ASK_RENEW || ask->kind == ASK_QUERY;
     bool due = !of_lessor || ask->call_ns > w->truth->lessor_ns + 2 * SECOND;
     w->asked[ask->kind] += due && w->calm && w->progress[ask->index] > w->calm_ns;
@@ -385,12 +387,12 @@ void ask_submit(struct ask *ask)
         return;
     ask->submitting = true;
     ask_hand_over(ask);
-    /* Not if it has failed at once, and is no more. */
+    /* The request has been freed if it failed at once. */
     if (client->ask != NULL && client->ask->number == number)
         client->ask->submitting = false;
 }
 
-/* --- Life ------------------------------------------------------------------------------------ */
+/* --- Lifecycle ------------------------------------------------------------------------------- */
 
 void workload_start(struct workload *w)
 {
@@ -456,7 +458,7 @@ void workload_stop(struct workload *w)
     w->stopped = true;
 }
 
-/* Leases that should end are waited for; those that should have ended are judged later. */
+/* Waits for leases that have yet to expire. lease_judge() reports those that are overdue. */
 bool workload_quiet(const struct workload *w)
 {
     if (w->asks_count > 0)

@@ -1,20 +1,23 @@
-/* The workload: clients of a simulated cluster, through the very requests that fronts make. What
- * they ask and what they hear is recorded as a history (check/history.h) and checked at the end;
- * what can be judged at once is judged at once (watches, leases, acknowledged writes).
+/*
+ * The workload: the clients of a simulated cluster. They make the same requests to the replica as
+ * the protocol front ends. Their calls and results are recorded as a history (check/history.h),
+ * which is checked at the end. Watches, leases and acknowledged writes are checked at once. The
+ * oracles are:
  *
- *     answer       what is acknowledged stands in the log's one history, and what is read at a
- *                  revision is what that history says of it
- *     compaction   reads below what was compacted are refused, others are not
- *     stale        a serializable read shows no older state than its member was told to
- *     watch        ordered, unique, atomic, resumable, reliable; progress never ahead; prev, create
- *                  and filters right
- *     lease        none ends before its time, none is renewed after its end, none outlives it
- *     linearizable the history of all clients explains itself, to the checker that uses revisions
- *                  and to the one that ignores them (which has a budget)
- *     vacuous      clients did get something done, of each kind that they tried
+ * - answer: every acknowledged write is in the log, and a read at a revision returns the state at
+ *   that revision.
+ * - compaction: reads are refused if and only if their revision has been compacted.
+ * - stale: a serializable read is no staler than the member's configured bound.
+ * - watch: events are ordered, unique, atomic, resumable and reliable. Progress is never reported
+ *   early. Previous values, create revisions and filters are correct.
+ * - lease: no lease ends early, is renewed after its end, or lasts for ever.
+ * - linearizable: the history passes both the checker that uses revisions and the one that ignores
+ *   them, which has a step budget.
+ * - vacuous: each kind of request that clients tried was answered at least once.
  *
- * Invariant: it demands nothing that a correct cluster cannot give. A request whose member
- * died, or that timed out, has an unknown outcome. */
+ * Invariant: a correct cluster passes every check. A request that timed out, or whose member died,
+ * has an unknown outcome.
+ */
 #ifndef SYNOD_SIM_WORKLOAD_H
 #define SYNOD_SIM_WORKLOAD_H
 
@@ -31,8 +34,8 @@ struct workload_counts {
     uint64_t leases;          /* granted, and followed to their end */
     uint64_t grants;          /* of locks, victories and open phases, checked */
     uint64_t history;         /* operations given to the checkers */
-    uint64_t general;         /* histories that the general checker judged, */
-    uint64_t general_unknown; /* and that one of the checkers gave up on */
+    uint64_t general;         /* histories given to the general checker */
+    uint64_t general_unknown; /* checks that ran out of budget, in either checker */
     uint64_t stream_answers;
     uint64_t stream_deliveries;
     uint64_t znode_answers;
@@ -41,27 +44,27 @@ struct workload_counts {
     uint64_t consul_queries;
 };
 
-/* `oracle` keeps the truth that answers are compared with; it outlives the workload. */
+/* `oracle` holds the reference model for checking answers, and must outlive the workload. */
 struct workload *workload_new(struct sim *sim, struct oracle *oracle);
 void workload_free(struct workload *workload);
-/* The clients begin: from here on they wake themselves by sim_at. */
+/* Starts the clients. From then on they schedule themselves with sim_at(). */
 void workload_start(struct workload *workload);
-/* A member is up (it was opened and started) or is about to go down (crash, stop, wipe): requests
- * and watchers of it are over. */
+/* A member has started, or is about to go down (crash, stop or wipe). Going down ends its pending
+ * requests and watchers. */
 void workload_member_up(struct workload *workload, uint32_t index);
 void workload_member_down(struct workload *workload, uint32_t index);
-/* After every turn of a member, as a front: pull what its watchers have. */
+/* Call after each loop iteration of a member. Reads its watchers' events, as a front end does. */
 void workload_turn(struct workload *workload, uint32_t index);
-/* No new chaos of its own: for the liveness phase, clients go on at a moderate pace. */
+/* For the liveness phase: clients continue at a moderate pace, and disrupt nothing themselves. */
 void workload_calm(struct workload *workload);
-/* Clients ask nothing new. */
+/* Clients send no new requests. */
 void workload_stop(struct workload *workload);
-/* Nobody waits any more, and every lease that must end has ended. */
+/* True once no request is pending, and every lease that must expire has expired. */
 bool workload_quiet(const struct workload *workload);
-/* Has some write through this member, asked for after `since`, succeeded? For liveness. */
+/* Whether a write that was sent to this member after `since` has succeeded. */
 bool workload_progressed(const struct workload *workload, uint32_t index, uint64_t since);
-/* The end: every live member is converged; histories go to the checkers, final state is compared,
- * vacuous runs are counted. Violations are reported to the sim. */
+/* The final checks, once all running members have converged: runs the history checkers, compares
+ * the final state and detects vacuous runs. Reports failures with sim_violation(). */
 void workload_judge(struct workload *workload);
 void workload_counts(const struct workload *workload, struct workload_counts *ret_counts);
 

@@ -1,7 +1,10 @@
-/* What clients hear. Every answer is compared with the truth at the revision that it names, and
- * written into the history, whose checkers know nothing of the truth.
+/*
+ * Handles the answers that clients receive. Each is compared with the reference model at the
+ * revision that it names, and recorded in the history, whose checkers are independent of that
+ * model.
  *
- * Invariant: only an answer with an OK is held against the cluster. */
+ * Invariant: only answers with STATUS_OK can count as violations.
+ */
 #include "sim/workload_internal.h"
 
 #include "replica/internal.h"
@@ -40,13 +43,13 @@ static void check_delete(struct ask *ask, const struct command *command, int64_t
         deleted += t->events[i]->deleted &&
                    key_range_contains(&command->delete.range, t->events[i]->key->key);
     }
-    /* A deletion that found nothing has no revision of its own: it shows another's. */
+    /* A deletion that found nothing creates no revision, and reports another write's. */
     if (result->delete.deleted != 0 && deleted != result->delete.deleted)
         workload_object(ask->workload, "answer", "an acknowledged deletion is not in the log", ask,
                         result->delete.deleted, deleted);
 }
 
-/* Keys that a deletion says it found are of the revision before. */
+/* A previous value must be the key's version at the preceding revision. */
 static void check_previous(struct ask *ask, const struct kv *kv, int64_t revision)
 {
     const struct truth *t = ask->workload->truth;
@@ -98,7 +101,7 @@ static void note_found(struct workload *w, struct history_op *op, const struct r
     history_found(w->history, op, pairs, found->kvs_count, found->count, found->more);
 }
 
-/* The operations in the order in which workload_ask.c laid them flat. */
+/* Records results in the order in which workload_ask.c flattened the operations. */
 static struct history_op *note_results(struct workload *w, struct history_op *op,
                                        const struct result *results, uint32_t count)
 {
@@ -137,7 +140,7 @@ static void note_written(struct ask *ask, const struct result *result)
     arena_reset(&w->scratch);
 }
 
-/* --- Ends ------------------------------------------------------------------------------------ */
+/* --- Outcomes -------------------------------------------------------------------------------- */
 
 void answer_lost(struct ask *ask)
 {
@@ -241,8 +244,8 @@ static void check_found(struct workload *w, const struct ask *ask, const struct 
                         found->count);
 }
 
-/* Is it right that this was refused, or that it was not? What is read below a compaction has no
- * meaning: then this is the only objection. */
+/* Checks that a read was refused if and only if it had to be. Returns a refusal in either case,
+ * because data from below the compaction revision is meaningless and needs no second report. */
 static enum refusal check_refusal(struct workload *w, const struct ask *ask, uint32_t index,
                                   int64_t revision, enum refusal refusal)
 {
@@ -259,7 +262,7 @@ static enum refusal check_refusal(struct workload *w, const struct ask *ask, uin
     return refusal == REFUSAL_NONE ? right : refusal;
 }
 
-/* Reads the state of the member, in the middle of its callback or at any time. */
+/* Reads the member's store, inside its callback or at any other time, and checks the result. */
 static enum refusal read_state(struct workload *w, const struct ask *ask, uint32_t index,
                                const struct range_query *query, struct range_result *ret_found)
 {
@@ -275,7 +278,7 @@ static enum refusal read_state(struct workload *w, const struct ask *ask, uint32
     return refusal;
 }
 
-/* If not, the read is asked for again, as a front would. */
+/* Whether the read is still valid. If not, requests it again, as a front end would. */
 static bool ask_read_holds(struct ask *ask)
 {
     struct replica *replica = sim_replica(ask->workload->sim, ask->index);
@@ -309,8 +312,8 @@ void on_read(struct request *request, enum status status, const struct result *r
     ask_end(ask);
 }
 
-/* A read that takes older states has to see what was complete the bound before it was asked for, if
- * clocks are as good as members rely on. */
+/* A serializable read must include everything that completed at least `staleness_ns` before it was
+ * sent, provided that clock drift is within the bound that members assume. */
 static void check_age(const struct ask *ask)
 {
     struct workload *w = ask->workload;

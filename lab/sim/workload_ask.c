@@ -1,5 +1,7 @@
-/* What clients ask. Each command is what a front would make of some request of etcd's protocol; all
- * values are unique, so that whoever reads one knows which write it comes from. */
+/*
+ * Generates the clients' requests. Each command is what the etcd front end would build from some
+ * request. All values are unique, so a value that is read identifies the write that stored it.
+ */
 #include "sim/draw.h"
 #include "sim/run.h"
 #include "sim/workload_internal.h"
@@ -53,7 +55,7 @@ struct key_range workload_pick_range(struct workload *w)
         break;
     }
     case 2:
-        range.key = workload_key(w, workload_pick_key(w)); /* and all behind it */
+        range.key = workload_key(w, workload_pick_key(w)); /* and all later keys */
         break;
     default:
         range.key = workload_key(w, workload_pick_key(w));
@@ -90,7 +92,7 @@ static struct history_op flat_op(struct workload *w, const struct command *comma
     return op;
 }
 
-/* A transaction in a branch that compares nothing is the same as its operations in that place. */
+/* A nested transaction without comparisons is equivalent to its operations, inlined. */
 static uint32_t flatten(struct workload *w, const struct command *commands, uint32_t count,
                         struct history_op *ops, uint32_t at)
 {
@@ -119,7 +121,7 @@ static struct history_compare flat_compare(struct workload *w, const struct comp
     return flat;
 }
 
-/* One transaction inside another that does nothing else, stands for it. */
+/* Unwraps transactions that contain nothing but one other transaction. */
 static const struct txn *innermost(const struct txn *txn)
 {
     while (txn->compares_count == 0 && txn->success_count == 1 &&
@@ -396,8 +398,8 @@ static void ask_simple(struct workload *w, enum ask_kind kind, uint32_t client, 
     ask_submit(ask);
 }
 
-/* Users and roles come and go, but nobody is asked who he is: what matters is that all members have
- * the same, and that the log gets the level with which they came. */
+/* Adds and removes users and roles, without enabling authentication. This tests that all members
+ * agree on them, and that the log is raised to the cluster version that introduced them. */
 static void ask_users(struct workload *w, uint32_t client, uint32_t index)
 {
     static const enum users_verb verbs[] = {USERS_ADD,    USERS_DELETE, USERS_GRANT,
@@ -409,7 +411,7 @@ static void ask_users(struct workload *w, uint32_t client, uint32_t index)
     ask_simple(w, ASK_USERS, client, index, command);
 }
 
-/* For want of space: delete, compact, lower the alarm. */
+/* Recovers from NOSPACE in three requests: delete, compact, clear the alarm. */
 static void ask_chore(struct workload *w, uint32_t client, uint32_t index)
 {
     struct client *c = &w->clients[client];
@@ -433,8 +435,8 @@ static void ask_chore(struct workload *w, uint32_t client, uint32_t index)
 #define KIND_ERA 8u
 #define KIND_MEMBER 9u
 
-/* No run ends as it began: later on, clients ask now and then for what has not changed yet, instead
- * of what they had in mind. */
+/* Every run should be reconfigured. After a quarter of the safety phase, a client sometimes
+ * replaces its request with a kind of change that has not happened yet. */
 static uint32_t overdue(const struct workload *w, uint32_t instead_of)
 {
     const struct sim_options *o = w->options;
@@ -444,7 +446,7 @@ static uint32_t overdue(const struct workload *w, uint32_t instead_of)
     if (missing == 0 || sim_sick(w->sim) || sim_now(w->sim) < o->safety_ns / 4 ||
         !draw_percent(w->prng, 20))
         return instead_of;
-    if (member && draw_percent(w->prng, era ? 50 : 80)) /* members may wait for other quorums */
+    if (member && draw_percent(w->prng, era ? 50 : 80)) /* members may need other quorums */
         return o->weight_member > 0 ? KIND_MEMBER : instead_of;
     return o->weight_era > 0 ? KIND_ERA : instead_of;
 }

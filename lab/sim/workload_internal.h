@@ -1,13 +1,15 @@
-/* The workload to itself.
+/*
+ * State that the files of the workload share.
  *
- *     workload.c         its life: clients wake, choose a member, wait, give up
- *     workload_ask.c     what clients ask: puts, reads, deletions, transactions, compactions
- *     workload_answer.c  what they hear, against the truth; and into the history
- *     workload_lease.c   leases: granted, renewed, asked about, revoked, expired
- *     workload_watch.c   watchers, wherever they are
- *     workload_judge.c   the end
+ * - workload.c: the client loop, which picks a member, sends a request, and waits or times out
+ * - workload_ask.c: generates puts, reads, deletions, transactions and compactions
+ * - workload_answer.c: checks answers against the reference model, and records them in the history
+ * - workload_lease.c: grants, renews, queries and revokes leases, and checks their expiry
+ * - workload_watch.c: watchers
+ * - workload_judge.c: the final checks
  *
- * Everything here is drawn from STREAM_WORKLOAD. */
+ * All their random numbers come from STREAM_WORKLOAD.
+ */
 #ifndef SYNOD_SIM_WORKLOAD_INTERNAL_H
 #define SYNOD_SIM_WORKLOAD_INTERNAL_H
 
@@ -34,12 +36,12 @@ enum ask_kind {
     ASK_TRANSFER,
     ASK_ERA,
     ASK_MEMBER,
-    ASK_ALARM, /* lowers the alarm for want of space */
+    ASK_ALARM, /* clears the NOSPACE alarm */
     ASK_USERS,
     ASK_KINDS,
 };
 
-/* One request under way. What it points to lives in the workload's arena. */
+/* A pending request. What it points to is allocated in the workload's arena. */
 struct ask {
     struct request request;
     struct list link; /* in workload.asks */
@@ -49,28 +51,28 @@ struct ask {
     uint32_t index;
     uint64_t number;
     uint64_t call_ns;
-    bool submitting;   /* inside the call that hands it over: a failure now is a sure one */
-    bool waiting;      /* its member is paused: not handed over yet */
-    bool recorded;     /* it stands in the history, */
-    uint32_t history;  /* under this number */
-    uint64_t complete; /* the slot that was complete when it began */
+    bool submitting;   /* inside the submit call, where a failure is definite */
+    bool waiting;      /* not submitted yet, because its member is paused */
+    bool recorded;     /* it is in the history */
+    uint32_t history;  /* its index there */
+    uint64_t complete; /* the highest slot that clients had seen when it began */
     struct command command;
     int64_t lease;
     uint32_t epoch; /* of the lease */
 };
 
 struct client {
-    uint32_t index;  /* the member that it likes */
-    struct ask *ask; /* NULL: it thinks */
-    bool planned;    /* its next thought is under way: never two, or they would multiply */
-    bool sleeping;   /* it has asked enough for this phase */
-    uint32_t chores; /* left to do for want of space */
-    bool holder;     /* takes a lease and renews it, again and again */
+    uint32_t index;  /* its preferred member */
+    struct ask *ask; /* NULL: idle */
+    bool planned;    /* a wake-up is scheduled; a second one would multiply */
+    bool sleeping;   /* the safety phase's request budget is used up */
+    uint32_t chores; /* remaining steps to recover from NOSPACE */
+    bool holder;     /* it keeps a lease and renews it repeatedly */
     int64_t held;    /* that lease; 0: none */
     uint32_t held_epoch;
-    int64_t probe;    /* a lease that it has ended: does nobody renew it any more? 0: none */
-    uint64_t wake_at; /* when it has something to do next; 0: after some thought */
-    /* The last version that it saw: what its compare-and-swaps hope for. */
+    int64_t probe;    /* a lease that it revoked, which must not be renewable; 0: none */
+    uint64_t wake_at; /* time of its next request; 0: after a random pause */
+    /* The last version that it saw, which its compare-and-swaps expect. */
     uint32_t seen_key;
     int64_t seen_mod;
     struct bytes seen_value;
@@ -80,44 +82,45 @@ struct client {
 struct known_lease {
     int64_t id;
     int64_t ttl;
-    uint32_t epoch;       /* grows when the id is granted anew */
-    uint32_t revocations; /* asked for and not answered */
-    bool granted;         /* somebody was told so, */
-    uint64_t slot;        /* and it stood at this slot */
-    uint64_t alive_until; /* true time */
-    uint64_t asked_ns;    /* when somebody last spoke of it */
-    bool revoking;        /* somebody wants it gone: nothing is sure any more */
+    uint32_t epoch;       /* increases when the id is granted again */
+    uint32_t revocations; /* sent and not yet answered */
+    bool granted;         /* the grant was acknowledged */
+    uint64_t slot;        /* the slot of the grant */
+    uint64_t alive_until; /* it must not expire before this true time */
+    uint64_t asked_ns;    /* time of the last request or answer about it */
+    bool revoking;        /* a revocation was sent, so it may end at any time */
 };
 
 struct watch {
     struct workload *workload;
     struct watcher *watcher; /* NULL: closed */
     uint32_t index;          /* NOWHERE: closed */
-    uint32_t number;         /* of this opening: an earlier one's wake-up is not for it */
+    uint32_t number;         /* counts openings, to ignore a wake-up for an earlier one */
     struct key_range range;
     bool no_put;
     bool no_delete;
     bool previous;
     bool ready;
-    bool lazy;     /* pulls only now and then */
-    int64_t first; /* nothing before this revision was asked for */
-    int64_t next;  /* everything before this revision was given or is of no interest */
-    uint32_t at;   /* the first event of the truth that was not looked at */
-    uint32_t left; /* batches until it wants something else */
+    bool lazy;     /* reads its events only occasionally */
+    int64_t first; /* its start revision */
+    int64_t next;  /* all earlier revisions were delivered or filtered out */
+    uint32_t at;   /* cursor: the model's first event not yet examined */
+    uint32_t left; /* batches until it switches to another range */
 };
 
-/* A write of which nobody heard the end. */
+/* A write whose outcome no client learned. */
 struct lost_write {
     uint32_t history;
     struct command command;
-    const struct truth_lease *expired; /* not asked for by anybody: this lease ran out */
+    const struct truth_lease *expired; /* set if it is this lease's expiry, not a request */
 };
 
 /* The clients of a service, with their oracles: a row of workload_parts. */
 struct workload_part {
-    /* Returns what the others are called with, in memory of the run; NULL: not in this run. */
+    /* Returns the `part` argument of the other functions, allocated from the run's memory, or NULL
+     * if this run does not use the service. */
     void *(*start)(struct workload *w);
-    /* As those of workload.h. */
+    /* Like the functions of the same names in workload.h. */
     void (*member_down)(void *part, uint32_t index);
     void (*turn)(void *part, uint32_t index);
     bool (*quiet)(const void *part);
@@ -138,12 +141,12 @@ struct workload {
     struct mem *mem;
     const struct sim_options *options;
     struct prng *prng;
-    struct arena arena;   /* what stays */
+    struct arena arena;   /* lasts for the run */
     struct arena scratch; /* of one answer */
     struct list asks;
     uint64_t asks_count;
     uint64_t ask_next;
-    uint64_t clock; /* of the history: one tick for each call and each end */
+    uint64_t clock; /* logical time of the history: one tick per call or return */
     struct history *history;
     struct client *clients;
     struct lost_write *lost;
@@ -160,11 +163,11 @@ struct workload {
     uint32_t leases_count;
     uint32_t leases_capacity;
     struct watch *watches;
-    uint32_t *ready;           /* by place: watches with something to read */
-    uint64_t *progress;        /* by place: when the newest write that succeeded was asked for */
-    uint32_t asked[ASK_KINDS]; /* in the end, of members that have shown that they work */
+    uint32_t *ready;           /* by member: watches with events to read */
+    uint64_t *progress;        /* by member: when the newest successful write was sent */
+    uint32_t asked[ASK_KINDS]; /* sent after the safety phase to members that work */
     uint32_t heard[ASK_KINDS]; /* answered, at any time */
-    uint32_t recorded_puts;    /* succeeded, and the history must know of them */
+    uint32_t recorded_puts;    /* successes that the history must contain */
     uint32_t recorded_reads;
     struct workload_counts counts;
     void *parts[WORKLOAD_PARTS_MAX];
@@ -172,11 +175,11 @@ struct workload {
 
 /* --- workload.c ------------------------------------------------------------------------------ */
 
-/* A request of this kind to this member, not handed over yet. */
+/* Creates a request to this member, without submitting it. */
 struct ask *ask_new(struct workload *w, enum ask_kind kind, uint32_t client, uint32_t index);
-/* Hands it over, at once or when its member goes on. */
+/* Submits the request now, or when its paused member resumes. */
 void ask_submit(struct ask *ask);
-/* It was answered, or nobody waits any more: the client goes on. Frees it. */
+/* Frees a request that was answered or abandoned, and schedules the client's next one. */
 void ask_end(struct ask *ask);
 struct store *workload_store(struct workload *w, uint32_t index);
 bool workload_up(struct workload *w, uint32_t index);
@@ -185,15 +188,15 @@ void workload_object(struct workload *w, const char *oracle, const char *what,
 
 /* --- workload_ask.c -------------------------------------------------------------------------- */
 
-/* What the client does next. */
+/* Draws and sends the client's next request. */
 void ask_something(struct workload *w, uint32_t client, uint32_t index);
 struct bytes workload_key(struct workload *w, uint32_t key);
 struct bytes workload_value(struct workload *w);
 uint32_t workload_pick_key(struct workload *w);
 struct key_range workload_pick_range(struct workload *w);
-/* Notes in the history that this write, or this read, is asked for. */
+/* Records the call of this write or read in the history. */
 void history_note(struct ask *ask);
-/* As a front: may this write go into the log? */
+/* Validates a write as a front end does. False if it is refused. */
 bool workload_admit(struct workload *w, const struct command *command);
 
 /* --- workload_answer.c ----------------------------------------------------------------------- */
@@ -202,30 +205,30 @@ void on_written(struct request *request, enum status status, const struct result
 void on_read(struct request *request, enum status status, const struct result *result);
 void on_txn_read(struct request *request, enum status status, const struct result *result);
 void on_other(struct request *request, enum status status, const struct result *result);
-/* It was answered: counted, traced, and noted where it surely failed. True if with an OK. */
+/* Counts and traces an answer, and records a definite failure. True if the request succeeded. */
 bool ask_answered(struct ask *ask, enum status status, enum refusal refusal);
 void on_stale_read(struct request *request, enum status status, const struct result *result);
 
-/* Its outcome is unknown, now and for ever. */
+/* Notes that the client will never learn the outcome of this request. */
 void answer_lost(struct ask *ask);
 
 /* --- workload_lease.c ------------------------------------------------------------------------ */
 
 void lease_ask(struct workload *w, uint32_t client, uint32_t index);
 void lease_submit(struct ask *ask);
-/* Asks some member about the lease that it ended. */
+/* Tries to renew or query the lease that the client has revoked. */
 void lease_probe(struct workload *w, uint32_t client);
-/* What a client does that holds a lease. */
+/* The next request of a client that holds a lease. */
 void lease_hold(struct workload *w, uint32_t client, uint32_t index);
-/* A lease that may live, to hang a key on; 0: none. */
+/* The id of a recent lease, which may still exist, to attach a key to; 0: none. */
 int64_t lease_pick(struct workload *w);
-/* The id for a lease that a part grants and renews itself; other clients meddle with it. */
+/* Reserves an id for a lease that a part grants and renews itself. Other clients use it too. */
 int64_t lease_reserve(struct workload *w, int64_t ttl);
-/* From now on it may live its whole time again. */
+/* Notes a request or answer about the lease, after which it may last a full TTL again. */
 void lease_spoken_of(struct workload *w, int64_t id);
 void lease_on_ended(void *owner, const struct truth_lease *lease);
 void lease_on_checkpoint(void *owner, const struct truth_lease *truth);
-/* The true time by which every lease that lives must have ended, if nobody speaks of them. */
+/* Whether the lease should have expired by now, given that clients have stopped renewing it. */
 bool lease_overdue(const struct workload *w, const struct truth_lease *lease);
 void lease_judge(struct workload *w);
 

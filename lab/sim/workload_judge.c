@@ -1,15 +1,17 @@
-/* The end: what was still under way in watches is pulled, leases that nobody wants must be over,
- * and the histories go to the two checkers.
+/*
+ * The workload's final checks: drains the watches, verifies that unrenewed leases have expired, and
+ * gives the history to the two linearizability checkers.
  *
- * The general checker searches, so it gets histories that are small enough, and a budget; what it
- * could not decide is counted and not held against anybody. */
+ * The general checker searches, so it gets only small histories and a step budget. An undecided
+ * history is counted, and is not a violation.
+ */
 #include "check/check.h"
 #include "sim/workload_internal.h"
 
 #define GENERAL_OPERATIONS_MAX 400u
 #define GENERAL_STEPS 20000u
 #define REVISIONS_STEPS 200000u
-/* A run with fewer questions may well end without an answer. */
+/* With fewer requests of a kind, a correct cluster may well answer none. */
 #define VACUOUS_ASKED 10u
 
 static void object(struct workload *w, const char *by, const struct check_verdict *verdict)
@@ -29,8 +31,8 @@ static uint64_t value_number(const struct workload *w, struct bytes value)
     return number <= w->value_next ? number : 0;
 }
 
-/* The revision at which some put of these commands happened; 0 if none did. A deletion by itself
- * leaves no sign of who asked for it: -1. */
+/* The revision at which a put among these commands was applied, or 0 if none was. Returns -1 for a
+ * lone deletion, which leaves no evidence of its sender. */
 static int64_t happened(const struct workload *w, const int64_t *seen,
                         const struct command *commands, uint32_t count)
 {
@@ -64,8 +66,8 @@ static void resolve(struct workload *w, const int64_t *seen, const struct lost_w
         (void)history_ok(w->history, lost->history, now, at, true);
 }
 
-/* The log is complete: what does not stand in it will never be done, and what does has a revision.
- * Telling so of what nobody answered keeps the checkers' search short. */
+/* At the end the log is final: a write is either in it, with a revision, or will never be applied.
+ * Recording that for unanswered writes keeps the checkers' search short. */
 static void resolve_lost(struct workload *w)
 {
     int64_t *seen = arena_zero(&w->scratch, (w->value_next + 1) * sizeof *seen);
@@ -91,8 +93,7 @@ static void judge_revisions(struct workload *w)
     w->counts.general_unknown += verdict.outcome == CHECK_UNDECIDED;
     if (verdict.outcome == CHECK_VIOLATION)
         object(w, "revisions", &verdict);
-    /* A cluster that answers nothing is judge_kinds' concern: here, that what it answered is
-     * judged. */
+    /* judge_kinds() detects a cluster that answers nothing. This detects unchecked answers. */
     if (verdict.outcome == CHECK_VACUOUS && w->recorded_puts > 0 && w->recorded_reads > 0 &&
         sim_oracle_on(w->sim, "vacuous"))
         sim_violation(w->sim, "vacuous",
@@ -115,7 +116,7 @@ static void judge_general(struct workload *w)
     check_verdict_release(&verdict);
 }
 
-/* Of each kind that was asked of members that work, some must have been answered. */
+/* Each kind of request that was sent to working members must have been answered at least once. */
 static void judge_kinds(struct workload *w)
 {
     static const char *const names[ASK_KINDS] = {

@@ -1,9 +1,11 @@
-/* Leases, as their clients see them: who was told that a lease lives for so long must find it alive
- * for so long, whatever happens to leaders and clocks within their bounds; who was told that it is
- * gone never finds it again; and nobody's lease lives on for ever.
+/*
+ * Lease clients and the `lease` oracle. A lease lasts as long as its client was told, across leader
+ * changes and with any clock drift within the bound. A lease that was reported gone never
+ * reappears, and a lease that is not renewed expires.
  *
- * Invariant: a lease's time is counted from when its client asked, by true time, less what
- * a member's clock may run too fast. */
+ * Invariant: a TTL is counted in true time from when the client sent its request, less the maximum
+ * drift of a member's clock.
+ */
 #include "sim/draw.h"
 #include "sim/workload_internal.h"
 
@@ -12,7 +14,7 @@
 #define RECENT 6u
 #define MILLION 1000000
 
-/* By id: they are given out in order. */
+/* Ids are assigned consecutively from 1. */
 static struct known_lease *known(struct workload *w, int64_t id)
 {
     return id >= 1 && id <= w->leases_count ? &w->leases[id - 1] : NULL;
@@ -46,7 +48,7 @@ static uint64_t alive_until(const struct ask *ask, int64_t ttl)
     return ask->call_ns + ns - ns / MILLION * drift - WORKLOAD_MS;
 }
 
-/* --- Ends ------------------------------------------------------------------------------------ */
+/* --- Expiry ---------------------------------------------------------------------------------- */
 
 static void check_ended(struct workload *w, const struct known_lease *lease)
 {
@@ -88,7 +90,8 @@ void lease_on_ended(void *owner, const struct truth_lease *truth)
     check_ended(w, lease);
     if (!truth->expired || truth->keys_ended == 0)
         return;
-    /* Nobody asked for it, but from now on its keys may be gone. */
+    /* No client asked for the expiry, but the history must allow its keys to be gone from now
+     * on. */
     struct history_op op = {.kind = HISTORY_REVOKE, .lease = truth->id};
     struct history_request request = {.then = &op, .then_count = 1};
     w->lost = sim_grow(w->mem, w->lost, &w->lost_capacity, w->lost_count + 1, sizeof *w->lost);
@@ -97,13 +100,13 @@ void lease_on_ended(void *owner, const struct truth_lease *truth)
     lost->history = history_call(w->history, w->options->clients, ++w->clock, &request);
 }
 
-/* Is this about the lease that has the id now? */
+/* Whether the request is about the lease that currently has this id. */
 static bool current(const struct ask *ask, const struct known_lease *lease)
 {
     return ask->epoch == lease->epoch;
 }
 
-/* Was it gone for everybody when this was asked? */
+/* Whether clients had already seen the lease's end when this request was sent. */
 static bool gone_before(const struct ask *ask, const struct known_lease *lease)
 {
     const struct truth_lease *truth = truth_lease(ask->workload->truth, lease->id);
@@ -111,14 +114,14 @@ static bool gone_before(const struct ask *ask, const struct known_lease *lease)
            truth->slot_ended <= ask->complete;
 }
 
-/* Must it have been alive all the time since this was asked? */
+/* Whether the lease must have existed ever since this request was sent. */
 static bool alive_since(const struct ask *ask, const struct known_lease *lease)
 {
     return current(ask, lease) && lease->granted && !lease->revoking &&
            lease->slot <= ask->complete && sim_now(ask->workload->sim) < lease->alive_until;
 }
 
-/* When the holder of this lease comes back. */
+/* Schedules the next request of the lease's holder. */
 static void plan_next(struct ask *ask, const struct known_lease *lease)
 {
     struct workload *w = ask->workload;
@@ -182,7 +185,7 @@ static void on_lease_written(struct request *request, enum status status,
     struct known_lease *lease = known(w, ask->lease);
     if (ask->kind == ASK_REVOKE && status == STATUS_OK && current(ask, lease))
         lease->revocations--;
-    /* Each id is asked for once, and again only when it is free for sure. */
+    /* An id is reused only when it is certainly free. */
     if (ask->kind == ASK_GRANT && status == STATUS_OK && result->refusal == REFUSAL_LEASE_EXISTS)
         workload_object(w, "lease", "a lease that nobody has exists", ask, lease->id, 0);
     if (lease_answered(ask, status, status == STATUS_OK ? result->refusal : REFUSAL_NONE)) {
@@ -246,9 +249,9 @@ static void on_queried(struct request *request, enum status status, const struct
     ask_end(ask);
 }
 
-/* --- Questions ------------------------------------------------------------------------------- */
+/* --- Requests -------------------------------------------------------------------------------- */
 
-/* One that is over for good, and of which nothing is under way that could end it again. */
+/* A lease that has certainly ended, and has no pending revocation that could hit a reused id. */
 static struct known_lease *lease_gone(struct workload *w)
 {
     struct known_lease *lease = known(w, lease_pick(w));
@@ -346,7 +349,7 @@ void lease_ask(struct workload *w, uint32_t client, uint32_t index)
         lease_speak(w, what == 6 ? ASK_QUERY : ASK_RENEW, client, index, lease);
 }
 
-/* Best of all one that stands still: when it goes on, it may believe that it still keeps leases. */
+/* Prefers a paused member, which may still believe that it is the lessor when it resumes. */
 void lease_probe(struct workload *w, uint32_t client)
 {
     struct known_lease *lease = known(w, w->clients[client].probe);
@@ -359,7 +362,7 @@ void lease_probe(struct workload *w, uint32_t client)
         lease_speak(w, draw_percent(w->prng, 70) ? ASK_RENEW : ASK_QUERY, client, index, lease);
 }
 
-/* Renews in time, mostly; now and then about when the lease ends; and gives it up in the end. */
+/* Usually renews in time, sometimes just as the lease expires, and eventually gives it up. */
 void lease_hold(struct workload *w, uint32_t client, uint32_t index)
 {
     struct client *c = &w->clients[client];
@@ -372,7 +375,7 @@ void lease_hold(struct workload *w, uint32_t client, uint32_t index)
     }
     uint64_t what = prng_below(w->prng, 20);
     if (what == 0)
-        c->held = 0; /* it may run out now */
+        c->held = 0; /* let it expire */
     else if (what == 1)
         lease_take_back(w, client, index, lease);
     else if (what < 5)
@@ -396,10 +399,11 @@ void lease_submit(struct ask *ask)
     }
 }
 
-/* --- The end --------------------------------------------------------------------------------- */
+/* --- Final checks ---------------------------------------------------------------------------- */
 
-/* A lease of which nobody speaks any more ends, at the latest: its whole time after the lessor last
- * changed, or it was spoken of, or all was well again; and a little for the way through the log. */
+/* An unused lease must expire within its TTL after the latest of: its grant, the last request about
+ * it, the last change of lessor, and the end of the safety phase. Some slack allows for committing
+ * the expiry. */
 bool lease_overdue(const struct workload *w, const struct truth_lease *truth)
 {
     uint64_t slack = 4 * w->options->election_ns + 10 * WORKLOAD_S;

@@ -1,14 +1,16 @@
-/* Watchers. Each goes along the truth with a finger of its own: what it is given must be exactly
- * what comes next there and passes its filters. When its member dies it goes on elsewhere from
- * where it was, as a client does.
+/*
+ * Watch clients and the `watch` oracle. Each watcher has a cursor into the reference model's
+ * events, and must receive exactly the next events that pass its filters. When its member dies, it
+ * resumes at another member, as a real client does. This checks etcd's watch guarantees:
  *
- *     ordered, unique, filtered   the next event given is the next one of the truth
- *     reliable, resumable         none is passed over, over all its members
- *     atomic                      a revision's events come in one batch
- *     bookmarkable                a revision that is said to be complete is complete
- *     create, previous            as the truth has them
+ * - ordered, unique, filtered: each event is the model's next matching one.
+ * - reliable, resumable: no event is skipped, even across members.
+ * - atomic: the events of a revision arrive in one batch.
+ * - bookmarkable: a revision that is reported as complete is complete.
+ * - create revisions and previous values equal the model's.
  *
- * Invariant: the finger only moves on past what was given or is not wanted. */
+ * Invariant: the cursor advances only past events that were received or are filtered out.
+ */
 #include "sim/draw.h"
 #include "sim/workload_internal.h"
 
@@ -24,7 +26,7 @@ static void object(struct watch *watch, const char *what, int64_t a, int64_t b)
                       (long long)a, (long long)b, (unsigned)(watch - w->watches), watch->index + 1);
 }
 
-/* --- The finger ------------------------------------------------------------------------------ */
+/* --- The cursor ------------------------------------------------------------------------------ */
 
 static bool wanted(const struct watch *watch, const struct truth_version *v)
 {
@@ -32,7 +34,7 @@ static bool wanted(const struct watch *watch, const struct truth_version *v)
            key_range_contains(&watch->range, v->key->key);
 }
 
-/* The next one that it must be given, up to this revision; NULL if there is none. */
+/* The next event that the watcher must receive, up to this revision; NULL if there is none. */
 static const struct truth_version *expect(struct watch *watch, int64_t upto)
 {
     const struct truth *t = watch->workload->truth;
@@ -45,7 +47,7 @@ static const struct truth_version *expect(struct watch *watch, int64_t upto)
     return NULL;
 }
 
-/* Everything up to this revision is said to have been given. */
+/* The member claims to have delivered everything up to this revision. */
 static void check_complete(struct watch *watch, int64_t revision)
 {
     const struct truth_version *v = expect(watch, revision);
@@ -105,7 +107,7 @@ static void watch_quit(struct watch *watch, bool close, uint64_t pause)
                (uint64_t)watch->number << WATCH_NUMBER_BITS | (uint64_t)(watch - w->watches));
 }
 
-/* What it was waiting for is gone. It goes on with what is left, as a client would. */
+/* The watcher's next revision was compacted. It resumes at the compaction, as a client would. */
 static void watch_compacted(struct watch *watch, int64_t compacted)
 {
     struct workload *w = watch->workload;
@@ -145,7 +147,7 @@ static bool watch_pull(struct watch *watch, uint64_t bytes, uint32_t revisions)
         w->ready[watch->index]--;
         watch_given(watch, &batch);
         return false;
-    case WATCH_LARGE: /* there are not so many keys */
+    case WATCH_LARGE: /* the workload has too few keys for this */
         object(watch, "a revision that is too large for one batch", batch.revision + 1, 0);
         return false;
     case WATCH_AGAIN:
@@ -165,7 +167,7 @@ static void on_ready(void *owner, struct watcher *watcher)
     watch->ready = true;
 }
 
-/* What a front may say at any time: "you have everything up to here". */
+/* Checks a progress notification, which a front end may send at any time. */
 static void watch_progress(struct watch *watch)
 {
     if (watch->watcher == NULL)
@@ -178,7 +180,7 @@ static void watch_progress(struct watch *watch)
 void watches_turn(struct workload *w, uint32_t index)
 {
     if (w->ready[index] > 0 && replica_installing(sim_replica(w->sim, index)))
-        return; /* a front parks its watches */
+        return; /* a front end suspends its watches meanwhile */
     for (uint32_t i = 0; w->ready[index] > 0 && i < w->options->watchers; i++) {
         struct watch *watch = &w->watches[i];
         if (watch->index != index || !watch->ready)
@@ -200,7 +202,7 @@ void watches_turn(struct workload *w, uint32_t index)
 
 /* --- Opening --------------------------------------------------------------------------------- */
 
-/* Something else to look at: from now on, from before, or from what is still to come. */
+/* Draws a new range and filters, and a start revision in the past, present or future. */
 static void watch_choose(struct watch *watch, int64_t revision, int64_t *ret_start)
 {
     struct workload *w = watch->workload;
@@ -262,7 +264,7 @@ static void watch_wake(void *owner, uint64_t argument)
     sim_at(w->sim, sim_now(w->sim) + 20 * WORKLOAD_MS, watch_wake, w, argument);
 }
 
-/* --- Life ------------------------------------------------------------------------------------ */
+/* --- Lifecycle ------------------------------------------------------------------------------- */
 
 void watches_init(struct workload *w)
 {

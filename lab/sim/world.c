@@ -1,8 +1,10 @@
-/* A member's world: world.h over virtual time, the simulated disk and the simulated network. Each
- * call is also a point at which the process may die.
+/*
+ * Implements world.h for one member, over virtual time and the simulated disk and network. Arming
+ * the timer, sending and disk jobs are also points at which the process may crash.
  *
- * Invariant: a disk job that is under way has not happened yet. It happens whole when it is
- * reported, or in part when the process dies first. */
+ * Invariant: a pending disk job has had no effect yet. It takes effect completely when its
+ * completion is reported, or partly if the process dies first.
+ */
 #include "sim/internal.h"
 
 #include "sim/memory_faults.h"
@@ -46,7 +48,7 @@ static uint16_t op_wall_error(struct world *world)
     return (uint16_t)member_of(world)->sim->options.wall_error_ms;
 }
 
-/* One that is synchronised is set every second, forwards or back. */
+/* A synchronised wall clock is stepped every second, forwards or backwards. */
 static uint64_t op_wall(struct world *world)
 {
     const struct sim_member *m = member_of(world);
@@ -68,7 +70,7 @@ static uint64_t op_random(struct world *world)
     return prng_next(&member_of(world)->sim->streams[STREAM_MEMBERS]);
 }
 
-/* The first moment at which its clock shows this. */
+/* The earliest true time at which the member's clock shows `local`. */
 static uint64_t true_time(const struct sim_member *m, uint64_t local)
 {
     if (local == TIME_NEVER)
@@ -79,7 +81,7 @@ static uint64_t true_time(const struct sim_member *m, uint64_t local)
     int64_t scale = 1000000 + m->drift;
     uint64_t at =
         m->base_true + (uint64_t)(ahead / scale * 1000000 + ahead % scale * 1000000 / scale);
-    return at + 2; /* roundings are below this */
+    return at + 2; /* covers the rounding errors */
 }
 
 void member_set_timer(struct sim_member *m)
@@ -106,7 +108,7 @@ static void op_set_peers(struct world *world, const struct world_peer *peers, ui
         uint32_t index = peers[i].node - 1u;
         m->dials[index] = addresses_port(index, bytes_text(peers[i].url));
         m->peers |= (uint32_t)(m->dials[index] < SIM_PORTS) << index;
-        if (m->dials[index] % SIM_PORTS != 0) /* nobody begins there */
+        if (m->dials[index] % SIM_PORTS != 0) /* every machine begins at port 0 */
             m->sim->result->changes |= CHANGE_ADDRESS;
     }
     if (m->peers != before)
@@ -137,8 +139,8 @@ static bool op_link(struct world *world, uint16_t node, struct world_link *ret_l
     return true;
 }
 
-/* While it boots, and when it closes what it has open. Nobody may wait for a sync while clients
- * wait for him. */
+/* A blocking disk job, for booting and closing files. A serving member must never block on a sync,
+ * because its clients would wait too. */
 static enum status op_disk_run(struct world *world, struct disk_job *job)
 {
     struct sim_member *m = member_of(world);
@@ -193,7 +195,7 @@ static void op_disk_submit(struct world *world, enum disk_queue queue, struct di
         queue_start(m, queue);
 }
 
-/* Before a job, in the middle of it, or after it and before anybody hears of it. */
+/* Crashes before the current job, during it, or after it but before its completion is reported. */
 static void crash_around(struct sim_member *m)
 {
     struct prng *prng = &m->sim->streams[STREAM_PROCESS];
@@ -226,7 +228,7 @@ void member_disk_done(struct sim_member *m, uint64_t argument)
     trace_fold(sim, TRACE_DISK, m->index, (uint64_t)job->op << 8 | (uint64_t)status, job->offset);
     list_remove(&job->link);
     sim->running = m;
-    member_crash_point(m); /* durable, and nobody knows */
+    member_crash_point(m); /* the job is durable, but the member does not know */
     if (!list_empty(&m->queues[queue]))
         queue_start(m, queue);
     memory_faults_finish_job(m, job);

@@ -41,7 +41,7 @@ struct consul_clients {
     struct consul_model *model;
     struct prng prng;
     struct consul_client *clients;
-    uint64_t announced[SIM_MEMBERS_MAX]; /* the life in which each member was, plus one */
+    uint64_t announced[SIM_MEMBERS_MAX]; /* each member's announced incarnation, plus 1 */
     uint32_t sessions;
     uint32_t commands;
     uint32_t busy; /* clients that have not left */
@@ -54,7 +54,7 @@ static struct replica *call_begin(struct call *call, request_done_fn done)
     uint32_t index = (uint32_t)prng_below(&call->all->prng, sim_members(sim));
     struct replica *replica = sim_paused(sim, index) ? NULL : sim_replica(sim, index);
     if (replica != NULL && replica_installing(replica))
-        replica = NULL; /* the front refuses the call */
+        replica = NULL; /* the front end refuses the call */
     if (replica != NULL)
         call->index = index;
     request_init(&call->request, done);

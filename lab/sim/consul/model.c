@@ -1,4 +1,4 @@
-/* The model's commands, timers and indexes. */
+/* The core of the Consul model (model.h): dispatches commands, runs timers and derives indexes. */
 #include "sim/consul/model.h"
 
 static struct consul_version *newest(const struct consul_model *m)

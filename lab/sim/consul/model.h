@@ -1,8 +1,11 @@
-/* The Consul service, written a second time over arrays (state.h). It derives the indexes of reads
- * by comparing their contents before and after each change, and remembers them for every slot.
+/*
+ * The reference model of the Consul service, implemented independently over arrays (state.h). It
+ * derives the indexes of reads by comparing their contents before and after each change, and keeps
+ * them for every slot.
  *
- * It knows what simulated clients ask: the names of state.h, no registrations under the name of a
- * member, no tokens, and too few keys for tombstones to be dropped. */
+ * It covers only what simulated clients do: the names of state.h, no registrations under the name
+ * of a member, no tokens, and too few keys for tombstones to be dropped.
+ */
 #ifndef SYNOD_SIM_CONSUL_MODEL_H
 #define SYNOD_SIM_CONSUL_MODEL_H
 
@@ -16,7 +19,7 @@ struct consul_version {
     struct plain_contents contents;
     uint64_t indexes[VIEWS];
     uint64_t concerned[VIEWS]; /* the index of the last change that may wake the view's waiters */
-    bool compared;             /* with a member's state; the oracle's */
+    bool compared;             /* the oracle has compared it with a member's state */
 };
 
 /* The result of a command. Both are hashes. */
@@ -78,9 +81,9 @@ struct consul_model {
     uint32_t outcomes_capacity;
 };
 
-/* In memory of the run; the truth feeds it from then on. */
+/* Allocates from the run's memory, and registers the model with `truth`, which then feeds it. */
 struct consul_model *consul_model_new(struct truth *truth, struct sim *sim);
-/* For the truth: a command of the service, a TICK, or an ERA that took effect. */
+/* Called by the reference model with a Consul command, a TICK, or an ERA that took effect. */
 void consul_model_apply(struct truth *truth, const struct command *command);
 /* The hash of a command's result while the service has no data; UINT64_MAX if it would add some. */
 uint64_t consul_model_try(const struct consul_model *m, const struct command *command);

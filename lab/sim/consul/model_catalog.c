@@ -1,4 +1,4 @@
-/* The model's nodes, instances, checks and members. */
+/* The catalog in the Consul model (model.h): nodes, service instances, checks and members. */
 #include "sim/consul/model.h"
 
 /* --- Checks ----------------------------------------------------------------------------------- */

@@ -1,4 +1,4 @@
-/* The model's keys, locks and sessions. */
+/* Keys, transactions, locks and sessions in the Consul model (model.h). */
 #include "sim/consul/model.h"
 #include "sim/consul/oracle.h"
 

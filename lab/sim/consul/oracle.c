@@ -1,8 +1,10 @@
-/* Compares members' states, results and blocking queries with the model, and times with true time.
+/*
+ * The Consul oracles (oracle.h): compare members' states, results and blocking queries with the
+ * model, and check session lifetimes and lock-delays in true time.
  */
 #include "sim/consul/oracle.h"
 
-/* A waiter is marked in the turn that applies the change, and finished in the next. */
+/* A waiter is marked in the loop iteration that applies the change, and finished in the next. */
 #define TURNS_OVERDUE_MAX 2u
 
 /* The first member that reaches a version is read; the digest shows that the others are the same.

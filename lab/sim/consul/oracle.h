@@ -1,11 +1,14 @@
-/* The oracles of the Consul service.
+/*
+ * The oracles of the Consul service.
  *
- *     consul     every result, and the content and index of every read, is the model's; so a probed
- *                check turns critical only after two members, or its only prober, saw it fail
- *     exclusion  in true time less drift: a session expires no earlier than twice its TTL after its
- *                last acknowledged renewal was sent, and its locks then stay free for the
- * lock-delay blocking   the index of a read rises whenever its content changes; its waiters are
- * then woken, and otherwise only by their timeout or a snapshot */
+ * - consul: every result, and the content and index of every read, equals the model's. So a probed
+ *   check turns critical only after two members, or its only prober, saw it fail.
+ * - exclusion: a session expires no earlier than twice its TTL after its last acknowledged renewal
+ *   was sent, and its locks then stay free for the lock-delay. Both are measured in true time, less
+ *   clock drift.
+ * - blocking: the index of a read rises whenever its content changes. Its waiters are woken then,
+ *   and otherwise only by their timeout or a snapshot.
+ */
 #ifndef SYNOD_SIM_CONSUL_ORACLE_H
 #define SYNOD_SIM_CONSUL_ORACLE_H
 
@@ -32,7 +35,7 @@ void consul_oracle_result(struct consul_model *m, uint64_t command, uint64_t sen
 /* Reads a view at a member, and prepares to wait for `wait_ns`. */
 struct consul_query consul_query_begin(struct consul_model *m, struct replica *replica,
                                        uint32_t view, uint64_t wait_ns);
-/* The query is still waiting after a turn of its member. */
+/* The query is still waiting after a loop iteration of its member. */
 void consul_query_check(struct consul_model *m, struct replica *replica,
                         struct consul_query *query);
 /* The query has completed with OK. */

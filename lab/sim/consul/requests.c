@@ -1,5 +1,7 @@
-/* Draws commands: mostly such as can succeed, and few distinct values, so that many writes and
- * registrations repeat what is already stored. */
+/*
+ * Draws the commands of simulated Consul clients. Most of them can succeed. There are few distinct
+ * values, so that many writes and registrations repeat what is already stored.
+ */
 #include "sim/consul/requests.h"
 
 #include "sim/draw.h"

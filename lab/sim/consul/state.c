@@ -1,4 +1,7 @@
-/* The names that simulated clients use, the hashes of reads, and reading a member's state. */
+/*
+ * Implements state.h: the names that simulated Consul clients use, the hash of each read's content,
+ * and the conversion of a member's state to the model's form.
+ */
 #include "sim/consul/state.h"
 
 const char *const plain_keys[PLAIN_KEYS] = {"a", "a/x", "a/x/z", "ab", "b/x", "lock/1", "lock/2"};

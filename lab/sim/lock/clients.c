@@ -1,13 +1,15 @@
-/* A run has one lock, one election or one barrier. Its clients keep the rules of
- * doc/services/locks.md and are otherwise as awkward as they may be: they ask again elsewhere while
- * the first call goes on, send releases twice, and die. */
+/*
+ * Simulated clients of a run's one lock, election or barrier. They follow the rules of
+ * doc/services/locks.md, and are otherwise as awkward as those allow: they retry at another member
+ * while the first call is still pending, send releases twice, and die.
+ */
 #include "machine/service.h"
 #include "sim/draw.h"
 #include "sim/lock/lock.h"
 
 #define THINK_NS (60 * WORKLOAD_MS)
 
-/* One that runs now; NOWHERE if the draw has hit none. */
+/* A random running member; NOWHERE if 4 draws find none. */
 static uint32_t some_member(struct workload *w)
 {
     for (int tries = 0; tries < 4; tries++) {
@@ -18,7 +20,7 @@ static uint32_t some_member(struct workload *w)
     return NOWHERE;
 }
 
-/* Looking at a member from outside gives it a turn. */
+/* Accessing a member's replica from outside schedules a loop iteration for it. */
 static void poke(void *owner, uint64_t index)
 {
     (void)workload_up(owner, (uint32_t)index);
@@ -37,7 +39,7 @@ struct errand {
     struct lockers *all;
     struct locker *locker;
     uint32_t index;
-    int64_t token; /* that it releases */
+    int64_t token; /* of the lock that it releases */
 };
 
 static struct errand *errand_new(struct lockers *all, uint32_t index, request_done_fn done)
@@ -82,7 +84,7 @@ static void attempt_end(struct attempt *attempt, bool withdraw)
     wait_end(attempt->wait, withdraw);
 }
 
-/* Its member notices a little later, or much. */
+/* The client drops its call. The member notices after 1 ms to 3 s. */
 static void abandon(struct locker *locker)
 {
     struct workload *w = locker->all->w;
@@ -103,7 +105,7 @@ static void hear(struct locker *locker, enum wait_event event, const struct wait
     } else if (state->refusal == REFUSAL_LEASE_NOT_FOUND) {
         locker->lease = 0;
     } else if (state->refusal == REFUSAL_BARRIER_AHEAD) {
-        ARRIVE_COMMAND(&locker->command)->phase = 1; /* somebody has deleted the barrier */
+        ARRIVE_COMMAND(&locker->command)->phase = 1; /* a client has deleted the barrier */
     } else if (event == WAIT_GRANTED && state->command.kind == COMMAND_LOCK) {
         locker->key = arena_copy(&w->arena, state->key);
         locker->token = state->token;
@@ -146,7 +148,7 @@ static void attempt_begin(struct locker *locker, uint32_t index)
     struct lockers *all = locker->all;
     struct workload *w = all->w;
     struct replica *replica = sim_replica(w->sim, index);
-    if (replica_readable(replica) == STATUS_CORRUPT) /* a front refuses the call */
+    if (replica_readable(replica) == STATUS_CORRUPT) /* a front end refuses the call */
         return;
     struct attempt *attempt = arena_alloc(&w->arena, sizeof *attempt);
     struct command command = locker->command;
@@ -192,11 +194,11 @@ static void go_on_holding(struct locker *locker, uint32_t index)
         return;
     }
     abandon(locker);
-    locker->releasing = true; /* again and again, until one is answered */
+    locker->releasing = true; /* repeated until one is answered */
     send(locker, index, lock_release(&w->arena, locker->key, locker->token), locker->token);
 }
 
-/* Its key alone: the arrivals stay. */
+/* Deletes only the barrier's key; the arrivals stay. */
 static void reset_barrier(struct locker *locker, uint32_t index)
 {
     struct workload *w = locker->all->w;
@@ -212,7 +214,7 @@ static void locker_wake(void *owner, uint64_t unused)
     struct workload *w = locker->all->w;
     uint64_t now = sim_now(w->sim);
     if (w->stopped)
-        return; /* what still waits is granted, or ends with its lease */
+        return; /* remaining waiters are granted, or end with their leases */
     uint64_t think = w->calm ? 4 * THINK_NS : THINK_NS;
     sim_at(w->sim, now + draw_exponential(w->prng, think), locker_wake, locker, unused);
     uint32_t index = some_member(w);
@@ -226,7 +228,7 @@ static void locker_wake(void *owner, uint64_t unused)
         lease_renew(sim_replica(w->sim, index), &errand_new(locker->all, index, on_done)->request,
                     locker->lease);
     }
-    if (what < (locker->all->subject == SUBJECT_BARRIER ? 40 : 5)) { /* it dies, and comes back */
+    if (what < (locker->all->subject == SUBJECT_BARRIER ? 40 : 5)) { /* crash and restart */
         abandon(locker);
         locker->lease = locker->token = 0;
     } else if (what < 55 && locker->all->subject == SUBJECT_BARRIER) {
@@ -284,7 +286,7 @@ static void onlooker_move(void *owner, uint64_t unused)
     replica_read(sim_replica(w->sim, index), onlooker->asking);
 }
 
-/* It reads slowly. */
+/* The observer reads slowly: in about one loop iteration of five. */
 static void onlooker_turn(struct onlooker *onlooker)
 {
     struct workload *w = onlooker->all->w;
@@ -307,7 +309,7 @@ static struct command command_of(struct lockers *all, uint32_t number, uint32_t 
 {
     struct workload *w = all->w;
     uint32_t count = w->options->lockers;
-    if (all->subject == SUBJECT_BARRIER) /* of many, one is always late */
+    if (all->subject == SUBJECT_BARRIER) /* with more than 3, one is always late */
         return (struct command){COMMAND_ARRIVE, .payload = ARRIVE_PAYLOAD(
                                                     bytes_text(LOCK_NAME), workload_key(w, number),
                                                     0, count - (count > 3), 1)};
@@ -384,7 +386,7 @@ static void turn(void *part, uint32_t index)
         front->was_busy = true;
         return;
     }
-    /* Its news comes with its next loop iteration. A forgotten wake-up shows as silence below. */
+    /* Its events come with its next loop iteration. A lost wake-up is detected below. */
     bool busy = locks_busy(locks_of(sim_replica(w->sim, index)));
     if (busy)
         poke_at(w, index, sim_now(w->sim));
@@ -404,7 +406,7 @@ static void turn(void *part, uint32_t index)
     front->judged = revision;
 }
 
-/* The workload waits for the end of all leases, and with them ends all that waits. */
+/* The workload already waits for all leases to end, which ends every waiting call. */
 static bool quiet(const void *part)
 {
     (void)part;

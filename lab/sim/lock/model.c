@@ -1,4 +1,7 @@
-/* By looking at every key, where the product counts. Names are text here. */
+/*
+ * The reference model of the lock, election and barrier commands (lock.h). For independence, it
+ * scans every key where the product keeps counts. It assumes that names are text.
+ */
 #include "sim/lock/lock.h"
 
 #include <stdio.h>

@@ -1,5 +1,8 @@
-/* See lock.h. Other clients delete these keys and revoke these leases as they like: so what counts
- * is what the truth has, not what a client intended. */
+/*
+ * The oracles of locks, elections and barriers, which lock.h lists. Other clients may delete these
+ * keys and revoke these leases at any time, so the checks use the reference model's state, not what
+ * a client intended.
+ */
 #include "machine/service.h"
 #include "sim/lock/lock.h"
 
@@ -35,7 +38,7 @@ static bool key_holds(const struct truth *t, struct bytes name, const struct tru
                        lock_key_shared_by(name, v->key->key));
 }
 
-/* The revision that somebody had been told when this one asked, or the tolerated age ago. */
+/* The latest revision that any client had seen when this call began, or the tolerated age ago. */
 static int64_t revision_known(const struct attempt *attempt)
 {
     const struct lockers *all = attempt->locker->all;
@@ -47,8 +50,9 @@ static int64_t revision_known(const struct attempt *attempt)
         ->revision;
 }
 
-/* By what clients were told, without the rules: does another believe that it holds, with a key that
- * lives at this revision, while one of the two is exclusive? */
+/* A check that uses only what clients were told, not the model's rules. Does another client believe
+ * that it holds the lock, with a key that exists at this revision, while one of the two is
+ * exclusive? */
 static bool has_rival(const struct locker *locker, int64_t token, int64_t revision)
 {
     const struct lockers *all = locker->all;
@@ -95,16 +99,16 @@ void judge_hold(const struct attempt *attempt)
         object(attempt, "holder", "a hold goes on after its lease has run out", lease->id);
 }
 
-/* --- All who wait ---------------------------------------------------------------------------- */
+/* --- All waiters ----------------------------------------------------------------------------- */
 
-/* A later run opens nothing for those of this one. */
+/* A barrier that was deleted and created again does not open for earlier arrivals. */
 static bool opens_for(const struct wait_state *state, const struct truth_version *barrier)
 {
     return barrier != NULL && model_phase(barrier) > ARRIVE_COMMAND(&state->command)->phase &&
            barrier->create <= state->revision;
 }
 
-/* At any time from the arrival up to this revision: somebody may have deleted the barrier since. */
+/* Checks every revision from the arrival to this one: the barrier may have been deleted since. */
 static bool was_open(const struct truth *t, const struct wait_state *state, int64_t revision)
 {
     const struct command_arrive *arrive = ARRIVE_COMMAND(&state->command);
@@ -211,7 +215,7 @@ struct recorded {
     const struct truth_version *first;
 };
 
-/* Other clients read these keys, so the checkers must know of them: as plain puts and deletions. */
+/* Other clients read these keys, so the history must include them, as plain puts and deletions. */
 static void record(struct lockers *all, struct truth_version *const *events, uint32_t count)
 {
     struct workload *w = all->w;

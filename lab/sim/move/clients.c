@@ -202,7 +202,7 @@ static void draw_lease_call(struct client *client, struct call *call)
     }
 }
 
-/* Subtracts the weight from the lot. True if the lot fell into it. */
+/* Subtracts the weight from the random number `lot`. True if that selects this choice. */
 static bool falls(int64_t *lot, uint32_t weight)
 {
     *lot -= weight;

@@ -1,4 +1,7 @@
-/* What the files of this directory share. README.md says what each does. */
+/*
+ * State shared by the files of a run with a move, in which a key prefix migrates from a source
+ * cluster to a target. README.md describes the stages, the oracles and each file.
+ */
 #ifndef SYNOD_SIM_MOVE_INTERNAL_H
 #define SYNOD_SIM_MOVE_INTERNAL_H
 
@@ -121,7 +124,7 @@ struct change {
     uint64_t value;
 };
 
-/* The one history of an area, whichever cluster has served it. */
+/* The history of an area, across both clusters. */
 struct ledger {
     struct change *changes;
     uint32_t count;
@@ -141,7 +144,7 @@ struct lease {
     bool revoking;
     bool exists[SIDES];
     uint64_t promised_ns; /* its holder may rely on it until then */
-    uint64_t ended_ns;    /* where it counts; 0: it has not ended */
+    uint64_t ended_ns;    /* at the cluster that owns it; 0: it has not ended */
     uint64_t ended_step;
 };
 
@@ -227,7 +230,7 @@ void calls_resume(struct move *move, enum side side, uint32_t index);
 
 /* front.c */
 void front_serve(struct call *call, struct replica *replica);
-/* Answers a call that only reads, without asking the fence. */
+/* Answers a read-only call, without checking the fence. */
 void front_read(struct call *call, struct machine *machine);
 
 /* etcd.c */
@@ -273,7 +276,7 @@ void restore_judge(struct move *move);
 /* ledger.c */
 /* A value that no other write has. */
 struct bytes ledger_value(struct move *move);
-/* Carries out a put, deletion or transaction that a cluster has accepted. */
+/* Applies a put, deletion or transaction that a cluster has accepted. */
 void ledger_apply(struct move *move, const struct command *command, int64_t revision);
 void ledger_delete(struct move *move, enum area area, uint32_t key, int64_t revision);
 /* Do the keys in the answer equal those of the ledger at that revision? */

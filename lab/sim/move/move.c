@@ -1,4 +1,4 @@
-/* The stages of a run with a move, and the demands for progress in each. */
+/* Drives a run with a move through its stages (README.md), and checks the deadline of each. */
 #include "sim/move/internal.h"
 
 #include "sim/compressor.h"
@@ -88,7 +88,7 @@ static void tick(void *owner, uint64_t argument)
         stage_next(move);
     } else if (failures[move->stage] != NULL && move_now(move) > move->stage_ns + limit_ns) {
         sim_violation(move->sim, "liveness", "%s", failures[move->stage]);
-        stage_next(move); /* the oracle may be switched off */
+        stage_next(move); /* continue if the oracle is switched off */
     }
 }
 

@@ -43,7 +43,7 @@ struct mover {
 
 static void mover_step(struct mover *mover, enum step step);
 
-/* --- Life ------------------------------------------------------------------------------------ */
+/* --- Lifecycle ------------------------------------------------------------------------------- */
 
 static void mover_boot(void *owner, uint64_t life)
 {

@@ -1,5 +1,7 @@
-/* Takes each cluster back to each of its earlier records of the move. A proxy or a command must
- * recognize every state with two owners, and the steps of `synod shard repair` must end it. */
+/*
+ * Restores each cluster to each of its earlier records of the move. A proxy or a command must
+ * recognize every state with two owners, and the steps of `synod shard repair` must end it.
+ */
 #include "sim/move/internal.h"
 
 void restore_keep(struct move *move, enum side side, struct machine *restored)

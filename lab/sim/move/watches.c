@@ -1,5 +1,7 @@
-/* Watchers. Each resumes from its own revision at a random member, again and again, and must get
- * exactly the ledger's next changes. */
+/*
+ * Watch clients of a run with a move. Each repeatedly resumes from its own revision at a random
+ * member, and must receive exactly the next changes of the expected history (ledger.c).
+ */
 #include "sim/move/internal.h"
 
 #define WATCHES 3U /* two of the prefix through proxies, and a direct one outside it */

@@ -1,15 +1,18 @@
-/* The life of the clients of streams: they think, choose a member, ask, and give up when it dies or
- * takes too long. When all is healed and the other clients have stopped, one worker waits without
- * a limit, and has to get all that is left in the queue.
+/*
+ * Schedules the simulated clients of streams. An actor pauses, picks a member, sends a request, and
+ * gives up if the member dies or takes too long. Once all members are healed and the other clients
+ * have stopped, one worker waits without a timeout, and must receive everything that is left in the
+ * queue.
  *
- * Invariant: an actor has at most one request under way, and one wake-up that counts. */
+ * Invariant: an actor has at most one pending request, and one valid wake-up.
+ */
 #include "sim/stream/actor.h"
 
 #include "machine/service.h"
 
 #define DRAW_STREAM 20u
-/* Beyond the hold, the longest delay and a change of leader: a batch that was lost before all was
- * healed is sent again after pauses that double. */
+/* Allows for the visibility timeout, the longest delay and a change of leader, and also for a batch
+ * that was lost before the cluster was healed and is resent with exponential backoff. */
 #define DRAIN_NS (40 * WORKLOAD_S)
 #define LAST_WORKER 2u
 
@@ -100,7 +103,7 @@ static bool serves(struct workload *w, uint32_t place)
            workload_up(w, place);
 }
 
-/* After the others have stopped. False: the actor has nothing to ask now. */
+/* Runs once the other clients have stopped. False if the actor has nothing to send now. */
 static bool drains(struct actor *a)
 {
     struct cast *c = a->cast;
@@ -134,7 +137,7 @@ static void wake(void *owner, uint64_t alarm)
     give_up(a);
     if (c->made_ns == 0 && a->role != &operator_role)
         return;
-    /* Often they gather at one member, where they share TAKEs. */
+    /* Actors often gather at one member, where they share TAKEs. */
     if (waited || a->role == &subscriber_role || !serves(w, a->place) || draw_percent(&c->prng, 15))
         a->place = draw_percent(&c->prng, 40) ? c->actors[LAST_WORKER].place
                                               : (uint32_t)prng_below(&c->prng, sim_members(w->sim));

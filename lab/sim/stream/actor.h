@@ -1,5 +1,8 @@
-/* The clients of time and streams to themselves: actor.c is their life, clients.c what each asks
- * and how it checks what it hears. */
+/*
+ * State shared by the simulated clients of streams and commit timestamps. Each client is an "actor"
+ * with one role. actor.c schedules the actors; clients.c has each role's requests and its checks of
+ * the answers.
+ */
 #ifndef SYNOD_SIM_STREAM_ACTOR_H
 #define SYNOD_SIM_STREAM_ACTOR_H
 
@@ -13,9 +16,9 @@
 struct actor;
 
 struct actor_role {
-    /* Makes one request of a member that is running, by actor_request; or none. */
+    /* Sends at most one request to a running member, using actor_request(). */
     void (*ask)(struct actor *a);
-    /* It was answered with OK. NULL: the comparison with the model is all. */
+    /* Handles an OK answer. NULL: the answer is only compared with the model. */
     void (*hear)(struct actor *a, struct machine *machine, const struct result *result);
 };
 
@@ -27,13 +30,13 @@ struct actor {
     const struct actor_role *role;
     uint32_t index;
     uint32_t place;
-    struct replica *replica; /* there, while it is busy or subscribed */
-    uint64_t alarm;          /* the number of the one wake-up that counts */
+    struct replica *replica; /* its member's, while it is busy or subscribed */
+    uint64_t alarm;          /* number of the current wake-up; earlier ones are ignored */
     bool busy;
     uint64_t asked_ns;
     struct subscription subscription; /* its request serves all roles */
     bool subscribed;
-    struct command command; /* the last one, or zeroed; it points to what follows */
+    struct command command; /* the last one, or zeroed; points to the fields below */
     struct stream_new_entry entries[HANDFUL];
     struct stream_source sources[2];
     struct stream_taker taker;
@@ -42,14 +45,14 @@ struct actor {
     struct command put;
     struct txn txn;
 
-    uint32_t stream; /* a worker's, and how many of `items` it holds there */
+    uint32_t stream; /* a worker's stream; it holds `holds` of `items` there */
     uint32_t group;
     uint32_t holds;
-    bool unsure;         /* a publisher has no answer */
-    struct stream_id id; /* a reader's place; what others ask about */
-    uint32_t behind;     /* turns for which the reader has waited in vain */
+    bool unsure;         /* a publisher must repeat its request */
+    struct stream_id id; /* a reader's position; for others, the entry in question */
+    uint32_t behind;     /* iterations that the reader has waited for an available entry */
     uint64_t heard;      /* a subscriber's last broadcast */
-    uint32_t step;       /* the historian's, about this write: */
+    uint32_t step;       /* the historian's step, for the write described below */
     int64_t revision;
     uint64_t written_ns[2];
     uint64_t ms;
@@ -68,8 +71,8 @@ struct cast {
     uint32_t count;
     struct stream_settings settings[STREAMS];
     struct group_settings groups[STREAMS][GROUPS];
-    uint32_t made;    /* the streams, then a group; nobody else begins before all are, */
-    uint64_t made_ns; /* which was then */
+    uint32_t made;    /* the streams, then a group; other actors wait for all of them */
+    uint64_t made_ns; /* when that was done */
     uint64_t stopped_ns;
     bool judged;
     uint32_t sent; /* entries, repeats included */
@@ -80,7 +83,7 @@ struct cast {
     uint32_t answers_count;
 };
 
-/* The actor waits for this request from now on. */
+/* Starts a request that the actor then waits for, with a timeout. */
 struct request *actor_request(struct actor *a);
 
 #endif

@@ -1,4 +1,7 @@
-/* What the clients of time and streams ask, and what they make of the answers. */
+/*
+ * The roles of the simulated stream clients (actor.h): the requests of each, and its checks of the
+ * answers. The roles are operator, publisher, worker, reader, subscriber and historian.
+ */
 #include "machine/service.h"
 #include "sim/stream/actor.h"
 
@@ -25,14 +28,14 @@ static void submit(struct actor *a)
     replica_submit(a->replica, actor_request(a), &a->command);
 }
 
-/* Into a->id: some entry of its stream, as if somebody had told it. */
+/* Sets a->id to a random entry of its stream, as if it had learned the id elsewhere. */
 static void pick_entry(struct actor *a)
 {
     const struct stream_state *s = a->cast->oracle->states[a->stream];
     a->id = s->count == 0 ? s->last : s->items[between(a, 0, (uint32_t)s->count - 1)].id;
 }
 
-/* Into a->put. To the checkers of histories it is a write whose answer was lost. */
+/* Builds a put in a->put. The history records it as a write whose answer was lost. */
 static void draw_put(struct actor *a)
 {
     struct workload *w = a->cast->w;
@@ -46,7 +49,7 @@ static void draw_put(struct actor *a)
     answer_lost(&ask);
 }
 
-/* --- The operator makes the streams, and then meddles ---------------------------------------- */
+/* --- The operator creates the streams, then interferes --------------------------------------- */
 
 static void change_group(struct actor *a, enum group_verb verb)
 {
@@ -122,7 +125,7 @@ static void draw_add(struct actor *a)
         add->trim = (struct stream_trim){.by = TRIM_LENGTH, .length = between(a, 1, 5)};
 }
 
-/* With repeat ids it sends the same until it is answered. */
+/* A publisher that uses repeat ids resends the same request until it is answered. */
 static void publish(struct actor *a)
 {
     struct cast *c = a->cast;
@@ -143,7 +146,7 @@ static void publish(struct actor *a)
 static void published(struct actor *a, struct machine *machine, const struct result *result)
 {
     (void)machine;
-    a->unsure = a->unsure && chance(a, 25); /* the answer is lost on its way */
+    a->unsure = a->unsure && chance(a, 25); /* the answer is lost in transit */
     for (uint32_t i = 0; a->stream == JOBS && i < STREAM_RESULT(result)->ids_count; i++)
         a->cast->acknowledged[job_of(&a->entries[i].fields)] = true;
 }
@@ -178,8 +181,7 @@ static void settle(struct actor *a)
         a->txn = (struct txn){.success = &a->put, .success_count = 1};
         what->txn = &a->txn;
     }
-    if (last ||
-        (items->outcome != OUTCOME_EXTEND && chance(a, 85))) /* or it tries them once more */
+    if (last || (items->outcome != OUTCOME_EXTEND && chance(a, 85))) /* or settle them again */
         a->holds -= count;
     submit(a);
 }
@@ -215,7 +217,7 @@ static void work(struct actor *a)
         return;
     }
     bool plain = last || chance(a, 40);
-    a->holds = 0; /* if it had any, it has died and come back */
+    a->holds = 0; /* if it held any, this simulates a crash and restart */
     a->stream = plain ? JOBS : between(a, JOBS, NEWS);
     a->group = !plain && chance(a, 70);
     if (plain || chance(a, 85)) {
@@ -293,7 +295,7 @@ static void on_message(struct subscription *subscription, struct bytes channel,
     a->heard = number;
 }
 
-/* It listens while it thinks, and then moves to another member at once. */
+/* A subscriber listens during its pause, and then moves to another member at once. */
 static void subscribe(struct actor *a)
 {
     a->subscription = (struct subscription){.channel = model_name(NEWS), .on_message = on_message};
@@ -304,7 +306,7 @@ static void subscribe(struct actor *a)
 
 const struct actor_role subscriber_role = {subscribe, NULL};
 
-/* --- The historian writes, waits until that is over, and asks for the present ---------------- */
+/* --- The historian: a write, commit wait, and a read as of now ------------------------------- */
 
 enum {
     STEP_WRITE,
@@ -318,7 +320,7 @@ static void investigate(struct actor *a)
     struct stream_oracle *o = a->cast->oracle;
     uint64_t error = a->cast->w->options->wall_error_ms;
     struct moment moment;
-    /* Members may differ on moments from before the level rose (machine/moments.h). */
+    /* Members may disagree on commit timestamps from before the cluster version was raised. */
     if (error == 0 || sim_wall_ms(sim_now(o->sim)) <= sim_wall_ms(a->cast->made_ns) + 2 * error)
         return;
     if (a->step == STEP_WRITE) {

@@ -1,5 +1,7 @@
-/* Each command changes the arrays and folds what it answers into a hash: first each id, fate or
- * delivery, then the count. */
+/*
+ * The reference model of streams (model.h). Each command updates the arrays and folds its answer
+ * into a hash: first each id, outcome or delivery, then the count.
+ */
 #include "sim/stream/model.h"
 
 #include <stdio.h>
@@ -93,7 +95,7 @@ static void answer(struct stream_model *m, uint64_t part)
     m->answer = hash_fold(m->answer, part);
 }
 
-/* --- Entries come and go --------------------------------------------------------------------- */
+/* --- Adding and removing entries ------------------------------------------------------------- */
 
 static struct stream_id append(struct stream_model *m, uint32_t stream, struct stream_fields fields)
 {
@@ -315,7 +317,7 @@ static bool tell(const struct group *g, const struct item *item)
     return true;
 }
 
-/* False: it is gone, or has had its deliveries. */
+/* Delivers the entry. False if it is deleted, or has reached its delivery limit. */
 static bool give(const struct group *g, struct item *item, uint64_t owner)
 {
     struct hand *hand = &item->hands[g->index];
@@ -330,7 +332,7 @@ static bool give(const struct group *g, struct item *item, uint64_t owner)
     return tell(g, item);
 }
 
-/* What a TAKE gives next; NULL: nothing. */
+/* The entry that a TAKE delivers next, or NULL. */
 static struct item *next_of(const struct group *g, const struct stream_take *what)
 {
     struct item *due = NULL;
@@ -393,7 +395,7 @@ static void take(struct stream_model *m, struct bytes name, const struct stream_
     }
 }
 
-/* Of one id. */
+/* Simulated clients claim one id at a time. */
 static void claim(const struct group *g, const struct stream_claim *what)
 {
     struct item *item = item_find(g->s, what->ids[0]);
@@ -456,7 +458,7 @@ static enum refusal change_group(const struct group *g, const struct stream_grou
     if (what->verb == GROUP_CREATE && exists(g))
         return REFUSAL_GROUP_EXISTS;
     if (what->verb == GROUP_CREATE || what->verb == GROUP_DESTROY) {
-        *g->settings = what->settings; /* of `dead`, only the size is looked at */
+        *g->settings = what->settings; /* only the size of `dead` is used */
         g->s->groups ^= 1u << g->index;
         fact_set(g->m, FACT(FACT_DESTROYED, g->m->slot, g->index), count);
         g->s->places[g->index] = STREAM_ID_ZERO;
@@ -554,7 +556,7 @@ bool stream_model_answered(struct stream_model *m, uint64_t slot, const struct c
         answer(m, r->fates[i]);
     for (uint32_t i = 0; i < r->deliveries_count; i++)
         answer(m, r->deliveries[i].token);
-    if (command->kind != COMMAND_STREAM_BROADCAST) /* whose count is the member's own */
+    if (command->kind != COMMAND_STREAM_BROADCAST) /* its count depends on the member */
         answer(m, r->count);
     return fact_get(m, answer_fact(m, slot, command, result->refusal)) != 0;
 }

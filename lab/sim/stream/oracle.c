@@ -1,8 +1,10 @@
-/* The first member that applies a slot is read whole. The digest, which covers every row, shows
- * that the others are the same. */
+/*
+ * The stream oracles (oracle.h). They read the whole stream state of the first member that applies
+ * a slot. The digest, which covers every row, shows that the other members have the same state.
+ */
 #include "sim/stream/oracle.h"
 
-#define IDLE_TAKES_MAX 20u /* beyond one for each that a client asked for */
+#define IDLE_TAKES_MAX 20u /* in addition to one for each that a client requested */
 
 struct stream_oracle *stream_oracle_new(struct oracle *oracle)
 {
@@ -30,7 +32,7 @@ void stream_oracle_proposed(struct stream_oracle *o, uint32_t place, struct byte
     fact_set(o->model, FACT(FACT_PROPOSER, hash), sim_life(o->sim, place) << 8 | (place + 1));
 }
 
-/* What the fastest (1) or the slowest (-1) clock counts in that time. */
+/* How far the fastest (1) or the slowest (-1) clock advances in that true time. */
 static int64_t drifted(const struct stream_oracle *o, uint64_t ns, int sign)
 {
     return (int64_t)ns + sign * ((int64_t)ns / 1000 * sim_options(o->sim)->drift / 1000);
@@ -181,7 +183,8 @@ static uint64_t check_present(struct stream_oracle *o, uint32_t stream)
             token = item->hands[g].token > token ? item->hands[g].token : token;
             if (item->hands[g].token == (was != NULL ? was->hands[g].token : 0))
                 continue;
-            /* Within one slot a group may go and be made again, or a job die and be revived. */
+            /* Within one slot, a group may be destroyed and recreated, or a job die and be
+             * revived. */
             bool anew = was == NULL || fact_get(o->model, FACT(FACT_DESTROYED, o->slot, g)) ||
                         fact_get(o->model, FACT(FACT_SPENT, o->slot, g, item->id.ms, item->id.seq));
             check_hand(o, &o->model->group_settings[stream][g], anew ? &none : &was->hands[g],
@@ -210,7 +213,7 @@ static void check_job(struct stream_oracle *o, const struct item *was, const str
 static void check_past(struct stream_oracle *o, uint32_t stream)
 {
     const struct stream_state *s = o->before[stream];
-    bool oldest = true; /* all before it are gone: a limit may have trimmed it */
+    bool oldest = true; /* all earlier entries are gone, so a limit may have trimmed it */
     for (const struct item *was = s->items; was < s->items + s->count; was++) {
         const struct item *is = item_find(o->states[stream], was->id);
         for (uint32_t g = 0; g < GROUPS; g++) {
@@ -244,7 +247,7 @@ void stream_oracle_applied(struct stream_oracle *o, const struct machine *machin
     o->slot = m->slot;
     check_time(o, machine_clock(machine)->now);
     bool letters = false;
-    for (uint32_t i = STREAMS; i-- > 0;) { /* letters first: they explain what the queue has lost */
+    for (uint32_t i = STREAMS; i-- > 0;) { /* dead letters first: they explain the queue's losses */
         struct stream_state *spare = o->before[i];
         o->before[i] = o->states[i];
         o->states[i] = spare;
@@ -267,7 +270,7 @@ void stream_oracle_applied(struct stream_oracle *o, const struct machine *machin
                "stream %u is wrong behind slot %" PRIu64, i, o->slot);
 }
 
-/* --- What clients hear ----------------------------------------------------------------------- */
+/* --- What clients receive -------------------------------------------------------------------- */
 
 void stream_oracle_delivered(struct stream_oracle *o, uint64_t slot, uint32_t stream,
                              uint32_t group, uint64_t owner, const struct stream_delivery *delivery)

@@ -1,6 +1,8 @@
-/* Clients of ZooKeeper's tree. They pipeline requests about a few paths, ping or only read, stop
- * taking answers, fall silent until they expire, and move to another member, often without closing
- * the old connection. When all is healed one more has to be let in, and all sessions have to end.
+/*
+ * Simulated ZooKeeper clients. They pipeline requests on a few paths, ping or only read, stop
+ * reading answers, fall silent until their sessions expire, and move to another member, often
+ * without closing the old connection. Once the cluster is healed, one more connection must be
+ * accepted, and all sessions must end.
  */
 #include "sim/draw.h"
 #include "sim/znode/oracle.h"
@@ -15,7 +17,7 @@ static const char *const paths[] = {"/a",   "/a",   "/b",     "/b",  "/a/x",
 struct tree_client {
     struct tree_clients *all;
     struct tree_link *link;     /* the newest */
-    struct tree_link *old;      /* the one before, which its member may still have */
+    struct tree_link *old;      /* the previous one, which may still be open */
     struct tree_link *watching; /* whose watches are to be set again; or NULL */
     bool only_reads;
 };
@@ -42,7 +44,7 @@ static uint32_t below(struct tree_clients *all, size_t bound)
 
 /* --- Requests -------------------------------------------------------------------------------- */
 
-/* Mostly what can succeed, as if it had looked before. */
+/* Usually draws an operation that can succeed, as if the client had read the tree first. */
 static void draw_op(struct tree_clients *all, struct znode_op *op, struct znode_acl acl[2])
 {
     static const enum znode_verb verbs[] = {ZNODE_CREATE,   ZNODE_DELETE,   ZNODE_DELETE,
@@ -157,7 +159,7 @@ static void hang_up(struct workload *w, struct tree_link *link)
     if (link == NULL || link->client.connection == NULL)
         return;
     znode_disconnect(&link->client);
-    (void)workload_up(w, link->place); /* which gives it a turn */
+    (void)workload_up(w, link->place); /* schedules a loop iteration */
 }
 
 static void move(struct tree_client *c)
@@ -184,7 +186,7 @@ static void move(struct tree_client *c)
     client->linearizable = chance(all, 20);
     if (c->old->expired || chance(all, 5))
         client->session.id = 0;
-    if (client->session.id == 0 || chance(all, 2)) /* or it has forgotten it */
+    if (client->session.id == 0 || chance(all, 2)) /* or a wrong password */
         client->session.password[below(all, ZNODE_PASSWORD_SIZE)]++;
     tree_link_connect(c->link);
 }
@@ -257,8 +259,7 @@ static void *start(struct workload *w)
     return all;
 }
 
-/* The connections of all clients, by twice as many numbers. NULL: that one is not at this member.
- */
+/* Connection i % 2 of client i / 2, or NULL if it is not connected to this member. */
 static struct tree_link *link_at(const struct tree_clients *all, uint32_t i, uint32_t place)
 {
     struct tree_link *link = i % 2 ? all->clients[i / 2].old : all->clients[i / 2].link;

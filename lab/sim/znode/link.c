@@ -1,4 +1,4 @@
-/* What is demanded of all that one connection is told. */
+/* Checks the answers, events and session changes of one connection against the model (oracle.h). */
 #include "sim/znode/oracle.h"
 
 #define require(link, holds, name, what)                                                           \
@@ -51,7 +51,7 @@ static bool fires(struct tree_watch *watch, const struct tree_change *change)
     return recursive || watch->kinds != had || (had & ZNODE_WATCH_PERSISTENT);
 }
 
-/* The next event that it is owed, up to that zxid; or NULL. */
+/* The next event that the connection must receive, up to that zxid; or NULL. */
 static const struct tree_change *next_event(struct tree_link *link, uint64_t zxid)
 {
     const struct tree_model *m = link->oracle->model;
@@ -83,7 +83,7 @@ static void on_event(struct znode_client *client, enum znode_event event, struct
             "event", "an event is not the one that is owed");
 }
 
-/* 0: nothing was missed, and the watch is set. */
+/* Returns the event that the client missed. If there is none, sets the watch and returns 0. */
 static unsigned rewatch(struct tree_watch *watch, enum znode_read_verb verb,
                         const struct tree_version *v, uint64_t since)
 {
@@ -102,7 +102,7 @@ static unsigned rewatch(struct tree_watch *watch, enum znode_read_verb verb,
 
 /* --- Answers --------------------------------------------------------------------------------- */
 
-/* Children, descendants or ephemeral nodes. */
+/* Checks a listing of children or ephemeral nodes, or a count of descendants. */
 static bool listed_right(const struct tree_link *link, const struct znode_found *found,
                          const struct tree_place *place, uint64_t zxid)
 {
@@ -126,7 +126,7 @@ static bool listed_right(const struct tree_link *link, const struct znode_found 
     return same && names.count == 0 && descendants == found->number;
 }
 
-/* The error that the read has to get. */
+/* The error that the read must return. Also updates the watches that it sets or removes. */
 static enum znode_error expect(struct tree_link *link, const struct znode_read *read,
                                const struct tree_place *place, const struct tree_version *v)
 {
@@ -194,7 +194,7 @@ static void check_write(struct tree_link *link, const struct znode_answer *answe
     o->acknowledged = w->zxid > o->acknowledged ? w->zxid : o->acknowledged;
 }
 
-/* The session's timeout on the fastest clock, less rounding. */
+/* After an answered ping, the session must last its timeout on the fastest clock, less rounding. */
 static void promise(struct tree_link *link)
 {
     struct tree_oracle *o = link->oracle;

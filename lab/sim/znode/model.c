@@ -1,3 +1,7 @@
+/*
+ * The reference model of ZooKeeper's tree (model.h): applies writes, session commands and timers.
+ * Each change adds a version to a node, so a failed transaction is undone by dropping its versions.
+ */
 #include "sim/znode/model.h"
 
 #include "machine/service.h"

@@ -1,8 +1,10 @@
-/* ZooKeeper's tree, written a second time and as plainly as can be. It forgets nothing: it knows
- * every node as of every zxid, and every change that a watch could have seen.
+/*
+ * The reference model of ZooKeeper's tree: an independent implementation, as simple as possible. It
+ * forgets nothing. It has every node as of every zxid, and every change that could fire a watch.
  *
- * It knows what simulated clients ask: valid paths, no quotas, and ACLs that give all rights to
- * whoever has an identity and, in their first entry, some to everybody. */
+ * It covers only what simulated clients do: valid paths, no quotas, and ACLs that give all
+ * permissions to any authenticated client and, in their first entry, some to everyone.
+ */
 #ifndef SYNOD_SIM_ZNODE_MODEL_H
 #define SYNOD_SIM_ZNODE_MODEL_H
 
@@ -12,19 +14,19 @@
 
 struct tree_version {
     struct tree_version *before;
-    uint64_t zxid; /* from which on */
+    uint64_t zxid; /* at which this version begins */
     bool exists;
     bool null;
     struct bytes data;
     struct znode_stat stat;
     uint32_t creates;
-    uint32_t rights; /* of everybody */
+    uint32_t rights; /* permissions for everyone */
     uint32_t mode;
     uint64_t ttl_ms;
     uint64_t due; /* by the log's clock */
 };
 
-/* A path that was ever named. They are a list in the order of their bytes. */
+/* A path that any request has named. All of them form a list in byte order. */
 struct tree_place {
     struct tree_place *next;
     struct tree_place *parent;
@@ -45,14 +47,14 @@ struct tree_session {
     struct znode_session as_seated;
     uint64_t incarnation;
     uint64_t due;
-    uint64_t slot;        /* of its last seat, or of its end */
+    uint64_t slot;        /* of its last connect, or of its end */
     uint64_t touched_ns;  /* true time, as are the next two */
-    uint64_t expired_ns;  /* 0: it has not */
-    uint64_t promised_ns; /* until when its client may believe in it; the oracle's */
+    uint64_t expired_ns;  /* 0: not expired */
+    uint64_t promised_ns; /* its client may rely on it until then; set by the oracle */
     bool ended;
 };
 
-/* What came of a WRITE. */
+/* The result of a WRITE. */
 struct tree_write {
     uint64_t zxid;
     enum znode_error error;
@@ -70,20 +72,21 @@ struct tree_model {
     uint32_t changes_count;
     uint32_t changes_capacity;
     struct map writes;
-    uint64_t compared; /* the last zxid at which a member's tree was; the oracle's */
+    uint64_t compared; /* the last zxid at which the oracle compared a member's tree */
 };
 
-/* In memory of the run; the truth feeds it from then on. */
+/* Allocates from the run's memory, and registers the model with `truth`, which then feeds it. */
 struct tree_model *tree_model_new(struct truth *truth);
-/* For the truth: a command of the tree, or a TICK. */
+/* Called by the reference model with a command of the tree, or a TICK. */
 void tree_model_apply(struct truth *truth, const struct command *command);
 
 struct tree_place *tree_place(struct tree_model *m, struct bytes path);
-/* NULL: there was no such node then. */
+/* NULL if the node did not exist at that zxid. */
 const struct tree_version *tree_version(const struct tree_place *place, uint64_t zxid);
-/* NULL: there never was. */
+/* NULL if there never was such a session. */
 struct tree_session *tree_session(const struct tree_model *m, uint64_t id);
-/* By the seat from which it came, and the label of its first operation. NULL: it is not applied. */
+/* Finds a write by its session and connection epoch, and the label of its first operation. NULL if
+ * it has not been applied. */
 const struct tree_write *tree_write(const struct tree_model *m, const struct znode_session *seat,
                                     uint8_t label);
 

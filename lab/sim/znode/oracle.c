@@ -1,4 +1,7 @@
-/* What is demanded of a member's whole tree, and of a backup. link.c has the rest. */
+/*
+ * Checks a member's whole tree, and a restored backup, against the model. link.c has the checks of
+ * a single connection.
+ */
 #include "sim/znode/oracle.h"
 
 bool tree_stat_equal(const struct znode_stat *a, const struct znode_stat *b)
@@ -41,7 +44,7 @@ static void compare_nodes(struct oracle *o, const struct machine *machine)
            "the number of nodes, or of ephemeral ones, is wrong at zxid %" PRIx64, zxid);
 }
 
-/* The first member that gets somewhere is read; the digest shows that the others are the same. */
+/* Reads the first member that reaches a zxid. The digest shows that the others are the same. */
 void tree_oracle_state(struct oracle *o, const struct machine *machine, bool installed)
 {
     struct tree_model *m = o->truth->tree;
