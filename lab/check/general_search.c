@@ -112,7 +112,7 @@ static bool is_hopeless(const struct gen_search *s, size_t log)
     return false;
 }
 
-static void place(struct gen_search *s, uint32_t what, size_t log)
+static void place_op(struct gen_search *s, uint32_t what, size_t log)
 {
     const struct gen_op *op = gen_op_at(s, what);
     struct gen_link *link = &s->links[what];
@@ -144,7 +144,7 @@ static bool place_branch(struct gen_search *s, uint32_t what, bool succeeded)
         gen_model_undo(s->model, log);
         return false;
     }
-    place(s, what, log);
+    place_op(s, what, log);
     s->g->verdict->steps++;
     return true;
 }

@@ -23,13 +23,13 @@ struct stream_oracle *stream_oracle_new(struct oracle *oracle)
 
 /* --- Time ------------------------------------------------------------------------------------ */
 
-void stream_oracle_proposed(struct stream_oracle *o, uint32_t place, struct bytes entry)
+void stream_oracle_proposed(struct stream_oracle *o, uint32_t index, struct bytes entry)
 {
     if (stamp_offset(entry) == 0)
         return;
     uint64_t hash = oracle_entry_hash(entry);
-    fact_set(o->model, FACT(FACT_PROPOSED, hash), sim_now_at(o->sim, place));
-    fact_set(o->model, FACT(FACT_PROPOSER, hash), sim_life(o->sim, place) << 8 | (place + 1));
+    fact_set(o->model, FACT(FACT_PROPOSED, hash), sim_now_at(o->sim, index));
+    fact_set(o->model, FACT(FACT_PROPOSER, hash), sim_life(o->sim, index) << 8 | (index + 1));
 }
 
 /* How far the fastest (1) or the slowest (-1) clock advances in that true time. */

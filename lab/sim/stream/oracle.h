@@ -51,7 +51,7 @@ struct stream_oracle {
 
 /* Allocates from the run's memory, and registers with `oracle` and its reference model. */
 struct stream_oracle *stream_oracle_new(struct oracle *oracle);
-void stream_oracle_proposed(struct stream_oracle *o, uint32_t place, struct bytes entry);
+void stream_oracle_proposed(struct stream_oracle *o, uint32_t index, struct bytes entry);
 void stream_oracle_applied(struct stream_oracle *o, const struct machine *machine);
 
 /* A client receives a delivery, at a member that is applying `slot`. */

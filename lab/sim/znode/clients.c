@@ -122,15 +122,15 @@ static void set_watches(struct tree_link *link, const struct tree_link *old)
         tree_link_ask(link, &request);
 }
 
-static bool runs(struct workload *w, uint32_t place)
+static bool runs(struct workload *w, uint32_t member)
 {
-    return !sim_paused(w->sim, place) && workload_up(w, place);
+    return !sim_paused(w->sim, member) && workload_up(w, member);
 }
 
 static bool usable(struct workload *w, const struct tree_link *link)
 {
     return link != NULL && link->open && link->client.connection != NULL &&
-           link->asked < UINT8_MAX && runs(w, link->place);
+           link->asked < UINT8_MAX && runs(w, link->member);
 }
 
 static void burst(struct tree_client *c, struct tree_link *link)
@@ -159,15 +159,15 @@ static void hang_up(struct workload *w, struct tree_link *link)
     if (link == NULL || link->client.connection == NULL)
         return;
     znode_disconnect(&link->client);
-    (void)workload_up(w, link->place); /* schedules a loop iteration */
+    (void)workload_up(w, link->member); /* schedules a loop iteration */
 }
 
 static void move(struct tree_client *c)
 {
     struct tree_clients *all = c->all;
     struct workload *w = all->w;
-    uint32_t place = below(all, sim_members(w->sim));
-    if (!runs(w, place) || (w->stopped && !sim_belongs(w->sim, place)))
+    uint32_t member = below(all, sim_members(w->sim));
+    if (!runs(w, member) || (w->stopped && !sim_belongs(w->sim, member)))
         return;
     hang_up(w, c->old);
     c->old = c->link;
@@ -177,7 +177,7 @@ static void move(struct tree_client *c)
         hang_up(w, c->old);
     c->link = mem_zero(w->mem, sizeof *c->link);
     c->link->oracle = &all->oracle;
-    c->link->place = place;
+    c->link->member = member;
     struct znode_client *client = &c->link->client;
     client->session = c->old->client.session;
     client->ids = c->old->client.ids;
@@ -221,7 +221,7 @@ static void wake(void *owner, uint64_t last)
             set_watches(c->link, c->watching);
         c->watching = NULL;
         if (chance(all, 2))
-            tree_oracle_back_up(&all->oracle, replica_machine(sim_replica(w->sim, link->place)));
+            tree_oracle_back_up(&all->oracle, replica_machine(sim_replica(w->sim, link->member)));
         burst(c, c->link);
     } else if (!waits_to_open(link)) {
         move(c);
@@ -260,29 +260,29 @@ static void *start(struct workload *w)
 }
 
 /* Connection i % 2 of client i / 2, or NULL if it is not connected to this member. */
-static struct tree_link *link_at(const struct tree_clients *all, uint32_t i, uint32_t place)
+static struct tree_link *link_at(const struct tree_clients *all, uint32_t i, uint32_t member)
 {
     struct tree_link *link = i % 2 ? all->clients[i / 2].old : all->clients[i / 2].link;
-    return link != NULL && link->place == place && link->client.connection != NULL ? link : NULL;
+    return link != NULL && link->member == member && link->client.connection != NULL ? link : NULL;
 }
 
-static void member_down(void *part, uint32_t place)
+static void member_down(void *part, uint32_t member)
 {
     const struct tree_clients *all = part;
     for (uint32_t i = 0; i < 2 * all->w->options->znode_clients; i++) {
-        struct tree_link *link = link_at(all, i, place);
+        struct tree_link *link = link_at(all, i, member);
         if (link != NULL)
             znode_disconnect(&link->client);
     }
 }
 
-static void turn(void *part, uint32_t place)
+static void turn(void *part, uint32_t member)
 {
     const struct tree_clients *all = part;
     for (uint32_t i = 0; i < 2 * all->w->options->znode_clients; i++) {
-        struct tree_link *link = link_at(all, i, place);
+        struct tree_link *link = link_at(all, i, member);
         if (link != NULL && link->open)
-            tree_link_check(link, replica_machine(sim_replica(all->w->sim, place)));
+            tree_link_check(link, replica_machine(sim_replica(all->w->sim, member)));
     }
 }
 

@@ -3,7 +3,7 @@
 
 #define require(link, holds, name, what)                                                           \
     demand((link)->oracle, holds, name, "session %" PRIx64 " at member %u: %s",                    \
-           (link)->client.session.id, (link)->place + 1, what)
+           (link)->client.session.id, (link)->member + 1, what)
 
 static struct tree_link *link_of(struct znode_client *client)
 {
@@ -70,7 +70,7 @@ static void on_event(struct znode_client *client, enum znode_event event, struct
                      uint64_t zxid)
 {
     struct tree_link *link = link_of(client);
-    sim_trace(link->oracle->sim, link->place, "znode event", zxid, event);
+    sim_trace(link->oracle->sim, link->member, "znode event", zxid, event);
     link->oracle->w->counts.znode_events++;
     if (zxid == UINT64_MAX) {
         link->missed = hash_bytes(link->missed + event, path);
@@ -212,7 +212,7 @@ static void on_answer(struct znode_client *client, const struct znode_answer *an
 {
     struct tree_link *link = link_of(client);
     struct tree_oracle *o = link->oracle;
-    sim_trace(o->sim, link->place, "znode answer", answer->zxid, answer->tag);
+    sim_trace(o->sim, link->member, "znode answer", answer->zxid, answer->tag);
     o->w->counts.znode_answers++;
     require(link, answer->zxid >= link->seen, "zxid", "it falls");
     require(link, next_event(link, answer->zxid) == NULL, "event", "an answer overtakes an event");
@@ -239,7 +239,7 @@ static void on_open(struct znode_client *client)
 {
     struct tree_link *link = link_of(client);
     const struct tree_session *s = tree_session(link->oracle->model, client->session.id);
-    sim_trace(link->oracle->sim, link->place, "znode open", client->session.id, client->read_only);
+    sim_trace(link->oracle->sim, link->member, "znode open", client->session.id, client->read_only);
     require(link, link->wanted == 0 || link->wanted == client->session.id, "session",
             "it is not the one that was asked for");
     require(link,
@@ -254,7 +254,7 @@ static void on_closed(struct znode_client *client, enum znode_closed why)
 {
     struct tree_link *link = link_of(client);
     const struct tree_session *s = tree_session(link->oracle->model, client->session.id);
-    sim_trace(link->oracle->sim, link->place, "znode closed", client->session.id, why);
+    sim_trace(link->oracle->sim, link->member, "znode closed", client->session.id, why);
     link->expired = why == ZNODE_CLOSED_UNKNOWN;
     require(link, why != ZNODE_CLOSED_AHEAD, "zxid", "it is turned away for what it has seen");
     require(link,
@@ -270,14 +270,14 @@ void tree_link_connect(struct tree_link *link)
     link->wanted = link->client.session.id;
     link->seen = link->client.zxid_seen;
     link->ping_ns = sim_now(link->oracle->sim);
-    znode_connect(sim_replica(link->oracle->sim, link->place), &link->client);
+    znode_connect(sim_replica(link->oracle->sim, link->member), &link->client);
 }
 
 void tree_link_ask(struct tree_link *link, struct znode_request *request)
 {
     struct tree_oracle *o = link->oracle;
     const struct tree_session *s = tree_session(o->model, link->client.session.id);
-    sim_trace(o->sim, link->place, "znode ask", link->client.session.id, request->kind);
+    sim_trace(o->sim, link->member, "znode ask", link->client.session.id, request->kind);
     if (s != NULL && link->heard_ns <= s->touched_ns)
         link->heard_ns = sim_now(o->sim);
     if (request->kind == ZNODE_REQUEST_PING) {
@@ -313,6 +313,6 @@ void tree_link_check(struct tree_link *link, const struct machine *machine)
         link->heard_ns > s->touched_ns &&
         sim_now(link->oracle->sim) - link->heard_ns > own->timeout_ms * WORKLOAD_MS / 8 * 7 &&
         link->oracle->w->options->pause == 0 && sim_blocked_ns(link->oracle->sim) == 0 &&
-        !sim_was_starved(link->oracle->sim, link->place);
+        !sim_was_starved(link->oracle->sim, link->member);
     require(link, !late, "session", "what it sends neither keeps it alive nor ends the connection");
 }

@@ -106,9 +106,9 @@ void tree_oracle_judge(struct tree_oracle *o)
 {
     if (o->backup_zxid != 0)
         restore(o);
-    for (uint32_t place = 0; place < sim_members(o->sim); place++) {
-        const struct replica *replica = sim_replica(o->sim, place);
+    for (uint32_t index = 0; index < sim_members(o->sim); index++) {
+        const struct replica *replica = sim_replica(o->sim, index);
         demand(o, replica == NULL || znode_watch_totals(replica).watches == 0, "event",
-               "member %u keeps the watches of a closed connection", place + 1);
+               "member %u keeps the watches of a closed connection", index + 1);
     }
 }

@@ -48,7 +48,7 @@ struct tree_asked {
 struct tree_link {
     struct znode_client client;
     struct tree_oracle *oracle;
-    uint32_t place;
+    uint32_t member;
     uint64_t wanted; /* the session that it asked for */
     bool open;
     bool expired;  /* it was told that its session is gone */
