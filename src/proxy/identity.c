@@ -1,4 +1,5 @@
-/* Users. The proxy authenticates nobody: it forwards each call's token.
+/* The identity of forwarded calls. The proxy authenticates no client itself: it forwards each
+ * call's token.
  *
  * A member takes the name in the connection's certificate as the user of a call without a token.
  * That certificate is the proxy's, so only a gRPC client with the same name may use it. For other

@@ -1,4 +1,5 @@
-/* The messages that the proxy looks into. It forwards all others as bytes. */
+/* The two messages that the proxy parses: TxnRequest and MemberListResponse. It forwards all others
+ * as bytes. */
 #include "proxy/internal.h"
 
 #include "front/grpc/encoding.h"

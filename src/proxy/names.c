@@ -1,10 +1,11 @@
-/* Keeps one backend for each address of an upstream's host names.
+/* Resolves the host names of a cluster's endpoints, and keeps one backend (the connections to one
+ * member) for each address.
  *
  * A name has at most one lookup in progress, on a thread of its own. A failed lookup changes
- * nothing, so the proxy outlasts an outage of the name service.
+ * nothing, so the proxy survives a DNS outage.
  *
- * Invariant: every listed endpoint has a backend. That of a name that has never resolved has no
- * address, and no connections. */
+ * Invariant: every listed endpoint has a backend. If its name has never resolved, that backend has
+ * no address and no connections. */
 #include "proxy/internal.h"
 
 #include <unistd.h>

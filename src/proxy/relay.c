@@ -28,16 +28,16 @@ struct relay {
     const struct forwarded_method *method;
     uint64_t deadline_ms;      /* of waiting; 0: it has not waited yet */
     uint64_t round;            /* of the route, for which it waits */
-    uint64_t changes;          /* of the route, when the request was sent */
-    uint64_t retry_ms;         /* it is not sent to the same cluster before */
+    uint64_t changes;          /* the route's `changes` when the request was sent */
+    uint64_t retry_ms;         /* not resent to the same cluster before this time */
     enum refusal refusal;      /* with which that cluster has said that it changed nothing */
     struct buffer unconfirmed; /* a stream's next message for an etcd, during `round` */
-    size_t held;               /* of the input budget */
-    size_t unconsumed;         /* of the member's window */
-    size_t unread;             /* by the client, at the last sweep */
+    size_t held;               /* bytes of the input budget */
+    size_t unconsumed;         /* bytes of the member's flow-control window */
+    size_t unread;             /* bytes that the client had not read at the last sweep */
     uint32_t stalled;          /* sweeps since that has changed */
     bool confirming;
-    bool forgotten; /* a stream has sent a message, which it no longer has */
+    bool forgotten; /* a stream has sent a message, and has no copy to resend */
     bool repeatable;
     bool responding; /* a part of the response has been passed on */
     bool half_closed;

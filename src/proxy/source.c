@@ -1,3 +1,5 @@
+/* Detects a prefix with two owners. Once a second, it asks each cluster that the proxy's prefix has
+ * left whether it serves the prefix again, and logs the repair command if it does. */
 #include "proxy/internal.h"
 
 #include "front/grpc/encoding.h"

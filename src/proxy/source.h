@@ -10,7 +10,7 @@
 /* Adds the cluster that the route is leaving because of this move. */
 void sources_add(struct list *sources, const struct upstream *left,
                  const Synod__V1__ShardRecord *move);
-/* Sends the questions that are due. */
+/* Sends the queries that are due. */
 void sources_maintain(struct list *sources);
 /* Has one of them recently answered that it serves the prefix? */
 bool sources_serve(const struct list *sources);

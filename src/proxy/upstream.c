@@ -1,3 +1,6 @@
+/* The proxy's connections to one cluster. It probes the member in use with linearizable reads, and
+ * fails over when that member is lost, or stays silent while another one answers. Members of
+ * another cluster are never used. A "lane" is one connection to a member (upstream.h). */
 #include "proxy/internal.h"
 
 #include "front/grpc/encoding.h"

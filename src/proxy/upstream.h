@@ -55,7 +55,7 @@ struct backend {
     struct grpc_call probe;
     uint64_t probed_ms;     /* when the last probe was sent */
     uint64_t answered_ms;   /* when one last succeeded; 0: never */
-    uint64_t unanswered_ms; /* when the first was sent that has not succeeded; 0: none */
+    uint64_t unanswered_ms; /* when the oldest unanswered probe was sent; 0: none */
     uint64_t standby_ms;    /* since when it has answered while the member in use has not; or 0 */
 };
 
@@ -77,10 +77,10 @@ struct upstream {
 struct upstream *upstream_open(struct proxy *proxy, struct proxy_urls endpoints, uint64_t cluster);
 /* False: `error` says what is wrong with the list. */
 bool upstream_check(const struct proxy *proxy, struct proxy_urls endpoints, struct text *error);
-/* Do these valid endpoints all use TLS, or does the member in use not? */
+/* Returns false if the member in use has TLS and one of these valid endpoints does not. */
 bool upstream_as_secure(const struct upstream *upstream, struct proxy_urls endpoints);
 void upstream_end_streams(struct upstream *upstream, const char *why);
-/* Has it no call of a client in progress? */
+/* Returns whether it has no client call in progress. */
 bool upstream_idle(const struct upstream *upstream);
 /* Ends its calls with UNAVAILABLE. Must not be called from a callback of the gRPC client. */
 void upstream_close(struct upstream *upstream);
@@ -92,13 +92,13 @@ void upstream_maintain(struct upstream *upstream);
 void backend_answered(struct backend *backend);
 /* The connection on which to start a call now; NULL: there is none. */
 struct grpc_connection *upstream_lane(struct upstream *upstream, enum lane lane);
-/* Has the member in use all the streams that it and STREAM_LANES_MAX allow? */
+/* Returns whether the member in use has as many streams as it and STREAM_LANES_MAX allow. */
 bool upstream_streams_full(const struct upstream *upstream);
-/* Has the member in use answered a probe, or had its time to? */
+/* Returns whether the member in use has answered a probe, is lost, or is late. */
 bool upstream_tried(const struct upstream *upstream);
 /* Has the member in use recently answered a linearizable read? */
 bool upstream_healthy(const struct upstream *upstream);
-/* Why it has not. */
+/* Why it is not healthy. */
 const char *upstream_problem(const struct upstream *upstream);
 
 /* How many backends of this endpoint pass the test; all do if it is NULL. */

@@ -1,4 +1,5 @@
-/* The replicated parts of all services, for the machine. */
+/* Defines the table of all services' replicated parts (table.h), which the state machine
+ * applies. */
 #include "service/table.h"
 
 DEFINE_SERVICES(SERVICE_TABLE);

@@ -1,17 +1,17 @@
-/* The Auth service: users, roles, and proving to be one of them. What changes something is a write
- * like others, and the machine judges who may. Passwords are hashed before that, and compared, off
- * this thread. */
+/* etcd's Auth service: users, roles and login. Changes are ordinary replicated writes, and the
+ * state machine checks the permission for them. Passwords are hashed and compared on another
+ * thread, before any write. */
 #include "front/etcd/handler.h"
 
 #include <openssl/crypto.h>
 #include <openssl/evp.h>
 #include <openssl/rand.h>
 
-/* What a call that works with a password keeps. */
+/* The state of a call that hashes or compares a password. */
 struct password_call {
-    struct users_change change; /* to be made with the hash */
-    uint64_t revision;          /* of the users when the password was compared */
-    size_t password_size;       /* it, and the name, follow */
+    struct users_change change; /* submitted once the hash is known */
+    uint64_t revision;          /* the users' revision when the password was compared */
+    size_t password_size;       /* `texts` has the password, and then the name */
     char texts[];
 };
 
@@ -127,7 +127,7 @@ static void on_hashed(struct call *call, const char *hash)
     change_users(call, &state->change);
 }
 
-/* Sets a user's password, which may be as long as bcrypt looks at it. */
+/* Sets a user's password. Its length is limited to what bcrypt reads. */
 static void change_password(struct call *call, enum users_verb verb, const char *name,
                             const char *password)
 {
@@ -164,7 +164,7 @@ static void change_password_hash(struct call *call, const char *name, const char
         change_names(call, USERS_PASSWORD, name, hash);
 }
 
-/* With an empty one he cannot prove who he is by any password. */
+/* An empty password disables password login for the user. */
 static void call_user_change_password(struct call *call, const void *message)
 {
     const Etcdserverpb__AuthUserChangePasswordRequest *request = message;
@@ -176,7 +176,7 @@ static void call_user_change_password(struct call *call, const void *message)
         change_password(call, USERS_PASSWORD, request->name, request->password);
 }
 
-/* --- Proving who one is -----------------------------------------------------------------------*/
+/* --- Authenticate ----------------------------------------------------------------------------- */
 
 static void authenticate(struct call *call);
 
@@ -186,7 +186,7 @@ static void on_secret(struct call *call, const struct result *result)
     authenticate(call);
 }
 
-/* Tokens are signed with a secret that the first member that needs it gives the cluster. */
+/* Tokens are signed with a cluster-wide secret. The first member that needs it generates it. */
 static void secret_make(struct call *call)
 {
     uint8_t secret[TOKEN_SECRET_SIZE];
@@ -217,7 +217,7 @@ static void token_reply(struct call *call)
     buffer_release(&text);
 }
 
-/* If he has got another password meanwhile, that is the one that counts. */
+/* If the password has changed during the comparison, the new one is compared instead. */
 static void on_compared(struct call *call, const char *hash)
 {
     struct password_call *state = call->state;
@@ -265,12 +265,12 @@ static void call_authenticate(struct call *call, const void *message)
     audit_fields(call, &fields);
     (void)password_keep(call, request->name, request->password);
     if (front_readable(call->front) == STATUS_CORRUPT)
-        authenticate(call); /* it cannot read any more, and a backup needs a token */
+        authenticate(call); /* a corrupt member cannot run a read, but a backup needs a token */
     else
         call_when_fresh(call, on_users_fresh);
 }
 
-/* --- Questions --------------------------------------------------------------------------------*/
+/* --- Queries ---------------------------------------------------------------------------------- */
 
 static void call_auth_status(struct call *call, struct bytes message)
 {
@@ -281,8 +281,8 @@ static void call_auth_status(struct call *call, struct bytes message)
     reply_now(call, &reply.base);
 }
 
-/* Lists of names are the same on the wire: of users, of roles, and of the roles of a user. Each of
- * the things begins with its name. */
+/* The lists of users, of roles and of a user's roles have the same wire format. Each element of
+ * `things` begins with its name. */
 static void reply_names(struct call *call, const void *things, uint32_t count, size_t size)
 {
     Etcdserverpb__AuthRoleListResponse reply = ETCDSERVERPB__AUTH_ROLE_LIST_RESPONSE__INIT;

@@ -1,8 +1,8 @@
-/* The Cluster service: who belongs to the cluster, and changing that. Its headers carry no
- * revision, and its lists are in the order of ids.
+/* etcd's Cluster service: listing and changing members. Its headers carry no revision, and its
+ * lists are ordered by ID.
  *
- * A change is answered when a read that was asked for after it has been: then the members agree in
- * their new form. */
+ * A change is answered after a linearizable read that follows it, which shows that the new
+ * configuration has a working quorum. */
 #include "front/etcd/handler.h"
 
 #include <stdlib.h>
@@ -17,7 +17,7 @@ static const struct failure bad_urls = {GRPC_INVALID_ARGUMENT,
 /* The change that a call has asked for. */
 struct membership {
     enum member_verb verb;
-    uint64_t id; /* of the member that it is about; 0 until an added one has it */
+    uint64_t id; /* the member concerned; 0 until an added one has an ID */
 };
 
 /* --- Answers ----------------------------------------------------------------------------------*/
@@ -78,7 +78,7 @@ static void added_reply(struct call *call)
         if (reply.members[i]->id == change->id)
             added = *reply.members[i];
     }
-    /* What was asked for: one that is to vote may have to catch up first, and learn until then. */
+    /* Report what was requested. A new voter may be a learner until it has caught up. */
     added.islearner = change->verb == MEMBER_ADD_LEARNER;
     reply.member = &added;
     reply_at(call, &reply.base, 0);
@@ -98,8 +98,8 @@ static void call_member_list(struct call *call, const void *message)
 
 /* --- Addresses --------------------------------------------------------------------------------*/
 
-/* How many bytes of the text are a host: a name, an IPv4 address, or an IPv6 address in brackets.
- */
+/* The length of the host at the start of the text: a name, an IPv4 address, or an IPv6 address in
+ * brackets. */
 static size_t host_size(const char *text)
 {
     if (text[0] != '[')
@@ -110,8 +110,8 @@ static size_t host_size(const char *text)
     return size > 0 && text[1 + size] == ']' ? size + 2 : 0;
 }
 
-/* Reads "http://host:port" or the same with https, blanks around it left out; false: it is
- * something else. */
+/* Parses "http://host:port" or "https://host:port", ignoring surrounding whitespace. Returns false
+ * for anything else. */
 static bool read_url(char *text, struct bytes *ret_url)
 {
     static const char blanks[] = " \t\r\n";
@@ -159,8 +159,8 @@ static uint32_t read_urls(char *const *texts, size_t count, struct bytes urls[AD
 
 /* --- Changes ----------------------------------------------------------------------------------*/
 
-/* It is in the log. A read shows that the members agree in their new form; a member that has
- * removed itself has no part in that, and nothing to read any more. */
+/* The change is committed. A read then shows that the new configuration works. A member that has
+ * removed itself can no longer read, and answers at once. */
 static void on_change_chosen(struct request *request, enum status status,
                              const struct result *result)
 {
@@ -197,7 +197,7 @@ static void change_members(struct call *call, const struct member_change *change
     replica_change_member(call->front->replica, &call->request, change);
 }
 
-/* The same for what gives a member its addresses. */
+/* The same for a change that has peer URLs. */
 static void change_addresses(struct call *call, enum member_verb verb, uint64_t id,
                              char *const *texts, size_t count)
 {
@@ -224,8 +224,8 @@ static void call_member_update(struct call *call, const void *message)
     change_addresses(call, MEMBER_UPDATE, request->id, request->peerurls, request->n_peerurls);
 }
 
-/* Whether enough of the others are there is judged now, and it may be carried out later. But it is
- * only asked for while something can be decided, as all changes are. */
+/* Whether enough other members are healthy is checked now, although the removal may be applied
+ * later. Like every change, it is proposed only while the cluster has a quorum. */
 static void call_member_remove(struct call *call, const void *message)
 {
     const Etcdserverpb__MemberRemoveRequest *request = message;

@@ -1,23 +1,23 @@
-/* Requests into commands. A request is read where it lies, without the
- * library: what comes out points into the message, and a few bytes that stand for a large structure
- * are noticed before anything is made of them. */
+/* Decodes etcd's most frequent requests into commands, in place and without protobuf-c. The result
+ * points into the message. A small message that would expand to a large structure is rejected
+ * before that structure is allocated. */
 #include "front/etcd/handler.h"
 
-/* Of all that one transaction is unfolded to. */
+/* The memory limit for one decoded transaction. */
 #define UNFOLDED_BYTES_MAX ((size_t)32 * 1024 * 1024)
 
 /* --- Fields -----------------------------------------------------------------------------------*/
 
 /* What a field becomes. */
 enum kind {
-    KIND_UNKNOWN, /* it is passed over */
+    KIND_UNKNOWN, /* skipped */
     KIND_BYTES,
     KIND_I64,
     KIND_ENUM,
     KIND_BOOL,
 };
 
-/* Where a message's field goes; they stand under their numbers. */
+/* Where a message's field is stored. Arrays of these are indexed by field number. */
 struct field {
     enum kind kind;
     size_t offset;
@@ -94,7 +94,7 @@ enum status convert_delete(struct bytes message, struct command *ret_command)
     return fields_read(message, fields, COUNT_OF(fields), ret_command);
 }
 
-/* --- What is kept ------------------------------------------------------------------------------*/
+/* --- Records of etcd's database --------------------------------------------------------------- */
 
 enum status convert_kv(struct bytes message, struct kv *ret_kv)
 {
@@ -125,7 +125,7 @@ enum status convert_lease(struct bytes message, struct lease_info *ret_lease)
 
 struct unfolding {
     struct arena *arena;
-    size_t left; /* bytes that it may still take */
+    size_t left; /* bytes that it may still allocate */
     uint32_t ops_max;
 };
 
@@ -143,8 +143,8 @@ enum {
     OPERATION_TXN
 };
 
-/* A comparison that names a target but carries the value of another compares with zero. Targets and
- * operators that are not known are passed on: what they mean is the transaction's business. */
+/* A comparison that names one target but carries the value of another compares with zero. Unknown
+ * targets and operators are passed on for the transaction to interpret. */
 static enum status compare_read(struct bytes message, struct compare *ret)
 {
     struct seen {
@@ -173,7 +173,7 @@ static enum status compare_read(struct bytes message, struct compare *ret)
 static enum status txn_read(struct unfolding *u, struct bytes message, uint32_t depth,
                             struct command *ret);
 
-/* What is none of the four stays a command of kind 0. */
+/* An operation that is none of the four stays a command of kind 0. */
 static enum status operation_read(struct unfolding *u, struct bytes message, uint32_t depth,
                                   struct command *ret)
 {
@@ -196,7 +196,7 @@ static enum status operation_read(struct unfolding *u, struct bytes message, uin
     return r.failed ? STATUS_INVALID : status;
 }
 
-/* How long the lists are, so that each gets its place at once. */
+/* Counts the elements of each list, so that each array is allocated once. */
 static enum status txn_count(const struct unfolding *u, struct bytes message,
                              uint32_t counts[TXN_FIELDS])
 {

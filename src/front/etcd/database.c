@@ -1,16 +1,18 @@
-/* Reading an etcd's database. Bytes are doubted twice: pages by bolt, and what they say by the
- * store, which takes no history that could not have grown by itself. */
+/* Reads an etcd database file, for restores and `snapshot status`. The file is untrusted and is
+ * validated twice: src/bolt checks the pages, and the store rejects any history that it could not
+ * have produced itself. */
 #include "front/etcd/database.h"
 #include "front/etcd/handler.h"
 #include "front/etcd/legacy_backup.h"
 
 #include <openssl/evp.h>
 
-/* More changes of users than a cluster makes after its backup. */
+/* Added to the auth revision by a restore. It exceeds the number of changes to users that a cluster
+ * makes after its backup. */
 #define REVISION_LEAP UINT64_C(1000000000)
 #define COMPACTION_SLICE 65536u
 
-/* A backup is pages, and 32 bytes more: their SHA-256. */
+/* A backup is a whole number of pages, followed by their 32-byte SHA-256. */
 static bool sum_matches(struct bytes bytes, struct database *database)
 {
     database->summed = bytes.size % 512 == DATABASE_SUM_SIZE;
@@ -90,7 +92,7 @@ enum status database_sum_content(struct database *database, struct text *error)
     return good ? STATUS_OK : damaged(error, "tree");
 }
 
-/* --- Its status -------------------------------------------------------------------------------*/
+/* --- Status ----------------------------------------------------------------------------------- */
 
 enum status database_status(const struct database *database, struct text *error,
                             struct database_status *ret_status)
@@ -118,9 +120,9 @@ enum status database_status(const struct database *database, struct text *error,
     return buckets.failed ? damaged(error, "tree") : STATUS_OK;
 }
 
-/* --- Its history ------------------------------------------------------------------------------*/
+/* --- History ---------------------------------------------------------------------------------- */
 
-/* A pair of the bucket "key": its place in the history is the key, and what happened the value. */
+/* Decodes a pair of the bucket "key". Its key is the revision, and its value the change. */
 static bool read_change(struct bytes key, struct bytes value, struct store_change *ret_change)
 {
     bool deletion = key.size == REVISION_SIZE + 1 && key.data[REVISION_SIZE] == 't';
@@ -134,7 +136,7 @@ static bool read_change(struct bytes key, struct bytes value, struct store_chang
     return status == STATUS_OK && sub < UINT32_MAX;
 }
 
-/* The last revision that has a change, and up to where it is compacted. */
+/* Finds the last revision that has a change, and the compacted revision. */
 static enum status read_begin(const struct database *database, struct text *error,
                               struct store_begin *begin)
 {
@@ -211,7 +213,7 @@ static bool each_change(const struct database *database, struct store_loader *lo
     while (sound && bolt_next(&pairs, &key, &value)) {
         struct store_change change;
         sound = read_change(key, value, &change);
-        /* Where a tool has raised the revision there is a change of nothing. */
+        /* A tool that bumps the revision leaves a change without a key. */
         if (sound && change.kv.key.size > 0)
             sound = store_load_change(loader, &change);
     }
@@ -277,9 +279,9 @@ enum status database_extras(const struct database *database, struct machine *mac
     return status;
 }
 
-/* --- Its users ---------------------------------------------------------------------------------*/
+/* --- Users ------------------------------------------------------------------------------------ */
 
-/* They are made by the changes that made them in etcd, so they are such as can be. */
+/* Users and roles are rebuilt with ordinary changes, so the result is always a valid state. */
 static bool apply(struct users *users, struct users_change change)
 {
     return users_change_check(&change) == REFUSAL_NONE &&
@@ -337,7 +339,7 @@ static bool read_user(struct users *users, struct arena *arena, struct bytes val
     return good;
 }
 
-/* Files of older etcds have no such bucket before it is used. */
+/* Older versions of etcd create these buckets only on first use. */
 static bool each(const struct database *database, const char *bucket, struct users *users,
                  bool (*read)(struct users *users, struct arena *arena, struct bytes value))
 {
@@ -357,7 +359,7 @@ static bool each(const struct database *database, const char *bucket, struct use
     return good && !pairs.failed;
 }
 
-/* Whether users are asked who they are, and how often users have changed. */
+/* Reads whether authentication is enabled, and the auth revision. */
 static bool read_auth(const struct database *database, struct users *users)
 {
     struct bolt_cursor pairs;
@@ -369,15 +371,15 @@ static bool read_auth(const struct database *database, struct users *users)
         return !pairs.failed;
     while (bolt_next(&pairs, &key, &value)) {
         if (bytes_is(key, "authEnabled"))
-            enabled = value.size != 1 || value.data[0] != 0; /* in doubt, they are */
+            enabled = value.size != 1 || value.data[0] != 0; /* if unclear, enable it */
         if (bytes_is(key, "authRevision") && value.size == 8)
             revision = load_be64(value.data);
     }
     bool good = !enabled || apply(users, (struct users_change){.verb = USERS_ENABLE});
     if (revision > users->revision)
         users->revision = revision;
-    /* A file does not say since when each is who he is. So a token that was given for another state
-     * of users is worth nothing, be that an earlier one or a later one. */
+    /* The file does not record when each user last changed. So the revision is raised to invalidate
+     * every token that was issued for another state of the users, earlier or later. */
     if (users->users_count > 0)
         good &= !__builtin_add_overflow(users->revision, REVISION_LEAP, &users->revision);
     for (uint32_t i = 0; i < users->users_count; i++)

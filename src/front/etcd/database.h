@@ -1,5 +1,5 @@
-/* Database: the file of an etcd, read: one that it made, or a backup of Synod (snapshot.c), with
- * its checksum at the end or without. src/bolt/README.md says what is in it. */
+/* Reading an etcd database file: one that etcd wrote, or a backup of Synod (snapshot.c), with or
+ * without a trailing checksum. src/bolt/README.md describes the format. */
 #ifndef SYNOD_FRONT_ETCD_DATABASE_H
 #define SYNOD_FRONT_ETCD_DATABASE_H
 
@@ -7,10 +7,9 @@
 #include "machine/service.h"
 
 #define DATABASE_SUM_SIZE 32u
-/* A revision as a key: u64, '_', u64, both big-endian; 't' behind them says that it is a deletion.
- */
+/* A revision as a key: u64, '_', u64, both big-endian. A trailing 't' marks a deletion. */
 #define REVISION_SIZE 17u
-/* The bucket of what etcd does not have, and passes over. */
+/* The bucket for Synod's own data, which etcd ignores. */
 #define DATABASE_EXTRAS "synod"
 
 struct database {
@@ -18,13 +17,12 @@ struct database {
     struct bytes legacy; /* the content of a backup of the first release; if there is one, `file` is
                             unused */
     uint64_t legacy_file_size;
-    bool summed; /* it has a checksum at its end; what was copied out of an etcd's directory has not
-                  */
+    bool summed; /* it ends with a checksum; a file copied from etcd's data directory does not */
     uint8_t sum[DATABASE_SUM_SIZE]; /* as computed */
 };
 
-/* Borrows the bytes. `unchecked`: a wrong checksum is taken. INVALID, CORRUPT, UNSUPPORTED: `error`
- * says what is wrong with them. */
+/* Borrows the bytes. With `unchecked`, a wrong checksum is accepted. On INVALID, CORRUPT or
+ * UNSUPPORTED, `error` describes the problem. */
 enum status database_open(struct bytes bytes, bool unchecked, struct text *error,
                           struct database *ret_database) MUST_CHECK;
 
@@ -32,7 +30,7 @@ enum status database_open(struct bytes bytes, bool unchecked, struct text *error
  * in that, but may lay out their pages differently. */
 enum status database_sum_content(struct database *database, struct text *error) MUST_CHECK;
 
-/* What `etcdctl snapshot status` says, computed as it does. */
+/* The output of `etcdctl snapshot status`, computed in the same way. */
 struct database_status {
     uint32_t hash;
     int64_t revision;
@@ -43,21 +41,22 @@ enum status database_status(const struct database *database, struct text *error,
                             struct database_status *ret_status) MUST_CHECK;
 
 struct database_change {
-    int64_t bump;        /* the revision goes up by so much, */
-    bool mark_compacted; /* and all before it counts as compacted: who watches has to read anew */
+    int64_t bump;            /* added to the revision */
+    bool mark_compacted;     /* compact at the new revision, so that watchers must list again */
     bool lease_checkpoints;  /* load RemainingTTL, which needs cluster version 4 */
     const char *compression; /* auto, on or off; NULL: auto */
 };
 /* The size of its keys and values. Unlike the file's size, it is equal on all members of an etcd.
  */
 uint64_t database_history_bytes(const struct database *database);
-/* The whole history into an empty store. */
+/* Loads the whole history into an empty store. */
 enum status database_restore(const struct database *database, const struct database_change *change,
                              struct store *store, struct text *error) MUST_CHECK;
-/* Streams and the log's clock, if it has any, into a machine that has applied nothing yet. */
+/* Loads Synod's own data, such as streams and the log clock, into a machine that has applied
+ * nothing yet. */
 enum status database_extras(const struct database *database, struct machine *machine,
                             struct text *error) MUST_CHECK;
-/* Users and roles, into users that are new. */
+/* Loads users and roles into an empty `users`. */
 enum status database_users(const struct database *database, struct users *users,
                            struct text *error) MUST_CHECK;
 

@@ -1,4 +1,4 @@
-/* The state that the handlers keep between calls, and its metrics. */
+/* The state that the handlers of etcd's API keep between calls, and its metrics. */
 #include "front/etcd/handler.h"
 
 static double under_way(const struct front *front, const struct method *method)
@@ -8,7 +8,7 @@ static double under_way(const struct front *front, const struct method *method)
     return (double)front_counted(front, method, METHOD_STARTED) - (double)ended.count;
 }
 
-/* The first of that name. */
+/* The first method of that name. */
 static const struct method *named(const struct front *front, const char *name)
 {
     for (size_t i = 0; i < front->methods_count; i++) {
@@ -18,7 +18,7 @@ static const struct method *named(const struct front *front, const char *name)
     panic("metric for an unknown method");
 }
 
-/* What etcd counts once more, under names of their own. */
+/* The methods for which etcd has additional metrics with names of their own. */
 static void write_single_methods(const struct front *front, struct buffer *out)
 {
     static const char *const timed[][3] = {

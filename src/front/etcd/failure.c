@@ -13,7 +13,7 @@ const struct failure failure_too_many_requests = {GRPC_RESOURCE_EXHAUSTED,
 const struct failure failure_upload_stalled = {
     GRPC_UNAVAILABLE, "synod: the request stopped arriving and was not executed; send it again"};
 const struct failure failure_not_taken = {
-    GRPC_UNAVAILABLE, /* so that clients of watches go on where they were */
+    GRPC_UNAVAILABLE, /* so that watch clients resume where they were */
     "etcdserver: the response was not read in time, and its memory was needed; retry the request"};
 
 static const struct failure refusals[] = {
@@ -61,7 +61,7 @@ static const struct failure refusals[] = {
                                        "etcdserver: too many learner members in cluster"},
     [REFUSAL_MEMBER_TOO_MANY] = {GRPC_FAILED_PRECONDITION,
                                  "synod: the cluster has the maximum number of members"},
-    /* etcd forgets to give this one its code. */
+    /* etcd does not set a code for this one. */
     [REFUSAL_MEMBER_NOT_ENOUGH_STARTED] = {GRPC_UNKNOWN,
                                            "etcdserver: re-configuration failed due to not enough "
                                            "started members"},
@@ -115,7 +115,7 @@ static const struct failure refusals[] = {
     [REFUSAL_TOKEN_INVALID] = {GRPC_UNAUTHENTICATED, "etcdserver: invalid auth token"},
     [REFUSAL_PASSWORD_WRONG] = {GRPC_INVALID_ARGUMENT,
                                 "etcdserver: authentication failed, invalid user ID or password"},
-    /* etcd forgets to give this one its code. */
+    /* etcd does not set a code for this one. */
     [REFUSAL_PASSWORDLESS] = {GRPC_UNKNOWN,
                               "auth: authentication failed, password was given for no "
                               "password user"},
@@ -156,7 +156,7 @@ struct failure failure_of_status(enum status status)
                                 "synod: this member cannot reach the leader, and its data may be "
                                 "older than its --max-staleness allows: try another member"};
     default:
-        /* No leader for as long as a request may wait is a timeout to etcd's clients as well. */
+        /* As in etcd, having no leader until the request's deadline is also a timeout. */
         return (struct failure){GRPC_UNAVAILABLE, "etcdserver: request timed out"};
     }
 }

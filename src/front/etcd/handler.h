@@ -1,4 +1,5 @@
-/* What the handlers share. Their contract with the server is struct method (server.h). */
+/* Private declarations of the handlers of etcd's API. Their contract with the server is struct
+ * method (server.h). */
 #ifndef SYNOD_FRONT_ETCD_HANDLER_H
 #define SYNOD_FRONT_ETCD_HANDLER_H
 
@@ -20,16 +21,17 @@
 struct watch_events {
     struct buffer marks; /* one for each event */
     uint32_t count;
-    struct buffer encoded; /* the field `events` of a WatchResponse, again and again */
+    struct buffer encoded; /* repeated `events` fields of a WatchResponse */
 };
 
 void watch_events_init(struct watch_events *events, struct mem *mem);
 void watch_events_release(struct watch_events *events);
-/* Makes it hold the batch. False: the batch is larger than a message may be. */
+/* Encodes the batch, unless it is the one already held. Returns false if it is too large for a
+ * message. */
 bool watch_events_hold(struct watch_events *events, const struct watch_batch *batch);
-/* What the encoding of a batch would take. */
+/* The size that the batch would have when encoded. */
 uint64_t watch_events_size(const struct watch_batch *batch);
-/* The encoding of events `from` on until before `to`. */
+/* The encoding of the events from `from` up to, but excluding, `to`. */
 struct bytes watch_events_encoded(const struct watch_events *events, uint32_t from, uint32_t to);
 
 /* --- The services ------------------------------------------------------------------------------*/
@@ -71,12 +73,12 @@ void etcd_metrics(struct front *front, struct buffer *out);
 void etcd_free(struct front *front);
 
 void lock_metrics_write(struct front *front, struct buffer *out);
-/* The command that grants a lease; with `id` 0 a new one. Its time to live may be longer. */
+/* The command that grants a lease; `id` 0 chooses a new ID. The TTL is raised to the minimum. */
 struct command lease_grant_command(const struct call *call, int64_t id, int64_t ttl);
-/* Goes on when the local state is as fresh as a read of keys has asked for. */
+/* Calls `then` once the local state is as fresh as this kind of read requires. */
 void when_readable(struct call *call, bool serializable, call_then_fn then);
-/* Afterwards: as call_read_holds. Counts the read by its kind, and tells the age if there is one.
- */
+/* Call it after reading, like call_read_holds. It also counts the read by its kind, and reports the
+ * state's age if that is bounded. */
 bool read_stands(struct call *call, bool serializable);
 
 /* --- failure.c ---------------------------------------------------------------------------------*/
@@ -88,18 +90,18 @@ extern const struct failure failure_no_leader, failure_not_leader, failure_stopp
 struct failure failure_of_refusal(enum refusal refusal);
 struct failure failure_of_status(enum status status);
 
-/* --- convert.c: what comes out borrows the bytes of what went in -------------------------------*/
+/* --- convert.c: results borrow the bytes of the input ----------------------------------------- */
 
-/* Encoded requests become what they ask for. INVALID: malformed. */
+/* These decode requests. INVALID: malformed. */
 enum status convert_range(struct bytes message, struct range_query *ret_query) MUST_CHECK;
 enum status convert_put(struct bytes message, struct command *ret_command) MUST_CHECK;
 enum status convert_delete(struct bytes message, struct command *ret_command) MUST_CHECK;
 /* TOO_LARGE: it is nested too deeply, has a list longer than `ops_max`, or would take too much
- * memory; that is found out before much is allocated. */
+ * memory. That is detected before much is allocated. */
 enum status convert_txn(struct bytes message, uint32_t ops_max, struct arena *arena,
                         struct command *ret_command) MUST_CHECK;
 
-/* What an etcd keeps in its database: a pair, and a lease (id and time to live). */
+/* These decode records of etcd's database: a key-value pair, and a lease. */
 enum status convert_kv(struct bytes message, struct kv *ret_kv) MUST_CHECK;
 enum status convert_lease(struct bytes message, struct lease_info *ret_lease) MUST_CHECK;
 struct permission convert_permission(const Authpb__Permission *message);
@@ -134,17 +136,17 @@ Mvccpb__KeyValue **message_kvs(struct arena *arena, const struct kv *kvs, size_t
 char **message_texts(struct arena *arena, const struct bytes *texts, size_t count);
 Authpb__Permission **message_permissions(struct arena *arena, const struct permission *all,
                                          size_t count);
-/* The answer to a range, a put, a deletion or a transaction, but for its outermost header. */
+/* The response to a range, a put, a delete or a transaction, without its outermost header. */
 ProtobufCMessage *message_result(struct arena *arena, const struct result *result);
 Etcdserverpb__TxnResponse *message_txn(struct arena *arena, const struct result *result);
 
-/* Gives an answer its header, which is good until the next one gets its own. */
+/* Sets the response's header, which is valid until the next call. */
 ProtobufCMessage *with_header(struct call *call, ProtobufCMessage *message, int64_t revision);
-/* As call_send and call_reply, with a header that names this revision, or that of now. */
+/* Like call_send and call_reply, with a header that names this revision or the current one. */
 void send_at(struct call *call, ProtobufCMessage *message, int64_t revision);
 void reply_at(struct call *call, ProtobufCMessage *message, int64_t revision);
 void reply_now(struct call *call, ProtobufCMessage *message);
-/* For writes whose answer is nothing but a header. */
+/* For writes whose response is only a header. */
 void reply_done(struct call *call, const struct result *result);
 
 #endif

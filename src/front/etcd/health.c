@@ -1,5 +1,5 @@
-/* grpc.health.v1: the one service "" is healthy while this member serves. A watch is told at once
- * and then at every change. */
+/* The gRPC health service (grpc.health.v1). The only service name, "", is healthy while this member
+ * serves clients. A watch gets the status at once, and then each change. */
 #include "front/etcd/handler.h"
 
 #define WATCH_CHECK_MS 500

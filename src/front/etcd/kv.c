@@ -1,5 +1,6 @@
-/* The KV service but for Range (range.c). Writes become commands; transactions that only read are
- * done here, over the local state, once the replica says that it is fresh enough. */
+/* etcd's KV service, except Range (range.c). Writes become replicated commands. Read-only
+ * transactions run here on the local state, once the replica has confirmed that it is fresh
+ * enough. */
 #include "front/etcd/handler.h"
 
 /* --- Put, DeleteRange, Compact ----------------------------------------------------------------*/
@@ -23,8 +24,8 @@ static void call_delete_range(struct call *call, struct bytes message)
         call_submit(call, &command, reply_result);
 }
 
-/* `physical` asks to wait until the old versions are gone. Here they are gone for every reader when
- * the command is applied; only their memory comes back in slices. */
+/* `physical` asks to wait until the old versions are removed. Here no reader sees them once the
+ * command is applied, and only their memory is freed later, in slices. */
 static void call_compact(struct call *call, const void *message)
 {
     const Etcdserverpb__CompactionRequest *request = message;
@@ -40,7 +41,7 @@ static void call_compact(struct call *call, const void *message)
 
 /* --- Txn --------------------------------------------------------------------------------------*/
 
-/* A transaction that only reads; its message follows, and is decoded when its turn has come. */
+/* A read-only transaction that is waiting. Its message follows, and is decoded when it runs. */
 struct txn_wait {
     bool ready; /* the local state is fresh enough */
     size_t size;
@@ -54,7 +55,7 @@ static bool txn_decode(struct call *call, struct bytes message, struct command *
         call, convert_txn(message, front->config.txn_ops_max, &front->arena, ret_command));
 }
 
-/* It is done over the local state, as a range is. */
+/* Runs it on the local state, like a range. */
 static void txn_read(struct call *call, const struct command *command)
 {
     struct front *front = call->front;
@@ -69,7 +70,8 @@ static void txn_read(struct call *call, const struct command *command)
         reply_result(call, &result);
 }
 
-/* At the end of the turn: these answers may be large, and many that come at once take turns. */
+/* Runs at the end of the loop iteration. These responses may be large, so concurrent ones are
+ * spread over several iterations. */
 static void call_txn_woken(struct call *call)
 {
     struct txn_wait *wait = call->state;

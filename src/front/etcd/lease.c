@@ -1,5 +1,5 @@
-/* The Lease service. Granting and revoking are writes; how long a lease has to live only its lessor
- * knows, so renewals and questions go there through the replica. */
+/* etcd's Lease service. Grants and revocations are replicated writes. Only one member, the lessor,
+ * knows a lease's remaining time, so renewals and TTL queries are forwarded to it. */
 #include "front/etcd/handler.h"
 
 /* --- Grant and revoke -------------------------------------------------------------------------*/
@@ -17,7 +17,7 @@ struct command lease_grant_command(const struct call *call, int64_t id, int64_t 
     struct front *front = call->front;
     struct lease_info info;
     int64_t least = lease_ttl_min(front->replica);
-    bool chosen_here = id == 0; /* if it is in use by the time, the grant is refused */
+    bool chosen_here = id == 0; /* if another grant takes the ID first, this one is refused */
     while (id == 0 || (chosen_here && store_lease_get(front_store(front), id, &info)))
         id = fence_lease_id(buffer_bytes(&call->stream.scope), replica_random(front->replica));
     return (struct command){.kind = COMMAND_LEASE_GRANT,
@@ -84,8 +84,8 @@ static void on_renewed(struct call *call, const struct result *result)
         send_renewed(call);
 }
 
-/* One renewal at a time, answered in order; a lease that is gone has 0 seconds, which is no error.
- */
+/* Renewals run one at a time and are answered in order. An expired lease gets TTL 0, which is not
+ * an error. */
 static void call_lease_keep_alive(struct call *call, const void *message)
 {
     struct front *front = call->front;
@@ -102,7 +102,7 @@ static void call_lease_keep_alive(struct call *call, const void *message)
     lease_renew(front->replica, call_when_applied(call, on_renewed), request->id);
 }
 
-/* --- Questions --------------------------------------------------------------------------------*/
+/* --- Queries ---------------------------------------------------------------------------------- */
 
 struct time_to_live {
     int64_t id;
@@ -174,7 +174,7 @@ static void call_lease_time_to_live(struct call *call, const void *message)
         query_lessor(call);
 }
 
-/* Who may not read all keys that hang on leases sees none of these. */
+/* The call is refused unless the user may read every key that is attached to a lease. */
 static void call_lease_leases(struct call *call, struct bytes message)
 {
     (void)message;

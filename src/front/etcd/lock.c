@@ -1,16 +1,17 @@
-/* The calls of locks, elections and barriers, etcd's and Synod's. They only translate: service/lock
- * decides. An election is a lock whose key has a value.
+/* The gRPC methods of locks, elections and barriers, both etcd's and Synod's. They only translate:
+ * service/lock decides. An election is a lock whose key has a value.
  *
- * Invariant: a client that cannot have heard "yours" leaves no key behind, unless this member
- * stops: then it keeps its place for when it asks another. */
+ * Invariant: if a client cannot have received its grant, its key is withdrawn. The exception is a
+ * member that stops: the key then stays, so that the client keeps its position when it retries at
+ * another member. */
 #include "front/etcd/handler.h"
 #include "service/lock/local/locks.h"
 
 /* --- A call that waits -------------------------------------------------------------------------*/
 
-/* How a method puts the news of its wait. */
+/* How a method reports the outcome of its wait. */
 struct wording {
-    /* Sends a message: it holds, or the phase is open; or not yet. */
+    /* Sends a response. `granted`: it holds the lock, or the phase is open. */
     void (*send)(struct call *call, const struct wait_state *state, bool granted);
     struct failure lost;
 };
@@ -18,7 +19,7 @@ struct wording {
 struct waiter {
     struct wait *wait;
     const struct wording *wording;
-    bool answered; /* whether the answer has left is known when the call is gone */
+    bool answered; /* whether the response was delivered is known only when the call is gone */
     size_t name_size;
     uint8_t name[];
 };
@@ -71,7 +72,7 @@ static void on_event(void *owner, enum wait_event event, const struct wait_state
     }
 }
 
-/* Admits spec.command, and waits. A lease that is to be granted gets its id here. */
+/* Admits spec.command, and starts the wait. A lease that is to be granted gets its ID here. */
 static void call_wait(struct call *call, struct wait_spec spec, const struct wording *wording)
 {
     struct front *front = call->front;
@@ -126,9 +127,9 @@ static void call_wait_gone(struct call *call)
 /* --- etcd's locks ------------------------------------------------------------------------------*/
 
 #define NOT_LEADER "election: not leader"
-#define OWN_LEASE_TTL 60 /* for who names no lease; nobody renews it */
+#define OWN_LEASE_TTL 60 /* for a client that names no lease; never renewed */
 
-/* etcd serves these by a client of its own, and loses the codes of refusals. */
+/* etcd serves these methods through an internal client, which loses the codes of errors. */
 void election_reword(const struct call *call, enum status status, enum refusal refusal,
                      struct failure *failure)
 {
@@ -228,7 +229,8 @@ static void call_proclaim(struct call *call, const void *message)
     struct put put = {.key = message_bytes(request->leader->key),
                       .value = message_bytes(request->value),
                       .lease = request->leader->lease,
-                      .ignore_lease = request->leader->lease == 0}; /* or it would lead for ever */
+                      /* or it would lose its lease and lead forever */
+                      .ignore_lease = request->leader->lease == 0};
     struct command command = lock_proclaim(&call->front->arena, &put, request->leader->rev);
     call_submit(call, &command, on_proclaimed);
 }
@@ -243,7 +245,7 @@ static void call_resign(struct call *call, const void *message)
     call_submit(call, &command, on_done);
 }
 
-/* --- Who leads ------------------------------------------------------------------------------- */
+/* --- Leader and Observe ----------------------------------------------------------------------- */
 
 struct observing {
     struct observer observer;
@@ -255,8 +257,8 @@ static void wake(void *call)
     call_wake(call);
 }
 
-/* Leader is an Observe that ends with its first step. The steps are taken when the call is woken:
- * one may read a whole line, and woken calls share the time of a turn. */
+/* Leader is an Observe that ends after its first step. Steps run when the call is woken, because
+ * one may read a whole wait queue, and woken calls share the time of a loop iteration. */
 static void call_observe(struct call *call, const void *message)
 {
     const V3electionpb__LeaderRequest *request = message;
@@ -343,7 +345,7 @@ static void send_acquired(struct call *call, const struct wait_state *state, boo
     send_at(call, &reply.base, revision_now(call));
 }
 
-/* Hold as well. */
+/* Also serves Hold. */
 static void call_acquire(struct call *call, const void *message)
 {
     static const struct wording wording = {

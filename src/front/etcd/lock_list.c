@@ -1,5 +1,5 @@
-/* Which locks are in use. Nothing registers them: a key that ends with the id of its own lease is a
- * place in a line, whoever has put it. */
+/* Lists the locks that are in use, for clients and for metrics. Locks are not registered anywhere:
+ * any key that ends with the ID of its own lease counts as a holder or waiter. */
 #include "front/etcd/handler.h"
 
 #define NAMES_MAX 100u
@@ -8,7 +8,7 @@
 
 /* The first names in order, borrowed from the store. */
 struct census {
-    struct call *call; /* sees what it may read; NULL: all */
+    struct call *call; /* limits it to what this call may read; NULL: all */
     struct bytes prefix;
     uint32_t limit;
     struct bytes names[NAMES_MAX + 1];
@@ -81,7 +81,8 @@ static void call_lock_list_woken(struct call *call)
     reply_now(call, &reply.base);
 }
 
-/* It may take milliseconds, and woken calls share the time of a turn. */
+/* Deferred, because it may take milliseconds, and woken calls share the time of a loop
+ * iteration. */
 static void call_lock_list(struct call *call, struct bytes message)
 {
     (void)message;
@@ -94,7 +95,7 @@ static void write_lines(struct front *front, struct buffer *out)
     static const char metric[] = "synod_lock_line_length";
     struct census census = {.limit = NAMES_MAX};
     metric_head(out, METRIC_GAUGE, metric, "Holders and waiters of a lock, by lock name.");
-    /* Anybody may read metrics, and names are keys. */
+    /* Metrics need no authentication, and lock names are keys. */
     if (!front_users(front)->enabled)
         (void)store_visit_leased(front_store(front), VISITS_MAX, count_key, &census);
     for (uint32_t i = 0; i < census.count; i++) {

@@ -1,8 +1,8 @@
-/* The Maintenance service but for the snapshot: what operators ask a single member. Nearly all of
- * it is answered from local state. */
+/* etcd's Maintenance service, except Snapshot (snapshot.c). Operators call it on a single member,
+ * which answers nearly everything from its local state. */
 #include "front/etcd/handler.h"
 
-#define HASH_SLICE ((uint64_t)1024 * 1024)              /* some two thousand small keys */
+#define HASH_SLICE ((uint64_t)1024 * 1024)              /* about 2,000 small keys */
 #define QUOTA_DEFAULT (INT64_C(2) * 1024 * 1024 * 1024) /* what etcd shows when none is set */
 
 /* --- Status -----------------------------------------------------------------------------------*/
@@ -14,7 +14,7 @@ static void status_errors(struct front *front, Etcdserverpb__StatusResponse *rep
     struct bytes *errors = arena_alloc(&front->arena, (count + 3) * sizeof *errors);
     if (reply->leader == 0)
         errors[reply->n_errors++] = bytes_text(failure_no_leader.text);
-    /* A learner is in good order without one. */
+    /* It is normal for a learner to have no vote. */
     if (!front_status(front)->votes && !replica_learns(front->replica, front_status(front)->member))
         errors[reply->n_errors++] =
             bytes_text("synod: this member has no vote yet; see its log for the reason");
@@ -78,11 +78,11 @@ static void call_status(struct call *call, struct bytes message)
 
 struct alarm_call {
     bool activate;
-    bool existed; /* it was there before it was lowered */
+    bool existed; /* it was active before it was deactivated */
     struct alarm alarm;
 };
 
-/* Answers with those that match what was asked for; there, NONE and 0 match all. */
+/* Replies with the alarms that match the request, in which NONE and 0 match all. */
 static void reply_alarms(struct call *call, const struct alarm *alarms, uint32_t count)
 {
     const struct alarm *asked = &((const struct alarm_call *)call->state)->alarm;
@@ -118,8 +118,8 @@ static bool is_member(struct front *front, uint64_t id)
     return false;
 }
 
-/* Members raise alarms by themselves, so the machine takes such a command without a sender. Whether
- * a client has to name one is judged on a fresh state, as for the methods that are marked so. */
+/* Members raise alarms themselves, so the machine accepts this command without a user. Whether a
+ * client needs one is checked on a fresh state, as for methods that are marked `fresh`. */
 static void on_alarm_fresh(struct call *call)
 {
     if (!call_read_holds(call))
@@ -131,7 +131,8 @@ static void on_alarm_fresh(struct call *call)
         .kind = COMMAND_ALARM,
         .alarm = {.activate = change->activate, .member = id, .alarm = change->alarm.kind}};
     change->existed = front_has_alarm(front, id, change->alarm.kind);
-    /* Every alarm is kept, and shown in every status: there must not be one for each number. */
+    /* Every alarm is stored and shown in every status, so arbitrary member IDs must not create
+     * them. */
     if (change->activate && id != 0 && !is_member(front, id))
         call_refuse(call, REFUSAL_MEMBER_NOT_FOUND);
     else
@@ -159,7 +160,7 @@ static void call_alarm(struct call *call, const void *message)
 
 /* --- Hashes ------------------------------------------------------------------------------------*/
 
-/* The answer to Hash is the beginning of that to HashKV. */
+/* Serves both methods, because HashResponse is a prefix of HashKVResponse. */
 static void call_hash_woken(struct call *call)
 {
     struct store_hasher *hasher = call->state;
@@ -194,7 +195,7 @@ static void call_hash(struct call *call, struct bytes message)
 
 /* --- Defragment and MoveLeader, which have no header in their answers --------------------------*/
 
-/* There is no file with holes in it: memory is given back as compaction goes along. */
+/* There is no fragmented file: compaction frees memory as it proceeds. */
 static void call_defragment(struct call *call, struct bytes message)
 {
     (void)message;

@@ -1,4 +1,4 @@
-/* Results into messages, and sending them with their headers. */
+/* Converts results into etcd's protobuf messages, and sends them with their response headers. */
 #include "front/etcd/handler.h"
 
 void *message_new(struct arena *arena, const ProtobufCMessageDescriptor *type)
@@ -112,7 +112,7 @@ void reply_done(struct call *call, const struct result *result)
 
 /* --- Results -----------------------------------------------------------------------------------*/
 
-/* Fills in the one of its four messages that the result is. */
+/* Fills in whichever of the ResponseOp's four messages matches the result. */
 static ProtobufCMessage *operation_fill(struct arena *arena, const struct result *result,
                                         Etcdserverpb__ResponseOp *op)
 {

@@ -1,17 +1,17 @@
-/* Range and RangeStream. A small answer is made at once; a large one is walked (store/range.h),
- * some keys a turn and no further ahead than the client takes it, so that a gigabyte costs a few
- * hundred kilobytes and nobody else waits for it. If it has to be sorted, that is done before, some
- * keys a turn as well (store/range.h).
+/* etcd's Range and RangeStream. A small response is built at once. A large one is walked
+ * (store/range.h), a few slices per loop iteration and no faster than the client reads it. A
+ * response of 1 GB thus holds a few hundred kilobytes, and delays no other client. Sorting, if
+ * requested, happens first, also in slices.
  *
- * A message of gRPC begins with its size. So a large Range is walked twice over the same revision:
- * to measure the message, then to write it. RangeStream cuts the same answer into messages of their
- * own and is walked once; what its client gets by merging them is what Range answers.
+ * A gRPC message begins with its size. So a large Range is walked twice at the same revision: to
+ * measure the message, and then to write it. RangeStream splits the same response into separate
+ * messages and is walked once. Merging them gives the response of Range.
  *
- * Invariant: of an answer that was begun, exactly as many bytes follow as were measured, or
- * the call fails. */
+ * Invariant: once a message has begun, exactly the measured number of bytes follows, or the call
+ * fails. */
 #include "front/etcd/handler.h"
 
-/* Budget of an answer that is made at once (store_range_within): some hundred keys. */
+/* The budget of a response that is built at once (store_range_within): a few hundred keys. */
 #define AT_ONCE ((uint64_t)FRONT_OUTPUT_HIGH)
 #define SLICE_KEYS 1024U /* looked at in one slice */
 #define SLICES_PER_TURN 4U
@@ -20,7 +20,7 @@
 
 enum range_phase {
     RANGE_WAITING,   /* until the local state is fresh */
-    RANGE_SORTING,   /* the keys, if it was asked for */
+    RANGE_SORTING,   /* the keys, if requested */
     RANGE_MEASURING, /* the message's size */
     RANGE_WRITING,   /* the message */
     RANGE_STREAMING, /* messages */
@@ -31,15 +31,15 @@ struct range {
     enum range_phase phase;
     struct range_query query;
     struct range_walk walk;
-    struct buffer from;        /* the walk's place */
-    struct range_order *order; /* if it is sorted: what the pairs come from in place of a walk, */
-    uint32_t at;               /* and the next of them */
+    struct buffer from;        /* the walk's position */
+    struct range_order *order; /* if it is sorted, the source of pairs instead of the walk */
+    uint32_t at;               /* the index of the next pair in `order` */
     uint64_t size;             /* of the pairs in the message */
     int64_t began;             /* the store's revision when the fence was checked */
     uint8_t keys[];
 };
 
-/* Pairs, and how much they take in a message. */
+/* Key-value pairs, and their encoded size. */
 struct slice {
     struct kv *kvs;
     uint32_t count;
@@ -105,9 +105,9 @@ static void slice_write(struct call *call, const struct slice *slice)
 
 /* --- Walking ----------------------------------------------------------------------------------*/
 
-/* The fields around the pairs: the header in front of them, or what is known when they end. A
- * reader of the newest state goes on watching behind the header's revision: it has to be the one
- * that was read, however far the store has come since. */
+/* Encodes the fields around the pairs: the header before them, or `more` and `count` after them. A
+ * client that reads the latest state starts its watch after the header's revision. So that must be
+ * the revision that was read, however far the store has advanced since. */
 static struct bytes range_edge(struct call *call, const struct range *range, bool header,
                                bool count)
 {
@@ -120,7 +120,7 @@ static struct bytes range_edge(struct call *call, const struct range *range, boo
                         header ? with_header(call, &reply.base, revision) : &reply.base);
 }
 
-/* Measured: begins the message, and goes back to the first pair to write them. */
+/* After measuring, begins the message and rewinds to the first pair. */
 static void range_begin_message(struct call *call, struct range *range)
 {
     struct bytes header = range_edge(call, range, true, false);
@@ -148,7 +148,7 @@ static void range_write_slice(struct call *call, struct range *range, const stru
     if (!range->walk.done)
         return;
     if (range->size != 0) {
-        call_refuse(call, REFUSAL_COMPACTED); /* cannot be: the revision is the same */
+        call_refuse(call, REFUSAL_COMPACTED); /* impossible: the revision is the same */
         return;
     }
     call_write(call, range_edge(call, range, false, true));
@@ -158,7 +158,7 @@ static void range_write_slice(struct call *call, struct range *range, const stru
 static void range_stream_slice(struct call *call, struct range *range, const struct slice *slice)
 {
     if (slice->size == 0 && !range->walk.done)
-        return; /* nothing that passes the bounds */
+        return; /* no key in this slice passes the filters */
     struct bytes end = range->walk.done ? range_edge(call, range, true, true) : BYTES_EMPTY;
     uint8_t room[1 + VARINT_SIZE_MAX];
     struct writer head = writer_of(room, sizeof room);
@@ -178,7 +178,7 @@ static enum range_phase phase_of_pairs(const struct call *call)
     return call_method(call)->stream ? RANGE_STREAMING : RANGE_MEASURING;
 }
 
-/* What a sorted range holds grows with its keys. */
+/* A sorted range's memory grows with its keys, and counts as held output. */
 static void range_sort_slice(struct call *call, struct range *range)
 {
     struct front *front = call->front;
@@ -206,7 +206,7 @@ static void range_go_on(struct call *call, struct range *range)
     if (!call_passes(call,
                      slice_take(call->front, range, measuring ? UINT64_MAX : ANSWER_PIECE, &slice)))
         return;
-    /* The place of a walk is borrowed from the store only until the turn ends. */
+    /* The walk's position is borrowed from the store only until the loop iteration ends. */
     buffer_clear(&range->from);
     buffer_append(&range->from, range->walk.from);
     range->walk.from = buffer_bytes(&range->from);
@@ -227,7 +227,7 @@ static void call_range_woken(struct call *call)
         return;
     for (unsigned i = 0; i < SLICES_PER_TURN; i++) {
         if (call->finished || !call_has_room(call))
-            return; /* goes on when there is room */
+            return; /* continues when the output has drained */
         range_go_on(call, range);
     }
     call_wake(call);

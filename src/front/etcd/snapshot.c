@@ -1,12 +1,13 @@
-/* Maintenance.Snapshot: the whole state as the database file of an etcd (src/bolt/README.md), and
- * its SHA-256, made piece by piece at the pace at which the client takes it.
+/* etcd's Maintenance.Snapshot: streams the whole state as an etcd database file
+ * (src/bolt/README.md), followed by its SHA-256. The file is built in pieces, as fast as the client
+ * reads it.
  *
- * The file is made in order and never seeks. The small buckets are written first, into memory; then
- * what etcd does not have, whose size is known; then the history, which is walked twice: to count
- * its pages and to write exactly those.
+ * The file is written sequentially, without seeking. The small buckets come first, and are built in
+ * memory. Then come the "extras", Synod's own data, whose size is known. The history is last, and
+ * is walked twice: to count its pages, and to write exactly those.
  *
- * While a snapshot is under way, compaction waits for it; so a client that stops taking it is cut
- * off, and the replica cancels a backup that keeps the store above its quota. */
+ * Compaction waits for a snapshot in progress. So a client that stops reading is cut off, and the
+ * replica cancels a backup that keeps the store above its quota. */
 #include "front/etcd/database.h"
 #include "front/etcd/handler.h"
 
@@ -19,7 +20,7 @@
 #define PIECES_PER_TURN 4U
 #define PIECE_BYTES ((size_t)128 * 1024)
 #define PIECE_CHANGES 4096u
-#define EXTRAS_PIECE (16 * BOLT_PAGE - 64) /* with its heads and its key it fills these pages */
+#define EXTRAS_PIECE (16 * BOLT_PAGE - 64) /* with its headers and key, fills 16 pages */
 #define EXTRAS_KEY_SIZE 8u
 
 enum phase {
@@ -31,7 +32,7 @@ enum phase {
 enum backup_state {
     BACKUP_GOES_ON, /* a piece was appended, or none yet */
     BACKUP_WHOLE,   /* that was the last */
-    BACKUP_LOST,    /* another member's snapshot took the place of the state, or memory is short */
+    BACKUP_LOST,    /* an installed snapshot replaced the state, or memory ran out */
 };
 
 struct backup {
@@ -46,15 +47,15 @@ struct backup {
     struct buffer small; /* the pages of all buckets but that of the keys */
     struct bolt_bucket buckets[16];
     uint32_t buckets_count;
-    uint64_t next; /* page behind them */
+    uint64_t next; /* the page after them */
     struct bolt_size keys;
     struct bolt_tree tree;
-    int64_t last;                 /* revision with a change, of this walk */
+    int64_t last;                 /* the last revision with a change in this walk */
     struct machine_saver *extras; /* NULL: there are none */
     uint64_t extras_size;
     uint64_t extras_written;
-    uint64_t extras_page;    /* their first */
-    struct buffer unwritten; /* of them: less than a piece */
+    uint64_t extras_page;    /* their first page */
+    struct buffer unwritten; /* extras that do not fill a piece yet */
 };
 
 struct pair {
@@ -215,7 +216,8 @@ static void role_pairs(struct backup *backup, struct pairs *pairs)
 
 static const struct {
     const char *name;
-    void (*pairs)(struct backup *backup, struct pairs *pairs); /* NULL: etcd wants it, and empty */
+    /* NULL: an empty bucket that etcd needs */
+    void (*pairs)(struct backup *backup, struct pairs *pairs);
 } buckets[] = {
     {"alarm", alarm_pairs},    {"auth", auth_pairs},      {"authRoles", role_pairs},
     {"authUsers", user_pairs}, {"cluster", NULL},         {"key", NULL},
@@ -272,7 +274,7 @@ static void add_change(struct backup *backup, const struct store_change *change)
     Mvccpb__KeyValue message;
     message_kv(&message, &change->kv);
     if (change->deletion || change->kv.key.size == 0)
-        message.mod_revision = 0; /* etcd has only the key of what is gone */
+        message.mod_revision = 0; /* etcd stores only the key of a deletion */
     size_t size = protobuf_c_message_get_packed_size(&message.base);
     backup->last = change->kv.mod_revision;
     if (backup->phase == PHASE_COUNTING) {
@@ -286,8 +288,8 @@ static void add_change(struct backup *backup, const struct store_change *change)
         protobuf_c_message_pack(&message.base, at);
 }
 
-/* A revision that was raised by hand has no change. In etcd's database one of nothing stands for
- * it, for there the last one is the revision. */
+/* A revision that was bumped has no change. etcd takes its revision from the last change in the
+ * file, so an empty change is written for it. */
 static void end_walk(struct backup *backup)
 {
     int64_t compacted;
@@ -334,10 +336,10 @@ static enum backup_state written(struct backup *backup)
     return BACKUP_WHOLE;
 }
 
-/* --- What etcd does not have ------------------------------------------------------------------*/
+/* --- Extras: Synod's own data ----------------------------------------------------------------- */
 
-/* The machine's records are cut into pieces of one size, each under its offset: so their pages are
- * known without a first walk, for which every old row would have to be kept. */
+/* The machine's records are cut into pieces of one size, each keyed by its offset. Their pages are
+ * thus known without a first walk, which would require keeping every old row. */
 static size_t piece_at(const struct backup *backup, uint64_t offset)
 {
     return (size_t)min_u64(backup->extras_size - offset, EXTRAS_PIECE);
@@ -381,9 +383,9 @@ static enum backup_state write_extras(struct backup *backup, struct buffer *out)
     return BACKUP_GOES_ON;
 }
 
-/* --- The whole --------------------------------------------------------------------------------*/
+/* --- The whole file --------------------------------------------------------------------------- */
 
-/* Appends some 128 KiB, or does as much work before. */
+/* Appends about 128 KiB, or does a similar amount of preparatory work. */
 static enum backup_state backup_next(struct backup *backup, struct buffer *out)
 {
     struct store_change change;
@@ -433,7 +435,7 @@ static void send_piece(struct backup *backup, bool last)
     }
 }
 
-/* Makes pieces until enough output waits. */
+/* Builds pieces until the output buffer is full. */
 static void call_snapshot_woken(struct call *call)
 {
     struct backup *backup = call->state;

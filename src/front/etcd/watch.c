@@ -1,27 +1,28 @@
-/* The Watch service: many watches on one stream. Nothing is queued for a watch: it is noted as
- * ready when the store has something for it, and pulled along the history at the end of the turn,
- * as long as the stream's output is not full. So a slow client costs its place in the history.
+/* etcd's Watch service: many watches on one stream. No events are queued for a watch. It is marked
+ * ready when the store has something for it, and reads from the store's history at the end of the
+ * loop iteration, while the stream's output is not full. A slow client therefore costs only its
+ * position in the history.
  *
- * Invariant: everything a stream says goes through its one output, in the order in which it
- * became true. A promise "all up to revision R was sent" is written when nothing up to R is left.
- */
+ * Invariant: all of a stream's responses go through its one output, in the order in which they
+ * became true. A progress notification for revision R is written only when no event up to R is
+ * unsent. */
 #include "front/etcd/handler.h"
 
 #define BATCH_REVISIONS 1000U
-/* With its last revision a batch stays below the 4 MiB that gRPC's clients take unless told. */
+/* Including its last revision, a batch stays below gRPC clients' default limit of 4 MiB. */
 #define BATCH_BYTES ((uint64_t)1024 * 1024)
 #define PULLS_PER_TURN 64U
 #define PARTS_PER_TURN 4U
 #define WATCHES_MAX 1000000U
-#define ID_NONE (-1) /* of no watch: of the whole stream, or of one that was refused */
+#define ID_NONE (-1) /* the whole stream, or a watch that was refused */
 #define REASON_MAX 160
 
-/* A revision on its way to a watch that is too large for one batch (store/watch.h): a deletion of
- * very many keys, or one whose previous values are large. Its events are one message all the same,
- * unless the client wants fragments: so they are read twice, as a large range is, some a turn and
- * no further ahead than the client takes them.
+/* A revision that is too large for one batch (store/watch.h): a deletion of very many keys, or one
+ * with large previous values. Its events are still one message, unless the client accepts
+ * fragments. So they are read twice, like a large range: a few parts per loop iteration, and no
+ * faster than the client reads them.
  *
- * Invariant: from its begin to its end nothing else is said on the stream. */
+ * Invariant: nothing else is sent on the stream from its beginning to its end. */
 struct watch_large {
     struct watch *watch; /* NULL: there is none */
     bool measured;
@@ -40,7 +41,7 @@ struct watch_stream {
     struct timer tick; /* progress notifications */
 };
 
-/* Lies in its watcher's block (store/watch.h). */
+/* Stored in its watcher's allocation (store/watch.h). */
 struct watch {
     struct id_node id;
     struct list ready;
@@ -65,16 +66,16 @@ static struct store *stream_store(const struct watch_stream *stream)
     return front_store(stream->call->front);
 }
 
-/* --- What a stream says -----------------------------------------------------------------------*/
+/* --- Responses -------------------------------------------------------------------------------- */
 
-/* News without events. With nothing but an id, it is a promise of progress. */
+/* A response without events. With only an id, it is a progress notification. */
 struct notice {
     int64_t id;
-    bool created; /* a watch that is refused is created and cancelled in one breath */
+    bool created; /* a refused watch is created and cancelled in one response */
     bool cancelled;
-    const char *reason;  /* why, */
-    enum refusal denied; /* or that its client may not see these keys, */
-    int64_t compacted;   /* or that compaction overtook it */
+    const char *reason;  /* why it is cancelled */
+    enum refusal denied; /* or the refusal of access to its keys */
+    int64_t compacted;   /* or the compacted revision that overtook it */
 };
 
 static void say(struct call *call, struct notice notice)
@@ -93,7 +94,7 @@ static void say(struct call *call, struct notice notice)
     } else if (notice.reason != NULL) {
         response.cancel_reason = (char *)(uintptr_t)notice.reason;
     }
-    /* After a compaction the header's revision is 0, as clients know it. */
+    /* After a compaction the header's revision is 0, as in etcd. */
     send_at(call, &response.base, notice.compacted != 0 ? 0 : revision_now(call));
 }
 
@@ -135,7 +136,7 @@ static void say_events(struct watch *watch, const struct watch_batch *batch)
 
 /* --- A large revision --------------------------------------------------------------------------*/
 
-/* Measured: begins the message, if there is anything to say, and goes back to the first event. */
+/* After measuring, begins the message unless it is empty, and rewinds to the first event. */
 static void large_begin_message(struct call *call, struct watch_large *large)
 {
     Etcdserverpb__WatchResponse response = ETCDSERVERPB__WATCH_RESPONSE__INIT;
@@ -161,14 +162,15 @@ static void large_write(struct call *call, struct watch_large *large,
         if (encoded.size > 0 || (large->position.done && large->size > 0))
             say_encoded(large->watch, large->position.revision, encoded, !large->position.done);
     } else if (encoded.size > large->size || (large->position.done && encoded.size < large->size)) {
-        call_fail(call, failure_not_taken); /* cannot be: the revision is the same */
+        call_fail(call, failure_not_taken); /* impossible: the revision is the same */
     } else {
         large->size -= encoded.size;
         call_write(call, encoded);
     }
 }
 
-/* Some more events; after the last one it has no watch. The call may have failed. */
+/* Measures or sends the next events. After the last, `large->watch` is NULL. The call may have
+ * failed. */
 static void large_go_on(struct call *call, struct watch_large *large)
 {
     struct front *front = call->front;
@@ -178,7 +180,7 @@ static void large_go_on(struct call *call, struct watch_large *large)
     large->position.sizes_only = !large->measured;
     if (watch_part(front_store(front), watcher_of(large->watch), &large->position, &front->slice,
                    bytes_max, &batch) == WATCH_COMPACTED) {
-        call_fail(call, failure_not_taken); /* in the middle of a message; the client asks again */
+        call_fail(call, failure_not_taken); /* in the middle of a message; the client retries */
         return;
     }
     if (large->measured)
@@ -216,14 +218,15 @@ static void watch_drop(struct watch *watch)
     watch_close(stream_store(stream), watcher_of(watch));
 }
 
-/* A watch is copied to where it stays, and an item of a list that is in none points to itself. */
+/* Initializes the list link. That must wait until the watch is copied to its final address, because
+ * an unlinked item points to itself. */
 static void watch_settle(struct watch *watch)
 {
     if (watch->ready.next == NULL)
         list_init(&watch->ready);
 }
 
-/* Only takes note: the store is in the middle of its work. */
+/* Only marks the watch, because the store is in the middle of a change. */
 static void on_ready(void *owner, struct watcher *watcher)
 {
     struct watch *watch = owner;
@@ -234,8 +237,8 @@ static void on_ready(void *owner, struct watcher *watcher)
     call_wake(watch->stream->call);
 }
 
-/* A large batch is held for as long as its client takes to read it. Where many are slow they get
- * pieces, which are made only when there is room: so nobody is cut off for being behind. */
+/* A large batch is held until its client has read it. When many clients are slow, they get small
+ * pieces instead, built only when their output has drained. So no client is cut off for lagging. */
 static uint64_t batch_bytes(const struct front *front)
 {
     return front->held_bytes < front->config.output_bytes_max / 8 ? BATCH_BYTES : ANSWER_PIECE;
@@ -255,7 +258,7 @@ static bool watch_current(struct watch *watch)
            watch_fence(watch) == REFUSAL_NONE;
 }
 
-/* Pulls the next batch of one watch; returns for how many pulls that counts. */
+/* Sends the next batch of one watch. Returns the work done, in pulls. */
 static uint32_t watch_pull(struct watch *watch)
 {
     struct watch_stream *stream = watch->stream;
@@ -301,8 +304,8 @@ static uint32_t watch_pull(struct watch *watch)
     return 1 + batch.slices;
 }
 
-/* An answer to a question for progress is a promise for all watches; if it cannot be made now, the
- * client asks again. */
+/* The response to a progress request covers all watches of the stream. If one is behind, there is
+ * no response, and the client asks again. */
 static void stream_answer_progress(struct watch_stream *stream)
 {
     stream->progress_asked = false;
@@ -314,7 +317,7 @@ static void stream_answer_progress(struct watch_stream *stream)
     say(stream->call, (struct notice){.id = ID_NONE});
 }
 
-/* What came while a large revision was being sent. */
+/* Handles the request that arrived while a large revision was being sent. */
 static void stream_catch_up(struct watch_stream *stream)
 {
     struct call *call = stream->call;
@@ -327,13 +330,13 @@ static void stream_catch_up(struct watch_stream *stream)
     }
 }
 
-/* Some parts of a large revision. True when it is through. */
+/* Sends a few parts of a large revision. Returns true when it is complete. */
 static bool stream_go_on_large(struct watch_stream *stream)
 {
     struct call *call = stream->call;
     for (unsigned i = 0; i < PARTS_PER_TURN && stream->large.watch != NULL; i++) {
         if (call->finished || !call_has_room(call))
-            return false; /* goes on when there is */
+            return false; /* continues when the output has drained */
         large_go_on(call, &stream->large);
     }
     if (stream->large.watch == NULL)
@@ -350,7 +353,7 @@ static void call_watch_woken(struct call *call)
         return;
     for (unsigned i = 0; i < PULLS_PER_TURN && !list_empty(&stream->ready);) {
         if (call->finished || !call_has_room(call))
-            return; /* goes on when there is */
+            return; /* continues when the output has drained */
         i += watch_pull(container_of(stream->ready.next, struct watch, ready));
         if (stream->large.watch != NULL) {
             call_wake(call);
@@ -363,7 +366,7 @@ static void call_watch_woken(struct call *call)
         stream_answer_progress(stream);
 }
 
-/* --- Notifications of progress ----------------------------------------------------------------*/
+/* --- Progress notifications ------------------------------------------------------------------- */
 
 static void stream_set_tick(struct watch_stream *stream)
 {
@@ -400,7 +403,7 @@ static struct watch_spec watch_spec_of(const Etcdserverpb__WatchCreateRequest *r
         .on_ready = on_ready,
     };
     if (spec.range.key.size == 0)
-        spec.range.key = bytes_of(first, sizeof first); /* the least key that there is */
+        spec.range.key = bytes_of(first, sizeof first); /* the smallest possible key */
     for (size_t i = 0; i < request->n_filters; i++) {
         spec.no_put |=
             request->filters[i] == ETCDSERVERPB__WATCH_CREATE_REQUEST__FILTER_TYPE__NOPUT;
@@ -410,7 +413,7 @@ static struct watch_spec watch_spec_of(const Etcdserverpb__WatchCreateRequest *r
     return spec;
 }
 
-/* NULL, or why the watch cannot be. */
+/* Why the watch cannot be created, or NULL. */
 static const char *create_refusal(struct watch_stream *stream,
                                   const Etcdserverpb__WatchCreateRequest *request,
                                   const struct key_range *range)
@@ -516,7 +519,7 @@ static void call_watch(struct call *call, struct bytes message)
         call_wake(call);
         break;
     default:
-        break; /* a newer client's question: not answered, as etcd does */
+        break; /* an unknown request gets no response, as in etcd */
     }
 }
 

@@ -1,22 +1,22 @@
-/* Events on their way to watches, encoded once for all that read the same.
+/* Encodes watch events once for all watches that read the same batch.
  *
- * Watches of one key, or of one range, pull the same batches one after the other; what the last one
- * was given is kept in its encoded form until one comes with other events.
+ * Watches of one key or range pull the same batches one after another. So the last batch is cached
+ * in encoded form until a watch pulls different events.
  *
- * Invariant: what is kept is used only for the very same events. An event is told by the
- * address of its key and its revision: no revision changes a key twice, and a key that took a freed
- * one's place has only later revisions. */
+ * Invariant: the cache is used only for identical events. An event is identified by the address of
+ * its key and its revision. No revision changes a key twice, and a key that reuses a freed key's
+ * address has only later revisions. */
 #include "front/etcd/handler.h"
 
 #define EVENTS_TAG ((11U << 3) | 2U) /* WatchResponse.events, length-delimited */
-/* More than these are given back after use: a batch of that size is read by few. */
+/* Larger buffers are not reused, because few watches read a batch of that size. */
 #define MARKS_KEPT ((size_t)32 * 1024)
 #define ENCODED_KEPT ((size_t)1024 * 1024)
 
 struct event_mark {
     const uint8_t *key;
     int64_t revision;
-    uint32_t end; /* of its encoding, from the first event's begin */
+    uint32_t end; /* the offset at which its encoding ends */
     bool deleted;
     bool previous;
 };

@@ -1,14 +1,14 @@
-/* Clients: from bytes to requests, and in which order these begin and are answered. Requests begin
- * only in client_go_on, never inside a callback of the replica. */
+/* The connections of Redis clients: parses their requests, and starts and answers them in order
+ * (internal.h). Requests start only in client_go_on, never inside a callback of the replica. */
 #include "front/redis/internal.h"
 
 #include <openssl/crypto.h>
 
-#define BEGUN_MAX 1024u /* writes of one client that are under way, and their bytes */
+#define BEGUN_MAX 1024u /* writes of one client in flight, and their bytes */
 #define BEGUN_BYTES_MAX ((size_t)4 * 1024 * 1024)
-#define SLICE_NS 1000000u /* for one client, before the others have their turn */
-/* Memory for the messages that wait for a subscriber. It grows by doubling: at least half is used.
- */
+#define SLICE_NS 1000000u /* for one client, before others are served */
+/* The memory limit for a subscriber's unsent messages. The buffer grows by doubling, so at least
+ * half of it is used. */
 #define BEHIND_MAX ((size_t)16 * 1024 * 1024)
 
 /* --- Requests ---------------------------------------------------------------------------------*/
@@ -76,7 +76,8 @@ static struct redis_request *request_new(struct redis_client *client, const uint
     return request;
 }
 
-/* Makes sure of `next`; false: there is no whole request. */
+/* Parses a request into `next` unless there is one. Returns false if no complete request is
+ * left. */
 static bool parse_next(struct redis_client *client)
 {
     size_t most = client->front->carrier->config.request_bytes_max + FRONT_MESSAGE_SLACK;
@@ -234,7 +235,7 @@ bool redis_fresh(struct redis_request *request)
     return false;
 }
 
-/* --- Carrying out -----------------------------------------------------------------------------*/
+/* --- Execution -------------------------------------------------------------------------------- */
 
 static void rewind_words(struct redis_request *request)
 {
@@ -323,7 +324,7 @@ static bool is_plain_write(const struct redis_request *request)
            !has_flag(request, REDIS_LARGE);
 }
 
-/* May a further write join those that are under way? */
+/* Returns whether another write may join those in flight. */
 static bool has_room_beside(const struct redis_client *client)
 {
     return is_plain_write(redis_oldest(client)) && client->begun_count < BEGUN_MAX &&
@@ -341,7 +342,7 @@ static bool is_admitted(struct redis_request *request)
     return request->error == NULL;
 }
 
-/* Begins `next`, queues it or answers it. False: it has to wait for those before it. */
+/* Starts, queues or answers `next`. Returns false if it must wait for earlier requests. */
 static bool start_next(struct redis_client *client)
 {
     struct redis_request *request = client->next;
@@ -368,7 +369,7 @@ static bool start_next(struct redis_client *client)
     return true;
 }
 
-/* Starts requests as long as it can. True: there is no whole one left. */
+/* Starts as many requests as possible. Returns true if no complete request is left. */
 static bool start_requests(struct redis_client *client)
 {
     uint64_t end = uv_hrtime() + SLICE_NS;
@@ -408,7 +409,7 @@ static void drop_taken_input(struct redis_client *client)
     client->input_taken = 0;
 }
 
-/* Returns whether more input is welcome. */
+/* Processes the buffered input. Returns whether to keep reading from the socket. */
 static bool client_go_on(struct redis_client *client)
 {
     bool starved = start_requests(client);

@@ -1,4 +1,5 @@
-/* The table of commands, the busiest first. */
+/* The table of Redis commands, and its lookup. The search is linear, so the most frequent commands
+ * come first. */
 #include "front/redis/internal.h"
 
 #define OK "+OK\r\n"
@@ -149,7 +150,8 @@ static const struct redis_command commands[] = {
     {"function|kill", 2, .error = no_scripts},
     {"function|stats", 2, .error = no_scripts},
     {"function|help", 2, .run = help},
-    /* A web page can make a browser post to this port, and the body would be typed commands. */
+    /* A web page can make a browser POST to this port, and the body would run as inline
+     * commands. */
     {"post", -1, ALWAYS, .run = redis_hang_up},
     {"host:", -1, ALWAYS, .run = redis_hang_up},
 };
@@ -161,7 +163,7 @@ static const char *subcommand_of(const struct redis_command *command)
     return bar == NULL ? NULL : bar + 1;
 }
 
-/* It is the last of its family. */
+/* HELP is the last row of its command's subcommands. */
 static void help(struct redis_request *request, struct resp *out)
 {
     const struct redis_command *at = request->command;

@@ -1,13 +1,13 @@
-/* What clients say when they connect, and ask about the server. */
+/* Redis's connection and server commands, such as AUTH, HELLO, PING, INFO and CONFIG. */
 #include "front/redis/internal.h"
 
-#define DEFAULT_USER "default" /* of who gives a password alone */
+#define DEFAULT_USER "default" /* for AUTH with only a password */
 #define MILLION 1000000u
 
 static const char wrong_password[] =
     "WRONGPASS invalid username-password pair or user is disabled.";
 
-/* --- Who the client is ------------------------------------------------------------------------*/
+/* --- Authentication --------------------------------------------------------------------------- */
 
 static void on_compared(struct call *call, const char *hash)
 {
@@ -19,8 +19,9 @@ static void on_compared(struct call *call, const char *hash)
     redis_again(request);
 }
 
-/* True when the client is that user; otherwise the request waits, or has an error. Users may log in
- * before anybody has to, so that programs can be given their passwords first. */
+/* Returns true once the client is logged in as that user. Otherwise the request waits, or has an
+ * error. Users may log in before authentication is enabled, so that applications can be given their
+ * passwords first. */
 static bool log_in(struct redis_request *request, struct bytes name, struct bytes password)
 {
     struct redis_client *client = request->client;
@@ -159,7 +160,7 @@ void redis_time(struct redis_request *request, struct resp *out)
     resp_decimal(out, now % MILLION);
 }
 
-/* Begins a section of INFO if it is asked for. */
+/* Begins a section of INFO if it was requested. */
 static bool section(const struct redis_request *request, const char *name, struct text *text,
                     const char *lines)
 {
@@ -191,7 +192,7 @@ void redis_info(struct redis_request *request, struct resp *out)
     resp_text(out, room);
 }
 
-/* What was answered is on a quorum already. */
+/* Every acknowledged write is already on a quorum, so WAIT returns at once. */
 void redis_wait(struct redis_request *request, struct resp *out)
 {
     struct replica_agreement agreement;
@@ -203,7 +204,7 @@ void redis_wait(struct redis_request *request, struct resp *out)
     resp_count(out, agreement.voters / 2);
 }
 
-/* Given an error for COMMAND DOCS, redis-cli falls back on the help that it has itself. */
+/* After an error for COMMAND DOCS, redis-cli falls back on its built-in help. */
 void redis_command(struct redis_request *request, struct resp *out)
 {
     if (request->count > 1)
@@ -217,7 +218,8 @@ void redis_config_get(struct redis_request *request, struct resp *out)
     resp_head(out, RESP_MAP, 0);
 }
 
-/* What tunes Redis means nothing here, and is passed over; but not what a client would rely on. */
+/* Tuning parameters have no meaning here and are ignored. Those that a client would rely on are
+ * refused. */
 void redis_config_set(struct redis_request *request, struct resp *out)
 {
     for (uint32_t i = 2; i < request->count; i += 2) {

@@ -1,4 +1,5 @@
-/* Commands that add and remove entries, or change a stream as a whole. */
+/* The Redis commands that add and remove stream entries, or change a whole stream. Each has a
+ * function that builds its replicated command, and one that replies with the result. */
 #include "front/redis/internal.h"
 
 #include <openssl/sha.h>
@@ -140,8 +141,8 @@ void redis_tell_fates(struct redis_request *request, const struct result *result
 
 /* --- Adding -----------------------------------------------------------------------------------*/
 
-/* The repeat id of IDMPAUTO: a sum of the hashes of the pairs, because clients that keep fields in
- * a hash table send them in another order the second time. */
+/* The idempotency key of IDMPAUTO. It is the sum of the pairs' hashes, because clients that keep
+ * fields in a hash table may send them in another order when they retry. */
 static struct bytes content_id(struct arena *arena, const struct stream_fields *fields)
 {
     uint8_t *id = arena_zero(arena, CONTENT_ID_SIZE);
@@ -261,7 +262,7 @@ void redis_xsetid(struct redis_request *request, struct command *command)
     }
 }
 
-/* IDMP-MAXSIZE changes nothing: no repeat id is forgotten before its time. */
+/* IDMP-MAXSIZE has no effect: no idempotency key is forgotten before its window ends. */
 void redis_xcfgset(struct redis_request *request, struct command *command)
 {
     struct stream_change *change = plan_change(command, STREAM_CONFIGURE, word_next(request));

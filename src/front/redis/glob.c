@@ -1,3 +1,4 @@
+/* Matches Redis's glob-style patterns without recursion, in a bounded number of steps. */
 #include "front/redis/glob.h"
 
 /* The byte at `*at`, or the one that it escapes; steps over it. */
@@ -29,7 +30,7 @@ static bool element_matches(struct bytes pattern, size_t *at, uint8_t c)
     return found != negated;
 }
 
-/* After a mismatch only the last star has to take one byte more. */
+/* After a mismatch, only the last star needs to backtrack, by matching one more byte. */
 bool glob_matches(struct bytes pattern, struct bytes name)
 {
     size_t at = 0;

@@ -1,11 +1,12 @@
-/* Redis's patterns: `*`, `?`, `[a-c]`, `[^a]`, and `\` before any of these. Not fnmatch, because
- * names may hold any byte and because clients choose both sides: the time is bounded. */
+/* Redis's glob-style patterns: `*`, `?`, `[a-c]`, `[^a]`, and `\` to escape any of these. fnmatch
+ * is unsuitable: names may contain any byte, and the time must be bounded because clients choose
+ * both the pattern and the name. */
 #ifndef SYNOD_FRONT_REDIS_GLOB_H
 #define SYNOD_FRONT_REDIS_GLOB_H
 
 #include "base/base.h"
 
-/* Eight for each byte of the longest name. What needs more steps does not match. */
+/* 8 steps for each byte of the longest name. A match that needs more steps fails. */
 #define GLOB_STEPS_MAX 8192u
 
 bool glob_matches(struct bytes pattern, struct bytes name);

@@ -1,8 +1,9 @@
-/* Commands that change groups, and settle or claim their pending entries. */
+/* The Redis commands that change consumer groups (XGROUP), and that acknowledge or claim their
+ * pending entries. */
 #include "front/redis/internal.h"
 
 #define AUTOCLAIM_COUNT_DEFAULT 100u
-#define AUTOCLAIM_COUNT_MAX (INT64_MAX / 16) /* as Redis has it */
+#define AUTOCLAIM_COUNT_MAX (INT64_MAX / 16) /* as in Redis */
 
 static void word_stream_and_group(struct redis_request *request, struct command *command,
                                   enum command_kind kind)
@@ -85,7 +86,7 @@ void redis_tell_group(struct redis_request *request, const struct result *result
 
 /* --- Settling ---------------------------------------------------------------------------------*/
 
-/* Redis's clients have no tokens: they settle an entry whoever has it. */
+/* Redis's clients have no delivery tokens, so they settle an entry regardless of its owner. */
 static void settle_ids(struct redis_request *request, struct stream_settle *settle,
                        const struct stream_id *ids, uint32_t count, enum stream_outcome outcome)
 {

@@ -1,10 +1,11 @@
-/* Commands that tell about streams, groups and consumers. Times are kept by the log's clock; where
- * Redis shows a time of day, that is this member's, less the age. */
+/* The read-only Redis commands that describe streams, groups and consumers: XPENDING, XINFO, KEYS,
+ * SCAN and others. Stored times are those of the log clock. Where Redis shows a Unix time, it is
+ * this member's wall clock minus the age. */
 #include "front/redis/glob.h"
 #include "front/redis/internal.h"
 
 #define FULL_COUNT_DEFAULT 10u
-#define SCAN_STREAMS 1000u /* that one SCAN looks at */
+#define SCAN_STREAMS 1000u /* that one SCAN examines */
 
 static uint64_t log_time(const struct redis_request *request)
 {
@@ -29,7 +30,7 @@ static void named_id(struct resp *out, const char *name, struct stream_id id)
     resp_id(out, id);
 }
 
-/* The head of a map whose first member is a name. */
+/* Begins a map whose first field is a name. */
 static void begin_named(struct resp *out, int members, struct bytes name)
 {
     resp_head(out, RESP_MAP, members);
@@ -54,8 +55,8 @@ static bool next_consumer(struct redis_request *request, const struct group_info
 
 struct pending_query {
     struct redis_range range;
-    uint64_t consumer; /* its number; 0: anybody */
-    uint64_t idle_ms;  /* at least */
+    uint64_t consumer; /* its number; 0: any consumer */
+    uint64_t idle_ms;  /* the minimum idle time */
     bool full;         /* in the form of XINFO STREAM FULL */
 };
 
@@ -74,7 +75,7 @@ static void write_pending(struct redis_request *request, const struct group_info
         uint64_t idle = streams_idle(&pending, now);
         if (idle >= query.idle_ms) {
             int64_t time = query.full ? time_of_day(idle) : (int64_t)idle;
-            int64_t never = query.full ? 0 : -1; /* of what was given back */
+            int64_t never = query.full ? 0 : -1; /* for an entry without an owner */
             resp_head(out, RESP_ARRAY, with_owner ? 4 : 3);
             resp_id(out, pending.id);
             if (with_owner)
@@ -155,7 +156,7 @@ void redis_xpending(struct redis_request *request, struct resp *out)
 
 /* --- XINFO ------------------------------------------------------------------------------------*/
 
-/* Three members of a map. */
+/* Writes three fields of a map. */
 static void write_progress(const struct keyspace *streams, const struct stream_info *stream,
                            const struct group_info *group, struct resp *out)
 {
@@ -198,7 +199,8 @@ static void write_group_fully(struct redis_request *request, const struct stream
     }
 }
 
-/* `full`: with so many pending entries and with their consumers; NULL: in short. */
+/* With `full`, includes consumers and that range of pending entries. With NULL, writes the short
+ * form. */
 static void write_groups(struct redis_request *request, const struct stream_info *stream,
                          const struct redis_range *full, struct resp *out)
 {
@@ -297,7 +299,7 @@ void redis_xinfo_consumers(struct redis_request *request, struct resp *out)
     }
 }
 
-/* --- Which streams there are ------------------------------------------------------------------*/
+/* --- Listing streams -------------------------------------------------------------------------- */
 
 void redis_exists(struct redis_request *request, struct resp *out)
 {
@@ -336,8 +338,8 @@ bool redis_list_name(struct redis_request *request, struct bytes pattern, struct
     return listed;
 }
 
-/* Lists those among so many streams behind `after` that match. False if that was the last one;
- * otherwise `ret_last` is the last that was looked at. */
+/* Examines up to `most` streams after `after`, and lists those that match. Returns false if it
+ * reached the end. Otherwise `ret_last` is the last stream examined. */
 static bool write_names(struct redis_request *request, struct bytes pattern,
                         const struct bytes *after, uint32_t most, struct bytes *ret_last)
 {
@@ -362,8 +364,9 @@ void redis_keys(struct redis_request *request, struct resp *out)
     (void)write_names(request, word_next(request), NULL, UINT32_MAX, &last);
 }
 
-/* A cursor is a number, and a place among streams is a name: the member remembers the last few. A
- * cursor that it does not know begins anew, since SCAN may repeat names but not miss any. */
+/* A cursor is a number, but a position among streams is a name, so the member remembers the names
+ * of recent cursors. An unknown cursor restarts the scan, because SCAN may repeat names but must
+ * not miss any. */
 void redis_scan(struct redis_request *request, struct resp *out)
 {
     struct redis_front *front = request->client->front;

@@ -1,9 +1,10 @@
-/* The Redis front's own shape: a front has clients, a client has requests, a request names a row of
- * the table of commands. All of it is on the core thread.
+/* Private declarations of the Redis front end. A front has clients, a client has requests, and a
+ * request names a row of the command table. A request's "words" are its command name and arguments.
+ * Everything runs on the core thread.
  *
  * Invariant: a client's requests take effect, and are answered, in the order in which it sent them.
- * Writes may be under way side by side, since a member's commands keep their order in the log;
- * anything else begins when all before it is answered. */
+ * Several writes may be in flight, because a member's commands keep their order in the log. Any
+ * other request starts only when all earlier ones are answered. */
 #ifndef SYNOD_FRONT_REDIS_INTERNAL_H
 #define SYNOD_FRONT_REDIS_INTERNAL_H
 
@@ -12,11 +13,11 @@
 #include "front/server/call.h"
 #include "service/stream/local/waiting.h"
 
-/* Clients choose commands by it: the first that has all of ours. */
+/* Clients choose commands by this version. It is the first that has all of ours. */
 #define REDIS_VERSION "8.10.0"
-/* Trimming with `~` takes whole blocks of so many entries, as Redis does by default. */
+/* Trimming with `~` removes whole blocks of this many entries, as Redis does by default. */
 #define REDIS_BLOCK 100u
-/* What one answer may cost, in entries that are read in a row; and what a search counts for. */
+/* The work limit of one reply, in entries read sequentially; and the cost of one search. */
 #define REDIS_WORK_MAX 25000u
 #define REDIS_WORK_SEARCH 5u
 
@@ -30,7 +31,7 @@ static inline uint64_t or_unlimited(uint64_t limit)
     return limit == 0 ? UINT64_MAX : limit;
 }
 
-/* Behind which stream a SCAN goes on. */
+/* The stream after which a SCAN continues. */
 struct redis_cursor {
     uint64_t number;
     size_t size;
@@ -40,26 +41,26 @@ struct redis_cursor {
 /* A consumer's last XREADGROUP on this member. The log records empty polls only once a second. */
 struct redis_poll {
     uint64_t consumer; /* hash of the stream, group and consumer names */
-    uint64_t at_ms;    /* by the log's clock */
+    uint64_t at_ms;    /* by the log clock */
 };
 
 struct redis_front {
     struct front_protocol protocol;
     struct mem *mem;
-    struct front *carrier; /* known from the first client on */
+    struct front *carrier; /* the client server; NULL before the first client */
     struct resp out;       /* the answer that is being written */
     struct arena arena;    /* commands, until they are submitted */
     uint64_t last_id;
     struct list connections; /* all clients, oldest first */
     struct map client_by_id;
     uint32_t clients;
-    uint32_t blocked; /* of them */
+    uint32_t blocked; /* clients in a blocking read */
     void *channels_by_name;
-    struct list channels; /* and patterns, that somebody has subscribed to */
+    struct list channels; /* channels and patterns that have subscribers */
     uint32_t patterns;    /* among them */
     uint32_t pattern_subscriptions;
     struct timer leader_timer; /* runs while there are channels */
-    uint64_t leader;           /* of whom subscribers know */
+    uint64_t leader;           /* the last leader announced to subscribers */
     struct redis_cursor cursors[REDIS_CURSORS];
     struct redis_poll polls[REDIS_POLLS]; /* a cache: a collision replaces the older poll */
 };
@@ -71,14 +72,14 @@ enum channel_kind {
     CHANNEL_KINDS,
 };
 
-/* What stands between MULTI and the answer of EXEC. */
+/* A transaction, from MULTI until the reply to EXEC. */
 struct redis_multi {
     struct list steps;
     bool open;      /* requests are queued */
     bool spoiled;   /* one of them was refused */
-    bool answering; /* the head of EXEC's answer is written */
+    bool answering; /* the header of EXEC's reply was written */
     uint32_t count;
-    uint32_t large;     /* of them */
+    uint32_t large;     /* steps with REDIS_LARGE */
     uint32_t under_way; /* commands without a result */
     size_t bytes;
     size_t words;
@@ -90,10 +91,11 @@ struct redis_client {
     struct list link;
     uint64_t id;
     bool version3;
-    bool ending;          /* nothing more will come */
-    bool silent;          /* CLIENT REPLY OFF */
-    uint8_t skipped;      /* CLIENT REPLY SKIP: answers to leave out */
-    const char *farewell; /* an error, behind which the connection ends; "": it ends without one */
+    bool ending;     /* the client has half-closed the connection */
+    bool silent;     /* CLIENT REPLY OFF */
+    uint8_t skipped; /* CLIENT REPLY SKIP: replies to omit */
+    /* Sent as an error before closing; "": close silently; NULL: stay open. */
+    const char *farewell;
 
     /* For CLIENT LIST. */
     struct buffer name;
@@ -108,166 +110,172 @@ struct redis_client {
     struct buffer input;
     size_t input_taken;
     struct resp_scan scan;
-    /* Pieces of input so far; and how many of them came before something began that has shown the
-     * local state to be up to date. Reads in those need no round of their own. */
+    /* `arrivals` counts the chunks of input so far. `confirmed` counts those that arrived before
+     * the start of a read round or write that has since completed. Reads in those chunks need no
+     * round of their own. */
     uint64_t arrivals;
     uint64_t confirmed;
 
-    struct redis_request *next; /* parsed, and not begun */
+    struct redis_request *next; /* parsed, but not started */
     struct list begun;
     uint32_t begun_count;
-    bool resumes;  /* the one that is under way is to be run again */
+    bool resumes;  /* the request in flight must run again */
     uint64_t work; /* spent on the current answer */
     struct redis_multi multi;
 
     struct list subscriptions;
     struct map subscription_of; /* by the address of its channel */
-    uint32_t subscribed;        /* of them, those that it was told of */
+    uint32_t subscribed;        /* subscriptions that were confirmed to the client */
     uint32_t subscribed_to[CHANNEL_KINDS];
-    struct buffer pushes; /* that have to follow an answer */
+    struct buffer pushes; /* messages that must follow a pending reply */
 };
 
 struct redis_request {
     struct list link;
     struct redis_client *client;
-    const struct redis_command *command; /* NULL: there is no such */
+    const struct redis_command *command; /* NULL: unknown command */
     struct request request;
-    uint64_t arrival;  /* with which it was whole */
-    uint64_t confirms; /* arrivals when it began */
-    /* The first thing that was wrong, static. In it %0 to %9 stand for words, %w for `culprit`, %g
-     * for `group`, %n for the command's name, %U for the first word in capitals, %* for the first
+    uint64_t arrival;  /* the chunk of input that completed it */
+    uint64_t confirms; /* the client's `arrivals` when it started */
+    /* The first error, a static string. In it, %0 to %9 stand for words, %w for `culprit`, %g for
+     * `group`, %n for the command's name, %U for the first word in upper case, and %* for the first
      * arguments. */
     const char *error;
     struct bytes culprit;
-    bool queued;      /* in a transaction, where nothing waits */
+    bool queued;      /* in a transaction, where nothing blocks */
     bool blocked;     /* it waits for entries */
-    bool unblocked;   /* by CLIENT UNBLOCK; */
-    bool interrupted; /* with ERROR, so an empty result becomes an error */
-    bool failed;      /* and is answered when those before it are */
+    bool unblocked;   /* by CLIENT UNBLOCK */
+    bool interrupted; /* unblocked with ERROR, so an empty result becomes an error */
+    bool failed;      /* its error waits for the replies to earlier requests */
     bool unsure;      /* its command may have taken effect, or may still */
 
     /* For the handlers. */
     uint32_t at;        /* the next word to parse */
-    bool variant;       /* entries are shown in the other form: JUSTID, CLAIM */
-    uint64_t total;     /* over the rounds of a command that needs several */
-    uint32_t ids_count; /* behind IDS */
+    bool variant;       /* the reply has the form for JUSTID or CLAIM */
+    uint64_t total;     /* summed over the rounds of a command that needs several */
+    uint32_t ids_count; /* after IDS */
     struct bytes group; /* XREADGROUP */
     uint64_t wait_ms;   /* BLOCK; 0: none was given */
     uint64_t began_ns;
-    struct bytes consumer;         /* XREADGROUP, */
-    uint64_t polled_ms;            /* and when it began, by the log's clock */
-    uint64_t revision;             /* of the users when the password was compared; 0: it was not */
+    struct bytes consumer;         /* XREADGROUP */
+    uint64_t polled_ms;            /* when the XREADGROUP began, by the log clock */
+    uint64_t revision;             /* the users' revision at the password check; 0: none */
     struct stream_source *sources; /* XREAD, XREADGROUP; freed with the request */
     uint32_t sources_count;
 
     size_t size; /* on the wire */
     size_t block_size;
     uint32_t count;
-    struct bytes words[]; /* and behind them their bytes */
+    struct bytes words[]; /* followed by their bytes */
 };
 
 enum redis_flag {
     REDIS_READ = 1 << 0,    /* needs a state that is up to date */
-    REDIS_LARGE = 1 << 1,   /* a write that may wait, repeat or answer at length: it goes alone */
-    REDIS_ANYBODY = 1 << 2, /* before AUTH */
-    REDIS_SUBSCRIBED = 1 << 3,    /* also for subscribers in RESP 2 */
-    REDIS_UNQUEUED = 1 << 4,      /* is carried out at once after MULTI */
-    REDIS_NO_MULTI = 1 << 5,      /* is refused there */
+    REDIS_LARGE = 1 << 1,   /* a write that may block, repeat or have a long reply; it runs alone */
+    REDIS_ANYBODY = 1 << 2, /* allowed before AUTH */
+    REDIS_SUBSCRIBED = 1 << 3,    /* also allowed for subscribers in RESP2 */
+    REDIS_UNQUEUED = 1 << 4,      /* runs at once after MULTI */
+    REDIS_NO_MULTI = 1 << 5,      /* refused after MULTI */
     REDIS_PUSHED = 1 << 6,        /* its answer is a push */
-    REDIS_BEFORE_PUSHES = 1 << 7, /* messages that come meanwhile follow its answer */
-    REDIS_FAMILY = 1 << 8,        /* the second word chooses among the rows that follow */
-    REDIS_PATTERN = 1 << 9,       /* its arguments are patterns, */
-    REDIS_SHARD = 1 << 10,        /* or shard channels */
+    REDIS_BEFORE_PUSHES = 1 << 7, /* messages that arrive meanwhile follow its reply */
+    REDIS_FAMILY = 1 << 8,        /* it has subcommands, in the rows that follow */
+    REDIS_PATTERN = 1 << 9,       /* its arguments are patterns */
+    REDIS_SHARD = 1 << 10,        /* its arguments are shard channels */
 };
 
-/* What is no write answers at once, or sets `error`, or calls redis_begin and waits. */
+/* Runs a command that is not a write. It replies at once, sets `error`, or calls redis_begin and
+ * waits. */
 typedef void redis_run_fn(struct redis_request *request, struct resp *out);
-/* A write makes its command, in the front's arena, or sets `error`; */
+/* Builds the replicated command of a write in the front's arena, or sets `error`. */
 typedef void redis_plan_fn(struct redis_request *request, struct command *command);
-/* and tells the result, which may be a refusal. */
+/* Writes the reply to a write from its result, which may be a refusal. */
 typedef void redis_tell_fn(struct redis_request *request, const struct result *result,
                            struct resp *out);
 
 struct redis_command {
     const char *name; /* "xadd", "xgroup|create" */
-    int arity;        /* words, with the name; negative: at least so many */
+    int arity;        /* words, including the name; negative: at least that many */
     unsigned flags;
     redis_run_fn *run;
     redis_plan_fn *plan;
     redis_tell_fn *tell;
-    const char *reply; /* instead of `run`: the same bytes always */
+    const char *reply; /* instead of `run`: a constant reply */
     const char *error; /* instead of `run`: it is unsupported, and aborts a transaction */
 };
 
 /* --- client.c: the order of requests ---------------------------------------------------------- */
 
 void redis_request_free(struct redis_request *request);
-/* The oldest request that is under way; there is one. */
+/* The oldest request in flight. There must be one. */
 struct redis_request *redis_oldest(const struct redis_client *client);
-/* The request is under way, and is not answered now. Returns what to hand to the replica. */
+/* Marks the request as in flight, to be answered later. Returns the request to pass to the
+ * replica. */
 struct request *redis_begin(struct redis_request *request, request_done_fn done);
-/* It has got what it waited for, or an error: it is run once more. */
+/* Runs the request again, because its wait has ended or failed. */
 void redis_again(struct redis_request *request);
-/* A `done` that does that. */
+/* A `done` callback that calls redis_again. */
 void redis_on_waited(struct request *waited, enum status status, const struct result *result);
 /* It counts as blocked until it is answered or run again. */
 void redis_block(struct redis_request *request);
-/* Is the local state new enough for it? If not, it waits for that, or has an error. */
+/* Returns whether the local state is recent enough for a linearizable read. If not, the request
+ * waits for a read round, or has an error. */
 bool redis_fresh(struct redis_request *request);
-/* Plans a write and checks what can be checked before the log; false: it has an error. */
+/* Builds a write's command and runs the checks that precede the log. Returns false on an error. */
 bool redis_plan(struct redis_request *request, struct command *ret_command);
-/* The front's writer, emptied, in the client's version. */
+/* The front's output writer, emptied and set to the client's RESP version. */
 struct resp *redis_out(struct redis_client *client);
-/* Writes the answer of what is no write; or of a write, by what became of it. */
+/* The first writes the reply to a command that is not a write. The second writes the reply to a
+ * write, from its outcome. */
 void redis_run(struct redis_request *request);
 void redis_tell(struct redis_request *request, enum status status, const struct result *result);
 /* Sends what was written, or the error instead. */
 void redis_send(struct redis_request *request);
-/* That, and the end of a request whose turn it is. */
+/* Sends the reply and frees the request. All earlier requests must have been answered. */
 void redis_finish(struct redis_request *request);
 /* Sends what was written as a push. A client that is too far behind is closed. */
 void redis_push(struct redis_client *client);
 
-/* --- words.c: arguments and errors. Parsing goes on harmlessly after an error. ---------------- */
+/* --- words.c: arguments and errors. Parsing continues harmlessly after an error. -------------- */
 
 extern const char redis_syntax[], redis_arity[], redis_subcommand_syntax[], redis_no_key[],
     redis_no_group[], redis_no_group_for_key[], redis_too_much[], redis_busy[];
 
-/* Returns false, for callers that do. */
+/* These record the request's first error, and always return false. */
 bool redis_fail(struct redis_request *request, const char *error);
 bool redis_fail_for(struct redis_request *request, const char *error, struct bytes culprit);
-/* False, and an error, unless it is NONE. */
+/* Returns true for REFUSAL_NONE. Otherwise sets the error and returns false. */
 bool redis_allowed(struct redis_request *request, enum refusal refusal);
-/* The same for OK; `written`: a command of the request may have entered the log. */
+/* The same for STATUS_OK. `written`: a command of the request may have entered the log. */
 bool redis_succeeded(struct redis_request *request, enum status status, bool written);
 void redis_write_error(const struct redis_request *request, struct resp *out);
-/* Counts work for the answer; false, and an error, if it has become too much. */
+/* Charges work to the current reply. Beyond the limit, sets an error and returns false. */
 bool redis_spend(struct redis_request *request, uint64_t work);
-/* Whatever the case of the word; `lower` is in small letters. */
+/* Compares ignoring case. `lower` must be in lower case. */
 bool word_is(struct bytes word, const char *lower);
-/* How many are left to parse; none after an error. */
+/* The number of words left to parse; 0 after an error. */
 uint32_t words_left(const struct redis_request *request);
 struct bytes word_next(struct redis_request *request);
-/* Takes the next word if it is this one and has so many behind it. */
+/* Consumes the next word if it matches and at least `behind` words follow it. */
 bool word_option(struct redis_request *request, const char *lower, uint32_t behind);
-/* `error` for what is no integer; NULL: the usual one. */
+/* Sets `error` if the word is not an integer; NULL: Redis's usual error. */
 int64_t word_integer(struct redis_request *request, const char *error);
-/* The same, where less than 0 is as good as 0. */
+/* The same, but a negative number becomes 0. */
 uint64_t word_count(struct redis_request *request, const char *error);
-/* And more than the longest time as good as that. */
+/* Like word_count, and capped at STREAM_MS_MAX. */
 uint64_t word_ms(struct redis_request *request, const char *error);
-/* `error` for an integer outside the bounds. */
+/* Sets `error` if the integer is outside the bounds. */
 uint64_t word_within(struct redis_request *request, int64_t least, int64_t most, const char *error);
 struct stream_id word_as_id(struct redis_request *request, struct bytes word, uint64_t missing_seq);
 struct stream_id word_id(struct redis_request *request);
-/* One end of an interval, inclusive: also `-`, `+`, and `(` before an id that is left out. */
+/* One end of an interval, returned as inclusive. Also accepts `-`, `+`, and `(` before an excluded
+ * id. */
 struct stream_id word_as_bound(struct redis_request *request, struct bytes word, bool upper);
-/* So many ids, in the front's arena. */
+/* Parses `count` ids into the front's arena. */
 struct stream_id *word_ids(struct redis_request *request, uint32_t count);
 
 /* --- The commands, by file -------------------------------------------------------------------- */
 
-/* commands.c. Sets `command`, and `error` if there is none or the words do not fit it. */
+/* commands.c. Sets `command`, or `error` if the command is unknown or has the wrong arity. */
 void redis_look_up(struct redis_request *request);
 
 /* connection.c */
@@ -297,7 +305,7 @@ redis_run_fn redis_subscribe, redis_unsubscribe, redis_pubsub_channels, redis_pu
     redis_pubsub_numpat;
 redis_plan_fn redis_publish;
 void pubsub_init(struct redis_front *front);
-/* Ends all subscriptions of the client, without a word. */
+/* Ends all subscriptions of the client, without confirmations. */
 void pubsub_leave(struct redis_client *client);
 
 /* sentinel.c */
@@ -313,9 +321,9 @@ redis_plan_fn redis_xadd, redis_xtrim, redis_xdel, redis_xdelex, redis_xsetid, r
 redis_tell_fn redis_tell_added, redis_tell_count, redis_tell_fates, redis_tell_changed;
 /* `IDS n id ...`, if that comes next. */
 bool word_id_list(struct redis_request *request, const struct stream_id **ids, uint32_t *count);
-/* That and KEEPREF, DELREF or ACKED, in any order, and nothing else. */
+/* An id list and optionally KEEPREF, DELREF or ACKED, in any order, and nothing else. */
 void word_deletion(struct redis_request *request, struct stream_cut *cut);
-/* Was it refused for want of the stream or the group? */
+/* Returns whether it was refused because the stream or the group does not exist. */
 bool redis_missing(const struct result *result);
 
 /* groups.c: writes to groups */
@@ -328,11 +336,11 @@ redis_run_fn redis_xlen, redis_xrange, redis_xread;
 redis_plan_fn redis_xreadgroup;
 redis_tell_fn redis_tell_taken;
 const struct keyspace *redis_streams(const struct redis_request *request);
-/* May the client read what has this name? */
+/* Checks that the client may read the stream or channel of this name. */
 enum refusal redis_readable(const struct redis_request *request, struct bytes name);
 /* False if there is no such stream; or, with an error, if the client may not read it. */
 bool redis_find(struct redis_request *request, struct bytes name, struct stream_info *ret_stream);
-/* When the consumer last tried to read or claim, by the log's clock. */
+/* When the consumer last tried to read or claim, by the log clock. */
 uint64_t redis_seen_ms(const struct redis_request *request, struct bytes stream, struct bytes group,
                        const struct consumer_info *consumer);
 void resp_id(struct resp *out, struct stream_id id);
@@ -343,14 +351,14 @@ struct redis_range {
     struct stream_id greatest;
     bool reverse;
     uint64_t count; /* at most */
-    size_t bytes;   /* no further entry once the answer has so many; 0: no limit */
+    size_t bytes;   /* stop once the reply has this many; 0: no limit */
 };
 
 /* Writes the entries as an array; returns how many. */
 uint64_t redis_write_range(struct redis_request *request, const struct stream_info *stream,
                            struct redis_range range, struct resp *out);
 
-/* inspect.c: reading all else */
+/* inspect.c: all other reads */
 redis_run_fn redis_xpending, redis_xinfo_stream, redis_xinfo_groups, redis_xinfo_consumers,
     redis_exists, redis_dbsize, redis_type, redis_keys, redis_scan;
 /* Writes the name if it matches and the client may read it; returns whether it did. */

@@ -1,7 +1,7 @@
-/* MULTI and EXEC. The writes of a transaction stand side by side in one entry of the log, so all of
- * them are applied or none, and nothing comes between. Its reads are made while that entry is being
- * applied here: each when the command before it has its result. A TICK in front gives the first
- * reads such a command. */
+/* MULTI and EXEC. The writes of a transaction are adjacent in one log entry, so all or none are
+ * applied, and nothing runs between them. Its reads run while this member applies that entry, each
+ * as soon as the preceding command has its result. A TICK, which changes no data, goes first, so
+ * that leading reads have a preceding command too. */
 #include "front/redis/internal.h"
 
 #define BYTES_PER_WORK (ANSWER_BYTES_MAX / REDIS_WORK_MAX)
@@ -96,7 +96,7 @@ static void run_steps(struct redis_request *exec)
     (void)redis_out(client);
 }
 
-/* The commands share their fate: if the TICK has none, EXEC is answered by one error. */
+/* The commands enter the log together, so if the TICK fails, EXEC gets a single error. */
 static void on_result(struct request *write, enum status status, const struct result *result)
 {
     struct redis_request *step = container_of(write, struct redis_request, request);
@@ -117,8 +117,8 @@ static void on_result(struct request *write, enum status status, const struct re
     redis_finish(exec);
 }
 
-/* Plans the writes behind the TICK; returns how many commands there are with it. As in Redis, a
- * step with wrong arguments fails alone, and one without the rights stops all. */
+/* Builds the writes after the TICK, and returns the number of commands including it. As in Redis, a
+ * step with wrong arguments fails alone, and a step without permission aborts the transaction. */
 static uint32_t plan_steps(struct redis_request *exec, struct request **requests,
                            struct command *commands)
 {
@@ -152,7 +152,7 @@ void redis_exec(struct redis_request *request, struct resp *out)
         redis_fail(request, "EXECABORT Transaction discarded because of previous errors.");
     if (front_leaderless(client->front->carrier))
         (void)redis_succeeded(request, STATUS_NO_LEADER, false);
-    /* Rights are judged here, so they have to be those of now. */
+    /* Permissions are checked here, so the local state must be up to date. */
     if (request->error != NULL || (access_who(client->call) != NULL && !redis_fresh(request)))
         return;
     struct request **requests = arena_alloc(arena, (multi->count + 1) * sizeof(struct request *));

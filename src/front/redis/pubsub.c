@@ -1,6 +1,7 @@
-/* Publish and subscribe. Broadcasts come from service/stream/local/waiting.h; here is who
- * has subscribed to what, for PUBSUB and for the counts in confirmations. The channel of sentinels
- * is this member's own: it is not in the log, so nobody can publish a false leader.
+/* Redis's pub/sub. Messages come from service/stream/local/waiting.h. This file tracks the
+ * subscriptions of each client, for PUBSUB and for the counts in confirmations. Sentinel's
+ * +switch-master channel is local to this member and bypasses the log, so no client can publish a
+ * false leader.
  *
  * Shard channels are counted separately, but the log has one kind of broadcast: a shard channel and
  * a plain channel of the same name carry the same messages. */
@@ -10,15 +11,15 @@
 #include <search.h>
 
 #define SUBSCRIPTIONS_MAX 16384u /* of a client */
-#define PATTERNS_MAX 1024u       /* subscriptions of a member: each message is tried on all */
+#define PATTERNS_MAX 1024u       /* on one member; every message is matched against all */
 
-/* Or a pattern. It exists as long as it has subscribers. */
+/* A channel or a pattern. It exists as long as it has subscribers. */
 struct channel {
     struct list link;
     struct list subscribers;
     uint32_t count;
     enum channel_kind kind;
-    struct bytes name; /* behind this structure */
+    struct bytes name; /* stored after this structure */
 };
 
 struct subscriber {
@@ -132,7 +133,7 @@ static struct subscriber *subscriber_find(const struct redis_request *request, s
     return map_get(&request->client->subscription_of, (uintptr_t)channel);
 }
 
-/* With what the replica keeps for it. */
+/* Its memory, including what the replica keeps for it. */
 static size_t subscriber_weight(struct bytes name)
 {
     return 2 * (sizeof(struct subscriber) + name.size);
@@ -184,7 +185,7 @@ static void on_message(struct subscription *subscription, struct bytes channel,
     redis_push(subscriber->client);
 }
 
-/* `name` NULL: there was nothing to end. */
+/* A NULL `name` means that there was no subscription to end. */
 static void confirm(const struct redis_request *request, const struct bytes *name, uint32_t count,
                     struct resp *out)
 {

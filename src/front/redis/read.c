@@ -1,8 +1,9 @@
-/* Commands that bring entries: ranges, XREAD and XREADGROUP. */
+/* The Redis commands that return stream entries: XRANGE, XREAD and XREADGROUP, with their blocking
+ * forms. */
 #include "front/redis/internal.h"
 
 #define ENTRIES_AT_ONCE 128u
-/* Of one XREAD, whose client asks again for the rest. */
+/* The limit of one XREAD. The client reads the rest with its next call. */
 #define XREAD_ENTRIES_MAX (REDIS_WORK_MAX / 2)
 
 const struct keyspace *redis_streams(const struct redis_request *request)
@@ -30,7 +31,7 @@ void resp_id(struct resp *out, struct stream_id id)
     resp_bulk(out, bytes_of(room, text.size));
 }
 
-/* Its id and fields, as the first two of so many parts. */
+/* Writes its id and fields as the first two elements of an array of `parts`. */
 static void write_entry(struct resp *out, const struct stream_entry *entry, int parts)
 {
     resp_head(out, RESP_ARRAY, parts);
@@ -101,7 +102,7 @@ void redis_xrange(struct redis_request *request, struct resp *out)
 
 /* --- What XREAD and XREADGROUP share ----------------------------------------------------------*/
 
-/* An option of XREADGROUP alone. */
+/* Parses an option that only XREADGROUP has. */
 static bool word_group_option(struct redis_request *request, struct stream_take *take,
                               struct stream_taker *taker)
 {
@@ -131,7 +132,7 @@ static bool word_group_option(struct redis_request *request, struct stream_take 
     return true;
 }
 
-/* All up to the names of the streams. */
+/* Parses everything before the names of the streams. */
 static void word_read_options(struct redis_request *request, struct stream_take *take,
                               struct stream_taker *taker)
 {
@@ -167,7 +168,8 @@ static void word_read_options(struct redis_request *request, struct stream_take 
         (void)redis_allowed(request, REFUSAL_TOO_MANY_OPS);
 }
 
-/* The streams, and by `word_place` where each is read from; only when the request is first run. */
+/* Parses the names of the streams, and with the callback the id to read each from. Does so only
+ * when the request first runs. */
 static void word_sources(struct redis_request *request,
                          void (*word_place)(struct redis_request *, struct stream_source *))
 {
@@ -222,7 +224,7 @@ static void word_reader_place(struct redis_request *request, struct stream_sourc
     }
 }
 
-/* Returns how many streams had something. */
+/* Returns the number of streams that had new entries. */
 static uint32_t write_news(struct redis_request *request, const struct stream_taker *limits,
                            struct resp *out)
 {
@@ -250,7 +252,8 @@ static uint32_t write_news(struct redis_request *request, const struct stream_ta
     return count;
 }
 
-/* It is run again whenever its wait ends: by then what has woken it may be gone. */
+/* Runs again whenever its wait ends, because the entry that woke it may have been deleted by
+ * then. */
 void redis_xread(struct redis_request *request, struct resp *out)
 {
     struct replica *replica = request->client->front->carrier->replica;

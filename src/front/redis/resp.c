@@ -1,3 +1,5 @@
+/* Parses and writes RESP. A request is an array of bulk strings, or an inline command: one line of
+ * words, as typed into telnet. */
 #include "front/redis/resp.h"
 
 #define HEAD_MAX 24u /* a type, a number, the end of the line, a terminator */

@@ -1,10 +1,10 @@
-/* SENTINEL: libraries that speak it are given several addresses, and ask any of them where to
- * connect. Every member is a sentinel, the leader is the master, and the others are its replicas.
- * All of them serve everything, so an answer that is out of date does no harm. */
+/* Redis Sentinel's commands. A Sentinel client is given several addresses, and asks any of them
+ * where to connect. Every member acts as a sentinel, the leader as the master, and the others as
+ * its replicas. All members serve every command, so an outdated answer is harmless. */
 #include "front/redis/internal.h"
 
-/* Any name is answered. These are used where the client names none; the second is the one of
- * Redis's examples, which most configurations have kept. */
+/* Any master name is accepted. These are used where the client names none. The second is from
+ * Redis's examples, and most configurations have kept it. */
 static const char *const master_names[] = {"synod", "mymaster"};
 #define MASTER_NAMES (COUNT_OF(master_names))
 
@@ -15,7 +15,8 @@ struct nodes {
     struct net_address addresses[MEMBERS_MAX];
 };
 
-/* Of a member's addresses, the first that is spoken to as the client speaks now; else the first. */
+/* The member's first address that uses TLS if and only if the client does; otherwise its first
+ * address. */
 static bool address_of(const struct command_member *member, bool tls, struct net_address *ret)
 {
     bool found = false;
@@ -78,7 +79,7 @@ static const struct net_address *find_master(const struct redis_client *client, 
                                                            : nodes_find(nodes, status->member);
 }
 
-/* The first four members of a map. */
+/* The first four fields of a map. */
 static void write_node(struct resp *out, struct bytes name, const struct net_address *address,
                        const char *flags)
 {

@@ -1,5 +1,5 @@
-/* The words of a request, and what is wrong with it. Where Redis has an error, its text is used
- * letter by letter: clients compare them. */
+/* Parses the arguments ("words") of a Redis request, and reports its errors. Where Redis has an
+ * error, its exact text is used, because clients compare them. */
 #include "front/redis/internal.h"
 
 #define QUOTED_MAX 128u /* of arguments that the error for an unknown command repeats */
@@ -62,7 +62,8 @@ bool redis_allowed(struct redis_request *request, enum refusal refusal)
                           bytes_text(call_failure(request->client->call, STATUS_OK, refusal).text));
 }
 
-/* Libraries repeat a command after TRYAGAIN, so that is said only where it cannot count twice. */
+/* Client libraries retry after TRYAGAIN, so it is sent only if the command cannot have been
+ * applied. */
 bool redis_succeeded(struct redis_request *request, enum status status, bool written)
 {
     if (status == STATUS_OK)

@@ -1,5 +1,5 @@
-/* Answers: a header with the request's xid, the tree's zxid and an error; without an error, a body.
- */
+/* Encodes replies to ZooKeeper clients. A reply has a header with the request's xid, the tree's
+ * zxid and an error code. A body follows only if there is no error. */
 #include "front/zookeeper/internal.h"
 
 struct buffer *zk_begin(struct zk_front *front)
@@ -86,7 +86,7 @@ static void write_found(struct zk_front *front, int opcode, const struct znode_f
         jute_stat(out, &found->node.stat);
 }
 
-/* The opcode whose kind of result it has. */
+/* The opcode whose result format this outcome uses. */
 static int result_type(const struct znode_outcome *outcome)
 {
     bool special = outcome->label == JUTE_CREATE_CONTAINER || outcome->label == JUTE_CREATE_TTL;
@@ -102,7 +102,7 @@ static void write_outcome(struct buffer *out, const struct znode_outcome *outcom
         jute_stat(out, &outcome->stat);
 }
 
-/* --- Several at once ------------------------------------------------------------------------- */
+/* --- multi and multiRead ---------------------------------------------------------------------- */
 
 static void write_part(struct buffer *out, int type, bool done, int32_t error)
 {
@@ -157,6 +157,6 @@ void zk_write_answer(struct zk_front *front, const struct znode_answer *answer)
         write_found(front, tag.opcode, answer->found);
     else if (answer->count > 0)
         write_outcome(out, answer->written->outcomes);
-    if (out->failed) /* only a read can ask for so much */
+    if (out->failed) /* only the reply to a read can be this large */
         (void)zk_begin_answer(front, tag.xid, answer->zxid, ZNODE_MARSHALLING_ERROR);
 }

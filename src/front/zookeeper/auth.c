@@ -1,12 +1,13 @@
-/* Who a client is. To ACLs it is a list of identities; to the cluster's users, one of them or
- * nobody. Both belong to the connection, and libraries repeat their `addauth` on each new one. */
+/* Authentication of ZooKeeper clients. For ACLs, a client is a list of identities. For the
+ * cluster's own permissions (RBAC), it is one user, or anonymous. Both belong to the connection,
+ * and client libraries repeat their `addauth` on each new one. */
 #include "front/zookeeper/internal.h"
 
 #include <openssl/crypto.h>
 #include <openssl/evp.h>
 #include <openssl/sha.h>
 
-#define USER_MAX 256u /* bytes of a digest's user: identities travel with each write */
+#define USER_MAX 256u /* bytes of a digest's user name; every write carries the identities */
 #define SHA_BASE64_SIZE 28u
 #define SASL_PREFIX "sasl="
 
@@ -17,7 +18,7 @@ struct bytes zk_user_of(struct bytes id)
 
 /* --- Identities ------------------------------------------------------------------------------ */
 
-/* False: it has too many. */
+/* Returns false if the connection has too many. */
 static bool add_id(struct zk_client *client, const char *scheme, struct bytes id)
 {
     struct mem *mem = client->front->mem;
@@ -46,7 +47,8 @@ static bool add_proved(struct zk_client *client, const char *scheme, struct byte
     return add_id(client, scheme, id) && (!is_super || add_id(client, "super", BYTES_EMPTY));
 }
 
-/* Any password is right: it makes the identity user:base64(sha1(user:password)). */
+/* As in ZooKeeper, any password is accepted, and yields the identity
+ * user:base64(sha1(user:password)). */
 static bool add_digest(struct zk_client *client, struct bytes secret)
 {
     uint8_t hash[SHA_DIGEST_LENGTH];
@@ -68,7 +70,7 @@ static bool add_digest(struct zk_client *client, struct bytes secret)
 void zk_auth_init(struct zk_client *client)
 {
     const struct front_session *session = client->call->stream.session;
-    const struct bytes mapped = bytes_text("::ffff:"); /* IPv4, at a listener for both */
+    const struct bytes mapped = bytes_text("::ffff:"); /* IPv4 on a dual-stack listener */
     struct bytes address = bytes_text(session->remote);
     if (bytes_begin(address, mapped) && strchr(session->remote, '.') != NULL)
         address = bytes_from(address, mapped.size);
@@ -80,7 +82,7 @@ void zk_auth_init(struct zk_client *client)
     if (session->subject.size > 0 && !bytes_begin(session->subject, bytes_text(SASL_PREFIX)) &&
         add_proved(client, "x509", session->subject, client->front->config.super_x509))
         client->schemes |= SCHEME_X509;
-    if (session->certified.size > 0) { /* no change of a password outdates a certificate */
+    if (session->certified.size > 0) { /* a password change never invalidates a certificate */
         client->call->who = (struct principal){session->certified, UINT64_MAX};
         client->znode.who = &client->call->who;
     }
@@ -152,7 +154,8 @@ static void on_compared(struct call *call, const char *hash)
     zk_wake(client);
 }
 
-/* First it waits for the comparison; taken again, it says whether the password was right. */
+/* Runs twice for one packet. The first call starts the password comparison, and the second returns
+ * whether the password was right. */
 static bool log_in(struct zk_client *client, struct bytes secret)
 {
     const struct users *users = machine_users(zk_machine(client->front));
@@ -162,7 +165,7 @@ static bool log_in(struct zk_client *client, struct bytes secret)
         client->state = ZK_WAITING;
         if (!password_compare_user(client->call, users_find(users, name),
                                    bytes_from(secret, name.size + 1), on_compared))
-            call_finish(client->call); /* too many wait; after AuthFailed it would not try again */
+            call_finish(client->call); /* overloaded; after AuthFailed the client would not retry */
         return false;
     }
     bool right = client->progress.error == ZNODE_OK;
@@ -194,7 +197,7 @@ static bool authenticate(struct zk_client *client, struct bytes scheme, struct b
 bool zk_take_auth(struct zk_packet *packet)
 {
     struct zk_client *client = packet->client;
-    (void)jute_read_int(&packet->body); /* a type, which means nothing */
+    (void)jute_read_int(&packet->body); /* the unused `type` field */
     struct bytes scheme = jute_read_bytes(&packet->body, NULL);
     struct bytes secret = jute_read_bytes(&packet->body, NULL);
     bool good = !packet->body.failed && authenticate(client, scheme, secret);

@@ -1,16 +1,19 @@
-/* Connections. Packets are taken only in go_on, never inside a callback of the replica, and only
- * while there is room for them and their answers: a client that asks faster than it reads waits. */
+/* The connections of ZooKeeper clients: framing, the session handshake, and backpressure.
+ *
+ * Packets are processed only in go_on, never inside a callback of the replica, and only while there
+ * is capacity for them and their replies. A client that sends faster than it reads therefore
+ * waits. */
 #include "front/zookeeper/internal.h"
 
 #include <openssl/rand.h>
 
 #define CONNECT_MS 5000
 #define WARN_PAUSE_MS 1000
-#define SLICE_NS 1000000u /* for one client, before the others have their turn */
-#define REQUEST_COST 256u /* in the replica's line, beside its bytes */
+#define SLICE_NS 1000000u /* for one client, before others are served */
+#define REQUEST_COST 256u /* bytes of overhead for a request in the pipeline */
 #define NAME_SIZE_USUAL 32u
 #define EXPECTED_MAX ((uint64_t)4 * 1024 * 1024)
-#define BEHIND_MAX (2 * ZK_ANSWER_BYTES_MAX) /* events cannot wait for a client to read */
+#define BEHIND_MAX (2 * ZK_ANSWER_BYTES_MAX) /* events cannot be held back for a slow client */
 #define AUDITED_PATH_MAX 256u
 #define STATE_CONNECTED 3 /* in each event */
 
@@ -33,7 +36,7 @@ void zk_warn(struct zk_client *client, const char *message, const char *reason)
     front_log(front->carrier, LOG_WARN, message, room);
 }
 
-/* The protocol has no way to tell the client why, so the log does. */
+/* Closes the connection. The protocol cannot tell the client why, so the reason is logged. */
 static void turn_away(struct zk_client *client, const char *why)
 {
     call_finish(client->call);
@@ -65,7 +68,7 @@ static void take_connect(struct zk_client *client, struct reader *r)
 {
     const struct zookeeper_config *config = &client->front->config;
     struct znode_session *session = &client->znode.session;
-    (void)jute_read_int(r); /* the protocol's version, which ZooKeeper does not look at either */
+    (void)jute_read_int(r); /* the protocol version, which ZooKeeper also ignores */
     uint64_t zxid = jute_read_long(r);
     int64_t timeout = jute_read_int(r);
     session->id = jute_read_long(r);
@@ -80,7 +83,7 @@ static void take_connect(struct zk_client *client, struct reader *r)
         turn_away(client, "its first packet is not a connect request");
         return;
     }
-    /* A password of another size is wrong, as a random one is. */
+    /* A password of the wrong size is replaced by a random one, which cannot match. */
     if (session->id != 0 && password.size == ZNODE_PASSWORD_SIZE)
         memcpy(session->password, password.data, password.size);
     else if (RAND_bytes(session->password, ZNODE_PASSWORD_SIZE) != 1)
@@ -143,8 +146,9 @@ static void audit_later(struct zk_client *client, const struct znode_request *re
     buffer_sized(&client->audited, path);
 }
 
-/* A read between two writes is made between them, whether or not there is room for its answer. So
- * only as many are let into the line as there probably will be room for. */
+/* Estimates the size of a read's reply. A read between two writes must run between them, even if
+ * the output buffer is full. So reads are admitted to the pipeline only while their replies will
+ * probably fit. */
 static void expect(struct zk_client *client, const struct znode_read *read)
 {
     struct znode node;
@@ -159,7 +163,7 @@ void zk_ask(const struct zk_packet *packet, struct znode_request *request)
     struct zk_client *client = packet->client;
     size_t held =
         REQUEST_COST + client->ids_bytes + packet->size + request->count * sizeof *request->reads;
-    if (request->kind == ZNODE_REQUEST_PING) /* they are only counted, and share one tag */
+    if (request->kind == ZNODE_REQUEST_PING) /* pings are only counted, and share one tag */
         held = 0;
     const union zk_tag tag = {{packet->xid, (int8_t)packet->opcode, held & 0xffffff}};
     ensure(tag.held == held);
@@ -173,7 +177,8 @@ void zk_ask(const struct zk_packet *packet, struct znode_request *request)
     }
     (void)call_hold_input(client->call, held, 0);
     client->outstanding++;
-    if (client->timed_ms == 0 && request->kind != ZNODE_REQUEST_PING) { /* those wait on purpose */
+    /* pings are delayed on purpose */
+    if (client->timed_ms == 0 && request->kind != ZNODE_REQUEST_PING) {
         client->timed_tag = tag.bits;
         client->timed_ms = uv_now(client->front->carrier->loop);
     }
@@ -247,7 +252,7 @@ void zk_wake(struct zk_client *client)
     call_wake(client->call);
 }
 
-/* Whatever makes this false wakes the call when it ends. */
+/* Every condition that makes this false wakes the call when it ends. */
 static bool may_take(const struct zk_client *client)
 {
     if (client->state == ZK_WAITING || client->znode.congested)
@@ -257,8 +262,8 @@ static bool may_take(const struct zk_client *client)
             client->expected < EXPECTED_MAX && !input_full(client->call->stream.session));
 }
 
-/* Works on the first packet of `input`, which it leaves there unless it is done with it. False:
- * there is no whole one. */
+/* Processes the first packet of `input`, and consumes it only if it is finished. Returns false if
+ * there is no complete packet. */
 static bool take_packet(struct zk_client *client, struct bytes *input)
 {
     struct reader r = reader_of(*input);
@@ -298,7 +303,7 @@ static bool take_packet(struct zk_client *client, struct bytes *input)
     return true;
 }
 
-/* Takes packets as long as it can. True: there is no whole one left. */
+/* Processes as many packets as possible. Returns true if no complete packet is left. */
 static bool take_packets(struct zk_client *client, struct bytes *input)
 {
     uint64_t end = input->size > 0 ? uv_hrtime() + SLICE_NS : 0;
@@ -315,8 +320,8 @@ static bool take_packets(struct zk_client *client, struct bytes *input)
     return true;
 }
 
-/* Goes on with what waits and what has `arrived`, which is copied only if it has to wait too.
- * Returns whether more input is welcome. */
+/* Processes the buffered input and then `arrived`, which is copied only if it has to wait too.
+ * Returns whether to keep reading from the socket. */
 static bool go_on(struct zk_client *client, struct bytes arrived)
 {
     struct buffer before = client->input;
@@ -348,7 +353,7 @@ static bool go_on(struct zk_client *client, struct bytes arrived)
 
 /* --- The connection's call ------------------------------------------------------------------- */
 
-/* Returns how many connections there are from its address now. */
+/* Counts a connection that opens or closes. Returns the number of connections from its address. */
 static uintptr_t count_host(const struct zk_client *client, bool comes)
 {
     struct map *hosts = &client->front->hosts;

@@ -4,7 +4,7 @@
 
 #include "front/zookeeper/sasl.h"
 
-#define ZOOKEEPER_PACKET_BYTES_MAX 3145728 /* with its sender's identities it fits an entry */
+#define ZOOKEEPER_PACKET_BYTES_MAX 3145728 /* fits a log entry, with its sender's identities */
 
 /* A server line of zoo.cfg. */
 struct zookeeper_line {
@@ -13,22 +13,22 @@ struct zookeeper_line {
     bool observer;
 };
 
-/* Its texts are borrowed for the front's life; an empty one says that there is none. */
+/* Its strings are borrowed for the lifetime of the front end. An empty string means unset. */
 struct zookeeper_config {
-    uint64_t id;             /* its number in /zookeeper/config; UINT64_MAX: the one it has */
+    uint64_t id;             /* its myid in /zookeeper/config; UINT64_MAX: keep the current one */
     struct bytes advertised; /* host:port, for clients that read that node */
     const struct zookeeper_line *lines;
     uint32_t lines_count;
     uint32_t timeout_ms_min; /* of sessions */
     uint32_t timeout_ms_max;
     uint32_t packet_bytes_max;
-    uint32_t host_connections_max; /* from one address; 0: any number */
-    struct bytes super_digest;     /* identities that no ACL keeps out */
+    uint32_t host_connections_max; /* from one address; 0: no limit */
+    struct bytes super_digest;     /* identities that bypass all ACLs */
     struct bytes super_x509;
-    const char *const *words; /* of four letters, that are answered; "*": all */
+    const char *const *words; /* the whitelist of four-letter words; "*": all */
     size_t words_count;
-    const char *directory; /* of the member's data, to show; may be NULL */
-    bool linearizable;     /* reads are, unless a connection says otherwise */
+    const char *directory; /* the data directory, for reports; may be NULL */
+    bool linearizable;     /* the default for reads; a connection may override it */
     bool read_only;        /* clients that allow it are served without a quorum */
     bool reconfig;
     bool hard_quotas;

@@ -1,4 +1,4 @@
-/* SASL's DIGEST-MD5 mechanism (RFC 2831), by GNU SASL. */
+/* SASL's DIGEST-MD5 mechanism (RFC 2831) for ZooKeeper clients, implemented with GNU SASL. */
 #include "front/zookeeper/sasl.h"
 
 #include <gsasl.h>

@@ -1,5 +1,6 @@
-/* A configuration changes one member at a time, so a wish is carried out in steps. The steps are
- * computed anew from the current membership each time, and any member can continue them. */
+/* Turns a target list of ZooKeeper servers into membership changes. A reconfiguration changes one
+ * member at a time, so the target is reached in steps. The steps are recomputed from the current
+ * membership each time, so any member can continue them. */
 #include "front/zookeeper/ensemble.h"
 
 bool zk_peer_address(struct zk_front *front, uint64_t id, struct net_address *ret_address)
@@ -26,8 +27,8 @@ static bool leaves(const struct wish *wish, uint64_t number)
     return named;
 }
 
-/* Finds what the wish means for one member. It is known by its number; before it has one, by its
- * address. False: it cannot be done. */
+/* Finds what the target means for one member, which is identified by its server number or, before
+ * it has one, by its address. Returns false if the change is impossible. */
 static bool match_member(struct zk_front *front, struct wish *wish, uint64_t id, bool votes)
 {
     struct znode_server known;

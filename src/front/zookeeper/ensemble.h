@@ -1,5 +1,6 @@
-/* Compares a wanted list of servers with the membership, and finds the changes between them. The
- * list comes from a reconfig request (servers.c) or from zoo.cfg (server_lines.c). */
+/* Compares a target list of ZooKeeper servers with the cluster's membership, and finds the changes
+ * between them. The list comes from a reconfig request (servers.c) or from zoo.cfg
+ * (server_lines.c). */
 #ifndef SYNOD_FRONT_ZOOKEEPER_ENSEMBLE_H
 #define SYNOD_FRONT_ZOOKEEPER_ENSEMBLE_H
 
@@ -10,10 +11,10 @@
 #define ZK_STEPS_MAX (2 * MEMBERS_MAX)
 
 struct line {
-    struct znode_server server; /* without a member if it is none yet */
+    struct znode_server server; /* `member` is 0 if it is not a member yet */
     struct bytes peer;          /* host:port */
     bool observer;
-    bool moves; /* its member has another peer address so far */
+    bool moves; /* its member currently has another peer address */
 };
 
 struct wish {
@@ -40,12 +41,12 @@ struct zk_step {
     struct bytes url;        /* in the front's arena; empty unless it is added or updated */
 };
 
-/* Does the wish name a number that two members were started with? */
+/* Returns whether the target names a server number that two members share. */
 bool zk_wish_ambiguous(struct zk_front *front, const struct wish *wish, uint64_t *ret_number);
 /* Finds each line's member. False if a line has the address of another member, or would turn a
  * voter into an observer. */
 bool zk_wish_match(struct zk_front *front, struct wish *wish);
-/* The next step for each server of a matched wish, in the order in which to take them. */
+/* The next step for each server of a matched target, in the order in which to take them. */
 uint32_t zk_wish_steps(struct zk_front *front, const struct wish *wish,
                        struct zk_step ret_steps[ZK_STEPS_MAX]);
 void zk_step_begin(struct zk_front *front, const struct zk_step *step, struct request *request);

@@ -1,5 +1,6 @@
-/* The ZooKeeper front: the tree for ZooKeeper's clients (doc/compatibility/zookeeper.md). It owns
- * no socket: it is a protocol whose connections front/server carries. */
+/* The ZooKeeper front end serves the replicated tree (service/znode) over ZooKeeper's protocol
+ * (doc/compatibility/zookeeper.md). It owns no socket: the client server (front/server), called
+ * `carrier` here, runs its connections. */
 #ifndef SYNOD_FRONT_ZOOKEEPER_FRONT_H
 #define SYNOD_FRONT_ZOOKEEPER_FRONT_H
 
@@ -8,10 +9,11 @@
 
 #define ZOOKEEPER_SCHEME "zk"
 
-/* For the configuration of one etcd front. */
+/* Returns a protocol for the front_config of one client server. */
 struct front_protocol *zookeeper_front_new(struct mem *mem, const struct zookeeper_config *config);
-/* The following do nothing for NULL. When the member has joined its cluster: enters it in
- * /zookeeper/config, and keeps trying until that is done. */
+/* Call it when the member has joined its cluster. It adds the member to /zookeeper/config, and
+ * retries until that succeeds. This and the following functions accept a NULL protocol, unless
+ * noted. */
 void zookeeper_front_start(struct front_protocol *protocol, struct front *carrier);
 
 enum zookeeper_comparison {
@@ -34,11 +36,11 @@ enum zookeeper_comparison zookeeper_front_compare(struct front_protocol *protoco
 bool zookeeper_front_locate(struct front_protocol *protocol, struct front *carrier,
                             struct bytes name, struct buffer *answer);
 
-/* The protocol of its admin server, which lives as long. */
+/* The protocol of its admin server, which has the same lifetime. */
 struct front_protocol *zookeeper_front_admin(struct front_protocol *protocol);
-/* Right before the carrier is closed. */
+/* Call it just before the client server is closed. */
 void zookeeper_front_stop(struct front_protocol *protocol);
-/* After it has closed. */
+/* Call it after the client server has closed. */
 void zookeeper_front_free(struct front_protocol *protocol);
 
 #endif

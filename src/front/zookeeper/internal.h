@@ -1,19 +1,20 @@
-/* What the files of this folder share. Order, sessions and watches are the replica's
- * (service/znode/local/znodes.h); here bytes become its calls, and its callbacks become bytes.
+/* Private declarations of the ZooKeeper front end. Request order, sessions and watches belong to
+ * the service (service/znode/local/znodes.h). This folder turns packets into its calls, and its
+ * callbacks into packets.
  *
- *     client.c    a connection: packets, its session, when the next packet is taken
- *     requests.c  from a packet to reads or operations
- *     answers.c   from what they gave to a packet
- *     auth.c      who the client is
- *     sasl.c      SASL requests; sasl.h lists the mechanisms
- *     servers.c   /zookeeper/config, and reconfig
- *     ensemble.c  from a list of servers to membership changes
- *     server_lines.c  compares zoo.cfg with the membership
- *     admin/      four-letter words, the admin server's commands, metrics
- *     admin_http.c  the admin server's connections
+ *   client.c        connections: framing, the session handshake, backpressure
+ *   requests.c      decodes packets into reads or operations
+ *   answers.c       encodes their results
+ *   auth.c          the client's identities
+ *   sasl.c          SASL requests; sasl.h lists the mechanisms
+ *   servers.c       /zookeeper/config, and reconfig
+ *   ensemble.c      from a list of servers to membership changes
+ *   server_lines.c  compares zoo.cfg with the membership
+ *   admin/          four-letter words, the admin server's commands, metrics
+ *   admin_http.c    the admin server's connections
  *
- * The front keeps no requests (README.md). What an answer needs is in its tag; a packet
- * that has to wait stays at the head of the input, and is read again. */
+ * The front end stores no requests (README.md). What a reply needs is in the request's tag. A
+ * packet that has to wait stays at the front of the input, and is parsed again later. */
 #ifndef SYNOD_FRONT_ZOOKEEPER_INTERNAL_H
 #define SYNOD_FRONT_ZOOKEEPER_INTERNAL_H
 
@@ -29,11 +30,11 @@
 #define ZK_ANSWER_BYTES_MAX ((size_t)32 * 1024 * 1024)
 #define ZK_AUTH_REQUIRED ((enum znode_error)(-124)) /* an error of the front end only */
 
-/* Of a connection, or of all, since an operator last reset it. */
+/* Statistics of one connection or of all, since an operator last reset them. */
 struct zk_traffic {
     uint64_t received; /* packets */
     uint64_t sent;
-    uint64_t timed; /* requests: of each connection one at a time, by the loop's clock */
+    uint64_t timed; /* sampled requests: one at a time per connection, by the loop's clock */
     uint64_t total_ms;
     uint64_t least_ms;
     uint64_t most_ms;
@@ -45,12 +46,12 @@ struct zk_front {
     struct http_router admin;
     struct zookeeper_config config;
     struct mem *mem;
-    struct front *carrier; /* NULL before the start and the first client */
+    struct front *carrier; /* the client server; NULL before the start and the first client */
     struct list clients;
-    struct map hosts;   /* by the hash of an address: how many are from there */
+    struct map hosts;   /* connection counts, by the hash of the client's address */
     struct arena arena; /* for one packet */
-    struct buffer out;  /* the packet that is being made */
-    uint64_t warn_ms;   /* nothing is logged about clients before */
+    struct buffer out;  /* the packet that is being built */
+    uint64_t warn_ms;   /* no client warning is logged before this time */
     struct request announce;
     struct timer announce_timer;
     struct zk_traffic traffic;
@@ -58,19 +59,19 @@ struct zk_front {
 };
 
 enum zk_state {
-    ZK_NEW,     /* its first packet asks for a session */
-    ZK_OPEN,    /* the next packet may be taken, */
-    ZK_ALONE,   /* when all before it are answered, */
-    ZK_WAITING, /* or after zk_wake */
+    ZK_NEW,     /* its first packet must be a connect request */
+    ZK_OPEN,    /* the next packet may be processed */
+    ZK_ALONE,   /* the next packet waits until all earlier ones are answered */
+    ZK_WAITING, /* the next packet waits for zk_wake */
 };
 
-/* How far the packet at the head of the input has got. Zero for each new one. */
+/* The progress of the packet at the front of the input. Zeroed for each new packet. */
 struct zk_progress {
     uint32_t step;
     enum znode_error error; /* of the last step */
-    uint64_t revision;      /* auth: of the users, when the password was looked up */
-    size_t offset;          /* setWatches: of the next path, */
-    uint32_t left;          /* and how many its list still has */
+    uint64_t revision;      /* auth: the users' revision when the password was looked up */
+    size_t offset;          /* setWatches: the offset of the next path */
+    uint32_t left;          /* setWatches: the paths left in the current list */
 };
 
 struct zk_client {
@@ -79,34 +80,34 @@ struct zk_client {
     struct call *call;
     struct znode_client znode;
     enum zk_state state;
-    struct timer timer;   /* for its first packet */
-    bool ending;          /* no more input comes */
-    bool knows_read_only; /* old libraries neither send that byte nor take it */
+    struct timer timer;   /* the timeout for its first packet */
+    bool ending;          /* the client has half-closed the connection */
+    bool knows_read_only; /* old libraries neither send nor accept the readOnly byte */
     bool linearizable;
 
     struct buffer input;
     struct zk_progress progress;
-    uint32_t outstanding;  /* requests that the replica has not answered; */
-    uint64_t expected;     /* about the bytes that reads have asked for since there was none */
+    uint32_t outstanding;  /* requests that the replica has not answered */
+    uint64_t expected;     /* estimated bytes of read replies since `outstanding` was 0 */
     struct buffer audited; /* the paths of outstanding writes, if they go to the audit log */
 
     struct znode_id *ids;   /* znode.ids */
-    size_t ids_bytes;       /* they travel with each write */
+    size_t ids_bytes;       /* their size, which every write carries */
     unsigned schemes;       /* of its identities: enum sasl_scheme */
     struct zk_login *login; /* a SASL exchange in progress */
     bool sasl_ended;        /* one has succeeded or failed */
 
-    /* For operators. Times are the loop's. */
+    /* Statistics for admin commands. Times are those of the event loop. */
     struct zk_traffic traffic;
     uint64_t since_ms;
-    uint64_t timed_tag; /* the request that is being timed, */
-    uint64_t timed_ms;  /* since then; 0: none */
+    uint64_t timed_tag; /* the request that is being timed */
+    uint64_t timed_ms;  /* when it began; 0: none */
     struct {
         enum jute_opcode opcode;
         int32_t xid;
         uint64_t zxid;
         uint64_t at_ms;
-    } last; /* answer */
+    } last; /* the last reply */
 };
 
 struct zk_packet {
@@ -122,7 +123,7 @@ union zk_tag {
     struct {
         int32_t xid;
         signed int opcode : 8;  /* JUTE_ERROR: it gets no answer */
-        unsigned int held : 24; /* bytes for which it counts until then */
+        unsigned int held : 24; /* bytes of the input budget that it holds until then */
     };
     uint64_t bits;
 };
@@ -137,7 +138,7 @@ static inline const char *zk_remote(const struct zk_client *client)
     return client->call->stream.session->remote;
 }
 
-/* What the audit log calls an outcome. */
+/* The audit log's status code for an error. */
 static inline enum grpc_code zk_audit_code(enum znode_error error)
 {
     if (error == ZNODE_OK)
@@ -146,9 +147,10 @@ static inline enum grpc_code zk_audit_code(enum znode_error error)
 }
 
 /* client.c */
-/* Hands a request to the replica, and sees to its answer. */
+/* Submits a request to the replica. The reply is sent when it completes. */
 void zk_ask(const struct zk_packet *packet, struct znode_request *request);
-/* Is all before this packet answered? If not, it is taken again when that is so. */
+/* Returns whether all earlier requests are answered. If not, the packet is processed again once
+ * they are. */
 bool zk_alone(struct zk_client *client);
 /* Ends ZK_WAITING. */
 void zk_wake(struct zk_client *client);
@@ -157,28 +159,29 @@ void zk_send(struct zk_client *client);
 /* Logs a warning about a client. The front logs at most one per second. */
 void zk_warn(struct zk_client *client, const char *message, const char *reason);
 
-/* requests.c. Here and below, who takes a packet returns false to be given it again. */
+/* requests.c. This and the zk_take_ functions below return false if the packet must be processed
+ * again later. */
 bool zk_take(struct zk_packet *packet);
 
 /* answers.c */
-/* Begins front->out: a packet, or one with the header of an answer. */
+/* Starts a packet in front->out: an empty one, or one with a reply header. */
 struct buffer *zk_begin(struct zk_front *front);
 struct buffer *zk_begin_answer(struct zk_front *front, int32_t xid, uint64_t zxid,
                                enum znode_error error);
-/* Makes front->out. */
+/* Encodes the reply into front->out. */
 void zk_write_answer(struct zk_front *front, const struct znode_answer *answer);
-/* As getData has it. */
+/* Encodes data and Stat, as in the reply to getData. */
 void zk_write_node(struct buffer *out, const struct znode *node);
-/* Takes a packet by answering it with an error, in its turn. */
+/* Answers a packet with an error, after all earlier requests. Returns like zk_take. */
 bool zk_refuse(const struct zk_packet *packet, enum znode_error error);
 
 /* auth.c */
-/* Gives it the identities of its address and its certificate. */
+/* Gives a new client the identities of its address and its certificate. */
 void zk_auth_init(struct zk_client *client);
 void zk_auth_release(struct zk_client *client);
 bool zk_take_auth(struct zk_packet *packet);
 bool zk_take_who_am_i(struct zk_packet *packet);
-/* What stands before the first colon; all, if there is none. */
+/* The part before the first colon, or everything if there is none. */
 struct bytes zk_user_of(struct bytes id);
 /* False: the connection has too many identities. */
 bool zk_auth_add_sasl(struct zk_client *client, struct bytes name, bool super);
@@ -197,12 +200,13 @@ void zk_sasl_release(struct zk_client *client);
 void zk_servers_init(struct zk_front *front);
 bool zk_take_reconfig(struct zk_packet *packet);
 
-/* ensemble.c. Where the others reach a member. False: not by TCP, or it is no member. Uses
- * front->arena. */
+/* ensemble.c. The peer address of a member. Returns false if it is not a TCP address, or there is
+ * no such member. Uses front->arena. */
 bool zk_peer_address(struct zk_front *front, uint64_t id, struct net_address *ret_address);
 
 /* admin/commands.c, admin/metrics.c */
-/* Does a connection's input begin with a four-letter word? Then it is answered, and closed. */
+/* If the input begins with a four-letter word, answers it, closes the connection and returns
+ * true. */
 bool zk_take_word(struct zk_client *client, struct bytes input);
 void zk_write_metrics(struct front_protocol *protocol, struct front *carrier, struct buffer *out);
 /* The command's JSON document; for an unknown name, one with an error. */

@@ -1,12 +1,13 @@
-/* From packets to the replica's requests. Only the form is checked here: a bad path, mode or ACL is
- * found when it is applied, and takes a zxid as in ZooKeeper. Bytes behind a request are ignored.
- */
+/* Decodes ZooKeeper's request packets into the replica's requests. Only the syntax is checked here.
+ * A bad path, mode or ACL is detected when the request is applied, and takes a zxid, as in
+ * ZooKeeper. Trailing bytes are ignored. */
 #include "front/zookeeper/internal.h"
 
-#define REWATCHES_MAX 512u /* at a time */
+#define REWATCHES_MAX 512u /* in one slice of setWatches */
 #define MODE_INVALID UINT32_MAX
 
-/* Who is nobody, while the cluster's users are enabled, gets no room in the log. */
+/* While authentication is enabled, an anonymous client's write is refused before it can use space
+ * in the log. */
 static bool refuse_nobody(const struct zk_packet *packet, struct bytes path)
 {
     struct call *call = packet->client->call;
@@ -111,8 +112,8 @@ static bool take_read(struct zk_packet *packet, enum znode_read_verb verb)
                (struct znode_request){.kind = ZNODE_REQUEST_READ, .reads = &read, .count = 1});
 }
 
-/* Some libraries put all their watches into one packet. It need not be one step, so it is taken in
- * slices, of which only the last is answered. */
+/* Some libraries put all their watches into one packet. It need not be atomic, so it is processed
+ * in slices, and only the last slice is answered. */
 static bool take_set_watches(struct zk_packet *packet)
 {
     static const struct znode_read lists[] = {
@@ -149,7 +150,7 @@ static bool take_set_watches(struct zk_packet *packet)
     return false;
 }
 
-/* --- Several at once ------------------------------------------------------------------------- */
+/* --- multi and multiRead ---------------------------------------------------------------------- */
 
 /* The header of the next part of a multi. False: there is none. */
 static bool read_part(struct reader *r, int32_t *ret_opcode)
@@ -160,7 +161,7 @@ static bool read_part(struct reader *r, int32_t *ret_opcode)
     return !done && !r->failed;
 }
 
-/* In a multi ZooKeeper goes by the mode of a create, not by its opcode. */
+/* In a multi, ZooKeeper looks at the mode of a create, not at its opcode. */
 static struct znode_op read_multi_op(struct reader *r, struct arena *arena, int32_t opcode)
 {
     struct znode_op op = read_op(r, arena, opcode);
@@ -171,7 +172,7 @@ static struct znode_op read_multi_op(struct reader *r, struct arena *arena, int3
     return op;
 }
 
-/* A multi that cannot be read takes a zxid, and fails as a single operation does. */
+/* A malformed multi takes a zxid, and fails like a single operation. */
 static bool fail_multi(struct zk_packet *packet)
 {
     const struct znode_op op = {.verb = ZNODE_FAIL, .error = ZNODE_MARSHALLING_ERROR};
@@ -212,7 +213,7 @@ static bool take_multi(struct zk_packet *packet)
 
 /* --- By opcode ------------------------------------------------------------------------------- */
 
-/* The connection ends with this answer; the session does not. */
+/* Answers with an error and closes the connection. The session survives. */
 static bool take_last(const struct zk_packet *packet, enum znode_error error)
 {
     if (!zk_alone(packet->client))
@@ -247,7 +248,8 @@ bool zk_take(struct zk_packet *packet)
         return take_write(packet);
     case JUTE_MULTI:
         return take_multi(packet);
-    /* These two can take long, and reads that wait behind a write are all made in one step. */
+    /* These two can take long, and all reads that wait behind a write run in one step. So they do
+     * not join a pipeline. */
     case JUTE_MULTI_READ:
         return zk_alone(packet->client) && take_multi(packet);
     case JUTE_GET_ALL_CHILDREN_NUMBER:
@@ -277,7 +279,7 @@ bool zk_take(struct zk_packet *packet)
     case JUTE_PING:
         return ask(packet, (struct znode_request){.kind = ZNODE_REQUEST_PING});
     case JUTE_CLOSE_SESSION:
-        packet->client->state = ZK_WAITING; /* for good */
+        packet->client->state = ZK_WAITING; /* permanently */
         return ask(packet, (struct znode_request){.kind = ZNODE_REQUEST_CLOSE});
     case JUTE_AUTH:
         return zk_alone(packet->client) && zk_take_auth(packet);

@@ -78,7 +78,7 @@ static enum zookeeper_comparison compare(struct zk_front *front, const char *end
     struct znode_server own;
     uint64_t number;
     uint32_t changes = 0;
-    /* Until its number is in the log, this member could be taken for another line. */
+    /* Until its number is in the log, this member could be mistaken for another line. */
     if (!znode_server(zk_machine(front), front_status(front->carrier)->member, &own) ||
         own.number != front->config.id)
         return ZOOKEEPER_LINES_UNKNOWN;

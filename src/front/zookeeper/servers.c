@@ -1,12 +1,13 @@
 /* The cluster as ZooKeeper's clients see it: the lines of /zookeeper/config. Each member announces
- * its own, and `reconfig` changes who belongs.
+ * its own line, and `reconfig` changes the membership.
  *
- * An era changes one member, where a reconfig may name many. So it is judged as a whole, and then
- * carried out in steps: a read round, the first change that is still missing, a read round, ... */
+ * A reconfig may name many members, but Synod changes one at a time. So the request is validated as
+ * a whole, and then carried out in steps: a read round, the first change that is still missing,
+ * another read round, and so on. */
 #include "front/zookeeper/ensemble.h"
 
 #define ANNOUNCE_PAUSE_MS 500
-#define STEPS_MAX (8 * MEMBERS_MAX) /* more are needed only if somebody else undoes them */
+#define STEPS_MAX (8 * MEMBERS_MAX) /* more are needed only if another client undoes them */
 #define HOST_MAX 254u               /* a DNS name with its final dot */
 
 /* --- This member's line ---------------------------------------------------------------------- */
@@ -31,8 +32,7 @@ static void announce(struct timer *timer)
     if (!zk_peer_address(front, own.member, &peer))
         return;
     net_address_text(&peer, &address);
-    text_add(&address,
-             ":0"); /* there is no port for elections, and clients reject the same twice */
+    text_add(&address, ":0"); /* there is no election port, and clients reject a repeated port */
     own.address = bytes_text(room);
     if (own.number == ZNODE_SERVER_ANY && znode_server(zk_machine(front), own.member, &known))
         own.number = known.number;
@@ -92,7 +92,7 @@ static struct bytes read_host(struct reader *r)
     return bytes_of(begin, (size_t)(r->at - begin));
 }
 
-/* Reads a port, and returns it behind `before` and a colon. */
+/* Reads a port, and returns `before`, a colon and the port. */
 static struct bytes read_port(struct reader *r, struct arena *arena, struct bytes before,
                               uint64_t least)
 {
@@ -176,7 +176,7 @@ static void on_round(struct request *request, enum status status, const struct r
         zk_wake(call->state);
 }
 
-/* A member that has removed itself has nothing to read any more. */
+/* A member that has removed itself can no longer run a read round. */
 static void on_changed(struct request *request, enum status status, const struct result *result)
 {
     struct call *call = call_done(request, status);
@@ -232,12 +232,12 @@ static enum znode_error match_members(struct zk_front *front, struct wish *wish)
     wish->tls = zk_peer_address(front, front_status(front->carrier)->member, &own) && own.tls;
     for (uint32_t i = 0; i < wish->lines_count; i++)
         coming += wish->lines[i].server.member == 0 && !wish->lines[i].observer;
-    /* New members may be started afterwards, and until then they stand in for nobody. */
+    /* New members may be started later, so they cannot replace a leaving voter in the quorum. */
     return wish->leaving_count > 0 && wish->staying <= coming ? ZNODE_NEW_CONFIG_NO_QUORUM
                                                               : ZNODE_OK;
 }
 
-/* Before each step; that with the number 1 is the first on a fresh state. */
+/* Validates the reconfig before each step. Step 1 is the first that sees an up-to-date state. */
 static enum znode_error judge(struct zk_packet *packet, const struct znode *config,
                               struct wish *wish)
 {
@@ -253,7 +253,7 @@ static enum znode_error judge(struct zk_packet *packet, const struct znode *conf
     if (!read_wish(&packet->body, &client->front->arena, wish))
         return ZNODE_BAD_ARGUMENTS;
     wish->addresses = true;
-    /* If only the newcomer had an address for clients, Curator would leave all others for it. */
+    /* If only the new member had a client address, Curator would leave all others for it. */
     for (uint32_t i = 0; client->front->config.advertised.size == 0 && i < wish->lines_count; i++)
         wish->lines[i].server.client_address = BYTES_EMPTY;
     if (client->progress.step == 1 && wish->version != UINT64_MAX &&

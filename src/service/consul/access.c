@@ -1,4 +1,5 @@
-/* Permissions and tokens. */
+/* Access control for Consul's API. Consul resources are checked against the cluster's key
+ * permissions (read.h has the mapping), and an ACL token is another credential of a user. */
 #include "service/consul/mutation.h"
 
 #define TOKENS_MAX 100000u

@@ -1,4 +1,4 @@
-/* Summaries of the state. Nothing here changes it. */
+/* Counts and listings of the Consul state for the dashboard and the metrics. All are read-only. */
 #include "service/consul/census.h"
 
 #include "service/consul/rows.h"

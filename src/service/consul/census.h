@@ -21,7 +21,7 @@ struct consul_census {
 /* Visits at most 500 records. Does nothing if the counts are current. */
 void consul_census_step(struct consul_census *census, const struct machine *machine);
 
-/* Does it have a TTL, or a check that can fail by itself? */
+/* Returns whether the session has a TTL, or a check that can fail by itself. */
 bool consul_session_expires(const struct machine *machine, const struct consul_session *session);
 /* Returns how many keys it holds, and the first of them. Takes logarithmic time. */
 uint64_t consul_session_locks(const struct machine *machine, struct bytes uuid,
@@ -31,7 +31,7 @@ bool consul_entry_from(const struct machine *machine, struct bytes from,
                        struct consul_entry *ret_entry);
 /* How many keys have this prefix, which ends with a slash. Takes logarithmic time. */
 uint64_t consul_entries_count(const struct machine *machine, struct bytes folder);
-/* Those whose service's name, or whose own name, begins with the prefix in any case. */
+/* The instances or nodes whose service or node name begins with the prefix, ignoring case. */
 struct consul_cursor consul_instances_with_prefix(const struct machine *machine,
                                                   struct bytes prefix);
 struct consul_cursor consul_nodes_with_prefix(const struct machine *machine, struct bytes prefix);

@@ -1,4 +1,5 @@
-/* The commands, results and events of the Consul service. See README.md. */
+/* The commands, results and events of the replicated service behind Consul's API: keys, sessions,
+ * the catalog, health checks and tokens. See README.md. */
 #ifndef SYNOD_SERVICE_CONSUL_COMMAND_H
 #define SYNOD_SERVICE_CONSUL_COMMAND_H
 
@@ -38,11 +39,9 @@
 #define REFUSAL_CONSUL_NO_SERVICE SERVICE_REFUSAL(SERVICE_CONSUL, 4)
 #define REFUSAL_CONSUL_NO_CHECK SERVICE_REFUSAL(SERVICE_CONSUL, 5)
 #define REFUSAL_CONSUL_CHECK_CRITICAL SERVICE_REFUSAL(SERVICE_CONSUL, 6)
-#define REFUSAL_CONSUL_NO_TTL SERVICE_REFUSAL(SERVICE_CONSUL, 7) /* no such TTL check */
-#define REFUSAL_CONSUL_RESERVED                                                                    \
-    SERVICE_REFUSAL(SERVICE_CONSUL, 8)                           /* Synod maintains that check     \
-                                                                  */
-#define REFUSAL_CONSUL_EXISTS SERVICE_REFUSAL(SERVICE_CONSUL, 9) /* a session ID or a token */
+#define REFUSAL_CONSUL_NO_TTL SERVICE_REFUSAL(SERVICE_CONSUL, 7)   /* no such TTL check */
+#define REFUSAL_CONSUL_RESERVED SERVICE_REFUSAL(SERVICE_CONSUL, 8) /* a built-in check */
+#define REFUSAL_CONSUL_EXISTS SERVICE_REFUSAL(SERVICE_CONSUL, 9)   /* a session ID or a token */
 #define REFUSAL_CONSUL_NO_TOKEN SERVICE_REFUSAL(SERVICE_CONSUL, 10)
 /* Only heartbeats register something on the node of a member. */
 #define REFUSAL_CONSUL_MEMBER_NODE SERVICE_REFUSAL(SERVICE_CONSUL, 11)
@@ -74,7 +73,7 @@ enum consul_verb {
     CONSUL_CHECK_INDEX,
     CONSUL_CHECK_SESSION,
     CONSUL_CHECK_NOT_EXISTS,
-    CONSUL_UNKNOWN, /* always fails, in its place among the others; `value` is the client's verb */
+    CONSUL_UNKNOWN, /* always fails, in order with the others; `value` is the client's verb */
     CONSUL_VERBS,
 };
 

@@ -1,7 +1,8 @@
 /* Operations on keys and locks. A request to /v1/kv is a transaction of one operation. */
 #include "service/consul/mutation.h"
 
-/* Deleting a larger tree raises the floor instead of leaving a tombstone for each key. */
+/* Deleting a larger tree raises the floor (tombstones.c) instead of leaving a tombstone for each
+ * key. */
 #define TREE_TOMBSTONES_MAX 1024u
 #define RESULT_OVERHEAD 128u
 
@@ -11,8 +12,8 @@ struct run {
     struct arena *arena;
     struct consul_result *result;
     bool answers;    /* entries are collected */
-    uint64_t bytes;  /* that they take; counted on every member */
-    uint32_t failed; /* operations */
+    uint64_t bytes;  /* the size of the results; counted on every member */
+    uint32_t failed; /* the number of failed operations */
 };
 
 /* --- Rows ------------------------------------------------------------------------------------- */
@@ -257,7 +258,7 @@ static enum consul_cause run_op(struct run *run, const struct consul_op *op)
     return CONSUL_CAUSE_NONE;
 }
 
-/* Like Consul, it continues after a failure, so that the client learns of all. */
+/* Like Consul, it continues after a failure, so that the client gets every error. */
 static enum refusal run_ops(struct run *run, const struct consul_command *command)
 {
     for (uint32_t i = 0; i < command->ops_count; i++) {

@@ -1,4 +1,5 @@
-/* Writing rows, with the index, the undo log of transactions, events and timers. */
+/* Writes the Consul service's rows for one command or timer (a mutation). Maintains the Consul
+ * index, the undo log of transactions, events for blocking queries, and timers. */
 #include "service/consul/mutation.h"
 
 #define INDEX_FIRST 2u /* clients get index 1 for a state that has never changed */

@@ -1,4 +1,4 @@
-/* Reading records and indexes. */
+/* Read-only access to Consul's records, and the index (X-Consul-Index) of each kind of read. */
 #include "service/consul/rows.h"
 
 const struct consul_indexes *consul_indexes(const struct machine *machine)

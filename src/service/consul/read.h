@@ -16,7 +16,7 @@ struct consul_indexes {
     uint64_t services;
     uint64_t checks;
     uint64_t extinction; /* a service lost its last instance */
-    uint64_t floor;      /* deletions up to this index may be forgotten */
+    uint64_t floor;      /* tombstones up to this index may have been discarded */
     uint64_t leap;       /* the last RAISE_INDEX: changes below it may have been lost */
 };
 

@@ -140,7 +140,7 @@ struct consul_check {
 
 #define CONSUL_TOKEN_HASH_SIZE 32u
 
-/* A further secret of a user. */
+/* An ACL token: an additional credential of a user. */
 struct consul_token {
     struct bytes hash; /* SHA-256 of the secret */
     struct bytes id;   /* a UUID that names it publicly, like Consul's accessor ID */

@@ -1,4 +1,5 @@
-/* The layout of the service's keyspace (README.md). */
+/* The layout of the Consul service's keyspace. Records, secondary indexes and timers are all rows
+ * of one ordered map, so snapshots, the digest and the quota cover them. */
 #ifndef SYNOD_SERVICE_CONSUL_ROWS_H
 #define SYNOD_SERVICE_CONSUL_ROWS_H
 

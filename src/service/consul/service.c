@@ -1,7 +1,7 @@
 /* The Consul service as a row of the service table: its command types, costs and timers. */
 #include "service/consul/mutation.h"
 
-/* After a restore or a forced recovery, the index skips all that clients may have seen. */
+/* After a restore or a forced recovery, the index skips every value that clients may have seen. */
 #define INDEX_LEAP (UINT64_C(1) << 32)
 #define RECORD_COST 512u /* for the fixed fields, and the rows that refer to a record */
 #define LINK_COST (KEYSPACE_ROW_OVERHEAD + 24u)
@@ -9,7 +9,7 @@
 
 /* --- Costs ------------------------------------------------------------------------------------ */
 
-/* Deleting and unlocking go on when the quota is used up. */
+/* Deleting and unlocking cost nothing, so they still work when the quota is used up. */
 static uint64_t cost_keys(const struct command *command)
 {
     const struct consul_command *c = CONSUL_COMMAND(command);

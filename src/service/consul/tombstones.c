@@ -9,7 +9,7 @@
 #define TOMBSTONE_BYTES_MAX ((uint64_t)4 * 1024 * 1024)
 #define TOMBSTONE_BYTES_KEPT (TOMBSTONE_BYTES_MAX - TOMBSTONE_BYTES_MAX / 16)
 
-/* Of its two rows. */
+/* The size of a tombstone's two rows. */
 static uint64_t tombstone_size(struct bytes key)
 {
     return 2 * (KEYSPACE_ROW_OVERHEAD + ROW_NUMBERED + key.size);

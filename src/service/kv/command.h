@@ -26,23 +26,23 @@ struct command_compact {
 COMMAND_PAYLOAD_FITS(struct command_compact);
 
 #define COPY_LEASES_MAX 1024u
-#define COPY_NUMBER_MAX (INT64_C(1) << 62) /* revisions and versions have room to grow above it */
+#define COPY_NUMBER_MAX (INT64_C(1) << 62) /* leaves revisions and versions space to grow */
 
-/* A stretch of another cluster's history becomes ours, with its revisions. */
+/* COPY imports a range of another cluster's history, and preserves its revisions. */
 struct command_copy {
-    /* It takes the store from exactly this revision to that one, so it can be sent twice. Both 0:
-     * at any revision, and without changes. */
+    /* The store must be at revision `after`, and ends at `upto`, so a duplicate is refused. If both
+     * are 0, the command is valid at any revision and has no changes. */
     int64_t after;
     int64_t upto;
     /* Keys that are new here keep create_revision and version, and the store is compacted at
-     * `upto`. While the cluster receives a prefix, all keys keep them, so a copy can skip history.
-     */
+     * `upto`. While the cluster receives a moved prefix, all keys keep them, so a copy can skip
+     * history. */
     bool without_past;
-    /* In the order of mod_revision. A lease that is unknown is granted for LEASE_TTL_MAX. Version 0
-     * revokes `lease`, or without one deletes the range from `key` to `value`. */
+    /* Ordered by mod_revision. An unknown lease is granted for LEASE_TTL_MAX. A change with version
+     * 0 revokes `lease` or, if that is 0, deletes the range from `key` to `value`. */
     const struct kv *changes;
     uint32_t changes_count;
-    /* Each id begins anew with its ttl, and keeps its keys. */
+    /* Each of these leases is granted again with its ttl, and keeps its keys. */
     const struct lease_info *leases;
     uint32_t leases_count;
 };

@@ -1,5 +1,5 @@
-/* The service of leases. Renewals are not in the log: the lessor times them
- * (local/internal.h). */
+/* The replicated commands of etcd's leases: grant, revoke, expire and checkpoint. Renewals are not
+ * in the log: one member, the lessor, times all leases (local/internal.h). */
 #include "machine/state.h"
 #include "service/kv/command.h"
 
@@ -95,7 +95,7 @@ static enum refusal apply_expire(struct machine *machine, const struct command *
         return REFUSAL_NONE;
     for (uint32_t i = 0; i < expire->count; i++) {
         int64_t id = expire->ids[i];
-        /* It may have been revoked and granted anew meanwhile. */
+        /* It may have been revoked and granted again meanwhile. */
         if (!store_lease_is(machine->store, id, expire->generations[i]))
             continue;
         if (fence_lease(machine, id, true) == REFUSAL_PREFIX_MOVING)

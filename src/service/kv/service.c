@@ -1,9 +1,11 @@
-/* The service of keys: etcd's KV. */
+/* The replicated commands of etcd's KV API: put, delete, transaction and compaction, and COPY for
+ * imports. The first three are implemented in machine/operation, because other services use them
+ * too. */
 #include "machine/state.h"
 #include "service/kv/command.h"
 
-#define KEYS_MAX 8U        /* that the description of a transaction names */
-#define COPY_OVERHEAD 256u /* bytes: of a key, its version and a lease */
+#define KEYS_MAX 8U        /* that the audit log lists for a transaction */
+#define COPY_OVERHEAD 256u /* bytes, for a key, its version and a lease */
 
 static const struct command *itself(const struct command *command, struct command *room)
 {
@@ -16,8 +18,8 @@ static enum refusal apply_operation(struct machine *machine, const struct comman
     return operation_apply(machine, command, &machine->result);
 }
 
-/* A put by itself misses its lease before it misses its key, one in a transaction the other way
- * round: of two reasons, clients of etcd see this one. */
+/* If both the lease and the key are missing, etcd reports the lease for a plain put, but the key
+ * for a put in a transaction. So a plain put checks its lease first. */
 static enum refusal foresee_put(struct machine *machine, const struct command *command)
 {
     struct lease_info lease;
@@ -206,7 +208,8 @@ static enum refusal apply_copy(struct machine *machine, const struct command *co
     enum refusal refusal = foresee_copy(machine, command);
     if (refusal != REFUSAL_NONE)
         return refusal;
-    /* It hangs keys on leases unasked: what is remembered of their writers holds no more. */
+    /* COPY attaches keys to leases without a permission check, which invalidates the cache of the
+     * users who may write to each lease. */
     memset(machine->lease_writers, 0, sizeof machine->lease_writers);
     for (uint32_t i = 0; i < copy->changes_count;) {
         int64_t revision = copy->changes[i].mod_revision;

@@ -1,4 +1,4 @@
-/* The local parts of all services, for host.c. */
+/* Defines the table of all services' local parts (service/table.h), which host.c runs. */
 #include "service/table.h"
 #include "service/local/part.h"
 

@@ -12,43 +12,44 @@
 #define COMMAND_WITHDRAW COMMAND_KIND(SERVICE_LOCK, 3)
 
 #define REFUSAL_LOCK_NAME REFUSAL(50)
-#define REFUSAL_LOCK_MODE REFUSAL(51) /* the lease stands in this line in another mode */
+#define REFUSAL_LOCK_MODE REFUSAL(51) /* the lease is already queued in another mode */
 #define REFUSAL_LINE_TOO_LONG REFUSAL(52)
 #define REFUSAL_ARRIVAL_INVALID REFUSAL(53)
 #define REFUSAL_NO_BARRIER REFUSAL(54) /* the key of that name holds no phase */
 #define REFUSAL_BARRIER_AHEAD REFUSAL(55)
 #define REFUSAL_BARRIER_PARTIES REFUSAL(56)
 
-/* Bytes in the name of a lock, a barrier or a party. */
+/* The maximum size in bytes of the name of a lock, a barrier or a party. */
 #define LOCK_NAME_MAX 1024u
-/* A line is read, and a phase deleted, in one step, which must not take long. */
+/* These limits keep steps short: a wait queue is read, and a phase deleted, in one step. */
 #define LOCK_LINE_MAX 20000u
 #define BARRIER_PARTIES_MAX 10000u
-/* As `shared_by`: a reader, who minds writers only. */
+/* The `shared_by` of a reader, which conflicts only with writers. */
 #define LOCK_READERS UINT32_MAX
 
-/* Takes a place in the line of a lock, or of an election. */
+/* LOCK joins the wait queue of a lock or an election. The queue includes the holders. */
 struct command_lock {
     struct bytes name;
     int64_t lease;
-    uint32_t shared_by; /* 0: exclusive */
-    bool try_only;      /* no new place if it would have to wait */
-    bool has_value;     /* else a key that is there keeps its value */
+    uint32_t shared_by; /* the most holders at a time; 0: exclusive */
+    bool try_only;      /* do not join the queue if it would have to wait */
+    bool has_value;     /* if false, an existing key keeps its value */
     struct bytes value;
 };
 
-/* Of all three commands. */
+/* The result of all three commands. */
 struct lock_result {
-    int64_t token;  /* the create revision of its key; 0: it only tried, and has none */
-    uint32_t ahead; /* other keys in the line */
-    bool acquired;  /* none of them is in the way. Of a key that was there, some may be younger */
+    int64_t token;  /* the create revision of its key; 0: `try_only` failed */
+    uint32_t ahead; /* other keys in the wait queue */
+    /* No other key blocks it. If its key already existed, younger keys are counted too. */
+    bool acquired;
     bool withdrawn; /* WITHDRAW: the key was deleted */
     uint64_t phase; /* ARRIVE: the phase of the barrier afterwards */
 };
 
-/* A member takes back the place of a call that was given up: in its own name, for the caller may
- * have lost its rights. It does nothing if the key was put again: then another call has asked with
- * the same lease, and may have been told that it holds. */
+/* WITHDRAW deletes the key of an abandoned LOCK. The member submits it in its own name, because the
+ * caller may have lost its permissions. It does nothing if the key was put again: then another call
+ * has used the same lease, and may have been granted the lock. */
 struct command_withdraw {
     struct bytes key;
     int64_t token;
@@ -57,7 +58,7 @@ struct command_withdraw {
 struct command_arrive {
     struct bytes name;
     struct bytes party;
-    int64_t lease; /* 0: the arrival counts whatever becomes of the party */
+    int64_t lease; /* 0: the arrival counts even if the party dies */
     uint32_t parties;
     uint64_t phase; /* from 1 */
 };

@@ -1,11 +1,12 @@
-/* The one place that knows how these keys are spelled. */
+/* Builds and parses the keys of locks and barriers. No other file knows their format, which keys.h
+ * describes. */
 #include "service/lock/keys.h"
 
 #define SHARED "~"
 #define PHASE "phase "
 #define NUMBERS_ROOM 48u
 
-/* NAME/, with room for numbers and for `more` bytes. */
+/* Returns "NAME/" in a buffer with space for numbers and for `more` bytes. */
 static struct text under(struct arena *arena, struct bytes name, size_t more)
 {
     size_t room = name.size + more + NUMBERS_ROOM;
@@ -15,7 +16,7 @@ static struct text under(struct arena *arena, struct bytes name, size_t more)
     return key;
 }
 
-/* All that begins so; the last byte is a separator, which has a successor. */
+/* The range of keys with this prefix. Its last byte is a separator, so it can be incremented. */
 static struct key_range beginning_with(struct arena *arena, struct text prefix)
 {
     struct bytes key = arena_copy(arena, bytes_of(prefix.data, prefix.size));
@@ -39,7 +40,7 @@ static uint64_t last_number(struct bytes text, size_t *ret_before)
 
 /* --- Locks ----------------------------------------------------------------------------------- */
 
-/* With a sign, as Go prints it. */
+/* Negative IDs get a sign, as Go prints them. */
 static void add_lease(struct text *key, int64_t lease, bool shared)
 {
     text_add(key, shared ? SHARED : "");
@@ -134,7 +135,7 @@ enum refusal lock_leader(const struct store *store, struct bytes name, struct ar
     return found ? REFUSAL_NONE : REFUSAL_KEY_NOT_FOUND;
 }
 
-/* Puts, or without `put` deletes, if the key has that token. */
+/* A transaction that puts the key, or deletes it if `put` is NULL, only if it has that token. */
 static struct command guarded(struct arena *arena, struct bytes key, int64_t token,
                               const struct put *put)
 {

@@ -1,13 +1,14 @@
-/* The service of locks and barriers. Each command is one revision, and counts keys instead of
- * reading them. Waiting is up to the local part (local/locks.h). */
+/* The replicated commands of locks and barriers, whose state is ordinary keys (keys.h). Each
+ * command makes at most one revision, and counts keys instead of reading them. Waiting is done by
+ * the local part (local/locks.h). */
 #include "machine/state.h"
 #include "service/lock/command.h"
 #include "service/lock/keys.h"
 
 #define LOCK_CLUSTER_VERSION 3
-#define KEY_COST 320u /* beside the name, the party and the value */
+#define KEY_COST 320u /* in addition to the name, the party and the value */
 
-/* As the transaction that a recipe would send: it puts its key, and reads the others. */
+/* Requires the same permissions as etcd's recipe, which puts its own key and reads the others. */
 static enum refusal authorize_joining(const struct authority *authority,
                                       const struct principal *who, struct put put,
                                       struct key_range others)
@@ -56,7 +57,7 @@ static uint64_t count_of(const struct store *store, struct key_range range)
     return store_count(store, &range);
 }
 
-/* In any mode. With two, a lease could wait for itself. */
+/* Counts the lease's keys in the queue, in any mode. With two, a lease could wait for itself. */
 static uint64_t places_of_lease(struct machine *machine, struct command_lock lock)
 {
     struct arena *arena = &machine->scratch;
@@ -65,7 +66,7 @@ static uint64_t places_of_lease(struct machine *machine, struct command_lock loc
            count_of(machine->store, lock_line_shared_of(arena, lock.name, lock.lease));
 }
 
-/* `again`: the lease has this place already. `all`: the places in the wait queue. */
+/* `again`: this key already exists. `all`: the number of keys in the wait queue. */
 static enum refusal admit_lock(struct machine *machine, const struct command_lock *lock,
                                const struct put *put, bool again, uint64_t all)
 {
@@ -103,7 +104,7 @@ static enum refusal apply_lock(struct machine *machine, const struct command *co
     result->acquired = lock_holds(lock->shared_by, all - again, exclusive);
     if (lock->try_only && !result->acquired && !again)
         return REFUSAL_NONE;
-    /* Also a key that is there: its new mod revision disarms a WITHDRAW. */
+    /* An existing key is put again, so that its new mod revision voids a WITHDRAW in flight. */
     put.ignore_value = again && !lock->has_value;
     store_begin(store);
     store_put(store, &put);
@@ -166,7 +167,7 @@ static enum refusal check_arrive(const struct command *command)
     return REFUSAL_NONE;
 }
 
-/* Anybody may be the last, who deletes the arrivals and writes the phase. */
+/* Any party may be the last one, which deletes the arrivals and writes the phase. */
 static enum refusal authorize_arrive(const struct authority *authority,
                                      const struct command *command)
 {
@@ -184,7 +185,7 @@ static uint64_t cost_arrive(const struct command *command)
     return 2 * (KEY_COST + arrive->name.size) + arrive->party.size;
 }
 
-/* All but the arrival that is about to be put: a key changes at most once in a revision. */
+/* Spares the arrival that is about to be put, because a key changes at most once in a revision. */
 static void delete_others(struct machine *machine, struct key_range arrivals, struct bytes own)
 {
     struct key_range before = {arrivals.key, own};
@@ -193,8 +194,8 @@ static void delete_others(struct machine *machine, struct key_range arrivals, st
     (void)store_delete(machine->store, &behind);
 }
 
-/* In the phase that the barrier is in. The first to arrive deletes what an earlier run has left
- * there, so any one arrival tells whether they all count. */
+/* Records an arrival in the barrier's current phase. The first party deletes what an earlier run
+ * has left there, so any one arrival shows whether all of them belong to this run. */
 static enum refusal join_phase(struct machine *machine, const struct command_arrive *arrive)
 {
     struct store *store = machine->store;

@@ -1,5 +1,5 @@
 /* Moving a prefix of the keys from a source cluster to a target cluster: the commands, and the
- * records that they keep. README.md has the protocol. */
+ * records that they keep. A client, the mover, drives the steps. README.md has the protocol. */
 #ifndef SYNOD_SERVICE_SHARD_COMMAND_H
 #define SYNOD_SERVICE_SHARD_COMMAND_H
 
@@ -115,13 +115,13 @@ bool shard_move_covering(const struct machine *machine, struct bytes prefix,
 bool shard_move_at(const struct machine *machine, uint32_t index, struct shard *ret_move);
 /* Does the source give this lease to the prefix's target? It renews none of these after COMMIT. */
 bool shard_lease_moves(const struct machine *machine, int64_t lease, struct bytes prefix);
-/* The keys that begin with a valid prefix. The range may point into `room`. */
+/* The keys that begin with a valid prefix. The range may point into the second argument. */
 struct key_range shard_range(struct bytes prefix, uint8_t room[FENCE_PREFIX_MAX]);
 
 /* --- Two owners ------------------------------------------------------------------------------- */
 
-/* Every way of taking a cluster back prints this. Nothing that it still has can show a later move.
- */
+/* Printed by every command that returns a cluster to an earlier state. That state cannot show
+ * whether a prefix was moved later. */
 #define SHARD_FORGOTTEN_WARNING                                                                    \
     "later shard splits are forgotten, which gives a moved prefix two owners; "                    \
     "if this cluster was split since, run `synod shard repair` before clients return"

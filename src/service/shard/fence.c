@@ -1,4 +1,5 @@
-/* Which requests a source or a target refuses (machine/fence.h), and which leases move. */
+/* The fence: decides which requests a cluster refuses while a prefix moves and afterwards, so that
+ * only one cluster serves each key (machine/fence.h). Also decides which leases move. */
 #include "service/shard/records.h"
 
 static bool range_overlaps(const struct key_range *range, struct bytes prefix)

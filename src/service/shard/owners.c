@@ -1,5 +1,6 @@
-/* Two owners of one prefix, after a source has gone back to before a move. Members never call
- * another cluster, so these rules are for proxies and commands, which see both. */
+/* Detects and reports that two clusters serve one prefix, which happens if a source is restored to
+ * a state before a move. Members never call another cluster, so these rules are for proxies and
+ * commands, which see both. */
 #include "service/shard/command.h"
 
 bool shard_serves(const struct shard *own, enum shard_phase move, struct bytes prefix)

@@ -1,3 +1,5 @@
+/* Stores and reads the records of prefix moves (struct shard). A target has one row, and a source
+ * has one for each prefix that it has frozen or given up. */
 #include "service/shard/records.h"
 
 #include "service/kv/command.h"

@@ -1,4 +1,5 @@
-/* The rows of the shard service's keyspace (doc/formats/command.md). */
+/* The rows that record prefix moves (doc/formats/command.md), and the functions that the files of
+ * this service share. */
 #ifndef SYNOD_SERVICE_SHARD_RECORDS_H
 #define SYNOD_SERVICE_SHARD_RECORDS_H
 

@@ -1,4 +1,5 @@
-/* The table of the shard service's commands. */
+/* The commands that move a prefix to another cluster: encoding, validation, permissions and costs.
+ * source.c and target.c apply them. */
 #include "service/shard/records.h"
 
 #define LEASE_COST 64U
@@ -32,7 +33,8 @@ static enum refusal check(const struct command *command)
     return valid ? REFUSAL_NONE : REFUSAL_SHARD_INVALID;
 }
 
-/* The ticket is the permission, so that a proxy can finish a move whose mover has died. */
+/* The target's secret ticket replaces a permission, so that a proxy can finish a move whose mover
+ * has died. */
 static enum refusal authorize_anybody(const struct authority *authority,
                                       const struct command *command)
 {

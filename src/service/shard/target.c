@@ -1,5 +1,5 @@
-/* The commands at the cluster that receives a prefix. The keys themselves arrive by COPY
- * (service/kv/command.h). */
+/* The commands at the cluster that receives a moved prefix. It refuses clients from RECEIVE until
+ * ACTIVATE. The keys themselves arrive by COPY (service/kv/command.h). */
 #include "service/shard/records.h"
 
 static bool machine_unused(const struct machine *machine)

@@ -1,13 +1,14 @@
-/* How entries come into a stream: at once or after a delay, and only once for each repeat id.
+/* Adding entries to a stream (ADD), at once or after a delay. An entry may have a repeat id, an
+ * idempotency key: within the stream's repeat window, each is added only once.
  *
- * Invariant: an entry gets its id at the moment at which it becomes visible, so whoever has read up
- * to an id misses nothing before it. */
+ * Invariant: an entry gets its id when it becomes visible, so a client that has read up to an id
+ * has missed nothing before it. */
 #include "service/stream/apply.h"
 
-#define REPEATS_FORGOTTEN 2u /* for each entry of an ADD: faster than they can come */
+#define REPEATS_FORGOTTEN 2u /* for each entry of an ADD, so that removal outpaces insertion */
 #define EXHAUSTED_PAUSE_MS 60000u
 
-/* Moves `last` on to the entry's id. A wall clock that goes back only makes `seq` count on. */
+/* Advances `last` to the entry's id. If the wall clock goes back, only `seq` grows. */
 static enum refusal choose_id(const struct stream_new_entry *entry, uint64_t wall,
                               struct stream_id *last)
 {
@@ -26,7 +27,7 @@ static enum refusal choose_id(const struct stream_new_entry *entry, uint64_t wal
     return REFUSAL_NONE;
 }
 
-/* Under the stream's last id. */
+/* Stores the entry under the stream's last id. */
 static void append(struct apply *a, struct stream_info *stream, struct stream_entry *entry)
 {
     entry->added_ms = a->now;
@@ -50,7 +51,7 @@ bool entry_append(struct apply *a, struct stream_info *stream, struct stream_ent
 
 struct repeat {
     uint64_t at;
-    uint64_t delayed; /* the n of its entry, if that was delayed */
+    uint64_t delayed; /* the `n` of its entry, if that was delayed */
     struct stream_id id;
 };
 
@@ -166,7 +167,7 @@ void delayed_enter(struct apply *a)
     a->stream.bytes -= delayed.fields.encoded.size;
     a->budget -= COPY_COST(delayed.fields);
     if (!entry_append(a, &a->stream, (struct stream_entry){.fields = delayed.fields})) {
-        delay(a, &delayed, EXHAUSTED_PAUSE_MS); /* until somebody sets the last id back */
+        delay(a, &delayed, EXHAUSTED_PAUSE_MS); /* until XSETID lowers the last id */
     } else if (repeat_find(a, delayed.repeat_key, &repeat) && repeat.delayed == delayed.n) {
         repeat.id = a->stream.last;
         repeat_remember(a, delayed.repeat_key, &repeat);
@@ -187,7 +188,7 @@ static bool guards_hold(const struct apply *a, const struct stream_add *add)
     return result.refusal == REFUSAL_NONE && result.txn.succeeded;
 }
 
-/* Repeats are refused for nothing: their first time has succeeded. */
+/* A duplicate never causes a refusal, because its original has succeeded. */
 static enum refusal add_check(struct apply *a, const struct stream_add *add)
 {
     const struct stream_settings *settings = &a->stream.settings;

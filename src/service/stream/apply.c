@@ -1,3 +1,5 @@
+/* Opens and saves the stream, group and consumer that a stream command works on. Saving a stream
+ * also wakes this member's waiting clients. */
 #include "service/stream/apply.h"
 
 struct apply apply_begin(struct machine *machine)

@@ -1,5 +1,6 @@
-/* What the commands of streams share while one is applied. A command reads the rows of its stream
- * and its group once, changes them in memory, and saves them at its end. */
+/* The state and functions that stream commands share while one is applied. A command reads the rows
+ * of its stream and its consumer group once ("opens" them), changes them in memory, and saves them
+ * at its end. */
 #ifndef SYNOD_SERVICE_STREAM_APPLY_H
 #define SYNOD_SERVICE_STREAM_APPLY_H
 
@@ -10,47 +11,50 @@ struct apply {
     struct machine *machine;
     struct keyspace *keys;
     struct arena *arena;
-    uint64_t now;  /* the log's clock */
-    uint64_t wall; /* the time of day of the batch */
+    uint64_t now;  /* the log clock */
+    uint64_t wall; /* the batch's wall-clock time */
     struct stream_result *result;
-    int64_t budget;            /* for what is neither named by the command nor delivered */
-    bool lean;                 /* the batch has done its STREAM_BATCH_WORK */
-    uint64_t ceiling;          /* the command's */
+    int64_t budget;            /* work left for entries that it neither names nor delivers */
+    bool lean;                 /* the batch has used up STREAM_BATCH_WORK */
+    uint64_t ceiling;          /* the command's limit on the size of all streams; 0: none */
     struct stream_info stream; /* number 0: none is open */
-    struct group_info group;   /* the same */
-    struct codec value;        /* of the row that is being written */
+    struct group_info group;   /* likewise */
+    struct codec value;        /* encodes the row that is being written */
 };
 
-#define ROW_COST 96u /* bytes, at most, beside names and fields */
-/* What it takes from the budget to copy an entry. */
+#define ROW_COST 96u /* bytes, at most, in addition to names and fields */
+/* The budget that copying an entry uses. */
 #define COPY_COST(fields) ((int64_t)((fields).encoded.size / (STREAM_WORK_BYTES / STREAM_WORK_MAX)))
 
 /* apply.c */
 struct apply apply_begin(struct machine *machine);
-/* NO_STREAM, NO_GROUP. */
+/* Fails with NO_STREAM or NO_GROUP. */
 enum refusal apply_open(struct apply *a, struct bytes stream, struct bytes group);
-/* Saves what is open. */
+/* Saves the open stream and group. */
 void apply_close(struct apply *a);
-/* For a new stream, group or consumer: short in keys, and never used twice. */
+/* Allocates the number of a new stream, group or consumer. Numbers keep keys short, and are never
+ * reused. */
 uint64_t apply_number(struct apply *a);
-/* Puts a row with what was written to a->value, and empties that. */
+/* Writes a row with the contents of a->value, and empties a->value. */
 void apply_put(struct apply *a, struct bytes key);
-/* Tells those who wait at this member to look at a stream again. */
+/* Makes this member's waiting clients check the stream again. */
 void apply_notify(const struct apply *a, struct bytes stream);
 void apply_save_stream(struct apply *a, struct stream_info *stream);
 void apply_save_group(struct apply *a, struct group_info *group);
-/* Opens a consumer of the open group, and makes it if it is missing (true). */
+/* Opens a consumer of the open group. Creates it and returns true if it does not exist. */
 bool apply_open_consumer(struct apply *a, struct bytes name, struct consumer_info *ret_consumer);
 void apply_save_consumer(struct apply *a, struct consumer_info *consumer);
 
 /* add.c */
 enum refusal apply_add(struct apply *a, const struct stream_command *command);
-/* Appends with the next id and the present time, whatever the settings say. False: no id is left.
- */
+/* Appends with the next id and the current time, ignoring the stream's limits. Returns false if no
+ * id is left. */
 bool entry_append(struct apply *a, struct stream_info *stream, struct stream_entry entry);
-/* Takes the open stream's timer out, or puts it in: around each change of its delayed entries. */
+/* Removes or sets the open stream's timer. Remove it before changing the delayed entries, and set
+ * it afterwards. */
 void delayed_set_timer(struct apply *a, bool set);
-/* When the first delayed entry of all streams is due; STREAM_NEVER. And: lets that one enter. */
+/* delayed_due returns when the first delayed entry of any stream is due, or STREAM_NEVER.
+ * delayed_enter appends that entry to its stream. */
 uint64_t delayed_due(const struct keyspace *keys);
 void delayed_enter(struct apply *a);
 
@@ -62,22 +66,24 @@ bool entry_delete(struct apply *a, struct stream_info *stream, struct stream_id 
 enum stream_fate entry_cut(struct apply *a, struct stream_id id, enum stream_references references);
 uint64_t entries_trim(struct apply *a, const struct stream_trim *trim);
 void entries_retain(struct apply *a);
-/* May this command look up the references of all groups to so many entries? */
+/* Returns whether this command may look up every group's references to `count` entries. */
 bool references_affordable(const struct apply *a, enum stream_references references,
                            uint32_t count);
-/* The open group has settled it: a queue deletes it, unless another group needs it. */
+/* Call it when the open group has settled an entry. A queue then deletes the entry, unless another
+ * group needs it. */
 void entry_settled(struct apply *a, struct stream_id id);
 
-/* Work that may be too much for one command. The command does what its budget allows; the rest is
- * noted in a row, and goes on with the timers. Part of the format of snapshots. */
+/* Work that may be too much for one command. The command does what its budget allows, and records
+ * the rest in a row, from which the timers continue. These numbers are part of the snapshot
+ * format. */
 enum cleanup {
     CLEANUP_STREAM,  /* the rows of a deleted stream */
-    CLEANUP_GROUP,   /* of a destroyed group */
+    CLEANUP_GROUP,   /* the rows of a destroyed group */
     CLEANUP_TRIMMED, /* entries before the first */
     CLEANUP_SETTLED, /* entries of a queue that no group needs any more */
 };
 
-/* Of the open stream; CLEANUP_SETTLED begins behind `after`. */
+/* Runs a cleanup of the open stream. CLEANUP_SETTLED begins after `after`. */
 void cleanup_run(struct apply *a, enum cleanup kind, uint64_t group, struct stream_id after);
 bool cleanup_waits(const struct keyspace *keys);
 void cleanup_continue(struct apply *a);
@@ -90,7 +96,8 @@ enum refusal apply_claim(struct apply *a, const struct stream_command *command);
 enum refusal apply_settle(struct apply *a, const struct stream_command *command);
 void pending_insert(struct apply *a, struct pending_info *pending);
 void pending_remove(struct apply *a, struct group_info *group, const struct pending_info *pending);
-/* Of one that was removed: inserts it without an owner; makes it a dead letter. */
+/* These take a pending entry that was removed. The first inserts it without an owner, and the
+ * second makes it a dead letter. */
 void pending_return(struct apply *a, struct pending_info *pending, uint64_t due_ms);
 void pending_bury(struct apply *a, struct pending_info *pending);
 void dead_revive(struct apply *a, const struct stream_group *change);
@@ -98,7 +105,7 @@ void dead_revive(struct apply *a, const struct stream_group *change);
 /* configure.c */
 enum refusal apply_group(struct apply *a, const struct stream_command *command);
 enum refusal apply_change(struct apply *a, const struct stream_command *command);
-/* Makes the group that apply_open missed. */
+/* Creates the group that apply_open did not find. */
 void group_create(struct apply *a, const struct group_settings *settings);
 
 #endif

@@ -1,4 +1,4 @@
-/* The bytes of the commands and rows of streams (doc/formats/streams.md). */
+/* Encodes and decodes the commands and rows of streams (doc/formats/streams.md). */
 #include "service/stream/apply.h"
 #include "service/stream/command.h"
 

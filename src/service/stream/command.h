@@ -1,9 +1,14 @@
-/* The commands of streams and their results (src/service/stream/README.md): `stream` in struct
- * command and in struct result. Times are milliseconds of the log's clock. A refused command has
- * changed nothing.
+/* The commands of streams and their results (src/service/stream/README.md). Without settings,
+ * streams and consumer groups behave like those of Redis. Times are milliseconds of the log clock.
+ * A refused command has changed nothing.
  *
- * Each needs the right to write the name of its stream, as if that were a key; TAKE and CLAIM also
- * the right to read it. Without settings, streams and groups behave as those of Redis. */
+ * An entry that is delivered to a consumer is pending until it is settled (acknowledged). Each
+ * delivery has a token, which fences earlier ones. A group may have a visibility timeout
+ * (`hold_ms`), after which a pending entry is due for redelivery. An entry that fails too often
+ * becomes a dead letter.
+ *
+ * Each command needs write permission on its stream's name, as if that were a key. TAKE and CLAIM
+ * also need read permission. */
 #ifndef SYNOD_SERVICE_STREAM_COMMAND_H
 #define SYNOD_SERVICE_STREAM_COMMAND_H
 
@@ -38,46 +43,50 @@ struct compare;
 struct result;
 struct txn;
 
-/* Bytes in the name of a stream, a group, a consumer or a producer, and in a repeat id: beyond it,
- * REFUSAL_TOO_LARGE. Names may be empty. */
+/* The maximum size of the name of a stream, a group, a consumer or a producer, and of a repeat id.
+ * Beyond it: REFUSAL_TOO_LARGE. Names may be empty. */
 #define STREAM_NAME_MAX 1024u
 #define STREAM_ENTRY_MAX (16u << 20) /* the same for encoded fields */
-/* Entries or ids that one command names, and takers times streams of one TAKE: beyond it,
- * REFUSAL_TOO_MANY_OPS. */
+/* The most entries or ids that one command may name, and the most takers times streams of one TAKE.
+ * Beyond them: REFUSAL_TOO_MANY_OPS. */
 #define STREAM_ITEMS_MAX 4096u
 #define STREAM_SOURCES_MAX 256u
-/* Of the entries that it has to find by itself, one command handles so many, and it delivers no
- * further one once it has delivered so many bytes. */
+/* One command handles at most STREAM_WORK_MAX entries that it does not name, and stops delivering
+ * once it has delivered STREAM_WORK_BYTES. */
 #define STREAM_WORK_MAX 1000u
 #define STREAM_WORK_BYTES (2u << 20)
-/* Once the commands of a batch have together done so much of such work, each of the rest does only
- * STREAM_WORK_LEAN. A visit to a group counts as an entry; who has to visit more groups than that
- * (REFERENCES_DROP, REFERENCES_ACKED) then gets REFUSAL_TOO_MANY_OPS. */
+/* Once the commands of a batch have together done STREAM_BATCH_WORK of such work, each further one
+ * does only STREAM_WORK_LEAN. A visit to a group counts as an entry. A command that must visit more
+ * groups than that (REFERENCES_DROP, REFERENCES_ACKED) then gets REFUSAL_TOO_MANY_OPS. */
 #define STREAM_BATCH_WORK 16384u
 #define STREAM_WORK_LEAN 8u
 #define STREAM_GROUPS_MAX STREAM_BATCH_WORK /* of one stream: beyond it, REFUSAL_TOO_MANY_OPS */
-/* The longest hold, delay, age or window (139 years): beyond it, REFUSAL_STREAM_INVALID. */
+/* The longest visibility timeout, delay, age or window (139 years). Beyond it:
+ * REFUSAL_STREAM_INVALID. */
 #define STREAM_MS_MAX (UINT64_C(1) << 42)
 #define STREAM_NEVER UINT64_MAX
 #define STREAM_HOLD_DEFAULT_MS 30000u
 #define STREAM_REPEAT_WINDOW_DEFAULT_MS 100000u
 
-/* A limit of 0 is none. Every ADD enforces them: a queue refuses what would exceed length or bytes
- * (delayed entries count) and ignores age; any other stream loses its oldest entries. */
+/* A limit of 0 means none. Every ADD enforces the limits. A queue refuses entries that would exceed
+ * its length or bytes (delayed entries count), and ignores age. Any other stream drops its oldest
+ * entries. */
 struct stream_settings {
-    bool queue; /* an entry goes when every group has settled it, and there is one */
+    bool queue; /* an entry is deleted once all groups, at least one, have settled it */
     uint64_t max_length;
-    uint64_t max_bytes; /* of encoded fields; the newest entry is never trimmed for it */
+    uint64_t max_bytes; /* of encoded fields; never trims the newest entry */
     uint64_t max_age_ms;
-    uint64_t repeat_window_ms; /* 0: the default */
+    uint64_t repeat_window_ms; /* how long repeat ids are remembered; 0: the default */
 };
 
 struct group_settings {
-    /* 0: until claimed. What was given before there was a hold returns once it is idle so long. */
+    /* The visibility timeout; 0: an entry stays with its consumer until it is claimed. An entry
+     * that was delivered before the timeout was set is redelivered once it has been idle this
+     * long. */
     uint64_t hold_ms;
     uint32_t max_deliveries;
-    uint32_t max_pending; /* no new entry is given while so many are pending and not dead */
-    struct bytes dead;    /* the stream for dead letters; empty: they stay, marked dead */
+    uint32_t max_pending; /* No new entry is delivered while this many are pending and not dead. */
+    struct bytes dead;    /* the dead-letter stream; empty: they stay pending, marked dead */
 };
 
 /* Which settings a command changes. */
@@ -112,9 +121,9 @@ struct stream_trim {
     enum stream_references references;
     uint64_t length;
     struct stream_id least;
-    uint64_t limit; /* at most so many go; 0: no limit */
-    /* Redis's `~`: only whole blocks of so many entries go, counted from the first that was ever
-     * added. 0: exact. */
+    uint64_t limit; /* the most entries to remove; 0: no limit */
+    /* Redis's `~`: only whole blocks of this many entries are removed, counted from the first entry
+     * that was ever added. 0: exact. */
     uint32_t block;
 };
 
@@ -128,18 +137,18 @@ struct stream_new_entry {
     enum stream_id_choice choice; /* ID_AUTO if it is delayed or has a repeat id */
     struct stream_id id;
     struct stream_fields fields;
-    struct bytes repeat_id; /* empty: none */
+    struct bytes repeat_id; /* an idempotency key; empty: none */
 };
 
-/* ADD: all entries or none. Result: `ids`, one each: 0-0 while it is delayed, the first one's for a
- * repeat; `count` of those that were no repeats.
- * GUARD, NO_STREAM, ID_NOT_GREATER, IDS_EXHAUSTED, STREAM_FULL. */
+/* ADD adds all entries or none. Result: `ids`, one for each entry (0-0 while it is delayed, and the
+ * original's id for a duplicate); `count` of those that were not duplicates. Refusals: GUARD,
+ * NO_STREAM, ID_NOT_GREATER, IDS_EXHAUSTED, STREAM_FULL. */
 struct stream_add {
     const struct stream_new_entry *entries;
     uint32_t entries_count;
     bool no_create;
-    struct stream_trim trim; /* afterwards; a queue ignores it */
-    struct bytes producer;   /* whose repeat ids they are */
+    struct stream_trim trim; /* runs afterwards; a queue ignores it */
+    struct bytes producer;   /* the namespace of the repeat ids */
     uint64_t delay_ms;
     const struct compare *guards; /* on etcd's keys: all must hold */
     uint32_t guards_count;
@@ -147,86 +156,95 @@ struct stream_add {
 
 struct stream_source {
     struct bytes name;
-    bool history; /* TAKE: the consumer's own pending entries behind `after`, delivered again */
+    bool history; /* TAKE: redeliver the consumer's own pending entries after `after` */
     struct stream_id after;
 };
 
 struct stream_taker {
-    struct bytes consumer; /* is made if it is missing */
+    struct bytes consumer; /* created if it does not exist */
     uint32_t count;        /* from each stream; 0: no limit */
     uint32_t total;        /* from all together; 0: no limit */
-    uint64_t bytes;        /* no further entry once it has so many; 0: no limit */
+    uint64_t bytes;        /* stop after this many; 0: no limit */
 };
 
-/* TAKE: to each taker in turn, from each stream in turn: entries whose hold is over, by (due, id);
- * those that are idle long enough, by (given at, id); new ones. Each gets a token. One that has had
- * `max_deliveries` becomes a dead letter instead; a reference to one that is gone is dropped.
- * Result: `deliveries`, in that order; `more`. NO_STREAM or NO_GROUP, with `source`. */
+/* TAKE (XREADGROUP) serves each taker from each stream, in order. It delivers entries whose
+ * visibility timeout has expired, by (due time, id); then those that have been idle long enough, by
+ * (delivery time, id); then new ones. Each delivery gets a token. An entry that has had
+ * `max_deliveries` becomes a dead letter instead, and a reference to a deleted entry is dropped.
+ * Result: `deliveries`, in that order; `more`. Refusals: NO_STREAM or NO_GROUP, with `source`. */
 struct stream_take {
     const struct stream_source *sources;
     uint32_t sources_count;
     const struct stream_taker *takers;
     uint32_t takers_count;
-    bool claim; /* also what has no hold and has been idle for `idle_ms` */
+    bool claim; /* also take entries without a visibility timeout that are idle for `idle_ms` */
     uint64_t idle_ms;
     bool no_ack;     /* new entries count as settled at once, and have no token */
     bool first_only; /* a taker gets entries from one stream only */
-    bool make_group; /* a missing group is made, from the first entry on, with the default hold */
+    /* Creates a missing group, at the first entry and with the default visibility timeout. */
+    bool make_group;
 };
 
 enum stream_outcome {
     OUTCOME_DONE,
-    /* Nobody owns it, its token is void, and it is due in `ms`. With no token, no `ms` and no hold
-     * in the group (XNACK) it is not due, but first for whoever claims. A dead one lives again. */
+    /* The entry loses its owner and its token, and is due in `ms`. With no token, no `ms` and no
+     * visibility timeout (XNACK), it is not due, but is the first to be claimed. A dead entry
+     * becomes deliverable again. */
     OUTCOME_RETRY,
-    OUTCOME_EXTEND, /* held for at least `ms` from now; 0: the group's hold. The token stays */
+    /* Hides it for at least `ms` from now (0: the group's visibility timeout). The token stays
+     * valid. */
+    OUTCOME_EXTEND,
     OUTCOME_DEAD,
-    OUTCOME_RETURN, /* as RETRY, and the delivery does not count */
+    OUTCOME_RETURN, /* like RETRY, but the delivery is not counted */
 };
 
 struct stream_settlement {
     struct stream_id id;
-    uint64_t token; /* the last one given, even if the hold is over; 0: whoever has the entry */
+    uint64_t token; /* The latest delivery's token, valid even after its timeout; 0: any owner. */
     enum stream_outcome outcome;
     uint64_t ms;
 };
 
-/* SETTLE. Result: `fates`, one each; `count` of those that were settled; `txn`. NO_STREAM,
- * NO_GROUP. With a transaction, all or nothing: TOKEN_OLD if an item cannot be settled,
- * DUPLICATE_KEY if two name one entry, or the transaction's own refusal. */
+/* SETTLE acknowledges, returns or extends pending entries. Result: `fates`, one for each item;
+ * `count` of those that were settled; `txn`. Refusals: NO_STREAM, NO_GROUP. With a transaction it
+ * is all or nothing: TOKEN_OLD if an item cannot be settled, DUPLICATE_KEY if two name one entry,
+ * or the transaction's own refusal. */
 struct stream_settle {
     const struct stream_settlement *items;
     uint32_t items_count;
-    bool remove; /* XACKDEL: what is DONE is also deleted, as `references` says */
+    bool remove; /* XACKDEL: DONE entries are also deleted, as `references` says */
     enum stream_references references;
-    bool force;          /* XNACK: an entry that exists and is not pending becomes so. NO_SPACE */
-    bool set_deliveries; /* XNACK: of what is given back */
+    /* XNACK: makes an existing entry pending if it is not. May be refused with NO_SPACE. */
+    bool force;
+    bool set_deliveries; /* XNACK: sets the delivery count of returned entries */
     uint64_t deliveries;
     const struct txn *txn; /* on etcd's keys; NULL: none */
 };
 
-/* CLAIM: XCLAIM, or with `scan` XAUTOCLAIM; never what is dead, or held and not the consumer's own.
- * Result: `deliveries`; `ids` of entries that are gone, whose references were dropped; `next`.
- * NO_STREAM, NO_GROUP. */
+/* CLAIM is XCLAIM, or XAUTOCLAIM with `scan`. It never takes a dead entry, nor another consumer's
+ * entry whose visibility timeout is running. Result: `deliveries`; `ids` of deleted entries, whose
+ * references were dropped; `next`. Refusals: NO_STREAM, NO_GROUP. */
 struct stream_claim {
     struct bytes consumer;
-    uint64_t idle_ms; /* at least */
+    uint64_t idle_ms; /* the minimum idle time */
     const struct stream_id *ids;
     uint32_t ids_count;
-    bool scan; /* instead of `ids`: up to `count` of the 10 * `count` pending from `start` on */
+    /* Instead of `ids`, claims up to `count` of the 10 * `count` pending entries from `start`
+     * on. */
+    bool scan;
     struct stream_id start;
     uint32_t count;
     bool force;
     bool just_id; /* does not count as a delivery, and the result has no fields */
     bool set_deliveries;
     uint64_t deliveries;
-    bool given_by_wall; /* `given_ms` is a time of day (TIME), not how long ago (IDLE) */
+    bool given_by_wall; /* `given_ms` is a Unix time (TIME), not an age (IDLE) */
     uint64_t given_ms;
-    struct stream_id place; /* LASTID: the group's place, if that is less */
+    struct stream_id place; /* LASTID: raises the group's last delivered id */
 };
 
-/* CUT: trims, or with TRIM_NONE deletes `ids` (as `trim.references` says); also in a queue.
- * Result: `count` of entries that went; `fates`, one for each id; `more`. NO_STREAM. */
+/* CUT trims, or with TRIM_NONE deletes `ids` (as `trim.references` says). It also works on a queue.
+ * Result: `count` of removed entries; `fates`, one for each id; `more`. Refusal: NO_STREAM. */
 struct stream_cut {
     struct stream_trim trim;
     const struct stream_id *ids;
@@ -234,26 +252,28 @@ struct stream_cut {
 };
 
 enum group_verb {
-    GROUP_CREATE,       /* place, entries_read, settings. GROUP_EXISTS */
+    GROUP_CREATE,       /* last_id, entries_read, settings. Refusal: GROUP_EXISTS */
     GROUP_CONFIGURE,    /* changes, settings; a missing group is created, with all settings */
-    GROUP_SET_PLACE,    /* place, entries_read */
-    GROUP_DESTROY,      /* in a queue, what only this group held back goes with it */
-    GROUP_ADD_CONSUMER, /* `count`: 1, or 0 if it was there */
-    /* `count` of its pending entries, `more`. They are forgotten; but in a queue, or with a hold,
-     * they return to the group. */
+    GROUP_SET_PLACE,    /* last_id, entries_read */
+    GROUP_DESTROY,      /* a queue also deletes the entries that only this group needed */
+    GROUP_ADD_CONSUMER, /* `count`: 1, or 0 if it existed */
+    /* Result: `count` of its pending entries; `more`. They are dropped, except that in a queue or
+     * with a visibility timeout they return to the group. */
     GROUP_DROP_CONSUMER,
-    /* Its dead letters get their deliveries anew: all, or those that had one of `ids`. Those in the
-     * stream `dead` are looked at behind `place`. `count`; `more` and `next`. */
+    /* Makes the group's dead letters deliverable again, with a new delivery count: all of them, or
+     * those whose original id is in `ids`. The dead-letter stream is scanned after `last_id`.
+     * Result: `count`, `more` and `next`. */
     GROUP_REVIVE,
 };
 
-/* GROUP. NO_STREAM, NO_GROUP. Naming a stream for dead letters needs the right to write that. */
+/* GROUP manages a consumer group. Refusals: NO_STREAM, NO_GROUP. Naming a dead-letter stream needs
+ * write permission on it. */
 struct stream_group {
     enum group_verb verb;
     bool make_stream; /* CREATE, CONFIGURE */
-    bool at_end;      /* `$`, instead of `place` */
+    bool at_end;      /* `$`, instead of `last_id` */
     struct stream_id place;
-    int64_t entries_read; /* -1: not known; more than were added counts as that */
+    int64_t entries_read; /* -1: unknown; capped at the number of entries ever added */
     struct bytes consumer;
     uint32_t changes; /* enum stream_setting */
     struct group_settings settings;
@@ -262,22 +282,22 @@ struct stream_group {
 };
 
 enum stream_verb {
-    STREAM_CREATE,     /* settings. `count`: 1, or 0 if it was there, and then nothing changes */
-    STREAM_CONFIGURE,  /* changes, settings; if it is missing, as CREATE, unless `no_create` */
+    STREAM_CREATE,     /* settings. `count`: 1, or 0 if it existed and is unchanged */
+    STREAM_CONFIGURE,  /* changes, settings; creates a missing stream, unless `no_create` */
     STREAM_SET_ID,     /* XSETID. ID_BELOW_DELETED, ID_NOT_GREATER, ADDED_BELOW_LENGTH */
-    STREAM_DELETE,     /* also. `count` of those that were there */
-    STREAM_DELETE_ALL, /* for root alone. `count`, `more` */
+    STREAM_DELETE,     /* `also`. `count` of those that existed */
+    STREAM_DELETE_ALL, /* only for root. `count`, `more` */
 };
 
-/* CHANGE. NO_STREAM. */
+/* CHANGE creates, configures or deletes streams. Refusal: NO_STREAM. */
 struct stream_change {
     enum stream_verb verb;
     bool no_create;
     uint32_t changes; /* enum stream_setting */
     struct stream_settings settings;
     struct stream_id last;
-    struct stream_id max_deleted; /* 0-0: as it is */
-    int64_t added;                /* -1: as it is */
+    struct stream_id max_deleted; /* 0-0: unchanged */
+    int64_t added;                /* -1: unchanged */
     const struct bytes *also;     /* further streams */
     uint32_t also_count;
 };
@@ -300,17 +320,17 @@ struct stream_command {
 struct stream_delivery {
     uint32_t taker; /* indexes into the command */
     uint32_t source;
-    struct stream_entry entry; /* in a history it may be gone */
+    struct stream_entry entry; /* in a history read, it may have been deleted */
     uint64_t token;
-    uint64_t deliveries; /* with this one */
-    uint64_t idle_ms;    /* since the delivery before; 0 for the first */
-    uint64_t due_ms;     /* when its hold is over; STREAM_NEVER */
+    uint64_t deliveries; /* including this one */
+    uint64_t idle_ms;    /* since the previous delivery; 0 for the first */
+    uint64_t due_ms;     /* when its visibility timeout expires, or STREAM_NEVER */
 };
 
 enum stream_fate {
     FATE_MISSING, /* not pending, or the token is old; for CUT: no such entry */
     FATE_DONE,
-    FATE_REFERENCED, /* not deleted because of REFERENCES_ACKED; by SETTLE it was settled */
+    FATE_REFERENCED, /* kept because of REFERENCES_ACKED; SETTLE has still settled it */
 };
 
 struct stream_result {
@@ -321,9 +341,9 @@ struct stream_result {
     uint32_t ids_count;
     uint32_t deliveries_count;
     uint32_t fates_count;
-    uint32_t source;       /* of a refused TAKE: the stream that it was refused for */
-    struct stream_id next; /* where a scan goes on; 0-0: it is over */
-    bool more;             /* STREAM_WORK_MAX did not suffice: the same command does the rest */
+    uint32_t source;       /* the index of the stream for which a TAKE was refused */
+    struct stream_id next; /* where a scan continues; 0-0: it is complete */
+    bool more;             /* it reached STREAM_WORK_MAX: send it again for the rest */
     const struct result *txn;
 };
 

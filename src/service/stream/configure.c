@@ -1,4 +1,5 @@
-/* Making, configuring and deleting streams, groups and consumers: GROUP and CHANGE. */
+/* Creates, configures and deletes streams, consumer groups and consumers: the commands GROUP and
+ * CHANGE. */
 #include "service/stream/apply.h"
 
 void group_create(struct apply *a, const struct group_settings *settings)
@@ -74,7 +75,7 @@ enum refusal apply_group(struct apply *a, const struct stream_command *command)
         if (refusal == REFUSAL_NO_STREAM)
             a->stream.number = apply_number(a);
         group_create(a, &change->settings);
-        /* Jobs that wait in a queue for its first group would be lost behind a "$". */
+        /* A queue's first group ignores "$", which would skip the jobs that already wait for it. */
         struct stream_group first = {.place = STREAM_ID_ZERO, .entries_read = -1};
         bool inherits = a->stream.settings.queue && a->stream.groups == 1 && change->at_end;
         group_set_place(a, inherits ? &first : change);

@@ -1,7 +1,7 @@
-/* How entries leave a stream: deleted, trimmed, or settled by all groups of a queue.
+/* Removing entries from a stream: they are deleted, trimmed, or settled by all groups of a queue.
  *
- * Millions may go by one command. They become invisible at once, and their rows are removed a
- * thousand at a time (enum cleanup). */
+ * One command may remove millions of entries. They become invisible at once, and their rows are
+ * deleted 1,000 at a time (enum cleanup), so that no step takes long. */
 #include "service/stream/apply.h"
 
 #define CLEANUP_KEY(stream, kind, group) KEY(0, ROW_CLEANUP, stream, kind, group)
@@ -12,14 +12,14 @@ static bool trim_unfinished(const struct apply *a, const struct stream_info *str
     return keyspace_get(a->keys, CLEANUP_KEY(stream->number, CLEANUP_TRIMMED, 0), &value);
 }
 
-/* Everything up to `id` has gone. */
+/* Records that every entry up to `id` was removed. */
 static void advance_first(struct apply *a, struct stream_info *stream, struct stream_id id)
 {
     struct stream_entry next;
     stream->trimmed = id;
     stream->first = streams_entry_after(a->keys, stream, id, &next) ? next.id : STREAM_ID_ZERO;
     if (stream->length == 0 && trim_unfinished(a, stream))
-        stream->run++; /* `first` hides the old rows no more */
+        stream->run++; /* `first` no longer hides the old rows */
 }
 
 static void entry_remove(struct apply *a, struct stream_info *stream,
@@ -48,7 +48,7 @@ bool entry_delete(struct apply *a, struct stream_info *stream, struct stream_id 
 enum need {
     NEED_NONE,
     NEED_PENDING,
-    NEED_UNREAD, /* and so is all behind it */
+    NEED_UNREAD, /* all later entries are unread too */
 };
 
 static bool groups_affordable(const struct apply *a)
@@ -72,7 +72,7 @@ static enum need entry_need(struct apply *a, struct stream_id id)
     return NEED_NONE;
 }
 
-/* The open group has none. */
+/* Drops every group's pending reference to the entry. The open group must have none. */
 static void references_drop(struct apply *a, struct stream_id id)
 {
     struct group_info group;
@@ -88,7 +88,7 @@ static void references_drop(struct apply *a, struct stream_id id)
     }
 }
 
-/* May the entry go? */
+/* Returns whether the entry may be removed. */
 static bool references_release(struct apply *a, struct stream_id id,
                                enum stream_references references)
 {
@@ -136,7 +136,7 @@ static void cleanup_note(struct apply *a, enum cleanup kind, uint64_t group, str
     apply_put(a, key);
 }
 
-/* These three return whether they came to the end. */
+/* These three return whether they have finished. */
 static bool clean_prefix(struct apply *a, struct bytes prefix)
 {
     for (struct found found; rows_first(a->keys, prefix, &found);) {
@@ -254,14 +254,14 @@ static uint64_t trim_count(const struct apply *a, const struct stream_trim *trim
     return count > in_last_block ? count - in_last_block : 0;
 }
 
-/* Trims without looking at each. */
+/* Hides the first `count` entries without visiting them. A cleanup deletes their rows later. */
 static void trim_many(struct apply *a, uint64_t count)
 {
     uint64_t rank = keyspace_rank(a->keys, ENTRY_KEY(&a->stream, a->stream.first)) + count - 1;
     struct found found;
     if (!keyspace_at(a->keys, rank, &found.row) ||
         !rows_under(KEY(a->stream.number, ROW_ENTRY, a->stream.run), &found))
-        return; /* a damaged backup has told a wrong length */
+        return; /* a damaged backup had a wrong length */
     struct stream_id last = found_id(&found);
     cleanup_note(a, CLEANUP_TRIMMED, 0, STREAM_ID_ZERO);
     a->stream.length -= count;

@@ -1,6 +1,7 @@
+/* Stream ids (comparing, parsing and printing), and the RESP encoding of an entry's fields. */
 #include "service/stream/entry.h"
 
-#define FRAME_MAX 25u /* `$`, twenty digits, two line ends */
+#define FRAME_MAX 25u /* `$`, 20 digits and two line ends */
 
 int stream_id_compare(struct stream_id a, struct stream_id b)
 {

@@ -1,4 +1,5 @@
-/* The entries of streams: an id that grows, and pairs of field and value. */
+/* The entries of streams. As in Redis, each has an increasing id and pairs of a field and a
+ * value. */
 #ifndef SYNOD_SERVICE_STREAM_ENTRY_H
 #define SYNOD_SERVICE_STREAM_ENTRY_H
 
@@ -24,8 +25,8 @@ void stream_id_text(struct text *text, struct stream_id id);
 /* `<ms>-<seq>`, or `<ms>` alone, which gets `missing_seq`. False for anything else. */
 bool stream_id_parse(struct bytes text, uint64_t missing_seq, struct stream_id *ret_id);
 
-/* Fields are kept as Redis's protocol writes them, `$<length>\r\n<bytes>\r\n` for each name and
- * each value, so that a reply is a copy. */
+/* Fields are stored as RESP bulk strings, `$<length>\r\n<bytes>\r\n` for each name and each value,
+ * so that a reply only copies them. */
 struct stream_fields {
     uint32_t pairs; /* at least 1; 0 stands for an entry that is gone */
     struct bytes encoded;
@@ -36,14 +37,14 @@ struct stream_fields stream_fields_of(struct arena *arena, const struct bytes *s
                                       uint32_t pairs);
 /* The next name or value from a reader of `encoded`; the reader fails if there is none. */
 struct bytes stream_fields_read(struct reader *r);
-/* Could stream_fields_of have made them? */
+/* Returns whether the fields are well formed. */
 bool stream_fields_valid(const struct stream_fields *fields);
 
 struct stream_entry {
     struct stream_id id;
     struct stream_fields fields;
     uint64_t added_ms;     /* by the log's clock */
-    struct bytes only_for; /* unless its data is NULL: the group whose dead letter it was */
+    struct bytes only_for; /* a revived dead letter: the only group that gets it; else NULL data */
 };
 
 #endif

@@ -1,8 +1,10 @@
+/* Read-only queries on streams, consumer groups, consumers and pending entries, for both the
+ * commands and the front ends. Counts come from the ranks of rows, so no query scans a stream. */
 #include "service/stream/read.h"
 
 #include "service/stream/rows.h"
 
-/* A key directly behind the entry's. */
+/* The key that directly follows the entry's. */
 #define BEHIND_ENTRY(stream, id)                                                                   \
     KEY((stream)->number, ROW_ENTRY, (stream)->run, (id).ms, (id).seq, 0)
 
@@ -37,7 +39,7 @@ bool streams_next(const struct keyspace *keys, const struct bytes *after,
            streams_find(keys, name, ret_stream);
 }
 
-/* Rows before the first entry are those of a trim that are not cleaned up yet. */
+/* Skips the rows before the first entry, which a trim has not cleaned up yet. */
 static struct stream_id visible(const struct stream_info *stream, struct stream_id least)
 {
     return stream_id_compare(least, stream->first) < 0 ? stream->first : least;
@@ -167,7 +169,8 @@ uint64_t streams_idle_needed(const struct group_info *group, const struct stream
     return idle <= STREAM_MS_MAX ? idle : STREAM_NEVER;
 }
 
-/* How many in an index have returned, if its times are `ahead` of the clock. */
+/* Counts the entries of an index that are due for redelivery. The index's times are `ahead` of the
+ * clock. */
 static uint64_t returned_in(const struct keyspace *keys, const struct group_info *group,
                             enum row_kind index, uint64_t ahead, uint64_t now_ms, uint64_t *due_ms)
 {
@@ -200,8 +203,9 @@ uint64_t streams_takeable(const struct keyspace *keys, const struct stream_info 
     return returned(keys, group, take, now_ms, due_ms) + fresh;
 }
 
-/* The id before the first pending one that is not dead, or the place. Dead ones gather at the
- * front, so this is the greatest id up to which all pending ones are dead: found bit by bit. */
+/* The id before the first pending entry that is not dead, or else the group's last delivered id.
+ * Dead entries gather at the front, so this searches, bit by bit, for the greatest id up to which
+ * all pending entries are dead. */
 static struct stream_id settled_up_to(const struct keyspace *keys, const struct group_info *group)
 {
     struct pending_info first;

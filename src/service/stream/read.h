@@ -1,10 +1,10 @@
-/* Reading streams from a member's state (machine_keyspace). Whoever reads has asked for a read
- * round and for the right to read the stream's name first. Bytes are borrowed until the next
- * command is applied. Times are milliseconds of the log's clock. Each call costs a few searches,
- * however long the stream is.
+/* Reading streams from a member's state (machine_keyspace). The caller must first pass a read round
+ * and check read permission on the stream's name. Bytes are borrowed until the next command is
+ * applied. Times are milliseconds of the log clock. Each call costs a few searches, however long
+ * the stream is.
  *
- * The functions `_next` list by name: `after` is NULL for the first, and may point into the result.
- * All return false if there is no such thing. */
+ * The `_next` functions iterate by name: `after` is NULL for the first, and may point into the
+ * result. Lookups return false if nothing is found. */
 #ifndef SYNOD_SERVICE_STREAM_READ_H
 #define SYNOD_SERVICE_STREAM_READ_H
 
@@ -14,17 +14,17 @@ struct keyspace;
 
 struct stream_info {
     struct bytes name;
-    uint64_t number; /* another one if it is deleted and made again */
-    uint64_t run;    /* part of its entries' keys: grows when very many are all cut at once */
+    uint64_t number; /* changes if it is deleted and created again */
+    uint64_t run;    /* part of its entries' keys; grows when a large trim empties it */
     struct stream_settings settings;
-    struct stream_id first; /* of the entries that it has; 0-0: it is empty */
-    struct stream_id last;  /* that was ever added */
+    struct stream_id first; /* of its oldest entry; 0-0: it is empty */
+    struct stream_id last;  /* the last id that was ever added */
     struct stream_id max_deleted;
-    struct stream_id trimmed; /* the last that went from the front: a reader before it lost some */
+    struct stream_id trimmed; /* the last id removed from the front; earlier readers lost entries */
     uint64_t length;
     uint64_t delayed;
-    uint64_t bytes; /* of the encoded fields of both */
-    uint64_t added; /* ever */
+    uint64_t bytes; /* of the encoded fields, including delayed entries */
+    uint64_t added; /* entries ever added */
     uint64_t groups;
 };
 
@@ -33,28 +33,28 @@ struct group_info {
     uint64_t stream; /* its number */
     uint64_t number;
     struct group_settings settings;
-    struct stream_id place; /* the last id given */
+    struct stream_id place; /* Redis's last-delivered-id */
     int64_t entries_read;   /* -1: not known */
     uint64_t consumers;
     uint64_t pending;
-    uint64_t dead;         /* of the pending */
-    uint64_t redeliveries; /* ever */
+    uint64_t dead;         /* pending entries that are marked dead */
+    uint64_t redeliveries; /* in total */
 };
 
 struct consumer_info {
     struct bytes name;
     uint64_t number;
-    uint64_t seen_ms;   /* its last command */
-    uint64_t active_ms; /* its last delivery; STREAM_NEVER */
+    uint64_t seen_ms;   /* the time of its last command */
+    uint64_t active_ms; /* the time of its last delivery, or STREAM_NEVER */
 };
 
 struct pending_info {
     struct stream_id id;
-    uint64_t consumer; /* its number; 0: nobody owns it */
-    int64_t given_ms;  /* may be before the clock began (XCLAIM IDLE) */
-    uint64_t due_ms;   /* STREAM_NEVER */
+    uint64_t consumer; /* its number; 0: no owner */
+    int64_t given_ms;  /* the delivery time; may precede the clock's start (XCLAIM IDLE) */
+    uint64_t due_ms;   /* when it is redelivered, or STREAM_NEVER */
     uint64_t deliveries;
-    uint64_t token; /* 0: none counts */
+    uint64_t token; /* 0: no token is valid */
     bool dead;
 };
 
@@ -64,15 +64,15 @@ bool streams_next(const struct keyspace *keys, const struct bytes *after,
 
 bool streams_entry(const struct keyspace *keys, const struct stream_info *stream,
                    struct stream_id id, struct stream_entry *ret_entry);
-/* The first entry behind that id. */
+/* The first entry after that id. */
 bool streams_entry_after(const struct keyspace *keys, const struct stream_info *stream,
                          struct stream_id after, struct stream_entry *ret_entry);
-/* Up to `capacity` entries with least <= id <= greatest, from the least on or in reverse; returns
- * how many. */
+/* Reads up to `capacity` entries with least <= id <= greatest, in ascending order or in reverse.
+ * Returns their number. */
 uint32_t streams_range(const struct keyspace *keys, const struct stream_info *stream,
                        struct stream_id least, struct stream_id greatest, bool reverse,
                        struct stream_entry *ret_entries, uint32_t capacity);
-/* How many there are in such a range. */
+/* The number of entries in such a range. */
 uint64_t streams_count(const struct keyspace *keys, const struct stream_info *stream,
                        struct stream_id least, struct stream_id greatest);
 
@@ -90,7 +90,7 @@ int64_t streams_lag(const struct keyspace *keys, const struct stream_info *strea
                     const struct group_info *group);
 
 struct group_backlog {
-    uint64_t waiting;   /* never given, or due again */
+    uint64_t waiting;   /* never delivered, or due for redelivery */
     uint64_t held;      /* pending, and neither due nor dead */
     uint64_t dead;      /* marked dead, or in the group's stream of dead letters */
     uint64_t oldest_ms; /* the age of the oldest entry that is not settled; 0: there is none */
@@ -111,17 +111,18 @@ uint64_t streams_consumer_pending(const struct keyspace *keys, const struct grou
 
 bool streams_pending(const struct keyspace *keys, const struct group_info *group,
                      struct stream_id id, struct pending_info *ret_pending);
-/* The first with an id of at least `least`, of the consumer with that number; 0: of anybody. */
+/* The first pending entry with an id of at least `least`, of the consumer with that number; 0: of
+ * any consumer. */
 bool streams_pending_from(const struct keyspace *keys, const struct group_info *group,
                           uint64_t consumer, struct stream_id least,
                           struct pending_info *ret_pending);
 bool streams_pending_last(const struct keyspace *keys, const struct group_info *group,
                           struct pending_info *ret_pending);
-/* Since it was given. */
+/* The time since its last delivery. */
 uint64_t streams_idle(const struct pending_info *pending, uint64_t now_ms);
 
-/* How many entries a TAKE would find at that time. `*due_ms` is lowered to when the first pending
- * entry returns to it. */
+/* The number of entries that a TAKE would find at that time. Lowers `*due_ms` to the time when the
+ * first pending entry becomes available to it. */
 uint64_t streams_takeable(const struct keyspace *keys, const struct stream_info *stream,
                           const struct group_info *group, const struct stream_take *take,
                           uint64_t now_ms, uint64_t *due_ms);

@@ -1,6 +1,9 @@
+/* Encodes the keys of stream rows so that they sort like their tuples of numbers, and searches
+ * ranges of rows. rows.h has the layout. */
 #include "service/stream/rows.h"
 
-/* A number up to this is one byte. A larger one is this plus its size, then big-endian. */
+/* A number up to SMALL_MAX takes one byte. A larger one is a byte with SMALL_MAX plus its size,
+ * followed by the number in big-endian order. */
 #define SMALL_MAX 247u
 
 struct bytes key_of_numbers(uint8_t room[KEY_NUMBERS_SIZE], const uint64_t *numbers, size_t count)

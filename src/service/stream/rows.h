@@ -1,46 +1,47 @@
-/* Where streams keep their state: all of it, indexes too, in rows of a keyspace without history. So
- * snapshots, backups and the digest cover it without knowing it.
+/* The layout of the streams' state. All of it, including indexes, is rows of a keyspace without
+ * history, so snapshots, backups and the digest cover it without extra code.
  *
- * A key is a tuple of numbers, encoded so that keys sort as their tuples do, and perhaps a name.
- * All rows of a stream begin with its number, and all of a group with that and the group's. */
+ * A key is a tuple of numbers, optionally followed by a name. It is encoded so that keys sort like
+ * their tuples. All rows of a stream begin with its number, and all rows of a group with the
+ * stream's and the group's numbers. */
 #ifndef SYNOD_SERVICE_STREAM_ROWS_H
 #define SYNOD_SERVICE_STREAM_ROWS_H
 
 #include "machine/service.h"
 #include "service/stream/read.h"
 
-/* Part of the format of snapshots: only ever add at the end. */
+/* Part of the snapshot format: only append. The comments give the rest of the key -> the value. */
 enum row_kind {
-    /* behind 0 */
-    ROW_NUMBER,  /* -> the last one that was given */
+    /* After the number 0: */
+    ROW_NUMBER,  /* -> the last number that was allocated */
     ROW_STREAM,  /* name -> struct stream_info */
     ROW_TIMER,   /* due, n -> name: each stream's first delayed entry */
     ROW_CLEANUP, /* stream, enum cleanup, group -> name, id */
-    /* behind a stream's number */
+    /* After a stream's number: */
     ROW_GROUP,      /* name -> struct group_info */
     ROW_DELAYED,    /* due, n -> fields, the key of its repeat id */
     ROW_REPEAT,     /* size of producer, producer, repeat id -> at, n, id */
     ROW_REPEAT_AGE, /* at, the key of a repeat id */
     ROW_OF_GROUP,   /* the group's number, and one of the kinds below */
     ROW_ENTRY,      /* run, id -> struct stream_entry */
-    /* behind ROW_OF_GROUP */
+    /* After ROW_OF_GROUP: */
     ROW_CONSUMER,      /* name -> struct consumer_info */
     ROW_CONSUMER_NAME, /* number -> name */
     ROW_PENDING,       /* id -> struct pending_info */
-    ROW_OWNED,         /* consumer, id: what has an owner */
+    ROW_OWNED,         /* consumer, id: the pending entries that have an owner */
     ROW_DUE,           /* due, id: each pending entry is in this index or one of the next two */
-    ROW_IDLE,          /* given at + GIVEN_OFFSET, id */
+    ROW_IDLE,          /* delivery time + GIVEN_OFFSET, id */
     ROW_DEAD,          /* 0, id */
 };
 
-/* Nothing was given longer than this before the clock began. */
+/* No delivery time precedes the start of the clock by more than this. */
 #define GIVEN_OFFSET STREAM_MS_MAX
 
 #define KEY_NUMBERS_SIZE 72u
 #define KEY_NAMED_SIZE (2 * (KEY_NUMBERS_SIZE + STREAM_NAME_MAX))
 
 struct bytes key_of_numbers(uint8_t room[KEY_NUMBERS_SIZE], const uint64_t *numbers, size_t count);
-/* What does not fit is cut off: no row has a name that long. */
+/* Truncates a name that does not fit. No row has a name that long. */
 struct bytes key_with_name(uint8_t room[KEY_NAMED_SIZE], struct bytes key, struct bytes name);
 
 /* These keys live until the end of the enclosing block. */
@@ -51,7 +52,7 @@ struct bytes key_with_name(uint8_t room[KEY_NAMED_SIZE], struct bytes key, struc
 #define GROUP_KEY(group, ...) KEY((group)->stream, ROW_OF_GROUP, (group)->number, __VA_ARGS__)
 #define ENTRY_KEY(stream, id) KEY((stream)->number, ROW_ENTRY, (stream)->run, (id).ms, (id).seq)
 
-/* A row, and what its key has behind the prefix under which it was found. */
+/* A row, and the rest of its key after the prefix under which it was found. */
 struct found {
     struct row row;
     struct reader rest;
@@ -63,13 +64,13 @@ bool rows_from(const struct keyspace *keys, struct bytes prefix, struct bytes fr
                struct found *ret_found);
 /* Is `found->row` under the prefix? Sets `rest`. */
 bool rows_under(struct bytes prefix, struct found *found);
-/* From `from` on and before `end`. */
+/* Counts the rows from `from` up to, but excluding, `end`. */
 uint64_t rows_count(const struct keyspace *keys, struct bytes from, struct bytes end);
-/* The next parts of the key. */
+/* These read the next parts of the key. */
 uint64_t found_number(struct found *found);
 struct stream_id found_id(struct found *found);
 
-/* codec.c: the values of rows, which have all but what their keys say; and the commands. */
+/* codec.c: commands, and the values of rows, which omit what their keys contain. */
 #define READING(bytes) (&(struct codec){.in = reader_of(bytes)})
 void code_id(struct codec *c, struct stream_id *id);
 void code_fields(struct codec *c, struct stream_fields *fields);
@@ -80,11 +81,12 @@ void code_consumer(struct codec *c, struct consumer_info *consumer);
 void code_pending(struct codec *c, struct pending_info *pending);
 void code_stream_command(struct codec *c, struct command *whole);
 
-/* From read.c, for the commands. How many entries were added up to and with `id`; -1: deletions
- * hide it. And: may an entry from `id` on have been deleted? */
+/* read.c, for the commands. streams_position returns the number of entries that were added up to
+ * and including `id`, or -1 if deletions make that unknown. streams_has_holes returns whether an
+ * entry from `id` on may have been deleted. */
 int64_t streams_position(const struct stream_info *stream, struct stream_id id);
 bool streams_has_holes(const struct stream_info *stream, struct stream_id id);
-/* For how long what has no hold must be idle for this TAKE to get it; STREAM_NEVER. */
+/* How long an entry without a due time must be idle for this TAKE to get it, or STREAM_NEVER. */
 uint64_t streams_idle_needed(const struct group_info *group, const struct stream_take *take);
 /* How many new entries `max_pending` still allows. */
 uint64_t streams_room(const struct group_info *group);

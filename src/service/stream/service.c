@@ -1,4 +1,5 @@
-/* The service of streams as a row of the table of services: checks, rights, costs, timers. */
+/* The stream service as a row of the service table: validation, permissions, quota costs and timers
+ * of its commands. */
 #include "service/stream/apply.h"
 #include "service/stream/command.h"
 
@@ -114,7 +115,7 @@ static enum refusal check(const struct command *command)
     return refusal;
 }
 
-/* --- Rights and costs ------------------------------------------------------------------------ */
+/* --- Permissions and costs -------------------------------------------------------------------- */
 
 static enum refusal may_change(const struct authority *authority, const struct principal *who,
                                struct bytes name, bool and_read)
@@ -135,7 +136,8 @@ static enum refusal authorize(const struct authority *authority, const struct co
             refusal = may_change(authority, command->who, s->take.sources[i].name, true);
         return refusal;
     }
-    /* Whoever says where dead letters go can have entries copied there, and back. */
+    /* Naming a dead-letter stream lets the user copy entries there and back, so it also needs read
+     * permission. */
     bool diverts = command->kind == COMMAND_STREAM_GROUP && s->group_change.settings.dead.size > 0;
     refusal = may_change(authority, command->who, s->name,
                          diverts || command->kind == COMMAND_STREAM_CLAIM);
@@ -247,7 +249,8 @@ static uint32_t fire(struct machine *machine)
     .operation = operation, .check = check, .authorize = authorize, .apply = apply,                \
     .describe = describe
 
-/* Taking, settling, trimming and deleting are free: they are how a full member gets room again. */
+/* Taking, settling, trimming and deleting cost nothing, because they free space when the quota is
+ * used up. */
 static const struct command_type types[] = {
     [INDEX_OF(COMMAND_STREAM_ADD)] = {COMMON, .timed = true, .bulk = true, .cost = cost_add},
     [INDEX_OF(COMMAND_STREAM_TAKE)] = {COMMON, .capped = true, .timed = true, .overdraws = true},

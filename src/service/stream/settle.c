@@ -1,10 +1,10 @@
-/* Pending entries, and how they end: SETTLE, and dead letters.
+/* Pending entries (delivered but not acknowledged), the command SETTLE, and dead letters.
  *
- * Invariants: only the token that was given last settles an entry. An entry that fails is never
- * dropped: it is in the stream of dead letters, or pending and marked dead, and never both. */
+ * Invariants: only the token of the latest delivery settles an entry. An entry that fails is never
+ * dropped: it is either in the dead-letter stream, or pending and marked dead, and never both. */
 #include "service/stream/apply.h"
 
-/* The pairs that a dead letter has behind those of its entry. */
+/* The field-value pairs that a dead letter adds after those of its entry. */
 #define LETTER_PAIRS 4u
 #define LETTER_STREAM "synod-stream"
 #define LETTER_GROUP "synod-group"
@@ -82,7 +82,8 @@ static struct stream_fields letter_of(struct apply *a, const struct stream_entry
     return (struct stream_fields){entry->fields.pairs + LETTER_PAIRS, writer_bytes(&w)};
 }
 
-/* The entry that a letter was made of; false if it is no letter from the open group. */
+/* Recovers the original entry of a dead letter. Returns false unless it is a dead letter of the
+ * open group. */
 static bool letter_read(const struct apply *a, struct stream_fields letter,
                         struct stream_entry *ret_entry)
 {
@@ -102,14 +103,16 @@ static bool letter_read(const struct apply *a, struct stream_fields letter,
            stream_id_parse(stream_fields_read(&r), 0, &ret_entry->id);
 }
 
-/* By the rows alone: the memory that they really take differs between members. */
+/* Counts only the rows' contents, because the memory that they really use differs between
+ * members. */
 static bool has_room(const struct apply *a, uint64_t bytes)
 {
     uint64_t size = keyspace_content(a->keys) + KEYSPACE_ROW_OVERHEAD * keyspace_rows(a->keys);
     return a->ceiling == 0 || size + bytes <= a->ceiling;
 }
 
-/* Letters that go round between streams grow; the bound keeps them within a row. */
+/* Copies an entry to the dead-letter stream. A letter that circulates between streams grows each
+ * time, so the size check keeps it within a row. */
 static bool letter_send(struct apply *a, const struct stream_entry *entry, uint64_t deliveries)
 {
     struct stream_info dead;
@@ -139,7 +142,7 @@ void pending_bury(struct apply *a, struct pending_info *pending)
     pending_return(a, pending, STREAM_NEVER);
 }
 
-/* Pending, due now, and never delivered. */
+/* Makes the entry pending and due now, with a delivery count of 0. */
 static void revive(struct apply *a, struct stream_id id)
 {
     pending_return(a, &(struct pending_info){.id = id, .given_ms = (int64_t)a->now}, a->now);
@@ -155,7 +158,8 @@ static void revive_marked(struct apply *a, struct stream_id id)
     a->result->count++;
 }
 
-/* Only this group gets it again: under its old id if the stream still has it, else appended. */
+/* Redelivers a dead letter to this group only: under its old id if the stream still has that entry,
+ * and otherwise as a new entry. */
 static bool revive_letter(struct apply *a, const struct stream_entry *entry)
 {
     struct stream_entry there;
@@ -301,7 +305,7 @@ static enum refusal settle_txn(struct apply *a, const struct stream_settle *sett
     return operation_apply(a->machine, &(struct command){COMMAND_TXN, .txn = *settle->txn}, result);
 }
 
-/* Dead letters are copies, and one command copies only so much. */
+/* Dead letters are copies, so this bounds the bytes that one command copies. */
 static bool letters_affordable(const struct apply *a, const struct stream_settle *settle)
 {
     uint64_t bytes = 0;

@@ -1,10 +1,11 @@
-/* Giving entries to consumers: TAKE and CLAIM.
+/* Delivering entries to consumers: the commands TAKE and CLAIM.
  *
- * A hold has no timer: it is over when a command finds its due time not after the log's clock.
- * Invariant: while a hold runs, no other consumer of the group gets the entry. */
+ * A visibility timeout has no timer. It has expired when a command finds that the log clock has
+ * reached the entry's due time. Invariant: until then, no other consumer of the group gets the
+ * entry. */
 #include "service/stream/apply.h"
 
-#define SCAN_FACTOR 10u /* Redis looks at so many pending entries for each that is asked for */
+#define SCAN_FACTOR 10u /* like Redis, scan this many pending entries per requested one */
 
 struct giving {
     struct apply *a;
@@ -13,7 +14,9 @@ struct giving {
     uint32_t source;
     uint64_t first_token; /* of this command; 0: none yet */
     struct stream_delivery *deliveries;
-    uint32_t count; /* delivered by the command so far, and up to where the consumer may go on */
+    /* Entries and bytes that the command has delivered so far, and the limits at which this
+     * consumer stops. */
+    uint32_t count;
     uint64_t count_end;
     uint64_t bytes;
     uint64_t bytes_end;
@@ -42,7 +45,7 @@ static void deliver(struct giving *g, const struct stream_entry *entry,
     a->result->deliveries_count = g->count;
 }
 
-/* `pending` is not in the keyspace, and has its count of deliveries. */
+/* `pending` must not be in the keyspace, and its delivery count must be up to date. */
 static void give(struct giving *g, const struct stream_entry *entry, struct pending_info *pending,
                  int64_t given_ms)
 {
@@ -60,7 +63,8 @@ static void give(struct giving *g, const struct stream_entry *entry, struct pend
     deliver(g, entry, pending, idle);
 }
 
-/* Counts one more delivery of an entry that was removed. False: it became a dead letter instead. */
+/* Counts another delivery of a pending entry that was removed. Returns false if it became a dead
+ * letter instead. */
 static bool count_again(struct apply *a, struct pending_info *pending)
 {
     uint32_t max = a->group.settings.max_deliveries;
@@ -81,7 +85,7 @@ static bool out_of_reach(const struct giving *g, const struct pending_info *pend
 
 /* --- TAKE ------------------------------------------------------------------------------------ */
 
-/* From an index of pending entries, those with a time up to `until`. */
+/* Redelivers the pending entries whose time in the index is at most `until`. */
 static void take_returned(struct giving *g, enum row_kind index, uint64_t until)
 {
     struct apply *a = g->a;
@@ -99,7 +103,7 @@ static void take_returned(struct giving *g, enum row_kind index, uint64_t until)
         if (time > until || !streams_pending(a->keys, &a->group, id, &pending))
             return;
         if (g->first_token != 0 && pending.token >= g->first_token) {
-            a->budget--; /* just given, and already idle for 0 ms */
+            a->budget--; /* delivered by this command, and already idle for 0 ms */
             continue;
         }
         pending_remove(a, &a->group, &pending);
@@ -126,7 +130,7 @@ static void take_new(struct giving *g, bool no_ack)
     struct stream_entry entry;
     while (wants_more(g) && streams_room(&a->group) > 0 &&
            streams_entry_after(a->keys, &a->stream, a->group.place, &entry)) {
-        struct pending_info old; /* there is one if the place was set back */
+        struct pending_info old; /* exists if the last delivered id was lowered */
         struct pending_info pending = {
             .id = entry.id, .given_ms = (int64_t)a->now, .due_ms = STREAM_NEVER, .deliveries = 1};
         bool known = streams_pending(a->keys, &a->group, entry.id, &old);
@@ -165,10 +169,10 @@ static void take_history(struct giving *g, struct stream_id after)
         if (count_again(a, &pending))
             give(g, &entry, &pending, (int64_t)a->now);
     }
-    g->consumer.active_ms = active; /* to Redis this is no activity */
+    g->consumer.active_ms = active; /* Redis does not count this as activity */
 }
 
-/* `more` behind `done`, but not beyond `end`; `end` itself if `more` is 0. */
+/* Returns min(done + more, end), or `end` if `more` is 0. */
 static uint64_t limit(uint64_t done, uint64_t more, uint64_t end)
 {
     return more != 0 && done < end && more < end - done ? done + more : end;

@@ -1,4 +1,4 @@
-/* The service of users and roles: one command, whose verbs are in users.h. */
+/* The replicated command that changes users and roles. Its verbs are in machine/auth/users.h. */
 #include "machine/state.h"
 #include "service/users/command.h"
 
@@ -25,7 +25,8 @@ static bool users_grow(enum users_verb verb)
            verb == ROLES_ADD || verb == ROLES_GRANT;
 }
 
-/* The digest takes in all that there is, not only the change: these are few, and seldom change. */
+/* The digest includes all users and roles, not only the change, because they are few and rarely
+ * change. */
 static enum refusal apply(struct machine *machine, const struct command *command)
 {
     const struct users_change *change = USERS_COMMAND(command);

@@ -1,8 +1,9 @@
-/* Access control lists: which are valid, whom they let in, and keeping each only once. */
+/* ZooKeeper's access control lists (ACLs): validation, permission checks, and storage. Each
+ * distinct ACL is stored once, under a number, with a reference count. */
 #include "service/znode/edit.h"
 
-#define EFFORT_OF_REQUEST 524288 /* that is allowed, */
-#define EFFORT_OF_OPERATION 8192 /* and so much more for each */
+#define EFFORT_OF_REQUEST 524288 /* the allowance of a request (struct znode_effort) */
+#define EFFORT_OF_OPERATION 8192 /* added to it for each operation */
 #define EFFORT_OF_COMPARISON 8u
 #define EFFORT_OF_BYTE_ADDED 8u
 
@@ -16,7 +17,7 @@ static struct bytes open_list(void)
     return bytes_text("\37\5world\6anyone");
 }
 
-/* --- Who may --------------------------------------------------------------------------------- */
+/* --- Permission checks ------------------------------------------------------------------------ */
 
 struct reader znode_acl_list(const struct machine *machine, uint64_t acl)
 {
@@ -67,9 +68,9 @@ bool znode_allows(const struct machine *machine, uint64_t acl, struct znode_ids 
     return allowed;
 }
 
-/* --- What a client may ask for --------------------------------------------------------------- */
+/* --- Validation ------------------------------------------------------------------------------- */
 
-/* Exactly two parts, as Java splits a string: colons at the end do not count. */
+/* A digest ID has exactly two parts. As in Java's String.split, trailing colons do not count. */
 static bool is_digest(struct bytes id)
 {
     size_t colons = 0;
@@ -101,7 +102,8 @@ static bool is_repeated(const struct znode_acl *first, const struct znode_acl *e
     return false;
 }
 
-/* "auth" stands for all that the client has authenticated as; an address is not that. */
+/* "auth" expands to every identity that the client has authenticated as, which excludes its
+ * address. */
 static bool add_entry(struct buffer *list, struct znode_acl entry, struct znode_ids ids)
 {
     struct codec c = {.out = list};
@@ -147,7 +149,7 @@ bool znode_acl_number(struct edit *e, const struct znode_op *op, struct znode_id
     buffer_u8(key, ZNODE_ROW_ACL_NUMBER);
     for (uint32_t i = 0; i < op->acl_count && valid; i++) {
         size_t before = key->size;
-        if (op->verb == ZNODE_COPY) /* a scheme that is unknown here lets nobody in */
+        if (op->verb == ZNODE_COPY) /* an unknown scheme is kept, and matches no client */
             znode_code_acl(&(struct codec){.out = key}, (struct znode_acl *)&op->acl[i]);
         else
             valid = is_repeated(op->acl, &op->acl[i]) || add_entry(key, op->acl[i], ids);

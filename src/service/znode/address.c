@@ -1,4 +1,5 @@
-/* The addresses of "ip" in ACLs. Not by inet_pton: what is applied must not depend on a library. */
+/* Matches addresses for the "ip" scheme of ZooKeeper's ACLs. It avoids inet_pton, because the
+ * result of applying a command must not depend on the C library. */
 #include "service/znode/edit.h"
 
 #define IPV4_SIZE 4u
@@ -7,7 +8,7 @@
 static void read_ipv6(struct reader *r, uint8_t address[IPV6_SIZE])
 {
     size_t size = 0;
-    size_t gap = SIZE_MAX; /* where "::" stands */
+    size_t gap = SIZE_MAX; /* the position of "::" */
     if (read_if(r, ":")) {
         r->failed |= !read_if(r, ":");
         gap = 0;

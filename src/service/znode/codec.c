@@ -1,8 +1,8 @@
-/* The tree's commands as bytes (doc/formats/command.md). */
+/* Encodes and decodes the commands of the ZooKeeper tree (doc/formats/command.md). */
 #include "service/znode/command.h"
 #include "service/znode/edit.h"
 
-/* What an operation has behind its verb, label and path. */
+/* The fields that follow an operation's verb, label and path. */
 enum {
     DATA = 1,
     ACL = 2,
@@ -78,7 +78,7 @@ static void code_stat(struct codec *c, struct znode_stat *s)
     code_varint32(c, &s->children, UINT32_MAX);
 }
 
-/* Sizes and versions are one more, so that null data and "any version" are a zero. */
+/* Sizes and versions are stored plus one, so that null data and "any version" are 0. */
 static void code_op(struct codec *c, struct znode_op *op)
 {
     uint32_t size = op->null ? 0 : (uint32_t)op->data.size + 1;

@@ -1,6 +1,6 @@
 /* The commands of ZooKeeper's tree and their results (src/service/znode/README.md). The log holds
- * requests, not their effects: every member decides them alike, errors included. The numbers of
- * errors, modes, rights and events are those of ZooKeeper's protocol. */
+ * requests, not their effects, and every member computes the same outcome, including errors. The
+ * numbers of errors, modes, permissions and events are those of ZooKeeper's protocol. */
 #ifndef SYNOD_SERVICE_ZNODE_COMMAND_H
 #define SYNOD_SERVICE_ZNODE_COMMAND_H
 
@@ -17,14 +17,14 @@
 #define COMMAND_ZNODE_ANNOUNCE COMMAND_KIND(SERVICE_ZNODE, 6)
 #define COMMAND_ZNODE_LEAP COMMAND_KIND(SERVICE_ZNODE, 7)
 
-#define REFUSAL_NO_SESSION REFUSAL(90) /* of the tree; or its password is another */
+#define REFUSAL_NO_SESSION REFUSAL(90) /* unknown session, or wrong password */
 #define REFUSAL_SESSION_MOVED REFUSAL(91)
 #define REFUSAL_ZXID_AHEAD REFUSAL(92)
 #define REFUSAL_ZNODE_INVALID REFUSAL(93)
 
 #define ZNODE_PATH_MAX 4096u /* bytes; a longer path names no node, and cannot be created */
 #define ZNODE_DATA_MAX ((size_t)4 * 1024 * 1024)
-#define ZNODE_ACL_MAX 256u /* entries of a list, */
+#define ZNODE_ACL_MAX 256u /* entries of one ACL */
 #define ZNODE_ACL_BYTES_MAX ((size_t)32 * 1024)
 #define ZNODE_IDS_MAX 64u         /* identities of a connection */
 #define ZNODE_ADDRESSES_MAX 1024u /* bytes that a member announces */
@@ -36,7 +36,8 @@
 #define ZNODE_QUOTA_PATH "/zookeeper/quota"
 
 #define ZXID_FIRST (UINT64_C(1) << 32)
-/* Five years of 100,000 writes a second: more than any client saw of a history that was lost. */
+/* Five years of 100,000 writes a second, which exceeds any zxid that a client saw in a lost
+ * history. */
 #define ZXID_LEAP (UINT64_C(1) << 44)
 
 enum znode_error {
@@ -108,8 +109,8 @@ struct znode_stat {
     uint32_t children;
 };
 
-/* What a connection has proved: "ip" with its address as text, "digest" with user:hash, "x509" with
- * a name, or "super". ACLs also have "world", "auth", and "ip" with a number of bits. */
+/* An identity of a connection: "ip" with its address as text, "digest" with user:hash, "x509" with
+ * a name, or "super". ACLs may also name "world", "auth", and "ip" with a prefix length. */
 struct znode_id {
     struct bytes scheme;
     struct bytes id;
@@ -129,18 +130,19 @@ enum znode_verb {
     ZNODE_CREATE,   /* data, acl, mode, ttl_ms */
     ZNODE_DELETE,   /* version */
     ZNODE_SET_DATA, /* data, version */
-    ZNODE_SET_ACL,  /* acl, version (of the ACL); not beside other operations */
+    ZNODE_SET_ACL,  /* acl, version (of the ACL); must be the only operation */
     ZNODE_CHECK,    /* version */
-    ZNODE_FAIL,     /* error: the front refuses it, but it has its place and its zxid */
-    /* Only in a GRAFT. Neither changes the sequence number or the pzxid of the parent. */
-    ZNODE_COPY,  /* as CREATE, and stat; replaces a node that is there, and keeps its children */
-    ZNODE_PRUNE, /* deletes a node without children, if it is there */
+    ZNODE_FAIL,     /* error: rejected by the front end, but still ordered, with a zxid */
+    /* Only in an IMPORT. Neither changes the sequence number or the pzxid of the parent. */
+    ZNODE_COPY,  /* like CREATE, plus stat; replaces an existing node, but keeps its children */
+    ZNODE_PRUNE, /* deletes the node if it exists and has no children */
 };
 
-/* Paths, modes, TTLs and ACLs are as the client sent them: applying checks them. */
+/* Paths, modes, TTLs and ACLs are as the client sent them, and are validated when the command is
+ * applied. */
 struct znode_op {
     enum znode_verb verb;
-    uint8_t label; /* the front's, such as an opcode; comes back in the outcome */
+    uint8_t label; /* chosen by the front end, such as an opcode; returned in the outcome */
     bool null;     /* data is null, not just empty */
     struct bytes path;
     struct bytes data;
@@ -153,19 +155,19 @@ struct znode_op {
     const struct znode_stat *stat;
 };
 
-/* A session has one connection at a time. Each takes the next seat through the log, and commands of
- * an earlier seat are refused. */
+/* A session has one connection at a time. Each new connection gets the next connection epoch
+ * through the log, and commands with an earlier epoch are refused. */
 struct znode_session {
     uint64_t id;
-    uint64_t seat; /* from 1 */
+    uint64_t seat; /* the connection epoch, from 1 */
     uint32_t timeout_ms;
     uint8_t password[ZNODE_PASSWORD_SIZE];
 };
 
-#define ZNODE_SERVER_ANY UINT64_MAX /* the first number from its node number on that is free */
+#define ZNODE_SERVER_ANY UINT64_MAX /* the first free number from its node number on */
 
-/* A line of /zookeeper/config: server.NUMBER=ADDRESS:ROLE;CLIENT_ADDRESS. The era gives the role.
- */
+/* A line of /zookeeper/config: server.NUMBER=ADDRESS:ROLE;CLIENT_ADDRESS. The role comes from the
+ * cluster's configuration. */
 struct znode_server {
     uint64_t member;
     uint64_t number;             /* its myid, or ZNODE_SERVER_ANY */
@@ -173,13 +175,15 @@ struct znode_server {
     struct bytes client_address; /* host:port, or empty */
 };
 
-/* SEAT      session (id 0: a new one, with this password), zxid (the last that the client saw)
- * TOUCH     session (id and seat): it has its whole timeout again
- * CLOSE     session (id and seat)
- * WRITE     session (id and seat), ids, hard_quotas, ops: all of them or none, under one zxid
- * GRAFT     zxid (the tree's rises above it), sessions, ops: from another tree, past all ACLs
- * ANNOUNCE  server; ignored unless it is a member
- * LEAP      a part of the log may be lost: all sessions end, and the zxid grows by ZXID_LEAP */
+/* The fields that each command uses:
+ *
+ *   CONNECT   session (id 0: a new one, with this password), zxid (the last that the client saw)
+ *   TOUCH     session (id and epoch); restarts its timeout
+ *   CLOSE     session (id and epoch)
+ *   WRITE     session (id and epoch), ids, hard_quotas, ops; atomic, under one zxid
+ *   IMPORT    zxid (the tree's rises above it), sessions, ops; from another tree, ignoring ACLs
+ *   ANNOUNCE  server; ignored unless it is a member
+ *   BUMP      none; history may be lost, so all sessions end and the zxid grows by ZXID_LEAP */
 struct znode_command {
     struct znode_session session;
     uint64_t zxid;
@@ -195,23 +199,23 @@ struct znode_command {
 struct znode_outcome {
     uint8_t label;
     struct bytes path;      /* of a create, with its sequence number */
-    struct znode_stat stat; /* right behind a create or a set */
+    struct znode_stat stat; /* directly after a create or a set */
 };
 
 struct znode_result {
-    enum znode_error error; /* of the first operation that failed; then nothing has changed, */
-    uint32_t failed;        /* and this is its index */
-    const struct znode_outcome *outcomes; /* else one for each operation */
+    enum znode_error error; /* of the first failed operation; then nothing has changed */
+    uint32_t failed;        /* the index of that operation */
+    const struct znode_outcome *outcomes; /* on success, one for each operation */
     bool over_quota;                      /* a soft limit is exceeded */
-    uint64_t session;                     /* of a SEAT */
+    uint64_t session;                     /* the ID, after a CONNECT */
     uint64_t seat;
 };
 
-/* What watches are told, when a command has made all its changes. */
+/* A change that is reported to watches once the command has made all its changes. */
 struct znode_change {
     enum znode_event event;
     struct bytes path;
-    uint64_t acl; /* the number of the list that the node had then */
+    uint64_t acl; /* the number of the node's ACL at that time */
 };
 
 #define ZNODE_COMMAND(command) PAYLOAD_AS(struct znode_command, command)

@@ -1,5 +1,5 @@
-/* /zookeeper/config: the members of the era, as far as they have announced that they serve the
- * tree. Curator watches it and connects to the addresses that it finds there. */
+/* Maintains /zookeeper/config, which lists the cluster's members that have announced that they
+ * serve ZooKeeper's protocol. Curator watches this node, and connects to the addresses in it. */
 #include "service/znode/edit.h"
 
 #define CONFIG_SIZE_MAX ((size_t)MEMBERS_MAX * (ZNODE_ADDRESSES_MAX + 64))
@@ -67,7 +67,7 @@ void znode_configure(struct machine *machine, bool forget)
         return;
     edit_begin(&e, machine, 0);
     text_hex(&text, e.zxid);
-    (void)znode_get(machine, path, &old); /* the first edit has just made it */
+    (void)znode_get(machine, path, &old); /* the tree's first edit has just created it */
     struct znode node = old;
     node.data = bytes_of(text.data, text.size);
     node.null = false;
@@ -77,7 +77,8 @@ void znode_configure(struct machine *machine, bool forget)
     edit_end(&e);
 }
 
-/* A reconfig that removes a number would remove all who have it. */
+/* Server numbers must be unique, because a reconfig that removes a number would remove every member
+ * that has it. */
 static bool number_taken(const struct machine *machine, const struct znode_server *server)
 {
     const struct configuration *configuration = &machine->era.configuration;

@@ -1,6 +1,8 @@
+/* Adds, replaces and removes znodes, and keeps their parents, timers, ACL reference counts and
+ * quotas consistent. An undo log lets a failed multi restore every row. */
 #include "service/znode/edit.h"
 
-/* A row as it was. */
+/* The previous state of a row. */
 struct undo {
     struct undo *earlier;
     struct bytes key;
@@ -94,7 +96,7 @@ void edit_store_family(struct edit *e, struct bytes path, const struct znode *no
     edit_put(e, znode_key_family(&key, path), buffer_bytes(value));
 }
 
-/* Enters the node with its session, or starts its timer. */
+/* Registers an ephemeral node with its session, or starts the timer of a TTL node or container. */
 static void attach(struct edit *e, struct bytes path, const struct znode *node)
 {
     struct znode_key key;
@@ -114,7 +116,7 @@ static void detach(struct edit *e, struct bytes path, const struct znode *node)
         edit_timer(e, znode_key_node(&key, path), CLOCK_NEVER);
 }
 
-/* A TTL node whose time ran out while it had children has no timer any more, and goes now. */
+/* A TTL node that expired while it had children no longer has a timer, and is deleted now. */
 static void became_empty(struct edit *e, struct bytes path, const struct znode *node)
 {
     struct znode_key key;
@@ -193,7 +195,8 @@ void edit_remove(struct edit *e, struct bytes path)
 
 /* --- Beginning and end ----------------------------------------------------------------------- */
 
-/* As in ZooKeeper: nobody has created them, so the cversions of their parents are negative. */
+/* The built-in nodes. As in ZooKeeper, they do not count as creates, so the cversions of their
+ * parents are negative. */
 static void make_first_nodes(struct edit *e)
 {
     const struct znode_acl readable = {ZNODE_MAY_READ, {bytes_text("world"), bytes_text("anyone")}};
@@ -242,5 +245,5 @@ void edit_end(struct edit *e)
     for (size_t i = 0; i < e->changes_count; i++)
         machine_emit(e->machine, SERVICE_ZNODE, &(struct znode_notice){.change = &e->changes[i]});
     e->undoable = false;
-    znode_acl_sweep(e); /* only now: who hears of a deletion is judged by the deleted node's list */
+    znode_acl_sweep(e); /* last, because a deletion's event is checked against the node's ACL */
 }

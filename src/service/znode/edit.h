@@ -1,6 +1,6 @@
-/* Changing the tree; for the files of this folder. An edit is all that happens under one zxid. It
- * changes the rows at once, so that each operation of a multi sees those before it, and can put
- * them back. Watches hear of it only at its end. */
+/* Changing the ZooKeeper tree; private to this folder. An edit is all changes under one zxid. It
+ * writes rows immediately, so that each operation of a multi sees the earlier ones, and it can undo
+ * them. Watches are notified only at its end. */
 #ifndef SYNOD_SERVICE_ZNODE_EDIT_H
 #define SYNOD_SERVICE_ZNODE_EDIT_H
 
@@ -8,8 +8,8 @@
 #include "service/znode/rows.h"
 
 struct znode_cache {
-    uint64_t zxid; /* as in its row */
-    bool quotas;   /* there may be some */
+    uint64_t zxid; /* a copy of its row */
+    bool quotas;   /* false: no quota exists */
 };
 
 static inline struct znode_cache *znode_cache(const struct machine *machine)
@@ -17,39 +17,38 @@ static inline struct znode_cache *znode_cache(const struct machine *machine)
     return machine_cache(machine, SERVICE_ZNODE);
 }
 
-/* Its lists live in the machine's scratch arena; so must the paths that it is given, or longer.
- * For rows that no client sees, one with only `machine` set will do: it takes no zxid. */
+/* Its lists are in the machine's scratch arena, and paths passed to it must live at least as long.
+ * To write rows that no client sees, set only `machine`: such an edit takes no zxid. */
 struct edit {
     struct machine *machine;
     uint64_t zxid;
     bool undoable; /* to be set before the first change */
-    bool grafts;   /* parents only count their children */
+    bool grafts;   /* an import: parents only count their children */
     struct undo *undo;
     struct znode_change *changes;
     size_t changes_count;
-    uint64_t *unused; /* lists that no node may have at its end */
+    uint64_t *unused; /* ACLs that may have no node at its end */
     size_t unused_count;
     struct znode_effort effort;
 };
 
 /* edit.c */
-/* Takes the next zxid, which is also above `floor`. The first edit makes the nodes that every tree
- * has. */
+/* Takes the next zxid, which is also above `floor`. The first edit creates the built-in nodes. */
 void edit_begin(struct edit *e, struct machine *machine, uint64_t floor);
-/* Takes back all but the zxid. */
+/* Undoes everything except the zxid. */
 void edit_undo(struct edit *e);
 void edit_end(struct edit *e);
 
-/* Empty, to put a value together in. */
+/* An empty buffer in which to build a value. */
 struct buffer *edit_buffer(struct edit *e);
 void edit_put(struct edit *e, struct bytes key, struct bytes value);
 void edit_put_number(struct edit *e, struct bytes key, uint64_t number);
 void edit_delete(struct edit *e, struct bytes key);
-/* Sets the timer of the row with this key to so long from now; CLOCK_NEVER stops it. */
+/* Sets the timer of the row with this key to expire after `ms`; CLOCK_NEVER stops it. */
 void edit_timer(struct edit *e, struct bytes subject, uint64_t ms);
 
-/* These check nothing. Afterwards the data of the nodes that they were given is not valid, nor that
- * of their siblings. */
+/* These validate nothing. They invalidate the borrowed data of the given nodes and of their
+ * siblings. */
 void edit_store(struct edit *e, struct bytes path, const struct znode *node);
 void edit_store_family(struct edit *e, struct bytes path, const struct znode *node);
 void edit_add(struct edit *e, struct bytes path, const struct znode *node, struct znode *parent);
@@ -65,17 +64,18 @@ void znode_pack_put(struct edit *e, struct bytes path, struct bytes node);
 void znode_apply_ops(struct machine *machine, const struct znode_command *command, bool graft);
 
 /* acl.c */
-/* The number of an operation's list, without duplicates and with "auth" replaced by `ids`. False:
- * the list is not valid. */
+/* Finds or stores an operation's ACL, without duplicates and with "auth" replaced by `ids`, and
+ * sets its number. Returns false if the ACL is invalid. */
 bool znode_acl_number(struct edit *e, const struct znode_op *op, struct znode_ids ids,
                       uint64_t *ret_acl);
-/* One node more, or less, has it. */
+/* Adds `more` to the ACL's reference count. */
 void znode_acl_use(struct edit *e, uint64_t acl, int more);
-/* Deletes the lists that this edit has left without a node. */
+/* Deletes the ACLs that this edit has left unused. */
 void znode_acl_sweep(struct edit *e);
 
 /* address.c */
-/* Is `range` an IPv4 or IPv6 address, perhaps with /BITS, and is `address` in it unless NULL? */
+/* Returns whether `range` is an IPv4 or IPv6 address, optionally with /BITS, that contains
+ * `address`. With a NULL address, it only validates the range. */
 bool znode_address_matches(struct bytes range, const struct bytes *address);
 
 /* quota.c */
@@ -84,28 +84,30 @@ struct znode_usage {
     int64_t bytes;
 };
 
-/* False: it would exceed a hard limit. Sets `*over` if it exceeds a soft one. */
+/* Returns false if the change would exceed a hard limit. Sets `*over` if it exceeds a soft one. */
 bool znode_quota_admits(struct edit *e, struct bytes path, struct znode_usage more, bool *over);
-/* After a node was added, changed or removed. */
+/* Updates the quota's usage after a node was added, changed or removed. */
 void znode_quota_count(struct edit *e, struct bytes path, struct znode_usage more);
 
 /* session.c */
 enum refusal znode_apply_seat(struct machine *machine, const struct command *command);
-/* Is this the session's connection? */
+/* Refuses a command unless it comes from the session's current connection. */
 enum refusal znode_session_seated(const struct machine *machine, const struct znode_session *claim);
 void znode_session_store(struct edit *e, const struct znode_session *session);
 void znode_session_touch(struct machine *machine, uint64_t id);
-/* Returns how many nodes went with it. Its connection is told, unless it has `asked` for this. */
+/* Ends a session, and returns the number of ephemeral nodes deleted. Its connection is notified,
+ * unless it `asked` for this. */
 uint32_t znode_session_end(struct machine *machine, uint64_t id, bool asked);
-/* Its timer has run out. Returns as above. */
+/* Call it when the session's timer has expired. Returns like znode_session_end. */
 uint32_t znode_session_overdue(struct machine *machine, uint64_t id);
 
 /* config.c */
 void znode_announce(struct machine *machine, const struct znode_server *server);
-/* Rewrites the config node if it is not true any more. `forget`: nobody has announced anything. */
+/* Rewrites the config node if it is outdated. With `forget`, it first discards all
+ * announcements. */
 void znode_configure(struct machine *machine, bool forget);
 
-/* codec.c: the commands, and the parts of them that rows have too. */
+/* codec.c: the commands, and those parts of them that are also stored in rows. */
 void znode_code_command(struct codec *c, struct command *command);
 void znode_code_acl(struct codec *c, struct znode_acl *entry);
 void znode_code_session(struct codec *c, struct znode_session *session);

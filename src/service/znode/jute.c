@@ -1,3 +1,5 @@
+/* Reads and writes Jute, ZooKeeper's serialization format. Malformed input only fails the
+ * reader. */
 #include "service/znode/jute.h"
 
 int32_t jute_read_int(struct reader *r)

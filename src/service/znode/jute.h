@@ -1,5 +1,5 @@
-/* Jute: how ZooKeeper writes records, on the wire and in its files. Numbers are big-endian;
- * strings, buffers and vectors follow their length, which is -1 for null. A bool is one byte. */
+/* Jute, ZooKeeper's serialization format on the wire and in its files. Numbers are big-endian.
+ * Strings, buffers and vectors follow their length, which is -1 for null. A bool is one byte. */
 #ifndef SYNOD_SERVICE_ZNODE_JUTE_H
 #define SYNOD_SERVICE_ZNODE_JUTE_H
 
@@ -49,11 +49,12 @@ int32_t jute_read_int(struct reader *r);
 uint64_t jute_read_long(struct reader *r);
 /* A string or a buffer, borrowed. Null is empty, and sets `*ret_null` unless that is NULL. */
 struct bytes jute_read_bytes(struct reader *r, bool *ret_null);
-/* The length of a vector whose items take `least` bytes each; null is 0. */
+/* The length of a vector whose items take at least `least` bytes each; null is 0. */
 uint32_t jute_read_count(struct reader *r, size_t least);
 /* A vector of ACLs, into the operation. Its strings are borrowed. */
 void jute_read_acl(struct reader *r, struct arena *arena, struct znode_op *op);
-/* A Stat; or as snapshots have it, `persisted`: without the sizes of data and children. */
+/* Reads a Stat, or with `persisted` a snapshot's StatPersisted, which lacks dataLength and
+ * numChildren. */
 void jute_read_stat(struct reader *r, bool persisted, struct znode_stat *ret_stat);
 
 void jute_int(struct buffer *buffer, int32_t value);

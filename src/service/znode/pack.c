@@ -1,9 +1,11 @@
-/* Small nodes share their row with siblings: a row of its own would cost each its whole path and
- * some 40 bytes more. Such a pack has the key of its first node. Its value is, for each node in the
- * order of names: how many bytes its name shares with the first, the rest of it, and the node.
+/* Packs small sibling znodes into one row, because a row for each would cost its whole path and
+ * about 40 bytes more. A pack has the key of its first node. Its value lists the nodes by name,
+ * each as: the length of the prefix that its name shares with the first name, the rest of its name,
+ * and the encoded node.
  *
- * Invariant: a pack is not empty, its names come before those of the next, and one of more than
- * PACK_MAX bytes has a single node. Where packs are cut depends on nothing but the commands. */
+ * Invariant: a pack is not empty, its names come before those of the next pack, and a pack of more
+ * than PACK_MAX bytes has a single node. The boundaries between packs depend only on the
+ * commands. */
 #include "service/znode/edit.h"
 
 #define PACK_MAX 960u /* every change copies and hashes a whole pack */
@@ -53,11 +55,11 @@ static void pack_add(struct buffer *pack, struct bytes first, struct bytes name,
     buffer_sized(pack, node);
 }
 
-/* Where a node is, or would be. */
+/* The position in a pack where a node is, or would be. */
 struct place {
     struct bytes key; /* of the pack */
     struct bytes before;
-    struct bytes node; /* empty: it is not there */
+    struct bytes node; /* empty: it does not exist */
     struct bytes behind;
 };
 
@@ -68,7 +70,8 @@ static struct place find(const struct machine *machine, struct bytes key)
     struct row row;
     if (!keyspace_seek_floor(keys, key, &row) || !bytes_begin(row.key, wanted.stem))
         return (struct place){.key = key};
-    /* Only a node says where the next begins: without this, each would be a wait for memory. */
+    /* Each node's offset depends on the previous node, so without prefetching each would be a cache
+     * miss. */
     for (size_t at = 0; at < row.value.size && at < PACK_MAX; at += CACHE_LINE)
         __builtin_prefetch(row.value.data + at);
     struct znode_pack pack = znode_pack_of(row.key, row.value);
@@ -94,7 +97,7 @@ struct bytes znode_pack_get(const struct machine *machine, struct bytes path)
     return find(machine, znode_key_node(&key, path)).node;
 }
 
-/* Makes packs of these nodes, and begins a new one when one has `enough` bytes. */
+/* Writes these nodes as packs, and begins a new pack when one has `enough` bytes. */
 static void repack(struct edit *e, struct znode_pack nodes, size_t enough)
 {
     struct bytes name;
@@ -123,7 +126,8 @@ void znode_pack_put(struct edit *e, struct bytes path, struct bytes node)
     struct bytes key = znode_key_node(&room, path);
     struct place place = find(e->machine, key);
     size_t offset = name_offset(key);
-    /* Names that come in order leave full packs behind, and a large node is not touched. */
+    /* Appending to a full pack starts a new one. Names that arrive in order thus leave full packs,
+     * and a large node is not copied. */
     if (place.node.size + place.behind.size == 0 && place.before.size + node.size > PACK_MAX)
         place = (struct place){.key = key};
     int more = (node.size > 0) - (place.node.size > 0);

@@ -1,12 +1,12 @@
-/* Quotas, as ZooKeeper has them: the limits of /a/b are the data of the ordinary node
- * /zookeeper/quota/a/b/zookeeper_limits, and what is used is kept in zookeeper_stats beside it,
- * whose versions do not move for that. A node counts for the nearest limits above it. */
+/* ZooKeeper's quotas. The limits of /a/b are the data of the ordinary node
+ * /zookeeper/quota/a/b/zookeeper_limits. The usage is kept in its sibling zookeeper_stats, whose
+ * versions do not change when it is updated. A node counts towards the nearest limits above it. */
 #include "service/znode/edit.h"
 
 #define LIMITS "/zookeeper_limits"
 #define STATS "/zookeeper_stats"
-#define TEXT_MAX 256u         /* of their data, no more is looked at */
-#define EFFORT_OF_COUNTING 64 /* a node */
+#define TEXT_MAX 256u         /* only this much of their data is parsed */
+#define EFFORT_OF_COUNTING 64 /* for each node */
 
 static struct bytes quota_path(struct znode_key *room, struct bytes limited, const char *name)
 {
@@ -29,7 +29,8 @@ static struct bytes find_quota(struct edit *e, struct bytes path, struct znode *
             continue;
         if (!znode_get(machine, quota_path(&room, above, ""), ret_stats))
             break;
-        e->effort.spent += (int64_t)(2 * size); /* not earlier: members may differ in `quotas` */
+        /* not earlier, because `quotas` may differ between members */
+        e->effort.spent += (int64_t)(2 * size);
         if (znode_get(machine, quota_path(&room, above, LIMITS), ret_limits))
             limited = above;
     }
@@ -38,7 +39,7 @@ static struct bytes find_quota(struct edit *e, struct bytes path, struct znode *
     return found ? limited : BYTES_EMPTY;
 }
 
-/* Of a text like "count=5,bytes=-1=;countHardLimit=9"; -1 if it is not there. */
+/* Parses a field of a text like "count=5,bytes=-1=;countHardLimit=9"; -1 if it is missing. */
 static int64_t field(const struct znode *node, const char *name)
 {
     struct bytes text = node->data;
@@ -86,7 +87,8 @@ static void store_stats(struct edit *e, struct bytes limited, struct znode stats
     edit_store(e, quota_path(&room, limited, STATS), &stats);
 }
 
-/* A node under /zookeeper/quota is new. If it is for stats, these begin with what is there. */
+/* Handles a new node under /zookeeper/quota. A stats node starts with the subtree's current
+ * usage. */
 static void begin_counting(struct edit *e, struct bytes path)
 {
     struct bytes parent = znode_parent(path);

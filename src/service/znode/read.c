@@ -1,3 +1,5 @@
+/* Read-only queries on the ZooKeeper tree: nodes, children, ephemerals and totals. Also validates
+ * paths. */
 #include "service/znode/read.h"
 
 #include "service/znode/edit.h"
@@ -24,7 +26,7 @@ bool znode_get(const struct machine *machine, struct bytes path, struct znode *r
     return true;
 }
 
-/* The packs so many levels below. */
+/* The packs of the descendants that are `below` levels under the path. */
 static struct znode_names generation(const struct machine *machine, struct bytes path,
                                      uint32_t below)
 {
@@ -33,7 +35,7 @@ static struct znode_names generation(const struct machine *machine, struct bytes
     return znode_rows(machine, &key, 0);
 }
 
-/* The next node of a generation; its parent is in `packs->pack.stem`. */
+/* The next node at that depth. Its parent is in `packs->pack.stem`. */
 static bool generation_next(struct znode_names *packs, struct bytes *ret_name,
                             struct bytes *ret_node)
 {
@@ -175,7 +177,8 @@ struct znode_totals znode_totals(const struct machine *machine)
 
 /* --- Paths ----------------------------------------------------------------------------------- */
 
-/* ZooKeeper judges UTF-16: so nothing beyond U+FFFF passes, nor what is not UTF-8. */
+/* ZooKeeper validates paths as UTF-16, so characters above U+FFFF are rejected, as is invalid
+ * UTF-8. */
 static bool read_wide_character(struct reader *r, uint8_t first)
 {
     bool three = first >= 0xe0;

@@ -1,5 +1,5 @@
-/* Reading the tree of a machine. What is returned is borrowed until the next command is applied.
- * Before its first command the tree has no nodes, not even the root, and its zxid is 0. */
+/* Reading the ZooKeeper tree of a state machine. Results are borrowed until the next command is
+ * applied. Before its first command the tree has no nodes, not even the root, and its zxid is 0. */
 #ifndef SYNOD_SERVICE_ZNODE_READ_H
 #define SYNOD_SERVICE_ZNODE_READ_H
 
@@ -11,14 +11,14 @@ struct znode {
     bool null;
     enum znode_mode mode; /* never a sequential one */
     uint64_t ttl_ms;      /* of a container or a TTL node */
-    uint64_t acl;         /* the number of its list */
-    bool parent;          /* it has, or had, children; */
-    uint32_t creates;     /* so many: the next sequence number */
+    uint64_t acl;         /* the number of its ACL */
+    bool parent;          /* it has, or had, children */
+    uint32_t creates;     /* children ever created: the next sequence number */
 };
 
-#define ZNODE_NAME_SHORT 32u /* such names are stored without what they share with a sibling */
+#define ZNODE_NAME_SHORT 32u /* names up to this size are prefix-compressed */
 
-/* Siblings that share a row, being read. */
+/* An iterator over a pack: siblings that share a row (pack.c). */
 struct znode_pack {
     struct bytes stem; /* the row's key is this and the first name */
     struct bytes first;
@@ -26,27 +26,28 @@ struct znode_pack {
     uint8_t name[ZNODE_NAME_SHORT];
 };
 
-/* Names or paths, in the order of their bytes. A copy walks by itself. */
+/* An iterator over names or paths, in byte order. A copy iterates independently. */
 struct znode_names {
-    uint32_t count; /* that are left */
+    uint32_t count; /* names that are left */
     uint32_t rows;
     size_t skip;    /* bytes of a key before its name; 0: the rows are packs */
-    struct row row; /* the next */
+    struct row row; /* the next row */
     struct znode_pack pack;
 };
 
-/* A few bytes can ask for much: a long ACL times many identities, or a quota's whole subtree. This
- * keeps one request from doing so thousands of times. It begins as zero, and is for one client and
- * one zxid. Members count alike: the weights are part of a command's meaning. */
+/* Bounds the work of one request. A small operation can be expensive (a long ACL times many
+ * identities, or a quota's whole subtree), and a multi could repeat it thousands of times. Zero it,
+ * and use it for one client and one zxid. All members must count identically, so the weights are
+ * part of a command's semantics. */
 struct znode_effort {
-    int64_t spent; /* roughly nanoseconds, less what its operations were allowed */
-    uint64_t acl;  /* the list that was searched last, */
+    int64_t spent; /* roughly nanoseconds, minus the allowance of its operations */
+    uint64_t acl;  /* the ACL that was searched last */
     uint32_t granted;
-    uint32_t denied; /* and the rights that are known of it */
+    uint32_t denied; /* with `granted`: the cached results for that ACL */
 };
 
 struct znode_totals {
-    uint64_t nodes; /* with the root, once */
+    uint64_t nodes; /* including the root, once */
     uint64_t ephemerals;
     uint64_t sessions;
     uint64_t bytes; /* of all rows */
@@ -54,7 +55,7 @@ struct znode_totals {
 };
 
 uint64_t znode_zxid(const struct machine *machine);
-/* Any bytes may be asked for. False: there is no such node. */
+/* Accepts any bytes as a path. Returns false if there is no such node. */
 bool znode_get(const struct machine *machine, struct bytes path, struct znode *ret_node);
 /* The names of a node's children. */
 struct znode_names znode_children(const struct machine *machine, struct bytes path);
@@ -66,20 +67,20 @@ struct znode_names znode_ephemerals(const struct machine *machine, uint64_t sess
                                     struct bytes prefix);
 /* The name is valid until the next call. */
 bool znode_names_next(struct znode_names *names, struct bytes *ret_name);
-/* How many nodes are below this one, in a step for each that has had children. `ret_bytes`, unless
- * NULL: their data, in a step for each of them. */
+/* Counts the descendants, in one step for each that has had children. Unless `ret_bytes` is NULL,
+ * it also sums their data, in one step for each descendant. */
 uint64_t znode_descendants(const struct machine *machine, struct bytes path, uint64_t *ret_bytes);
 /* Up to `max` paths at and below this one, the deepest first, in `arena`. Returns how many. */
 uint32_t znode_leaves(const struct machine *machine, struct bytes path, struct arena *arena,
                       struct bytes *ret_paths, uint32_t max);
 
-/* A list by its number, and its entries one by one. */
+/* Finds an ACL by its number, and iterates over its entries. */
 struct reader znode_acl_list(const struct machine *machine, uint64_t acl);
 bool znode_acl_next(struct reader *list, struct znode_acl *ret_entry);
-/* Does the list give any of `rights` to any of `ids`? */
+/* Returns whether the ACL grants any of these permissions to any of `ids`. */
 bool znode_allows(const struct machine *machine, uint64_t acl, struct znode_ids ids,
                   uint32_t rights, struct znode_effort *effort);
-/* Before each operation. False: those before it have taken too much. */
+/* Call it before each operation. Returns false if the earlier ones have used up the budget. */
 bool znode_affords(struct znode_effort *effort);
 
 bool znode_session(const struct machine *machine, uint64_t id, struct znode_session *ret_session);
@@ -87,18 +88,19 @@ bool znode_session(const struct machine *machine, uint64_t id, struct znode_sess
 bool znode_session_next(const struct machine *machine, struct znode_session *session);
 /* The ID that a new session gets if nothing changes the tree before it. */
 uint64_t znode_session_predict(const struct machine *machine);
-/* When it expires by the log's clock, unless it is touched or the leader changes. */
+/* When it expires by the log clock, unless it is touched or the leader changes. */
 uint64_t znode_session_due(const struct machine *machine, uint64_t id);
-/* What a member has announced, with its number filled in. False: nothing. */
+/* What a member has announced, with its number filled in. Returns false if it has not announced
+ * itself. */
 bool znode_server(const struct machine *machine, uint64_t member, struct znode_server *ret_server);
 /* In logarithmic time. */
 struct znode_totals znode_totals(const struct machine *machine);
 
 /* By ZooKeeper's rules, and no longer than ZNODE_PATH_MAX. */
 bool znode_path_valid(struct bytes path);
-/* Is it one of the four nodes that every tree has? */
+/* Returns whether it is one of the four built-in nodes. */
 bool znode_permanent(struct bytes path);
-/* What stands before the last slash, or "/" if nothing does; empty if there is no slash. */
+/* The part before the last slash, or "/" if that is empty. Empty if there is no slash. */
 struct bytes znode_parent(struct bytes path);
 
 #endif

@@ -1,6 +1,8 @@
+/* Builds the keys of the ZooKeeper tree's rows, and encodes and decodes nodes. rows.h has the
+ * layout. */
 #include "service/znode/rows.h"
 
-/* The first byte of a node's value. Most nodes need none of the fields that it announces. */
+/* The flags in the first byte of an encoded node. Most nodes need none of the optional fields. */
 enum {
     HAS_NULL = 1,
     HAS_CHANGED = 2, /* version, mzxid, mtime */
@@ -35,7 +37,7 @@ struct bytes znode_key_numbered(struct znode_key *key, enum znode_row row, uint6
     return znode_key_add(key, rest);
 }
 
-/* In keys the root is "", so that a path, a slash and a name are a child's path there too. */
+/* In keys the root is "", so that parent + "/" + name also works for the root's children. */
 static struct bytes as_stored(struct bytes path)
 {
     return path.size == 1 && path.data[0] == '/' ? BYTES_EMPTY : path;

@@ -1,5 +1,6 @@
-/* The tree's rows. All of its state is in one keyspace, so that snapshots, backups, the digest and
- * taking back a multi need to know nothing about it. The first byte of a key says what it is. */
+/* The rows of the ZooKeeper tree. All its state is in one keyspace, so snapshots, backups, the
+ * digest and the undo of a multi need no knowledge of it. The first byte of a key is the row's
+ * type. The comments give the rest of the key, and then the value. */
 #ifndef SYNOD_SERVICE_ZNODE_ROWS_H
 #define SYNOD_SERVICE_ZNODE_ROWS_H
 
@@ -11,20 +12,21 @@ enum znode_row {
     ZNODE_ROW_ACL_USES = 'c',   /* number: how many nodes have it */
     ZNODE_ROW_DUE = 'd',        /* key of a node or a session: when its timer is due */
     ZNODE_ROW_EPHEMERAL = 'e',  /* session, path */
-    ZNODE_ROW_FAMILY = 'f',     /* path: creates, children, pzxid; apart, for data may be large */
-    ZNODE_ROW_NODES = 'k',      /* how many there are */
+    ZNODE_ROW_FAMILY = 'f',     /* path: creates, children, pzxid; separate, as data may be large */
+    ZNODE_ROW_NODES = 'k',      /* the number of nodes */
     ZNODE_ROW_SERVER = 'm',     /* member: what it announced */
-    ZNODE_ROW_NODE = 'n',       /* depth, path: a pack. So siblings lie side by side */
-    ZNODE_ROW_SESSION = 's',    /* id: the session, and the start of the member that seated it */
-    ZNODE_ROW_TIMER = 't',      /* when, key of a node or a session */
+    ZNODE_ROW_NODE = 'n',       /* depth, path: a pack (pack.c), so siblings are adjacent */
+    ZNODE_ROW_SESSION = 's', /* id: the session, and the incarnation of its connection's member */
+    ZNODE_ROW_TIMER = 't',   /* when, key of a node or a session */
     ZNODE_ROW_ZXID = 'z',
 };
 
 #define ZNODE_KEY_NUMBERED 9u /* the first byte and a number */
 #define ZNODE_KEY_NODE 3u     /* the first byte and a depth */
-#define ZNODE_ACL_OPEN 0u     /* all rights for everybody: it has no rows */
+#define ZNODE_ACL_OPEN 0u     /* the open ACL (world:anyone, all permissions) has no rows */
 
-/* Room for a key. One that does not fit is cut, and is then longer than any that is written. */
+/* A key under construction. An oversized one is truncated, and is then still longer than any stored
+ * key. */
 struct znode_key {
     size_t size;
     uint8_t data[ZNODE_PATH_MAX + 64];
@@ -37,14 +39,15 @@ struct bytes znode_key_numbered(struct znode_key *key, enum znode_row row, uint6
 struct bytes znode_key_node(struct znode_key *key, struct bytes path);
 struct bytes znode_key_family(struct znode_key *key, struct bytes path);
 struct bytes znode_key_add(struct znode_key *key, struct bytes more);
-/* How the keys of a node's children (1), of theirs (2) and so on begin. */
+/* The key prefix of a node's children (levels = 1), grandchildren (2), and so on. */
 struct bytes znode_key_below(struct znode_key *key, struct bytes path, uint32_t levels);
 /* The path in a node's key. */
 struct bytes znode_key_path(struct bytes key);
 
 /* The value of a row; a reader that fails if there is none. */
 struct reader znode_row(const struct machine *machine, struct bytes key);
-/* The rows whose keys begin with `prefix`, which is changed; named without `skip` bytes. */
+/* Iterates over the rows whose keys begin with `prefix`, which is overwritten. A row's name is its
+ * key without the first `skip` bytes. */
 struct znode_names znode_rows(const struct machine *machine, struct znode_key *prefix, size_t skip);
 
 /* Walks the row of a pack (pack.c). A name is valid until the next step. */
@@ -54,7 +57,7 @@ bool znode_pack_next(struct znode_pack *pack, struct bytes *ret_name, struct byt
 struct bytes znode_pack_get(const struct machine *machine, struct bytes path);
 
 struct bytes znode_encode_node(struct arena *arena, const struct znode *node);
-/* All but its family. */
+/* Decodes everything except the fields of its ZNODE_ROW_FAMILY. */
 void znode_decode_node(struct bytes value, struct znode *ret_node);
 
 #endif

@@ -1,14 +1,16 @@
-/* ZooKeeper's tree as a row of the table of services: checks, rights, costs, timers. */
+/* ZooKeeper's tree as a row of the service table: validation, permissions, quota costs and timers
+ * of its commands, and its handling of restores. */
 #include "service/znode/command.h"
 #include "service/znode/edit.h"
 
 #define ZNODE_CLUSTER_VERSION CLOCK_CLUSTER_VERSION
-#define NODE_COST 128u /* beside path, data and ACL */
+#define NODE_COST 128u /* in addition to path, data and ACL */
 #define ZXID_FLOOR_MAX (UINT64_C(1) << 62)
 
 /* --- Before applying ------------------------------------------------------------------------- */
 
-/* What no front sends. What a client can get wrong is an error of its operation instead. */
+/* Refuses only what no front end sends. A client's mistake becomes an error of its operation
+ * instead. */
 static enum refusal check(const struct command *command)
 {
     const struct znode_command *z = ZNODE_COMMAND(command);
@@ -33,8 +35,8 @@ static struct bytes with_byte(struct arena *arena, struct bytes path, uint8_t la
     return bytes_of(whole, path.size + 1);
 }
 
-/* A path is judged as the key of that name. A session needs no user: its client can say who it is
- * only once it has one. */
+/* A path needs the same permission as the key of that name. A session needs no user, because a
+ * client can authenticate only once it has a session. */
 static enum refusal authorize(const struct authority *authority, const struct command *command)
 {
     const struct znode_command *z = ZNODE_COMMAND(command);
@@ -63,7 +65,7 @@ static uint64_t cost(const struct command *command)
         const struct znode_op *op = &z->ops[i];
         if (op->data.size > 0 || op->acl_count > 0)
             bytes += NODE_COST + 3 * op->path.size + op->data.size;
-        for (uint32_t k = 0; k < op->acl_count; k++) /* any may be "auth"; a list has two rows */
+        for (uint32_t k = 0; k < op->acl_count; k++) /* any may be "auth"; an ACL has two rows */
             bytes += 2 * (op->acl[k].who.scheme.size + op->acl[k].who.id.size + ids);
     }
     return bytes;
@@ -80,8 +82,9 @@ static void describe(struct text *fields, const struct command *command)
 
 /* --- Applying -------------------------------------------------------------------------------- */
 
-/* A session may have ended in what is lost, and must not live again. And its client could not learn
- * from its watches that nodes have gone back. */
+/* After history was lost, raises the zxid and ends all sessions. A session may have ended in the
+ * lost history, and must not come back. Its client also could not learn from its watches that nodes
+ * were rolled back. */
 static void leap(struct machine *machine)
 {
     struct edit e;
@@ -122,7 +125,7 @@ static enum refusal apply_seated(struct machine *machine, const struct command *
 
 /* --- Timers ---------------------------------------------------------------------------------- */
 
-/* Its key; empty if there is none. */
+/* The key of the earliest timer; empty if there is none. */
 static struct bytes first_timer(const struct machine *machine)
 {
     static const uint8_t first = ZNODE_ROW_TIMER;

@@ -1,12 +1,14 @@
-/* Sessions. Each is a timer of the log's clock (machine/clock.h), which SEAT and TOUCH set anew. So
- * all members end a session at the same place in the log, and nobody has to decide that it is time.
+/* ZooKeeper sessions. Each is a timer of the log clock (machine/clock.h), which CONNECT and TOUCH
+ * restart. All members therefore end a session at the same log position, and no member has to
+ * decide that it has expired.
  *
- * Invariant: a session lives for at least its timeout after a SEAT or TOUCH was proposed that is
- * not refused, and after each change of the leader. */
+ * Invariant: a session lives for at least its timeout after an accepted CONNECT or TOUCH was
+ * proposed, and after each change of leader. */
 #include "service/znode/edit.h"
 
-#define SESSIONS_MAX 1000000u /* they are let in when the quota is used up, to make room */
-/* ZooKeeper's ids begin with the number of a server. Behind it a zxid makes ours unique. */
+/* Sessions are admitted even when the quota is used up, so that clients can free space. */
+#define SESSIONS_MAX 1000000u
+/* ZooKeeper's session IDs begin with a server number. A zxid after it makes them unique. */
 #define ID_SERVER (UINT64_C(1) << 56)
 
 static struct bytes session_key(struct znode_key *key, uint64_t id)
@@ -53,8 +55,9 @@ uint64_t znode_session_due(const struct machine *machine, uint64_t id)
     return read_u64(&row);
 }
 
-/* The batches of one incarnation of a member are applied without gaps, but those of the next need
- * not continue them. A seat does not outlast it, so no write counts behind one that was lost. */
+/* The batches of one incarnation of a member are applied without gaps, but those of its next
+ * incarnation need not continue them. A connection epoch is therefore valid for one incarnation
+ * only, so that no write takes effect after a lost one. */
 enum refusal znode_session_seated(const struct machine *machine, const struct znode_session *claim)
 {
     struct znode_session session;
@@ -93,7 +96,7 @@ static void unseat(const struct machine *machine, uint64_t id, bool ended)
     machine_emit(machine, SERVICE_ZNODE, &(struct znode_notice){.session = id, .ended = ended});
 }
 
-/* In a time that does not tell where they differ. */
+/* Compares in constant time. */
 static bool same_password(const struct znode_session *a, const struct znode_session *b)
 {
     unsigned difference = 0;
@@ -135,7 +138,7 @@ uint32_t znode_session_end(struct machine *machine, uint64_t id, bool asked)
 {
     struct znode_key key;
     struct edit e;
-    if (!asked) /* first: an event would tell its client that it is still connected */
+    if (!asked) /* first, because an event would tell the client that it is still connected */
         unseat(machine, id, true);
     edit_begin(&e, machine, 0);
     struct znode_names names = znode_ephemerals(machine, id, BYTES_EMPTY);
@@ -151,8 +154,9 @@ uint32_t znode_session_end(struct machine *machine, uint64_t id, bool asked)
     return count;
 }
 
-/* The clock stood still while nobody led, but the client may have lost its member with the leader,
- * and be waiting before it tries the next. */
+/* A session gets its whole timeout after a change of leader. The clock stopped while there was no
+ * leader, but the client may have been connected to the old leader, and be waiting before it tries
+ * another member. */
 uint32_t znode_session_overdue(struct machine *machine, uint64_t id)
 {
     struct znode_session session;

@@ -1,5 +1,6 @@
-/* The operations that change the tree. Each makes ZooKeeper's checks in ZooKeeper's order, since
- * the first that fails is the client's answer, and changes no node before they have all passed. */
+/* The operations that change the ZooKeeper tree. Each makes ZooKeeper's checks in ZooKeeper's
+ * order, because the first that fails determines the client's error. It changes no node until all
+ * have passed. */
 #include "service/znode/edit.h"
 
 #define SEQUENCE_SIZE_MAX 11u /* -2147483648 */
@@ -39,13 +40,13 @@ static bool quota_admits(const struct step *s, struct bytes path, int64_t count,
     return !s->command->hard_quotas || znode_quota_admits(s->edit, path, more, s->over_quota);
 }
 
-/* All that is asked of a path before its parent is looked for. */
+/* The only validation of a path before its parent is looked up. */
 static bool names_a_parent(struct bytes path)
 {
     return znode_parent(path).size > 0 && memchr(path.data, 0, path.size) == NULL;
 }
 
-/* As "%010d" writes the number. */
+/* Appends the sequence number, formatted like "%010d". */
 static struct bytes with_sequence(struct arena *arena, struct bytes path, uint32_t creates)
 {
     bool negative = (int32_t)creates < 0;
@@ -59,7 +60,7 @@ static struct bytes with_sequence(struct arena *arena, struct bytes path, uint32
     return bytes_of(whole, size);
 }
 
-/* The node that a CREATE or a COPY describes, but for its Stat. */
+/* Builds the node that a CREATE or a COPY describes, except for its Stat. */
 static enum znode_error describe_node(const struct step *s, struct znode *ret_node)
 {
     static const enum znode_mode plain[] = {ZNODE_PERSISTENT, ZNODE_EPHEMERAL, ZNODE_PERSISTENT,
@@ -179,7 +180,7 @@ static enum znode_error apply_check(const struct step *s)
     return error == ZNODE_OK && !version_fits(s, node.stat.version) ? ZNODE_BAD_VERSION : error;
 }
 
-/* Its cversion is the source's once it has as many children as there. */
+/* Imports a node. Its cversion equals the source's once all its children are imported. */
 static enum znode_error apply_copy(const struct step *s)
 {
     struct bytes path = s->op->path;

@@ -1,4 +1,4 @@
-/* The report of mntr as Prometheus metrics. */
+/* Exports the report of ZooKeeper's four-letter word mntr as Prometheus metrics. */
 #include "front/zookeeper/admin/admin.h"
 
 void zk_write_metrics(struct front_protocol *protocol, struct front *carrier, struct buffer *out)

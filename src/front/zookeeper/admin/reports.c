@@ -1,5 +1,5 @@
-/* Reports on the cluster, this member and its connections. A field without an equivalent in Synod
- * is omitted, not shown as 0. */
+/* The reports of ZooKeeper's admin commands on the cluster, this member and its connections. A
+ * field without an equivalent in Synod is omitted, not shown as 0. */
 #include "front/zookeeper/admin/admin.h"
 
 #include <sys/utsname.h>

@@ -1,4 +1,4 @@
-/* The state of the local part. */
+/* The state of the Consul service's local part: this member's blocking queries and heartbeat. */
 #ifndef SYNOD_SERVICE_CONSUL_LOCAL_INTERNAL_H
 #define SYNOD_SERVICE_CONSUL_LOCAL_INTERNAL_H
 

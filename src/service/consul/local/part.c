@@ -1,4 +1,5 @@
-/* The hooks of the local part. They return at once on a member that does not serve the API. */
+/* The hooks through which the replica runs Consul's blocking queries (waiters.c) and heartbeats
+ * (heartbeat.c). They return at once on a member that does not serve the API. */
 #include "service/consul/local/internal.h"
 
 void consul_observe(struct replica *replica,

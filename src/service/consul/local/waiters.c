@@ -132,8 +132,9 @@ static void subject_wake(struct consul_part *part, struct subject *subject, uint
     }
 }
 
-/* The last subject that is not after the key is either its longest watched prefix, or shares a part
- * with it that no watched prefix exceeds. Either way, the search continues with a shorter key. */
+/* Wakes the subjects that watch a prefix of the key. The last subject that is not after the key is
+ * either its longest watched prefix, or shares a part with it that no watched prefix exceeds.
+ * Either way, the search continues with a shorter key. */
 static void wake_prefixes(struct consul_part *part, struct bytes key, uint64_t index)
 {
     struct row row;

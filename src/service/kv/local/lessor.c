@@ -1,4 +1,5 @@
-/* The hooks of the local part of leases. See internal.h for the safety argument. */
+/* The hooks through which the replica runs lease timers and renewals. One member, the lessor, times
+ * all leases. See internal.h for the safety argument. */
 #include "service/kv/local/internal.h"
 
 const struct lease_counts *lease_counts(const struct replica *replica)

@@ -1,4 +1,5 @@
-/* The timers of leases. Only the lessor acts on them: it proposes checkpoints and expiries. */
+/* The timers of leases. Every member keeps them, but only the lessor acts on them: it proposes
+ * checkpoints and expiries. See internal.h for the safety argument. */
 #include "service/kv/local/internal.h"
 
 #define EXPIRE_BATCH_MAX 1000
@@ -237,8 +238,9 @@ static bool lacks_version(const struct lessor *l)
                CLUSTER_VERSION_LEASE_CHECKPOINTS;
 }
 
-/* Earlier releases accept and ignore etcd's flags for lease checkpoints. So these flags are no
- * consent to losing the rollback in a cluster that such a release may have run. */
+/* Earlier releases accept and ignore etcd's flags for lease checkpoints. In a cluster that such a
+ * release may have run, these flags alone must not raise the cluster version, because that would
+ * prevent a rollback. */
 static bool wants_version(const struct lessor *l)
 {
     return lacks_version(l) && (l->config.checkpoint_consent ||
@@ -255,8 +257,8 @@ static void warn_if_off(struct lessor *l)
                 "to 0.2; to turn them on, also give all members --lease-checkpoint-interval=1m");
 }
 
-/* The level is raised before any checkpoint is due, because a reconfiguration restarts the leases.
- */
+/* The cluster version is raised before any checkpoint is due, because a reconfiguration restarts
+ * the leases. */
 static void checkpoints_tick(struct lessor *l, uint64_t now)
 {
     if (l->config.checkpoint_ns == 0 || now < l->checkpoint_ns)

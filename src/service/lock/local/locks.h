@@ -111,8 +111,8 @@ struct observation {
     int64_t revision; /* at which it led with that value */
 };
 
-/* Returns the next observation, KEY_NOT_FOUND if there is none yet, or LINE_TOO_LONG. In the first
- * two cases, `wakeup` signals when to call again. */
+/* Returns the next observation, REFUSAL_KEY_NOT_FOUND if there is none yet, or
+ * REFUSAL_LINE_TOO_LONG. In the first two cases, `wakeup` signals when to call again. */
 enum refusal observer_next(struct observer *observer, struct store *store, struct arena *arena,
                            struct observation *ret_observation);
 void observer_close(struct observer *observer, struct store *store);

@@ -1,4 +1,5 @@
-/* One wait. A result, the deletion of its key, a change in its queue or a deadline only wakes it.
+/* One client's wait for a lock or a barrier, from the grant of its lease to its withdrawal. A
+ * result, the deletion of its key, a change in its queue or a deadline only wakes the wait.
  * wait_run then decides from the current state. */
 #include "service/lock/local/internal.h"
 

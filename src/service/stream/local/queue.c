@@ -1,4 +1,6 @@
-/* Wait queues of consumers and of readers. See internal.h for the invariants. */
+/* Wait queues of blocked stream consumers and readers. Consumers with the same arguments share a
+ * queue, which submits one TAKE for them when the local state has entries to deliver. See
+ * internal.h for the invariants. */
 #include "service/stream/local/internal.h"
 
 #define BACKOFF_MS_MAX 1024u

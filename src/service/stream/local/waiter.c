@@ -1,4 +1,5 @@
-/* One waiting request, and the refresh of its consumer's last-seen time. */
+/* One request that waits for stream entries, and the rate-limited write that refreshes its
+ * consumer's last-seen time. */
 #include "service/stream/local/internal.h"
 
 #define REFRESH_AGE_MS 1000u               /* a time that is more recent is left alone */

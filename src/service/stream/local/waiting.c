@@ -1,4 +1,5 @@
-/* The hooks of the local part of streams. See internal.h for the design. */
+/* The hooks through which the replica runs blocked stream reads and subscriptions: they time out
+ * waiters, and serve the wait queues whose streams have changed. See internal.h for the design. */
 #include "service/stream/local/internal.h"
 
 static void *waiting_open(struct replica *replica, const struct local_config *config)

@@ -1,7 +1,8 @@
-/* The lifecycle of a connection. It attaches to its session with a SEAT command, which gives it a
- * seat: a generation number that fences the session's earlier connections. When this member has
- * applied the SEAT, it has applied everything that the client has seen on any member. The writes of
- * the previous connection are then applied already, or will be refused.
+/* The lifecycle of a ZooKeeper client's connection. It attaches to its session with a CONNECT
+ * command, which gives it a connection epoch: a number that fences the session's earlier
+ * connections. When this member has applied the CONNECT, it has applied everything that the client
+ * has seen on any member. The writes of the previous connection are then applied already, or will
+ * be refused.
  *
  * Any traffic from the client leads to a TOUCH: promptly for a ping, and otherwise periodically. A
  * ping is answered when its TOUCH is applied. If that takes more than a third of the session
@@ -55,7 +56,7 @@ void znode_close(struct znode_connection *c, enum znode_closed why)
     client->callbacks->on_closed(client, why);
 }
 
-/* A connection that has a seat is closed by the event for its session's end or move, before any
+/* A connection that has an epoch is closed by the event for its session's end or move, before any
  * refusal arrives. */
 void znode_close_for(struct znode_connection *c, enum status status, const struct result *result)
 {

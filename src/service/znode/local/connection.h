@@ -19,11 +19,11 @@ struct znode_connection {
     struct znode_client *client; /* NULL: closed */
     struct list link;
     uint64_t number;        /* unique at this member */
-    struct id_node session; /* in `by_session` while it is open and has a seat */
-    uint64_t seat;          /* its generation within the session; 0: none yet, or read-only */
+    struct id_node session; /* in `by_session` while it is open and has an epoch */
+    uint64_t seat;          /* its connection epoch; 0: none yet, or read-only */
     bool read_only;
 
-    struct request touch; /* its SEAT, and then each TOUCH */
+    struct request touch; /* its CONNECT, and then each TOUCH */
     struct heap_item due; /* while touching: when to give up; else when to touch */
     bool touching;
     bool active;            /* the client has sent something since the last TOUCH */
@@ -50,7 +50,7 @@ struct znodes {
     struct list open;
     struct list closed;
     struct map numbered;       /* all connections, by number */
-    struct id_tree by_session; /* open connections that have a seat */
+    struct id_tree by_session; /* open connections that have an epoch */
     struct heap due;
     uint64_t connections;   /* opened so far */
     uint64_t resumes_ahead; /* see znode_resumes_ahead */

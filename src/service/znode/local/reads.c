@@ -1,5 +1,5 @@
-/* Reads of this member's state. A read sets its watch atomically, so no change is missed between
- * the two. */
+/* Answers ZooKeeper's read operations from this member's state. A read sets its watch atomically,
+ * so no change is missed between the two. */
 #include "service/znode/local/connection.h"
 
 bool znode_needs_round(const struct znode_connection *c, const struct znode_read *read)

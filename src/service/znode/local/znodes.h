@@ -111,8 +111,8 @@ struct znode_callbacks {
 /* The front end owns it and everything it points to. Zero it before filling it in. */
 struct znode_client {
     const struct znode_callbacks *callbacks;
-    /* For a new session, set id 0 and a secret, random password. The id and the seat are filled in
-     * before on_open. */
+    /* For a new session, set id 0 and a secret, random password. The id and the connection epoch
+     * are filled in before on_open. */
     struct znode_session session;
     uint64_t zxid_seen;
     bool read_only; /* before on_open: it accepts read-only mode; afterwards: it is in that mode */
@@ -144,8 +144,9 @@ void znode_disconnect(struct znode_client *client);
  * clients. */
 bool znode_cut_off(const struct replica *replica);
 
-/* Counts the SEATs that this member has submitted for an ID that znode_session_predict could still
- * return, because the member lagged. Such a SEAT may be applied after its connection has closed. */
+/* Counts the CONNECTs that this member has submitted for an ID that znode_session_predict could
+ * still return, because the member lagged. Such a CONNECT may be applied after its connection has
+ * closed. */
 uint64_t znode_resumes_ahead(const struct replica *replica);
 
 struct znode_watch_totals {
