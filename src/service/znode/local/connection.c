@@ -268,14 +268,14 @@ void znode_connect(struct replica *r, struct znode_client *client)
         open_read_only(c);
         return;
     }
-    const struct command seat = {
+    const struct command command = {
         .kind = COMMAND_ZNODE_SEAT,
         .payload = ZNODE_PAYLOAD(.session = client->session, .zxid = client->zxid_seen)};
     uint64_t next = znode_session_predict(replica_machine(r));
     /* The top byte of an ID is the number of a server. */
     z->resumes_ahead += client->session.id >= next && client->session.id >> 56 == next >> 56;
     client->read_only = false;
-    replica_submit(r, &c->touch, &seat);
+    replica_submit(r, &c->touch, &command);
 }
 
 uint64_t znode_resumes_ahead(const struct replica *r)
