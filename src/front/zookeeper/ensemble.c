@@ -1,6 +1,6 @@
-/* Turns a target list of ZooKeeper servers into membership changes. A reconfiguration changes one
- * member at a time, so the target is reached in steps. The steps are recomputed from the current
- * membership each time, so any member can continue them. */
+/* Turns a goal, the wanted list of ZooKeeper servers, into membership changes. A reconfiguration
+ * changes one member at a time, so the goal is reached in steps. The steps are recomputed from the
+ * current membership each time, so any member can continue them. */
 #include "front/zookeeper/ensemble.h"
 
 bool zk_peer_address(struct zk_front *front, uint64_t id, struct net_address *ret_address)
@@ -27,7 +27,7 @@ static bool leaves(const struct wish *wish, uint64_t number)
     return named;
 }
 
-/* Finds what the target means for one member, which is identified by its server number or, before
+/* Finds what the goal means for one member, which is identified by its server number or, before
  * it has one, by its address. Returns false if the change is impossible. */
 static bool match_member(struct zk_front *front, struct wish *wish, uint64_t id, bool votes)
 {

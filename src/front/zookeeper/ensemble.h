@@ -1,5 +1,5 @@
-/* Compares a target list of ZooKeeper servers with the cluster's membership, and finds the changes
- * between them. The list comes from a reconfig request (servers.c) or from zoo.cfg
+/* Compares a goal, the wanted list of ZooKeeper servers, with the cluster's membership, and finds
+ * the changes between them. The list comes from a reconfig request (servers.c) or from zoo.cfg
  * (server_lines.c). */
 #ifndef SYNOD_FRONT_ZOOKEEPER_ENSEMBLE_H
 #define SYNOD_FRONT_ZOOKEEPER_ENSEMBLE_H
@@ -41,12 +41,12 @@ struct zk_step {
     struct bytes url;        /* in the front's arena; empty unless it is added or updated */
 };
 
-/* Returns whether the target names a server number that two members share. */
+/* Returns whether the goal names a server number that two members share. */
 bool zk_wish_ambiguous(struct zk_front *front, const struct wish *wish, uint64_t *ret_number);
 /* Finds each line's member. False if a line has the address of another member, or would turn a
  * voter into an observer. */
 bool zk_wish_match(struct zk_front *front, struct wish *wish);
-/* The next step for each server of a matched target, in the order in which to take them. */
+/* The next step for each server of a matched goal, in the order in which to take them. */
 uint32_t zk_wish_steps(struct zk_front *front, const struct wish *wish,
                        struct zk_step ret_steps[ZK_STEPS_MAX]);
 void zk_step_begin(struct zk_front *front, const struct zk_step *step, struct request *request);

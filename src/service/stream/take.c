@@ -103,7 +103,7 @@ static void take_returned(struct giving *g, enum row_kind index, uint64_t until)
         if (time > until || !streams_pending(a->keys, &a->group, id, &pending))
             return;
         if (g->first_token != 0 && pending.token >= g->first_token) {
-            a->budget--; /* delivered by this command, and already idle for 0 ms */
+            a->budget--; /* just given, and already idle for 0 ms */
             continue;
         }
         pending_remove(a, &a->group, &pending);
