@@ -1,7 +1,7 @@
 /* MULTI and EXEC. The writes of a transaction are adjacent in one log entry, so all or none are
  * applied, and nothing runs between them. Its reads run while this member applies that entry, each
- * as soon as the preceding command has its result. A TICK, which changes no data, goes first, so
- * that leading reads have a preceding command too. */
+ * as soon as the preceding command has its result. A TICK command goes first, so that leading reads
+ * have a preceding command too. */
 #include "front/redis/internal.h"
 
 #define BYTES_PER_WORK (ANSWER_BYTES_MAX / REDIS_WORK_MAX)
