@@ -1,5 +1,6 @@
-/* Between us and the command stands a guard, which leads the group. The kernel tells only a direct
- * child of its parent's death, and the command may be a shell with children of its own. */
+/* Runs a child command under a guard process, which leads the command's session and kills it if
+ * this process dies or the time limit passes. The guard is needed because the kernel notifies only
+ * a direct child of its parent's death, and the command may be a shell with children of its own. */
 #include "cli/child.h"
 
 #include "terminal/terminal.h"
@@ -18,7 +19,7 @@
 #include <unistd.h>
 #include <uv.h>
 
-#define LIMIT_STEP_MS 2  /* less may come from rounding */
+#define LIMIT_STEP_MS 2  /* smaller changes may come from rounding */
 #define CLOSED_MAX 65536 /* descriptors that are closed one by one, before Linux 5.9 */
 
 struct launch {
@@ -36,7 +37,7 @@ static _Noreturn void report_failure(const struct launch *launch)
     _exit(write(launch->report, &error, sizeof error) > 0 ? 126 : 127);
 }
 
-/* A file in memory, so that nobody has to feed a pipe. */
+/* A file in memory, so that no pipe has to be fed. */
 static bool redirect_input(struct bytes input)
 {
     int fd = memfd_create("input", MFD_CLOEXEC);
@@ -94,7 +95,7 @@ static void alarm_set(long ms)
     setitimer(ITIMER_REAL, &(struct itimerval){.it_value = {ms / 1000, ms % 1000 * 1000}}, NULL);
 }
 
-/* Waits for a signal; false if it says that the time of child_limit is over. */
+/* Waits for a signal; false if child_limit has expired. */
 static bool guard_wait(const struct launch *launch, const sigset_t *all)
 {
     siginfo_t info;
@@ -126,7 +127,7 @@ static _Noreturn void become_guard(const struct launch *launch, const sigset_t *
         report_failure(launch);
     if (command == 0)
         become_command(launch);
-    (void)prctl(PR_SET_NAME, "guard"); /* or who kills synod by name would kill this too */
+    (void)prctl(PR_SET_NAME, "guard"); /* so that killing synod by name spares the guard */
     close_all();
     while (waitpid(command, &status, WNOHANG) != command) {
         if (getppid() != launch->parent || !guard_wait(launch, all))
@@ -166,7 +167,7 @@ bool child_start(struct child *child, char *const *argv, const char *const *vari
                  const struct bytes *input, int64_t ms)
 {
     *child = (struct child){.limit_ms = now_ms() + ms};
-    (void)fflush(NULL); /* what we have said comes before what it says */
+    (void)fflush(NULL); /* our output precedes the command's */
     int error = spawn(child, &(struct launch){argv, variables, input,
                                               alarm_of(child->limit_ms - now_ms()), getpid(), -1});
     if (error == 0)

@@ -1,8 +1,9 @@
-/* Child: a command that runs for as long as we have a right to something: a lock, a job.
+/*
+ * A child command that may run only while this process holds a lock or a job.
  *
- * It has a session and a process group of its own, so that a signal reaches all that it has
- * started, short of a new session. Invariant: that session outlives neither the command nor this
- * process, however they end.
+ * It has its own session and process group, so a signal reaches all its descendants, unless they
+ * start a new session. Invariant: the session outlives neither the command nor this process,
+ * however they end.
  */
 #ifndef SYNOD_CLI_CHILD_H
 #define SYNOD_CLI_CHILD_H
@@ -14,20 +15,22 @@
 struct child { /* all zero: none runs */
     pid_t group;
     int64_t limit_ms; /* when it is killed, on the monotonic clock */
-    int code; /* when it has ended, as a shell tells it: 128 + signal, 126, 127 (not found) */
+    int code;         /* once ended, as in a shell: 128 + signal, 126, 127 (not found) */
 };
 
-/* Starts argv[0], found in PATH; argv ends with NULL. `variables` are names and values in turn, up
- * to a NULL name, and are added to its environment. It reads `input`, or if that is NULL our
- * standard input. `ms` is its first child_limit. False after a message, with child->code set. */
+/* Starts argv[0], found in PATH; argv ends with NULL. `variables` are alternating names and values,
+ * up to a NULL name, and are added to its environment. It reads `input`, or our standard input if
+ * that is NULL. `ms` is its first child_limit. On failure, prints an error, sets child->code and
+ * returns false. */
 bool child_start(struct child *child, char *const *argv, const char *const *variables,
                  const struct bytes *input, int64_t ms);
-/* Does not wait. Once it is false, child->code is set and what the command left is killed. */
+/* Does not block. Once it returns false, child->code is set and remaining descendants are
+ * killed. */
 bool child_running(struct child *child);
-/* To the command and all that it has started; harmless if none runs. */
+/* Signals the command and its descendants; does nothing if none runs. */
 void child_signal(const struct child *child, int number);
-/* It is killed in so many milliseconds, even if this process is stopped, unless this is called
- * again. Never shortens its time; cheap unless it lengthens it. Harmless if none runs. */
+/* Kills the command in `ms` milliseconds, even if this process is stopped, unless called again.
+ * Never shortens the limit, and is cheap unless it extends it. Does nothing if none runs. */
 void child_limit(struct child *child, int64_t ms);
 
 #endif

@@ -1,4 +1,4 @@
-/* Running a command, and reading what it is given. */
+/* Runs a subcommand: parses its flags and opens its session. Also reads input files and tokens. */
 #include "cli/cli.h"
 
 #include "base/unicode.h"

@@ -1,6 +1,9 @@
-/* The commands of synod, and what all of them are made of.
+/*
+ * The subcommands of synod, and helpers that all of them use.
  *
- * A command prints its own errors, and returns the exit code of the program. */
+ * A command prints its own errors, and returns the program's exit code. In src/cli, "after a
+ * message" means that the function has already printed the error.
+ */
 #ifndef SYNOD_CLI_CLI_H
 #define SYNOD_CLI_CLI_H
 
@@ -12,7 +15,7 @@ struct subcommand {
     enum exit_code (*run)(struct options *options);
     /* For one that talks to a cluster; it has session_flags among its tables. */
     enum exit_code (*in_session)(struct session *session, const struct options *options);
-    int (*main)(int argc, char **argv); /* for one that parses by itself */
+    int (*main)(int argc, char **argv); /* for one that parses its own flags */
     bool follows; /* its session follows a moved prefix, and waits for a moving one */
 };
 
@@ -25,8 +28,8 @@ extern const struct subcommand cmd_demo, cmd_serve, cmd_proxy, cmd_put, cmd_get,
 /* Parses, opens, runs and releases; argv[0] is the command's name. */
 int command_run(const struct subcommand *command, int argc, char **argv);
 
-/* The contents of a file ("-" is standard input), with a zero byte behind them that ret_size does
- * not count; free *ret_data. False after a message. */
+/* The contents of a file ("-" is standard input), followed by a zero byte that ret_size does not
+ * count; free *ret_data. False after a message. */
 bool read_all(const char *path, const char *command, uint8_t **ret_data, size_t *ret_size);
 /* The same for a text file: without its byte order mark. UTF-16 is an error. */
 bool read_text(const char *path, const char *command, uint8_t **ret_data, size_t *ret_size);

@@ -1,3 +1,5 @@
+/* A polled client connection, plain or in TLS, for the Redis, ZooKeeper and other protocols that
+ * commands speak. Tries each address of a host name until one connects. */
 #include "cli/dial.h"
 
 #define KEEPALIVE_S 10

@@ -1,5 +1,5 @@
-/* Dial: a connection in another protocol than gRPC, for a command that turns its loop itself and
- * looks what has come. A failure is latched. */
+/* A client connection for protocols other than gRPC. It has no callbacks: the command runs the loop
+ * itself and polls `input`. The first failure is kept in `why`. */
 #ifndef SYNOD_CLI_DIAL_H
 #define SYNOD_CLI_DIAL_H
 
@@ -7,8 +7,8 @@
 
 struct dial {
     struct buffer input; /* the owner consumes it */
-    uint64_t heard_ns;   /* when the last of that came */
-    char why[256];       /* it has failed; empty: it has not */
+    uint64_t heard_ns;   /* when input last arrived */
+    char why[256];       /* the failure; empty: none */
     struct net_stream stream;
     bool open;
     bool connected;
@@ -20,19 +20,20 @@ struct dial {
     struct sockaddr_storage found[NET_ADDRESSES_MAX];
     uint32_t count;
     uint32_t tried;
-    bool redialling; /* the stream is being closed for that */
+    bool redialling; /* the stream is closing before the next attempt */
 };
 
-/* Waits for the name service only. To be closed, also if it has failed. */
+/* Blocks only for name resolution. Call dial_close even after a failure. */
 void dial_open(struct dial *dial, struct cli_host *host, const struct net_address *address,
                struct net_tls *tls);
 /* The same, but the server's certificate must be for `server_name`, unless that is NULL. */
 void dial_open_as(struct dial *dial, struct cli_host *host, const struct net_address *address,
                   const char *server_name, struct net_tls *tls);
-/* Empties `output` if the connection can take it now; otherwise try again after a turn. */
+/* Empties `output` if the connection can take it now; otherwise try again after a loop
+ * iteration. */
 void dial_send(struct dial *dial, struct buffer *output);
 void dial_give_up(struct dial *dial, const char *why);
-/* Turns the loop until its memory may go. */
+/* Closes the connection, and runs the loop until `dial` can be freed. */
 void dial_close(struct dial *dial);
 
 #endif

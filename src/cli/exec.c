@@ -1,5 +1,9 @@
-/* qemu-user makes /proc/self describe the emulated program, but /proc/thread-self still describes
- * the emulator. Its command line is its own options, followed by this program's arguments. */
+/*
+ * Executes a program, through the emulator if this process runs under qemu-user.
+ *
+ * qemu-user makes /proc/self describe the emulated program, but /proc/thread-self still describes
+ * the emulator. Its command line is its own options, followed by this program's arguments.
+ */
 #include "cli/exec.h"
 
 #include "cli/cli.h"

@@ -1,6 +1,8 @@
-/* synod: one program, whose first argument names a command. Under the name etcd, it serves.
+/*
+ * synod: one program, whose first argument names a command. Under the name etcd, it serves.
  *
- * Every command explains itself through --help; `synod help NAME` only asks it to. */
+ * `synod help NAME` runs that command with --help.
+ */
 #include "cli/cli.h"
 #include "cli/exec.h"
 #include "cli/serve/stand_in.h"
@@ -46,7 +48,7 @@ static const struct subcommand *const commands[] = {
 
 static const char *const lab_commands[] = {"learn", "sim", "explore", "check"};
 
-/* These are handed to another program, as git does it: beside this one, or somewhere in PATH. */
+/* As in git, these commands run in another program, found beside this one or in PATH. */
 static int run_lab(int argc, char **argv)
 {
     char path[PATH_MAX];

@@ -1,5 +1,10 @@
-/* A client from without: opening and closing it, and the three ways to make it work: by waiting, by
- * an event loop, by its thread. All three come down to client_turn. */
+/*
+ * The public entry points of a client: opening, closing, and waiting for replies.
+ *
+ * A client can be driven in three ways: by a blocking wait, by the program's event loop, or by a
+ * background thread. All three run the same loop iteration, client_turn, with the client's mutex
+ * held (except in synod_close, when no other thread is left).
+ */
 #include "client/task.h"
 
 #include <poll.h>
@@ -10,7 +15,7 @@
 
 #define TIMEOUT_MS 5000
 #define PROBE_MS_MIN 500
-#define PATIENCE_MS 250 /* with a silent endpoint, at first, where there is another */
+#define PATIENCE_MS 250 /* first connect timeout, if there is another endpoint */
 
 static const struct synod_reply no_memory = {
     .status = SYNOD_NO_MEMORY, .message = "out of memory, or the client is NULL", .bytes.data = ""};
@@ -27,7 +32,7 @@ static bool report(struct synod_error *error, enum synod_status status, int code
     return status == SYNOD_OK;
 }
 
-/* --- Working --------------------------------------------------------------------------------- */
+/* --- Running the loop ------------------------------------------------------------------------ */
 
 static bool has_work(const struct synod *client)
 {
@@ -43,7 +48,7 @@ int client_sleep_ms(struct synod *client, uint64_t until_ms)
     return at == GRPC_NEVER ? -1 : (int)min_u64(at - now, INT32_MAX);
 }
 
-/* Reading comes first: a write must not go to a member that is known to have hung up. */
+/* Reads first, so that no write is sent to a member that has already closed the connection. */
 void client_turn(struct synod *client, uint64_t until_ms)
 {
     grpc_client_turn(&client->grpc, client_sleep_ms(client, until_ms));
@@ -106,14 +111,14 @@ static bool has_reply(const struct synod *client, const struct synod_task *task)
     return task != NULL ? task->over || !list_empty(&task->replies) : !list_empty(&client->ready);
 }
 
-/* Until the task has a reply; NULL: any. */
+/* Waits until the task has a reply; NULL: any task. */
 static void await(struct synod *client, const struct synod_task *task, int timeout_ms)
 {
     uint64_t now = grpc_client_clock(&client->grpc);
     uint64_t until = timeout_ms < 0 ? GRPC_NEVER : grpc_deadline(now, (uint64_t)timeout_ms);
     bool threaded = client->bell >= 0;
-    /* Leases need renewing also while the user works through replies that have piled up. A task
-     * that is alone had better leave the rest with the server. */
+    /* Leases must be renewed even while the user works through queued replies. A sole task that
+     * holds nothing reads no further, which leaves its backlog at the server. */
     bool alone =
         client->tasks.next == client->tasks.prev && task != NULL && task->held_until_ms == 0;
     if (!threaded &&
@@ -133,7 +138,7 @@ const struct synod_reply *synod_wait(struct synod_task *task, int timeout_ms)
         return &no_memory;
     client_enter(task->client);
     await(task->client, task, timeout_ms);
-    /* After a freeze or a slow lookup, the timer that tells of a loss may not have fired yet. */
+    /* After a process pause or a slow lookup, the timer that reports a loss may not have fired. */
     if (task->step != NULL && task->held_until_ms != 0 && task_now(task) >= task->held_until_ms)
         task->step(task);
     const struct synod_reply *reply = task_take(task);
@@ -219,7 +224,7 @@ int64_t synod_outage_ms(struct synod *client, struct synod_error *ret_error)
     return ms;
 }
 
-/* --- What goes for every task ---------------------------------------------------------------- */
+/* --- Functions for every kind of task -------------------------------------------------------- */
 
 void synod_set_context(struct synod_task *task, void *context)
 {
@@ -265,7 +270,7 @@ void synod_end(struct synod_task *task)
     if (task->give_back != NULL)
         task_orphan(task->give_back(task));
     task_free(task);
-    if (urgent && client->bell < 0 && !client->closing) /* the user may not wait again for long */
+    if (urgent && client->bell < 0 && !client->closing) /* the next wait may be far off */
         client_turn(client, 0);
     client_leave(client);
 }
@@ -287,7 +292,7 @@ static const char *variable(const char *ours, const char *etcds)
     return value != NULL && value[0] != '\0' ? value : secure_getenv(etcds);
 }
 
-/* 0 of what is no timeout. */
+/* 0 if the text is not a valid timeout. */
 static uint32_t milliseconds(const char *text)
 {
     int64_t ns;
@@ -308,7 +313,7 @@ struct synod_config synod_environment(void)
     };
 }
 
-/* An empty text is none. */
+/* Returns NULL for an empty text. */
 static char *copy(struct synod *client, const char *text)
 {
     ProtobufCBinaryData data = pile_join(&client->pile, synod_text(text), "");
@@ -447,7 +452,7 @@ struct synod *synod_open(const struct synod_config *config, struct synod_error *
     return client;
 }
 
-/* An errand alone is not worth waiting for. */
+/* Is a background task left that closing must wait for? Logins and route lookups do not count. */
 static bool owes(const struct synod *client)
 {
     list_each (at, &client->orphans) {

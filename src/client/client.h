@@ -1,5 +1,6 @@
-/* libsynod as the command line sees it: synod.h, and the transport below for what tasks cannot do,
- * such as asking one particular member, or making load. */
+/* The internals of libsynod that the command line uses besides synod.h: the client's state, and the
+ * gRPC transport for what tasks cannot do, such as querying one particular member or generating
+ * load. */
 #ifndef SYNOD_CLIENT_CLIENT_H
 #define SYNOD_CLIENT_CLIENT_H
 
@@ -8,11 +9,11 @@
 #include <etcd_rpc.pb-c.h>
 #include <synod.h>
 
-/* Unlike base's arenas, a pile survives that memory runs out, and remembers it: whoever builds
- * something in one goes on as far as he can, and looks at `failed` once, at the end. */
+/* A memory pool: an arena that, unlike base's, does not abort when memory runs out. It sets
+ * `failed`, so a caller can build a whole structure and check once, at the end. */
 struct pile { /* all zero: empty */
     struct pile_block *blocks;
-    size_t size; /* of all of them */
+    size_t size; /* of all blocks */
     bool failed;
 };
 
@@ -22,12 +23,12 @@ struct synod_cluster {
     struct synod_cluster *next;        /* a target comes after its source */
     struct grpc_connection connection; /* CLOSED until the first task */
     size_t tasks;
-    bool only_etcd;           /* it does not know synod.v1.Lock */
+    bool only_etcd;           /* the server lacks synod.v1.Lock */
     bool checked;             /* the connection leads to the right cluster; always true at home */
-    struct synod_task *check; /* under way */
+    struct synod_task *check; /* that check, while it is in progress */
     bool logged_in;
     uint64_t logins;
-    struct synod_task *login; /* under way */
+    struct synod_task *login; /* in progress; or NULL */
 };
 
 struct synod {
@@ -40,19 +41,19 @@ struct synod {
     bool follows;     /* moved prefixes; false: every task stays at home */
     struct pile pile; /* copies of the config */
 
-    char *user; /* NULL: nobody */
+    char *user; /* NULL: no login */
     char *password;
 
     struct list tasks;    /* the user's */
-    struct list orphans;  /* nobody's: they go when they are over */
+    struct list orphans;  /* without an owner: freed when they end */
     struct list runnable; /* to be stepped */
-    struct list blocked;  /* to be stepped when the connection or the login has news */
+    struct list blocked;  /* waiting for a connection or a login */
     struct list ready;    /* the user's that have a reply */
     struct list notified; /* for synod_notified */
     struct list leases;   /* the tasks that keep one alive */
     uint64_t turned_ms;
 
-    pthread_mutex_t mutex; /* of all this; recursive, for tasks start their children as users do */
+    pthread_mutex_t mutex; /* guards all fields; recursive, as tasks start children by the API */
     pthread_cond_t replied;
     pthread_t thread;
     int bell; /* wakes the thread; -1: there is none */
@@ -60,15 +61,16 @@ struct synod {
     bool closing;
 };
 
-/* How long one may sleep who wants to be awake at `until_ms`; -1: for ever. */
+/* The poll timeout for a caller that must wake by `until_ms`; -1: none. */
 int client_sleep_ms(struct synod *client, uint64_t until_ms);
-/* Does what there is to do; if there is nothing, it waits for something until then. */
+/* Runs one loop iteration. If there is no work, it first waits for some until `until_ms`. */
 void client_turn(struct synod *client, uint64_t until_ms);
 /* The cluster that the task was last sent to. It lives as long as the client. */
 struct synod_cluster *client_cluster_of(const struct synod_task *task);
 /* Makes a task that has not run yet begin at this cluster, unless either is NULL. Returns it. */
 struct synod_task *client_send_to(struct synod_task *task, struct synod_cluster *cluster);
-/* May protobuf-c be given this? It would follow messages in messages until the stack is full. */
+/* Checks a message's nesting depth. protobuf-c recurses without limit and would overflow the
+ * stack. */
 bool parcel_is_shallow(const ProtobufCMessageDescriptor *type, struct bytes message);
 
 static inline ProtobufCBinaryData to_wire(struct synod_bytes bytes)

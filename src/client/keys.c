@@ -1,4 +1,5 @@
-/* Keys and transactions: from the header's structures to etcd's messages, and back. */
+/* Get, put, delete and transactions: converts the structures of synod.h to etcd's messages and
+ * back. A transaction of only gets counts as a read, so it can be retried safely. */
 #include "client/task.h"
 
 #define KV "/etcdserverpb.KV/"
@@ -102,7 +103,7 @@ Etcdserverpb__TxnRequest txn_to_wire(struct pile *pile, const struct synod_trans
         Etcdserverpb__Compare *to = request.compare[request.n_compare++] = &compares[i];
         etcdserverpb__compare__init(to);
         set_range(pile, from->keys, &to->key, &to->range_end);
-        /* The header counts as etcd does, whose fields are in the order of the targets. */
+        /* The enums of synod.h have etcd's values, and etcd's fields are in target order. */
         to->result = (Etcdserverpb__Compare__CompareResult)from->relation;
         to->target = (Etcdserverpb__Compare__CompareTarget)from->target;
         to->target_union_case =

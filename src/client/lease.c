@@ -1,17 +1,19 @@
-/* Leases that are kept alive.
+/*
+ * Leases that are kept alive.
  *
- * A lease's time begins somewhere between a request and its answer, so it is counted from the
- * request. It is renewed after a quarter, and a member has a fifth to answer: there is time to ask
- * the others.
+ * A lease's TTL starts somewhere between a request and its response, so it is counted from the
+ * request. The lease is renewed after a quarter of the TTL, and a member has a fifth to answer,
+ * which leaves time to try the others.
  *
- * A lease lives in one cluster. Its task's reach covers every key that this client has attached to
- * it, and it follows a move only if all of them have moved:
+ * A lease lives in one cluster. Its task's scope (a key prefix) covers every key that this client
+ * has attached to it, and it follows a moved prefix only if all of them have moved:
  *
  * - With keys, it was copied, and the source answers its renewals with TTL 0. The target has
- * started its full TTL after the last renewal that succeeded, so `held_until_ms` stays true.
+ *   started its full TTL after the last renewal that succeeded, so `held_until_ms` stays true.
  * - Without keys, it is granted again under the same ID when a request needs it at the target.
  *
- * Invariant: a request attaches a key only at the cluster that has last confirmed the lease. */
+ * Invariant: a request attaches a key only at the cluster that has last confirmed the lease.
+ */
 #include "client/task.h"
 
 #define LEASE "/etcdserverpb.Lease/"
@@ -31,7 +33,7 @@ static void lose(struct synod_task *task)
     task_end(task, SYNOD_LOST, 0, "lost: the lease expired or was revoked");
 }
 
-/* After TTL 0, no other cluster has turned out to have its keys. */
+/* A renewal returned TTL 0, and the lookup found no other cluster with the lease's keys. */
 static bool renewal_refused(struct synod_task *task, const struct grpc_status *status)
 {
     if (strcmp(status->message, ROUTE_SPANS) == 0 ||
@@ -68,7 +70,7 @@ static void confirmed(struct lease *lease, struct parcel *parcel, int64_t ttl_s,
     task->held_until_ms = task->sent_ms + ttl_ms / 10 * 9;
     task->retry_ms = task->sent_ms + ttl_ms / 4;
     task->attempt_ms = ttl_ms / 5;
-    /* It may well live longer than its time: a new leader gives it all of that again. */
+    /* The lease may outlive its TTL, because a new leader restarts the full TTL. */
     task->deadline_ms = task_now(task) + ttl_ms + task->client->timeout_ms;
     task->patient = true;
     parcel->reply.lease = lease->id;
@@ -89,7 +91,7 @@ static void hear_renewal(struct synod_task *task, struct parcel *parcel)
               task->give_back == NULL && task->unread == 0);
 }
 
-/* A lease that is not found is as revoked as can be. */
+/* A lease that is not found counts as revoked. */
 static bool revoked_before(struct synod_task *task, const struct grpc_status *status)
 {
     if (status->code == GRPC_NOT_FOUND)
@@ -121,7 +123,7 @@ static void hear_grant(struct synod_task *task, struct parcel *parcel)
 
 struct synod_task *synod_lease(struct synod *client, int64_t ttl_s)
 {
-    /* As good as a read: a lease that nobody knows of runs out, and that is all. */
+    /* Retried like a read: a duplicate lease is never used and simply expires. */
     static const struct task_method method = {LEASE "LeaseGrant",
                                               &etcdserverpb__lease_grant_response__descriptor,
                                               SYNOD_CALL_READS, .hear = hear_grant};
@@ -132,7 +134,7 @@ struct synod_task *synod_lease(struct synod *client, int64_t ttl_s)
     if (lease == NULL)
         return NULL;
     request.ttl = ttl_s != 0 ? ttl_s : TTL_S;
-    lease->task.attempt_ms = client->timeout_ms / 2; /* etcd drops what it gave a dead leader */
+    lease->task.attempt_ms = client->timeout_ms / 2; /* etcd drops requests to a dead leader */
     task_ask(&lease->task, &method, &request.base);
     return task_start(&lease->task);
 }
@@ -166,7 +168,7 @@ static bool granted_before(struct synod_task *task, const struct grpc_status *st
     return true;
 }
 
-/* It has keys here, which this client may not know. An empty reach keeps it from moving. */
+/* It has keys here, which this client may not know. An empty scope keeps it from moving. */
 static void stay(struct lease *lease)
 {
     lease->task.reach.size = 0;

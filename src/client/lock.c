@@ -1,11 +1,14 @@
-/* Locks and elections (doc/services/locks.md).
+/*
+ * Locks and elections (doc/services/locks.md).
  *
- * A lock is a lease, a key in a line, and then a watch of that key. Synod says when it is our turn.
- * On etcd we look ourselves, as Go's client does: its Lock service deletes the key when a call
- * breaks, which may be after the same call has succeeded at another member.
+ * A lock takes a lease, puts a key into the lock's wait queue, and once it is held watches that
+ * key. On Synod, the server answers when the lock is acquired. On etcd, the client reads the queue
+ * itself, as Go's client does, because etcd's Lock service deletes the key when a call breaks, even
+ * if a retry has already succeeded at another member.
  *
- * All requests here count as reads: asking twice keeps the place in the line, and the key goes with
- * the lease. Invariant: the holder hears of a loss before the lease can have ended. */
+ * Acquiring is retried like a read: a second request keeps the position in the queue, and the key
+ * is deleted with the lease. Invariant: the holder learns of a loss before the lease can expire.
+ */
 #include "client/task.h"
 
 #include <etcd_election.pb-c.h>
@@ -32,7 +35,8 @@ struct lock {
     int64_t ttl_s;
 };
 
-/* One who never held has nothing to stop first, and leaves the line at once. */
+/* A waiter leaves the queue at once. A holder keeps its key until the user has stopped and ends
+ * it. */
 static void lock_fail(struct lock *lock, enum synod_status status, int code, const char *why)
 {
     struct synod_task *task = &lock->task;
@@ -220,7 +224,7 @@ static void lock_step(struct synod_task *task)
         hear_children(lock);
     if (task->over)
         return;
-    /* We may have slept since the answer came: the lease must be in its first half. */
+    /* The process may have paused since the grant: report it only in the first half of the TTL. */
     if (lock->phase == LOCK_GRANTED && until >= task_now(task) + (uint64_t)lock->ttl_s * 400) {
         lock->phase = LOCK_HELD;
         task_reply(task, task->kept);
@@ -253,7 +257,7 @@ struct synod_task *synod_lock(struct synod *client, struct synod_bytes name,
 
 struct synod_compare synod_fence(const struct synod_reply *held)
 {
-    /* 0 would hold of a missing key. */
+    /* A missing key has create revision 0, so 0 must never be compared. */
     return (struct synod_compare){.keys.key = held->bytes,
                                   .target = SYNOD_IF_CREATE_REVISION,
                                   .number = held->token > 0 ? held->token : -1};
@@ -284,7 +288,7 @@ struct synod_task *synod_leader(struct synod *client, struct synod_bytes name)
 struct observer {
     struct synod_task task;
     V3electionpb__LeaderRequest request;
-    int64_t token; /* of what was told last: the next member tells it again */
+    int64_t token; /* last reported; the next member repeats it after a failover */
     int64_t revision;
     uint64_t value_hash;
 };

@@ -1,11 +1,16 @@
-/* Piles, and the answers that are decoded into them. */
+/*
+ * Memory pools, and the decoding of responses into them.
+ *
+ * A reply and everything that it points to share one pool, so they are freed together. Pool size
+ * and nesting depth are bounded, so a faulty server cannot exhaust memory or the stack.
+ */
 #include "client/task.h"
 
 #include <stdalign.h>
 #include <stdlib.h>
 
 #define BLOCK_MIN 512
-#define PILE_MAX ((size_t)1 << 30) /* two bytes on the wire can be a hundred here */
+#define PILE_MAX ((size_t)1 << 30) /* 2 bytes on the wire can decode to 100 */
 #define DEPTH_MAX 32
 
 struct pile_block {
@@ -125,7 +130,7 @@ static bool unpack(struct parcel *parcel, const ProtobufCMessageDescriptor *type
     parcel->reply.cluster_id = any->header->cluster_id;
     parcel->reply.member_id = any->header->member_id;
     parcel->reply.term = any->header->raft_term;
-    return any->header->revision < INT64_MAX; /* there must be a next */
+    return any->header->revision < INT64_MAX; /* callers add 1 */
 }
 
 struct parcel *parcel_decode(const ProtobufCMessageDescriptor *type, struct bytes message)
@@ -149,7 +154,7 @@ void parcel_free(struct parcel *parcel)
 {
     if (parcel == NULL)
         return;
-    struct pile pile = parcel->pile; /* in which the parcel itself lies */
+    struct pile pile = parcel->pile; /* a copy: the reply itself is in the pool */
     list_remove(&parcel->link);
     pile_release(&pile);
 }

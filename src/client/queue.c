@@ -1,8 +1,11 @@
-/* Queues and topics (doc/services/streams.md).
+/*
+ * Queues and topics (doc/services/streams.md).
  *
- * Invariant: the user has a job only while it is surely held. A hold begins somewhere between
- * request and answer, so it is counted from the request; a job that was waited for too long is
- * extended before it is handed on. Taking counts as a read: a job that nobody got comes again. */
+ * Invariant: the user has a job only while its visibility timeout (`hold`) is certainly running.
+ * The timeout starts somewhere between request and response, so it is counted from the request. A
+ * job that arrives after a long wait is extended before the user gets it. Take is retried like a
+ * read, because a job whose response was lost is delivered again.
+ */
 #include "client/task.h"
 
 #include <stdio.h>
@@ -125,7 +128,7 @@ static bool is_settled(const Synod__V1__SettleResponse *response)
     return response->n_settled == 1 && response->settled[0];
 }
 
-/* It may have been our own try before that has settled it. */
+/* An earlier attempt of this task may have settled the job. */
 static void not_settled(struct synod_task *task)
 {
     task->in_doubt &= task->tries > 0;
@@ -171,7 +174,7 @@ static struct synod_task *settle(struct job *job, Synod__V1__Outcome outcome,
         txn->then_count = request.n_success;
         txn->otherwise_count = request.n_failure;
     }
-    /* The work is done: that is worth telling for as long as the hold may last. */
+    /* The work is done, so keep trying to report it while the visibility timeout may last. */
     txn->task.deadline_ms =
         grpc_client_clock(&client->grpc) + (uint64_t)job->delivery->hold_ms + client->timeout_ms;
     txn->task.patient = true;
@@ -226,7 +229,7 @@ static void take(struct job *job)
     task_ask(&job->task, job->request.wait_ms > 0 ? &waits : &looks, &job->request.base);
 }
 
-/* The hold has begun anew, with the last request. */
+/* The last request has restarted the visibility timeout. Schedules the next extension. */
 static void held(struct job *job)
 {
     static const struct task_method method = {STREAM "Settle",
@@ -294,7 +297,7 @@ struct synod_task *synod_take(struct synod *client, struct synod_bytes name,
     char host[256] = "";
     if (job == NULL)
         return NULL;
-    /* Tokens tell the workers of one machine apart; a name for each would be left behind. */
+    /* Tokens distinguish the workers of one host. Per-worker names would pile up on the server. */
     (void)gethostname(host, sizeof host - 1);
     struct pile *pile = &job->task.pile;
     synod__v1__take_request__init(&job->request);
@@ -317,7 +320,7 @@ struct synod_task *synod_take(struct synod *client, struct synod_bytes name,
 struct follower {
     struct synod_task task;
     ProtobufCBinaryData stream;
-    char place[ID_SIZE]; /* every answer says from where to go on, at whichever member */
+    char place[ID_SIZE]; /* where to resume, at any member; from the last response */
 };
 
 static void hear_entries(struct synod_task *task, struct parcel *parcel)

@@ -1,7 +1,9 @@
-/* Finds the keys and leases in an encoded request, so that synod_call is routed like any task.
+/*
+ * Finds the keys and leases in an encoded request, so that synod_call is routed like any task.
  *
- * A request's reach is the longest prefix that contains all its keys. It belongs to another cluster
- * exactly if its reach begins with that cluster's prefix. */
+ * A request's scope is the longest prefix that contains all its keys. The request belongs to the
+ * cluster that a prefix has moved to exactly if its scope begins with that prefix.
+ */
 #include "client/task.h"
 
 #define DEPTH_MAX 32 /* 2 for each nested transaction */

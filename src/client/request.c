@@ -1,7 +1,10 @@
-/* The request of a task: it waits for a connection and a login, is sent, and is judged.
+/*
+ * A task's request: waits for a connection and a login, sends it, and decides whether to retry.
  *
- * The one rule: it is sent again only if that cannot apply it twice: it never left this process, it
- * was turned away for its token, it only reads, or its method says that twice does no harm. */
+ * A request is retried only if that cannot apply it twice: it never left this process, it was
+ * rejected before it ran (such as for an expired token), it only reads, or its method is
+ * idempotent. Otherwise the task is `in_doubt`, and its failure is reported as SYNOD_UNKNOWN.
+ */
 #include "client/task.h"
 
 #include <stdio.h>
@@ -10,12 +13,12 @@
 #define HARMLESS (SYNOD_CALL_READS | SYNOD_CALL_REPEATABLE) /* to send twice */
 #define MOVED_DURING_CALL "synod: the key has moved to another cluster during this call"
 #define RETRY_MS 50
-#define ELECTION_TRIES 30 /* an election takes less: a member without a leader is cut off then */
+#define ELECTION_TRIES 30 /* longer than an election; then the member counts as cut off */
 #define MOVING_RETRY_MS 20
 #define MOVING_ANSWER_MS 250 /* left for the last try, or the timeout would put it in doubt */
 #define LOGINS_MAX 2         /* for one request */
 
-/* --- What the transport says ----------------------------------------------------------------- */
+/* --- Transport callbacks --------------------------------------------------------------------- */
 
 static void forget_heard(struct synod_task *task)
 {
@@ -31,7 +34,7 @@ static void on_end(struct grpc_call *call, const struct grpc_status *status)
     task_schedule(task);
 }
 
-/* Ends the try as if the transport had. */
+/* Ends the attempt as if the transport had failed with this status. */
 static void break_off(struct synod_task *task, int code, const char *why)
 {
     struct grpc_status *status = &task->call.status;
@@ -116,7 +119,7 @@ static void hear_token(struct synod_task *task, struct parcel *parcel)
     task_conclude(task, parcel);
 }
 
-/* Unless a login is under way. False: there is no memory. */
+/* Starts a login unless one is in progress. False: out of memory. */
 static bool log_in(struct synod_cluster *cluster)
 {
     static const struct task_method method = {
@@ -137,7 +140,8 @@ static bool log_in(struct synod_cluster *cluster)
     return true;
 }
 
-/* Tasks that have waited for a failed login or check are judged as if it had been their request. */
+/* If a login or cluster check has failed, the tasks that waited for it get its error as their
+ * own. */
 static void wake_waiting(const struct synod_task *errand, bool succeeded)
 {
     struct synod *client = errand->client;
@@ -188,7 +192,7 @@ bool task_log_in_again(struct synod_task *task)
     return true;
 }
 
-/* --- Judging --------------------------------------------------------------------------------- */
+/* --- Deciding whether to retry --------------------------------------------------------------- */
 
 static bool says(const struct grpc_status *status, const char *words)
 {
@@ -208,7 +212,7 @@ static bool token_expired(const struct grpc_status *status)
            says(status, "etcdserver: user name is empty");
 }
 
-/* It has failed, but nobody has refused it. */
+/* True if the request failed without a definite refusal, so that its outcome is open. */
 static bool unanswered(const struct task_method *method, const struct grpc_status *status)
 {
     if (status->code == GRPC_UNKNOWN)
@@ -224,13 +228,13 @@ static bool streams(const struct synod_task *task)
     return (task->method->flags & SYNOD_CALL_STREAMS) != 0;
 }
 
-/* Asking again would tell its beginning twice. */
+/* A partly read stream that cannot resume: a retry would repeat its beginning. */
 static bool half_read(const struct synod_task *task)
 {
     return streams(task) && task->answered && task->method->resume == NULL;
 }
 
-/* How many there are to try, at least: one name may stand for several. */
+/* The number of addresses to try, as far as is known: one host name may have several. */
 static size_t members(const struct synod_task *task)
 {
     return grpc_connection_choices(&task->cluster->connection);
@@ -247,10 +251,10 @@ static void judge_unanswered(struct synod_task *task, const struct grpc_status *
     struct grpc_connection *connection = &task->cluster->connection;
     unsigned flags = task->method->flags;
     bool harmless = !status->sent || (flags & HARMLESS) != 0;
-    /* An unhealthy cluster refuses to change its members, with a code that would leave it open. */
+    /* "unhealthy cluster" is a definite refusal of a membership change, despite its code. */
     task->in_doubt |= status->sent && (flags & SYNOD_CALL_READS) == 0 &&
                       !says(status, "etcdserver: unhealthy cluster");
-    /* A connection that has failed has moved on already; a member that is of no use has not. */
+    /* A failed connection has already moved to the next endpoint. Otherwise force it to. */
     if (status->sent && task->epoch == connection->epoch && members(task) > 1)
         grpc_connection_fail(connection, status->message);
     bool round = ++task->tries % members(task) == 0;
@@ -264,7 +268,8 @@ static void judge_unanswered(struct synod_task *task, const struct grpc_status *
     task_again(task);
 }
 
-/* Nothing was done, and the same member may do it soon. Leaving it would put writes in doubt. */
+/* A transient refusal: nothing was done, and the same member may soon succeed. Closing the
+ * connection would put other tasks' writes in doubt. */
 static bool passes(struct synod_task *task, const struct grpc_status *status)
 {
     if (task->call.needs_leader && says(status, "etcdserver: no leader"))
@@ -368,7 +373,7 @@ static void receive(struct synod_task *task)
     } else if (!list_empty(&task->heard)) {
         task->state = REQUEST_NONE;
         task->expired = 0;
-        task->in_doubt |= (task->method->flags & SYNOD_CALL_READS) == 0; /* until it is told */
+        task->in_doubt |= (task->method->flags & SYNOD_CALL_READS) == 0; /* until the reply */
         hear_first(task);
     } else if (streams(task) && task->method->resume == NULL) {
         task_end(task, SYNOD_DONE, 0, "there are no more replies");
@@ -400,7 +405,7 @@ static void send_now(struct synod_task *task)
     task->sent_ms = task_now(task);
     task->epoch = connection->epoch;
     task->login = task->cluster->logins;
-    task->call.needs_leader = others && method->resume != NULL; /* who is cut off tells nothing */
+    task->call.needs_leader = others && method->resume != NULL; /* else cut off silently */
     if (method->path == NULL) {
         task_succeed(task);
     } else if (grpc_call_start(&task->call, connection, method->path, limit,
@@ -411,7 +416,7 @@ static void send_now(struct synod_task *task)
     }
 }
 
-/* No member can be reached: all have refused since it began, or its time is over. */
+/* No member can be reached: all have refused since the task began, or its deadline has passed. */
 static bool hopeless(const struct synod_task *task)
 {
     const struct grpc_connection *connection = &task->cluster->connection;
@@ -456,7 +461,7 @@ void task_send(struct synod_task *task)
     } else if (task_now(task) >= task->deadline_ms) {
         if (task->state == REQUEST_UNSENT && unanswered(task->method, &task->call.status) &&
             task->call.status.message[0] != '\0' && !token_expired(&task->call.status))
-            on_end(&task->call, NULL); /* the last failure says more than that time is over */
+            on_end(&task->call, NULL); /* the last failure says more than a timeout */
         else
             break_off(task, GRPC_DEADLINE_EXCEEDED, "context deadline exceeded");
     }
@@ -466,7 +471,7 @@ void task_send(struct synod_task *task)
     send_when_ready(task, admitted);
 }
 
-/* --- Requests as they are -------------------------------------------------------------------- */
+/* --- Raw calls ------------------------------------------------------------------------------- */
 
 struct raw_call {
     struct synod_task task;

@@ -25,7 +25,7 @@ struct target {
     struct synod_cluster *source;
     uint64_t id;
     struct reach prefix;
-    /* What Activate takes. */
+    /* The arguments of Activate. */
     int64_t revision;
     bool has_compaction_key;
     uint8_t proof[PROOF_MAX];
@@ -104,7 +104,7 @@ void route_release(struct synod *client)
 /* --- Learning of a move ---------------------------------------------------------------------- */
 
 /* Keeps the recorded endpoints that are as secure as the connection to the source. Returns NULL, or
- * what is wrong. */
+ * an error message. */
 static const char *set_endpoints(struct target *target, const char *text)
 {
     const struct grpc_connection *source = &target->source->connection;
@@ -268,7 +268,7 @@ static void hear_identity(struct synod_task *task, struct parcel *parcel);
 
 static void activate(struct synod_task *task, struct target *target)
 {
-    /* It counts as a read, because it is safe to repeat and nobody is told of its outcome. */
+    /* It counts as a read, because it is safe to repeat and no user sees its outcome. */
     static const struct task_method method = {"/synod.v1.Shard/Activate",
                                               &synod__v1__shard_response__descriptor,
                                               SYNOD_CALL_READS, .hear = hear_identity};
@@ -314,7 +314,7 @@ static bool identity_refused(struct synod_task *task, const struct grpc_status *
     return task->over;
 }
 
-/* Asks a cluster about the target's prefix, with nobody waiting. NULL: there is no memory. */
+/* Asks a cluster about the target's prefix, in the background. NULL: there is no memory. */
 static struct synod_task *start_errand(struct target *target, struct synod_cluster *at,
                                        const struct task_method *method)
 {

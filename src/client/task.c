@@ -1,4 +1,9 @@
-/* The life of a task: who owns it, when it is stepped, and its replies. */
+/*
+ * The lifecycle of a task (one operation of the API): ownership, scheduling and the reply queue.
+ *
+ * A task belongs to the user, to a parent task, or to the client as an orphan that is freed when it
+ * ends. It ends once, and its final status follows all queued replies.
+ */
 #include "client/task.h"
 
 #include <stdio.h>
@@ -76,7 +81,7 @@ void task_notify(struct synod_task *task)
     task->notify_fd = -1;
 }
 
-/* Tells its owner if it has a reply. Going to the end of the list gives the others their turn. */
+/* Notifies the owner if the task has a reply. Moving it to the end keeps synod_any fair. */
 static void announce(struct synod_task *task)
 {
     list_remove(&task->ready);
@@ -138,7 +143,7 @@ static void free_one(struct synod_task *task)
     free(task);
 }
 
-/* Children have none of their own. */
+/* Children have no children. */
 void task_free(struct synod_task *task)
 {
     if (task == NULL)
@@ -153,7 +158,7 @@ static void end_one(struct synod_task *task, enum synod_status status, int code,
     if (task->over)
         return;
     snprintf(task->message, sizeof task->message, "%s", why[0] != '\0' ? why : "failed");
-    for (char *at = task->message; *at != '\0'; at++) { /* a server's words end up on terminals */
+    for (char *at = task->message; *at != '\0'; at++) { /* server text may reach a terminal */
         if ((unsigned char)*at < ' ' && *at != '\n')
             *at = '?';
     }
@@ -161,7 +166,7 @@ static void end_one(struct synod_task *task, enum synod_status status, int code,
                                      .grpc_code = code,
                                      .message = task->message,
                                      .bytes.data = ""};
-    if (task->give_back != NULL && !list_empty(&task->replies)) /* "it is yours" would be a lie */
+    if (task->give_back != NULL && !list_empty(&task->replies)) /* hide an unread grant */
         task_keep(task, container_of(task->replies.next, struct parcel, link));
     task->over = true;
     task->held_until_ms = 0;
@@ -172,7 +177,7 @@ static void end_one(struct synod_task *task, enum synod_status status, int code,
 
 void task_end(struct synod_task *task, enum synod_status status, int grpc_code, const char *why)
 {
-    /* Watches have no codes, and etcd's elections only Unknown. */
+    /* Watch cancellations have no code, and etcd's elections use only Unknown. */
     if (status == SYNOD_REFUSED && strstr(why, "etcdserver: permission denied") != NULL)
         grpc_code = GRPC_PERMISSION_DENIED;
     end_one(task, status, grpc_code, why);
@@ -208,7 +213,7 @@ void task_reply(struct synod_task *task, struct parcel *parcel)
 void task_conclude(struct synod_task *task, struct parcel *parcel)
 {
     task_reply(task, parcel);
-    task->told = !task->over; /* that nothing follows is no news */
+    task->told = !task->over; /* SYNOD_DONE is not announced */
     task_end(task, SYNOD_DONE, 0, "there are no more replies");
 }
 
@@ -233,7 +238,7 @@ const struct synod_reply *task_take(struct synod_task *task)
     task->unread -= task->taken->pile.size;
     list_remove(&task->taken->link);
     announce(task);
-    if (task->state == REQUEST_UNSENT) /* it may have paused for us */
+    if (task->state == REQUEST_UNSENT) /* backpressure may have paused it */
         task_schedule(task);
     return &task->taken->reply;
 }

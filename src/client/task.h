@@ -1,10 +1,13 @@
-/* Tasks from within: what the files of libsynod share (src/client/README.md).
+/*
+ * Tasks, as the files of libsynod share them (src/client/README.md).
  *
- * A task has one request at a time, which request.c sees through logins and failures of members,
- * and a queue of replies. It may have children, whose replies it takes as a user would.
+ * A task is one operation of the API. It has a queue of replies, and one request at a time, which
+ * request.c carries through logins and member failures. A task may have children, whose replies it
+ * takes as a user would.
  *
- * Invariants: callbacks of the transport only note what has happened; all else happens in
- * task_step, so nothing is freed under anybody's feet. Telling of a failure takes no memory. */
+ * Invariants: transport callbacks only record events. All other work happens in task_step, so
+ * nothing is freed while a caller up the stack uses it. Reporting a failure allocates no memory.
+ */
 #ifndef SYNOD_CLIENT_TASK_H
 #define SYNOD_CLIENT_TASK_H
 
@@ -13,13 +16,13 @@
 #define TASK_UNREAD_MAX ((size_t)4 << 20)
 #define TASK_HOLD_MS_MAX (INT64_C(1) << 44) /* more than any lease has; sums do not overflow */
 
-/* Zeroed, and with one more zero byte behind it; or NULL. */
+/* Zeroed, and followed by one more zero byte; or NULL. */
 void *pile_array(struct pile *pile, size_t count, size_t size);
-/* `bytes`, and `tail` behind them; empty if it fails. */
+/* Concatenates `bytes` and `tail`; empty on failure. */
 ProtobufCBinaryData pile_join(struct pile *pile, struct synod_bytes bytes, const char *tail);
 void pile_release(struct pile *pile);
 
-/* One reply with all that it points to, in a pile that is freed at once. */
+/* One reply with everything that it points to, in a pool of its own. */
 struct parcel {
     struct synod_reply reply;
     const void *response; /* the message, decoded */
@@ -27,25 +30,26 @@ struct parcel {
     struct list link;
 };
 
-/* Decodes a message, and fills in what its header says; without a type it becomes reply.bytes.
- * NULL: it is malformed, or there is no memory. */
+/* Decodes a response and its header. Without a type, the raw message becomes the reply's `bytes`.
+ * Returns NULL if it is malformed or memory runs out. */
 struct parcel *parcel_decode(const ProtobufCMessageDescriptor *type, struct bytes message);
 /* Harmless with NULL. */
 void parcel_free(struct parcel *parcel);
 
 /* Besides enum synod_call_flags. */
 enum {
-    METHOD_STAYS_OPEN = 16, /* the server would take the end of the request for that of the call */
-    METHOD_UNKNOWN_REFUSES = 32, /* gRPC's code Unknown is how it says no */
+    METHOD_STAYS_OPEN = 16,      /* the server would end the call if the request were closed */
+    METHOD_UNKNOWN_REFUSES = 32, /* it refuses with gRPC's code Unknown */
 };
 
 struct task_method {
     const char *path;                           /* NULL: done as soon as it could be sent */
     const ProtobufCMessageDescriptor *response; /* NULL: not decoded */
     unsigned flags;
-    /* An answer, which is freed unless it is handed on. NULL: that is the one reply. */
+    /* Handles a response, which is freed unless it is queued or kept. NULL: it is the only
+     * reply. */
     void (*hear)(struct synod_task *task, struct parcel *parcel);
-    /* Of a stream that can go on where it broke: asks for that. */
+    /* For a resumable stream: builds the request that continues where it broke. */
     void (*resume)(struct synod_task *task);
     /* May be NULL. True: it has dealt with this refusal. */
     bool (*refused)(struct synod_task *task, const struct grpc_status *status);
@@ -75,7 +79,7 @@ struct synod_task {
     struct synod *client;
     struct synod_task *parent;
     struct list children;
-    struct list sibling; /* among those, the user's tasks, or the orphans */
+    struct list sibling; /* in `children`, the user's tasks, or the orphans */
     struct list run;     /* in runnable or blocked */
     struct list ready;
     struct list notified;
@@ -84,31 +88,31 @@ struct synod_task {
     struct pile pile; /* copies of its arguments */
     void *context;
     bool orphan;
-    bool errand; /* the client's own: a login, or a question about a route */
+    bool errand; /* started by the client itself: a login or a route lookup */
 
-    /* Set by its kind; all may stay zero. */
-    void (*step)(struct synod_task *task);                    /* whenever anything has happened, */
+    /* Set by the kind of task; all may stay zero. */
+    void (*step)(struct synod_task *task);                    /* called after every event, */
     uint64_t alarm_ms;                                        /* and at this time */
     struct synod_task *(*give_back)(struct synod_task *task); /* set while it holds something */
     uint64_t held_until_ms;
-    uint64_t deadline_ms; /* 0: the timeout, from its first step; GRPC_NEVER: it lasts */
-    uint64_t attempt_ms;  /* so long one member has, if there are others */
-    bool patient;         /* in spite of fail_fast */
+    uint64_t deadline_ms; /* 0: the timeout, from its first step; GRPC_NEVER: none */
+    uint64_t attempt_ms;  /* time limit for one member, if there are others */
+    bool patient;         /* keeps retrying despite fail_fast */
 
     /* request.c */
     const struct task_method *method;
     enum request_state state;
     struct grpc_call call;
-    struct list heard; /* parcels that have just come */
-    uint64_t sent_ms;  /* no later than the last try left */
+    struct list heard; /* responses not yet handled */
+    uint64_t sent_ms;  /* at or before the start of the last attempt */
     uint64_t retry_ms;
     uint64_t epoch;    /* of the connection, at the last try */
-    uint64_t login;    /* which one it was made under */
+    uint64_t login;    /* cluster->logins at the last attempt */
     size_t corrupt;    /* refusals in a row by members that have diverged */
-    size_t tries;      /* that have failed, */
-    size_t expired;    /* and those for their token */
-    size_t leaderless; /* or for want of a leader */
-    bool in_doubt;     /* one of them may have changed something */
+    size_t tries;      /* failed attempts */
+    size_t expired;    /* attempts with an expired token */
+    size_t leaderless; /* attempts that found no leader */
+    bool in_doubt;     /* an attempt may have changed something */
     bool answered;
 
     /* route.c */
@@ -122,45 +126,46 @@ struct synod_task {
     struct list replies;
     size_t unread;        /* bytes of them */
     struct parcel *taken; /* the last that was handed out */
-    struct parcel *kept;  /* to be handed on later */
+    struct parcel *kept;  /* to be queued later */
     bool over;
-    bool told;              /* of its failure */
+    bool told;              /* the owner has seen its end */
     struct synod_reply end; /* what follows the replies once it is over */
     char message[256];
 };
 
 /* --- client.c -------------------------------------------------------------------------------- */
-/* Around all that touches a client. */
+/* Lock and unlock the client. Leaving wakes its thread if there is new work. */
 void client_enter(struct synod *client);
 void client_leave(struct synod *client);
-/* Of zeroed memory. The token is kept at `*token`. */
+/* `cluster` must be zeroed. Its auth token is kept at `*token`. */
 void cluster_init(struct synod_cluster *cluster, struct synod *client, char **token);
-/* They are borrowed. Not while the connection is CONNECTING or READY. */
+/* The endpoints are borrowed. Not while the connection is CONNECTING or READY. */
 void cluster_set_endpoints(struct synod_cluster *cluster, const struct grpc_endpoint *endpoints,
                            size_t count);
 
 /* --- task.c ---------------------------------------------------------------------------------- */
-/* A zeroed task of this size. Unless that is NULL, the client is entered until task_start. */
+/* Allocates a zeroed task of this size. On success the client stays locked until task_start. */
 void *task_new(struct synod *client, size_t size);
 struct synod_task *task_start(struct synod_task *task);
-/* Both, for a task that is one request (without a method: none); or that has failed already. */
+/* task_new and task_start in one: for a single request (no method: it succeeds at once), or for a
+ * task that fails with SYNOD_INVALID. */
 struct synod_task *task_once(struct synod *client, const struct task_method *method,
                              const ProtobufCMessage *request);
 struct synod_task *task_invalid(struct synod *client, const char *why);
-/* Returns the child, which now goes with its parent and wakes it. NULL makes the parent fail. */
+/* Returns the child, which now wakes its parent and ends with it. NULL makes the parent fail. */
 struct synod_task *task_adopt(struct synod_task *parent, struct synod_task *child);
-/* Nobody waits for it any more, but it goes on. Harmless with NULL, as is task_free. */
+/* Lets a task finish in the background, without an owner. Accepts NULL, as does task_free. */
 void task_orphan(struct synod_task *task);
 void task_free(struct synod_task *task);
 void task_schedule(struct synod_task *task);
 void task_step(struct synod_task *task);
-/* Hands on a reply; the last one; or keeps it for later. */
+/* Queue a reply for the owner; queue the last one and end; or keep one for later. */
 void task_reply(struct synod_task *task, struct parcel *parcel);
 void task_conclude(struct synod_task *task, struct parcel *parcel);
 void task_keep(struct synod_task *task, struct parcel *parcel);
-/* Concludes with a reply that says no more than that. */
+/* Ends the task with an empty SYNOD_OK reply. */
 void task_succeed(struct synod_task *task);
-/* It is over, and so are its children. The first end counts. */
+/* Ends the task and its children. Only the first call sets the status. */
 void task_end(struct synod_task *task, enum synod_status status, int grpc_code, const char *why);
 /* Sends the notification that synod_notify asked for, if any. */
 void task_notify(struct synod_task *task);
@@ -174,7 +179,7 @@ static inline uint64_t task_now(const struct synod_task *task)
 
 /* --- request.c ------------------------------------------------------------------------------- */
 void task_request_init(struct synod_task *task);
-/* Takes the place of the request before. A NULL message is one that there was no memory for. */
+/* Replaces the task's request. A NULL message means that memory ran out while building it. */
 void task_ask(struct synod_task *task, const struct task_method *method,
               const ProtobufCMessage *request);
 void task_hang_up(struct synod_task *task);
@@ -182,11 +187,11 @@ void task_hang_up(struct synod_task *task);
 void task_again(struct synod_task *task);
 /* As if the cluster had refused the request. */
 void task_refuse(struct synod_task *task, int code, const char *why);
-/* An answer makes no sense: as if the member had failed. */
+/* Treats an invalid response as a failure of the member. */
 void task_malformed(struct synod_task *task);
 /* The token may be too old. True: the request is sent again with a new one. */
 bool task_log_in_again(struct synod_task *task);
-/* The halves of a step: what has come, and what is to go. */
+/* The two halves of task_step: handle responses, and send the request. */
 void task_receive(struct synod_task *task);
 void task_send(struct synod_task *task);
 
@@ -233,9 +238,9 @@ struct txn_task {
 };
 
 extern const struct task_method task_range;
-/* Has it the results that the user will count on? */
+/* Does the response have one result for each operation? The user relies on that. */
 bool txn_answers(const Etcdserverpb__TxnResponse *response, const struct txn_task *txn);
-/* These borrow from their arguments, and put what else they need on the pile. */
+/* These borrow from their arguments, and allocate from the pool. */
 Etcdserverpb__RangeRequest keys_to_wire(struct pile *pile, struct synod_keys keys,
                                         const struct synod_get_options *options);
 Etcdserverpb__TxnRequest txn_to_wire(struct pile *pile, const struct synod_transaction *txn);

@@ -1,7 +1,9 @@
-/* Watches, each on a stream of its own, which is opened again wherever it broke.
+/*
+ * Watches. Each has a gRPC stream of its own, which resumes where it broke.
  *
- * Invariant: all before the revision `next` has been handed on, and nothing from it on. Fragments
- * are not asked for, so a revision is never split over two messages. */
+ * Invariant: every change before revision `next` has been queued for the user, and no later one.
+ * Fragments are not requested, so a revision is never split over two messages.
+ */
 #include "client/task.h"
 
 #include <stdio.h>
@@ -48,8 +50,9 @@ static void ask_from(struct watch *watch, int64_t revision)
     task_ask(&watch->task, &changes, &request.base);
 }
 
-/* One revision early: an older etcd that was compacted at just `next` has forgotten what was
- * deleted there, and does not say so. A target is no etcd, and its history may begin at `next`. */
+/* Resumes one revision early: an older etcd that was compacted at exactly `next` silently omits the
+ * deletions of that revision. A move's target is never etcd, and its history may begin at
+ * `next`. */
 static void resume(struct synod_task *task)
 {
     struct watch *watch = (struct watch *)task;
@@ -100,13 +103,13 @@ static void cancelled(struct watch *watch, const Etcdserverpb__WatchResponse *re
         snprintf(why, sizeof why, "the history before revision %" PRId64 " has been compacted",
                  response->compact_revision);
         task_end(task, SYNOD_COMPACTED, 0, why);
-    } else if (!task_log_in_again(task)) { /* etcd says "permission denied" of an old token */
+    } else if (!task_log_in_again(task)) { /* etcd reports an old token as "permission denied" */
         snprintf(why, sizeof why, "cancelled by the server: %s", response->cancel_reason);
         task_end(task, SYNOD_REFUSED, 0, why);
     }
 }
 
-/* Takes those that are new; false: they are not in order. */
+/* Converts the events not yet reported. False: they are out of order, or memory ran out. */
 static bool read_events(struct watch *watch, struct parcel *parcel)
 {
     const Etcdserverpb__WatchResponse *response = parcel->response;
@@ -150,8 +153,8 @@ static void hear_changes(struct synod_task *task, struct parcel *parcel)
         task_malformed(task);
         return;
     }
-    /* Nothing is owed up to the header's revision when a watch begins with "now", or is told of
-     * progress. */
+    /* A progress notification, or the creation of a watch from "now", means that no events are
+     * outstanding up to the header's revision. */
     bool caught_up = response->created ? watch->next == 0 : response->n_events == 0;
     if (caught_up && parcel->reply.revision >= watch->next)
         watch->next = parcel->reply.revision + 1;

@@ -1,4 +1,5 @@
-/* The front ends: listeners, their protocols, and tokens. */
+/* Opens and closes the member's front ends, one for each client protocol: checks the listener URLs,
+ * creates the protocols and the JWT signer, and starts the client server. */
 #include "member/internal.h"
 
 #include "front/consul/front.h"

@@ -330,7 +330,7 @@ static void read_wanted(struct local_member *m, bool stored, struct identity *re
         ret_wanted->members_count = 0;
 }
 
-/* Without an answer, identity_open judges the directory by the settings alone. */
+/* Without an answer, identity_open checks the directory by the settings alone. */
 static bool confirm_directory(struct local_member *m, struct identity *wanted)
 {
     char line[2 * IDENTITY_URL_MAX];

@@ -28,7 +28,8 @@ struct compactor {
     bool busy;
 };
 
-/* How the server lines relate to those of the previous start. The values are stored and sent. */
+/* How the `server.N` lines of zoo.cfg relate to those of the previous start. The values are stored
+ * and sent. */
 enum lines_age {
     LINES_SETTLED, /* they are the same, or have matched the membership since they changed */
     LINES_FIRST,   /* this member is new, and cannot tell */

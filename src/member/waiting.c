@@ -1,13 +1,15 @@
-/* Two starts with --zoo-cfg have to hear from the other servers first. The member waits without a
- * replica, answers `ruok` and questions by name, stores what it has learned, and is opened again.
+/*
+ * Two kinds of start with --zoo-cfg need an answer from the other servers first. The member waits
+ * without a replica, answers `ruok` and queries by name, stores what it learns, and is reopened.
  *
- * Its own line says 0.0.0.0, as in container ensembles, and only the other files name its host. The
- * cluster ID is derived from all peer URLs, so it asks the others for its URL. A wrong answer
- * cannot split a cluster: it gives another cluster ID, which the others refuse.
+ * In the first, its own server line says 0.0.0.0, as in container ensembles, and only the other
+ * servers' files name its host. The cluster ID is derived from all peer URLs, so it asks them for
+ * its URL. A wrong answer cannot split a cluster: it gives another ID, which the others refuse.
  *
- * Or it was alone, and its file now lists other voters. It is still a quorum by itself, and so
- * would be any other server that ran alone. So it continues only when none of them has another
- * tree. */
+ * In the second, it ran alone, and its file now lists other voters. It is still a quorum by itself,
+ * and so is any other server that ran alone. So it continues only when none of them has a ZooKeeper
+ * tree of its own.
+ */
 #include "member/internal.h"
 
 #include "replica/small_file.h"

@@ -14,7 +14,7 @@
 #define RECORD_NAME "server-lines"
 #define RECORD_SIZE 21 /* member ID, digest, age, and a CRC-32C of them */
 #define TICK_MS 500
-#define LEADERLESS_NS (5 * SECOND) /* before a member without a quorum judges by its own log */
+#define LEADERLESS_NS (5 * SECOND) /* before a member without a quorum uses its own log */
 
 bool zoo_lines_is_observer(const struct local_member *m)
 {
@@ -28,7 +28,7 @@ bool zoo_lines_is_observer(const struct local_member *m)
 
 /* --- The record ------------------------------------------------------------------------------- */
 
-/* Neither the order of the lines counts, nor the scheme, which comes from sslQuorum. */
+/* Ignores the order of the lines, and the scheme, which comes from sslQuorum. */
 static uint64_t digest_of(const struct zookeeper_config *config)
 {
     uint64_t sum = 0;
@@ -186,7 +186,7 @@ static void on_changed(struct request *request, enum status status, const struct
         uv_timer_start(&z->timer, on_tick, 0, TICK_MS);
 }
 
-/* They are not among the initial members, so a new ensemble has yet to add them. */
+/* Observers are not among the initial members, so a new ensemble has yet to add them. */
 static bool has_observers(const struct zookeeper_config *config)
 {
     for (uint32_t i = 0; i < config->lines_count; i++) {

@@ -1,4 +1,4 @@
-/* Asks the kernel for what a program cannot ask the CPU itself. */
+/* Enables optional CPU instructions that only the kernel can report: CRC32C on arm64. */
 #include "world/cpu.h"
 
 #include "base/crc32c.h"

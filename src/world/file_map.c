@@ -1,3 +1,4 @@
+/* Maps whole files read-only, so that offline tools can parse them without copying. */
 #include "world/file_map.h"
 
 #include <errno.h>

@@ -1,8 +1,9 @@
-/* The real world's table of functions and its life: opening, the turns of the loop, the timer,
- * stopping, and freeing when the last callback has come.
+/*
+ * The real world's function table and lifecycle: opening, loop iterations, the timer, and closing.
  *
- * Invariant: every libuv handle and request is counted from its start to its callback, and
- * the memory goes when the count is zero, not before. */
+ * Invariant: every libuv handle and request is counted from its start to its callback, and the
+ * world is freed only when that count is zero.
+ */
 #include "world/real.h"
 
 #include "world/real_internal.h"
@@ -24,7 +25,7 @@ static struct real_world *real_of(struct world *world)
     return container_of(world, struct real_world, world);
 }
 
-/* The functions of the world */
+/* The functions of world_ops */
 
 static uint64_t real_now(struct world *world)
 {
@@ -46,9 +47,8 @@ static uint64_t real_wall_ms(struct world *world)
     return log_wall_us() / 1000;
 }
 
-/* The kernel's bound, which a daemon of NTP or PTP sets and which grows by 0.5 ms a second. It is
- * asked once a second; that, and rounding both it and the time, add less than three milliseconds.
- */
+/* The kernel's error bound, which an NTP or PTP daemon sets and which grows by 0.5 ms a second. It
+ * is read once a second. That, and rounding both the bound and the time, add less than 3 ms. */
 static uint16_t real_wall_error_ms(struct world *world)
 {
     struct real_world *real = real_of(world);
@@ -84,8 +84,8 @@ static void real_overdue(uv_idle_t *idle)
     real_call_timer(idle->data);
 }
 
-/* A deadline that has passed is served in the next turn, not by a timer of zero: that would run
- * again and again within this one, before any input is looked at. */
+/* A deadline that has passed fires in the next loop iteration. A libuv timer of 0 ms could fire
+ * repeatedly within this iteration, and starve input. */
 static void real_arm(struct world *world, uint64_t deadline)
 {
     struct real_world *real = real_of(world);
@@ -103,7 +103,7 @@ static void real_arm(struct world *world, uint64_t deadline)
         uv_timer_start(&real->timer, real_timer, (deadline - now - 1) / 1000000 + 1, 0);
 }
 
-/* The loop's clock is coarse and lags within a turn, so a timer may come a little early. */
+/* The loop's clock is coarse and lags within an iteration, so a timer may come a little early. */
 static void real_timer(uv_timer_t *timer)
 {
     struct real_world *real = timer->data;
@@ -179,9 +179,9 @@ static enum status real_disk_run(struct world *world, struct disk_job *job)
     return job->status;
 }
 
-/* The turn's messages leave before its log write. A follower's answer takes longer than the
+/* The iteration's messages leave before its log write. A follower's answer takes longer than the
  * leader's own write, so it must not wait for the disk thread to wake, or for the background work
- * at the end of the turn. */
+ * at the end of the iteration. */
 static void real_disk_submit(struct world *world, enum disk_queue queue, struct disk_job *job)
 {
     struct real_world *real = real_of(world);
@@ -225,9 +225,9 @@ static const struct world_ops real_ops = {
     .log = real_log,
 };
 
-/* Life */
+/* Lifecycle */
 
-/* Before the loop waits and after it has read, so that nothing that was collected waits with it. */
+/* Runs before and after each poll, so that no collected output waits while the loop sleeps. */
 static void real_turn(struct real_world *real)
 {
     const struct world_events *events = real->config.events;
@@ -313,7 +313,7 @@ static void real_disk_finished(uv_async_t *async)
         real_finish(real);
 }
 
-/* The one handle whose making can fail (it needs a descriptor) comes first. */
+/* The only handle whose initialization can fail (it needs a descriptor) comes first. */
 static int real_init_handles(struct real_world *real)
 {
     uv_loop_t *loop = real->config.loop;
@@ -437,7 +437,7 @@ void real_world_close(struct real_world *real, void (*drained)(void *owner),
     real->drained = drained;
     real->closed = closed;
     real->closed_owner = owner;
-    /* Never from inside this call: a job's done may be what calls us. */
+    /* Never finish from inside this call: the caller may be a job's `done`. */
     uv_async_send(&real->disk_finished);
 }
 

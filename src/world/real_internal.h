@@ -1,7 +1,9 @@
-/* What the files of the real world share: the world itself, its peers, and who calls whom.
+/*
+ * State and functions shared by the files of the real world (real.h).
  *
- * A peer has two halves that live apart. The outgoing link is ours to dial and only sends; the
- * incoming one is theirs and only receives. peer.c alone decides what the inhabitant hears of both.
+ * Each peer has two independent links. We dial the outgoing link, and only send on it. The peer
+ * dials the incoming link, and we only receive on it. peer.c alone combines the two into the up and
+ * down events that the world's owner sees.
  */
 #ifndef SYNOD_WORLD_REAL_INTERNAL_H
 #define SYNOD_WORLD_REAL_INTERNAL_H
@@ -17,13 +19,13 @@
     "this address uses TLS, but this member has no peer certificate: set --peer-cert-file and "    \
     "--peer-key-file"
 
-/*      NEW ──turn──┐
- *      IDLE ──timer┴─► RESOLVING ──► CONNECTING ──► GREETING ──► UP
+/*      NEW ────────┐
+ *      IDLE ──timer┴─► RESOLVING ──► CONNECTING ──► HANDSHAKE ──► UP
  *       ▲                  │              │             │          │
  *       └── (no addresses) ┘              └─────────► CLOSING ◄────┘
  *       └───────────────────────────────────────────────┘            */
 enum dial_state {
-    DIAL_NEW,  /* never dialled: the end of the turn does it, if its address is understood */
+    DIAL_NEW,  /* dialled at the end of the iteration, if its address is valid */
     DIAL_IDLE, /* waiting for the timer */
     DIAL_RESOLVING,
     DIAL_CONNECTING,
@@ -34,50 +36,50 @@ enum dial_state {
 
 struct incoming;
 
-/* Lives on the heap: one that left is freed when the system has let go of its handles, and the same
- * member may long be a peer again by then, which is another one of these. */
+/* Heap-allocated. A removed peer is freed once libuv has closed its handles. If the member is added
+ * again before that, it gets a new struct peer. */
 struct peer {
     struct real_world *real;
     struct list link; /* in real->peers, until it is freed */
     uint16_t node;
     char name[256]; /* its number while it has none */
     struct net_address address;
-    bool reachable;          /* its address is understood */
+    bool reachable;          /* its address is valid */
     unsigned callbacks_open; /* that must still come before it may be freed */
-    uint64_t token;          /* told at its address and nowhere else: it is whoever says it */
-    uint64_t echo; /* a token that it told us, or somebody in its name; said when we greet it */
-    uint64_t told; /* so many have been told since we last greeted it */
+    uint64_t token;          /* sent only to its address; echoing it proves its identity */
+    uint64_t echo;           /* a token received in its name; echoed in our hello */
+    uint64_t told;           /* tokens received since our last hello */
 
     enum dial_state state;
-    bool leaving;      /* no peer any more: the end of the turn takes its links away */
+    bool leaving;      /* removed: its links close at the end of the iteration */
     bool stopped;      /* its links end, or have ended, for good */
-    bool at_once;      /* the next dial does not wait: they came back */
+    bool at_once;      /* skip the backoff: the peer is back */
     uint32_t unproven; /* refusals in a row because of a wrong echo */
     uint32_t backoff_ms;
-    uv_timer_t timer; /* of the wait in IDLE; of the patience in CONNECTING and GREETING */
+    uv_timer_t timer; /* backoff in IDLE; timeout while connecting or in the handshake */
     uv_getaddrinfo_t resolve;
     struct sockaddr_storage addresses[NET_ADDRESSES_MAX];
     uint32_t addresses_count;
     uint32_t addresses_tried;
     struct net_stream stream;
-    uint8_t greeting[GREETING_SIZE + 1]; /* the answer, and a byte that nobody may send */
+    uint8_t greeting[GREETING_SIZE + 1]; /* the answer, plus a byte to detect excess input */
     size_t greeting_size;
-    uint64_t largest;         /* message, since nothing was unsent */
+    uint64_t largest;         /* message since the queue was last empty */
     uint32_t message_max;     /* that both of us accept */
     char reason[REASON_SIZE]; /* why the last attempt failed, as it was logged */
     uint64_t reason_at;
     uint64_t up_at;
 
-    struct outbox filling; /* frames of this turn */
+    struct outbox filling; /* frames of this iteration */
     struct outbox writing; /* frames that the system has not taken yet */
-    bool dropping;         /* the queue is full: said so once */
+    bool dropping;         /* the queue is full, which was logged */
     int write_error;       /* of send_write, until send_flush reports it */
     uint64_t drained_ms;   /* loop time at which the socket last had nothing unsent */
     uint64_t held_ns;      /* the link's timeout is extended by so much */
     uint64_t held_until;   /* until then; 0: it is not */
 
     struct incoming *incoming;
-    bool incoming_lost; /* it broke, and neither direction was made anew since */
+    bool incoming_lost; /* it broke, and neither link has reconnected since */
     bool reported_up;
     struct world_link counters;
 };
@@ -105,14 +107,14 @@ void probe_answer(const struct probe *probe, const char *version_json, struct te
 struct incoming {
     struct real_world *real;
     struct list link;    /* in real->incoming */
-    struct peer *claims; /* whom it says that it is */
-    struct peer *peer;   /* the same once it has proved it; NULL: a stranger */
+    struct peer *claims; /* the peer that it claims to be */
+    struct peer *peer;   /* the same, once proved; NULL: unauthenticated */
     struct net_stream stream;
-    uv_timer_t timer; /* patience for the hello; then of the member that is not heard yet */
+    uv_timer_t timer; /* timeout of the hello; then of `held` */
     unsigned handles_open;
     bool closing;
-    bool held; /* not read from: it could not be answered */
-    bool asks; /* a stranger who has a question, and stays one */
+    bool held; /* not read until our outgoing link is up */
+    bool asks; /* it sends a query, and stays unauthenticated */
     uint8_t hello[HELLO_SIZE];
     size_t hello_size;
     struct probe probe;
@@ -123,7 +125,7 @@ struct listener {
     union net_handle handle;
     struct real_world *real;
     bool tls;
-    bool plain; /* is spoken there as well: the members are being moved to TLS */
+    bool plain; /* plaintext is accepted too, during a migration to TLS */
 };
 
 struct real_world {
@@ -131,7 +133,7 @@ struct real_world {
     struct real_world_config config; /* with the defaults filled in; root is not kept */
     struct log log;
     struct prng prng;
-    uint64_t wall_error_second; /* in which the kernel was asked, */
+    uint64_t wall_error_second; /* when the kernel was last asked, */
     uint16_t wall_error_ms;     /* and what it said */
     struct disk disk;
     struct disk_worker workers[2]; /* by enum disk_queue */
@@ -143,7 +145,7 @@ struct real_world {
     uv_idle_t overdue; /* runs once when a deadline has already passed */
     uint64_t deadline;
     struct net_loop net;
-    struct net_tls *tls_accept; /* NULL: TLS is not spoken with members */
+    struct net_tls *tls_accept; /* NULL: no peer TLS */
     struct net_tls *tls_connect;
     struct listener listeners[REAL_WORLD_LISTEN_MAX * NET_ADDRESSES_MAX];
     uint32_t listeners_count;
@@ -152,7 +154,7 @@ struct real_world {
     uint32_t incoming_count;
     struct list questions; /* ask.c: in progress */
     uint8_t *receive;      /* RECEIVE_SIZE bytes, valid within one read callback */
-    uint64_t refused_at;   /* when a stranger was last logged */
+    uint64_t refused_at;   /* when a rejected connection was last logged */
     uint32_t handles_open; /* callbacks that must still come before the memory may go */
     bool in_turn;          /* on_turn is running */
     bool started;
@@ -168,28 +170,28 @@ struct real_world {
 uint64_t real_world_now(void);
 /* Registers a handle or request whose callback must come before the world is freed. */
 void real_world_hold(struct real_world *real);
-/* Its callback came. May free the world: the caller touches it no more. */
+/* Called when that callback has come. May free the world: the caller must not use it afterwards. */
 void real_world_unhold(struct real_world *real);
 
 /* peer.c */
-/* NULL: no member of that number is a peer (any more). */
+/* NULL: there is no such peer, or it has been removed. */
 struct peer *peer_find(const struct real_world *real, uint16_t node);
-/* As world_ops says of set_peers. */
+/* Implements world_ops.set_peers. */
 void peer_set_all(struct real_world *real, const struct world_peer *peers, uint32_t count);
-/* At the end of a turn: sends what was collected for it; dials it if it is new, ends its links if
- * it is leaving. */
+/* At the end of a loop iteration: flushes the peer's output, dials it if it is new, and closes its
+ * links if it was removed. */
 void peer_turn(struct peer *peer);
 /* Registers a handle or request of a peer, whose callback must come before it is freed. */
 void peer_hold(struct peer *peer);
-/* Its callback came. May free the peer: the caller touches it no more. */
+/* Called when that callback has come. May free the peer: the caller must not use it afterwards. */
 void peer_unhold(struct peer *peer);
-/* Tells the inhabitant if the peer went up or down since it was last told. */
+/* Calls on_peer if the peer went up or down since the last report. */
 void peer_report(struct peer *peer);
-/* A line about a peer; `address` and `reason` may be NULL. */
+/* Logs a line about a peer; `address` and `reason` may be NULL. */
 void peer_log(const struct peer *peer, enum log_level level, const char *message,
               const char *address, const char *reason);
 #define PEER_OTHER_CLUSTER "rejected by the peer: it belongs to another cluster"
-/* A greeting in the name of this member. */
+/* Encodes a handshake message from this member. */
 void peer_greeting(const struct real_world *real, enum greeting_kind kind, uint16_t to,
                    uint8_t ret_raw[GREETING_SIZE]);
 /* Options for a link's socket: no delay, and dead hosts noticed. */
@@ -200,9 +202,9 @@ void peer_hold_link(struct peer *peer, uint64_t ns);
 /* dial.c: outgoing links */
 void dial_init(struct peer *peer);
 void dial_start(struct peer *peer);
-/* They reached us, so they are there, and their token may be new: do not wait for the timer. */
+/* The peer has dialled us, so it is running and its token may be new: skips the backoff. */
 void dial_at_once(struct peer *peer);
-/* For good, after what was sent was offered to the system. Harmless when repeated. */
+/* Closes the link permanently, after offering pending output to the kernel. Idempotent. */
 void dial_stop(struct peer *peer);
 
 /* send.c: what goes out on an established link */
@@ -217,12 +219,12 @@ void send_clear(struct peer *peer);
 uint64_t send_queued(const struct peer *peer);
 /* True if flushed frames still wait in this process or in the socket. */
 bool send_backlogged(struct peer *peer);
-/* dial.c, for send.c: the link is no good any more. */
+/* dial.c, for send.c: the link has failed. */
 void dial_fail(struct peer *peer, const char *what, int error);
-/* What was left of a write has gone. */
+/* Called when the rest of a partial write has been sent. */
 void send_done(struct net_stream *stream);
 
-/* ask.c: questions of a running member, as world_ops says of `ask` */
+/* ask.c: queries of a running member; implements world_ops.ask */
 void ask_start(struct real_world *real, const char *url, struct bytes question);
 void ask_stop_all(struct real_world *real);
 
@@ -231,7 +233,7 @@ enum status listen_start(struct real_world *real, struct text *error);
 void listen_stop(struct real_world *real);
 void incoming_accept(struct real_world *real, struct listener *listener);
 void incoming_close(struct incoming *incoming, const char *reason);
-/* The member can be answered: what it has said is read. */
+/* Starts reading from a held link, now that replies can reach the peer. */
 void incoming_hear(struct incoming *incoming);
 
 #endif

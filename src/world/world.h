@@ -1,8 +1,11 @@
-/* The world: disk, network, clock and randomness, as one const table of functions. Everything above
- * runs bit for bit the same over the real world (this module) and over the simulated one.
+/*
+ * The world: disk, network, clock and randomness, as one const table of functions. It is the core's
+ * only source of nondeterminism, so the core runs identically over the real world (real.h) and the
+ * simulator. A world has one owner, normally the replica, which receives its events.
  *
- * All calls and all callbacks happen on the core thread; the real world may do a disk job on
- * another thread, but it comes back on this one. */
+ * All calls and callbacks happen on the core thread. The real world may run a disk job on another
+ * thread, but completes it on this one.
+ */
 #ifndef SYNOD_WORLD_WORLD_H
 #define SYNOD_WORLD_WORLD_H
 
@@ -27,7 +30,7 @@ enum disk_op {
 
 #define DISK_PARTS_MAX 256
 #define DISK_NAME_MAX 96
-/* What disks count in. */
+/* The alignment of direct I/O. */
 #define DISK_PAGE 4096u
 
 /* What distinguishes a file from a copy of it. */
@@ -63,7 +66,7 @@ struct disk_job {
     uint64_t took_ns;          /* time that the job itself took */
     void (*done)(struct disk_job *job);
     void *owner;
-    struct list link; /* the world's */
+    struct list link; /* private to the world */
 };
 
 /* Jobs of one queue run one after the other in order of submission; the two queues are independent,
@@ -93,18 +96,18 @@ enum link_trouble {
     LINK_MUTE,        /* its host accepts connections, and nothing answers on them */
     LINK_UNREACHABLE, /* its host does not answer, or its name is unknown */
     LINK_TLS,         /* the handshake fails */
-    LINK_REJECTED,    /* something answers, but does not take this member for its peer */
+    LINK_REJECTED,    /* the server rejects this member as a peer */
 };
 
 /* The state of the links with one peer, and their counters since it became one. */
 struct world_link {
     bool up;
-    bool sending;         /* messages of earlier turns have not left this host yet */
+    bool sending;         /* messages of earlier iterations are still on this host */
     bool receiving;       /* a message has partly arrived */
     uint64_t incoming_ns; /* since when its connection to us is open; 0: it is not */
     uint64_t heard_ns;    /* when bytes last came from it, by `now`; 0: never */
     enum link_trouble trouble;
-    const char *reason; /* the same in words, unless LINK_FINE; borrowed for this turn */
+    const char *reason; /* readable, unless LINK_FINE; valid for this iteration */
     uint64_t connects;  /* links established by us */
     uint64_t messages_sent;
     uint64_t messages_dropped; /* not connected, or the queue was full */
@@ -118,9 +121,9 @@ struct world_link {
 struct world_ops {
     /* Nanoseconds since some fixed point, counting suspends (CLOCK_BOOTTIME); never goes back. */
     uint64_t (*now)(struct world *world);
-    /* Milliseconds since 1970. It names moments; nothing ends by it. */
+    /* Milliseconds since 1970. For timestamps only; no timeout depends on it. */
     uint64_t (*wall_ms)(struct world *world);
-    /* How far that is from the true time at most; 0, or no function: nobody knows. */
+    /* The maximum error of wall_ms; 0, or no function: unknown. */
     uint16_t (*wall_error_ms)(struct world *world);
     /* The CPU time that the calling thread has used. NULL in a world that does not count it. */
     uint64_t (*cpu_ns)(struct world *world);
@@ -128,21 +131,20 @@ struct world_ops {
     /* on_timer will be called at or after `deadline` (once); replaces the earlier deadline. */
     void (*arm)(struct world *world, uint64_t deadline);
     /* Best effort: dropped if the peer is not connected or its queue is full. In order while a
-     * connection lasts. Keeps a reference to the entry until it is written; copies the head. */
+     * connection lasts. Keeps a reference to the entry until it is written; copies the header. */
     void (*send)(struct world *world, uint16_t to, struct bytes head, struct blob *entry);
-    /* Offers what was sent to the system now, not at the end of the turn. Calls no event. NULL in a
-     * world that sends at once. */
+    /* Offers what was sent to the system now, not at the end of the iteration. Calls no event. NULL
+     * in a world that sends at once. */
     void (*flush)(struct world *world);
     /* Peers may not read for that long from now on, and no link is closed because of it. NULL in a
      * world that closes none. */
     void (*hold_links)(struct world *world, uint64_t ns);
-    /* Who the other members are from now on; copied. Who is not among them is not heard any more;
-     * the links with it end when the turn does, after what was sent was offered to the system, and
-     * then on_peer says that it is down, if it was up. New ones are dialled. One whose address
-     * changed is both: the old links end, and it is dialled there. This member itself is passed
-     * over. May be called at any time on the core thread, also from inside on_message, on_peer and
-     * on_turn, and before the links start. An address that cannot be understood is logged, and that
-     * peer is not dialled. */
+    /* Sets the other members; the list is copied, and this member is skipped. New peers are
+     * dialled. Messages from a removed peer are ignored at once. Its links close at the end of the
+     * iteration, after pending output was offered to the kernel, and on_peer then reports it down
+     * if it was up. A peer whose address changed is removed and added. An invalid address is logged
+     * and not dialled. May be called at any time on the core thread, also from on_message, on_peer
+     * and on_turn, and before the links start. */
     void (*set_peers)(struct world *world, const struct world_peer *peers, uint32_t count);
     /* The links with a peer; false if there is no such peer. NULL in a world that does
      * not count. */
@@ -152,8 +154,8 @@ struct world_ops {
     void (*ask)(struct world *world, const char *url, struct bytes question);
     /* Does the job now, on this thread. For boot and for tools. Returns job->status. */
     enum status (*disk_run)(struct world *world, struct disk_job *job);
-    /* The job will be given to disk_run next but for others, and may be begun meanwhile: one at a
-     * time. NULL in a world where nothing is gained. */
+    /* Read-ahead hint: this job will soon be passed to disk_run, perhaps after others, and may be
+     * started now. One at a time. NULL in a world where nothing is gained. */
     void (*disk_ahead)(struct world *world, struct disk_job *job);
     /* Calls job->done on the core thread when it is done, never from inside this call. */
     void (*disk_submit)(struct world *world, enum disk_queue queue, struct disk_job *job);
@@ -170,26 +172,26 @@ struct world {
     struct mem *mem; /* blobs that the world makes (received entries) come from here */
 };
 
-/* What the world tells its one inhabitant. NULL: he does not want to know. */
+/* The events that the world reports to its owner. Any of them may be NULL. */
 struct world_events {
     void *owner;
     void (*on_timer)(void *owner);
-    /* Head and entry are borrowed for the call. */
+    /* Header and entry are borrowed for the call. */
     void (*on_message)(void *owner, uint16_t from, struct bytes head, struct blob *entry);
     void (*on_peer)(void *owner, uint16_t node, bool up);
-    /* A peer that was dialled has answered that this member is not in its configuration: any more,
-     * or not yet. It is dialled again all the same, and this comes with each such answer. */
+    /* A dialled peer has answered that this member is not, or not yet, in its configuration. It is
+     * still redialled, and this is called for each such answer. */
     void (*on_unknown)(void *owner, uint16_t node);
-    /* Somebody greets as this member of the cluster, which is no peer: it comes, or was removed, or
-     * this member has forgotten it. Not proven. */
+    /* An incoming connection claims to be this member of the cluster, which is not a peer: it is
+     * joining, was removed, or this member has forgotten it. The claim is unverified. */
     void (*on_caller)(void *owner, uint16_t node);
-    /* A stranger asks: a process that has no place in the cluster yet, or whoever says so. At most
-     * 4 KiB, borrowed for the call; the answer at most 64 KiB. False: he gets none. */
+    /* A query from an unauthenticated process, normally one that is not in the cluster yet. It has
+     * at most 4 KiB and is borrowed for the call; the answer at most 64 KiB. False: no answer. */
     bool (*on_question)(void *owner, struct bytes question, struct buffer *answer);
     /* Member `node` replied to `ask` at that address; 0: a member of another cluster did. The
      * answer is empty if it had none; both are borrowed for the call. */
     void (*on_answer)(void *owner, const char *url, uint16_t node, struct bytes answer);
-    /* Once a turn of the loop, after all its input was handed over: flush what was collected. */
+    /* Called once per loop iteration, after all its input: flush what was collected. */
     void (*on_turn)(void *owner);
 };
 

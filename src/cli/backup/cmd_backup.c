@@ -35,13 +35,13 @@ static const struct options_spec spec = {
     .tables = {flags, session_flags},
 };
 
-/* Only what this command has made. */
+/* Matches only files that this command has written. */
 static int is_backup(const struct dirent *entry)
 {
     return fnmatch("synod-????????T??????Z.db", entry->d_name, 0) == 0;
 }
 
-/* Names are times: the first are the oldest. */
+/* Deletes all but the newest `keep`. Names are timestamps, so they sort oldest first. */
 static void forget(const char *directory, int64_t keep)
 {
     struct dirent **entries = NULL;
@@ -104,7 +104,7 @@ static enum exit_code make(const struct options *options)
     return EXIT_CODE_OK;
 }
 
-/* Times are counted from the first one, so that they do not wander by what a backup takes. */
+/* Intervals count from the first backup, so that they do not drift by a backup's duration. */
 static void wait_for_next(uint64_t first_ns, uint64_t every_ns)
 {
     uint64_t ns = every_ns - (uv_hrtime() - first_ns) % every_ns;

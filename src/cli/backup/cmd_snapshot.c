@@ -1,5 +1,5 @@
-/* synod snapshot: saves the whole database of one member to a file, looks at such a file, and makes
- * a member's directory of it. */
+/* synod snapshot: saves one member's database to a file, inspects or verifies such a file, and
+ * restores it as a member's data directory. */
 #include "cli/backup/backup.h"
 #include "consensus/engine.h"
 #include "service/shard/command.h"

@@ -1,10 +1,11 @@
-/* Bench: a load generator for any etcd v3 endpoint, on one thread.
+/*
+ * synod bench: a single-threaded load generator for any etcd v3 endpoint.
  *
- * A lane is a connection; a worker is one stream of requests on it, one after the other. So there
- * are connections * streams requests in flight. With a rate, each request has a time at which it
- * should start, and its latency counts from there: a server that stalls cannot hide the requests
- * that it kept from being sent. The invariant: a worker is in exactly one place: waiting in its
- * lane's list, or in flight. */
+ * A lane is a connection. A worker sends one request at a time on a lane, so connections * streams
+ * requests are in flight. With a fixed rate, latency counts from each request's scheduled start, so
+ * a stalled server cannot hide the requests that it delayed (coordinated omission). Invariant: a
+ * worker is either in its lane's waiting list or in flight.
+ */
 #ifndef SYNOD_CLI_BENCH_H
 #define SYNOD_CLI_BENCH_H
 
@@ -82,8 +83,8 @@ struct bench_worker {
     struct bench_lane *lane;
     struct list link; /* in the lane's waiting list */
     enum bench_series series;
-    bool setting_up;        /* the request in flight prepares and is not counted */
-    enum bench_phase phase; /* the one it was started in: it counts for no other */
+    bool setting_up;        /* the request in flight is setup, and not counted */
+    enum bench_phase phase; /* in which the request started; it counts only there */
     uint64_t started_ns;
     uint64_t idle_ns; /* when it became able to start; UINT64_MAX if it was held back */
     int64_t lease;
@@ -98,15 +99,15 @@ struct bench_lane {
 #define BENCH_ERRORS_MAX 8
 
 struct bench {
-    /* The caller's; all else begins as zero. */
+    /* Set by the caller; all other fields start as zero. */
     struct bench_config config;
-    struct cli_host *client; /* logged in, if need be; of no other use afterwards */
+    struct cli_host *client; /* logged in if necessary; not reusable afterwards */
     const struct grpc_endpoint *endpoints;
     size_t endpoints_count;
 
     struct arena memory; /* of the run */
     struct bench_lane *lanes;
-    struct arena message; /* an answer while it is looked at */
+    struct arena message; /* for the response being decoded */
     struct prng prng;
     uint64_t next_key;
     uint64_t puts;   /* started, in all phases */
@@ -117,7 +118,7 @@ struct bench {
     bool stalled;
 
     enum bench_phase phase;
-    uint64_t started_ns; /* the last phase with requests, */
+    uint64_t started_ns; /* of the last phase with requests */
     uint64_t ended_ns;
     uint64_t cpu_us;
     uint64_t issued;
@@ -138,7 +139,7 @@ struct bench {
     size_t watchers_created;
     uint64_t setup_ns; /* how long that took */
     uint64_t events_expected;
-    uint64_t event_last_ns; /* when a watcher last heard something that counts */
+    uint64_t event_last_ns; /* when a watcher last received a measured event */
 };
 
 /* cmd_bench.c */
@@ -156,11 +157,11 @@ void bench_count_error(struct bench *bench, enum bench_series series,
 /* work.c */
 /* Builds and starts the worker's next request; false if its connection takes none. */
 bool work_start(struct bench_worker *worker);
-/* Creates the watchers, on so many streams, which are zeroed. */
+/* Creates the watchers, on `count` zeroed streams. */
 void work_watch(struct bench *bench, struct grpc_call *streams, size_t count);
 
 /* report.c */
-/* On a terminal; `share` of the phase is done. */
+/* Shows progress on a terminal; `share` is the completed fraction of the phase. */
 void report_progress(const struct bench *bench, double share);
 void report_print(const struct bench *bench, bool histograms);
 void report_json(const struct bench *bench);
@@ -171,13 +172,12 @@ void latency_json(struct json *json, const struct histogram *latency);
 void time_cell(struct table *table, double ns);
 void count_cell(struct table *table, double count);
 
-/* steady.c: a load on a demo's cluster as the planner knows it: one put a second, through each
- * member in turn, and linearizable gets through all of them meanwhile. Nothing waits for an answer.
- */
+/* steady.c: the load that the planner models, on a demo cluster: one put a second, through each
+ * member in turn, and concurrent linearizable gets through all. No request waits for another. */
 /* Times in milliseconds, by member. */
 struct steady {
     double put[DEMO_MEMBERS_MAX]; /* the median: they are few, and all alike */
-    double get[DEMO_MEMBERS_MAX]; /* the mean: some meet a put, and most do not */
+    double get[DEMO_MEMBERS_MAX]; /* the mean: a few wait for a put, most do not */
 };
 
 /* Each member takes `puts` in all, and about `gets` a second, which begin `warmup_ms` earlier.

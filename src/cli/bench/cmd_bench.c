@@ -1,7 +1,9 @@
-/* synod bench: the loads by name, their flags, and the checks on them.
+/*
+ * synod bench: the workloads and their flags.
  *
- * What passes the checks here can be run: keys fit their size, watchers divide among keys, values
- * have room for what a load keeps in them. */
+ * A configuration that passes the checks here can be run: keys fit their size, watchers divide
+ * evenly among keys, and values can hold the watch workload's timestamp.
+ */
 #include "cli/bench/bench.h"
 #include "cli/cli.h"
 
@@ -101,7 +103,7 @@ static const struct options_spec spec = {
 static const char *const loads[] = {"put",   "get",         "range",           "mixed",
                                     "watch", "lease grant", "lease keepalive", NULL};
 
-/* What holds between several flags. */
+/* Checks the constraints between flags. */
 static enum exit_code check_config(const struct options *options, struct bench_config *config)
 {
     size_t prefix = strlen(config->prefix);
@@ -191,7 +193,7 @@ static const struct grpc_endpoint *leader_of(struct session *session)
 
 static enum exit_code run_session(struct session *session, const struct options *options)
 {
-    static struct bench bench; /* zeros; too large for the stack of some machines */
+    static struct bench bench; /* zeroed; too large for a small stack */
     enum exit_code code = read_config(options, &bench.config);
     if (code != EXIT_CODE_OK)
         return code;

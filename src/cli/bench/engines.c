@@ -1,5 +1,5 @@
-/* synod bench engines: every consensus algorithm under the same loads, on this machine and over
- * distances. Each gets clusters of its own, one after the other. */
+/* synod bench engines: runs every consensus algorithm under the same loads, locally and with
+ * simulated latency between regions. Each engine gets clusters of its own, one at a time. */
 #include "cli/bench/bench.h"
 #include "cli/cluster/cluster.h"
 #include "consensus/engine.h"
@@ -73,15 +73,15 @@ static const struct options_spec spec = {
 
 /* Measured, or predicted. Times are milliseconds. */
 struct figures {
-    struct steady via; /* nearby only puts, each alone */
+    struct steady via; /* locally: only puts, one member at a time */
     double together;
     double per_second;
     double outage;
 };
 
-/* What one engine did, in one mode. */
+/* The results of one engine in one mode. */
 struct result {
-    struct plan_layout layout; /* member i stands at site i; in the order of their ids */
+    struct plan_layout layout; /* member i is at site i; in the order of their IDs */
     struct figures measured;
     struct figures planned;
     double messages;
@@ -102,15 +102,15 @@ struct race {
     size_t members;
     unsigned port;
     uint64_t duration_ms;
-    uint64_t load_ns; /* the same, or enough for some puts over the distances */
+    uint64_t load_ns; /* the same, or at least 10 round trips */
     bool far;
     struct demo demo;
     struct results near;
     struct results apart;
 };
 
-/* Puts through `count` members from `first` on. Returns their time; under `full` load, their rate.
- */
+/* Puts through `count` members from `first` on. Returns their latency, or under `full` load their
+ * rate. */
 static double measure_puts(struct race *race, size_t first, size_t count, bool full)
 {
     struct demo *demo = &race->demo;
@@ -191,14 +191,14 @@ static bool measure_near(struct race *race, struct result *result)
     return measure_loads(race, &result->measured);
 }
 
-/* At each member: so few that none waits for the rounds of others. */
+/* Per member: few enough that no get waits for another's read round. */
 static uint32_t gets_a_second(const struct race *race)
 {
     return (uint32_t)fmin(50, 3500 / race->longest);
 }
 
-/* Puts a second with so many in flight at each member: what they wait depends on how many there
- * are, and the other way round (Little's law). */
+/* Puts a second with this many in flight at each member. Latency and rate depend on each other
+ * (Little's law), so it iterates to a fixed point. */
 static double predict_rate(struct plan_world world, const struct plan_layout *layout,
                            double in_flight)
 {
@@ -226,13 +226,13 @@ static struct figures predict(const struct race *race, const struct plan_layout 
         planned.via.put[i] = times.of[i].write;
         planned.via.get[i] = times.of[i].read;
     }
-    /* When the leader is killed nobody has read for a while: only shares keep a lease going. */
+    /* No reads precede the leader's death, so only follower leases keep a read lease alive. */
     planned.outage =
         plan_failover(layout->reads == PLAN_LOCAL ? &world : &race->world, layout, false);
     return planned;
 }
 
-/* Sends the members to their regions. */
+/* Places the members in their regions by setting the delays of their links. */
 static bool spread(struct race *race, struct plan_layout *layout)
 {
     struct demo *demo = &race->demo;
@@ -250,8 +250,8 @@ static bool spread(struct race *race, struct plan_layout *layout)
     return true;
 }
 
-/* Each load would disturb the next: after collisions Fast Paxos runs classic rounds for long, and
- * after reads writes wait for the holders of shares. */
+/* The order matters. After collisions, Fast Paxos runs classic rounds for a long time. After reads,
+ * writes wait for the holders of follower leases. */
 static bool measure_far(struct race *race, struct result *result)
 {
     bool loads_first = result->layout.reads == PLAN_LOCAL;
@@ -265,7 +265,7 @@ static bool measure_far(struct race *race, struct result *result)
            (race->steady_only || loads_first || measure_loads(race, &result->measured));
 }
 
-/* Lines can only be compared if the same member leads in all: the first. */
+/* Results are comparable only if the same member leads in all: the first. */
 static void measure(struct race *race, struct result *result)
 {
     struct demo *demo = &race->demo;

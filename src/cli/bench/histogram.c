@@ -1,6 +1,8 @@
-/* Histogram: see histogram.h for the layout of the buckets.
+/*
+ * A latency histogram with logarithmic buckets (histogram.h has their layout).
  *
- * A quantile is told as the top of its bucket, so it is never less than the truth. */
+ * A quantile is reported as the top of its bucket, so it is never less than the true value.
+ */
 #include "cli/bench/histogram.h"
 
 #include "terminal/terminal.h"
@@ -56,7 +58,7 @@ uint64_t histogram_quantile(const struct histogram *histogram, double share)
     return histogram->most;
 }
 
-/* Values up to `top`, from bucket *at on. */
+/* Counts the values up to `top`, from bucket *at on. */
 static uint64_t count_to(const struct histogram *histogram, uint64_t top, size_t *at)
 {
     uint64_t count = 0;

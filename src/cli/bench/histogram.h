@@ -23,9 +23,9 @@ struct histogram { /* all zero: empty */
 
 void histogram_record(struct histogram *histogram, uint64_t value);
 double histogram_mean(const struct histogram *histogram);
-/* The value that a share (0 to 1) of all values does not exceed; 0 when empty. */
+/* The value that a fraction (0 to 1) of all values does not exceed; 0 when empty. */
 uint64_t histogram_quantile(const struct histogram *histogram, double share);
-/* Bars for people, values being nanoseconds. */
+/* Prints a bar chart; values are nanoseconds. */
 void histogram_print(const struct histogram *histogram, FILE *out);
 
 #endif

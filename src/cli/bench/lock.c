@@ -1,5 +1,5 @@
-/* synod bench lock: how long a lock takes from one holder to the next, in puts. The two are timed
- * in turns and through the same member, so a busy machine slows both alike. */
+/* synod bench lock: measures a lock handover, relative to a put. The two are timed alternately and
+ * through the same member, so a busy machine slows both alike. */
 #include "cli/bench/bench.h"
 #include "cli/cli.h"
 #include "service/lock/keys.h"
@@ -116,7 +116,7 @@ static bool set_leases(struct contest *c, bool live)
     return true;
 }
 
-/* A put that is not timed shows that what was sent before it on its connection is done. */
+/* An untimed put confirms that earlier requests on its connection have been applied. */
 static bool hand_over(struct contest *c)
 {
     struct contender *one = c->holder;
@@ -138,7 +138,7 @@ static bool measure(struct contest *c, uint64_t total)
 {
     for (size_t i = 0; i < c->count; i++) {
         join_line(c, &c->all[i]);
-        /* One by one for those who will hold, so that the lock goes from member to member. */
+        /* Future holders join one by one, so that the lock goes from member to member. */
         bool settle = i <= total || i % AT_ONCE == 0 || i + c->session->endpoints_count >= c->count;
         if (settle && !put(c, &c->all[i]))
             return false;
@@ -212,7 +212,7 @@ static enum exit_code run(struct session *session, const struct options *options
         report(&c);
     for (size_t i = 0; i < members; i++)
         grpc_connection_close(&connections[i]);
-    grpc_connection_open(&connections[0], session->client.grpc); /* without those who waited */
+    grpc_connection_open(&connections[0], session->client.grpc); /* without the waiters */
     good = granted && set_leases(&c, false) && good;
     grpc_connection_close(&connections[0]);
     for (size_t i = 0; i < c.count; i++)

@@ -1,7 +1,9 @@
-/* Bench report: the line while it runs, and the result as a table or as JSON.
+/*
+ * The output of synod bench: a progress line, and the result as a table or as JSON.
  *
- * Everything is read from the bench and nothing is changed, so a report may be made at any time;
- * rates are over the measured phase, those of events until the last of them came. */
+ * Reporting changes nothing, so it may happen at any time. Rates cover the measured phase; the rate
+ * of events extends to the last event.
+ */
 #include "cli/bench/bench.h"
 
 static const char *const series_names[SERIES_COUNT] = {"read", "write", "event", "lease"};

@@ -1,8 +1,10 @@
-/* Bench run: phases, workers and their pace.
+/*
+ * Runs a benchmark: its phases, its workers and their pacing.
  *
- * A worker starts its next request from the callback that ended the last, so a fast server is never
- * waited for. Whoever cannot start (no connection, not due yet, cooling down after an error) waits
- * in its lane's list for the pace timer. */
+ * A worker starts its next request from the callback that ended the last, so the generator adds no
+ * delay. A worker that cannot start (no connection, not due yet, or after an error) waits in its
+ * lane's list for the pace timer. A lane is one connection.
+ */
 #include "cli/bench/bench.h"
 
 #include <sys/resource.h>
@@ -21,7 +23,7 @@ static uint64_t cpu_us(void)
            (uint64_t)(usage.ru_utime.tv_usec + usage.ru_stime.tv_usec);
 }
 
-/* Of requests in this phase; UINT64_MAX: it goes by time. */
+/* The number of requests in this phase; UINT64_MAX: it is limited by time. */
 static uint64_t phase_goal(const struct bench *bench)
 {
     if (bench->phase == BENCH_SETUP || bench->phase == BENCH_DRAIN)
@@ -57,7 +59,7 @@ static void worker_next(struct bench_worker *worker, uint64_t now)
         worker_wait(worker, worker->idle_ns);
         return;
     }
-    /* Late because nobody was free to start it: the request has been waiting since it was due. */
+    /* If no worker was free when the request was due, its latency counts from then. */
     bool was_late = rate_limited(bench) && worker->idle_ns > bench->next_slot_ns;
     worker->started_ns = was_late ? bench->next_slot_ns : now;
     worker->phase = bench->phase;
@@ -72,7 +74,7 @@ static void worker_next(struct bench_worker *worker, uint64_t now)
     }
 }
 
-/* The last of the messages stands for all further ones. */
+/* The last entry of `messages` also counts all further kinds of error. */
 void bench_count_error(struct bench *bench, enum bench_series series,
                        const struct grpc_status *status)
 {
@@ -144,7 +146,7 @@ static void on_lane_state(struct grpc_connection *connection)
     wake_lane(connection->owner, uv_hrtime());
 }
 
-/* Waits for all connections; goes on with some of them if the others do not come. */
+/* Waits for all connections, but continues if at least one is ready in time. */
 static bool open_lanes(struct bench *bench)
 {
     size_t count = bench->config.connections;
@@ -176,7 +178,7 @@ static bool open_lanes(struct bench *bench)
     return ready > 0;
 }
 
-/* For so long, unless it has a goal. */
+/* Runs for `limit_ns`, unless the phase has a number of requests. */
 static void run_phase(struct bench *bench, enum bench_phase phase, uint64_t limit_ns)
 {
     uint64_t cpu_before = cpu_us();
@@ -203,7 +205,7 @@ static void run_phase(struct bench *bench, enum bench_phase phase, uint64_t limi
     report_progress(bench, 1);
 }
 
-/* A server may be behind with its watchers, and is waited for as long as they hear something. */
+/* False once the watchers have received nothing for that long. A server may be behind with them. */
 static bool await_watchers(struct bench *bench, uint64_t since, uint64_t patience_ns)
 {
     cli_host_turn_transport(bench->client);

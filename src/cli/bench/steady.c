@@ -1,8 +1,13 @@
-/* What a get waits depends on how long after a put it comes. So the gets slip against the puts by
- * one whole interval in the course of a pass, and a short one meets every phase alike.
+/*
+ * The steady load of synod bench engines: one put a second, and concurrent gets.
  *
- * One stall of the machine spoils a mean, and slow gets cannot just be left out: those that meet a
- * put are what is measured. But they are the same ones in every pass, and a stall hits others. */
+ * A get's latency depends on how soon after a put it comes. So the gets drift against the puts by
+ * one whole interval in each pass, and even a short pass samples every offset equally.
+ *
+ * One stall of the machine spoils a mean, but slow gets cannot be dropped as outliers: those that
+ * overlap a put are what is measured. They are the same gets in every pass, while a stall hits
+ * different ones, so each get counts with its median over the passes.
+ */
 #include "cli/bench/bench.h"
 
 #define UNDER_WAY_MAX 1024
@@ -16,7 +21,7 @@ struct timed {
 static void wait_until(struct demo *demo, uint64_t ns)
 {
     for (uint64_t now = uv_hrtime(); now < ns; now = uv_hrtime()) {
-        uv_run(&demo->client.loop, UV_RUN_NOWAIT); /* sends, and hears of signals */
+        uv_run(&demo->client.loop, UV_RUN_NOWAIT); /* sends, and handles signals */
         grpc_client_turn(demo->client.grpc, (int)((ns - now) / MILLISECOND) + 1);
     }
 }
@@ -54,7 +59,7 @@ bool steady_measure(struct demo *demo, uint32_t puts, uint32_t gets, uint32_t pa
     uint64_t seconds = puts * members;
     const uint64_t each[2] = {seconds * gets + 1, puts}; /* gets and puts of a member in a pass */
     uint64_t gap_ns = seconds * 1000000000 / (each[0] * members);
-    uint64_t early = warmup_ms * 1000000 / gap_ns; /* gets whose times the last ones overwrite */
+    uint64_t early = warmup_ms * 1000000 / gap_ns; /* warm-up gets; later ones overwrite them */
     uint64_t began = uv_hrtime();
     uint64_t done[2] = {0};
     struct timed *all = allocated(calloc(UNDER_WAY_MAX, sizeof *all));

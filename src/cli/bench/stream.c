@@ -1,5 +1,5 @@
-/* synod bench queue, synod bench topic: in Redis's protocol, so that the very same commands
- * measure Synod and Redis. Each connection has one pipeline under way. Publishers are held back by
+/* synod bench queue and synod bench topic. They use the Redis protocol, so the same commands
+ * measure Synod and Redis. Each connection has one pipeline in flight. Publishers are throttled by
  * the consumers (or by a rate), so the stream keeps its length. */
 #include "cli/bench/bench.h"
 #include "cli/cli.h"
@@ -89,7 +89,7 @@ struct connection {
     struct dial dial;
     struct load *load;
     struct resp out;
-    int64_t awaited; /* tokens, until all that was sent is answered */
+    int64_t awaited; /* RESP tokens, until all commands are answered */
     struct resp ids; /* of the entries that were taken */
     uint64_t ids_count;
     char id[STREAM_ID_TEXT_SIZE]; /* of the last entry */
@@ -137,8 +137,8 @@ static void command(struct connection *c, uint64_t more, const char *const *word
 
 #define COMMAND(c, more, ...) command(c, more, (const char *const[]){__VA_ARGS__, NULL})
 
-/* How many entries a publisher may send now, and from when their latency counts: with a rate, from
- * when they were due if that is long ago, so that a stall shows in all that it has delayed. */
+/* How many entries a publisher may send now, and from when their latency counts. With a rate,
+ * overdue entries count from when they were due, so that a stall shows in all that it delays. */
 static uint64_t publishable(const struct load *load, uint64_t *since_ns)
 {
     const struct load_config *config = load->config;
@@ -186,7 +186,7 @@ static void consume(struct connection *c)
         snprintf(own, sizeof own, "c%td", c - load->connections);
         COMMAND(c, 4, "XREADGROUP", "GROUP", GROUP, own, "BLOCK", "100", "COUNT");
         resp_decimal(&c->out, load->config->batch);
-    } else { /* XACKDEL, in words that every Redis knows */
+    } else { /* XACKDEL, in commands that every Redis has */
         COMMAND(c, c->ids_count, "XACK", load->name, GROUP);
         buffer_append(&c->out.bytes, buffer_bytes(&c->ids.bytes));
         COMMAND(c, c->ids_count, "XDEL", load->name);
@@ -206,8 +206,7 @@ static bool is_publisher(const struct connection *c)
 
 /* --- Answers ----------------------------------------------------------------------------------*/
 
-/* Of the strings that a consumer gets, the one before the field is an id, the one behind a value.
- */
+/* Among a consumer's strings, the one before the field name is an ID, and the one after a value. */
 static void take_string(struct connection *c, struct bytes text)
 {
     struct load *load = c->load;
@@ -239,7 +238,7 @@ static void take_token(struct connection *c, const struct resp_token *token)
         load->target->published++;
     else if (token->type == RESP_BULK)
         take_string(c, token->text);
-    else if (token->type == RESP_INTEGER && c->awaited == 0) /* what XDEL says */
+    else if (token->type == RESP_INTEGER && c->awaited == 0) /* the reply to XDEL */
         load->target->consumed += (uint64_t)token->number;
 }
 
@@ -262,7 +261,7 @@ static void take_answers(struct connection *c)
 
 /* --- The run ----------------------------------------------------------------------------------*/
 
-/* Gives work to those that have none; returns whether anything is under way. */
+/* Gives work to idle connections; returns whether any command is in flight. */
 static bool go_on(struct load *load)
 {
     bool busy = false;
@@ -299,7 +298,7 @@ static void connect_next(struct load *load)
     COMMAND(c, 0, "PING");
 }
 
-/* Until nothing is under way; the measurement, until its time is over. */
+/* Runs until no command is in flight; PHASE_MEASURE runs for its duration. */
 static void run_phase(struct load *load, enum phase phase)
 {
     uint64_t patience = (load->session->timeout_ms + 100) * 1000000;
@@ -346,13 +345,13 @@ static void run_phases(struct load *load)
     run_phase(load, PHASE_PAUSE);
 }
 
-/* Timers are run before the loop sleeps, which it must not do then. */
+/* Timers run just before the loop polls. Stopping it keeps it from sleeping with work due. */
 static void on_pace(uv_timer_t *timer)
 {
     uv_stop(timer->loop);
 }
 
-/* Makes a stream, runs the load on it, and deletes it. Prints why if it fails. */
+/* Makes a stream, runs the load on it, and deletes it. Prints any failure. */
 static enum exit_code load_run(struct session *session, const struct load_config *config,
                                struct load_target *target)
 {
@@ -397,7 +396,7 @@ static bool parse_redis(const char *url, struct grpc_endpoint *endpoint, struct 
     return strchr(host, ':') != NULL && grpc_endpoint_parse(host, tls, endpoint, room, sizeof room);
 }
 
-/* What the load is judged by. */
+/* The headline rate: consumed entries, or published ones if there are no consumers. */
 static double rate_of(const struct load_config *config, const struct load_target *target)
 {
     return (double)(config->consumers == 0 ? target->published : target->consumed) /

@@ -1,8 +1,10 @@
-/* Bench work: which request a worker makes next.
+/*
+ * The requests of each bench workload.
  *
- * Keys are the prefix and a number padded with zeros to the wanted size; by default, values are a
- * window into one run of random letters, which costs nothing per request. A put
- * of the watch load begins its value with the time, from which the event's latency is told. */
+ * A key is the prefix and a zero-padded number. By default, a value is a window into one run of
+ * random letters, which costs nothing per request. In the watch workload, a value begins with the
+ * put's start time, from which the event's latency is computed.
+ */
 #include "cli/bench/bench.h"
 
 static const struct grpc_status lost = {.code = GRPC_UNAVAILABLE, .message = "no stream"};
@@ -37,7 +39,7 @@ static void message_free(void *owner, void *at)
     (void)at;
 }
 
-/* Until the next one; NULL if it is malformed. */
+/* Valid until the next call; NULL if the message is malformed. */
 static const void *unpack(struct bench *bench, const ProtobufCMessageDescriptor *type,
                           struct bytes message)
 {

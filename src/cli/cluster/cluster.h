@@ -1,5 +1,5 @@
-/* Cluster: what a list of members tells: who is meant, what the cluster survives, whether it can do
- * without one, and how a new one is started. */
+/* Helpers for the member commands: finding a member in a member list, the cluster's fault
+ * tolerance, whether a removal is safe, and the command that starts a new member. */
 #ifndef SYNOD_CLI_CLUSTER_CLUSTER_H
 #define SYNOD_CLI_CLUSTER_CLUSTER_H
 
@@ -13,14 +13,14 @@ struct membership {
 
 /* A member by its name or its id in hexadecimal, with or without 0x; NULL: there is none. */
 const Etcdserverpb__Member *membership_find(const struct membership *list, const char *text);
-/* Where the members take clients; those that say so. Free with free(). */
+/* The client endpoints of the members that advertise one. Free with free(). */
 struct grpc_endpoint *members_endpoints(const struct membership *list, size_t *ret_count);
-/* 1 is usual, and 0 is that of a witness. */
+/* Leader priority: 1 by default, 0 for a witness. */
 int32_t member_rank(const Etcdserverpb__Member *member);
-/* Its name; before it has started it has none, and this is its id. */
+/* Its name; or its ID, if it has never started and so has no name. */
 void member_label(const Etcdserverpb__Member *member, struct text *out);
 
-/* How many of those that vote may fail, and the others still decide; once all have started. */
+/* How many voters may fail without losing the quorum, once all have started. */
 uint32_t membership_spare(const struct membership *list);
 /* The same as a sentence: "3 members: any 1 may fail". */
 void membership_describe(const struct membership *list, struct text *out);
@@ -29,36 +29,36 @@ void membership_describe(const struct membership *list, struct text *out);
 void json_members(struct json *json, const char *key, const struct membership *list,
                   const char *const *states);
 
-/* Could the others decide without this member? up[i] says whether members[i] can vote now. If not,
- * says why; if so, who of them is down, or nothing. */
+/* Would the others have a quorum without this member? up[i] says whether members[i] can vote now.
+ * If not, `ret_why` gets the reason; if so, it names those that are down, if any. */
 bool membership_can_lose(const struct membership *list, const Etcdserverpb__Member *member,
                          const bool *up, struct text *ret_why);
 
 #define SERVE_FLAGS 7
 
-/* How a member that was added is started: `synod serve` with these flags. */
+/* The `synod serve` flags that start a newly added member. */
 struct serve_command {
     const char *names[SERVE_FLAGS]; /* without dashes */
     char *values[SERVE_FLAGS];      /* owned */
 };
 
-/* `added` is in the list; `name` is what it will be called. Without client addresses they are made
- * from the first one for peers: the same host, the port before it. */
+/* `added` is in the list, and will be called `name`. Without client URLs, one is derived from the
+ * first peer URL: the same host, and the port minus 1. */
 void serve_command_make(struct serve_command *command, const struct membership *list,
                         const Etcdserverpb__Member *added, const char *name,
                         const char *const *client_urls, size_t client_urls_count);
 void serve_command_release(struct serve_command *command);
-/* Indented, as it can be given to a shell. */
+/* Prints it indented, and quoted for a shell. */
 void serve_command_print(const struct serve_command *command, FILE *out);
 
-/* What a quorum system survives and costs, beside a majority. For up to QUORUM_CHECKED_MEMBERS_MAX
- * members, who have these names by place. */
+/* Prints a quorum system's fault tolerance and write cost, compared with a majority. For up to
+ * QUORUM_CHECKED_MEMBERS_MAX members; `names` is by member index. */
 void quorum_show(const struct quorum_system *system, const char *const *names, uint32_t count,
                  bool json);
 
 extern const struct rpc_method rpc_change; /* of engine, quorums or acknowledgements */
 extern const struct option member_change_flags[];
-/* The first argument says what to do; complains if it is none of them. */
+/* Runs the action that the first argument names, or prints a usage error. */
 enum exit_code member_change(struct session *session, const struct options *options);
 
 #endif

@@ -1,6 +1,8 @@
-/* synod alarm: shows the alarms of a cluster, or disarms them.
+/*
+ * synod alarm: lists or disarms the alarms of a cluster.
  *
- * They are disarmed one by one as they were listed: etcd knows no "all". */
+ * Alarms are disarmed one by one, because etcd's API cannot disarm all at once.
+ */
 #include "cli/cli.h"
 
 static const struct options_spec spec = {

@@ -1,6 +1,8 @@
-/* synod defrag: asks members to defragment their databases.
+/*
+ * synod defrag: asks members to defragment their databases.
  *
- * One after the other: a member of etcd serves nobody meanwhile. */
+ * One at a time, because an etcd member serves no requests meanwhile.
+ */
 #include "cli/cluster/cluster.h"
 
 #include <stdlib.h>

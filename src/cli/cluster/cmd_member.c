@@ -1,4 +1,5 @@
-/* synod member: who belongs to the cluster, and how its members agree. */
+/* synod member: lists the members, and shows or changes the engine, the quorum system and the
+ * acknowledgement mode. Membership changes are in member_change.c. */
 #include "cli/cluster/cluster.h"
 #include "cli/status/survey.h"
 
@@ -125,7 +126,7 @@ static void show_list(const struct session *session, const json_t *status)
     }
 }
 
-/* Without a quorum the list cannot be confirmed, and who is down matters most. */
+/* Without a quorum it reads the member's local list, because that is when the list matters most. */
 static enum exit_code member_list(struct session *session)
 {
     struct survey survey = {0};
@@ -162,7 +163,7 @@ static void print_agreement_json(const Synod__AgreementResponse *response)
     json_end(&json);
 }
 
-/* What they survive, if that can be said. */
+/* Prints the fault tolerance, if the quorum system can be analysed. */
 static void print_quorums(const Synod__AgreementResponse *response)
 {
     const char *const *names = (const char *const *)response->voters;
@@ -180,7 +181,7 @@ static void print_quorums(const Synod__AgreementResponse *response)
     printf("\nera %" PRIu32 ", since slot %" PRIu64 "\n", response->era, response->slot);
 }
 
-/* Says how the members agree; or changes it, and says what it is then. */
+/* Shows the engine, the quorums or the acknowledgement mode, after changing it if asked to. */
 static enum exit_code member_agree(struct session *session, const struct options *options)
 {
     bool quorums = strcmp(options->arguments[0], "quorum") == 0;

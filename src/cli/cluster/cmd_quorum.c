@@ -1,4 +1,4 @@
-/* synod quorum: what a quorum system survives and what it costs. Asks no cluster. */
+/* synod quorum: explains a quorum system's fault tolerance and write cost. Contacts no cluster. */
 #include "cli/cluster/cluster.h"
 
 #include "quorum/quorum.h"

@@ -1,5 +1,5 @@
-/* synod user, synod role, synod auth: who may use the cluster, which keys they may read and write,
- * and whether it asks. */
+/* synod user, synod role and synod auth: manage users, their key permissions (RBAC), and whether
+ * authentication is enabled. */
 #include "cli/cli.h"
 #include "cli/cluster/user_token.h"
 #include "cli/keys/keys.h"
@@ -29,7 +29,7 @@ static enum exit_code users_call(struct session *session, const struct rpc_metho
     return code;
 }
 
-/* Makes the change, and says that what `format` describes was done. */
+/* Makes the change, and on success prints `format`. */
 PRINTF_LIKE(4)
 static enum exit_code users_change(struct session *session, const struct rpc_method *method,
                                    const ProtobufCMessage *request, const char *format, ...)
@@ -151,7 +151,7 @@ static enum exit_code check_password(const struct options *options, const char *
     return EXIT_CODE_OK;
 }
 
-/* Name and new password of "NAME:PASSWORD", or from whoever sits there. */
+/* Takes the name and new password from "NAME:PASSWORD", or reads the password from the user. */
 static enum exit_code read_password(const struct options *options, struct login *ret_login)
 {
     char question[300];

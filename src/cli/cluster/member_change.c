@@ -1,5 +1,9 @@
-/* Every change begins with the list of members, which says who is meant, and ends with the list
- * that it leaves, which says what the cluster survives from now on. */
+/*
+ * synod member add, promote, remove, update and rank.
+ *
+ * Each change first reads the member list, to resolve the name or ID. All but rank end by printing
+ * the fault tolerance of the resulting list.
+ */
 #include "cli/cluster/cluster.h"
 
 #include "member/member.h"
@@ -24,9 +28,9 @@ const struct option member_change_flags[] = {
 struct change {
     struct session *session;
     const struct options *options;
-    const char *who; /* as it was given */
+    const char *who; /* the name or ID, as given */
     struct membership before;
-    const Etcdserverpb__Member *member; /* that it is about; NULL: it is to be added */
+    const Etcdserverpb__Member *member; /* to change; NULL: it is to be added */
     char label[256];
     char *const *peer_urls;
     size_t peer_urls_count;
@@ -66,7 +70,7 @@ static void print_change(const char *label, const char *done, uint64_t id,
     print_safely(stdout, "\n%s\n", room);
 }
 
-/* Makes a change whose answer is the list of members, and says what it did. */
+/* Sends a change whose response is the member list, and prints the result. */
 static enum exit_code carry_out(const struct change *change, const struct rpc_method *method,
                                 const ProtobufCMessage *request, const char *done)
 {
@@ -127,7 +131,7 @@ static enum exit_code add(struct change *change)
     struct membership after = {response->members, response->n_members};
     if (response->member == NULL)
         return EXIT_CODE_FAILED;
-    /* One that is to vote may have to learn first; what counts is what it will be. */
+    /* A new voter may be a learner at first. Report the role that it will have. */
     for (size_t i = 0; i < after.count; i++) {
         if (after.members[i]->id == response->member->id)
             after.members[i]->islearner = response->member->islearner;
@@ -262,7 +266,7 @@ static bool urls_good(const struct options *options, const char *flag)
     return true;
 }
 
-/* Who is meant must be there, and who is added must not. */
+/* The named member must exist, unless it is being added; then it must not. */
 static enum exit_code find_member(struct change *change, bool adds)
 {
     struct text label = text_of(change->label, sizeof change->label);

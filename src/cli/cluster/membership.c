@@ -1,5 +1,5 @@
-/* Quorums are majorities of those that vote. What others have said, names and addresses, is quoted
- * before it is offered to a shell. */
+/* Computations on a member list (cluster.h). They assume majority quorums of the voters. Names and
+ * URLs come from the server, so they are quoted before they are printed for a shell. */
 #include "cli/cluster/cluster.h"
 
 #include "quorum/quorum.h"
@@ -141,7 +141,7 @@ static struct url split(const char *text)
                         .port = colon == NULL ? "" : colon + 1};
 }
 
-/* Others reach a member by name, but it listens on addresses. */
+/* A member may advertise a host name, but must listen on an address. */
 static void print_listen_url(FILE *out, const char *text)
 {
     struct url url = split(text);

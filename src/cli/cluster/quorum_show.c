@@ -1,5 +1,9 @@
-/* Every set of members is tried as the one that fails, so what is said holds for weights and groups
- * as for counts. */
+/*
+ * Explains a quorum system: its fault tolerance and write cost, beside those of a majority.
+ *
+ * Every subset of the members is tried as the failed set, so the results hold for weights and
+ * groups as well as for counts.
+ */
 #include "cli/cluster/cluster.h"
 
 #include "consensus/engine.h"
@@ -11,18 +15,18 @@ struct voters {
     const char *const *names;
 };
 
-/* How many members may fail, and something still works. */
+/* How many members may fail while the cluster keeps working. */
 struct tolerance {
-    uint32_t any;    /* whoever they are */
-    uint32_t best;   /* if they are the right ones, */
-    uint64_t spared; /* as these are */
-    uint64_t fatal;  /* one more than `any`, and too many */
+    uint32_t any;    /* whichever they are */
+    uint32_t best;   /* in the best case, */
+    uint64_t spared; /* such as this set */
+    uint64_t fatal;  /* a set of `any` + 1 that stops the cluster */
 };
 
 struct explanation {
     char text[1024];
-    struct tolerance writing;  /* the leader is not among those that fail */
-    struct tolerance electing; /* it is: another has to be elected, and to write */
+    struct tolerance writing;  /* the leader survives */
+    struct tolerance electing; /* it fails: another must be elected, and write */
     bool electors_meet;
 };
 
@@ -125,7 +129,7 @@ static void print_set(const char *before, uint64_t set, const struct voters *vot
     print_safely(stdout, "%s", names);
 }
 
-/* What the figures mean, by example. */
+/* Prints examples of what the figures mean. */
 static void print_notes(const struct explanation *e, const struct explanation *majority,
                         const struct voters *voters)
 {

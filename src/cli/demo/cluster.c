@@ -1,4 +1,4 @@
-/* Demo cluster: the members' processes, where they keep things, and what the user is told. */
+/* The demo's cluster: member processes, their ports and directories, and output to the user. */
 #include "cli/demo/demo.h"
 #include "cli/exec.h"
 
@@ -9,7 +9,7 @@
 
 #define STOP_LIMIT_MS 10000
 
-/* --- Telling ---------------------------------------------------------------------------------- */
+/* --- Output ---------------------------------------------------------------------------------- */
 
 void demo_remark(const struct demo *demo, const char *text)
 {
@@ -223,7 +223,7 @@ static _Noreturn void become_member(struct demo *demo, const struct demo_member 
     snprintf(data, sizeof data, "--data-dir=%s/%s", demo->directory, member->name);
     arguments[count] = data;
 
-    char **kept = environ; /* not the variables that are meant for a member of the user's own */
+    char **kept = environ; /* drop ETCD_*, which is meant for the user's own member */
     for (char **at = environ; *at != NULL; at++)
         if (strncmp(*at, "ETCD_", 5) != 0)
             *kept++ = *at;
@@ -249,7 +249,7 @@ void demo_kill(struct demo_member *member)
     end_child(&member->pid);
 }
 
-/* Collects the ends of members, and prints those that are surprises. True if some still run. */
+/* Reaps members that have exited, and reports unexpected exits. True if some still run. */
 static bool reap(struct demo *demo)
 {
     bool running = false;

@@ -1,5 +1,5 @@
-/* synod demo: the steps of the demonstration, in order. The first that does not hold ends it;
- * members are stopped in every case. */
+/* synod demo: runs the steps of the demonstration in order, until one fails. The members are
+ * stopped in every case. */
 #include "cli/cli.h"
 #include "cli/demo/demo.h"
 #include "cli/stream/stream.h"
@@ -94,7 +94,7 @@ static void show_connect(const struct demo *demo, unsigned busy_port)
     struct text list = text_of(endpoints, sizeof endpoints);
     for (size_t i = 0; i < demo->count; i++)
         text_print(&list, "%s%s", i > 0 ? "," : "", demo->members[i].endpoint.text);
-    /* As it was called itself, so that they work where it was. */
+    /* The path by which it was invoked, so that the commands work in the same directory. */
     const char *synod = program_invocation_name;
     demo_say(demo, "\nThe cluster keeps running. In another terminal, in this folder:\n");
     demo_say(demo, "  export SYNOD_ENDPOINTS=%s", endpoints);

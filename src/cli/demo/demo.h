@@ -1,9 +1,10 @@
-/* Demo: a cluster of child processes on this machine, a failure, and the proof that nothing was
- * lost.
+/*
+ * synod demo: runs a cluster of child processes on this machine, kills its leader, and checks that
+ * no write was lost.
  *
- * The members are children that die with this process, whatever ends it. The invariant: a step
- * either holds and prints what was measured, or the demonstration fails and names it; there is no
- * third. */
+ * The members die with this process, however it ends. Invariant: a step either succeeds and prints
+ * what it measured, or fails the demo and is named.
+ */
 #ifndef SYNOD_CLI_DEMO_H
 #define SYNOD_CLI_DEMO_H
 
@@ -16,52 +17,53 @@
 
 struct demo_member {
     char name[16];
-    unsigned port;        /* for clients; the other members find it at the next, */
-    unsigned peer_port;   /* which is this one, or the relay's that leads here */
+    unsigned port;        /* for clients; peers dial the next port, */
+    unsigned peer_port;   /* which is this one, or a relay's that leads here */
     unsigned consul_port; /* 0: it does not serve Consul's API */
     unsigned dns_port;
     unsigned zookeeper_port; /* 0: none */
-    pid_t pid;               /* 0: it does not run, and was waited for */
+    pid_t pid;               /* 0: not running, and reaped */
     pid_t relay_pid;
-    bool killed; /* by us: its end is no surprise */
+    bool killed; /* by us, so its exit is expected */
     bool frozen;
     struct grpc_endpoint endpoint;
     struct grpc_connection connection;
     struct rpc rpc;
-    /* What it said last. */
+    /* From its last status response. */
     uint64_t id;
     uint64_t term;
     int64_t revision;
     uint64_t memory; /* resident bytes */
 };
 
-/* In memory that is shared with its processes. A member speaks only on connections that it made. */
+/* The state of the links, in memory shared with the relay processes. A member sends only on
+ * connections that it has dialled. */
 struct relay {
     struct relay_link {
         _Atomic uint32_t round_trip_ms;
-        _Atomic bool cut;                                /* what is said is held back */
+        _Atomic bool cut;                                /* traffic is held back */
     } links[DEMO_MEMBERS_MAX + 1][DEMO_MEMBERS_MAX + 1]; /* from node, to node */
 };
 
 struct demo {
-    /* The caller's; all else begins as zero. */
+    /* Set by the caller; all other fields start as zero. */
     size_t count;
     const char *engine;
-    char flags[160];         /* further ones for every member, each behind a blank */
-    uint64_t write_slack_ms; /* so much longer than nearby a write may take */
+    char flags[160];         /* extra flags for every member, each after a space */
+    uint64_t write_slack_ms; /* added to the timeout of a write */
     bool quiet;
 
     struct cli_host client;
     uv_signal_t signals[3];
     struct demo_member members[DEMO_MEMBERS_MAX];
-    struct demo_member *leader; /* on whom they agreed last */
+    struct demo_member *leader; /* on which they last agreed */
     struct relay *relay;        /* NULL: they talk directly */
     char directory[512];
     char token[40];
     bool directory_is_ours; /* made by us, removed by us */
     bool interrupted;
-    bool playing;      /* a table shows how the members are */
-    char failure[600]; /* the step that did not hold; "" while all did */
+    bool playing;      /* the live status table is shown */
+    char failure[600]; /* the first failed step; "": none */
 
     /* What was measured. */
     double leader_ms;
@@ -71,9 +73,10 @@ struct demo {
     uint64_t writes; /* that were acknowledged */
 };
 
-/* cluster.c: processes and files. What returns false has called demo_fail, here and below. */
-/* Member i serves clients on port + 2(i-1). An empty `directory` stands for a temporary one. To be
- * closed in any case. */
+/* cluster.c: processes and files. A function that returns false has called demo_fail, here and
+ * below. */
+/* Member i serves clients on port + 2(i-1). An empty `directory` stands for a temporary one. Call
+ * demo_close even after a failure. */
 bool demo_open(struct demo *demo, unsigned port, const char *directory, bool relayed);
 /* Before the members start: member i serves Consul's HTTP API and DNS on these ports plus i-1.
  * Returns 0; or a port that is not available, and then no member serves them. */
@@ -81,18 +84,19 @@ unsigned demo_add_consul(struct demo *demo, unsigned http_port, unsigned dns_por
 /* Before the members start: member i serves ZooKeeper's protocol on this port plus i-1, if all
  * those ports are free. */
 void demo_add_zookeeper(struct demo *demo, unsigned port);
-/* Stops the members, and forgets what they wrote if all went well; returns whether it did. */
+/* Stops the members, and deletes temporary data unless a step failed. Returns whether all
+ * passed. */
 bool demo_close(struct demo *demo);
 bool demo_start(struct demo *demo, struct demo_member *member);
 /* With SIGKILL; waits for its end. Harmless if it does not run. */
 void demo_kill(struct demo_member *member);
-/* The number of member i, and its link to another one; once all members have answered. */
+/* The node number of member i, and its link to another. Valid once all members have answered. */
 unsigned demo_node(const struct demo *demo, size_t i);
 struct relay_link *demo_link(const struct demo *demo, size_t from, size_t to);
-/* A line on standard output, unless it is quiet; the same with a mark. */
+/* Prints a line on standard output, unless `quiet` is set; demo_done adds a check mark. */
 void demo_say(const struct demo *demo, const char *format, ...) PRINTF_LIKE(2);
 void demo_done(const struct demo *demo, const char *format, ...) PRINTF_LIKE(2);
-/* A passing remark that the next line overwrites; on terminals only. */
+/* A progress message that the next line overwrites; on terminals only. */
 void demo_remark(const struct demo *demo, const char *text);
 /* Remembers and prints the first failure; returns false, for steps to return. */
 bool demo_fail(struct demo *demo, const char *format, ...) PRINTF_LIKE(2);
@@ -100,10 +104,10 @@ bool demo_fail(struct demo *demo, const char *format, ...) PRINTF_LIKE(2);
 int local_connect(unsigned port);
 
 /* steps.c */
-/* One call to one member. Returns the answer, until its next call; NULL: there is none. */
+/* One call to one member. Returns the response, valid until its next call; NULL on failure. */
 const void *demo_try(struct demo *demo, struct demo_member *member, const struct rpc_method *method,
                      const ProtobufCMessage *request, uint64_t timeout_ms);
-/* The same, where that is a failure. */
+/* The same, but a failed call fails the demo. */
 const void *demo_call(struct demo *demo, struct demo_member *member,
                       const struct rpc_method *method, const ProtobufCMessage *request);
 /* Starts all members, and waits for their leader. */
@@ -113,10 +117,10 @@ bool step_kill(struct demo *demo);
 /* Starts it again, waits until it has caught up, and reads every acknowledged write from it. */
 bool step_return(struct demo *demo);
 
-/* play.c: shows the status and obeys commands, until Ctrl-C or quit. Needs the relay. */
+/* play.c: shows the status and runs typed commands, until Ctrl-C or quit. Needs the relay. */
 void demo_play(struct demo *demo);
 
-/* relay.c: leads whoever comes to the listener on to that port. */
+/* relay.c: forwards each connection to the listener to that port. */
 _Noreturn void relay_run(const struct relay *relay, int listener, unsigned port);
 
 #endif

@@ -1,5 +1,5 @@
-/* Demo play: after the demonstration the failures are the user's to choose. The table is that of
- * `synod status`: it shows what the members find out, not what was done to them. */
+/* The interactive part of synod demo, in which the user injects faults. The table is that of `synod
+ * status`: it shows what the members detect, not what was done to them. */
 #include "cli/demo/demo.h"
 #include "cli/status/survey.h"
 #include "terminal/terminal.h"
@@ -123,8 +123,8 @@ static bool read_key(struct play *play)
     return true;
 }
 
-/* Twice, so that each is told who else has answered. Waiting for the frozen would hold up typing.
- */
+/* Asks twice, so that each member learns which others have answered. Skips frozen members, which
+ * would delay typing. */
 static void refresh(struct play *play)
 {
     struct demo *demo = play->demo;
@@ -147,7 +147,7 @@ void demo_play(struct demo *demo)
     struct termios usual;
     bool shown = !demo->quiet && (play.reading || !terminal_stdout());
     bool typed = shown && terminal_stdout() && tcgetattr(STDIN_FILENO, &usual) == 0;
-    if (typed) { /* the line is drawn anew with the table, so it is kept here */
+    if (typed) { /* the input line is redrawn with the table, so it is edited here */
         struct termios keys = usual;
         keys.c_lflag &= ~(tcflag_t)(ICANON | ECHO);
         tcsetattr(STDIN_FILENO, TCSANOW, &keys);

@@ -1,15 +1,16 @@
-/* The relay: links between members on this machine that can be cut, or be as slow as those between
- * continents. Before each member stands a process that takes the connections of the others, with a
- * thread for each direction.
+/*
+ * The demo's relay: makes links between local members slow, or cuts them. A relay process in front
+ * of each member accepts its peers' connections, with one thread for each direction.
  *
- * Invariant: bytes leave in the order in which they came, half a round trip later. */
+ * Invariant: bytes are forwarded in order, after half the link's round-trip time.
+ */
 #include "cli/demo/demo.h"
 
 #include "world/peer/frame.h"
 
 #include <poll.h>
 
-#define WAY_BYTES_MAX (64u << 20) /* under way; then its sender waits */
+#define WAY_BYTES_MAX (64u << 20) /* in flight; then its sender waits */
 #define CUT_LOOK_NS (50 * MILLISECOND)
 
 struct chunk {
@@ -83,7 +84,7 @@ static struct { /* of this process */
     unsigned port;
 } door;
 
-/* The first thing that is said tells who speaks to whom. Who has no number yet is near. */
+/* The hello names both ends of the link. A sender without a node number gets no delay. */
 static void *carry(void *descriptor)
 {
     struct way there = {.from = (int)(intptr_t)descriptor, .to = local_connect(door.port)};

@@ -1,4 +1,5 @@
-/* Demo steps: what happens to the cluster, one after the other. */
+/* The steps of the demo: start the cluster, kill its leader under writes, restart that member, and
+ * verify that every acknowledged write has survived. */
 #include "cli/demo/demo.h"
 #include "terminal/terminal.h"
 
@@ -17,7 +18,7 @@ static double ms_since(uint64_t started_ns)
     return (double)(uv_hrtime() - started_ns) / MILLISECOND;
 }
 
-/* --- What the members say --------------------------------------------------------------------- */
+/* --- Querying the members -------------------------------------------------------------------- */
 
 static const void *answer_of(struct demo *demo, const struct demo_member *member)
 {
@@ -77,7 +78,7 @@ static uint64_t memory_of(const struct demo_member *member)
     return resident * (uint64_t)sysconf(_SC_PAGESIZE);
 }
 
-/* A moment's pause between two looks for what is `awaited`; false if it is given up. */
+/* Pauses briefly between two polls for what is `awaited`; false: the wait has failed. */
 static bool keep_waiting(struct demo *demo, uint64_t since_ns, const char *awaited)
 {
     bool late = uv_hrtime() - since_ns > STEP_LIMIT_S * SECOND;
@@ -128,7 +129,7 @@ static bool wait_for_leader(struct demo *demo)
     return true;
 }
 
-/* Did all stand at one revision, and have they the same hash there? */
+/* Are all members at one revision, with the same hash? */
 static bool agree_on_hash(struct demo *demo, uint32_t *ret_hash)
 {
     Etcdserverpb__HashKVRequest request = ETCDSERVERPB__HASH_KVREQUEST__INIT;
@@ -155,8 +156,8 @@ static ProtobufCBinaryData numbered(uint64_t number)
     return pb_text(text);
 }
 
-/* It is repeated, at one member after the other, until it is acknowledged: so all numbers below
- * demo->writes are promises that the cluster must keep. A `victim` dies while it is under way. */
+/* Retries at one member after another until the write is acknowledged, so the cluster must keep all
+ * numbers below demo->writes. A `victim` is killed while the write is in flight. */
 static bool write_next(struct demo *demo, size_t *via, struct demo_member *victim)
 {
     Etcdserverpb__PutRequest put = ETCDSERVERPB__PUT_REQUEST__INIT;

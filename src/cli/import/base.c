@@ -72,7 +72,7 @@ static int64_t unused_lease(const struct base *base)
 
 /* Only a key that exists can be deleted. So each deleted key gets an empty placeholder, which the
  * compaction removes. They are spread over the earlier revisions, because a revision must fit into
- * one request. If the deletions do not fit either, revoking a lease stands for all of them. */
+ * one request. If the deletions do not fit either, one lease revocation replaces them all. */
 static void add_placeholders(struct base *base)
 {
     size_t count;
@@ -95,7 +95,7 @@ static void add_placeholders(struct base *base)
     base->last.size = kept * sizeof(Mvccpb__KeyValue *);
 }
 
-/* Keys are read by name, and a history grows by revision: in between, all are in memory. */
+/* Keys are read in key order but must be written in revision order, so all are held in memory. */
 void copier_first_copy(struct copier *c)
 {
     struct base base = {0};

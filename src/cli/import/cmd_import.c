@@ -1,4 +1,4 @@
-/* synod import: its command line. See import.h. */
+/* synod import: checks the flags, and dispatches by the kind of source (import.h). */
 #include "cli/cli.h"
 #include "cli/import/import.h"
 #include "cli/shard/shard.h"
@@ -93,7 +93,8 @@ static const struct options_spec spec = {
     .tables = {flags, session_flags},
 };
 
-/* A flag that means nothing for this kind of source, or NULL. Variables may be meant for others. */
+/* A flag that does not apply to this kind of source, or NULL. Environment variables are ignored,
+ * because they may be meant for other commands. */
 static const char *misplaced_flag(const struct options *options, bool etcd, bool consul, bool files)
 {
     const struct {

@@ -1,9 +1,10 @@
-/* The copier: its calls, its batches of changes, and the comparison of both clusters. */
+/* The copier (copier.h): sends a source's changes to the target in batches of whole revisions, and
+ * compares both clusters. */
 #include "cli/import/copier.h"
 
 #include <stdlib.h>
 
-#define CHANGE_BYTES 128u /* what each counts besides key and value: it bounds their number */
+#define CHANGE_BYTES 128u /* overhead per change, which bounds their number */
 #define TRIES 5
 
 const struct rpc_method rpc_copy = {"/synod.v1.Import/Copy", &synod__v1__copy_response__descriptor,
@@ -101,7 +102,7 @@ void copier_seek(struct copier *c, int64_t revision)
     arena_reset(&c->import->arena);
 }
 
-/* A request names the revision that it follows: of several tries, at most one is applied. */
+/* A request names the revision that it follows, so at most one of several attempts is applied. */
 void copier_flush(struct copier *c)
 {
     struct import *import = c->import;
@@ -207,8 +208,9 @@ void copier_add_list(struct copier *c, const struct buffer *list)
 
 /* --- Events ---------------------------------------------------------------------------------- */
 
-/* One small request can delete more keys than any request can name: a range, or those of a lease.
- * If the cluster, which is at the revision before, shows that it was so, adds the same. */
+/* One small request can delete more keys than a COPY can name: a range, or the keys of a lease. If
+ * the target, which is at the previous revision, shows that these events are such a deletion, adds
+ * it as one. */
 static bool add_sweep(struct copier *c, const struct synod_pair *events, size_t count)
 {
     Etcdserverpb__RangeRequest range = ETCDSERVERPB__RANGE_REQUEST__INIT;

@@ -17,7 +17,7 @@
 extern const struct rpc_method rpc_copy;
 
 struct copier {
-    struct import *import; /* its session is the target; its code is the first failure */
+    struct import *import; /* session: the target; code: the first failure */
     struct session *source;
     struct range range;
     const struct rpc_method *source_range; /* how to read keys at each side */
@@ -30,7 +30,7 @@ struct copier {
     struct grpc_status failure;
     const volatile sig_atomic_t *stop; /* if it is set, the work fails without a message */
 
-    Synod__V1__CopyRequest request; /* is being gathered in import->arena, */
+    Synod__V1__CopyRequest request; /* being built in import->arena, */
     struct buffer changes;          /* with these pointers */
     size_t bytes;
 };

@@ -1,4 +1,4 @@
-/* See decompress.h. */
+/* Decompresses ZooKeeper's gzip and snappy-java snapshots into a bounded buffer. */
 #include "cli/import/decompress.h"
 
 #include "service/znode/jute.h"

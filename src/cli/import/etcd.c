@@ -11,7 +11,7 @@
 struct follower {
     struct copier *copier;
     int64_t until; /* following ends at this revision */
-    bool invited;  /* to press Ctrl-C: only when the watcher is there to catch it */
+    bool invited;  /* to press Ctrl-C; only once the watch can catch it */
 };
 
 static bool on_events(void *owner, const struct synod_pair *events, size_t count)
@@ -30,7 +30,7 @@ static bool on_events(void *owner, const struct synod_pair *events, size_t count
     return copier_good(c) && c->request.upto < follower->until;
 }
 
-/* Up to that revision, or to a signal. */
+/* Follows up to that revision, or until a signal. */
 static void follow(struct copier *c, int64_t until)
 {
     struct synod_watch_options from = {.revision = c->request.upto + 1};
@@ -53,7 +53,7 @@ static void catch_up(struct copier *c)
 
 /* --- The switch ------------------------------------------------------------------------------ */
 
-/* Seconds, as the source granted them. What has ended there ends here at once. */
+/* The TTL in seconds, as the source granted it. A lease that has ended there gets 1. */
 static int64_t ttl_of(struct copier *c, int64_t id)
 {
     Etcdserverpb__LeaseTimeToLiveRequest request = ETCDSERVERPB__LEASE_TIME_TO_LIVE_REQUEST__INIT;
@@ -65,16 +65,16 @@ static int64_t ttl_of(struct copier *c, int64_t id)
     return lives ? lease->grantedttl : 1;
 }
 
-/* Grants here the leases that `side` has: to be held, or with the source's TTLs. */
+/* Grants the leases of `side` at the target: `held` with the maximum TTL, or with the source's. */
 static void grant_leases(struct copier *c, struct session *side, bool held)
 {
     Etcdserverpb__LeaseLeasesRequest all = ETCDSERVERPB__LEASE_LEASES_REQUEST__INIT;
     Etcdserverpb__LeaseGrantRequest *grants[COPY_LEASES_MAX];
     Synod__V1__CopyRequest request = SYNOD__V1__COPY_REQUEST__INIT;
     request.leases = grants;
-    /* Once the first ones run, they may end, and make revisions. */
+    /* Once the first leases run, they may expire and make revisions. */
     request.after = request.upto = held ? c->request.upto : 0;
-    /* The list is a member's own: a linearizable read brings that member up to date. */
+    /* The list is local to a member, so a linearizable read first brings it up to date. */
     if (copier_revision(c, side) == 0 || copier_ask(c, side, &rpc_lease_leases, &all.base) == NULL)
         return;
     Etcdserverpb__LeaseLeasesResponse *list = session_take_response(side);
@@ -94,7 +94,8 @@ static void grant_leases(struct copier *c, struct session *side, bool held)
     etcdserverpb__lease_leases_response__free_unpacked(list, NULL);
 }
 
-/* The source may still delete, as the leases of its stopped clients end. A put is a client. */
+/* The source may still delete keys as its stopped clients' leases expire. A put means that a client
+ * is still running. */
 static void switch_over(struct copier *c)
 {
     struct import *import = c->import;

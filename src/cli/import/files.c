@@ -1,5 +1,5 @@
-/* Imports from the directories of a ZooKeeper that has stopped: the newest snapshot that is whole,
- * and the logs behind it. All is read and checked before anything is written. */
+/* Imports from the directories of a stopped ZooKeeper: the newest intact snapshot, and the logs
+ * after it. Everything is read and checked before anything is written. */
 #include "cli/cli.h"
 #include "cli/import/decompress.h"
 #include "cli/import/image.h"
@@ -117,7 +117,7 @@ static bool is_copy(const struct files *f, const struct row *log)
            keyspace_get(f->logs, bytes_of(log->key.data, sizeof(uint64_t)), &original);
 }
 
-/* Returns NULL, or what to do. */
+/* Returns NULL, or an error with its remedy. */
 static const char *load_all(struct files *f)
 {
     static const char missing[] =
@@ -162,7 +162,7 @@ static void on_node(void *owner, const struct znode_op *op)
         import_node(f->import, op);
 }
 
-/* A client that returns says again which timeout it wants. */
+/* A client that reconnects negotiates its timeout again. */
 static void on_session(void *owner, const struct znode_session *session)
 {
     struct files *f = owner;

@@ -1,11 +1,15 @@
-/* The cluster's side of an import. One request is under way at a time, and one whose outcome is
- * unknown ends the import: sent again, the first might still be applied on top of newer ones. */
+/*
+ * Writes imported znodes and sessions to the cluster in batches, and reports any import's progress.
+ *
+ * One request is in flight at a time, and an unknown outcome ends the import: after a retry, the
+ * first attempt could still be applied on top of newer requests.
+ */
 #include "cli/import/import.h"
 #include "cli/keys/keys.h"
 
 #include <stdarg.h>
 
-#define BATCH_BYTES_MAX ((size_t)256 * 1024) /* with one more node, within what members take */
+#define BATCH_BYTES_MAX ((size_t)256 * 1024) /* one more node still fits the request limit */
 
 static const struct rpc_method rpc_graft = {
     "/synod.v1.Tree/Graft", &synod__v1__graft_response__descriptor, "import again with --replace"};
@@ -74,7 +78,7 @@ void import_progress(struct import *import)
 void import_flush(struct import *import)
 {
     Synod__V1__GraftRequest request = SYNOD__V1__GRAFT_REQUEST__INIT;
-    /* The source may go on, and go through elections, while its clients move. */
+    /* The source's zxid may advance, even through elections, while its clients migrate. */
     request.zxid = import->zxid + ZXID_LEAP;
     request.nodes = import->nodes;
     request.n_nodes = import->nodes_count;
@@ -151,9 +155,9 @@ void import_session(struct import *import, const struct znode_session *session)
         import_flush(import);
 }
 
-/* --- Where ----------------------------------------------------------------------------------- */
+/* --- The destination path -------------------------------------------------------------------- */
 
-/* Has the cluster nodes there, other than those of every tree? `prune` deletes some of them. */
+/* Does the cluster have nodes there, other than the built-in ones? `prune` deletes some leaves. */
 static bool occupied(struct import *import, struct bytes path, bool prune)
 {
     Synod__V1__LeavesRequest request = SYNOD__V1__LEAVES_REQUEST__INIT;

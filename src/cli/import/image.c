@@ -1,11 +1,15 @@
-/* ZooKeeper writes a snapshot while it goes on: each node is of some moment after the zxid in the
- * file's name. Its transactions say what a node becomes, not by how much it changes. So repeating
- * all of them from there gives the exact state, if those that do not fit are skipped. */
+/*
+ * Parses ZooKeeper's snapshot and log files, and replays the log (image.h).
+ *
+ * ZooKeeper's snapshots are fuzzy: each node is from some time after the zxid in the file's name.
+ * Its transactions give a node's new state, not a difference. So replaying all of them from that
+ * zxid gives the exact state, if those that do not apply are skipped.
+ */
 #include "cli/import/image.h"
 
 #include <zlib.h>
 
-/* What stands in the place of a session as a node's owner. */
+/* Special values of a node's owner, in place of a session ID. */
 #define OWNER_CONTAINER (UINT64_C(1) << 63)
 #define OWNER_TTL (UINT64_C(0xff) << 56)
 #define ACL_OPEN UINT64_MAX
@@ -21,7 +25,7 @@ struct node {
 
 struct session_state {
     uint64_t timeout_ms;
-    uint64_t closed; /* zxid; 0: it lives */
+    uint64_t closed; /* zxid; 0: still open */
 };
 
 struct header {
@@ -94,7 +98,7 @@ static bool read_file_header(struct reader *r, const char *magic)
     return known;
 }
 
-/* Returns where it began. */
+/* Returns a reader at the start of the ACL. */
 static struct reader skip_acl(struct reader *r)
 {
     struct reader start = *r;
@@ -203,7 +207,7 @@ const char *image_snapshot(struct image *image, struct bytes file)
     for (struct bytes path; !r.failed && !bytes_is(path = jute_read_bytes(&r, NULL), "/");) {
         struct node node = {0};
         node.data = jute_read_bytes(&r, &node.null);
-        /* One that is newer than the table of lists comes again in the log. */
+        /* An ACL that is newer than the snapshot's ACL table is also in the log. */
         const struct reader *acl = map_get(&image->acls, jute_read_long(&r));
         node.acl = acl != NULL ? *acl : reader_of(BYTES_EMPTY);
         jute_read_stat(&r, true, &node.stat);
@@ -310,7 +314,7 @@ static void replay(struct image *image, const struct header *h, int32_t type, st
         r->failed |= type != JUTE_ERROR && type != JUTE_CHECK && type != JUTE_RECONFIG;
 }
 
-/* One that failed is in the log too, with an error among its parts. */
+/* A failed multi is logged too, with an error among its parts. */
 static void replay_multi(struct image *image, const struct header *h, struct reader *r)
 {
     uint32_t count = jute_read_count(r, 1);

@@ -1,5 +1,5 @@
-/* A tree as ZooKeeper's files have it: a snapshot, and the transactions behind it. The image
- * borrows from the bytes that it is given, and trusts none of them. */
+/* An in-memory ZooKeeper tree, rebuilt from a snapshot file and the transactions logged after it.
+ * The image borrows from the bytes that it is given, and treats them as untrusted. */
 #ifndef SYNOD_CLI_IMPORT_IMAGE_H
 #define SYNOD_CLI_IMPORT_IMAGE_H
 
@@ -29,11 +29,11 @@ const char *image_snapshot(struct image *image, struct bytes file);
 const char *image_log(struct image *image, struct bytes file);
 /* Was this transaction, which is newer than the snapshot, in the logs? */
 bool image_replayed(const struct image *image, uint64_t zxid);
-/* Adler-32, as both have it. */
+/* Adler-32, which both kinds of file use. */
 uint64_t image_checksum(struct bytes bytes);
 
-/* After the last log: shows all as a GRAFT takes it, parents before their children, and ephemeral
- * nodes last, behind the sessions. */
+/* After the last log: visits the tree in the order that an import request needs. Parents come
+ * before their children, and ephemeral nodes last, after the sessions. */
 void image_visit(struct image *image, void *owner,
                  void (*on_node)(void *owner, const struct znode_op *op),
                  void (*on_session)(void *owner, const struct znode_session *session));

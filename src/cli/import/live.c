@@ -1,11 +1,13 @@
-/* Copies the tree of a running ZooKeeper, and follows it. Every node is read with one-shot watches,
+/*
+ * Copies the tree of a running ZooKeeper, and follows it. Every node is read with one-shot watches,
  * which all versions have, and read again in the next round when one fires. So the copy converges,
- * but does not pass through the source's states. No watch tells of a new ACL: at the switch, and
+ * but does not pass through the source's states. No watch reports an ACL change: at the switch, and
  * after a lost connection, everything is read again, and written if it differs.
  *
  * The protocol does not show which nodes are containers or have a TTL, nor the timeouts of
- * sessions. So ephemeral nodes stay behind, as if their sessions had ended, and all others are
- * persistent. */
+ * sessions. So ephemeral nodes are skipped, as if their sessions had ended, and all others become
+ * persistent.
+ */
 #include "cli/dial.h"
 #include "cli/import/import.h"
 
@@ -24,12 +26,12 @@ struct live {
     struct grpc_endpoint endpoint;
     struct net_tls *tls;
     struct dial dial;
-    size_t taken; /* of its input */
+    size_t taken; /* bytes consumed of its input */
     struct buffer output;
     struct arena answers;
     int32_t xid;
-    uint64_t zxid;           /* the greatest that was told */
-    struct keyspace *copied; /* to a hash of what was written */
+    uint64_t zxid;           /* the highest seen */
+    struct keyspace *copied; /* maps a path to a hash of what was written */
     struct keyspace *round;
     struct keyspace *changed; /* for the next round */
 };
@@ -69,7 +71,7 @@ static void doubt_all(struct live *l)
         add(l->changed, znode_key_path(row.key));
 }
 
-/* --- The source: requests are gathered, and their answers waited for in order ----------------- */
+/* --- The source: requests are pipelined, and their answers read in order --------------------- */
 
 /* Empty after a failure. */
 static struct reader next_packet(struct live *l)
@@ -129,7 +131,7 @@ static void source_ask(struct live *l, enum jute_opcode opcode, struct bytes pat
         buffer_u8(&l->output, watch);
 }
 
-/* With a new session. To be closed, also if it has failed. */
+/* Opens a new session. Call source_close even after a failure. */
 static void source_connect(struct live *l)
 {
     static const uint8_t no_password[ZNODE_PASSWORD_SIZE];
@@ -170,7 +172,7 @@ static void source_close(struct live *l)
 
 /* --- One node -------------------------------------------------------------------------------- */
 
-/* With all below it, one leaf at a time. */
+/* Deletes a node and its descendants, one leaf at a time. */
 static void prune(struct live *l, struct bytes path)
 {
     struct znode_key key;
@@ -191,14 +193,14 @@ static void add_children(struct live *l, struct bytes path, struct reader *names
     for (uint32_t left = jute_read_count(names, sizeof(int32_t)); left > 0; left--) {
         (void)znode_key_below(&key, path, 1);
         struct bytes child = znode_key_path(znode_key_add(&key, jute_read_bytes(names, NULL)));
-        if (child.size > ZNODE_PATH_MAX && import_wants(l->import, child)) /* which says so */
+        if (child.size > ZNODE_PATH_MAX && import_wants(l->import, child)) /* reports the error */
             import_node(l->import, &(struct znode_op){.verb = ZNODE_PRUNE, .path = child});
         else if (import_wants(l->import, child) && copied(l, child) == 0)
             add(l->round, child);
     }
 }
 
-/* Without the ADMIN right, the hashes of passwords are shown as "x". */
+/* Without the ADMIN permission, the hashes of passwords are shown as "x". */
 static bool is_masked(const struct znode_op *op)
 {
     bool masked = false;

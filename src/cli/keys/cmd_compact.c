@@ -1,6 +1,8 @@
-/* synod compact: forgets the history before a revision.
+/*
+ * synod compact: discards the history before a revision.
  *
- * "now" is asked for first, by a read; what others write in between is newer and not affected. */
+ * "now" is resolved by a read first. Writes in between are newer, and not affected.
+ */
 #include "cli/keys/keys.h"
 #include "service/shard/command.h"
 

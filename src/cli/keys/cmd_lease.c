@@ -1,7 +1,8 @@
-/* synod lease: grant, revoke, keep-alive, ttl, list.
+/*
+ * synod lease: grant, revoke, keep-alive, ttl, list.
  *
- * Keep-alive owns a stream and opens it again when it breaks: a lease is lost only if no member
- * answers for as long as it lives. */
+ * keep-alive fails over between members, so it loses a lease only if none answers for a whole TTL.
+ */
 #include "cli/cli.h"
 
 static const struct option flags[] = {

@@ -1,13 +1,14 @@
-/* synod make-mirror: copies keys to another cluster as they are at one revision, then every later
+/*
+ * synod make-mirror: copies keys to another cluster as they are at one revision, then every later
  * change.
  *
- * Invariant: one transaction is under way at a time, and one whose outcome is unknown ends the
- * mirror. If it were sent again, the first one might still be applied later, on top of newer
- * changes. */
+ * Invariant: one transaction is in flight at a time, and an unknown outcome ends the mirror. After
+ * a retry, the first attempt could still be applied later, on top of newer changes.
+ */
 #include "cli/keys/keys.h"
 
-#define TXN_OPS_MAX 128                     /* what members take unless told otherwise, */
-#define TXN_BYTES_MAX ((size_t)1024 * 1024) /* and well within it */
+#define TXN_OPS_MAX 128                     /* the members' default limit */
+#define TXN_BYTES_MAX ((size_t)1024 * 1024) /* well within their default limit */
 
 static const struct option flags[] = {
     {"prefix", OPTION_STRING, .group = "Mirror", .hint = "KEY",
@@ -53,7 +54,7 @@ struct mirror {
     const char *prefix_new; /* and what takes its place */
     enum exit_code code;    /* of the first call that failed; nothing is written after it */
     uint64_t written;       /* puts and deletions */
-    struct arena arena;     /* holds the transaction that is being gathered: */
+    struct arena arena;     /* holds the transaction that is being built: */
     Etcdserverpb__RequestOp *operations[TXN_OPS_MAX];
     size_t count;
     size_t bytes;

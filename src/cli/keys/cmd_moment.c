@@ -1,4 +1,5 @@
-/* synod moment, and the flags of other commands that ask the same service. */
+/* synod moment, and the flags --as-of and --commit-wait of other commands. They convert between
+ * revisions and commit timestamps through the Clock service. */
 #include "cli/keys/keys.h"
 
 #include <ctype.h>
@@ -27,7 +28,7 @@ const struct option commit_wait_flags[] = {
     {.name = NULL},
 };
 
-/* Passes a fraction of a second, if there is one; its milliseconds. */
+/* Consumes a fraction of a second, if there is one, and returns its milliseconds. */
 static int64_t read_fraction(const char **text)
 {
     int64_t ms = 0;

@@ -124,7 +124,7 @@ static bool print_events(void *owner, const struct synod_pair *events, size_t co
         if (printer->count > 0 && --printer->count == 0)
             return false;
     }
-    return fflush(stdout) == 0; /* or whoever read our output is gone */
+    return fflush(stdout) == 0; /* false: the reader of our output is gone */
 }
 
 static enum exit_code watch(struct session *session, const struct options *options)

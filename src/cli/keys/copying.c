@@ -1,8 +1,9 @@
-/* What import and make-mirror share: the other cluster, and its keys page by page. */
+/* What import and make-mirror share: a session to the other cluster, and paged reads of its
+ * keys. */
 #include "cli/keys/keys.h"
 
-/* etcd counts all that remains for each page, so they should be few; but an answer has a limit.
- * Pages begin small, also after a failure, and grow while they are below PAGE_BYTES. */
+/* etcd counts all remaining keys for each page, so pages should be few, but responses are limited
+ * in size. Pages begin small, also after a failure, and grow while they are below PAGE_BYTES. */
 #define PAGE_KEYS_MIN 16
 #define PAGE_KEYS_MAX 16384
 #define PAGE_BYTES ((size_t)4 * 1024 * 1024)

@@ -1,4 +1,4 @@
-/* Keys: what the commands for keys share, with each other and with import and bench. */
+/* Helpers that the key commands share with each other, and with import and bench. */
 #ifndef SYNOD_CLI_KEYS_KEYS_H
 #define SYNOD_CLI_KEYS_KEYS_H
 
@@ -21,17 +21,17 @@ enum exit_code range_read(const struct options *options, struct range *ret_range
 
 /* --- Watching, revision by revision ------------------------------------------------------------*/
 
-/* All events of one revision, borrowed. None: all that has come is handed on.
+/* All events of one revision, borrowed. A call without events means that none are pending.
  * Returning false ends the watch. */
 typedef bool (*watcher_events_fn)(void *owner, const struct synod_pair *events, size_t count);
 
-/* Watches until `on_events` has had enough or SIGINT or SIGTERM comes, then EXIT_CODE_OK; any other
- * code after a message. Leaves in options->revision the first revision that `on_events` has
- * not accepted. */
+/* Watches until `on_events` returns false or SIGINT or SIGTERM arrives, and returns EXIT_CODE_OK;
+ * any other code after a message. Leaves in options->revision the first revision that `on_events`
+ * has not accepted. */
 enum exit_code watcher_run(struct session *session, const struct range *range,
                            struct synod_watch_options *options, watcher_events_fn on_events,
                            void *owner);
-/* As a message, which borrows from it. */
+/* The pair as a protobuf message, which borrows from it. */
 Mvccpb__KeyValue kv_of(const struct synod_pair *pair);
 
 /* --- Revisions and the time of day: --as-of and --commit-wait ----------------------------------*/
@@ -64,14 +64,14 @@ void txn_text_release(struct txn_text *txn);
 /* --- Copying from one cluster to another -------------------------------------------------------*/
 
 /* As session_open, for the cluster that the first argument names, by the flags SIDE-cacert, -cert,
- * -key, -user and -password. What proves who we are at --endpoints is never shown to it. `name` is
- * for messages, and borrowed. */
+ * -key, -user and -password. The credentials for --endpoints are never sent to it. `name` is for
+ * messages, and borrowed. */
 enum exit_code copying_open(struct session *session, const struct options *options,
                             const char *side, const char *name);
 /* Asks both for their cluster's id. A failure is printed, and leaves false. */
 enum exit_code copying_same_cluster(struct session *a, struct session *b, bool *ret_same);
-/* Its answers may take 1 GiB, not 64 MiB. A copy cannot ask for less: to a watch that is behind,
- * etcd sends a thousand revisions at once, whatever their size. */
+/* Raises the session's response limit from 64 MiB to 1 GiB. A copy cannot ask for less: etcd sends
+ * a lagging watch 1,000 revisions at once, whatever their size. */
 void copying_any_size(struct session *session);
 /* A copy in the arena, as a field of a message. */
 ProtobufCBinaryData copying_keep(struct arena *arena, struct bytes bytes);

@@ -1,7 +1,9 @@
-/* Range: which keys a command means.
+/*
+ * Converts a command's arguments to a key range.
  *
- * The empty key cannot be named on the wire; as a start it stands for the first key that can, a
- * single zero byte. */
+ * The wire format has no empty key. As the start of a range it becomes the lowest key there is, a
+ * single zero byte.
+ */
 #include "cli/keys/keys.h"
 
 const struct option range_flags[] = {

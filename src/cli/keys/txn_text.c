@@ -1,7 +1,8 @@
-/* Txn text: lines to words, words to messages.
+/*
+ * Parses the text of `synod txn` into a TxnRequest.
  *
- * Words are unquoted in their own place, which is never longer than what was written; so the
- * messages point into the text and own only themselves. */
+ * Words are unquoted in place, which never lengthens them. So the messages point into the text.
+ */
 #include "cli/keys/keys.h"
 
 #include <stdarg.h>
@@ -31,7 +32,7 @@ static bool is_word(ProtobufCBinaryData word, const char *text)
     return word.len == strlen(text) && strncasecmp((const char *)word.data, text, word.len) == 0;
 }
 
-/* The byte that the escape at `at` (behind the backslash) stands for; moves past it; -1 if bad. */
+/* The byte that the escape at `at` (after the backslash) stands for; moves past it; -1 if bad. */
 static int unescape(const char **at, const char *end)
 {
     if (*at == end)
@@ -57,7 +58,7 @@ static int unescape(const char **at, const char *end)
     }
 }
 
-/* A quoted word beginning at *at, unquoted into its own place. */
+/* Unquotes in place the word that begins at *at. */
 static bool quoted_word(struct txn_text *txn, const char **at, const char *end,
                         ProtobufCBinaryData *ret_word)
 {

@@ -1,3 +1,5 @@
+/* Holds a lock or a lease for a command of the CLI, and runs a child command under it. The child
+ * is killed before the lease can expire, so it never runs beside the next holder. */
 #include "cli/lock/claim.h"
 
 #include <signal.h>
@@ -23,7 +25,7 @@ static uint64_t now_ms(void)
     return uv_hrtime() / MILLISECOND;
 }
 
-/* The first end counts. `why` is printed; NULL: nothing. */
+/* Only the first call sets the exit code. Prints `why` unless it is NULL. */
 static void claim_end(struct claim *claim, int code, const char *why)
 {
     child_signal(&claim->child, SIGKILL);
@@ -121,9 +123,9 @@ bool claim_hold(struct claim *claim, char *const *argv)
     snprintf(numbers[1], sizeof numbers[1], "%" PRId64, held->token);
     claim->give_up_ms = 0;
     while (!claim->over && synod_held_ms(claim->task) < ttl_ms / 3)
-        turn(claim); /* we may have slept since the answer came */
-    /* Should this process be stopped: later than it would kill the command itself, before the
-     * lease ends. */
+        turn(claim); /* the process may have paused since the reply */
+    /* If this process is stopped, the guard (child.c) kills the command: later than this process
+     * would, but before the lease expires. */
     int64_t grace_ms = ttl_ms / 20;
     if (!claim->over && argv[0] != NULL &&
         !child_start(&claim->child, argv, variables, NULL, synod_held_ms(claim->task) + grace_ms))
@@ -151,7 +153,7 @@ enum exit_code claim_run(struct session *session, const struct options *options,
             (void)signal(numbers[i], SIG_IGN);
     }
     (void)signal(SIGTSTP, SIG_IGN); /* it would stop the renewals, and not the command */
-    if (claim_await(&claim, synod_connect(session->synod))) { /* --wait is for others */
+    if (claim_await(&claim, synod_connect(session->synod))) { /* --wait excludes connecting */
         begin_waiting(&claim);
         work(&claim);
     }

@@ -1,7 +1,9 @@
-/* A claim: a lock or a lease, while we wait for something, and while a command runs on the strength
- * of it.
+/*
+ * A claim: the lock or lease that synod lock, elect or barrier holds while it waits, or while it
+ * runs a child command.
  *
- * Invariant: the command is killed before the lease can have ended, by our own clock. */
+ * Invariant: the command is killed before the lease can expire, by our own clock.
+ */
 #ifndef SYNOD_CLI_LOCK_CLAIM_H
 #define SYNOD_CLI_LOCK_CLAIM_H
 
@@ -15,17 +17,17 @@ struct claim {
     struct session *session;
     const struct options *options;
     struct child child;
-    int64_t ttl_s;                  /* that is asked for */
+    int64_t ttl_s;                  /* as requested */
     struct synod_task *task;        /* the lock or the lease, */
     const struct synod_reply *held; /* and its reply; NULL: none yet */
     uint64_t give_up_ms;            /* 0: never */
     bool holding;                   /* within claim_hold */
-    bool over;                      /* nothing goes on any more, and this is the exit code: */
+    bool over;                      /* it has ended, with this exit code: */
     int code;
 };
 
-/* Runs `work` with a claim; gives back what it holds, and returns the exit
- * code. The claim is over with SIGINT and its like; while a command runs, they are passed on. */
+/* Runs `work` with a claim, releases what it holds, and returns the exit code. SIGINT, SIGTERM,
+ * SIGHUP and SIGQUIT end the claim; while a command runs, they are forwarded to it instead. */
 enum exit_code claim_run(struct session *session, const struct options *options,
                          void (*work)(struct claim *claim));
 /* Waits until a lock or a lease is ours, and keeps its task. False: the claim is over. */
@@ -37,13 +39,13 @@ bool claim_await(struct claim *claim, struct synod_task *task);
 const struct synod_reply *claim_wait(struct claim *claim, struct synod_task *task, uint64_t ms);
 /* The same, but a failure of the task does not end the claim. Never returns NULL. */
 const struct synod_reply *claim_peek(struct claim *claim, struct synod_task *task, uint64_t ms);
-/* Runs the command (argv[0] NULL: none, until a signal) for as long as we hold what we took.
- * False: the claim is over, which it is if the command failed. */
+/* Runs the command for as long as the claim is held; if argv[0] is NULL, waits for a signal. False:
+ * the claim is over, which includes a failed command. */
 bool claim_hold(struct claim *claim, char *const *argv);
 
-/* show.c: who holds and who waits, as tables or JSON; EXIT_CODE_NOTHING if there is nobody. */
+/* show.c: holders and waiters, as tables or JSON; EXIT_CODE_NOTHING if there are none. */
 
-/* The line of a lock or an election; with `name` NULL, all that are in use. */
+/* The wait queue of a lock or an election; with `name` NULL, all that are in use. */
 enum exit_code show_lock(struct session *session, const char *name, bool election);
 enum exit_code show_barrier(struct session *session, const char *name);
 

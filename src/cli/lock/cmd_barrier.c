@@ -1,4 +1,5 @@
-/* synod barrier: with phases by synod.v1; a single barrier is a key, as in etcd's recipe. */
+/* synod barrier. Barriers with phases use synod.v1.Barrier. A single barrier is a key that exists
+ * while it is closed, as in etcd's recipe. */
 #include "cli/cli.h"
 #include "cli/lock/claim.h"
 #include "service/lock/keys.h"
@@ -77,7 +78,7 @@ static bool take_lease(struct claim *claim)
     return claim_take(claim, synod_lease(claim->session->synod, claim->ttl_s));
 }
 
-/* Until it is answered: what it puts goes with our lease. */
+/* Retries until it is answered, which is safe because its key is attached to our lease. */
 static bool ask(struct claim *claim, const struct rpc_method *method,
                 const ProtobufCMessage *request)
 {
@@ -130,7 +131,7 @@ static int64_t count_missing(const struct party *party)
     return missing > 0 && !is_open(party, party->phase + 1, true) ? missing : 0;
 }
 
-/* Returns when the task has its reply, or the claim is over. Large barriers look less often. */
+/* Returns when the task has its reply, or the claim is over. Large barriers poll less often. */
 static void report_missing(const struct party *party, struct synod_task *task)
 {
     const struct synod_reply *reply;
@@ -235,7 +236,7 @@ static enum exit_code set_open(struct session *session, const struct options *op
     return code;
 }
 
-/* Looks first, against a mistaken NAME: close would overwrite its value, and open delete it. */
+/* Reads first, to catch a mistaken NAME: close would overwrite its value, and open delete it. */
 static enum exit_code change(struct session *session, const struct options *options, bool open)
 {
     Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;

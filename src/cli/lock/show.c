@@ -1,5 +1,5 @@
-/* Lines and barriers are keys: they are read with etcd's calls, and judged by the server's rules.
- */
+/* Shows locks, elections and barriers. They are stored as keys, so they are read with etcd's calls
+ * and interpreted with the server's own functions. */
 
 #include "cli/keys/keys.h"
 #include "cli/lock/claim.h"

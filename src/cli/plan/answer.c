@@ -1,4 +1,5 @@
-/* The choices side by side; for the first, what stops it and how it is started. */
+/* Prints the result of `synod plan`, as text or JSON: the best layouts side by side, and for the
+ * first one its failure limits and the commands that start it. */
 #include "cli/plan/question.h"
 
 #include "terminal/terminal.h"
@@ -24,7 +25,7 @@ static int may_go(const struct plan_world *world, const struct plan_layout *layo
     return members;
 }
 
-/* False if they are majorities. */
+/* Writes the quorum system as text. False if it is a plain majority. */
 static bool quorums_of(const struct plan_layout *layout, char ret_text[TEXT_MAX])
 {
     struct text text = text_of(ret_text, TEXT_MAX);
@@ -34,7 +35,7 @@ static bool quorums_of(const struct plan_layout *layout, char ret_text[TEXT_MAX]
 
 /* --- Commands -------------------------------------------------------------------------------- */
 
-/* Machines are called as their members. `wrap` stands where a line may be broken. */
+/* Member names serve as host names. `wrap` is inserted wherever a line may be broken. */
 static void serve_command(const struct plan_world *world, const struct plan_choice *choice,
                           uint32_t member, const char *wrap, char ret_text[TEXT_MAX])
 {
@@ -67,7 +68,7 @@ static void serve_command(const struct plan_world *world, const struct plan_choi
                    plan_member_names[i]);
 }
 
-/* What is changed once the cluster runs; returns how many commands that takes. */
+/* The commands to run once the cluster is up; returns their number. */
 static uint32_t change_commands(const struct plan_layout *layout, char ret_texts[][2 * TEXT_MAX])
 {
     char quorums[TEXT_MAX];
@@ -146,7 +147,7 @@ static void print_table(const struct plan_world *world, const struct plan_choice
     table_release(&table);
 }
 
-/* --- In words -------------------------------------------------------------------------------- */
+/* --- Explanations ---------------------------------------------------------------------------- */
 
 static void print_merit(const struct question *q, const struct plan_choices *choices, uint32_t i)
 {

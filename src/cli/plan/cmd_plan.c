@@ -1,4 +1,5 @@
-/* synod plan: where members should stand, and what clients will wait. */
+/* synod plan: recommends where to place members, and predicts the clients' latency. Reads the input
+ * (question.c), optionally measures a running cluster, and prints the result (answer.c). */
 #include "cli/cli.h"
 #include "cli/plan/question.h"
 #include "cli/status/survey.h"
@@ -47,7 +48,7 @@ static const struct options_spec spec = {
     .tables = {session_flags},
 };
 
-/* An argument with a blank in it is the text itself, unless there is such a file. */
+/* An argument with a space in it is a setting, unless a file has that name. */
 static enum exit_code read_argument(struct question *q, const struct options *options,
                                     const char *argument)
 {

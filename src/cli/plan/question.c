@@ -1,4 +1,8 @@
-/* Lines may come in any order: a site exists from the first time that it is named. */
+/*
+ * Parses the input of `synod plan`: sites, clients, load and goals, one setting per line.
+ *
+ * Lines may come in any order: a site exists from the first time that it is named.
+ */
 #include "cli/plan/question.h"
 
 #include "consensus/engine.h"
@@ -56,7 +60,7 @@ static char *lower(char *word)
     return word;
 }
 
-/* A number within bounds, with exactly this behind it. */
+/* A number within bounds, followed by exactly this unit. */
 static bool number(const char *word, const char *unit, double least, double most, double *ret_value)
 {
     char *end = NULL;
@@ -91,7 +95,7 @@ static bool site(struct question *q, const char *name, uint32_t *ret_site)
     return true;
 }
 
-/* The same for a word that was typed: with these signs it belongs to another line. */
+/* site() for a typed word. One with these characters belongs to another kind of line. */
 static bool named(struct question *q, const char *word, uint32_t *ret_site)
 {
     return strpbrk(word, "/*;%") == NULL && site(q, word, ret_site);
@@ -111,7 +115,7 @@ static bool join(char **words, const char *between, struct text text)
     return text.size > 0;
 }
 
-/* --- Lines: each gets the words behind the first, at least one, and NULL behind them ---------- */
+/* --- Lines: each function gets the words after the keyword, at least one, ending with NULL --- */
 
 static bool read_rtt(struct question *q, char **words)
 {
@@ -302,9 +306,9 @@ bool question_measured(struct question *q, const char *from, const char *to, dou
     return true;
 }
 
-/* --- What was left out ----------------------------------------------------------------------- */
+/* --- Defaults -------------------------------------------------------------------------------- */
 
-/* Only those to members matter. */
+/* Only round trips to sites that can have members matter. */
 static bool finish_rtt(struct question *q, uint32_t a, uint32_t b)
 {
     const struct plan_site *from = &q->world.sites[a];

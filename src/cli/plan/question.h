@@ -1,4 +1,4 @@
-/* What `synod plan` is asked, one thing a line; and its answer. */
+/* The input of `synod plan`, one statement per line, and the printing of its answer. */
 #ifndef SYNOD_CLI_PLAN_QUESTION_H
 #define SYNOD_CLI_PLAN_QUESTION_H
 
@@ -9,7 +9,7 @@
 struct question {
     struct plan_world world; /* round trips that are not known yet are negative */
     struct plan_goals goals;
-    bool survives;  /* a line has said what */
+    bool survives;  /* a `survive` line was given */
     bool estimated; /* a round trip was estimated from a cloud region's position */
     char endpoint[QUESTION_LINE_MAX]; /* whose cluster has measured round trips; empty: none */
     char quorums[QUESTION_LINE_MAX];
@@ -20,7 +20,7 @@ struct question {
 void question_init(struct question *q);
 /* Takes one line; what follows a # is a comment. */
 bool question_read(struct question *q, const char *line);
-/* A round trip that was measured, in milliseconds. One that is known already stays. */
+/* A round trip that was measured, in milliseconds. It does not replace a known one. */
 bool question_measured(struct question *q, const char *from, const char *to, double rtt);
 /* After the last line: fills in what was left out, and checks that nothing is missing. */
 bool question_finish(struct question *q);
@@ -32,7 +32,7 @@ uint32_t place_find(const char *name);
 /* Of two different places. */
 double place_round_trip_ms(uint32_t a, uint32_t b);
 
-/* answer.c: to standard output; for people there has to be a choice */
+/* answer.c: prints to standard output; answer_print needs at least one choice */
 void answer_print(const struct question *q, const struct plan_choices *choices);
 void answer_print_json(const struct question *q, const struct plan_choices *choices);
 

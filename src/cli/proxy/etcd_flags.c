@@ -1,3 +1,5 @@
+/* Accepts the flags of etcd's proxies in `synod proxy`. Each is translated, ignored with a warning,
+ * or refused if ignoring it would make clients misbehave. */
 #include "cli/proxy/etcd_flags.h"
 
 const struct option proxy_etcd_flags[] = {

@@ -24,7 +24,7 @@ static const struct options_spec serve_spec = {
                 "http://10.0.0.1:2380 \\\n"
                 "      --initial-cluster "
                 "m1=http://10.0.0.1:2380,m2=http://10.0.0.2:2380,m3=http://10.0.0.3:2380\n",
-    .arguments_max = -1, /* complained about as etcd does */
+    .arguments_max = -1, /* rejected later, with etcd's message */
     .env_prefix = "ETCD_",
     .env_is_exclusive = true,
     .tables = {serve_flags, serve_flags_unused},

@@ -1,6 +1,6 @@
-/* --config-file: etcd's file in YAML (or JSON). Its keys are the names of the flags, but for a few
- * in sections. Invariant: a setting either becomes a flag, with the checks of one, or is reported.
- */
+/* --config-file: etcd's configuration file in YAML (or JSON). Its keys are the flag names, except
+ * for a few in sections. Invariant: a setting either becomes a flag, and is checked like one, or is
+ * reported. */
 #include "cli/serve/default_host.h"
 #include "cli/serve/stand_in.h"
 #include "cli/serve/values.h"
@@ -11,7 +11,7 @@
 #include <strings.h>
 #include <yaml.h>
 
-#define DEPTH_MAX 4 /* of sections; an alias may lead in a circle */
+#define DEPTH_MAX 4 /* of sections; YAML aliases may form a cycle */
 #define KEY_MAX 256
 #define VALUE_MAX 32768
 
@@ -23,7 +23,7 @@ struct reading {
     struct text *error;
 };
 
-/* What a key begins with, and what its flag begins with instead; the first that fits. */
+/* Key prefixes, and the flag prefixes that replace them; the first match wins. */
 static const char *const renamed[][2] = {
     {"client-transport-security.allowed-", "client-cert-allowed-"},
     {"client-transport-security.", ""},
@@ -56,7 +56,7 @@ static bool ignore(struct reading *r, const char *before, const char *name)
     return true;
 }
 
-/* NULL: it is none. YAML's null is empty. */
+/* NULL: it is not a scalar. YAML's null is empty. */
 static const char *scalar_of(const yaml_node_t *node)
 {
     if (node->type != YAML_SCALAR_NODE)
@@ -66,7 +66,7 @@ static const char *scalar_of(const yaml_node_t *node)
     return plain && (strcmp(text, "~") == 0 || strcasecmp(text, "null") == 0) ? "" : text;
 }
 
-/* A list gets commas. False: it is neither a scalar nor a list of them. */
+/* Joins a list with commas. False: it is neither a scalar nor a list of scalars. */
 static bool value_of(struct reading *r, const yaml_node_t *node, struct text *value)
 {
     if (node->type == YAML_SCALAR_NODE)
@@ -124,7 +124,7 @@ static bool read_setting(struct reading *r, const char *key, const struct option
         return matters ? complain(r, node->start_mark, key,
                                   "must be a value or a list of values, within 32 KiB")
                        : ignore(r, "", key);
-    /* Programs write all that they have not set as empty, or as 0. */
+    /* Programs that generate the file write unset values as empty, or as 0. */
     if (value.size == 0 || (flag != NULL && flag->minimum > 0 && strcmp(room, "0") == 0))
         return true;
     if (flag == NULL)
@@ -156,7 +156,7 @@ static bool read_merged(struct reading *r, const char *section, const yaml_node_
     return good;
 }
 
-/* `section`: the keys that lead here, each with a dot behind it. "<<" brings in another section. */
+/* `section`: the keys that lead here, each followed by a dot. "<<" merges another section. */
 static bool read_section(struct reading *r, const char *section, const yaml_node_t *node,
                          unsigned depth)
 {
@@ -188,7 +188,7 @@ static bool read_section(struct reading *r, const char *section, const yaml_node
     return good;
 }
 
-/* As for etcd, the file is all that counts. */
+/* As in etcd, the file replaces all flags and variables. */
 static void forget_flags(struct reading *r)
 {
     const struct options_spec *spec = r->options->spec;

@@ -1,4 +1,5 @@
-/* See default_host.h. */
+/* Chooses the address that a member advertises if it listens on 0.0.0.0 and was given none: as in
+ * etcd, the IPv4 address of the interface with the default route. */
 #include "cli/serve/default_host.h"
 
 #include "cli/serve/stand_in.h"

@@ -1,22 +1,24 @@
-/* --discovery-srv: a new member reads its --initial-cluster from DNS, in the records that etcd
- * reads.
+/*
+ * --discovery-srv: a new member reads its --initial-cluster from the DNS SRV records that etcd
+ * uses.
  *
- * Invariant: it goes on with all records or not at all. Members that saw different parts of them
- * would make different clusters. */
+ * Invariant: it continues with all records or not at all. Members that saw different subsets would
+ * bootstrap different clusters.
+ */
 #include "cli/serve/serve.h"
 
 #include <resolv.h>
 #include <strings.h>
 
-#define SRV_PORT_AT 4 /* behind priority and weight */
+#define SRV_PORT_AT 4 /* after priority and weight */
 #define SRV_TARGET_AT 6
 #define LIST_MAX (MEMBERS_MAX * (IDENTITY_NAME_MAX + IDENTITY_URL_MAX))
 
 struct discovery {
     const struct options *options;
     const char *domain;
-    struct text cluster; /* NAME=URL, each with a comma behind it */
-    struct text own;     /* the same of this member's URLs */
+    struct text cluster; /* NAME=URL, each followed by a comma */
+    struct text own;     /* this member's URLs, likewise */
     uint32_t others;
     struct text *error;
 };
@@ -26,7 +28,7 @@ static bool complain(struct text *error, const char *what, const char *problem)
     return text_fail(error, "--discovery-srv: %s%s", what, problem);
 }
 
-/* A record has a name, where a member may advertise a number. */
+/* A record has a host name, while a member may advertise an IP address. */
 static bool is_own(const struct options *options, const struct net_address *address)
 {
     size_t count;
@@ -39,7 +41,7 @@ static bool is_own(const struct options *options, const struct net_address *addr
     return false;
 }
 
-/* Whoever forges a record can get a certificate for a host of his own from a public authority. */
+/* An attacker who forges a record can get a certificate for their own host from a public CA. */
 static bool is_credible(const struct discovery *d, const char *host)
 {
     size_t size = strlen(d->domain);
@@ -53,7 +55,7 @@ static bool is_credible(const struct discovery *d, const char *host)
     return strncasecmp(end, d->domain, size) == 0 && (end == host || end[-1] == '.');
 }
 
-/* The others have made-up names until they tell their own. */
+/* Other members get placeholder names until they publish their own. */
 static bool add_record(struct discovery *d, bool tls, const char *host, unsigned port)
 {
     char url[NS_MAXDNAME + 32];

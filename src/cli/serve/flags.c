@@ -1,6 +1,6 @@
-/* The flags of `synod serve`: etcd's names, so that scripts and units that start etcd start a
- * member. Those that tune something that a member of another make does not have are taken, and
- * reported as without effect. */
+/* The flags of `synod serve`. They have etcd's names, so scripts and units written for etcd start a
+ * member. Flags that tune something that only etcd has are accepted, and logged as having no
+ * effect. */
 #include "cli/serve/values.h"
 #include "consensus/engine.h"
 #include "plan/plan.h"
@@ -338,7 +338,7 @@ const struct option serve_flags_unused[] = {
     {"compaction-sleep-interval", OPTION_DURATION,
      .alias = "experimental-compaction-sleep-interval"},
     {"cors", OPTION_STRING, .help = NULL},
-    {"client-cert-file", OPTION_STRING, .help = NULL}, /* of etcd's gateway, towards itself */
+    {"client-cert-file", OPTION_STRING, .help = NULL}, /* for etcd's gateway to reach etcd */
     {"client-key-file", OPTION_STRING, .help = NULL},
     {"peer-skip-client-san-verification", OPTION_BOOL,
      .alias = "experimental-peer-skip-client-san-verification"},

@@ -1,5 +1,6 @@
-/* What the files of `synod serve` share (../README.md). A function that returns false has written
- * the cause to `error`. */
+/* Declarations shared by the files of `synod serve`, which turns flags and configuration files into
+ * a running member (../README.md). A function that returns false has written the cause to
+ * `error`. */
 #ifndef SYNOD_CLI_SERVE_H
 #define SYNOD_CLI_SERVE_H
 
@@ -43,11 +44,11 @@ static inline bool serve_resource(struct serve *s, bool available)
 
 /* flags.c */
 extern const struct option serve_flags[], serve_flags_unused[];
-/* Tells the log which settings have no effect. */
+/* Logs the settings that have no effect. */
 void serve_warn_unused(struct serve *s);
 bool flag_is(const struct serve *s, const char *flag, const char *value);
 
-/* cmd_serve.c: a line of the log; a warning with one field. */
+/* cmd_serve.c: log a line; log a warning with one field. */
 void serve_log(struct serve *s, enum log_level level, const char *message, const char *fields);
 void serve_warn(struct serve *s, const char *key, const char *value, const char *message);
 
@@ -72,7 +73,7 @@ bool serve_zoo_is_on(const struct serve *s, const char *name);
 bool serve_zoo_skips_acls(const struct serve *s);
 /* After the last property was read: logs adjusted values, and adds unused keys to `ignored`. */
 void serve_zoo_cfg_report(struct serve *s);
-/* discovery.c: with --discovery-srv, sets --initial-cluster and its own part of it. Waits too. */
+/* discovery.c: with --discovery-srv, sets --initial-cluster and this member's peer URLs. Blocks. */
 bool serve_discover(struct options *options, struct text *error);
 
 /* systemd.c */

@@ -1,4 +1,5 @@
-/* See stand_in.h. */
+/* Lets the process stand in for etcd: recognizes the program name "etcd", prints etcd's version
+ * format, opens --log-outputs, and reports a failed start as service managers expect. */
 #include "cli/serve/stand_in.h"
 
 #include "cli/cli.h"

@@ -1,4 +1,5 @@
-/* See values.h. Under the name etcd, a few values that mean something else to `synod serve` get
+/* Normalizes the spellings of flag values that etcd accepts, so that the rest of `synod serve`
+ * reads one form. Under the name etcd, a few values that mean something else to `synod serve` get
  * etcd's meaning. Names that admit a certificate are never rewritten. */
 #include "cli/serve/values.h"
 

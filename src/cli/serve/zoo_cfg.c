@@ -274,7 +274,7 @@ static const char *listener(struct zoo_cfg *z, const char *scheme, const char *h
 
 /* --- Members --------------------------------------------------------------------------------- */
 
-/* Takes what stands before the next colon outside of brackets. */
+/* Consumes the text up to the next colon outside brackets. */
 static const char *next_part(char **rest)
 {
     char *part = *rest;
@@ -311,9 +311,9 @@ static struct server_line read_server(struct zoo_cfg *z, const char *key)
     return line;
 }
 
-/* Synod elects through the first port, so its own API takes the second. That API passes by all
- * ACLs, as whoever reaches ZooKeeper's ports for members does; unless those ask for certificates.
- */
+/* Synod elects through the first port, so its own API takes the second. That API bypasses all ACLs,
+ * as does access to ZooKeeper's peer ports. If those require certificates (sslQuorum), it listens
+ * only on loopback. */
 static void take_own_line(struct zoo_cfg *z, const struct server_line *line, const char *scheme,
                           bool wildcard)
 {
@@ -577,7 +577,8 @@ static void take_clients(struct zoo_cfg *z)
     set(z, "zookeeper-words", words);
 }
 
-/* Clients that found an empty tree at the old address would begin to fill it anew. */
+/* Refuses a directory with ZooKeeper's data: clients would find an empty tree and start refilling
+ * it. */
 static void take_directory(struct zoo_cfg *z)
 {
     const char *theirs = get(z, "dataDir", "");

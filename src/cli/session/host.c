@@ -1,3 +1,5 @@
+/* Drives a libsynod client from a libuv loop: polls the client's descriptor, and runs its pending
+ * work before the loop sleeps. */
 #include "cli/session/host.h"
 
 #include <signal.h>
@@ -34,7 +36,7 @@ static void on_before_sleep(uv_prepare_t *handle)
     if (client_sleep_ms(host->synod, GRPC_NEVER) != 0)
         return;
     client_turn(host->synod, 0);
-    uv_stop(&host->loop); /* what is waited for may have happened */
+    uv_stop(&host->loop); /* the caller's wait may be over */
 }
 
 static void on_tick(uv_timer_t *timer)

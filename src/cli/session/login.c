@@ -1,4 +1,5 @@
-/* Login: names and passwords from flags, the environment, or whoever sits there. */
+/* Reads user names and passwords from flags, the environment, standard input or a terminal
+ * prompt. */
 #include "cli/cli.h"
 
 #include "base/unicode.h"

@@ -1,6 +1,9 @@
-/* Session: makes a client, waits for its tasks, and says what went wrong.
+/*
+ * A command's session with a cluster: creates the libsynod client, waits for its tasks, and turns
+ * failures into messages and exit codes.
  *
- * Waiting is turning the loop: everything else on it, a demo's writer for instance, goes on. */
+ * Waiting runs the event loop, so everything else on it, such as timers, continues meanwhile.
+ */
 #include "cli/cli.h"
 
 #include <signal.h>
@@ -46,7 +49,7 @@ METHOD(lease_time_to_live, "Lease/LeaseTimeToLive", lease_time_to_live_response,
 METHOD(lease_leases, "Lease/LeaseLeases", lease_leases_response, NULL);
 METHOD(member_list, "Cluster/MemberList", member_list_response, NULL);
 METHOD(member_add, "Cluster/MemberAdd", member_add_response, "synod member list");
-/* All of these answer as a list does. */
+/* These responses have the same fields as MemberList's. */
 METHOD(member_remove, "Cluster/MemberRemove", member_list_response, "synod member list");
 METHOD(member_update, "Cluster/MemberUpdate", member_list_response, "synod member list");
 METHOD(member_promote, "Cluster/MemberPromote", member_list_response, "synod member list");
@@ -110,7 +113,7 @@ bool rpc_start(struct rpc *rpc, struct grpc_connection *connection, const struct
     rpc->method = method;
     rpc->done = false;
     rpc->started_ns = uv_hrtime();
-    if (connection->state != GRPC_CLOSED) /* the loop may not have turned for a while */
+    if (connection->state != GRPC_CLOSED) /* the loop may not have run for a while */
         grpc_client_clock(connection->client);
     grpc_call_begin(&rpc->call);
     if (grpc_call_pack(&rpc->call, request) &&

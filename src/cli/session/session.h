@@ -1,5 +1,5 @@
-/* Session: what a command holds while it talks to a cluster: a client of libsynod, made of the
- * flags that all such commands share; and what its failures mean to people. */
+/* A command's session with a cluster: a libsynod client, configured by the flags that all such
+ * commands share, and the mapping of its failures to messages and exit codes. */
 #ifndef SYNOD_CLI_SESSION_SESSION_H
 #define SYNOD_CLI_SESSION_SESSION_H
 
@@ -8,7 +8,7 @@
 
 #include "etcd_rpc.pb-c.h"
 
-/* --endpoints, --timeout, --json, --user, --password, and what TLS takes */
+/* --endpoints, --timeout, --json, --user, --password, and the TLS flags */
 extern const struct option session_flags[];
 #define SESSION_EXIT_HELP                                                                          \
     "Exit codes: 0 success, 1 rejected by the server, 2 usage error, 4 cannot connect\n"           \
@@ -17,8 +17,7 @@ extern const struct option session_flags[];
 struct rpc_method {
     const char *path;
     const ProtobufCMessageDescriptor *response;
-    const char
-        *find_out; /* how to, when no answer tells whether it was done; NULL: it only reads */
+    const char *find_out; /* how a user can check an unknown outcome; NULL: it only reads */
 };
 
 extern const struct rpc_method rpc_range, rpc_put, rpc_delete_range, rpc_txn, rpc_compact,
@@ -36,30 +35,30 @@ struct rpc {
     bool done;
     uint64_t started_ns;
     uint64_t ended_ns;
-    /* Told of each message as it comes; may be NULL. */
+    /* Called for each response message; may be NULL. */
     void (*on_response)(void *owner, const void *response);
     void *owner;
 };
 
 void rpc_init(struct rpc *rpc);
 void rpc_release(struct rpc *rpc);
-/* `done` tells when it has ended: at once, and false is returned, if the connection is down. */
+/* Starts a call; `done` is set when it ends. If the connection is down, it ends at once and this
+ * returns false. */
 bool rpc_start(struct rpc *rpc, struct grpc_connection *connection, const struct rpc_method *method,
                const ProtobufCMessage *request, uint64_t timeout_ms);
 
 #define PASSWORD_MAX 256
 
 struct login {
-    char name[256];              /* empty: nobody */
+    char name[256];              /* empty: no login */
     char password[PASSWORD_MAX]; /* only together with a name */
 };
 
-/* From --user and --password; asks for the password if neither has it. After a message: another
- * code than OK. */
+/* From --user and --password; prompts if neither has the password. Prints any failure. */
 enum exit_code login_read(const struct options *options, struct login *ret_login);
 /* Splits "NAME:PASSWORD"; without a colon the password stays as it is. False: it is too long. */
 bool login_split(const char *text, struct login *login);
-/* Reads a password: a line of standard input, and from a terminal after a question and unseen.
+/* Reads a password from a line of standard input; on a terminal, with a prompt and without echo.
  * False: there is none, or it is too long. */
 bool password_read(const char *question, char ret_password[PASSWORD_MAX]);
 
@@ -81,8 +80,9 @@ struct session {
     uint64_t timeout_ms;
     bool json;
     struct login login;
-    /* The cluster that has answered last, where the next call begins: a revision means something
-     * only there. It is another than the configured one only if the command follows moves. */
+    /* The cluster that answered last. The next call begins there, because a revision has meaning
+     * only in its cluster. It differs from the configured one only if the command follows moved
+     * prefixes. */
     struct synod_cluster *cluster;
     struct rpc rpc;
 };
@@ -91,25 +91,25 @@ struct session {
  * message, with nothing to release. */
 enum exit_code session_open(struct session *session, const struct options *options);
 void session_release(struct session *session);
-/* Gets a token for connections of the command's own, if we say who we are. On failure the status is
+/* Gets an auth token for the command's own connections, if a user is set. On failure the status is
  * in session->rpc.status. */
 enum exit_code session_login(struct session *session);
-/* The task's next reply; the loop turns meanwhile. */
+/* Runs the loop until the task has its next reply. */
 const struct synod_reply *session_wait(struct session *session, struct synod_task *task);
 /* Puts a reply's status into session->rpc.status, and returns its exit code. */
 enum exit_code session_note(struct session *session, const struct synod_reply *reply);
 /* The same, and prints a failure. */
 enum exit_code session_report(struct session *session, const struct synod_reply *reply);
-/* Hands on the task's replies, and SYNOD_PENDING whenever none is left, until `on_reply` returns
- * false or SIGINT or SIGTERM comes: then EXIT_CODE_OK. Any other code after a message; unless it is
- * patient, also when no member was reached for the timeout. Ends the task. */
+/* Passes on the task's replies, and SYNOD_PENDING whenever none is left, until `on_reply` returns
+ * false or SIGINT or SIGTERM arrives; then returns EXIT_CODE_OK. Prints any failure. Unless
+ * `patient` is set, reaching no member for the timeout is one. Ends the task. */
 enum exit_code session_follow(struct session *session, struct synod_task *task, bool patient,
                               bool (*on_reply)(void *owner, const struct synod_reply *reply),
                               void *owner);
-/* synod_call of a method, with these flags besides. */
+/* synod_call for a method, with these additional flags. */
 struct synod_task *session_start(struct session *session, const struct rpc_method *method,
                                  const ProtobufCMessage *request, unsigned flags);
-/* Waits for its reply, and ends it: as session_try. */
+/* Waits for the task's reply and ends the task; the result is as for session_try. */
 enum exit_code session_finish(struct session *session, const struct rpc_method *method,
                               struct synod_task *task);
 /* Makes one call and waits; the answer is session_response until the next call. On failure the
@@ -119,12 +119,12 @@ enum exit_code session_call(struct session *session, const struct rpc_method *me
 /* The same without the message; the status is in session->rpc.status. */
 enum exit_code session_try(struct session *session, const struct rpc_method *method,
                            const ProtobufCMessage *request);
-/* That message, unless `code` is EXIT_CODE_OK. */
+/* Prints that message, unless `code` is EXIT_CODE_OK. */
 void session_explain(const struct session *session, const struct rpc_method *method,
                      enum exit_code code);
 /* The method's response message, NULL after a failure. */
 const void *session_response(const struct session *session);
-/* The same to keep over further calls; the caller frees it. */
+/* The same, but the caller takes ownership, so it survives further calls. */
 void *session_take_response(struct session *session);
 enum exit_code session_exit_code(const struct grpc_status *status);
 void session_print_error(const struct session *session, const struct grpc_status *status);
@@ -160,7 +160,7 @@ static inline struct bytes bytes_pb(ProtobufCBinaryData data)
 
 /* --- Several members at once -------------------------------------------------------------------*/
 
-/* One that does not answer costs the timeout, never the answers of the others. */
+/* A call to one of several endpoints. A silent one costs the timeout, never the other answers. */
 struct target {
     const struct grpc_endpoint *endpoint; /* borrowed */
     struct grpc_connection connection;
@@ -172,14 +172,14 @@ struct target {
  */
 void session_resolve(struct session *session);
 /* Calls a method that takes an empty request at all endpoints, and waits until each has answered or
- * will not. One target for each. */
+ * failed. Returns one target for each. */
 struct target *targets_ask(struct session *session, const struct rpc_method *method,
                            const struct grpc_endpoint *endpoints, size_t count);
 /* The same with any request and timeout, and without logging in. */
 struct target *targets_call(struct session *session, const struct rpc_method *method,
                             const ProtobufCMessage *request, uint64_t timeout_ms,
                             const struct grpc_endpoint *endpoints, size_t count);
-/* To rpc_status. NULL: it did not answer; rpc.status says why. */
+/* The response to rpc_status. NULL: it did not answer; rpc.status says why. */
 const Etcdserverpb__StatusResponse *target_response(const struct target *target);
 /* Is it an address that accepted no connection, while another address of its name answered? That
  * must not change an exit code. */

@@ -1,4 +1,5 @@
-/* Each target has a connection and a call of its own, on the session's loop. */
+/* Calls a method at several endpoints at once, for commands that query each member. Each target has
+ * its own connection and call, on the session's loop, and nothing is retried. */
 #include "cli/cli.h"
 
 #include <stdlib.h>

@@ -1,5 +1,5 @@
-/* The mover's rounds: when it tries again, when it gives up, and the calls that both protocols
- * share. */
+/* The mover's main loop (mover.h), which moves a key prefix in rounds: when it retries, when it
+ * gives up, and the calls that both protocols share. */
 #include "cli/shard/mover.h"
 
 #define SETBACKS_MAX 8U     /* failed rounds in a row */

@@ -1,9 +1,11 @@
-/* The mover drives the steps of service/shard/README.md for `synod shard split` and
- * `synod import --live`.
+/*
+ * The mover copies a key prefix to another cluster while clients write, and switches them over. It
+ * drives the steps of service/shard/README.md for `synod shard split` and `synod import --live`.
  *
  * It keeps no state of its own. It works in rounds, and each round begins by reading both clusters'
  * records. So a failed call, an unknown outcome and a rerun of the command all take the same path.
- * After a failure, every step does nothing until the round ends (copier_good). */
+ * After a failure, every step does nothing until the round ends (copier_good).
+ */
 #ifndef SYNOD_CLI_SHARD_MOVER_H
 #define SYNOD_CLI_SHARD_MOVER_H
 
@@ -96,7 +98,7 @@ const Synod__V1__ShardResponse *mover_locate(struct mover *m, struct session *si
 Synod__V1__ShardRecord mover_naming_target(struct mover *m);
 /* Begins an attempt, or reads the ticket of an active target. Returns the target's record. */
 const Synod__V1__ShardRecord *mover_receive(struct mover *m, uint64_t source_id);
-/* Fails for good if the target's record shows another mover's attempt. */
+/* Fails permanently if the target's record shows another mover's attempt. */
 void mover_check_attempt(struct mover *m, const Synod__V1__ShardRecord *own);
 /* Notes that the target is active, and continues from this revision. */
 void mover_switched(struct mover *m, int64_t revision);

@@ -145,7 +145,8 @@ static struct session *unused_copy(struct repair *r, int64_t id)
     return at_target > 0 ? m->source : m->target;
 }
 
-/* A holder that renews there is then told. Keys may have been attached since the list was shown. */
+/* A holder that renews there then learns of the loss. Keys may have been attached since the list
+ * was shown. */
 static void revoke_unused_copy(struct repair *r, int64_t id)
 {
     struct mover *m = r->m;

@@ -8,7 +8,7 @@
 
 /* synod import ENDPOINTS --live [--abort] */
 enum exit_code shard_import_live(struct session *target, const struct options *options);
-/* A list of findings, as in a status: one for each prefix that two of the clusters among the
+/* A list of warnings, as in a status: one for each prefix that two of the clusters among the
  * session's endpoints both serve. The caller owns it. */
 json_t *shard_two_owners(struct session *session);
 

@@ -1,4 +1,5 @@
-/* The switch between two Synod clusters. The source's COMMIT decides it. */
+/* The mover's switch between two Synod clusters: freezes writes to the prefix at the source, copies
+ * the rest, commits, and activates the target. The source's COMMIT decides the move. */
 #include "cli/shard/mover.h"
 
 #define THAW_POLL_MS 50U

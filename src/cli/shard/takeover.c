@@ -1,7 +1,10 @@
-/* The switch from an etcd. A CORRUPT alarm stops etcd's writes, and the target's log decides.
+/*
+ * The mover's switch from an etcd, for `synod import --live`. A CORRUPT alarm stops etcd's writes,
+ * and the target's log decides.
  *
  * The alarm's member ID is the number of the attempt. An alarm is cleared only after the target has
- * shown that this attempt can no longer succeed. */
+ * shown that this attempt can no longer succeed.
+ */
 #include "cli/shard/mover.h"
 #include "cli/shard/shard.h"
 
@@ -107,7 +110,7 @@ static void check_writes_refused(struct mover *m)
         copier_note(&m->copier, m->source, &rpc_delete_range, code);
 }
 
-/* Anybody can disarm the alarm. And older versions of etcd can drop a deletion from a slow watch
+/* Any client can disarm the alarm. And older versions of etcd can drop a deletion from a slow watch
  * when they compact. */
 static void check_frozen(struct mover *m, int64_t revision)
 {
@@ -160,8 +163,8 @@ static bool etcd_unfreeze(struct mover *m)
     return false;
 }
 
-/* The target is active, so etcd must stay read-only, even if somebody has disarmed the alarm. But
- * if etcd is in use again, the operator has rolled back. */
+/* The target is active, so etcd must stay read-only, even if the alarm was disarmed. But if etcd is
+ * in use again, the operator has rolled back. */
 static void confirm_switch(struct mover *m, uint64_t attempt, int64_t revision)
 {
     bool written = copier_revision(&m->copier, m->source) > revision;

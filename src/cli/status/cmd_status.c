@@ -1,4 +1,5 @@
-/* synod status: asks every member, shows them side by side, and ends with the verdict. */
+/* synod status: queries every member, shows them side by side, and ends with the cluster's
+ * health. */
 #include "cli/cli.h"
 #include "cli/status/survey.h"
 

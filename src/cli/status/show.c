@@ -1,5 +1,5 @@
-/* A survey for people: never wider than 80 columns, and the verdict comes last, where the eye is.
- */
+/* Prints a survey (survey.h) as text, in at most 80 columns. The health status comes last, where it
+ * stays visible on a terminal. */
 #include "cli/status/survey.h"
 #include "quorum/quorum.h"
 #include "terminal/terminal.h"
@@ -48,8 +48,8 @@ static void cell(struct table *table, bool known, int decimals, double value, co
         table_cell(table, "-");
 }
 
-/* The judge's figure is of the time when a report came. Who has not answered us may have stood
- * still since, or not. */
+/* The reported lag dates from the member's last report. If it has not answered us, it may have
+ * stalled since, so an upper bound is shown. */
 static void lag_cell(struct table *table, const json_t *member, bool answered, double furthest)
 {
     const json_t *report = json_object_get(member, "report");
@@ -66,7 +66,7 @@ static bool is_continuation(char c)
     return ((uint8_t)c & 0xc0) == 0x80;
 }
 
-/* Long names differ at either end. */
+/* Shortens a long name in the middle, because names differ at either end. */
 static void name_cell(struct table *table, const char *raw)
 {
     char *name = escape_message(raw);
@@ -177,7 +177,7 @@ static void print_compression(const json_t *members, FILE *out)
                 format_size((uint64_t)stored).text, logical / stored);
 }
 
-/* That a member does not answer here is news only if the others hear it. */
+/* A member's silence is worth reporting only if the other members still hear from it. */
 static bool is_explained(const json_t *members, const char *endpoint)
 {
     for (size_t i = 0; i < json_array_size(members); i++) {
@@ -235,7 +235,7 @@ static void print_findings(const json_t *findings, FILE *out)
     for (size_t i = 0; i < json_array_size(findings); i++) {
         const char *advice = survey_text(json_array_get(findings, i), "advice");
         print_wrapped(out, "! ", survey_text(json_array_get(findings, i), "text"));
-        /* Consecutive findings with the same advice share one copy of it. */
+        /* Consecutive warnings with the same advice share one copy of it. */
         if (strcmp(advice, survey_text(json_array_get(findings, i + 1), "advice")) == 0)
             continue;
         print_wrapped(out, "  ", advice);
@@ -302,7 +302,7 @@ void survey_print(struct survey *survey, FILE *out)
     fputs(coloured ? "\033[0m" : "", out);
 }
 
-/* The cursor has to find the first line again: so none wraps, and none scrolls out of sight. */
+/* The cursor must find the first line again, so no line may wrap or scroll out of sight. */
 static void redraw(struct live *live, const char *text)
 {
     struct winsize size = {0};

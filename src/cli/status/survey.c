@@ -1,4 +1,8 @@
-/* Jansson's getters take NULL and values of the wrong kind, so no answer has to be checked first.
+/*
+ * Collects the members' status documents, and picks the best-informed one (survey.h).
+ *
+ * Jansson's getters accept NULL and values of the wrong type, so no document needs validation
+ * first.
  */
 #include "cli/status/survey.h"
 
@@ -7,8 +11,8 @@
 
 #include <time.h>
 
-#define PATIENCE_MS 2000 /* for members that nobody asked for by name: the others speak of them */
-#define SETTLE_MS 250    /* for the reports of what has just happened */
+#define PATIENCE_MS 2000 /* for discovered members; the others report on them */
+#define SETTLE_MS 250    /* for reports of recent events to arrive */
 #define REPORT_MS 1000   /* between two reports of a member; it is missed after three */
 
 const struct rpc_method rpc_health = {"/synod.Cluster/Health", &synod__health_response__descriptor,
@@ -125,7 +129,7 @@ void survey_add(struct survey *survey, const char *endpoint, const struct rpc *r
     }
 }
 
-/* `judge` is kept at the endpoint that the best answer came from. */
+/* Updates the last argument to the endpoint that gave the best answer. */
 static void ask(struct survey *survey, struct session *session,
                 const struct grpc_endpoint *endpoints, size_t count, uint64_t timeout_ms,
                 struct grpc_endpoint *judge)
@@ -148,7 +152,7 @@ static bool is_healthy(const struct survey *survey)
     return strcmp(survey_verdict(survey, "health"), "healthy") == 0;
 }
 
-/* Somebody has not answered us, and the others are about to miss it too. */
+/* A member has not answered us, and the others are about to miss it too. */
 static bool is_fading(const struct survey *survey)
 {
     const json_t *member;
@@ -160,7 +164,8 @@ static bool is_fading(const struct survey *survey)
     return false;
 }
 
-/* Once more: only now can it be told who runs, and tell a cut from a death. */
+/* Asks again with the list of members that answered, so that the server can tell a partition from a
+ * crash. */
 static void ask_again(struct survey *survey, struct session *session, struct grpc_endpoint *judge)
 {
     uint64_t waited_ms = 0;

@@ -1,5 +1,6 @@
-/* Survey: what the members say of their cluster, each in its /status.json (src/monitor/README.md).
- * The verdict that is shown is that of the member that knows most. Only a split is judged here. */
+/* A survey: the status documents (/status.json, src/monitor/README.md) collected from a cluster's
+ * members. The health that is shown is that of the best-informed member. The client itself detects
+ * only what no member can see: a split cluster, or a prefix with two owners. */
 #ifndef SYNOD_CLI_STATUS_SURVEY_H
 #define SYNOD_CLI_STATUS_SURVEY_H
 
@@ -13,63 +14,65 @@ extern const struct rpc_method rpc_health;
 
 #define SURVEY_OTHER_CLUSTER "it belongs to another cluster" /* a reason in `unanswered` */
 
-/* All zero is an empty one. */
+/* Starts zeroed. */
 struct survey {
-    json_t *answers;    /* documents, by the id of who gave them */
-    json_t *unanswered; /* why, by endpoint */
+    json_t *answers;    /* documents, by the ID of the member that sent them */
+    json_t *unanswered; /* error messages, by endpoint */
     json_t *best;       /* of the answers; NULL: there is none */
-    json_t *earlier;    /* the last best before this round: whom to ask if nobody answers */
+    json_t *earlier;    /* the previous `best`: lists members to ask if none answers */
     json_t *split[2];   /* answers from two separate clusters; NULL: there are none */
-    bool older;         /* some endpoint answers, and knows no such question */
+    bool older;         /* an endpoint lacks the Health method */
     bool other_shard;   /* another cluster has answered, and one of the two took part in a split */
     char query[96];
 };
 
 void survey_release(struct survey *survey);
-/* The question for the next member: it tells who has answered so far. Borrows from the survey. */
+/* The request for the next member, which lists those that have answered. Borrows from the
+ * survey. */
 Synod__HealthRequest survey_question(struct survey *survey);
 /* Takes the outcome of a call of rpc_health. */
 void survey_add(struct survey *survey, const char *endpoint, const struct rpc *rpc);
 /* Asks the session's endpoints, and all members that they name or that the survey has held before.
  */
 void survey_take(struct survey *survey, struct session *session);
-/* A member as a document has it; NULL: it has none with this id. */
+/* The member with this ID in a document, or NULL. */
 json_t *survey_member(const json_t *document, const char *id);
-/* The best document, and in it the reports of members that only the asker has heard. Borrowed. */
+/* The best document, with each member's own report merged in. Borrowed. */
 json_t *survey_document(struct survey *survey);
-/* A field that is a text; empty if it is none. */
+/* A string field; empty if it is missing or of another type. */
 const char *survey_text(const json_t *object, const char *key);
-/* The same of the best verdict: its "health" or "text". */
+/* The same for the best document's health status: its "health" or "text". */
 const char *survey_verdict(const struct survey *survey, const char *key);
 
 /* split.c */
 /* Do these documents, which have the same cluster ID, come from two clusters that both serve? */
 bool split_between(const json_t *document, const json_t *other);
-/* Makes the split between them the headline and the first finding of the verdict. */
+/* Makes the split between them the headline and the first warning of the health status. */
 void split_report(json_t *verdict, const json_t *document, const json_t *other);
 
 /* shards.c */
 /* Adds the prefixes and endpoints that the best document hides, if the session may list them. */
 void shards_name(struct survey *survey, struct session *session);
-/* Reports prefixes with two owners in the verdict, if the endpoints belong to several clusters. */
+/* Reports prefixes with two owners in the health status, if the endpoints belong to several
+ * clusters. */
 void shards_compare(struct survey *survey, struct session *session);
 /* Takes a document's field `shards`, which may be NULL. */
 void shards_print(const json_t *shards, size_t columns, FILE *out);
 
 /* show.c */
-/* The members, the findings and the verdict, in 80 columns. */
+/* Prints the members, the warnings and the health status, in 80 columns. */
 void survey_print(struct survey *survey, FILE *out);
 
-/* A survey that is shown again and again. All zero at first. */
+/* A survey that is shown repeatedly. Starts zeroed. */
 struct live {
-    size_t lines; /* that stand on the terminal */
+    size_t lines; /* on the terminal now */
     char verdict[1024];
 };
 
-/* On a terminal, draws it in the place of the last one, with `footer` below. Elsewhere prints it
- * whenever the verdict is another. */
+/* On a terminal, redraws it over the last one, with `footer` below. Elsewhere, prints it whenever
+ * the health status changes. */
 void survey_print_live(struct survey *survey, struct live *live, const char *footer);
-/* The same for any text. A pipe gets it only if `verdict` differs from the last one. */
+/* The same for any text. A pipe gets it only if its summary differs from the last one. */
 void live_print(struct live *live, const char *text, const char *verdict);
 
 /* endpoints.c */

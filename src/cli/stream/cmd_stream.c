@@ -1,5 +1,5 @@
-/* synod queue, synod topic: their flags, and the verbs that are one call. Both act on streams; they
- * differ in what kind of stream they make when there is none. */
+/* synod queue and synod topic: their flags, and the verbs that take one call. Both act on streams,
+ * and differ in the kind of stream that they create if there is none. */
 #include "cli/cli.h"
 #include "cli/stream/stream.h"
 #include "service/stream/command.h"
@@ -179,7 +179,7 @@ enum exit_code stream_configure(struct session *session, const struct options *o
 static enum exit_code set(struct session *session, const struct options *options)
 {
     const char *group = NULL;
-    bool of_group = false; /* a group that nobody asked for would hold every job back */
+    bool of_group = false; /* an unwanted group would keep every job in the queue */
     for (size_t i = STREAM_SETTINGS; options->spec == &queue_spec && i < SETTINGS; i++)
         of_group |= options_given(options, settings[i][0]) || options_given(options, "group");
     enum exit_code code = of_group ? stream_choose_group(session, options, &group) : EXIT_CODE_OK;
@@ -273,7 +273,7 @@ static enum exit_code remove_stream(struct session *session, const struct option
 static const struct verb {
     const char *name;
     const struct options_spec *only; /* NULL: of both commands */
-    int least;                       /* arguments behind it */
+    int least;                       /* arguments after the verb */
     int most;
     const char *flags; /* that it takes, between spaces */
     enum exit_code (*run)(struct session *session, const struct options *options);

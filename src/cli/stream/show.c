@@ -1,11 +1,11 @@
-/* synod queue show: a row for each group of each stream; with --watch again every second, with
- * rates and the recent course of what waits. */
+/* synod queue show: a row for each group of each stream. With --watch it refreshes every second,
+ * and adds rates and the recent trend of the backlog. */
 #include "cli/stream/stream.h"
 
-#define COURSE 12u /* looks that the live view remembers */
+#define COURSE 12u /* samples that the live view keeps */
 #define REFRESH_MS 1000u
 
-/* What the looks before saw of one row. */
+/* The earlier samples of one row. */
 struct trend {
     uint64_t at_ns;
     uint64_t added;
@@ -18,7 +18,7 @@ struct view {
     struct session *session;
     const struct options *options;
     bool live;
-    int status; /* of the last call: a failure is said once */
+    int status; /* of the last call: a failure is printed once */
     struct table table;
     struct map trends; /* by the hash of both names */
     struct arena arena;

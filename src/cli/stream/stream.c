@@ -1,3 +1,4 @@
+/* Helpers of `synod queue` and `synod topic`, and the verb `topic follow`. */
 #include "cli/stream/stream.h"
 
 #include "service/stream/command.h"
@@ -45,7 +46,7 @@ enum exit_code stream_choose_group(struct session *session, const struct options
         text_bytes(&name, bytes_pb(stream->groups[0]->name));
         *ret_group = only;
     }
-    /* A group that nobody asked for would get every job once more, or hold them all back. */
+    /* An unwanted new group would process every job again, or keep them all in the queue. */
     bool chosen = stream->n_groups <= 1;
     for (size_t i = 0; i < stream->n_groups; i++)
         chosen |= bytes_equal(bytes_pb(stream->groups[i]->name), bytes_text(*ret_group));

@@ -1,6 +1,9 @@
-/* synod queue work: each slot takes a job, runs the command, and settles.
+/*
+ * synod queue work: each slot takes a job, runs the command on it, and settles it.
  *
- * Invariant: a command runs only while its job is surely held. */
+ * Invariant: a command runs only while its job's visibility timeout is certainly running, so no two
+ * workers process a job at once.
+ */
 #include "cli/child.h"
 #include "cli/stream/stream.h"
 #include "service/stream/command.h"
@@ -36,7 +39,7 @@ struct worker {
     struct slot *slots;
     size_t slots_count;
     bool drained;
-    bool troubled; /* no member can be reached, and that was said */
+    bool troubled; /* no member can be reached, which was reported */
     enum exit_code code;
 };
 
@@ -78,7 +81,7 @@ static void slot_clear(struct slot *slot)
     *slot = (struct slot){0};
 }
 
-/* Standard output is the commands'. */
+/* Reports on standard error, because standard output belongs to the commands. */
 static void job_end(const struct worker *w, struct slot *slot, const char *outcome)
 {
     fprintf(stderr,
@@ -89,8 +92,8 @@ static void job_end(const struct worker *w, struct slot *slot, const char *outco
     slot_clear(slot);
 }
 
-/* Should this process be stopped: later than it would kill the command itself, and within the tenth
- * of the hold that synod_held_ms keeps back. */
+/* When the guard (child.c) kills the command if this process is stopped: later than this process
+ * would, but within the tenth of the visibility timeout that synod_held_ms reserves. */
 static int64_t job_limit_ms(const struct slot *slot)
 {
     int64_t left = synod_held_ms(slot->task);
@@ -172,7 +175,7 @@ static bool slot_step(struct worker *w, struct slot *slot)
     return slot->phase != PHASE_IDLE;
 }
 
-/* A timer, so that it also runs while some call is being waited for. */
+/* A timer, so that it also runs during a blocking call. */
 static void on_guard(uv_timer_t *timer)
 {
     struct worker *w = timer->data;
@@ -214,7 +217,7 @@ static void worker_run(struct worker *w)
     uv_loop_t *loop = &w->session->client.loop;
     uv_timer_t guard = {.data = w};
     uv_signal_t child;
-    bool ended; /* unread: that the loop turns is all that is needed */
+    bool ended; /* unused: the signal only has to wake the loop */
     uint64_t look_ms = 0;
     uv_timer_init(loop, &guard);
     uv_timer_start(&guard, on_guard, GRPC_TICK_MS, GRPC_TICK_MS);

@@ -7,7 +7,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-/* Room for `size` more bytes, counted as written; NULL: there is no memory. */
+/* Appends `size` bytes for the caller to fill; NULL: out of memory. */
 static uint8_t *extend(struct grpc_buffer *buffer, size_t size)
 {
     if (size > buffer->capacity - buffer->size) {
@@ -282,7 +282,7 @@ static size_t message_size(struct bytes bytes)
     return bytes.size < GRPC_PREFIX_SIZE ? SIZE_MAX : __builtin_bswap32(load_u32(bytes.data + 1));
 }
 
-/* Hands on the whole messages at the start of `bytes`; returns how much that was. */
+/* Delivers the whole messages at the start of `bytes`; returns their total size. */
 static size_t deliver_messages(struct grpc_call *call, struct bytes bytes)
 {
     size_t done = 0;
@@ -370,7 +370,7 @@ static int on_frame_recv(nghttp2_session *session, const nghttp2_frame *frame, v
                 (frame->hd.flags & NGHTTP2_FLAG_END_STREAM) != 0;
     struct grpc_call *call =
         last ? nghttp2_session_get_stream_user_data(session, frame->hd.stream_id) : NULL;
-    /* A server may answer before our side of a stream is finished; nobody listens to the rest. */
+    /* A server may answer before our side of a stream is finished; it ignores the rest. */
     if (call != NULL && (!call->half_closed || call->out_done < call->out.size))
         reset_stream(call);
     if (frame->hd.type == NGHTTP2_SETTINGS)

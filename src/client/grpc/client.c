@@ -1,7 +1,9 @@
-/* gRPC client: its turn, its timers and its endpoints.
+/*
+ * gRPC client: the poll loop, timers, and endpoint parsing.
  *
- * Timers are a list in no order, so that setting one costs nothing and cannot fail. Few ever fire,
- * and since they fire on ticks, the list is seldom searched. */
+ * Timers are an unordered list, so setting one is O(1) and cannot fail. Few ever fire, and
+ * deadlines are rounded up to ticks, so the list is seldom searched.
+ */
 #include "client/grpc/internal.h"
 
 #include <signal.h>
@@ -13,7 +15,7 @@
 
 #define EVENTS_MAX 256
 
-/* What an endpoint may leave out is put in: the scheme, and etcd's port. */
+/* Adds the scheme and etcd's default port, if the endpoint lacks them. */
 static void complete_url(const char *text, bool tls, char *ret_url, size_t capacity)
 {
     const char *usual = tls ? "https://" : "http://";

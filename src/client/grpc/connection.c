@@ -1,13 +1,15 @@
-/* gRPC connection: one connection at a time, its HTTP/2 session, and the way to the next.
+/*
+ * gRPC connection: its HTTP/2 session, liveness probes, and failover to the next endpoint.
  *
- *     CONNECTING --it speaks--> READY --failure--> WAITING --> CONNECTING (the next endpoint)
- *          \------failure or dial timeout----------^
+ *   CONNECTING --SETTINGS--> READY --failure--> WAITING --> CONNECTING (the next endpoint)
+ *        \------failure or dial timeout----------^
  *
- * The kernel of a frozen server still accepts connections. So until the server has answered the
- * preface of HTTP/2, calls are held back: they can then go to the next endpoint, writes included.
+ * The kernel of a frozen server still accepts connections. Calls are therefore held back until the
+ * server has answered the HTTP/2 preface, so that even writes can safely go to the next endpoint.
  *
- * The invariant: a session exists exactly in CONNECTING and READY, and it is never deleted while
- * nghttp2 is on the stack (in_session): a failure noticed there is carried out afterwards. */
+ * Invariant: a session exists exactly in CONNECTING and READY, and is never deleted while nghttp2
+ * is on the stack (in_session). A failure noticed there is carried out afterwards.
+ */
 #include "client/grpc/internal.h"
 
 #include <stdlib.h>
@@ -43,7 +45,7 @@ void connection_touch(struct grpc_connection *connection)
         list_push(&connection->client->dirty, &connection->dirty);
 }
 
-/* nghttp2 has returned this; false: the connection has failed. */
+/* Checks the result of a call into nghttp2; false: the connection has failed. */
 static bool session_leave(struct grpc_connection *connection, ssize_t result)
 {
     connection->in_session = false;
@@ -149,8 +151,8 @@ void connection_fail_later(struct grpc_connection *connection, const char *why)
     connection_touch(connection);
 }
 
-/* After each round in which all have failed; and servers that greet and hang up must not make us
- * spin. */
+/* Backs off after each round in which all endpoints failed, and after a server that completed the
+ * handshake and closed at once, which would otherwise cause a busy loop. */
 static uint64_t backoff_ms(const struct grpc_connection *connection, bool was_ready)
 {
     uint64_t rounds = connection->failures / grpc_connection_choices(connection);
@@ -209,7 +211,7 @@ static void on_timer(struct grpc_timer *timer)
         connection_dial(connection);
     } else if (connection->state == GRPC_CONNECTING && connection->accepted &&
                !list_empty(&connection->dirty)) {
-        connection_dialled(connection); /* it is our turn to speak: we were away */
+        connection_dialled(connection); /* our output is pending: the delay was ours */
     } else if (connection->state == GRPC_CONNECTING) {
         grpc_connection_fail(
             connection,
@@ -224,7 +226,7 @@ static void on_timer(struct grpc_timer *timer)
         wake_in(connection, probe_ms - silence % probe_ms);
     } else {
         connection->probed = true;
-        /* Empty SETTINGS must be answered as a ping is, and etcd hangs up on who pings often. */
+        /* Empty SETTINGS are answered like a ping, and etcd disconnects clients that ping often. */
         if (nghttp2_submit_settings(connection->session, NGHTTP2_FLAG_NONE, NULL, 0) != 0)
             connection_fail_later(connection, GRPC_NO_MEMORY);
         connection_touch(connection);

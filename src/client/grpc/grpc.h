@@ -1,11 +1,15 @@
-/* gRPC client: calls over HTTP/2, plain or in TLS, many at once, behind one descriptor.
+/*
+ * gRPC client: concurrent calls over HTTP/2, plain or in TLS, behind one descriptor.
  *
- * A client owns an epoll set and the timers. A connection owns one socket at a time, to one
- * of a list of endpoints; when that fails, every call on it ends with UNAVAILABLE and it goes on to
- * the next address or endpoint by itself. A call is memory of the caller, used again and again
- * without allocation: begin it, add a message, start it; its callbacks come from grpc_client_turn.
- * Invariant: a started call ends exactly once, by on_end or by grpc_call_cancel; after that
- * it may be begun again, also from within on_end. */
+ * A client owns an epoll set and the timers. A connection owns one socket at a time, to one of a
+ * list of endpoints. When the socket fails, every call on it ends with UNAVAILABLE, and the
+ * connection moves to the next address or endpoint by itself. The caller owns a call's memory and
+ * can reuse it without allocation: begin it, add a message, start it. Its callbacks come from
+ * grpc_client_turn.
+ *
+ * Invariant: a started call ends exactly once, by on_end or by grpc_call_cancel. After that it may
+ * be begun again, also from within on_end.
+ */
 #ifndef SYNOD_CLIENT_GRPC_GRPC_H
 #define SYNOD_CLIENT_GRPC_GRPC_H
 
@@ -22,7 +26,7 @@
 struct grpc_status {
     int code;
     bool sent;      /* the request left this process, so the server may have acted on it */
-    bool oversized; /* it has answered, with more than GRPC_MESSAGE_MAX */
+    bool oversized; /* the response exceeds GRPC_MESSAGE_MAX */
     bool answered;  /* the code is the server's */
     char message[256];
 };
@@ -54,9 +58,8 @@ static inline bool grpc_endpoint_is_pinned(const struct grpc_endpoint *endpoint)
     return endpoint->name[0] != '\0';
 }
 
-/* Reads "host:port", a URL or a bare "host" (port 2379); its name is looked up whenever it is
- * dialled. Where the text does not say whether TLS is spoken, `tls` does. Returns false with a
- * message. */
+/* Parses "host:port", a URL or a bare "host" (port 2379). A name is resolved each time it is
+ * dialled. `tls` applies if the text has no scheme. Returns false with a message. */
 bool grpc_endpoint_parse(const char *text, bool tls, struct grpc_endpoint *ret_endpoint,
                          char *ret_error, size_t error_capacity);
 
@@ -82,21 +85,21 @@ struct grpc_timer {
 
 struct grpc_client {
     int epoll;
-    uint64_t now_ms; /* as of the last turn, or grpc_client_clock */
+    uint64_t now_ms; /* as of the last poll, or grpc_client_clock */
     uint64_t due_ms; /* no timer fires before */
     struct net_tls_config tls_config;
-    struct net_tls *tls; /* of it, once it is needed */
+    struct net_tls *tls; /* from tls_config, on first use */
     char tls_problem[400];
     struct list connections;
     struct list dirty; /* connections with something to write */
     struct list timers;
     bool any_size;       /* answers may exceed GRPC_MESSAGE_MAX */
-    char *token;         /* shown with each call, owned; NULL: none */
-    bool looks_up_aside; /* names, in a thread; otherwise they block */
+    char *token;         /* sent with each call, owned; NULL: none */
+    bool looks_up_aside; /* resolves names in a thread, without blocking */
     uint8_t read_buffer[64 * 1024];
 };
 
-#define GRPC_TICK_MS 10 /* timers are up to so late */
+#define GRPC_TICK_MS 10 /* timers fire up to this late */
 #define GRPC_NEVER UINT64_MAX
 
 /* A deadline that is never early: `now_ms` is rounded down. */
@@ -105,20 +108,21 @@ static inline uint64_t grpc_deadline(uint64_t now_ms, uint64_t timeout_ms)
     return timeout_ms == 0 ? now_ms : now_ms + timeout_ms + 1;
 }
 
-/* Of zeroed memory. False, with errno: there is no descriptor. */
+/* `client` must be zeroed. False, with errno: no descriptor is available. */
 bool grpc_client_init(struct grpc_client *client);
 /* Closes what is open, without callbacks. */
 void grpc_client_release(struct grpc_client *client);
 /* Sets now_ms, and returns it. This clock goes on while the machine sleeps, as leases do. */
 uint64_t grpc_client_clock(struct grpc_client *client);
-/* Waits so long for something to read, reads it, and fires the timers that are due. */
+/* Waits up to the timeout for input, reads it, and fires the timers that are due. */
 void grpc_client_turn(struct grpc_client *client, int timeout_ms);
-/* Writes what calls have produced, at once for each connection. */
+/* Writes the pending output of all calls, batched per connection. */
 void grpc_client_flush(struct grpc_client *client);
-/* NULL: its files are no good; client->tls_problem says why. */
+/* NULL: the TLS files are unusable; client->tls_problem says why. */
 struct net_tls *grpc_client_tls(struct grpc_client *client);
 
-/* One that leaves signals to the user's threads. False: the system has none left. */
+/* Starts a thread with all signals blocked, so that the user's threads get them. False on
+ * failure. */
 bool grpc_thread_start(pthread_t *ret_thread, void *(*run)(void *), void *argument);
 
 void grpc_timer_init(struct grpc_timer *timer, void (*fire)(struct grpc_timer *timer));
@@ -126,7 +130,7 @@ void grpc_timer_init(struct grpc_timer *timer, void (*fire)(struct grpc_timer *t
 void grpc_timer_set(struct grpc_timer *timer, struct grpc_client *client, uint64_t at_ms);
 
 enum grpc_connection_state {
-    GRPC_CONNECTING, /* until the server has spoken; no call leaves before that */
+    GRPC_CONNECTING, /* until the server's SETTINGS; no call is sent before that */
     GRPC_READY,
     GRPC_WAITING, /* to dial the next endpoint */
     GRPC_CLOSED,  /* by grpc_connection_close */
@@ -138,12 +142,12 @@ struct grpc_connection {
     size_t endpoints_count;
     size_t endpoint; /* the one in use; set it to choose the first */
     void *owner;
-    /* Told of every change to READY, and of every failure; may be NULL. */
+    /* Called on every change to READY, and on every failure; may be NULL. */
     void (*on_state)(struct grpc_connection *connection);
-    /* How long an endpoint may take to speak; twice as long in each further round. 0: 2 seconds. */
+    /* Time limit for the server's first frame; it doubles with each round. 0: 2 seconds. */
     uint64_t dial_timeout_ms;
-    /* After so much silence, with calls open, the server is probed; it has twice as long to answer.
-     * 0, and at most: 5 seconds. */
+    /* After this much silence, with calls open, the server is probed; it has twice as long to
+     * answer. 0, and at most: 5 seconds. */
     uint64_t probe_ms;
     /* If set, it replaces dial_timeout_ms while there is only one address to try, and the server
      * is then probed after 5 seconds. */
@@ -153,26 +157,26 @@ struct grpc_connection {
     bool relays;
     char **token; /* where this connection's token is; NULL: it uses the client's */
 
-    /* Read by anyone. */
+    /* Read-only for the owner. */
     struct grpc_client *client;
     enum grpc_connection_state state;
     char error[256];    /* where it last failed, and why */
-    uint64_t failures;  /* in a row; 0 once it has said anything */
+    uint64_t failures;  /* in a row; 0 once a server has answered */
     uint64_t failed_ms; /* when the first of them was */
     uint64_t epoch;     /* failures ever */
-    uint64_t refusals;  /* of these, the last ones that more patience would not have helped */
+    uint64_t refusals;  /* the last failures in a row that were not timeouts */
     bool draining;      /* it relays and has received GOAWAY: start no further call */
 
     /* Private. */
     struct nghttp2_session *session;
     int socket;         /* -1: none */
     struct ssl_st *ssl; /* NULL: plain */
-    bool looking_up;    /* `socket` leads to the thread that does */
-    bool accepted;      /* by the kernel of the other side */
-    bool greeted;       /* its SETTINGS have come */
+    bool looking_up;    /* `socket` leads to the resolver thread */
+    bool accepted;      /* the TCP connection is established */
+    bool greeted;       /* the server's SETTINGS have arrived */
     bool blocked;       /* it waits until the socket can be written to */
     bool in_session;    /* nghttp2 is calling us: the session must not be deleted */
-    bool failing;       /* fail once it no longer does */
+    bool failing;       /* fail once nghttp2 has returned */
     struct list link;
     struct list dirty;
     struct list calls;
@@ -194,7 +198,7 @@ struct grpc_connection {
 void grpc_connection_open(struct grpc_connection *connection, struct grpc_client *client);
 /* Drops the connection, ending its calls with UNAVAILABLE, and dials the next endpoint. */
 void grpc_connection_fail(struct grpc_connection *connection, const char *why);
-/* If it waits before it dials again: dials now, and begins with short waits again. */
+/* Skips the backoff, if the connection is waiting to redial, and resets it. */
 void grpc_connection_hurry(struct grpc_connection *connection);
 static inline bool grpc_connection_idle(const struct grpc_connection *connection)
 {
@@ -212,7 +216,7 @@ bool grpc_connection_full(const struct grpc_connection *connection);
 /* Ends calls without callbacks. Not from a callback. */
 void grpc_connection_close(struct grpc_connection *connection);
 
-/* Unlike base's buffers, it survives that memory runs out. */
+/* Unlike base's buffers, it does not abort when memory runs out. */
 struct grpc_buffer {
     uint8_t *data;
     size_t size;
@@ -234,7 +238,7 @@ struct grpc_call {
     void (*on_message)(struct grpc_call *call, struct bytes message);
     void (*on_end)(struct grpc_call *call, const struct grpc_status *status);
     void *owner;
-    bool needs_leader; /* a member that has none is to end the call */
+    bool needs_leader; /* a member without a leader must end the call */
     /* The following are optional. Further headers, read by grpc_call_start; unused ones have no
      * name. */
     struct grpc_field fields[GRPC_FIELDS_MAX];
@@ -266,8 +270,8 @@ bool grpc_call_active(const struct grpc_call *call);
 bool grpc_call_alone(const struct grpc_call *call);
 /* Forgets the previous request. Not while active. */
 void grpc_call_begin(struct grpc_call *call);
-/* Adds a message of `size` bytes and returns the place to write it to; NULL, or false: it
- * is too large, or memory has run out. */
+/* Adds a message of `size` bytes and returns where to write it. NULL, or false: it is too large, or
+ * memory has run out. */
 uint8_t *grpc_call_message(struct grpc_call *call, size_t size);
 bool grpc_call_pack(struct grpc_call *call, const ProtobufCMessage *message);
 /* The message of a request that has exactly one; borrowed. */

@@ -1,6 +1,8 @@
-/* What the files of the gRPC client share; nobody else includes it.
+/*
+ * Declarations private to the gRPC client.
  *
- * A connection knows its calls, a call its connection; the session between them is touched by both.
+ * A connection lists its calls, and a call points to its connection. Both use the connection's
+ * nghttp2 session.
  */
 #ifndef SYNOD_CLIENT_GRPC_INTERNAL_H
 #define SYNOD_CLIENT_GRPC_INTERNAL_H
@@ -17,25 +19,25 @@
 /* --- socket.c: when one of these fails, the connection does ---------------------------------- */
 void connection_socket_open(struct grpc_connection *connection);
 void connection_socket_close(struct grpc_connection *connection);
-/* epoll has reported these. */
+/* Handles events that epoll has reported. */
 void connection_socket_events(struct grpc_connection *connection, uint32_t events);
 /* Writes what the session has, as far as the socket takes it. */
 void connection_flush(struct grpc_connection *connection);
 
 /* --- connection.c ---------------------------------------------------------------------------- */
-/* The endpoint's time to speak begins now. */
+/* Starts the timeout for the server's first frame. */
 void connection_dialled(struct grpc_connection *connection);
-/* Gives the session what has come; false: the connection has failed. */
+/* Passes received bytes to the session; false: the connection has failed. */
 bool connection_feed(struct grpc_connection *connection, struct bytes bytes);
 /* Puts the session's next frames into `out`, which is empty; false: there are none. */
 bool connection_fill(struct grpc_connection *connection);
 /* Marks a connection as having something to write. */
 void connection_touch(struct grpc_connection *connection);
-/* It fails with the next flush, for where no callback may come. */
+/* Fails the connection at the next flush. For callers that must not trigger callbacks. */
 void connection_fail_later(struct grpc_connection *connection, const char *why);
 
 /* --- call.c ---------------------------------------------------------------------------------- */
-/* Ends an active call with a status of our own making: unlinks it, then tells its owner. */
+/* Ends an active call with a locally generated status: unlinks it, then calls on_end. */
 void call_end_with(struct grpc_call *call, int code, const char *message);
 /* Takes a call off its connection and lists; it may be begun again. */
 void call_detach(struct grpc_call *call);

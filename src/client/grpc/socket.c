@@ -1,8 +1,10 @@
-/* gRPC socket: the bytes of a connection, plain or in TLS.
+/*
+ * gRPC socket: connects, reads and writes, plain or in TLS.
  *
- * OpenSSL reads from memory and writes to memory: on a socket of its own it would raise SIGPIPE.
- * Frames gather in `out`. In TLS they stay there until the handshake is over, and what is sent is
- * what OpenSSL has made of them. */
+ * OpenSSL uses memory BIOs, because it would raise SIGPIPE if it wrote to the socket itself. Frames
+ * collect in `out`. With TLS they stay there until the handshake is over, and are then encrypted
+ * and sent.
+ */
 #include "client/grpc/internal.h"
 
 #include "net/verify.h"
@@ -16,7 +18,7 @@
 #include <unistd.h>
 
 #define KEEPALIVE_S 10
-#define CIPHER_MAX (1 << 20) /* unsent: a server can make OpenSSL answer, and not read that */
+#define CIPHER_MAX (1 << 20) /* unsent TLS output that a server can provoke and not read */
 #define HUNG_UP "the server closed the connection"
 
 static void fail_by_errno(struct grpc_connection *connection)
@@ -50,7 +52,7 @@ static void clear_tls_errors(void)
         ERR_clear_error();
 }
 
-/* A call of OpenSSL has not succeeded: that is the end, unless it only needs more input. */
+/* Handles an unsuccessful OpenSSL call: fails the connection, unless it only needs more input. */
 static void judge_tls(struct grpc_connection *connection, int result)
 {
     char room[256];
@@ -59,7 +61,7 @@ static void judge_tls(struct grpc_connection *connection, int result)
     if (error == SSL_ERROR_WANT_READ)
         return;
     verify_explain(connection->ssl, &why);
-    char *alert; /* so that the server can tell why, too */
+    char *alert; /* sent so that the server can log the reason too */
     long size = BIO_get_mem_data(SSL_get_wbio(connection->ssl), &alert);
     if (size > 0 && connection->out_done == 0)
         (void)send(connection->socket, alert, (size_t)size, MSG_NOSIGNAL);
@@ -96,7 +98,7 @@ static void connect_to(struct grpc_connection *connection, const struct sockaddr
     const struct net_address *url = &connection->endpoints[connection->endpoint].url;
     if (url->tls)
         begin_tls(connection, url);
-    grpc_client_clock(connection->client); /* names and certificates take their time */
+    grpc_client_clock(connection->client); /* lookups and loading certificates take time */
     if (connection->state != GRPC_CONNECTING)
         return;
     connection_dialled(connection);
@@ -224,7 +226,7 @@ static bool send_out(struct grpc_connection *connection)
     long size = BIO_get_mem_data(SSL_get_wbio(ssl), &cipher);
     if (!send_rest(connection, (const uint8_t *)cipher, (size_t)size))
         return false;
-    for (int gone = 1; size > 0 && gone > 0; size -= gone) /* a reset would wipe all its room */
+    for (int gone = 1; size > 0 && gone > 0; size -= gone) /* BIO_reset would zero the buffer */
         gone = BIO_read(SSL_get_wbio(ssl), connection->client->read_buffer,
                         sizeof connection->client->read_buffer);
     return connection->out_size == 0;
@@ -272,7 +274,7 @@ void connection_socket_events(struct grpc_connection *connection, uint32_t event
     }
     if (connection->socket >= 0 && (events & EPOLLOUT) != 0)
         await(connection, EPOLL_CTL_MOD, false);
-    if (connection->socket < 0) /* it has failed since epoll spoke */
+    if (connection->socket < 0) /* it has failed since epoll_wait */
         return;
     connection->accepted = true;
     connection_touch(connection);

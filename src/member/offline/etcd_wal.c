@@ -1,4 +1,7 @@
-/* A WAL is a sequence of frames, then zeros. A frame is a 64-bit little-endian length, whose top
+/*
+ * Reads the members from the WAL of an etcd restore.
+ *
+ * A WAL is a sequence of frames, then zeros. A frame is a 64-bit little-endian length, whose top
  * byte gives the padding, and a protobuf record: type, running CRC-32C, data.
  *
  * A restore writes exactly these records: CRC, metadata, snapshot 0, one configuration change per

@@ -1,4 +1,5 @@
-/* See target.h. */
+/* Prepares, finishes or discards the directory that a restore writes into. A marker file makes an
+ * interrupted restore recognizable, so that no member starts on it (target.h). */
 #include "member/offline/target.h"
 
 #include <dirent.h>

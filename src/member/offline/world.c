@@ -1,4 +1,4 @@
-/* A data directory without a running member (see internal.h). */
+/* Opens and locks a data directory on a private loop, without network, for restore and recovery. */
 #include "member/internal.h"
 
 bool offline_open(struct offline *offline, const char *directory, struct text *error)

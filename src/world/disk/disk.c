@@ -35,7 +35,7 @@ enum status disk_status(int error)
     case ENOSPC:
     case EDQUOT:
     case EFBIG:
-    case EMFILE: /* not on the disk, but room that comes back as well */
+    case EMFILE: /* descriptors can become free again, like disk space */
     case ENFILE:
         return STATUS_NO_SPACE;
     case ENOMEM:
@@ -97,7 +97,7 @@ static int disk_do_create(const struct disk *disk, struct disk_job *job)
                     ? disk_reserve_zeros(file, job->size)
                     : disk_fill_zeros(file, job->size, job->allocate);
     if (error != 0) {
-        /* Half a file would only be in the way of the next attempt. */
+        /* A partial file would make the next attempt fail. */
         close(file);
         unlinkat(disk->root, job->name, 0);
         return error;
@@ -109,7 +109,7 @@ static int disk_do_create(const struct disk *disk, struct disk_job *job)
 
 static int disk_do_open(const struct disk *disk, struct disk_job *job)
 {
-    /* O_NONBLOCK: a pipe somebody put there must not make us wait; files do not care. */
+    /* O_NONBLOCK: opening a FIFO by that name must not block. Regular files ignore it. */
     int file = openat(disk->root, job->name, O_RDWR | O_NONBLOCK | DISK_FLAGS);
     if (file < 0)
         return errno;
@@ -155,7 +155,7 @@ static int disk_do_remove(const struct disk *disk, struct disk_thread *thread,
     int error = unlinkat(disk->root, job->name, 0) != 0 ? errno : 0;
     if (error == 0)
         error = disk_sync_parent(disk, job->name);
-    /* A name that may come back keeps its file whole. */
+    /* Until the removal is durable, a crash may bring the name back: keep the file whole. */
     if (error == 0 && file >= 0)
         disk_remains_take(&thread->remains, file);
     else if (file >= 0)
@@ -165,7 +165,7 @@ static int disk_do_remove(const struct disk *disk, struct disk_thread *thread,
 
 static int disk_do_make_directory(const struct disk *disk, const struct disk_job *job)
 {
-    /* Synced even if it is there: whoever made it may have been cut off before the sync. */
+    /* Synced even if it exists: its creator may have crashed before the sync. */
     if (mkdirat(disk->root, job->name, 0700) != 0 && errno != EEXIST)
         return errno;
     int file = openat(disk->root, job->name, DIRECTORY_FLAGS);
@@ -280,7 +280,7 @@ static int disk_dispatch(const struct disk *disk, struct disk_thread *thread, st
     return EINVAL;
 }
 
-/* Where a disk is full, what this thread has not given back yet may be all that is missing. */
+/* If the disk is full, releases this thread's remnants. True: the job is worth retrying. */
 static bool disk_finds_room(struct disk_thread *thread, const struct disk_job *job)
 {
     if (disk_status(job->error) != STATUS_NO_SPACE || thread == NULL || thread->remains.count == 0)

@@ -36,8 +36,8 @@ static enum status disk_sync_parent(int root, struct text *error, const char *pa
     return disk_cannot(error, "sync the parent of", path, failed);
 }
 
-/* A member that was killed holds its lock until the system has taken its memory back: a supervisor
- * that starts the next one at once must not find the directory busy. */
+/* A killed member holds its lock until the kernel has freed its memory. Waits up to 2 s, so that a
+ * supervisor can start the next process at once. */
 static int disk_lock_patiently(int lock)
 {
     for (int i = 0; flock(lock, LOCK_EX | LOCK_NB) != 0; i++) {
@@ -48,9 +48,8 @@ static int disk_lock_patiently(int lock)
     return 0;
 }
 
-/* The lock is the system's, bound to our open file: it goes when the process does, however that
- * ends. The number in the file is for people: a disk too full to hold it is no reason not to start,
- * since a member that starts may well free some space. */
+/* The kernel releases the lock when the process ends, however it ends. The PID in the file is only
+ * informational: a disk too full to hold it must not prevent the start, which may free space. */
 static enum status disk_take_lock(struct disk *disk, struct text *error, const char *path)
 {
     disk->lock =
@@ -77,7 +76,7 @@ enum status disk_open(const char *path, struct text *error, struct disk *ret_dis
     bool made = mkdir(path, 0700) == 0;
     if (!made && errno != EEXIST)
         return disk_cannot(error, "make", path, errno);
-    /* The path itself may be a link: people put data on another disk that way. */
+    /* The path itself may be a symbolic link, such as to another disk. */
     ret_disk->root = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (ret_disk->root < 0)
         return disk_cannot(error, "open", path, errno);

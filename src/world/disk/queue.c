@@ -1,7 +1,9 @@
-/* The thread behind a disk queue.
+/*
+ * The thread behind a disk queue.
  *
- * Invariant: a job is in exactly one of three hands: in `waiting`, with the thread, or in
- * `finished`; the mutex is held only to pass it on, never while a disk works. */
+ * Invariant: a job is in `waiting`, running on the thread, or in `finished`. The mutex is held only
+ * to move it between these, never during I/O.
+ */
 #include "world/disk/disk.h"
 
 #include <signal.h>
@@ -27,7 +29,7 @@ static void disk_queue_run(void *argument)
     while (!list_empty(&worker->waiting) || !worker->stopping) {
         uint64_t due_ns = disk_remains_due(&own.remains);
         uint64_t now_ns = due_ns != UINT64_MAX ? uv_hrtime() : 0;
-        if (due_ns <= now_ns) { /* what was removed has its turn also between jobs that never end */
+        if (due_ns <= now_ns) { /* checked first, so that a busy queue cannot starve remnants */
             uv_mutex_unlock(&worker->mutex);
             disk_remains_step(&own.remains, now_ns);
             uv_mutex_lock(&worker->mutex);
@@ -53,7 +55,7 @@ static void disk_queue_run(void *argument)
     disk_thread_release(&own);
 }
 
-/* Signals belong to the core thread: the disk's inherit a mask that blocks them all. */
+/* Signals belong to the core thread: disk threads inherit a mask that blocks them all. */
 static int disk_queue_start(struct disk_worker *worker)
 {
     sigset_t all;

@@ -1,6 +1,8 @@
-/* How a removed file is made shorter; see disk.h.
+/*
+ * Frees a large removed file by truncating it in steps, so that syncs are not blocked for long.
  *
- * Invariant: a descriptor in the list is of a file that passed is_ours_alone. */
+ * Invariant: every descriptor in the list has passed is_ours_alone, so no reader loses data.
+ */
 #include "world/disk/disk.h"
 
 #include <fcntl.h>
@@ -20,8 +22,8 @@ int disk_remains_open(int root, const char *name)
     return -1;
 }
 
-/* Another name, a hard link, may be somebody's copy. A lease for writing is granted only to the one
- * who has the file open; without a name, nobody else can open it after that. */
+/* A remaining hard link may be a backup. A write lease is granted only if no other descriptor has
+ * the file open, and without a name it cannot be opened afterwards. */
 static bool is_ours_alone(int file, uint64_t *ret_size)
 {
     struct stat stat;
@@ -57,7 +59,7 @@ void disk_remains_step(struct disk_remains *remains, uint64_t now_ns)
     struct disk_remnant *first = &remains->list[0];
     remains->due_ns = now_ns + DISK_REMAINS_PAUSE_NS;
     first->size -= first->size < DISK_REMAINS_PIECE ? first->size : DISK_REMAINS_PIECE;
-    /* A file that cannot be made shorter goes in one piece, as any other. */
+    /* If truncation fails, closing frees the file in one piece. */
     if (ftruncate(first->file, (off_t)first->size) != 0 || first->size == 0)
         remove_first(remains);
 }

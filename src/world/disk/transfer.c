@@ -1,7 +1,9 @@
-/* Moving the bytes of a job: directly where that is possible, and the rest through the page cache.
+/*
+ * Reads, writes and syncs: with direct I/O where possible, and the rest through the page cache.
  *
- * Invariant: a piece is either written whole through the direct descriptor or reported;
- * what was refused (EINVAL) or came back short is left to the write through the cache. */
+ * Invariant: a direct write completes or reports an error, except that what was refused (EINVAL) or
+ * written short is then written through the cache.
+ */
 #include "world/disk/disk.h"
 
 #include "world/retry.h"
@@ -14,11 +16,11 @@
 #include <sys/uio.h>
 #include <unistd.h>
 
-/* Memory and lengths that every disk takes: its page. Offsets may be finer, as the log's are: most
- * disks take a sector of 512 bytes, and the one that does not says EINVAL. */
+/* Every disk accepts page-aligned memory and lengths. The log's offsets are finer: most disks
+ * accept sectors of 512 bytes, and the others return EINVAL. */
 #define DIRECT_MEMORY DISK_PAGE
 #define DIRECT_SECTOR 512u
-/* A write that begins or ends within a sector goes directly if its whole pages are worth it. */
+/* A write that is not sector-aligned uses direct I/O for its whole pages from this size on. */
 #define DIRECT_BROKEN_MIN (64u << 10)
 /* Smaller reads gain nothing. */
 #define DIRECT_READ_MIN (256u << 10)
@@ -42,7 +44,7 @@ static bool same_inode(struct disk_inode a, struct disk_inode b)
     return a.number == b.number && a.major == b.major && a.minor == b.minor;
 }
 
-/* Whether the descriptor is that of the job's file; opens it if it is not. */
+/* Opens the direct descriptor for the job's file, unless it is open already. False on failure. */
 static bool direct_open(struct disk_direct *direct, int root, const struct disk_job *job)
 {
     struct disk_inode wanted;
@@ -63,7 +65,7 @@ static bool direct_open(struct disk_direct *direct, int root, const struct disk_
     return false;
 }
 
-/* The bytes of a write from `from` on until before `to`; returns how many elements they take. */
+/* Fills `iov` with the bytes [from, to) of a write; returns the number of elements. */
 static int disk_vector(const struct disk_job *job, uint64_t from, uint64_t to, struct iovec *iov)
 {
     int count = 0;
@@ -79,7 +81,7 @@ static int disk_vector(const struct disk_job *job, uint64_t from, uint64_t to, s
     return count;
 }
 
-/* From job->moved on until before `end`, whatever pieces the system takes it in. */
+/* Writes [job->moved, end) through the page cache, continuing after short writes. */
 static int write_cached(struct disk_job *job, uint64_t end)
 {
     while (job->moved < end) {
@@ -94,8 +96,7 @@ static int write_cached(struct disk_job *job, uint64_t end)
     return 0;
 }
 
-/* The same, but it may stop early without an error. Each piece is copied to where the device wants
- * it. */
+/* The same with direct I/O, through the aligned bounce buffer. May stop early without an error. */
 static int write_direct(struct disk_direct *direct, int root, struct disk_job *job, uint64_t end)
 {
     if (job->moved >= end || direct->refused || !direct_open(direct, root, job))
@@ -148,7 +149,7 @@ int disk_write(int root, struct disk_direct *direct, struct disk_job *job)
     if (direct != NULL && job->offset % DIRECT_SECTOR == 0 && size % DIRECT_SECTOR == 0) {
         error = write_direct(direct, root, job, size);
     } else if (direct != NULL && size >= DIRECT_BROKEN_MIN) {
-        /* All but the broken pages at both ends. */
+        /* Direct, except for the partial pages at both ends. */
         error = write_cached(job, (DIRECT_MEMORY - job->offset % DIRECT_MEMORY) % DIRECT_MEMORY);
         if (error == 0)
             error = write_direct(direct, root, job, size - (job->offset + size) % DIRECT_MEMORY);
@@ -158,7 +159,7 @@ int disk_write(int root, struct disk_direct *direct, struct disk_job *job)
     return error == 0 && job->sync ? disk_sync(job->file) : error;
 }
 
-/* Makes the descriptor a direct one, if it can be one. */
+/* Sets O_DIRECT on the descriptor, if possible. `ret_flags` gets the previous flags. */
 static bool direct_on(int file, int *ret_flags)
 {
     *ret_flags = fcntl(file, F_GETFL);
@@ -180,7 +181,7 @@ static int write_zeros(int file, uint64_t *at, uint64_t end)
 
 int disk_fill_zeros(int file, uint64_t size, bool allocate)
 {
-    /* A full disk says so here, before it was given anything to do. */
+    /* Allocating first detects a full disk before anything is written. */
     bool allocated = size == 0 || fallocate(file, 0, 0, (off_t)size) == 0;
     if (!allocated && disk_status(errno) == STATUS_NO_SPACE)
         return errno;
@@ -199,7 +200,7 @@ int disk_fill_zeros(int file, uint64_t size, bool allocate)
     return error != 0 ? error : disk_sync(file);
 }
 
-/* From job->moved on until before `end`, or the end of the file. */
+/* Reads [job->moved, end), or up to the end of the file. */
 static int read_pieces(struct disk_job *job, uint64_t end)
 {
     while (job->moved < end) {
@@ -214,18 +215,17 @@ static int read_pieces(struct disk_job *job, uint64_t end)
     return 0;
 }
 
-/* Whole pages go directly, if there are many of them and they lie well in the file and in memory.
- */
+/* Whole pages are read directly, if there are many and both offset and memory are aligned. */
 int disk_read(struct disk_job *job)
 {
     uint64_t end = job->size - job->size % DIRECT_MEMORY;
     int flags;
     if (job->direct && end >= DIRECT_READ_MIN && job->offset % DIRECT_MEMORY == 0 &&
         (uintptr_t)job->into % DIRECT_MEMORY == 0 && direct_on(job->file, &flags)) {
-        /* What the cache holds may be what a failed sync left there, and later reads and writes of
-         * parts of a page would go by it. */
+        /* The cache may hold pages left by a failed sync, which later reads and partial-page writes
+         * would use. */
         (void)posix_fadvise(job->file, (off_t)job->offset, (off_t)end, POSIX_FADV_DONTNEED);
-        (void)read_pieces(job, end); /* whatever goes wrong is met again through the cache */
+        (void)read_pieces(job, end); /* an error recurs in the cached read below */
         if (fcntl(job->file, F_SETFL, flags) != 0)
             return errno;
     }

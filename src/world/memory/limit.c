@@ -1,6 +1,9 @@
-/* How much memory there is: the machine's, less where a control group says so. A group may use no
- * more than any of those above it. In a container the path of the group may be that of the host,
- * where nothing is to be found here: then the top of what is mounted has the container's limit. */
+/*
+ * Resource limits: memory (the machine's, or a lower cgroup limit) and open files.
+ *
+ * A cgroup is also bound by the limits of its ancestors. In a container, the group's path may be
+ * the host's and not exist here; the root of the mounted tree then has the container's limit.
+ */
 #include "world/real.h"
 
 #include <stdio.h>
@@ -23,7 +26,7 @@ static uint64_t read_limit(const char *path)
     return limit == 0 ? UINT64_MAX : limit;
 }
 
-/* The least limit from the group up; shortens the path. */
+/* The lowest limit of the group and its ancestors. Modifies `group`. */
 static uint64_t least_above(const char *root, const char *tree, char *group, const char *file)
 {
     uint64_t least = UINT64_MAX;

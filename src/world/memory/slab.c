@@ -1,15 +1,18 @@
-/* Pages of 64 KiB, aligned to their size, so that a block's page is found from its address.
+/*
+ * The slab allocator (slab.h). Pages have 64 KiB and are aligned to their size, so a block's page
+ * is found from its address.
  *
- * Invariant: a page is in the list of its size exactly if it has a free block and one in
- * use; without any in use it is warm or cold; full, it is in no list. */
+ * Invariant: a page is in the list of its size class exactly if it has both free and used blocks.
+ * An empty page is warm (it keeps its memory) or cold (released). A full page is in no list.
+ */
 #include "world/memory/slab.h"
 
 #include "world/memory/pages.h"
 
 #define REGION_SIZE ((size_t)2 * 1024 * 1024)
-/* Beyond so many regions a page is asked for at once and not fault by fault: whoever has so much
- * will use it. Huge pages cost less still, but the one request that meets one waits for two
- * megabytes to be cleared: the slowest hundredth of the puts took half as long again. */
+/* Beyond this many regions, pages are prefaulted: a process of that size will use them. Huge pages
+ * would be cheaper still, but one request then waits while 2 MiB are cleared, which raised the p99
+ * of puts by half. */
 #define REGIONS_SMALL 4U
 /* More empty pages than these give their memory back to the system. */
 #define EMPTY_KEPT 64U
@@ -116,7 +119,7 @@ static bool slabs_grow(struct slabs *slabs)
     return true;
 }
 
-/* An empty page, cut for blocks of this class. */
+/* An empty page, prepared for blocks of this class. */
 static struct page *page_take(struct slabs *slabs, size_t class)
 {
     size_t size = class_size(class);

@@ -1,14 +1,17 @@
-/* Slabs: small blocks, in pages that hold blocks of one size each.
+/*
+ * Slab allocator: small blocks, in pages that hold blocks of one size each.
  *
- * A block costs its size, rounded up to SLAB_STEP, and nothing else: whoever frees a block names
- * its size (mem.h), so it needs no header of its own. A million keys are two million blocks, and
- * malloc would add 8 bytes and its rounding to every one of them. Beyond SLAB_FINE it costs its
- * share of a page that holds as many of it as fit. That is a little more than with malloc, which
- * never gives such blocks back to the system. Beyond SLAB_SHARED that share would be up to 25% more
- * than the block, so sizes are rounded to SLAB_WIDE_STEP and the unused end of the page has no
- * memory. What is larger than SLAB_MAX is not taken here.
+ * Blocks have no header, because every free passes the size (mem.h). A million keys are two million
+ * blocks, and malloc would add 8 bytes and its rounding to each. What a block costs depends on its
+ * size:
+ * - Up to SLAB_FINE: its size, rounded up to SLAB_STEP.
+ * - Up to SLAB_SHARED: its share of a page that holds as many of it as fit. That is a little more
+ *   than with malloc, which never returns such blocks to the system.
+ * - Up to SLAB_MAX: that share would waste up to 25%, so the size is rounded to SLAB_WIDE_STEP and
+ *   the unused end of the page is released. Larger blocks are not served here.
  *
- * For one thread alone: nothing is locked. */
+ * Not thread-safe.
+ */
 #ifndef SYNOD_WORLD_MEMORY_SLAB_H
 #define SYNOD_WORLD_MEMORY_SLAB_H
 
@@ -27,7 +30,7 @@ struct slabs {
     struct list roomy[SLAB_CLASSES]; /* pages with a free block, by size of their blocks */
     struct list warm;                /* empty pages that still have their memory */
     size_t warm_count;
-    struct cold_pages *cold; /* the other empty pages */
+    struct cold_pages *cold; /* empty pages without memory */
     size_t regions;          /* mapped, never unmapped */
     bool keep;               /* all empty pages stay warm */
 };

@@ -1,14 +1,15 @@
-/* Small blocks come from slabs, which is what a member's keys and versions are made of; the rest
- * from malloc, tuned:
- *   - One arena for the core, one for whatever library threads exist, and one for each thread that
- *     carries connections. More arenas only hold freed memory that nobody else may use.
- *   - A fixed threshold for mmap. By default glibc raises it whenever a large block is freed, and
- *     then large blocks end up between the small ones and pin the heap. Above a megabyte (vectors
- *     that grow, snapshot pages) blocks come and go by mmap, grow by mremap and leave no hole;
- *     below it (batches of commands) they are reused without a page fault.
- *   - Free memory at the top of the heap goes back to the system beyond a few megabytes; so does
- *     that between blocks in use, of whatever had a few pages (what waited for clients that did
- *     not read, above all). */
+/*
+ * The process's allocator. Small blocks, such as keys and their versions, come from slabs. The rest
+ * comes from malloc, tuned for a small resident size:
+ * - One malloc arena for the core, one for library threads, and one for each connection thread.
+ *   More arenas only hold freed memory that other threads cannot use.
+ * - A fixed mmap threshold. By default glibc raises it whenever a large block is freed, and large
+ *   blocks then lie between small ones and pin the heap. Above 1 MiB (growing vectors, snapshot
+ *   pages), blocks use mmap and mremap and leave no hole. Below it (batches of commands), they are
+ *   reused without a page fault.
+ * - Free memory at the top of the heap returns to the system beyond a few MiB. So do freed blocks
+ *   of several pages in the middle of the heap, above all the output buffers of slow clients.
+ */
 #include "world/real.h"
 
 #include "world/memory/pages.h"
@@ -21,12 +22,12 @@
 #define MEM_ARENAS 2
 #define MEM_MMAP_THRESHOLD (1024 * 1024)
 #define MEM_TRIM_THRESHOLD (8 * 1024 * 1024) /* a snapshot transfer reuses this much */
-/* Blocks from this size on, up to those that are mapped, are accounted for: so much of what they
- * took stays for others when it was freed. */
+/* Blocks from BLOCK_MIN up to the mmap threshold are counted. Up to BLOCKS_KEPT bytes of freed ones
+ * stay resident for reuse. */
 #define BLOCK_MIN (SLAB_MAX + 1)
 #define BLOCKS_KEPT ((size_t)16 * 1024 * 1024)
 
-/* Sanitizers watch what malloc gives, block by block. */
+/* Sanitizers track only malloc's blocks, so their builds use no slabs. */
 #if defined(__SANITIZE_ADDRESS__) || defined(__SANITIZE_THREAD__)
 #define MEM_SLABS false
 #elif defined(__has_feature)
@@ -42,8 +43,8 @@ static struct slabs slabs;
 
 /* --- Blocks of malloc -------------------------------------------------------------------------*/
 
-/* Of all threads. What is resident is the most that was in use, less what was given back: nobody
- * says where malloc puts the next block, but the sum is right. */
+/* Totals of all threads. The resident size is estimated as the peak use minus what was released:
+ * malloc does not say where it puts a block, but the sum is right. */
 static _Atomic size_t blocks_used;
 static _Atomic size_t blocks_resident;
 
@@ -74,8 +75,8 @@ static void *block_alloc(size_t size)
     return malloc(size);
 }
 
-/* The whole pages inside a block hold nothing of malloc's: without their memory they are as good.
- */
+/* The whole pages inside a block hold no metadata of malloc, so they can be released before
+ * free. */
 static void block_free(void *at, size_t size)
 {
     if (at != NULL && accounted(size)) {

@@ -1,7 +1,9 @@
-/* One question to a peer address, on a connection of its own. A process that is about to join
- * waits for the answer on a private loop; a running member asks in the background.
+/*
+ * One query to a peer address, on a connection of its own. A process that is about to join waits
+ * for the answer on a private loop; a running member asks in the background.
  *
- * Invariant: it ends at the deadline, however slowly the other side speaks. */
+ * Invariant: the query ends at its deadline, however slowly the other side sends.
+ */
 #include "world/real_internal.h"
 
 #define ASK_REPLY_MAX (GREETING_SIZE + FRAME_HEADER_SIZE + ANSWER_SIZE_MAX)
@@ -28,7 +30,7 @@ struct asking {
     int ended; /* why: UV_EOF, or libuv's number of an error */
     uint8_t room[4096];
     struct buffer reply;
-    struct greeting greeting; /* of the reply, once it is understood */
+    struct greeting greeting; /* of the reply, once it is decoded */
 };
 
 static void ask_next(struct asking *ask);
@@ -78,7 +80,7 @@ static void ask_read(struct net_stream *stream, struct bytes bytes)
     struct asking *ask = container_of(stream, struct asking, stream);
     buffer_append(&ask->reply, bytes);
     if (ask->reply.failed)
-        ask_lost(stream, UV_EOF); /* nothing of it can be an answer */
+        ask_lost(stream, UV_EOF); /* too long to be an answer */
 }
 
 static uint64_t ask_left_ms(const struct asking *ask)
@@ -118,7 +120,7 @@ static const struct net_events ask_events = {.room = ask_room,
                                              .lost = ask_lost,
                                              .closed = ask_closed};
 
-/* Each address gets its share of the time: the first may lead nowhere. */
+/* Each address gets its share of the time: the first may be unreachable. */
 static void ask_next(struct asking *ask)
 {
     const struct sockaddr_storage *to = &ask->addresses[ask->tried];
@@ -132,7 +134,7 @@ static void ask_next(struct asking *ask)
         ask_lost(&ask->stream, error);
 }
 
-/* --- What came of it --------------------------------------------------------------------------*/
+/* --- Evaluating the reply --------------------------------------------------------------------- */
 
 static enum status ask_understand(struct asking *ask, struct bytes reply, struct buffer *answer)
 {

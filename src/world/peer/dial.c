@@ -1,7 +1,9 @@
-/* Dial: the outgoing half of a peer, from name to established link and back.
+/*
+ * The outgoing link to a peer: resolves its name, connects, handshakes, and redials with backoff.
  *
- * Invariant: the state moves only as the chart in real_internal.h shows, and a peer that is
- * not up is always on its way there, by a timer, a request or a closing handle, until dial_stop. */
+ * Invariant: the state changes only as the chart in real_internal.h shows. Until dial_stop, a peer
+ * that is not up always has a timer, a request or a closing handle pending that retries it.
+ */
 #include "world/real_internal.h"
 
 #include <sys/random.h>
@@ -12,10 +14,10 @@
 #define DIAL_STUCK_MS 100
 #define DIAL_BACKOFF_MIN_MS 10
 #define DIAL_BACKOFF_MAX_MS 1000
-/* A link that lived this long was a good one: its loss is met with a quick retry. */
+/* After a link has lasted this long, its loss resets the backoff. */
 #define DIAL_GOOD_NS UINT64_C(1000000000)
-/* A first meeting begins with a hello that cannot prove anything yet, and the answer to it is to be
- * called back: only when that has gone on for about a second it is worth a line. */
+/* The first hello to a peer has no token to echo, and is refused until the peer has dialled back.
+ * That is logged only after this many refusals, about a second. */
 #define DIAL_UNPROVEN_MAX 8
 /* The same reason is not logged again for so long. */
 #define DIAL_REPEAT_NS UINT64_C(30000000000)
@@ -27,7 +29,7 @@ static void dial_timer(uv_timer_t *timer);
 void dial_init(struct peer *peer)
 {
     peer->backoff_ms = DIAL_BACKOFF_MIN_MS;
-    /* From the system: what the world's own generator gives can be foretold by who sees enough. */
+    /* From the kernel: the world's own generator is predictable from its output. */
     ssize_t drawn = getrandom(&peer->token, sizeof peer->token, 0);
     ensure(drawn == (ssize_t)sizeof peer->token);
     uv_timer_init(peer->real->config.loop, &peer->timer);
@@ -56,8 +58,7 @@ static enum link_trouble dial_trouble(const struct peer *peer, int error)
     }
 }
 
-/* Why an attempt failed, once per reason: a member that is away for an hour is one line, not 3600.
- */
+/* Logs why an attempt failed, once per reason and DIAL_REPEAT_NS, so an outage floods no log. */
 static void dial_log_failure(struct peer *peer, const char *what, int error)
 {
     char reason_room[REASON_SIZE];
@@ -102,13 +103,13 @@ static void dial_close(struct peer *peer)
     net_stream_close(&peer->stream);
 }
 
-/* `what` is NULL when it is not worth a line. */
+/* A NULL `what` logs nothing. */
 void dial_fail(struct peer *peer, const char *what, int error)
 {
     if (what != NULL)
         dial_log_failure(peer, what, error);
     if (peer->state != DIAL_CONNECTING)
-        peer->addresses_tried = peer->addresses_count; /* only connecting is tried elsewhere */
+        peer->addresses_tried = peer->addresses_count; /* only connect errors try the next */
     if (peer->state == DIAL_UP && real_world_now() - peer->up_at >= DIAL_GOOD_NS)
         peer->backoff_ms = DIAL_BACKOFF_MIN_MS;
     dial_close(peer);
@@ -141,7 +142,7 @@ static const char *dial_refusal(uint16_t kind)
     }
 }
 
-/* The answer is from the member that we greeted, in its cluster, and meant for us. */
+/* The answer is from the member that we dialled, in its cluster, and meant for us. */
 static bool dial_is_expected(const struct peer *peer, const struct greeting *answer)
 {
     const struct real_world_config *config = &peer->real->config;
@@ -266,7 +267,7 @@ static void dial_connect(struct peer *peer)
         dial_fail(peer, "cannot connect", error);
 }
 
-/* Half of the wait is chance, so that members which lost each other do not meet in lockstep. */
+/* Half of the wait is jitter, so that disconnected members do not redial in lockstep. */
 static void dial_wait(struct peer *peer)
 {
     uint64_t half = peer->backoff_ms / 2;

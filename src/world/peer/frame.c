@@ -1,7 +1,9 @@
-/* Greetings and frames, to bytes and back.
+/*
+ * Encodes and decodes the handshake messages and frames of peer links (frame.h).
  *
- * The decoder keeps at most one frame. Its parts are borrowed from the input when they arrived
- * whole, and gathered when they did not; which of the two happened shows in nothing but speed. */
+ * The decoder keeps at most one frame. Its headers are borrowed from the input if they arrived
+ * whole, and copied otherwise. The difference affects only speed.
+ */
 #include "world/peer/frame.h"
 
 static void code_greeting(struct codec *c, struct greeting *greeting)
@@ -47,8 +49,8 @@ enum status proof_decode(const uint8_t raw[PROOF_SIZE], struct proof *ret_proof)
     return load_u32(raw + 16) == crc32c(0, bytes_of(raw, 16)) ? STATUS_OK : STATUS_CORRUPT;
 }
 
-/* The sizes have a checksum of their own: believed before it is checked, a damaged one would have
- * the receiver wait for bytes that nobody sends, on a connection that looks well. */
+/* The sizes have a checksum of their own. Otherwise a damaged size would make the receiver wait for
+ * bytes that never come, on a connection that looks healthy. */
 static uint32_t frame_sizes_crc(const uint8_t *raw)
 {
     return crc32c(0, bytes_of(raw, 8));

@@ -1,7 +1,10 @@
-/* Frame: what travels on a link between two members, as bytes. Format: doc/formats/link.md.
+/*
+ * The wire format of a link between two members: handshake messages, then frames, each with a
+ * message's header and an optional log entry. Format: doc/formats/link.md.
  *
- * Pure functions over bytes, no sockets. Invariant: nothing is allocated or waited for by a
- * size that was not checked against its checksum and its limit first. */
+ * Pure functions over bytes, no sockets. Invariant: a received size is checked against its checksum
+ * and its limit before anything is allocated or awaited for it.
+ */
 #ifndef SYNOD_WORLD_PEER_FRAME_H
 #define SYNOD_WORLD_PEER_FRAME_H
 
@@ -16,17 +19,17 @@
 #define QUESTION_SIZE_MAX 4096
 #define ANSWER_SIZE_MAX (64 * 1024)
 
-/* A HELLO, with a proof behind it, opens a link; a QUESTION, with a frame behind it, asks for one
- * frame. One of the others answers it. */
+/* A HELLO, followed by a proof, opens a link. A QUESTION, followed by a frame, requests one frame.
+ * The other kinds are answers. */
 enum greeting_kind {
     GREETING_HELLO,
     GREETING_WELCOME,
     GREETING_WRONG_VERSION,
     GREETING_WRONG_CLUSTER,
-    GREETING_WRONG_MEMBER,   /* you reached somebody else than you asked for */
-    GREETING_UNKNOWN_MEMBER, /* nobody told me of you */
-    GREETING_UNPROVEN,       /* you do not say what I told that member at its address */
-    GREETING_QUESTION,       /* from somebody who is no member */
+    GREETING_WRONG_MEMBER,   /* a different member listens here */
+    GREETING_UNKNOWN_MEMBER, /* the sender is not in the configuration */
+    GREETING_UNPROVEN,       /* the proof does not echo the right token */
+    GREETING_QUESTION,       /* from a process that need not be a member */
 };
 
 struct greeting {
@@ -35,19 +38,18 @@ struct greeting {
     uint16_t from;
     uint16_t to;
     uint64_t cluster;
-    uint32_t message_max; /* head and entry together, that its sender accepts */
+    uint32_t message_max; /* the largest header plus entry that the sender accepts */
 };
 
 void greeting_encode(const struct greeting *greeting, uint8_t ret_raw[GREETING_SIZE]);
-/* INVALID: not a greeting at all. CORRUPT: its checksum differs. The fields are not judged. */
+/* INVALID: not a handshake message. CORRUPT: its checksum differs. The fields are not validated. */
 enum status greeting_decode(const uint8_t raw[GREETING_SIZE],
                             struct greeting *ret_greeting) MUST_CHECK;
 
-/* What makes a hello believed: its sender says what only the member that it claims to be was told.
- */
+/* Authenticates a hello: its sender echoes a token that was sent only to that member's address. */
 struct proof {
-    uint64_t token; /* to be said to the sender, by whoever gets this */
-    uint64_t echo;  /* the token that the sender was told last */
+    uint64_t token; /* for the receiver to echo in its own hello */
+    uint64_t echo;  /* the token that the sender received last */
 };
 
 void proof_encode(const struct proof *proof, uint8_t ret_raw[PROOF_SIZE]);
@@ -59,16 +61,16 @@ struct frame {
     struct blob *entry; /* NULL: empty */
 };
 
-/* The header that goes in front of head and entry. */
+/* The frame header, which precedes the message's header and entry. */
 void frame_encode_header(struct bytes head, struct bytes entry, uint8_t ret_raw[FRAME_HEADER_SIZE]);
 
-/* Takes a stream of bytes apart, however it is cut. */
+/* Splits a byte stream into frames, however its reads are cut. */
 struct frame_decoder {
     struct mem *mem;
     size_t message_max;
-    struct buffer kept;  /* header and head, when they did not arrive in one piece */
-    struct bytes head;   /* of the frame whose entry is under way */
-    struct blob *entry;  /* under way, or handed out */
+    struct buffer kept;  /* both headers, if they did not arrive in one piece */
+    struct bytes head;   /* of the frame whose entry is arriving */
+    struct blob *entry;  /* arriving, or handed out */
     uint32_t entry_used; /* bytes of it that have arrived */
     uint32_t entry_size;
     uint32_t entry_crc;
@@ -78,22 +80,24 @@ struct frame_decoder {
 
 void frame_decoder_init(struct frame_decoder *decoder, struct mem *mem, size_t message_max);
 void frame_decoder_release(struct frame_decoder *decoder);
-/* Takes bytes from the front of `input`. With *ret_complete the frame is valid until the next call
- * (and its head not longer than the input); without, all input was taken and more is needed.
- * TOO_LARGE, CORRUPT: the stream is worthless from here on. */
+/* Consumes bytes from the front of `input`. With *ret_complete, the frame is valid until the next
+ * call, and its header no longer than the input is. Otherwise all input was consumed and more is
+ * needed. After TOO_LARGE or CORRUPT the stream is unusable. */
 enum status frame_decode(struct frame_decoder *decoder, struct bytes *input,
                          struct frame *ret_frame, bool *ret_complete) MUST_CHECK;
-/* Where the next bytes of an entry that is under way may be put without another copy, and how many;
- * NULL when none is. Then frame_decoder_filled says how many were, and frame_decode goes on. */
+/* Where the next bytes of a partly received entry can be read to without a copy, and how many; NULL
+ * if there is none. Report the count with frame_decoder_filled, then call frame_decode. */
 uint8_t *frame_decoder_space(struct frame_decoder *decoder, size_t *ret_size);
 void frame_decoder_filled(struct frame_decoder *decoder, size_t size);
 /* True if a frame has partly arrived. */
 bool frame_decoder_busy(const struct frame_decoder *decoder);
 
-/* Outbox: frames on their way into one socket, gathered for few and large writes.
+/*
+ * Outbox: frames on their way into one socket, gathered for few and large writes.
  *
- * Headers, heads and small entries are copied side by side; a large entry is referenced until the
- * system has taken it. Invariant: bytes leave in the order in which frames were added. */
+ * Headers and small entries are copied side by side; a large entry is referenced until the system
+ * has taken it. Invariant: bytes leave in the order in which frames were added.
+ */
 
 /* A referenced entry, which comes after the first `copied_end` copied bytes. */
 struct outbox_piece {
@@ -116,7 +120,7 @@ void outbox_init(struct outbox *outbox, struct mem *mem);
 void outbox_release(struct outbox *outbox);
 /* Drops the frames; keeps modest memory for the next ones. */
 void outbox_clear(struct outbox *outbox);
-/* Copies the head, keeps the entry. */
+/* Copies the header, and references or copies the entry. */
 void outbox_add(struct outbox *outbox, struct bytes head, struct blob *entry);
 /* The bytes, as vectors that are valid until the next change. */
 uv_buf_t *outbox_vectors(struct outbox *outbox, unsigned *ret_count);

@@ -1,21 +1,25 @@
-/* Incoming: the half of a peer that it dialled, on which we only receive; and the questions of
- * those who are no peers.
+/*
+ * Connections on the peer port: incoming links, on which we only receive, and queries and HTTP
+ * probes from processes that are not peers.
  *
- * Whoever connects is a stranger until it names a member that we know, and says what we told that
- * member at its address; a stranger gets a bounded time, a bounded number of places and no memory
- * of its size's choosing. Invariant: nothing that a stranger says reaches the inhabitant or
- * a link. A peer has at most one incoming link, the newest; what does not decode ends the link,
- * since nothing after it can be trusted to begin at the right byte. */
+ * A connection is unauthenticated until it names a known member and echoes the token that we sent
+ * to that member's address. Unauthenticated connections are limited in time and number, and cannot
+ * choose the size of an allocation.
+ *
+ * Invariant: nothing that they send reaches the world's owner as a peer's message, or replaces a
+ * link. A peer has at most one incoming link, the newest. A decoding error closes the link, because
+ * the next frame boundary is unknown.
+ */
 #include "world/real_internal.h"
 
-/* Members and strangers together; a cluster has at most 32 members. */
+/* All connections on the peer port; a cluster has at most 32 members. */
 #define INCOMING_MAX 96
 #define INCOMING_PATIENCE_MS 5000
-/* Strangers are logged at most so often: a scanner must not fill the disk. */
+/* Rejections are logged at most this often: a port scanner must not fill the disk. */
 #define INCOMING_REFUSAL_NS UINT64_C(1000000000)
-/* A member that we cannot reach is heard all the same after so long. */
+/* After this long, a peer's link is read even if we cannot reach that peer. */
 #define INCOMING_HOLD_MS 100
-/* From this size on the rest of an entry is read straight into its place. */
+/* From this size on the rest of an entry is read straight into its blob. */
 #define INCOMING_DIRECT_MIN ((size_t)32 * 1024)
 
 static void incoming_log(struct incoming *incoming, const char *message, const char *reason)
@@ -83,8 +87,8 @@ static void incoming_refuse(struct incoming *incoming, const char *reason)
     incoming_close(incoming, reason);
 }
 
-/* The one thing that is said on this connection: a greeting, with the answer to a question behind
- * it if there is one. True: some of it waits. If the connection is gone, reading will say so. */
+/* Sends the only output of this connection: a handshake response, followed by the answer to a query
+ * if there is one. True: part of it is still unsent. A broken connection shows in the next read. */
 static bool incoming_answer(struct incoming *incoming, enum greeting_kind kind, uint16_t to,
                             const struct buffer *answer)
 {
@@ -105,8 +109,8 @@ static void incoming_hold_timer(uv_timer_t *timer)
     incoming_hear(timer->data);
 }
 
-/* One of two links is there first. What came on it now would be answered into the void, and some of
- * it is not asked again for a second: so it waits until our own link is there too. */
+/* Delays reading until our outgoing link is up too. Replies would be dropped before that, and some
+ * requests are not repeated for a second. */
 static void incoming_hold(struct incoming *incoming)
 {
     if (incoming->peer->state == DIAL_UP)
@@ -173,9 +177,9 @@ static void incoming_greeted(struct incoming *incoming)
     }
 }
 
-/* Anybody may say that he is this member, and tell us a token. We say it to the member at its
- * address: if it is the member's own, it knows us by that, and hears there what to say to us. Of
- * several each has the same chance, so that no flood of wrong ones keeps us from the right one. */
+/* An unverified hello has offered a token. We echo it to the member's address: if the token is the
+ * member's own, that proves us, and gives it our token to echo. Each offered token has the same
+ * chance (reservoir sampling), so a flood of wrong ones cannot lock out the right one. */
 static void incoming_told(struct peer *peer, uint64_t token)
 {
     if (prng_below(&peer->real->prng, ++peer->told) == 0)
@@ -183,8 +187,9 @@ static void incoming_told(struct peer *peer, uint64_t token)
     dial_at_once(peer);
 }
 
-/* Who says what we told a member at its address is that member. Anybody else may be it too, started
- * anew and not called by us yet; unless that member has a link to us: then it knows what to say. */
+/* A hello that echoes our token is from that member. Another may be from it too, if it has
+ * restarted and we have not dialled it yet; but not while it has a link to us, for then it knows
+ * the token. */
 static void incoming_judge(struct incoming *incoming)
 {
     struct peer *peer = incoming->claims;
@@ -215,7 +220,7 @@ static void incoming_written(struct net_stream *stream)
         incoming_close(incoming, NULL);
 }
 
-/* Who asks stays a stranger, whatever he says, and is gone after one answer. */
+/* A connection with a query stays unauthenticated, and is closed after one answer. */
 static void incoming_asked(struct incoming *incoming, struct bytes input)
 {
     const struct world_events *events = incoming->real->config.events;
@@ -233,7 +238,7 @@ static void incoming_asked(struct incoming *incoming, struct bytes input)
     buffer_init(&answer, incoming->real->world.mem, ANSWER_SIZE_MAX);
     bool answered = events->on_question != NULL &&
                     events->on_question(events->owner, frame.head, &answer) && !answer.failed;
-    /* Even without an answer, the greeting tells which member is at this address. A slow reader
+    /* Even without an answer, the handshake shows which member is at this address. A slow reader
      * has the rest of the time that an unauthenticated peer gets. */
     if (!incoming_answer(incoming, GREETING_WELCOME, 0, answered ? &answer : &(struct buffer){0}))
         incoming_close(incoming, NULL);
@@ -287,7 +292,7 @@ static bool incoming_gather(struct incoming *incoming, struct bytes *input, size
     return incoming->hello_size == size;
 }
 
-/* The greeting is judged before the proof has come: in another version none may follow. */
+/* The hello is checked before its proof arrives: another protocol version may not send one. */
 static void incoming_take(struct incoming *incoming, struct bytes input)
 {
     if (incoming->probe.size > 0 || (incoming->hello_size == 0 && probe_begins(input))) {
@@ -321,7 +326,7 @@ static void incoming_lost(struct net_stream *stream, int error)
     struct incoming *incoming = container_of(stream, struct incoming, stream);
     const char *reason = net_loop_why(stream->net, error);
     if (incoming->peer == NULL && error == UV_EPROTO)
-        incoming_refuse(incoming, reason); /* it could not show who it is */
+        incoming_refuse(incoming, reason); /* its TLS handshake failed */
     else
         incoming_close(incoming, incoming->peer == NULL ? NULL : reason);
 }
@@ -356,8 +361,8 @@ static void incoming_timer(uv_timer_t *timer)
     incoming_refuse(timer->data, "timed out");
 }
 
-/* Members greet as soon as they are connected, so it is the stranger who has been here for longest
- * that makes room: silent ones keep nobody out. */
+/* Members send their hello as soon as they connect, so the oldest unauthenticated connection is
+ * evicted. Idle connections therefore cannot lock members out. */
 static void incoming_make_room(struct real_world *real)
 {
     struct incoming *oldest = NULL;

@@ -31,7 +31,7 @@ static int listen_on(struct real_world *real, const struct sockaddr_storage *add
     int error = net_listen(&listener->handle, real->config.loop, address, LISTEN_BACKLOG,
                            listen_connection);
     if (error != 0) {
-        /* Its memory is not used again: there is room for every attempt of one start. */
+        /* The slot is not reused: the array has one for every attempt of a start. */
         uv_close(&listener->handle.any, listen_closed);
     }
     return error;
@@ -69,7 +69,7 @@ static struct demands demands_on(const struct real_world *real, uint32_t index)
     return demands;
 }
 
-/* Waits for the name service: this is boot, and nothing else can go on. */
+/* Blocks for name resolution, which is acceptable during startup. */
 static int listen_on_name(struct real_world *real, const struct net_address *address,
                           struct demands demands)
 {

@@ -1,6 +1,6 @@
-/* The outbox keeps two runs: copied bytes, and referenced entries with their place among them. The
- * vectors for the system are made from both when they are asked for, because the copied run moves
- * while it grows. */
+/* The output buffer of a peer link: copied bytes, and references to large entries with their
+ * positions among them. The I/O vectors are built from both on demand, because the copied bytes
+ * move when their buffer grows. */
 #include "world/peer/frame.h"
 
 /* Below this a copy costs less than one more vector. */

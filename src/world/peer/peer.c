@@ -1,19 +1,21 @@
-/* Peers: who the other members are, and what the inhabitant hears about the links with each.
+/*
+ * The set of peers, and the up and down events that the world's owner gets for each.
  *
- * The inhabitant may name others from inside any of its events, with callers on the stack that hold
- * a peer or walk the list. So that only marks and adds; the links end, and begin, with the turn.
+ * The owner may call set_peers from any event, while callers on the stack hold a peer or walk the
+ * list. So the call only marks and adds peers; links close and open at the end of the iteration.
  *
- * Invariant: it hears "up" and "down" in turns. Up needs our own link to be established;
- * down comes as soon as either direction breaks, since a process that died takes both with it and
- * whichever the system reports first is the one to believe. A lost incoming link is forgotten when
- * either direction is made anew: then the other side has shown that it is there. */
+ * Invariant: up and down events alternate. Up requires our outgoing link. Down comes as soon as
+ * either direction breaks, because a dead process loses both, and the first report is enough. A
+ * lost incoming link is forgotten when either direction reconnects, which shows that the peer is
+ * alive.
+ */
 #include "world/real_internal.h"
 
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <sys/socket.h>
 
-/* A host that died without a word is noticed within about this time. */
+/* A host that dies silently is noticed within about this time. */
 #define PEER_DEAD_MS 5000
 #define PEER_KEEPALIVE_IDLE_S 2
 #define PEER_KEEPALIVE_INTERVAL_S 1
@@ -49,7 +51,7 @@ static void peer_name(struct peer *peer, struct bytes name)
         text_u64(&text, peer->node);
 }
 
-/* One whose address is not understood is a peer all the same: it is not told that it is none. */
+/* A member with an invalid address is still a peer, so that it is not told that it was removed. */
 static void peer_add(struct real_world *real, const struct world_peer *wanted)
 {
     struct peer *peer = mem_zero(real->world.mem, sizeof *peer);
@@ -87,7 +89,7 @@ void peer_set_all(struct real_world *real, const struct world_peer *peers, uint3
         else if (peers[i].node != real->config.self)
             peer_add(real, &peers[i]);
     }
-    /* The loop may be about to sleep, behind the end of its turn: any event makes another one. */
+    /* The loop may be past on_turn and about to sleep. Any event forces another iteration. */
     uv_async_send(&real->disk_finished);
 }
 
@@ -109,7 +111,7 @@ void peer_unhold(struct peer *peer)
     real_world_unhold(real);
 }
 
-/* The inhabitant hears of it first: he may stop the world, and so close what is walked here. */
+/* Reports first: the owner may stop the world, which closes the connections walked here. */
 static void peer_leave(struct peer *peer)
 {
     struct real_world *real = peer->real;

@@ -1,8 +1,10 @@
-/* Send: the frames that go out on an established link.
+/*
+ * Sends frames on an established outgoing link.
  *
- * Frames of one turn are gathered and offered to the system in one call; while it is busy with
- * them, new ones gather for the next. Invariant: a frame goes out whole and in order, or
- * not at all: when the queue is full it is the new frame that is dropped. */
+ * The frames of one loop iteration are written with one system call. While that write is pending,
+ * new ones collect for the next. Invariant: a frame is sent whole and in order, or not at all. When
+ * the queue is full, the new frame is dropped.
+ */
 #include "world/real_internal.h"
 
 #include <sys/ioctl.h>
@@ -40,7 +42,7 @@ bool send_backlogged(struct peer *peer)
     return false;
 }
 
-/* One frame may be larger than the queue, and a leader has a few of that kind under way. */
+/* One frame may be larger than the queue, and a leader has a few of that kind in flight. */
 static bool send_fits(struct peer *peer, uint64_t size)
 {
     uint64_t queued = send_queued(peer);
