@@ -186,15 +186,15 @@ void txn_from_wire(struct pile *pile, const Etcdserverpb__TxnResponse *response,
 static void hear_range(struct synod_task *task, struct parcel *parcel)
 {
     const Etcdserverpb__RangeResponse *response = parcel->response;
-    pairs_from_wire(&parcel->pile, response->kvs, response->n_kvs, &parcel->reply);
-    parcel->reply.total = response->count;
+    pairs_from_wire(&parcel->pile, response->kvs, response->n_kvs, &parcel->view);
+    parcel->view.total = response->count;
     task_conclude(task, parcel);
 }
 
 static void hear_deletion(struct synod_task *task, struct parcel *parcel)
 {
     const Etcdserverpb__DeleteRangeResponse *response = parcel->response;
-    parcel->reply.total = response->deleted;
+    parcel->view.total = response->deleted;
     task_conclude(task, parcel);
 }
 
@@ -206,7 +206,7 @@ bool txn_answers(const Etcdserverpb__TxnResponse *response, const struct txn_tas
 
 static void hear_txn(struct synod_task *task, struct parcel *parcel)
 {
-    txn_from_wire(&parcel->pile, parcel->response, &parcel->reply);
+    txn_from_wire(&parcel->pile, parcel->response, &parcel->view);
     if (txn_answers(parcel->response, (struct txn_task *)task))
         task_conclude(task, parcel);
     else

@@ -73,8 +73,8 @@ static void confirmed(struct lease *lease, struct parcel *parcel, int64_t ttl_s,
     /* The lease may outlive its TTL, because a new leader restarts the full TTL. */
     task->deadline_ms = task_now(task) + ttl_ms + task->client->timeout_ms;
     task->patient = true;
-    parcel->reply.lease = lease->id;
-    parcel->reply.ttl_s = ttl_s;
+    parcel->view.lease = lease->id;
+    parcel->view.ttl_s = ttl_s;
     if (tell)
         task_reply(task, parcel);
     if (task->parent != NULL)

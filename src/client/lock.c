@@ -57,10 +57,10 @@ static void await_deletion(struct lock *lock, struct synod_bytes key, int64_t to
 static void granted(struct lock *lock, struct parcel *parcel)
 {
     lock->phase = LOCK_GRANTED;
-    parcel->reply.bytes = lock->key;
-    parcel->reply.token = lock->token;
-    parcel->reply.lease = lock->request.lease;
-    parcel->reply.ttl_s = lock->ttl_s;
+    parcel->view.bytes = lock->key;
+    parcel->view.token = lock->token;
+    parcel->view.lease = lock->request.lease;
+    parcel->view.ttl_s = lock->ttl_s;
     task_keep(&lock->task, parcel);
     await_deletion(lock, lock->key, lock->token);
 }
@@ -107,14 +107,14 @@ static void look(struct lock *lock)
 static void hear_place(struct synod_task *task, struct parcel *parcel)
 {
     struct lock *lock = (struct lock *)task;
-    const struct synod_reply *reply = &parcel->reply;
-    txn_from_wire(&parcel->pile, parcel->response, &parcel->reply);
-    if (parcel->pile.failed || reply->count != 1 ||
-        (!reply->succeeded && reply->results[0].count != 1)) {
+    const struct synod_reply *view = &parcel->view;
+    txn_from_wire(&parcel->pile, parcel->response, &parcel->view);
+    if (parcel->pile.failed || view->count != 1 ||
+        (!view->succeeded && view->results[0].count != 1)) {
         task_malformed(task);
         return;
     }
-    lock->token = reply->succeeded ? reply->revision : reply->results[0].pairs[0].create_revision;
+    lock->token = view->succeeded ? view->revision : view->results[0].pairs[0].create_revision;
     look(lock);
 }
 
@@ -308,7 +308,7 @@ static void hear_leader(struct synod_task *task, struct parcel *parcel)
     seen->token = kv->create_revision;
     seen->revision = kv->mod_revision;
     seen->value_hash = hash;
-    pairs_from_wire(&parcel->pile, &response->kv, 1, &parcel->reply);
+    pairs_from_wire(&parcel->pile, &response->kv, 1, &parcel->view);
     task_reply(task, parcel);
 }
 

@@ -126,10 +126,10 @@ static bool unpack(struct parcel *parcel, const ProtobufCMessageDescriptor *type
     const Etcdserverpb__CompactionResponse *any = parcel->response;
     if (any == NULL || any->header == NULL)
         return false;
-    parcel->reply.revision = any->header->revision;
-    parcel->reply.cluster_id = any->header->cluster_id;
-    parcel->reply.member_id = any->header->member_id;
-    parcel->reply.term = any->header->raft_term;
+    parcel->view.revision = any->header->revision;
+    parcel->view.cluster_id = any->header->cluster_id;
+    parcel->view.member_id = any->header->member_id;
+    parcel->view.term = any->header->raft_term;
     return any->header->revision < INT64_MAX; /* callers add 1 */
 }
 
@@ -139,11 +139,11 @@ struct parcel *parcel_decode(const ProtobufCMessageDescriptor *type, struct byte
     struct parcel *parcel = pile_array(&pile, 1, sizeof *parcel);
     if (parcel == NULL)
         return NULL;
-    *parcel = (struct parcel){.reply = {.message = "", .bytes.data = ""}, .pile = pile};
+    *parcel = (struct parcel){.view = {.message = "", .bytes.data = ""}, .pile = pile};
     list_init(&parcel->link);
     struct synod_bytes whole = {(const char *)message.data, message.size};
     if (type == NULL)
-        parcel->reply.bytes = from_wire(pile_join(&parcel->pile, whole, ""));
+        parcel->view.bytes = from_wire(pile_join(&parcel->pile, whole, ""));
     if (!parcel->pile.failed && (type == NULL || unpack(parcel, type, message)))
         return parcel;
     parcel_free(parcel);

@@ -41,8 +41,8 @@ static struct synod_entry *entries_from_wire(struct parcel *parcel, Synod__V1__E
         entries[i] = (struct synod_entry){from[i]->id, size == 1 ? fields[0].value : synod_text(""),
                                           fields, size, 0};
     }
-    parcel->reply.entries = entries;
-    parcel->reply.count = count;
+    parcel->view.entries = entries;
+    parcel->view.count = count;
     return entries;
 }
 
@@ -65,7 +65,7 @@ struct synod_task *synod_make_queue(struct synod *client, struct synod_bytes nam
 static void hear_id(struct synod_task *task, struct parcel *parcel)
 {
     const Synod__V1__PublishResponse *response = parcel->response;
-    parcel->reply.bytes = synod_text(response->n_ids == 1 ? response->ids[0] : "");
+    parcel->view.bytes = synod_text(response->n_ids == 1 ? response->ids[0] : "");
     task_conclude(task, parcel);
 }
 
@@ -142,7 +142,7 @@ static void hear_settled(struct synod_task *task, struct parcel *parcel)
     const Synod__V1__SettleResponse *response = parcel->response;
     const struct txn_task *txn = (struct txn_task *)task;
     if (response->txn != NULL)
-        txn_from_wire(&parcel->pile, response->txn, &parcel->reply);
+        txn_from_wire(&parcel->pile, response->txn, &parcel->view);
     if (!is_settled(response))
         not_settled(task);
     else if (txn->then_count + txn->otherwise_count > 0 && !txn_answers(response->txn, txn))
@@ -275,7 +275,7 @@ static void hear_job(struct synod_task *task, struct parcel *parcel)
         struct synod_entry *entry = entries_from_wire(parcel, &one->entry, 1);
         if (entry != NULL)
             entry->deliveries = one->count;
-        parcel->reply.token = one->token;
+        parcel->view.token = one->token;
         job->delivery = one;
         task->give_back = give_back;
         task_keep(task, parcel);
@@ -329,8 +329,8 @@ static void hear_entries(struct synod_task *task, struct parcel *parcel)
     const Synod__V1__ReadResponse *response = parcel->response;
     snprintf(follower->place, sizeof follower->place, "%s", response->upto);
     (void)entries_from_wire(parcel, response->entries, response->n_entries);
-    parcel->reply.bytes = synod_text(response->upto);
-    parcel->reply.gap = response->lost;
+    parcel->view.bytes = synod_text(response->upto);
+    parcel->view.gap = response->lost;
     task->deadline_ms = GRPC_NEVER;
     task->expired = 0;
     task_reply(task, parcel);

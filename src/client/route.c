@@ -295,7 +295,7 @@ static void hear_identity(struct synod_task *task, struct parcel *parcel)
 {
     struct target *target = target_of(task->cluster);
     const Synod__V1__ShardRecord *own = ((const Synod__V1__ShardResponse *)parcel->response)->own;
-    if (parcel->reply.cluster_id != target->id || own == NULL ||
+    if (parcel->view.cluster_id != target->id || own == NULL ||
         !bytes_equal(bytes_wire(own->prefix), reach_bytes(&target->prefix))) {
         reject(task);
     } else if (own->phase != SYNOD__V1__SHARD_RECORD__PHASE__ACTIVE) {

@@ -240,7 +240,7 @@ const struct synod_reply *task_take(struct synod_task *task)
     announce(task);
     if (task->state == REQUEST_UNSENT) /* backpressure may have paused it */
         task_schedule(task);
-    return &task->taken->reply;
+    return &task->taken->view;
 }
 
 void task_step(struct synod_task *task)

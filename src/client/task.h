@@ -24,8 +24,8 @@ void pile_release(struct pile *pile);
 
 /* One reply with everything that it points to, in a pool of its own. */
 struct parcel {
-    struct synod_reply reply;
-    const void *response; /* the message, decoded */
+    struct synod_reply view; /* what the user sees */
+    const void *response;    /* the message, decoded */
     struct pile pile;
     struct list link;
 };

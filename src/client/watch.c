@@ -65,10 +65,10 @@ static void hand_on(struct watch *watch, struct parcel *parcel)
 {
     watch->begun = true;
     watch->task.deadline_ms = GRPC_NEVER;
-    parcel->reply.revision = watch->next - 1;
+    parcel->view.revision = watch->next - 1;
     if (!watch->awaits_deletion)
         task_reply(&watch->task, parcel);
-    else if (parcel->pile.failed || parcel->reply.count > 0)
+    else if (parcel->pile.failed || parcel->view.count > 0)
         task_conclude(&watch->task, parcel);
 }
 
@@ -76,9 +76,9 @@ static void hear_existing(struct synod_task *task, struct parcel *parcel)
 {
     struct watch *watch = (struct watch *)task;
     const Etcdserverpb__RangeResponse *response = parcel->response;
-    watch->next = parcel->reply.revision + 1;
+    watch->next = parcel->view.revision + 1;
     if (!watch->awaits_deletion) {
-        pairs_from_wire(&parcel->pile, response->kvs, response->n_kvs, &parcel->reply);
+        pairs_from_wire(&parcel->pile, response->kvs, response->n_kvs, &parcel->view);
     } else if (response->n_kvs == 0 ||
                (watch->create_revision != 0 &&
                 response->kvs[0]->create_revision != watch->create_revision)) {
@@ -125,7 +125,7 @@ static bool read_events(struct watch *watch, struct parcel *parcel)
         last = event->kv->mod_revision;
         if (last < watch->next)
             continue;
-        struct synod_pair *pair = &pairs[parcel->reply.count++];
+        struct synod_pair *pair = &pairs[parcel->view.count++];
         *pair = pair_from_wire(event->kv);
         pair->deleted = event->type == MVCCPB__EVENT__EVENT_TYPE__DELETE;
         if (watch->options.before && event->prev_kv != NULL) {
@@ -133,8 +133,8 @@ static bool read_events(struct watch *watch, struct parcel *parcel)
             pair->before = &pair[count];
         }
     }
-    parcel->reply.pairs = pairs;
-    if (parcel->reply.count > 0)
+    parcel->view.pairs = pairs;
+    if (parcel->view.count > 0)
         watch->next = last + 1;
     return pairs != NULL;
 }
@@ -156,8 +156,8 @@ static void hear_changes(struct synod_task *task, struct parcel *parcel)
     /* A progress notification, or the creation of a watch from "now", means that no events are
      * outstanding up to the header's revision. */
     bool caught_up = response->created ? watch->next == 0 : response->n_events == 0;
-    if (caught_up && parcel->reply.revision >= watch->next)
-        watch->next = parcel->reply.revision + 1;
+    if (caught_up && parcel->view.revision >= watch->next)
+        watch->next = parcel->view.revision + 1;
     if (!watch->begun || watch->next != before)
         hand_on(watch, parcel);
 }

@@ -132,7 +132,7 @@ struct world_ops {
     void (*arm)(struct world *world, uint64_t deadline);
     /* Best effort: dropped if the peer is not connected or its queue is full. In order while a
      * connection lasts. Keeps a reference to the entry until it is written; copies the header. */
-    void (*send)(struct world *world, uint16_t to, struct bytes head, struct blob *entry);
+    void (*send)(struct world *world, uint16_t to, struct bytes header, struct blob *entry);
     /* Offers what was sent to the system now, not at the end of the iteration. Calls no event. NULL
      * in a world that sends at once. */
     void (*flush)(struct world *world);
@@ -177,7 +177,7 @@ struct world_events {
     void *owner;
     void (*on_timer)(void *owner);
     /* Header and entry are borrowed for the call. */
-    void (*on_message)(void *owner, uint16_t from, struct bytes head, struct blob *entry);
+    void (*on_message)(void *owner, uint16_t from, struct bytes header, struct blob *entry);
     void (*on_peer)(void *owner, uint16_t node, bool up);
     /* A dialled peer has answered that this member is not, or not yet, in its configuration. It is
      * still redialled, and this is called for each such answer. */
