@@ -1,8 +1,9 @@
-/* synod check: is a recorded history linearizable? Two checkers look at it, for reasons of their
- * own (lab/check/README.md); what they find is said in words, and with --json for programs.
+/* `synod check`: decides whether a recorded history is linearizable. It runs two independent
+ * checkers (lab/check/README.md), and prints their results as text or JSON.
  *
- * Invariant: 0 means that somebody looked and that there was something to see. A history in
- * which nothing succeeded proves nothing, and a search that ended for want of time neither. */
+ * Invariant: exit code 0 means that a checker finished, on a history that could have shown a
+ * violation. A history in which nothing succeeded proves nothing, and neither does a search that
+ * ran out of budget. */
 #include "base/unicode.h"
 #include "check/check.h"
 #include "check/history_file.h"
@@ -83,9 +84,9 @@ static bool is_concurrent(const struct history *h, uint32_t one, uint32_t other)
     return one != other && b->outcome != HISTORY_FAILED && a->call <= b->end && b->call <= a->end;
 }
 
-/* --- reading ------------------------------------------------------------------------------- */
+/* --- Reading ---------------------------------------------------------------------------------- */
 
-/* The whole file into the buffer; false after a message. */
+/* Reads the whole file into the buffer. Prints a message and returns false on an error. */
 static bool read_file(const char *path, struct buffer *buffer)
 {
     bool is_stdin = strcmp(path, "-") == 0;
@@ -125,7 +126,7 @@ static struct history *read_history(const char *path, struct mem *mem)
     return history;
 }
 
-/* --- for people ---------------------------------------------------------------------------- */
+/* --- Text output ------------------------------------------------------------------------------ */
 
 static void print_operation(const struct history *h, uint32_t number)
 {
@@ -141,7 +142,8 @@ static void print_operation(const struct history *h, uint32_t number)
     printf("  %s%s\n", line, text.truncated ? "..." : "");
 }
 
-/* Those that were answered, then those that were not, the latest first: old ones rarely matter. */
+/* Prints answered operations first, then unanswered ones, newest first, because old ones rarely
+ * matter. */
 static void print_concurrent(const struct history *h, uint32_t culprit)
 {
     uint32_t count = 0;
@@ -205,7 +207,7 @@ static void print_counts(const struct history *h)
            h->count, counts[HISTORY_OK], counts[HISTORY_FAILED], counts[HISTORY_UNKNOWN]);
 }
 
-/* --- for programs -------------------------------------------------------------------------- */
+/* --- JSON output ------------------------------------------------------------------------------ */
 
 static void json_operation(struct json *json, const struct history *h, const char *key,
                            uint32_t number)
@@ -267,7 +269,7 @@ static void json_all(const struct history *h, const struct tier *tiers, size_t c
     json_line(&json);
 }
 
-/* --- the command --------------------------------------------------------------------------- */
+/* --- The command ------------------------------------------------------------------------------ */
 
 static double now_seconds(void)
 {
@@ -276,7 +278,7 @@ static double now_seconds(void)
     return (double)now.tv_sec + (double)now.tv_nsec / 1e9;
 }
 
-/* A violation weighs most, then that nobody can tell. */
+/* A violation is the worst outcome, followed by undecided, then vacuous. */
 static enum check_outcome worse(enum check_outcome a, enum check_outcome b)
 {
     static const int weights[] = {

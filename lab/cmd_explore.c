@@ -1,7 +1,8 @@
-/* synod explore: every state that a small cluster can get into, over the engines themselves.
+/* `synod explore`: the command line of the model checker (explore/explore.h), which visits every
+ * reachable state of a small cluster of real engines.
  *
- * Invariant: what it prints about a violation is enough to see it again: the path, step by
- * step, and the command that walks it. */
+ * Invariant: the output for a violation is enough to reproduce it. It shows the path step by step,
+ * and the command that replays it. */
 #include "consensus/engine.h"
 #include "explore/explore.h"
 #include "lab.h"
@@ -126,7 +127,7 @@ static bool show_progress(void *owner, const struct explore_progress *p)
     return true;
 }
 
-/* The command line again, but for what only says how far to go. */
+/* Prints the command line that replays the path, without the search limits and output flags. */
 static void print_command(const struct exploration *e, const char *path)
 {
     printf("replay: synod explore");
@@ -185,7 +186,7 @@ static void print_numbers(const struct exploration *e, const struct explore_prog
         printf("bounded     unvisited states remain; raise --states or --depth\n");
 }
 
-/* Prints the path to the violation: walked again, by a new explorer. */
+/* Prints the path to the violation, by replaying it in a new explorer. */
 static void print_violation(const struct exploration *e, const char *violation, const char *path)
 {
     printf("violation: %s\n", violation);
@@ -237,7 +238,7 @@ static int explore(struct exploration *e, bool as_json)
     return violated ? EXIT_CODE_FAILED : EXIT_CODE_OK;
 }
 
-/* Member 1 is to lead at first, so it votes. */
+/* Parses --voters. Member 1 leads first, so it must vote. */
 static bool read_voters(struct explore_options *o, const char *text)
 {
     uint32_t era = 0;

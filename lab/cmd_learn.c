@@ -1,4 +1,4 @@
-/* synod learn: plays the lessons, or any transcript. */
+/* `synod learn`: plays the built-in lessons, or any transcript file (a scripted engine test). */
 #include "base/unicode.h"
 #include "lab.h"
 #include "learn/learn.h"
@@ -35,7 +35,7 @@ static const struct options_spec spec = {
     .tables = {learn_flags, flags},
 };
 
-/* Says so if a story did not go as it is written. */
+/* Prints an error and returns true if a story did not run as its transcript says. */
 static bool went_wrong(const struct story *story)
 {
     if (story->error != NULL) {
@@ -54,7 +54,7 @@ static bool went_wrong(const struct story *story)
     return false;
 }
 
-/* The name of a test's file is its claim. */
+/* Derives a title from a test's file name, which states what the test claims. */
 static const char *claim_of(struct story *story)
 {
     const char *slash = strrchr(story->name, '/');
@@ -90,7 +90,8 @@ static int show_file(const char *path, const struct options *options)
                 path, strerror(error));
         return EXIT_CODE_NOTHING;
     }
-    bool whole = size <= TRANSCRIPT_BYTES_MAX; /* one that was cut must stay too long */
+    /* A truncated file must still be rejected as too long. */
+    bool whole = size <= TRANSCRIPT_BYTES_MAX;
     struct story *story =
         transcript_play(path, whole ? bom_skip(with_unix_lines(text, size)) : bytes_of(text, size));
     if (story->title == story->name)

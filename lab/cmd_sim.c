@@ -1,7 +1,6 @@
-/* synod sim: runs simulated clusters, a seed each, and says which of them went wrong.
+/* `synod sim`: runs one simulated cluster per seed, and reports the seeds that fail.
  *
- * Invariant: what it prints about a failure is enough to see it again: one command, which
- * runs exactly that seed. */
+ * Invariant: every failure is printed with one command that reproduces exactly that run. */
 #include "consensus/engine.h"
 #include "lab.h"
 #include "learn/learn.h"
@@ -423,7 +422,7 @@ static void on_done(void *owner, uint64_t task, const struct sim_result *result)
             print_json(c);
         else
             print_summary(c);
-        exit(1); /* the workers end with us */
+        exit(1); /* the workers die with this process */
     }
 }
 
@@ -435,7 +434,7 @@ static int run_many(struct campaign *c)
     if (workers == 0)
         workers = sysconf(_SC_NPROCESSORS_ONLN);
     if (workers < 1 || c->hash)
-        workers = 1; /* hashes come in order */
+        workers = 1; /* so that hashes are printed in order */
     c->begun_ns = sim_jobs_clock_ns();
     struct sim_jobs jobs = {.workers = (uint32_t)workers,
                             .tasks = minutes > 0 ? UINT64_MAX : seeds * c->runs_per_seed,
@@ -477,7 +476,7 @@ static int play(const struct campaign *c, const struct sim_options *options, boo
     return code != 0 ? code : failed;
 }
 
-/* NULL, or what is wrong with the flags about stories. */
+/* Validates the flags that go with --learn. Returns an error message, or NULL. */
 static const char *judge_learning(const struct options *given)
 {
     if (options_bool(given, "learn") && strcmp(options_string(given, "move"), "none") != 0)

@@ -1,5 +1,5 @@
-/* The commands of synod-lab. As those of synod: argv[0] is the command's name, the result the exit
- * code. */
+/* The subcommands of synod-lab. As in synod, argv[0] is the subcommand's name, and the return value
+ * is the exit code. */
 #ifndef SYNOD_LAB_LAB_H
 #define SYNOD_LAB_LAB_H
 

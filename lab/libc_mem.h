@@ -1,5 +1,5 @@
-/* Mem over the C library as it is, so that sanitizers see every block: for tests, fuzz targets and
- * transcripts. `struct mem mem = {.resize = libc_resize};` */
+/* A struct mem allocator that calls the C library directly, so that sanitizers see every block. For
+ * tests, fuzz targets and transcripts: `struct mem mem = {.resize = libc_resize};` */
 #ifndef SYNOD_LAB_LIBC_MEM_H
 #define SYNOD_LAB_LIBC_MEM_H
 

@@ -1,4 +1,5 @@
-/* synod-lab: what proves Synod. `synod sim` and its like run it, too. */
+/* The entry point of synod-lab, the program with Synod's verification tools. `synod sim`,
+ * `explore`, `check` and `learn` run it too. */
 #include "lab.h"
 #include "world/cpu.h"
 

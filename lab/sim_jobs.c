@@ -1,5 +1,6 @@
-/* Worker processes; see sim_jobs.h. Worker w of n does the tasks w, w + n, w + 2n...; it says in
- * shared memory which one it is at, and sends what came of it through a pipe. */
+/* The simulator's worker processes (sim_jobs.h). Worker w of n runs the tasks w, w + n, w + 2n and
+ * so on. It publishes its current task in shared memory, so that the parent can attribute a crash
+ * or hang, and sends each result through a pipe. */
 #include "sim_jobs.h"
 
 #include <errno.h>
@@ -16,10 +17,10 @@
 #define TICK_MS 200
 #define NOTHING UINT64_MAX
 
-/* What a worker is at; written by it, read by us. */
+/* A worker's current task. Written by the worker, read by the parent. */
 struct post {
     _Atomic uint64_t task;     /* NOTHING: none */
-    _Atomic uint64_t since_ns; /* its processor time at the beginning */
+    _Atomic uint64_t since_ns; /* its CPU time when the task began */
 };
 
 struct report {
@@ -30,7 +31,7 @@ struct report {
 struct worker {
     pid_t pid; /* 0: it has ended */
     int pipe;
-    uint64_t next; /* the task that it would be given if it had to be started again */
+    uint64_t next; /* its first task if it has to be restarted */
     bool killed;
     size_t received;
     struct report report;
@@ -55,7 +56,8 @@ uint64_t sim_jobs_clock_ns(void)
     return read_clock(CLOCK_MONOTONIC);
 }
 
-/* What the worker has computed so far: a machine that stood still has not made it hang. */
+/* The worker's CPU time. Hangs are measured in CPU time, so that a stalled machine does not look
+ * like one. */
 static uint64_t worker_cpu_ns(const struct worker *worker)
 {
     clockid_t clock;
@@ -95,7 +97,7 @@ static void work(const struct sim_jobs *jobs, struct post *post, uint64_t first,
         if (jobs->tasks - i <= jobs->workers)
             break;
     }
-    /* Nothing of the parent's is flushed or run twice. */
+    /* Use _exit, so that the parent's buffers and exit handlers are not processed twice. */
     _exit(0);
 }
 
@@ -152,7 +154,7 @@ static void report_death(struct crew *crew, uint32_t w, int status)
         worker_start(crew, w);
 }
 
-/* The pipe has ended, and so has the worker. */
+/* End of file on the pipe means that the worker has exited. */
 static void worker_ended(struct crew *crew, uint32_t w)
 {
     struct worker *worker = &crew->workers[w];

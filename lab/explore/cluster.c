@@ -1,9 +1,12 @@
-/* The whole explored cluster: which actions are possible, what they lead to, what must hold.
+/* The model checker's cluster: which actions are enabled in a state, what they lead to, and which
+ * invariants must hold. internal.h explains how states are represented.
  *
- * The network keeps what was sent until it is delivered, in no order. A message that is never
- * delivered is a lost one; one that is in flight already is not sent twice (LIMIT_DUPLICATES says
- * how often one arrives again). Invariant: all that a step brings about is entered into the
- * ledger in the order in which it happened, and the ledger never forgets. */
+ * The network holds sent messages until they are delivered. A message that is never delivered
+ * models a lost one. A message that is already in flight is not added again; LIMIT_DUPLICATES
+ * bounds redeliveries.
+ *
+ * Invariant: every result of a step is recorded in the ledger in order, and the ledger never
+ * forgets. */
 #include "explore/internal.h"
 
 #define PROMPT_MAX 64
@@ -17,7 +20,7 @@ struct change {
     bool changed;
     bool ledger_changed;
     bool cut;
-    uint8_t applied;             /* by the member whose step it is, before */
+    uint8_t applied;             /* the stepping member's applied slot before the step */
     bool serving;                /* chosen slots arrive at once */
     bool synced;                 /* disks keep up: nothing can be lost any more */
     uint32_t prompt[PROMPT_MAX]; /* heartbeats that arrive before the action ends */
@@ -31,7 +34,7 @@ uint64_t explore_state_fingerprint(const struct explore *x, const struct explore
     hash = hash_bytes(hash, bytes_of(state->used, sizeof state->used));
     for (uint32_t i = 0; i < x->options.members; i++)
         hash = hash_fold(hash, explore_component_at(x, state->components[i])->fingerprint);
-    uint64_t sum = 0; /* a set: its order means nothing, except on one link where links keep it */
+    uint64_t sum = 0; /* messages are a set, except for the order within an ordered link */
     uint8_t sent[EXPLORE_MEMBERS_MAX][EXPLORE_MEMBERS_MAX] = {{0}};
     for (uint32_t i = 0; i < state->count; i++) {
         const struct explore_message *message = explore_message_at(x, state->messages[i]);
@@ -46,7 +49,7 @@ static bool same_link(const struct explore_message *a, const struct explore_mess
     return a->from == b->from && a->to == b->to;
 }
 
-/* Is the very same on its way, so that this one adds nothing? */
+/* True if an identical message is in flight, so that this one adds nothing. */
 static bool under_way(const struct explore *x, const struct explore_state *state,
                       const struct explore_message *message)
 {
@@ -72,8 +75,7 @@ static void state_remove(struct explore_state *state, uint32_t name)
     }
 }
 
-/* A message arrives: it leaves the network, and so does what was sent on its link before it, where
- * links keep the order. */
+/* Removes a delivered message from the network. On an ordered link, earlier messages are lost. */
 static void state_take(const struct explore *x, struct explore_state *state, uint32_t name)
 {
     const struct explore_message *taken = explore_message_at(x, name);
@@ -113,9 +115,9 @@ static void change_send(struct explore *x, struct change *c, uint32_t name)
         state->messages[state->count++] = name;
 }
 
-/* Where slots have owners, a no-op needs no quorum if it is on its owner's disk (or that disk is
- * lost) and no disk has a command there. In a later era they may, from behind an earlier one's end.
- */
+/* Where slots have owners (Mencius), a no-op needs no quorum if it is on its owner's disk, or that
+ * disk was lost, and no disk has a command there. In a later era a disk may have one, left over
+ * from beyond the end of an earlier era. */
 static bool skipped(const struct explore *x, const struct change *c, uint32_t slot)
 {
     const uint8_t no_op = 1; /* value + 1 */
@@ -135,9 +137,10 @@ static bool skipped(const struct explore *x, const struct change *c, uint32_t sl
     return true;
 }
 
-/* Whoever delivers a slot first knows of a phase 2 quorum that has it. A disk that was lost counts
- * only for those that have not heard of the loss, or had heard of the quorum before; and for
- * those that may only have been told of it: where slots have owners, all but who suggested. */
+/* The first member to deliver a slot must know of a phase 2 quorum that has it. A lost disk counts
+ * only for a member that has not heard of the loss, or heard of the quorum earlier. It also counts
+ * for a member that may merely have been told the outcome: where slots have owners, any but the one
+ * that suggested the value. */
 static bool counted(const struct explore *x, const struct change *c, uint32_t index, uint32_t slot,
                     uint32_t value)
 {
@@ -159,7 +162,7 @@ static bool counted(const struct explore *x, const struct change *c, uint32_t in
     return quorum_phase2(&era->quorums, holders) || skipped(x, c, slot);
 }
 
-/* Agreement: what was delivered at a slot once is delivered there by all, in every life. */
+/* Agreement: every member, in every incarnation, delivers the same value at a slot. */
 static void change_deliver(struct explore *x, struct change *c, uint32_t index, uint32_t argument)
 {
     uint32_t slot = argument >> 8;
@@ -236,7 +239,7 @@ static void change_item(struct explore *x, struct change *c, uint32_t index, uin
         change_deliver(x, c, index, argument);
         break;
     case ITEM_INSTALL:
-        break; /* the state of a peer: what it holds was delivered there */
+        break; /* a peer's snapshot: its slots were checked when the peer delivered them */
     case ITEM_READ_OK:
         change_read_ok(x, c, index, argument);
         break;
@@ -253,7 +256,7 @@ static void change_item(struct explore *x, struct change *c, uint32_t index, uin
     }
 }
 
-/* One step of a member. False: a violation. */
+/* Runs one step of a member. False on a violation. */
 static bool change_step(struct explore *x, struct change *c, uint32_t index,
                         enum explore_action kind, uint32_t argument)
 {
@@ -321,7 +324,7 @@ static const uint8_t action_limits[ACTIONS] = {
     [ACTION_TELL] = LIMITS,
 };
 
-/* The same step of all but one, about that one. */
+/* Runs the same step, with `index` as its argument, at every other member. */
 static bool change_others(struct explore *x, struct change *c, enum explore_action kind,
                           uint32_t index)
 {
@@ -331,7 +334,8 @@ static bool change_others(struct explore *x, struct change *c, enum explore_acti
     return true;
 }
 
-/* The member greets all others; after a new start they greet it as well. */
+/* Tells the member that its connections are up. With `both`, after a restart, also tells its
+ * peers. */
 static bool change_connect(struct explore *x, struct change *c, uint32_t index, bool both)
 {
     for (uint32_t i = 0; i < x->options.members; i++)
@@ -341,8 +345,8 @@ static bool change_connect(struct explore *x, struct change *c, uint32_t index, 
     return true;
 }
 
-/* One that lost its disk is met in its new start: what it sent before is dead. Others may know that
- * only when it is durable. */
+/* Member `index` accepts the new incarnation of `whom`, which lost its disk, and drops its older
+ * messages. Other members may learn of that only once it is durable. */
 static bool change_meet(struct explore *x, struct change *c, uint32_t index, uint32_t whom)
 {
     struct explore_state *state = c->state;
@@ -358,7 +362,7 @@ static bool change_meet(struct explore *x, struct change *c, uint32_t index, uin
     return true;
 }
 
-/* All members that take part in it. */
+/* Applies the action at every member that it involves. */
 static bool change_act(struct explore *x, struct change *c)
 {
     enum explore_action kind = action_kind(c->action);
@@ -387,7 +391,8 @@ static bool change_act(struct explore *x, struct change *c)
     return kind != ACTION_CRASH || change_connect(x, c, index, true);
 }
 
-/* One without a vote gets the next chosen slot from whoever has it. False: a violation. */
+/* Serves a chosen slot to a recovering member, from any member that has it. False on a
+ * violation. */
 static bool change_serve(struct explore *x, struct change *c, uint32_t index, uint8_t slot)
 {
     bool ok = true;
@@ -401,8 +406,8 @@ static bool change_serve(struct explore *x, struct change *c, uint32_t index, ui
     return ok;
 }
 
-/* Whoever has heard enough gets its vote back as soon as it has the data, and no more than that:
- * later is as if others had been slower. */
+/* A member with enough recovery replies gets its vote back as soon as it has the required slots,
+ * and no others. A later recovery would be equivalent to slower peers. */
 static bool change_recall(struct explore *x, struct change *c)
 {
     uint8_t reach;
@@ -423,9 +428,9 @@ static bool change_recall(struct explore *x, struct change *c)
     return true;
 }
 
-/* Durability: what was delivered anywhere is on the disks of a phase 2 quorum, for ever. So it
- * survives a crash of all members at once, and any of those that may be missing. Where disks were
- * lost it may be on fewer, but those with a vote that have it not are no phase 1 quorum. */
+/* Durability: anything delivered anywhere stays on the disks of a phase 2 quorum forever. So it
+ * survives a simultaneous crash of all members, and the absence of any tolerated subset. After disk
+ * losses it may be on fewer, but the voting members that lack it must not form a phase 1 quorum. */
 static bool holds(struct explore *x, const struct change *c)
 {
     for (uint32_t slot = 1; slot <= c->ledger.highest; slot++) {
@@ -489,7 +494,7 @@ enum explore_applied explore_apply(struct explore *x, struct explore_state *stat
     return APPLIED;
 }
 
-/* --- What is possible ------------------------------------------------------------------------- */
+/* --- Enabled actions -------------------------------------------------------------------------- */
 
 struct possible {
     const struct explore *x;
@@ -509,7 +514,7 @@ static void possible_add(struct possible *p, enum explore_action kind, uint32_t 
     p->actions[p->count++] = action_of(kind, index, argument);
 }
 
-/* What leads towards a vote again for one that lost its disk. */
+/* The actions that advance the recovery of a member that lost its disk. */
 static void possible_after_loss(struct possible *p, uint32_t index)
 {
     member_set meet = explore_may_meet(p->x, p->state, index);
@@ -530,7 +535,7 @@ static void possible_at_member(struct possible *p, uint32_t index)
     const uint8_t *used = p->state->used;
     if (component->pending > 0)
         possible_add(p, ACTION_SYNC, index, 0);
-    if (component->votes) /* else it only says that it is there */
+    if (component->votes) /* otherwise it only sends heartbeats */
         possible_add(p, ACTION_TIMEOUT, index, 0);
     if (component->votes && x->options.members > 1 && !x->options.heartbeats)
         possible_add(p, ACTION_TIMEOUT_UNHEARD, index, 0);
@@ -571,7 +576,7 @@ uint32_t explore_actions(struct explore *x, const struct explore_state *state,
     return p.count;
 }
 
-/* --- The beginning ---------------------------------------------------------------------------- */
+/* --- The initial state ------------------------------------------------------------------------ */
 
 /* Everything in flight arrives, in order, and every disk keeps up, until nothing happens. */
 static bool settle(struct explore *x, struct explore_state *state)

@@ -1,13 +1,13 @@
-/* The log goes on with other voters: the rules of src/replica/loop/engine.c, in the smallest host.
+/* Reconfiguration in the model checker: the rules of src/replica/loop/engine.c, in a minimal host.
  *
- * What ends an era is proposed like any value. Whoever delivers it writes down that the era is
- * over, and begins an engine for the next one behind that slot. All are members in every era; those
- * that are in no quorum learn.
+ * The entry that ends an era is proposed like any value. A member that delivers it records that the
+ * era is over, and starts an engine for the next era after that slot. Every era has the same
+ * members; those in no quorum are learners.
  *
- * Invariant: an engine sees records and messages of its own era alone. */
+ * Invariant: an engine sees only the records and messages of its own era. */
 #include "explore/internal.h"
 
-#define RECORD_END (RECORD_HOST + 1) /* its era began behind this slot */
+#define RECORD_END (RECORD_HOST + 1) /* the record's era began after this slot */
 
 void explore_eras_init(struct explore *x)
 {
@@ -69,7 +69,7 @@ static void replay_end(struct explore *x, const struct explore_record *record)
         applied = x->image->applied;
         explore_host_input_once(x, (struct input){.kind = INPUT_END, .slot = record->slot});
     }
-    ensure(record->era <= x->image->era); /* or a part of the way there is missing */
+    ensure(record->era <= x->image->era); /* otherwise part of the log before it is missing */
 }
 
 bool explore_era_replay(struct explore *x, const struct explore_record *record)

@@ -1,8 +1,10 @@
-/* The search: layer by layer, so that the first violation has the shortest path.
+/* The model checker's search. It is breadth first, so the first violation has the shortest path.
  *
- * A state is looked at once: its fingerprint leaves out clocks, so of two states that differ only
- * in how late they are the first one goes on. Invariant: the order is that of the options
- * and of nothing else, so the same options find the same states and the same path. */
+ * Each state is visited once. Fingerprints omit clocks, so of two states that differ only in the
+ * time, only the first is explored.
+ *
+ * Invariant: the search order depends only on the options, so the same options find the same states
+ * and the same path. */
 #include "explore/internal.h"
 
 #include <stdlib.h>
@@ -53,7 +55,7 @@ const char *explore_violation(const struct explore *x)
     return x->violation;
 }
 
-/* Those that are new wait for their turn in the next layer. */
+/* Adds the buffered states that are new to the next layer. */
 static void explore_settle(struct explore *x)
 {
     for (uint32_t i = 0; i < x->arrivals_count; i++) {
@@ -67,7 +69,7 @@ static void explore_settle(struct explore *x)
     x->arrivals_count = 0;
 }
 
-/* All that can follow one state. False: a violation. */
+/* Generates all successors of one state. False on a violation. */
 static bool explore_expand(struct explore *x, uint32_t number, const struct explore_state *state)
 {
     uint32_t actions[ACTIONS_MAX];
@@ -134,7 +136,7 @@ enum explore_verdict explore_run(struct explore *x, void *owner,
     return EXPLORE_COMPLETE;
 }
 
-/* Do two outcomes bring about the same, clocks aside? */
+/* True if two outcomes are equal, ignoring clocks. */
 static bool outcomes_alike(const struct explore *x, const struct explore_outcome *a,
                            const struct explore_outcome *b)
 {
@@ -161,7 +163,7 @@ static int by_fingerprint(const void *a, const void *b)
     return m->component < n->component ? -1 : m->component > n->component;
 }
 
-/* The first member's state with the same fingerprint, for each. */
+/* Maps each member state to the first one with the same fingerprint. */
 static uint32_t *explore_twins(const struct explore *x, uint64_t count)
 {
     struct explore_twin *twins = explore_memory(NULL, (count + 1) * sizeof *twins);

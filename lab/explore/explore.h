@@ -1,14 +1,14 @@
-/* Explore: every state that a small cluster can get into, by the engines themselves.
+/* The model checker: visits every state that a small cluster of real engines can reach.
  *
- * Breadth first over what may happen next: any message in flight arrives (so in every order), is
- * lost or arrives again; a clock runs on; a disk gets one record further; a member crashes with
- * each prefix of what its disk was still writing, or without its disk, and starts again; somebody
- * proposes, reads, snapshots and trims, hands over. There is no model: what runs is the engine,
- * through engine_ops, under a host that does what the contract says and nothing else.
+ * It searches breadth first over all possible next events. A message in flight arrives (so every
+ * order is covered), is lost or is duplicated. A timer fires. A disk syncs one more record. A
+ * member crashes, keeping any prefix of its unsynced records or losing its disk, and restarts. A
+ * member proposes, reads, takes a snapshot and trims its log, or transfers leadership. There is no
+ * separate model: the engines run through engine_ops, under a host that implements the contract of
+ * engine.h and nothing else.
  *
- * Invariant: a state is only ever reached by steps that real members could take, so every
- * violation is real, and the path to the first one is the shortest. lab/explore/README.md says what
- * is left out. */
+ * Invariant: states are reached only by steps that real members could take. So every violation is
+ * real, and the first one found has the shortest path. README.md lists what is not covered. */
 #ifndef SYNOD_EXPLORE_H
 #define SYNOD_EXPLORE_H
 
@@ -19,10 +19,10 @@
 #define EXPLORE_MEMBERS_MAX 4
 #define EXPLORE_ERAS_MAX 3
 
-/* What may happen only so many times on one path. */
+/* Events whose number on one path is limited. */
 enum explore_limit {
     LIMIT_PROPOSALS,
-    LIMIT_ERAS, /* it is proposed that the log goes on with the next era's voters */
+    LIMIT_ERAS, /* a proposal to switch to the next era's voters */
     LIMIT_TIMEOUTS,
     LIMIT_CRASHES,
     LIMIT_DROPS,
@@ -30,7 +30,7 @@ enum explore_limit {
     LIMIT_READS,
     LIMIT_SNAPSHOTS,
     LIMIT_TRANSFERS,
-    LIMIT_BREAKS, /* all peers of a member hear that its connection is gone */
+    LIMIT_BREAKS, /* all peers of a member see its connection close */
     LIMIT_PAUSES, /* a member's clock jumps by two election timeouts */
     LIMIT_LOSSES, /* a member loses its disk, and starts again without a vote */
     LIMITS,
@@ -40,16 +40,17 @@ extern const char *const explore_limit_names[LIMITS];
 
 struct explore_options {
     const struct engine_ops *engine;
-    uint32_t members;                 /* 1 .. EXPLORE_MEMBERS_MAX */
-    uint8_t voters[EXPLORE_ERAS_MAX]; /* of each era, a bit each; 0: no such era. Of none: all vote,
-                                       * and there is one. Not together with losses */
+    uint32_t members; /* 1 .. EXPLORE_MEMBERS_MAX */
+    /* A bit mask per era; 0: no such era. If all are 0, there is one era in which all members vote.
+     * Cannot be combined with LIMIT_LOSSES. */
+    uint8_t voters[EXPLORE_ERAS_MAX];
     uint32_t window_slots;
     uint32_t tail_slots;
     uint8_t limits[LIMITS];
-    bool elected;    /* begin when the first member leads; otherwise when all have met */
-    bool heartbeats; /* they travel like other messages; otherwise they arrive as they are sent */
-    bool ordered;    /* between two members nothing overtakes; what is overtaken is lost */
-    bool slow_disks; /* also when no crash is left; otherwise disks keep up from then on */
+    bool elected;    /* start with member 1 leading; otherwise once all are connected */
+    bool heartbeats; /* delay them like other messages; otherwise they arrive at once */
+    bool ordered;    /* links preserve order; an overtaken message is lost */
+    bool slow_disks; /* disks lag even after the last crash; otherwise they then keep up */
     uint32_t depth;  /* 0: no bound */
     uint64_t states; /* 0: no bound */
 };
@@ -75,21 +76,23 @@ struct explore;
 
 struct explore *explore_new(const struct explore_options *options);
 void explore_free(struct explore *x);
-/* Runs to the end, or until `more` (may be NULL), which is called now and then, returns false. */
+/* Runs until the search ends, or until `more` returns false. `more` is called periodically, and may
+ * be NULL. */
 enum explore_verdict explore_run(struct explore *x, void *owner,
                                  bool (*more)(void *owner,
                                               const struct explore_progress *progress));
 void explore_progress(const struct explore *x, struct explore_progress *ret_progress);
-/* Makes each step that was made again, from the first state of a member with the same fingerprint,
- * and counts those that bring about something else: 0, unless a fingerprint leaves out something
- * that matters. Steps of clocks are not compared: what they do may depend on how late it is. */
+/* Tests the engine's fingerprint. Repeats every recorded step from the first member state with the
+ * same fingerprint, and counts the steps with a different outcome. The result is 0 unless the
+ * fingerprint omits something that matters. Timer steps are skipped, because they may depend on the
+ * absolute time. */
 uint64_t explore_compare(struct explore *x, uint64_t *ret_compared);
-/* What is wrong; "" unless violated. */
+/* Describes the violation; "" if there is none. */
 const char *explore_violation(const struct explore *x);
-/* The path to the violation, for explore_replay: words between commas. Terminated. */
+/* Writes the path to the violation, for explore_replay: comma-separated actions, NUL-terminated. */
 void explore_path(const struct explore *x, char *ret_path, size_t capacity);
-/* Walks a path and prints every step with all that it brings about. False if `path` is no path.
- * Afterwards explore_violation() tells whether it ended in one. */
+/* Replays a path, and prints every step with its effects. False if `path` is invalid. Afterwards
+ * explore_violation() shows whether it ended in a violation. */
 bool explore_replay(struct explore *x, const char *path, FILE *out);
 
 #endif

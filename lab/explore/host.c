@@ -1,11 +1,12 @@
-/* One member of the explored cluster: an engine, and the smallest host that keeps the contract.
+/* One member in the model checker: an engine, and a minimal host that honours the contract of
+ * engine.h. internal.h explains how states are represented.
  *
- * Effects are executed in order. A SEND waits until every record persisted before it is durable, a
- * SEND_EARLY leaves at once; a crash keeps a prefix of the log that is at least what was durable,
- * and loses what was held back. Catch-up is the host's, as in production: entries come out of the
- * part of the log that was applied here, otherwise the snapshot comes.
+ * Effects are executed in order. A SEND waits until every record persisted before it is durable,
+ * and a SEND_EARLY leaves at once. A crash keeps a prefix of the log that includes all durable
+ * records, and loses held messages. As in production, the host does catch-up: it serves entries
+ * from the part of the log that it applied, and otherwise its snapshot.
  *
- * Invariant: a step is a function of the member's image and the action, of nothing else. */
+ * Invariant: a step is a pure function of the member's image and the action. */
 #include "explore/internal.h"
 
 #include <stdarg.h>
@@ -13,12 +14,12 @@
 
 #define HEARTBEAT_NS UINT64_C(100000000)
 #define ELECTION_NS UINT64_C(1000000000)
-#define LIFE_NS (UINT64_C(1) << 44) /* each life of a member has a stretch of time of its own */
-#define REFERENCES (1u << 30)       /* values are immortal: counts are put back before each step */
+#define LIFE_NS (UINT64_C(1) << 44) /* each incarnation gets its own range of time */
+#define REFERENCES (1u << 30)       /* values are never freed: counts are reset before each step */
 #define WAKES_MAX 3
 #define AGAIN_MAX 64
 
-static struct explore *catcher; /* whose step may panic */
+static struct explore *catcher; /* the explorer whose step may panic */
 
 static noreturn void host_panic(const char *file, int line, const char *what)
 {
@@ -56,7 +57,7 @@ void explore_narrate(struct explore *x, const char *format, ...)
     va_end(list);
 }
 
-/* --- What a step brings about ----------------------------------------------------------------- */
+/* --- Effects ---------------------------------------------------------------------------------- */
 
 static void host_item(struct explore *x, enum explore_item_kind kind, uint32_t argument)
 {
@@ -75,7 +76,7 @@ static uint8_t host_value(const struct explore *x, const struct blob *entry)
     return entry->data[0];
 }
 
-/* Names a message from the member at work. */
+/* Interns a message from the current member. */
 static uint32_t host_message(struct explore *x, enum explore_message_kind kind, uint32_t to,
                              uint64_t slot, struct bytes head, uint8_t value)
 {
@@ -132,7 +133,7 @@ static uint64_t image_last(const struct explore_image *image)
     return image->lsn_first + image->records_count - 1;
 }
 
-/* The engine numbers its records itself: both must mean the same. */
+/* The engine numbers its records itself, and its lsn must match the host's. */
 static void host_append(struct explore *x, const struct explore_record *record, struct lsn lsn)
 {
     struct explore_image *image = x->image;
@@ -290,7 +291,7 @@ static void host_execute(struct explore *x, const struct effect *effect)
         explore_violate(x, "member %u rejected a proposal that it had room for", x->index + 1);
         break;
     case EFFECT_FETCH:
-        if (!x->image->voter_status.lost) /* or it is brought what it needs: cluster.c */
+        if (!x->image->voter_status.lost) /* otherwise cluster.c serves what it needs */
             host_fetch(x, effect->slot);
         break;
     case EFFECT_CONFLICT:
@@ -305,7 +306,7 @@ static void host_execute(struct explore *x, const struct effect *effect)
 
 /* --- Steps of the engine ---------------------------------------------------------------------- */
 
-/* Behind the end of an era only what is written and told to others still counts. */
+/* After the end of an era, only records and messages still take effect. */
 static bool host_outlives(const struct effect *effect)
 {
     return effect->kind == EFFECT_PERSIST || effect->kind == EFFECT_SEND ||
@@ -349,8 +350,8 @@ static bool host_only_heartbeats(const struct explore *x)
     return true;
 }
 
-/* The clock runs on until the member does more than say that it is alive; not for ever. Of several
- * heartbeats the last is sent: the others were lost. */
+/* Advances the clock until the member does more than send heartbeats, for at most WAKES_MAX
+ * deadlines. Only the last round of heartbeats is sent; the others count as lost. */
 static void host_timeout(struct explore *x)
 {
     for (uint32_t i = 0; i < WAKES_MAX && x->persisted == 0 && host_only_heartbeats(x); i++) {
@@ -364,7 +365,7 @@ static void host_timeout(struct explore *x)
     }
 }
 
-/* The log before the restated hard state goes, as far as the snapshot covers it. */
+/* Trims the log before the rewritten hard state, as far as the snapshot covers it. */
 static void host_trim_log(struct explore *x)
 {
     struct explore_image *image = x->image;
@@ -503,12 +504,14 @@ static void host_snapshot(struct explore *x, uint8_t slot, struct bytes mark)
     explore_host_input(x, (struct input){.kind = INPUT_SNAPSHOT,
                                          .slot = slot,
                                          .head = bytes_of(image->snapshot_mark, mark.size)});
-    /* The host writes down its own state as well; when that is durable, all before it may go. */
+    /* The host records its own state too. Once that is durable, everything before it may be
+     * trimmed. */
     image->trim_lsn = explore_host_note(x, RECORD_HOST, 0);
     host_trim_log(x);
 }
 
-/* The last record of the slot, durable or not: one before it may hold a value that lost. */
+/* The slot's last ENTRY record; NULL if that is not durable yet. An earlier record may hold a value
+ * that was not chosen. */
 static const struct explore_record *host_find_entry(const struct explore *x, uint8_t slot)
 {
     const struct explore_image *image = x->image;
@@ -544,7 +547,7 @@ static void host_receive(struct explore *x, uint32_t name)
         .entry = x->values[message.value],
     };
     if (message.start != x->image->voter_status.met[message.from])
-        return; /* the sender lost its disk since, or before it was met again */
+        return; /* it is from another incarnation than the one accepted here */
     switch ((enum explore_message_kind)message.kind) {
     case CARRIES_ENGINE:
         input.kind = INPUT_MESSAGE;
@@ -667,7 +670,7 @@ static uint64_t fold_record(const struct explore *x, uint64_t hash, uint32_t nam
     return hash_fold(hash, *(const uint64_t *)explore_array_at(&x->record_names.hashes, name));
 }
 
-/* All that decides what the member will do, but clocks and how long its log ever was. */
+/* Hashes everything that affects the member's behaviour, except clocks and absolute lsns. */
 static uint64_t host_fingerprint(const struct explore *x)
 {
     const struct explore_image *image = x->image;
@@ -691,7 +694,7 @@ static uint64_t host_fingerprint(const struct explore *x)
     return hash_bytes(hash, bytes_of(image->snapshot_mark, image->snapshot_mark_size));
 }
 
-/* Does it, and names what has become of the member; false: a violation. */
+/* Runs the step and interns the resulting state. False on a violation. */
 static bool host_make_step(struct explore *x, enum explore_action kind, uint32_t argument,
                            uint32_t *ret_component)
 {

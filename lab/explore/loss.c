@@ -1,24 +1,23 @@
-/* A member loses its disk, and gets its vote back: by the rule of replica/recovery/rules.c, and by
- * hosts that do nothing else.
+/* Disk loss and vote recovery in the model checker. The decision is the production code in
+ * replica/recovery/rules.c; the hosts here add nothing to it.
  *
- * It starts without a vote. Each of the others meets that start at a moment of its own: from then
- * on it hears nothing of what was sent before. When the rule asks for it each tells, again at a
- * moment of its own, the highest ballot that it promised and the last slot of its log. The member
- * votes again when the rule says so.
+ * The member restarts without a vote. Each peer accepts the new incarnation at an arbitrary time
+ * (ACTION_MEET), and from then on ignores its older messages. When the rules ask for it, each peer
+ * reports its highest promised ballot and its last log slot, again at an arbitrary time
+ * (ACTION_TELL). The member votes again when the rules allow it.
  *
- * Invariant: nothing here is stricter than the replica, so what is safe here is safe there.
- */
+ * Invariant: nothing here is stricter than the replica, so what is safe here is safe there. */
 #include "explore/internal.h"
 
-/* --- Words ------------------------------------------------------------------------------------ */
+/* --- Recovery replies ------------------------------------------------------------------------- */
 
-/* What a member says of itself fits into the argument of a step. From the lowest bit: the place of
- * whoever says it (3 bits), whether it has a vote, the slot (5), the node (3) and the round (12) of
- * the ballot. */
+/* A recovery reply is packed into a step's argument. From the lowest bit: the sender's index (3
+ * bits), whether its state is intact (1), the slot (5), and the ballot's node (3) and round
+ * (12). */
 #define WORD_WHOLE 8u
 #define WORD_SLOT_MAX 31u
 #define WORD_ROUND_MAX 4095u
-#define WORD_SAID (1u << 31) /* only where words are kept: 0 is none */
+#define WORD_SAID (1u << 31) /* set in stored replies, so that 0 means none */
 
 static uint32_t word_of(struct ballot ballot, uint64_t slot)
 {
@@ -48,7 +47,8 @@ uint32_t explore_word(const struct explore_image *image, const struct engine_sta
 
 /* --- Steps of a member ------------------------------------------------------------------------ */
 
-/* The others have to meet this start, and what they said to the one before counts no more. */
+/* Starts a new incarnation. Peers must accept it, and their replies to the previous one are
+ * void. */
 static void begin_without_vote(struct explore_standing *voter_status)
 {
     voter_status->lost = 1;
@@ -73,8 +73,8 @@ void explore_standing_durable(struct explore_standing *voter_status, uint64_t ls
     voter_status->lost = 0;
 }
 
-/* Whom it had met it is told again before it votes; until then what it hears does no harm. So that
- * may stay. */
+/* The accepted incarnations of its peers survive the loss here. That is sound: a real member
+ * relearns them before it votes, and until then no message can do harm. */
 void explore_lose(struct explore *x)
 {
     struct explore_image *image = x->image;
@@ -123,7 +123,7 @@ uint64_t explore_standing_fold(const struct explore_image *image, uint64_t hash)
     return hash_bytes(hash, bytes_of(&voter_status, sizeof voter_status));
 }
 
-/* --- What is possible ------------------------------------------------------------------------- */
+/* --- Enabled actions -------------------------------------------------------------------------- */
 
 static bool has_met(const struct explore *x, const struct explore_state *state, uint32_t index,
                     uint32_t whom)
@@ -139,7 +139,8 @@ static bool seeks_vote(const struct explore *x, const struct explore_state *stat
     return voter_status->lost && voter_status->whole_lsn == 0;
 }
 
-/* What the others have told it, and of those that only met its start what they would. */
+/* Runs the recovery rules on the replies received. A peer that has only accepted the handshake
+ * contributes its current status. */
 static struct recovery_plan judge(const struct explore *x, const struct explore_state *state,
                                   uint32_t index, struct handshake greetings[EXPLORE_MEMBERS_MAX])
 {

@@ -1,8 +1,10 @@
-/* Actions in words, for people and for the command that walks a path again.
+/* Prints the model checker's actions, as descriptions and as the tokens of a --replay path.
  *
- * A word of a path does not depend on what the search saw before: members by number, messages by a
- * hash of what they say. Invariant: explore_read_action finds what explore_write_action
- * wrote, in the state in which it was possible. */
+ * A token does not depend on the search history: it identifies members by number, and messages by a
+ * hash of their content.
+ *
+ * Invariant: explore_read_action parses what explore_write_action wrote, in the state in which the
+ * action was enabled. */
 #include "explore/internal.h"
 
 #define ACTIONS_MAX 1024

@@ -1,10 +1,10 @@
-/* What the explorer has seen: names for messages, records, ledgers and members' states, the steps
- * that were made, the fingerprints of cluster states, and the states that are still to be looked
- * at.
+/* The model checker's tables: interned messages, records, ledgers and member states (each known by
+ * a "name", its index), memoized steps, the fingerprints of visited cluster states, and the queue
+ * of states to visit.
  *
- * Invariant: all but the fingerprints is compared byte by byte, so a name never stands for
- * two things. A fingerprint can: with n states the odds that any two of them share one are about
- * n * n / 2^65. */
+ * Invariant: everything except fingerprints is compared byte by byte, so a name never stands for
+ * two values. Fingerprints can collide: with n states, the probability of any collision is about
+ * n*n / 2^65. */
 #include "explore/internal.h"
 
 #include <stdlib.h>
@@ -54,7 +54,7 @@ static void names_grow(struct explore_names *names)
     }
 }
 
-/* The name of something with this hash for which `same` holds; otherwise a new name, and true. */
+/* Looks up a value by its hash and `same`. If it is absent, assigns a new name and returns true. */
 static bool names_add(struct explore *x, struct explore_names *names, uint64_t hash,
                       bool (*same)(const struct explore *x, uint32_t name, const void *what),
                       const void *what, uint32_t *ret_name)
@@ -139,7 +139,7 @@ static bool same_component(const struct explore *x, uint32_t name, const void *w
                   delta->count * sizeof *delta->words) == 0;
 }
 
-/* The words in which the member at work differs from its first state. */
+/* The 64-bit words in which the current member's image differs from its initial one. */
 static struct delta component_delta(struct explore *x, uint64_t *ret_hash)
 {
     const uint64_t *base = (const uint64_t *)x->bases[x->index];
@@ -257,7 +257,7 @@ const struct explore_outcome *explore_step_keep(struct explore *x, uint64_t key,
     outcome->count = x->items_count;
     memcpy(outcome->items, x->items, x->items_count * sizeof *x->items);
     if (x->narration != NULL)
-        return outcome; /* steps that are told are made every time */
+        return outcome; /* narrated steps are not memoized */
     if ((x->steps.count + 1) * 3 > x->steps.capacity * 2)
         steps_grow(x);
     uint64_t at = hash_u64(key) & (x->steps.capacity - 1);
@@ -366,7 +366,7 @@ void explore_layer_clear(struct explore_layer *layer)
     *layer = (struct explore_layer){0};
 }
 
-/* --- All of it -------------------------------------------------------------------------------- */
+/* --- Setup and statistics --------------------------------------------------------------------- */
 
 static void names_init(struct explore_names *names)
 {

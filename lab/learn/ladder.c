@@ -1,9 +1,10 @@
-/* Stories as text: see ladder.h.
+/* Renders a story's steps as text: a message sequence diagram (a "ladder"), with each member's
+ * state and log beside it.
  *
  *     1     2     3                                  1 leader, ballot 1.1
  *     o---->|     |  1>2 ACCEPT slot=2 'ann'           [1 no-op] (2 ann)
  *
- * Several clusters stand beside each other in narrow columns, with fewer words. */
+ * Several clusters are drawn side by side in narrow columns, with shorter labels. */
 #include "learn/ladder.h"
 
 #define LANES_WIDTH 12u
@@ -128,7 +129,8 @@ static void draw_members(struct pen pen, const struct story_scene *scene, bool n
     }
 }
 
-/* What all clusters begin with is said once, above their columns. Moves `rest` on behind that. */
+/* Prints the leading events that all clusters share once, above their columns, and advances `rest`
+ * past them. */
 static void draw_common(struct sheet *sheet, const struct story_event **rest, uint32_t count)
 {
     struct pen pen = sheet_pen(sheet);

@@ -1,4 +1,5 @@
-/* The embedded files: see library.h. */
+/* Looks up the files embedded in `synod learn`: lessons, functions in source files, and glossary
+ * terms in prose. */
 #include "learn/library.h"
 
 #include "transcript/player.h"
@@ -8,7 +9,7 @@
 
 extern const struct bytes learn_files; /* paths and texts, each ended by a zero byte */
 
-/* Takes all up to a separator, and that, off the front. */
+/* Returns everything up to the separator, and consumes it with the separator. */
 static struct bytes take(struct bytes *rest, char separator)
 {
     const uint8_t *end = memchr(rest->data, separator, rest->size);
@@ -55,7 +56,8 @@ static bool names_function(struct bytes line, const char *name)
            memcmp(head.data + head.size - size, name, size) == 0;
 }
 
-/* The formatter puts a function's head and braces into the first column, after an empty line. */
+/* Relies on the formatter: a function's signature and braces start in column 0, after an empty
+ * line. */
 struct excerpt library_excerpt(const char *target)
 {
     struct excerpt found = {.text = bytes_text("")};
@@ -117,7 +119,7 @@ const struct term *glossary_term(uint32_t i)
     return i < count ? &terms[i] : NULL;
 }
 
-/* Where stories use these words they mean what everybody does, not what the glossary says. */
+/* Stories use these words in their everyday sense, so they are not linked to the glossary. */
 static bool is_everyday(struct bytes word)
 {
     static const char *const words[] = {"command", "group", "hold", "seat",  "join", "level",
@@ -128,7 +130,8 @@ static bool is_everyday(struct bytes word)
     return false;
 }
 
-/* How much of the text is that word, in some form; 0: it does not begin with it. */
+/* The length of the word, or an inflection of it, at the start of the text; 0 if it is not
+ * there. */
 static size_t form_of(const char *text, struct bytes word)
 {
     static const char *const endings[] = {"", "s", "d", "ed"};
@@ -148,7 +151,7 @@ static size_t form_of(const char *text, struct bytes word)
     return 0;
 }
 
-/* The longest term with which the text begins; of two meanings of a word, the later one. */
+/* The longest term at the start of the text. If a word has two entries, the later one wins. */
 static size_t term_at(const char *text, int *ret_term)
 {
     size_t longest = 0;

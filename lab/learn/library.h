@@ -1,6 +1,6 @@
-/* What `synod learn` carries with it: the lessons, the glossary, the page, and the source files
- * that lessons point to. All are embedded by the build, so the lines that are shown are those of
- * the program that shows them. */
+/* The files embedded in `synod learn`: the lessons, the glossary, the web page, and the source
+ * files that lessons refer to. The build embeds them, so the source shown always matches the
+ * running program. */
 #ifndef SYNOD_LEARN_LIBRARY_H
 #define SYNOD_LEARN_LIBRARY_H
 
@@ -11,7 +11,7 @@
 
 /* A file by its path in the repository; empty if it is not embedded. */
 struct bytes library_file(const char *path);
-/* Plays every lesson, in the order of the course. Returns how many stories there are to free. */
+/* Plays every lesson, in course order. Returns the number of stories, which the caller frees. */
 uint32_t library_lessons(struct story *ret_stories[LESSONS_MAX]);
 
 struct excerpt {
@@ -28,13 +28,13 @@ struct term {
     char name[96];
     char meaning[512];
     char origin[128];
-    struct bytes marked; /* the name as it is written: its words stand between stars */
+    struct bytes marked; /* the name in Markdown, with each term between asterisks */
 };
 
-/* NULL behind the last. */
+/* The i-th term; NULL after the last. */
 const struct term *glossary_term(uint32_t i);
-/* Takes the next piece off a text that is not empty: a term, or all up to the next one. `ret_term`
- * is its number, or -1. */
+/* Consumes the next piece of a non-empty text: a glossary term, or everything up to the next one.
+ * `ret_term` is the term's index, or -1. */
 struct bytes glossary_next(const char **text, int *ret_term);
 
 #endif

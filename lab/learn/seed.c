@@ -1,5 +1,5 @@
-/* The end of a simulated run as a story. The seed runs twice, and does the same both times: once to
- * count its events, and once to record the last of them. */
+/* Turns the end of a simulated run into a story for `synod sim --learn`. The seed is deterministic,
+ * and runs twice: once to count its events, and once to record the last ones. */
 #include "learn/learn.h"
 #include "sim/run.h"
 #include "sim/witness.h"
@@ -22,13 +22,13 @@ struct recorder {
     struct story *story;
     uint64_t until_ns;
     uint64_t seen;
-    uint64_t skipped; /* so many events come before the story */
+    uint64_t skipped; /* the number of events before the story begins */
     uint64_t step_ns; /* when the step began */
     struct held logs[SIM_MEMBERS_MAX][SLOTS_KEPT];
     uint64_t delivered[SIM_MEMBERS_MAX];
 };
 
-/* The trace's shorthand, for those who do not know it by heart. */
+/* Plain-language phrases for the trace's event names. */
 static const struct {
     const char *what;
     enum story_kind kind;
@@ -138,8 +138,7 @@ static void follow_log(struct recorder *r, const struct sim_sight *sight)
     }
     if (sight->kind == SIGHT_DELIVERY || strcmp(sight->what, "installed") == 0)
         r->delivered[sight->index] = sight->a;
-    if (strcmp(sight->what, "boot") ==
-        0) { /* what its disk has kept shows when it delivers again */
+    if (strcmp(sight->what, "boot") == 0) { /* its log reappears as it delivers again */
         memset(r->logs[sight->index], 0, sizeof r->logs[0]);
         r->delivered[sight->index] = 0;
     }

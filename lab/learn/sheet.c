@@ -1,4 +1,5 @@
-/* Sheets: see sheet.h. */
+/* The 80-column text canvas of `synod learn` (sheet.h): word wrapping, glossary highlighting, and
+ * printing with or without colour and Unicode. */
 #include "learn/sheet.h"
 
 #include <stdarg.h>

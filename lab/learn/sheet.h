@@ -1,5 +1,5 @@
-/* A sheet: rows of 80 characters on which text can be put anywhere, so that columns stand beside
- * each other. It is printed with colours and lines, or as plain ASCII. */
+/* A text canvas of 80 columns. Text can be placed anywhere, so that columns can sit side by side.
+ * It is printed with colours and line-drawing characters, or as plain ASCII. */
 #ifndef SYNOD_LEARN_SHEET_H
 #define SYNOD_LEARN_SHEET_H
 
@@ -17,7 +17,7 @@
 #define GLYPH_LEFT "\005"
 #define GLYPH_POINT "\006"
 #define GLYPH_TO "\007"
-#define GLYPH_BLANK "\010" /* at which no line is broken */
+#define GLYPH_BLANK "\010" /* a non-breaking space */
 
 enum ink {
     INK_PLAIN,
@@ -36,13 +36,13 @@ struct sheet_row {
     uint8_t inks[SHEET_COLUMNS];
 };
 
-/* All zero: empty, and plain. */
+/* A zeroed sheet is empty, and prints as plain ASCII. */
 struct sheet {
     struct sheet_row *rows;
     uint32_t count;
     bool colour;
     bool unicode;
-    bool terms[TERMS_MAX]; /* that its prose has used */
+    bool terms[TERMS_MAX]; /* the glossary terms that its prose has used */
 };
 
 /* Where the next text goes. */
@@ -51,15 +51,15 @@ struct pen {
     uint32_t row;
     uint32_t left;
     uint32_t width;
-    uint32_t hang; /* the rows that continue a text are indented by so much */
+    uint32_t hang; /* the indent of continuation rows */
 };
 
 /* Frees the rows; the sheet may be used again. */
 void sheet_clear(struct sheet *sheet);
-/* A pen of the whole width, one empty row below all that there is. */
+/* A full-width pen, one empty row below the sheet's content. */
 struct pen sheet_pen(struct sheet *sheet);
 void sheet_put(struct sheet *sheet, uint32_t row, uint32_t column, enum ink ink, char character);
-/* Writes a text, broken at blanks, and moves the pen below it. */
+/* Writes word-wrapped text, and moves the pen below it. */
 void pen_write(struct pen *pen, enum ink ink, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
 /* Prints one row, without an end of line; nothing if there is no such row. */

@@ -1,6 +1,6 @@
-/* Stories in a terminal, a step at a time.
+/* Shows the stories of `synod learn` in a terminal, one step at a time.
  *
- * Invariant: however it ends or is suspended, the terminal is left as it was found. */
+ * Invariant: the terminal's settings are restored on every exit or suspension. */
 #include "terminal/terminal.h"
 #include "learn/ladder.h"
 #include "learn/learn.h"
@@ -14,8 +14,8 @@
 #include <termios.h>
 #include <unistd.h>
 
-#define PLAY_MS 2000          /* that a step is shown for, */
-#define PLAY_CHARACTER_MS 40u /* and the time to read it */
+#define PLAY_MS 2000          /* autoplay: the base time per step */
+#define PLAY_CHARACTER_MS 40u /* plus reading time per character */
 #define ESCAPE_MS 50
 
 enum view {
@@ -80,7 +80,7 @@ static void compose(struct screen *s)
     struct sheet *sheet = &s->sheet;
     bool known[TERMS_MAX] = {false};
     sheet_clear(sheet);
-    if (s->view != VIEW_TERMS) /* which are those of what was shown before */
+    if (s->view != VIEW_TERMS) /* the glossary view lists the previous view's terms */
         memset(sheet->terms, 0, sizeof sheet->terms);
     if (s->view == VIEW_CONTENTS) {
         compose_contents(s);
@@ -223,7 +223,7 @@ static void press(struct screen *s, char key)
 
 /* --- The terminal ---------------------------------------------------------------------------- */
 
-/* The other screen, without a cursor; rows that are too long are cut. */
+/* Switches to the alternate screen, hides the cursor, and turns off line wrapping. */
 static void take_terminal(const struct screen *s)
 {
     struct termios keys = s->found;
@@ -255,7 +255,7 @@ static char read_key(void)
     return key;
 }
 
-/* 0: only draw again. Playing waits at a question, and at the end. */
+/* Returns the next key, or 0 to redraw only. Autoplay pauses at a question, and at the end. */
 static char await_key(const struct screen *s)
 {
     struct pollfd sources[] = {{.fd = STDIN_FILENO, .events = POLLIN},

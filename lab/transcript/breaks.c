@@ -1,6 +1,7 @@
-/* `break RULE ...`: shows what a rule is for. The engines have no switches for this. It is their
- * host that lets them down: with quorums that do not meet, a disk or a clock that lies, a message
- * that was tampered with. None of it is in the program `synod`. */
+/* The transcript command `break RULE ...`, with which lessons show why a rule is needed. Engines
+ * have no switches for this. Instead the host breaks their assumptions, with quorums that do not
+ * intersect, a faulty disk or clock, or an altered message. None of this is in the `synod`
+ * program. */
 #include "transcript/words.h"
 
 static bool break_quorums(struct command *c)

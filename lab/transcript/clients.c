@@ -1,5 +1,5 @@
-/* The commands of transcripts that stand for clients and operators, and the verdict on what they
- * got. */
+/* The transcript commands that act as clients and operators (propose, write, read, era), and
+ * `verdict`, which checks the outcome. */
 #include "transcript/words.h"
 
 #define HOPS_MAX 100
@@ -29,8 +29,8 @@ static bool has_applied(const struct host *h, uint16_t which, const char *value)
     return false;
 }
 
-/* As a replica does it: the value goes to wherever proposals are taken, and the client is answered
- * when its own member has applied it. */
+/* Like a replica: forwards the value to the proposer, and answers the client once its own member
+ * has applied it. */
 static bool write_through(struct command *c, uint16_t which, const char *value)
 {
     struct host *h = host_of(c);

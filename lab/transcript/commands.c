@@ -1,7 +1,7 @@
-/* The commands of transcripts, taken apart and done; see lab/transcript/README.md.
+/* Parses and runs the commands of a transcript (a scripted engine test). README.md lists them.
  *
- * Invariant: a command that cannot be done as it stands is an error, never a no-op, so a
- * transcript cannot claim something by accident. */
+ * Invariant: a command that cannot be executed as written is an error, never a no-op, so a
+ * transcript cannot pass by accident. */
 #include "transcript/commands.h"
 
 #include "transcript/words.h"
@@ -49,7 +49,7 @@ static uint64_t duration(struct command *c, uint32_t at)
     return c->wrong == NULL ? value * MS : 0;
 }
 
-/* Of "engine=A,B,...", the one of this scene; NULL: there is none of that name. */
+/* Picks this scene's engine from "engine=A,B,...". NULL if the name is unknown. */
 static const struct engine_ops *engine_of(struct command *c)
 {
     static const struct engine_ops *const others[] = {&engine_paxos, &engine_naive, &engine_manual};
@@ -152,7 +152,7 @@ static bool do_tick(struct command *c)
     return true;
 }
 
-/* What the transcript hides arrives, where that member sent it or is to get it. */
+/* Delivers the hidden messages to and from that member. */
 static void settle_hidden(struct host *h, uint16_t which)
 {
     for (struct host_message **at = &h->network; *at != NULL;) {
@@ -168,7 +168,7 @@ static void settle_hidden(struct host *h, uint16_t which)
     }
 }
 
-/* Its timers run, and hidden messages arrive, until it sends something that shows. */
+/* Runs the member's timers and delivers hidden messages, until it sends a visible message. */
 static bool do_campaign(struct command *c)
 {
     struct host *h = host_of(c);
@@ -222,7 +222,7 @@ static bool do_deliver(struct command *c)
         return false;
     char words[HOST_WORDS_MAX];
     host_words(host_of(c), *at, words, sizeof words);
-    if (host_hides(host_of(c), words)) /* one that is named matters all the same */
+    if (host_hides(host_of(c), words)) /* draw a hidden message if it is named */
         host_draw(host_of(c), STORY_ARRIVED, (*at)->from, (*at)->to, "%s", words);
     host_deliver(host_of(c), at, strcmp(c->words[0], "repeat") == 0);
     return true;
@@ -257,7 +257,7 @@ static bool do_drop(struct command *c)
     return true;
 }
 
-/* Is the message one of those that are named, if any are? */
+/* True if the command names the message's kind, or names no kinds. */
 static bool has_name(const struct host *h, const struct host_message *message,
                      const struct command *c)
 {
@@ -311,7 +311,7 @@ static bool do_elect(struct command *c)
     for (uint32_t i = 0; c->wrong == NULL && do_settle(&settle); i++) {
         struct engine_status status = host_status(h, which);
         if (status.role == ROLE_LEADER) {
-            h->quiet = false; /* a change of leaders is drawn, if only as this */
+            h->quiet = false; /* a leader change is always drawn, at least as this note */
             if (c->quiet)
                 host_draw(h, STORY_NOTE, which, 0, "wins an election (not drawn)");
             return true;
@@ -459,8 +459,8 @@ static bool do_snapshot(struct command *c)
     return true;
 }
 
-/* The records in front that only concern slots of the snapshot, and are older than what the engine
- * wrote again for it. */
+/* Drops the leading records that concern only the snapshot's slots, and precede the hard state that
+ * the engine rewrote for it. */
 static bool do_trim(struct command *c)
 {
     struct host *h = host_of(c);
@@ -516,8 +516,8 @@ static bool do_wipe(struct command *c)
     return true;
 }
 
-/* What its host does when all others have met the member that lost its disk: its old answers count
- * no more, and it hears what it may have promised. */
+/* Vote recovery, as the replica does it once all peers have accepted the member that lost its disk:
+ * they discard its old replies, and it learns what it may have promised. */
 static bool do_recall(struct command *c)
 {
     struct host *h = host_of(c);
@@ -672,7 +672,8 @@ const char *command_run(struct host **host, struct stage *stage, const char *lin
         return "a transcript begins with a cluster";
     if (*host != NULL) {
         (*host)->quiet = false;
-        if (c.quiet && stage->story->summary == NULL) /* a lesson says itself what it skips */
+        if (c.quiet &&
+            stage->story->summary == NULL) /* a lesson's narration explains what it skips */
             host_draw(*host, STORY_NOTE, 0, 0, "(%s)", line);
         (*host)->quiet = c.quiet;
     }

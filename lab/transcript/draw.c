@@ -1,9 +1,10 @@
-/* What a host puts into the story: events as they happen, and its members at the end of a step. */
+/* Records a transcript's run in its story, for `synod learn` to draw: events as they happen, and
+ * each member's state at the end of a step. */
 #include "transcript/host.h"
 
 #include <stdarg.h>
 
-/* A word is omitted by its name: all of it, or what stands before "=". */
+/* True if `omit:` lists the word, or its part before "=". */
 static bool omitted(const struct stage *stage, const char *word)
 {
     char name[32];
@@ -57,7 +58,7 @@ static const char *note_of(const struct host *h, uint16_t node)
             unreached++;
         }
     }
-    if (2 * unreached >= h->count) /* the larger side is not the unusual one */
+    if (2 * unreached >= h->count) /* note it only on the smaller side */
         return story_text(h->stage->story, "cut off from%s", room);
     if (m->era > 0)
         return story_text(h->stage->story, "era %u: %s", m->era + 1, m->host.ops->name);

@@ -1,4 +1,5 @@
-/* See engine_host.h. */
+/* A minimal in-memory host for one engine (engine_host.h): its log, the durability gate, snapshots,
+ * crashes and replay. */
 #include "transcript/engine_host.h"
 
 #include <stdlib.h>
@@ -161,7 +162,7 @@ const struct host_record *engine_host_entry(const struct engine_host *host, uint
     return NULL;
 }
 
-/* --- Lives ----------------------------------------------------------------------------------- */
+/* --- Boot and crash --------------------------------------------------------------------------- */
 
 void engine_host_boot(struct engine_host *host, const struct engine_config *config, uint64_t now)
 {

@@ -1,10 +1,9 @@
-/* The host of one engine, as simple as the engine's contract allows: it does effects in the order
- * of the list; what claims something about the disk waits for the records before it; and after a
- * crash it knows its newest snapshot, what is left of its log, and nothing else.
+/* A minimal host for one engine, for tests. It executes effects in list order, and holds a message
+ * that reports durable state until the earlier records are durable. After a crash it has only its
+ * newest snapshot and the surviving part of its log.
  *
- * Clock, network and oracles belong to whoever uses it: clusters in virtual time
- * (support_cluster.h) and one engine alone (support_solo.h), both in
- * test/unit/consensus; and transcripts (host.h). */
+ * The caller supplies the clock, the network and the oracles. It is used by transcripts (host.h),
+ * and by support_cluster.h and support_solo.h in test/unit/consensus. */
 #ifndef SYNOD_TRANSCRIPT_ENGINE_HOST_H
 #define SYNOD_TRANSCRIPT_ENGINE_HOST_H
 
@@ -29,13 +28,13 @@ struct host_record {
 
 struct host_message {
     struct host_message *next;
-    bool gated;   /* it claims something about the disk: */
-    bool delayed; /* for whoever delivers it */
+    bool gated;   /* it waits for the disk */
+    bool delayed; /* for the caller: deliver it only on request */
     uint64_t lsn; /* it leaves when this is durable */
     uint16_t from;
     uint16_t to;
-    uint8_t era; /* for a user that has several */
-    bool due;    /* for a user that delivers in turns */
+    uint8_t era; /* for a caller with several eras */
+    bool due;    /* for a caller that delivers in rounds */
     uint8_t head_size;
     uint8_t head[HEAD_SIZE_MAX];
     struct blob *entry;
@@ -44,11 +43,12 @@ struct host_message {
 struct engine_host;
 
 struct host_user {
-    /* A message leaves, and is the user's from now on. */
+    /* Sends a message. The callee takes ownership. */
     void (*send)(struct engine_host *host, struct host_message *message);
-    /* A message has to wait for the disk. NULL: nobody wants to know. */
+    /* Reports that a message must wait for the disk. May be NULL. */
     void (*held)(struct engine_host *host, const struct host_message *message);
-    /* Everything else, before the host has done it: but a record is in the log already. */
+    /* Called for every other effect, before the host acts on it. A record is already in the log,
+     * though. */
     void (*effect)(struct engine_host *host, const struct effect *effect);
 };
 
@@ -76,7 +76,7 @@ void engine_host_init(struct engine_host *host, const struct engine_ops *ops, ui
 void engine_host_free(struct engine_host *host);
 /* Replays the newest snapshot and the log; INPUT_START is left to the caller. */
 void engine_host_boot(struct engine_host *host, const struct engine_config *config, uint64_t now);
-/* The process ends; its log ends behind record `keep`. */
+/* Crashes the member. Its log ends with record `keep`. */
 void engine_host_crash(struct engine_host *host, uint64_t keep);
 void engine_host_step(struct engine_host *host, struct input input, uint64_t now);
 /* Everything up to that record is durable. */
@@ -85,10 +85,10 @@ void engine_host_durable(struct engine_host *host, uint64_t lsn, uint64_t now);
 void engine_host_snapshot(struct engine_host *host, struct host_mark mark, uint64_t now);
 /* NULL: none. */
 const struct host_mark *engine_host_newest(const struct engine_host *host);
-/* Drops records before `lsn` from the front, while they are about nothing but slots up to `slot`.
- * Returns how many. */
+/* Drops leading records before `lsn`, as long as they concern only slots up to `slot`. Returns how
+ * many. */
 uint32_t engine_host_trim(struct engine_host *host, uint64_t lsn, uint64_t slot);
-/* The last ENTRY record of a slot: one before it may hold a value that lost. NULL: none. */
+/* The last ENTRY record of a slot, or NULL. An earlier one may hold a value that was not chosen. */
 const struct host_record *engine_host_entry(const struct engine_host *host, uint64_t slot);
 
 struct host_mark host_mark_of(uint64_t slot, struct bytes bytes);

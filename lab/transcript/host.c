@@ -1,5 +1,5 @@
-/* The host of a transcript; see host.h. What every host must do with effects is done by
- * engine_host.c; here they are put into words, and judged. */
+/* The cluster that a transcript drives (host.h). engine_host.c executes the engines' effects; this
+ * file prints them, and checks them for safety violations. */
 #include "transcript/host.h"
 
 #include <stdarg.h>
@@ -250,7 +250,7 @@ void host_free(struct host *h)
     while (h->network != NULL)
         host_drop(h, &h->network);
     if (h->mem.used != 0)
-        abort(); /* somebody kept an entry */
+        abort(); /* an entry was leaked */
     free(h);
 }
 
@@ -288,8 +288,8 @@ struct engine_status host_status(const struct host *h, uint16_t node)
     return status;
 }
 
-/* As in src/replica/loop/engine.c: the old engine goes, and a new one begins behind the last slot.
- */
+/* As in src/replica/loop/engine.c: discards the old engine, and starts a new one after the era's
+ * last slot. */
 static void enter_era(struct host *h, uint16_t node)
 {
     struct host_member *m = &h->members[node];

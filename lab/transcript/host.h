@@ -1,9 +1,9 @@
-/* The host of a transcript: a few engines, the messages between them, and their logs, all of which
- * move only when a command says so.
+/* The cluster that a transcript (a scripted engine test) drives: a few engines, their logs and the
+ * messages between them. Nothing happens unless a command says so.
  *
- * Invariant: everything an engine does is either in `out`, in words, or it was sent as a
- * message that the transcript hides. What no engine may ever do (two values at one slot, a slot
- * left out, a read of the past) is a violation, whatever the transcript expects. */
+ * Invariant: everything that an engine does is printed to `out`, except messages that the
+ * transcript hides. A safety violation (two values in one slot, a skipped slot, a stale read) is
+ * always reported, whatever the transcript expects. */
 #ifndef SYNOD_TRANSCRIPT_HOST_H
 #define SYNOD_TRANSCRIPT_HOST_H
 
@@ -29,27 +29,27 @@ enum host_property {
     HOST_PROGRESS,
 };
 
-/* Where a host plays: the player sets it for each scene. */
+/* Where a host's output goes. The player sets it for each scene (one cluster in one step). */
 struct stage {
     struct story *story;
     const struct story_step *step;
     struct story_scene *scene;
-    uint32_t index;  /* of the scene, */
-    uint32_t scenes; /* among as many as the cluster names engines */
+    uint32_t index;  /* of the scene */
+    uint32_t scenes; /* the number of scenes: one per engine */
     FILE *out;
-    const char *violated; /* the first violation in the scene that the step announces, */
-    const char *surprise; /* and the first that it does not; NULL: none */
+    const char *violated; /* the scene's first violation that the step expects */
+    const char *surprise; /* the first unexpected one; NULL: none */
 };
 
 struct host_member {
     struct engine_host host;
-    bool lost;   /* its disk was, and with it what it promised */
+    bool lost;   /* it has lost its disk, and with it its promises */
     bool manual; /* records become durable by command only */
-    bool lies;   /* its disk calls records durable, and keeps none behind this one: */
+    bool lies;   /* its disk reports syncs, but loses records after truly_durable */
     uint64_t truly_durable;
-    uint64_t ahead;       /* its clock is, by so many nanoseconds, */
-    uint64_t stopped;     /* or it stands at this time; 0: it runs */
-    uint64_t lease_until; /* as the answer to its last read said */
+    uint64_t ahead;       /* its clock's offset, in ns */
+    uint64_t stopped;     /* its clock is stopped at this time; 0: it runs */
+    uint64_t lease_until; /* the lease expiry in the answer to its last read */
     uint64_t next_slot;   /* records from there on were cut from its log */
     uint8_t era;
     uint64_t era_end; /* the last slot of the first era; 0: not delivered here */
@@ -59,9 +59,9 @@ struct host_member {
 struct host {
     struct mem mem;
     struct stage *stage;
-    const struct engine_ops *eras[2]; /* the second: NULL unless somebody has asked for it, */
-    uint16_t era_first;               /* who is to lead it, */
-    uint64_t era_round;               /* in a round above this */
+    const struct engine_ops *eras[2]; /* the second is NULL until the `era` command */
+    uint16_t era_first;               /* the first leader of the second era */
+    uint64_t era_round;               /* its ballots are above this round */
     struct configuration configuration;
     struct engine_config config;
     uint64_t now;
@@ -73,14 +73,14 @@ struct host {
     uint32_t hidden_count;
     bool quiet;
     uint64_t shown; /* messages sent that are not hidden */
-    bool unsafe;    /* something was violated that waiting does not mend */
+    bool unsafe;    /* a safety property was violated */
     struct {
         bool backoff; /* the clock of a member that is REFUSED jumps to its next deadline */
-        bool reads;   /* are answered without asking the engine */
-        bool eras;    /* what an engine delivers behind the end of its era counts */
+        bool reads;   /* reads are answered without asking the engine */
+        bool eras;    /* deliveries after the end of an era take effect */
     } broken;
     /* What was delivered anywhere, ever. */
-    uint16_t chosen[HOST_SLOTS_MAX]; /* by whom first; 0: nobody */
+    uint16_t chosen[HOST_SLOTS_MAX]; /* the first member to deliver it; 0: none */
     char values[HOST_SLOTS_MAX][HOST_VALUE_MAX];
     uint64_t chosen_max;
     uint64_t read_floor[HOST_READS_MAX]; /* by token */
@@ -93,9 +93,9 @@ extern const struct engine_ops engine_manual;
 struct host *host_new(const struct engine_ops *ops, uint16_t count, struct stage *stage);
 void host_free(struct host *h);
 bool host_up(const struct host *h, uint16_t node);
-/* A line of the transcript, unless it is quiet. */
+/* Prints a line of the transcript, unless the command is quiet. */
 void host_say(struct host *h, const char *format, ...) __attribute__((format(printf, 2, 3)));
-/* A line about a member (0: about all) that is drawn in the same words. */
+/* Prints a line about a member (0: all members), and adds the same text to the story. */
 void host_tell(struct host *h, enum story_kind kind, uint16_t node, const char *format, ...)
     __attribute__((format(printf, 4, 5)));
 void host_violation(struct host *h, enum host_property property, const char *format, ...)
@@ -105,53 +105,53 @@ void host_violation(struct host *h, enum host_property property, const char *for
 uint64_t host_clock(const struct host *h, uint16_t node);
 /* The true time of a member's next deadline; TIME_NEVER if it is down. */
 uint64_t host_wake(const struct host *h, uint16_t node);
-/* Of a member that is up. */
+/* The member must be up. */
 struct engine_status host_status(const struct host *h, uint16_t node);
 /* The value, in words, of a slot that the member has applied. */
 const char *host_applied(const struct host *h, uint16_t node, uint64_t slot);
-/* Answers a read from the state at that slot, and judges the answer. */
+/* Answers a read from the state at that slot, and checks that it is not stale. */
 void host_read(struct host *h, uint16_t node, uint64_t token, uint64_t slot);
-/* Tells a member of the deadlines that have come. */
+/* Fires a member's expired timers. */
 void host_fire(struct host *h, uint16_t node);
 
-/* Hands an input to a member and does what it wants done. */
+/* Passes an input to a member, and executes the effects. */
 void host_step(struct host *h, uint16_t node, struct input input);
-/* Makes all that a member has written durable, unless that takes a command. */
+/* Makes all of a member's records durable, unless its syncs are manual. */
 void host_settle(struct host *h, uint16_t node);
 /* Makes what a member has written durable, up to and including that record. */
 void host_sync(struct host *h, uint16_t node, uint64_t lsn);
 /* Boots a member from its newest snapshot and its log. */
 void host_start(struct host *h, uint16_t node);
-/* The disk of a member that is down is empty: it has lost its past. */
+/* Erases the disk of a member that is down. */
 void host_wipe(struct host *h, uint16_t node);
-/* The process ends; its log ends behind record `keep`. */
+/* Crashes the member. Its log ends with record `keep`. */
 void host_crash(struct host *h, uint16_t node, uint64_t keep);
 
 /* draw.c */
-/* Begins the stage's scene, */
+/* Begins the stage's scene. */
 void host_enter(struct host *h);
-/* adds an event to it, unless that is quiet or omitted, */
+/* Adds an event to the scene, unless it is quiet or omitted. */
 void host_draw(struct host *h, enum story_kind kind, uint16_t from, uint16_t to, const char *format,
                ...) __attribute__((format(printf, 5, 6)));
-/* and ends it with the state and the log of each member. */
+/* Ends the scene with each member's state and log. */
 void host_portray(struct host *h);
 
 /* network.c */
-/* Puts a message under way, unless its link is cut. */
+/* Puts a message in flight, unless its link is cut. */
 void host_send(struct engine_host *from, struct host_message *message);
 void host_hold(struct engine_host *from, const struct host_message *message);
-/* The first message under way on that link whose words include all of `words`; the link before it
- * in *ret_at. NULL: none. */
+/* Finds the first message in flight from `from` to `to` whose description includes all `words`.
+ * Returns the list pointer to it, or NULL. */
 struct host_message **host_find(struct host *h, uint16_t from, uint16_t to, char *const *words,
                                 uint32_t words_count);
 void host_deliver(struct host *h, struct host_message **at, bool keep);
 void host_drop(struct host *h, struct host_message **at);
 /* Drops a message, and draws that. */
 void host_lose(struct host *h, struct host_message **at);
-/* One message delay, a millisecond: what is under way arrives, but not what that leads to. Messages
- * without an entry are smaller, and come first. */
+/* Advances one message delay (1 ms). The messages in flight arrive, but not those that they cause.
+ * Messages without an entry are smaller, and arrive first. */
 void host_hop(struct host *h);
-/* Is it one of the words between the blanks of a text? */
+/* True if `word` is one of the space-separated words of `text`. */
 bool host_has_word(const char *text, const char *word);
 bool host_hides(const struct host *h, const char *words);
 void host_words(const struct host *h, const struct host_message *message, char *into, size_t size);

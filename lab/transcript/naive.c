@@ -1,12 +1,13 @@
-/* What people build before they know about consensus, so that `synod learn` can show it fail. No
- * member of a real cluster can run it: it is not in the program `synod`.
+/* Two naive replication schemes without consensus, which `synod learn` uses to show how they fail.
+ * They are not in the `synod` program, so no real cluster can run them.
  *
- * Members stand in a ring, tell their neighbours that they are alive, and pass on what they hear:
- * gossip, or between two members plain heartbeats. The leader copies each write to its group, and
- * commits it when all of them have it. The two engines differ in what they make of silence:
+ * Members form a ring. They send heartbeats to their neighbours and forward those that they receive
+ * (gossip; with two members, plain heartbeats). The leader copies each write to its group, and
+ * commits it when the whole group has it. The engines differ in how they treat silence:
  *
- *     naive    whoever is silent is dead. The group is the rest, and its lowest number leads
- *     manual   nobody can know. Writes are refused until an operator appoints a leader */
+ *     naive    a silent member is dead. The rest form the group, and the lowest number leads
+ *     manual   silence proves nothing. Writes are refused until an operator appoints a leader
+ */
 #include "consensus/shared/local.h"
 #include "transcript/host.h"
 
@@ -27,11 +28,11 @@ struct note {
 
 struct naive {
     struct local my;
-    uint64_t alive_ns[HOST_MEMBERS_MAX]; /* by place: when it was last known to be */
+    uint64_t alive_ns[HOST_MEMBERS_MAX]; /* when each member was last known to be alive */
     uint64_t beat_ns;
     member_set group;
-    member_set copies;  /* who has the write that is under way, */
-    struct blob *write; /* if there is one */
+    member_set copies;  /* the members that have the pending write */
+    struct blob *write; /* the pending write, or NULL */
     uint64_t committed;
 };
 
@@ -52,7 +53,7 @@ static void tell(struct naive *n, member_set whom, struct note note, struct effe
                          note.kind == COPY ? n->write : NULL);
 }
 
-/* News goes on to both neighbours, but not back. */
+/* Forwards a new heartbeat to both neighbours, except the one that sent it. */
 static void gossip(struct naive *n, struct note news, member_set from, struct effects *fx)
 {
     uint32_t count = n->my.config.configuration->count;
@@ -91,7 +92,7 @@ static void regroup(struct naive *n, member_set group, struct effects *fx)
         effects_role(fx, role_of(n), leader_of(n), (struct ballot){0});
 }
 
-/* A leader that misses one of its group takes no write. */
+/* A leader takes no write while a member of its group is silent. */
 static uint32_t capacity(const void *engine)
 {
     const struct naive *n = engine;
@@ -162,7 +163,7 @@ static void commit_if_copied(void *engine, struct effects *fx)
     release(n);
 }
 
-/* The mistake: those that it cannot hear may be alive, and think the same of this member. */
+/* The deliberate bug: the silent members may be alive, and consider this one dead. */
 static void fail_over(void *engine, struct effects *fx)
 {
     regroup(engine, heard_of(engine), fx);

@@ -1,6 +1,7 @@
-/* Messages of a transcript: those under way, and those that wait for their sender's disk.
+/* A transcript's network: the messages in flight, and the reporting of those that wait for their
+ * sender's disk.
  *
- * Invariant: a message leaves the list only by a command. */
+ * Invariant: a message is delivered or dropped only by a command. */
 #include "transcript/host.h"
 
 void host_words(const struct host *h, const struct host_message *message, char *into, size_t size)

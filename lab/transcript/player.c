@@ -1,7 +1,7 @@
-/* Plays the steps of a transcript; see player.h.
+/* Plays the steps of a transcript, and records the results in a story (player.h).
  *
- * Invariant: where a cluster names several engines, each has a host of its own, and all hosts get
- * the same commands. */
+ * Invariant: if a `cluster` command names several engines, each gets its own host, and all hosts
+ * get the same commands. */
 #include "transcript/player.h"
 
 #include "transcript/commands.h"
@@ -13,13 +13,13 @@ struct player {
     struct story *story;
     struct host *hosts[STORY_SCENES_MAX];
     struct stage stage; /* of the scene that is being played */
-    char *found;        /* behind stage.out */
+    char *found;        /* the buffer of stage.out */
     size_t found_size;
     const char *panic;
     jmp_buf exit;
 };
 
-static struct player *playing; /* for the hook, which is given nothing */
+static struct player *playing; /* for the panic hook, which has no context argument */
 
 static void on_panic(const char *file, int line, const char *what)
 {
@@ -36,7 +36,7 @@ static void free_hosts(struct player *p)
     }
 }
 
-/* NULL, or what is wrong with a command. */
+/* Returns NULL, or the error of the first command that fails. */
 static const char *run_commands(struct player *p, const struct story_step *step, uint32_t scene)
 {
     char *rest = story_text(p->story, "%s", step->commands == NULL ? "" : step->commands);
@@ -53,7 +53,7 @@ static const char *run_commands(struct player *p, const struct story_step *step,
 static const char *run_guarded(struct player *p, const struct story_step *step, uint32_t scene)
 {
     if (setjmp(p->exit) != 0) {
-        p->hosts[scene] = NULL; /* an engine that has panicked cannot be trusted to end */
+        p->hosts[scene] = NULL; /* an engine that panicked cannot be freed safely */
         return p->panic;
     }
     return run_commands(p, step, scene);
@@ -124,7 +124,7 @@ struct story *transcript_play(const char *name, struct bytes text)
     play_steps(&player, 0, s->broken);
     free_hosts(&player);
     if (s->rule != NULL) {
-        /* Engines are pure, so the way back to the fork is to begin again. */
+        /* Engines are deterministic, so replaying from the start returns to the fork. */
         play_steps(&player, 0, s->fork);
         play_steps(&player, s->broken, s->count);
         free_hosts(&player);

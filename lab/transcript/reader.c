@@ -1,4 +1,5 @@
-/* The text of a transcript, taken apart into steps. Nothing runs here. */
+/* Parses the text of a transcript into steps, without running them. README.md describes the
+ * format. */
 #include "transcript/player.h"
 
 #define NARRATION_MAX 4096
@@ -149,7 +150,7 @@ static const char *read_end(struct reading *r)
     return wrong;
 }
 
-/* Its text goes to terminals, so it may not contain what drives one. */
+/* The text is printed to terminals, so it must not contain control characters. */
 static const char *check_bytes(struct reading *r, struct bytes text)
 {
     if (text.size > TRANSCRIPT_BYTES_MAX)

@@ -1,4 +1,5 @@
-/* Stories: see story.h. */
+/* Builds and reads stories (story.h), the step-by-step records of a run. A story allocates
+ * everything from one arena. */
 #include "transcript/story.h"
 #include "libc_mem.h"
 

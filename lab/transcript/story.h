@@ -1,12 +1,12 @@
-/* A story: the record of something that was played, step by step. The player of transcripts writes
- * one (player.h), and so does the end of a simulated run; tests, the terminal and the page read it.
- * They compute nothing about consensus themselves, so what they show has happened.
+/* A story is the step-by-step record of a run. The transcript player (player.h) and the simulator
+ * write stories; tests, the terminal and the web page read them. Readers compute nothing about
+ * consensus themselves, so whatever they show really happened.
  *
- * A story may fork where its rule begins to matter. Its steps are then in three parts:
+ * A lesson's story forks where its rule begins to matter. Its steps then have three parts:
  *
  *     [0, fork)   both paths     [fork, broken)   the rule kept     [broken, count)   broken
  *
- * Everything in a story lives until story_free. */
+ * Everything in a story is valid until story_free. */
 #ifndef SYNOD_TRANSCRIPT_STORY_H
 #define SYNOD_TRANSCRIPT_STORY_H
 
@@ -15,7 +15,7 @@
 #define STORY_STEPS_MAX 256
 #define STORY_SCENES_MAX 5
 #define STORY_MEMBERS_MAX 7
-#define STORY_EVENTS_MAX 1000 /* of a scene: beyond them only violations are kept */
+#define STORY_EVENTS_MAX 1000 /* per scene; after that only violations are kept */
 #define STORY_CELLS_MAX 5
 #define STORY_ANSWERS_MAX 4
 #define STORY_LINKS_MAX 8
@@ -24,7 +24,7 @@ enum story_kind {
     STORY_SENT, /* a message that is still under way when the step ends */
     STORY_ARRIVED,
     STORY_LOST,
-    STORY_CLIENT, /* asks a member, or is answered */
+    STORY_CLIENT, /* a client's request, or the reply */
     STORY_DISK,
     STORY_COMMIT,
     STORY_NOTE,
@@ -83,7 +83,7 @@ struct story_step {
     uint32_t line;
     const char *commands; /* lines; NULL: the step is a closing remark */
     const char *violates; /* the property that it says it violates; NULL: none */
-    const char *omitted;  /* words that are not drawn, between blanks; NULL: none */
+    const char *omitted;  /* space-separated words that are not drawn; NULL: none */
     struct bytes wanted;  /* lines, inside story.text */
     const char *found;    /* lines; NULL: it was not played */
 };
@@ -107,7 +107,7 @@ struct story {
     const char *summary;        /* NULL: it is not a lesson */
     const char *rule;           /* NULL: it does not fork, and fork == broken == count */
     const char *breach;         /* how the rule is broken */
-    struct story_links papers;  /* targets are addresses */
+    struct story_links papers;  /* targets are URLs */
     struct story_links sources; /* targets are "FILE FUNCTION" */
     struct story_step steps[STORY_STEPS_MAX];
     uint32_t fork;
@@ -129,7 +129,7 @@ struct story_scene *story_scene(struct story *story, struct story_step *step);
 /* Adds an event, with a copy of its text. A message that arrives or is lost in the scene in which
  * it was sent is one event, not two. */
 void story_add(struct story *story, struct story_scene *scene, struct story_event event);
-/* Says of a member that is up what its engine says of itself. */
+/* Sets a live member's role and ballot from its engine's status. */
 void story_role(struct story *story, struct story_member *member,
                 const struct engine_status *status);
 /* Appends to a member's log, of which only the end is kept. The value is not copied. */

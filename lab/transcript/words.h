@@ -1,5 +1,5 @@
-/* The words of one command, for the files that carry commands out. A reader that finds nothing
- * sensible notes why, and returns something harmless. */
+/* Argument parsing for transcript commands. On bad input, a parser records the error in the command
+ * and returns a harmless value, so callers need to check only once. */
 #ifndef SYNOD_TRANSCRIPT_WORDS_H
 #define SYNOD_TRANSCRIPT_WORDS_H
 
@@ -14,9 +14,9 @@ struct command {
     struct stage *stage;
     char *words[WORDS_MAX];
     uint32_t count;
-    bool taken[WORDS_MAX]; /* the command has made something of this word */
+    bool taken[WORDS_MAX]; /* the command has consumed this word */
     bool quiet;
-    const char *wrong; /* why it cannot be done */
+    const char *wrong; /* the first error; NULL: none */
 };
 
 static inline bool wrong(struct command *c, const char *why)
@@ -31,7 +31,8 @@ static inline struct host *host_of(const struct command *c)
     return *c->host;
 }
 
-/* "" if there is none. A word that nobody takes makes the command an error. */
+/* Consumes a word; "" if there is none. A word that is never consumed makes the command an
+ * error. */
 static inline const char *take(struct command *c, uint32_t at)
 {
     if (at >= c->count)

@@ -1,8 +1,8 @@
-/* Effects: the ordered list that a step fills in. Heads are copied into the list and entries are
- * referenced by it, so nothing in it depends on what the engine does next.
+/* The ordered list of effects that an engine step fills in (engine.h). The list copies headers and
+ * holds references to entries, so it does not depend on what the engine does next.
  *
- * Invariant: the order of the list is the order of the calls. The durability gate of the
- * host is nothing but that order: a SEND waits for the records that stand before it. */
+ * Invariant: effects are listed in call order. The host's durability gate relies on that order
+ * alone: a SEND waits until the records listed before it are durable. */
 #include "consensus/engine.h"
 
 void effects_init(struct effects *fx, struct lsn lsn_last)
@@ -20,7 +20,7 @@ void effects_clear(struct effects *fx)
     fx->heads_used = 0;
 }
 
-/* Copies its head, and keeps its entry. */
+/* Copies the header and takes a reference to the entry. */
 static void add(struct effects *fx, struct effect effect)
 {
     ensure(fx->count < EFFECTS_MAX);

@@ -1,5 +1,5 @@
-/* The engines there are, and the step that all have in common. README.md says how to
- * add one. */
+/* The table of consensus engines, and the part of a step that they all share. README.md explains
+ * how to add an engine. */
 #include "consensus/shared/local.h"
 
 const struct engine_ops *const engines_all[] = {
@@ -22,7 +22,7 @@ const struct engine_ops *engine_by_id(uint16_t id)
     return NULL;
 }
 
-/* Notes what the input says about the member itself. False: that was all. */
+/* Updates struct local from the input. False if the engine's handler must not be called. */
 static bool note_input(struct local *my, const struct input *input)
 {
     bool of_peer =

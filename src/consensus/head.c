@@ -1,6 +1,7 @@
 #include "consensus/head.h"
 
-/* Ballots: their order and their eleven bytes. */
+/* Ballot ordering, and the table-driven encoder, decoder and printer for the headers of engine
+ * messages and records (head.h). */
 
 int ballot_compare(struct ballot a, struct ballot b)
 {
@@ -32,7 +33,7 @@ struct ballot read_ballot(struct reader *r)
     return ballot;
 }
 
-/* What every structure begins with. */
+/* The first two fields of every header struct. */
 struct begin {
     uint8_t kind;
     uint8_t flags;
@@ -50,7 +51,7 @@ static const struct head_format *tables_of(const struct head_format *format, uin
     return format->extends != NULL && kind_known(format->extends, kind) ? format->extends : format;
 }
 
-/* The first of the fields that are left; `left &= left - 1` is to pass on to the next. */
+/* The first field in the mask `left`. Callers advance with `left &= left - 1`. */
 static const struct head_field *first(const struct head_format *format, uint32_t left)
 {
     return &format->fields[__builtin_ctz(left)];

@@ -1,11 +1,11 @@
-/* Heads: what the messages and the records of an engine say, beside the entry. A table names the
- * fields of a structure, and each kind says which of them it has; encoding, decoding and describing
- * go by that.
+/* Headers of engine messages and records: everything in them except the entry. A table lists the
+ * fields of a struct, and each kind of message selects some of them. Encoding, decoding and
+ * printing are driven by that table. The wire format:
  *
- *     kind u8 (unless there is one alone), flags u8, then the fields of the kind, in the order of
- *     the table: a varint each; a ballot 11 bytes
+ *     kind u8 (omitted if there is only one), flags u8, then the kind's fields in table order:
+ *     a varint each, or 11 bytes for a ballot
  *
- * Invariant: what is encoded is decoded to the same, and nothing else is decoded at all. */
+ * Invariant: decoding returns exactly what was encoded, and rejects anything else. */
 #ifndef SYNOD_CONSENSUS_HEAD_H
 #define SYNOD_CONSENSUS_HEAD_H
 
@@ -14,7 +14,8 @@
 /* Ballots and log sequence numbers: two kinds of number that must never be mixed up, so each is a
  * struct of its own. */
 
-/* This member's own durable record number, from 1. Names durability; means nothing elsewhere. */
+/* A record's number in this member's own log, from 1. It tracks durability, and is meaningless to
+ * other members. */
 struct lsn {
     uint64_t value;
 };
@@ -43,7 +44,7 @@ struct ballot read_ballot(struct reader *r);
 #define HEAD_SIZE_MAX 96
 /* Rounds, terms and slots beyond this are malformed: no arithmetic on them can overflow. */
 #define HEAD_NUMBER_MAX (UINT64_MAX >> 2)
-/* Kinds from here on are no engine's own: all have them in common (quorum_lease.h). */
+/* Kinds from this value up are shared by all engines (quorum_lease.h). */
 #define HEAD_KIND_COMMON 64
 
 enum head_type {
@@ -51,7 +52,7 @@ enum head_type {
     HEAD_ANY,    /* uint64_t: any number */
     HEAD_CLOCK,  /* the same, left out of descriptions */
     HEAD_NODE,   /* uint16_t */
-    HEAD_BALLOT, /* struct ballot: none, a classic one, or a fast one if the format has such */
+    HEAD_BALLOT, /* struct ballot: zero, classic, or fast if the format allows it */
 };
 
 struct head_field {
@@ -62,21 +63,22 @@ struct head_field {
 
 struct head_kind {
     const char *name;
-    uint32_t fields; /* bits, by place in the table */
+    uint32_t fields; /* bit mask, by index in the field table */
 };
 
 struct head_format {
     const char *flags[8]; /* from the lowest bit */
     const struct head_field *fields;
-    const struct head_kind *kinds; /* by number; 0 is none, unless it is the only one */
+    const struct head_kind *kinds; /* indexed by kind; 0 is unused unless it is the only kind */
     uint8_t kinds_count;
-    uint8_t heartbeat; /* the kind that is sent now and then, just to be heard; 0: none */
+    uint8_t heartbeat; /* the kind of the periodic heartbeat; 0: none */
     size_t size;       /* of the structure */
     bool fast_ballots;
-    /* The kinds that this other format has are its own, with its fields and flags; NULL: none. */
+    /* A base format whose kinds, with their fields and flags, this one inherits; NULL: none. */
     const struct head_format *extends;
     const struct head_format *common; /* describes the common kinds; NULL: there are none */
-    /* Could anybody correct say this, whatever its state? NULL: whatever is well formed. */
+    /* False if no correct member, in any state, could send this header. NULL accepts every
+     * well-formed header. */
     bool (*plausible)(const void *head);
 };
 
@@ -88,9 +90,8 @@ static inline bool head_is_common(struct bytes message)
 {
     return message.size > 0 && message.data[0] >= HEAD_KIND_COMMON;
 }
-/* The head in words, for traces and transcripts: its name, then field=value (unless it is 0) and
- * flags, each behind a blank; "malformed" for what is none. Two heads with the same words differ in
- * nothing but clocks. */
+/* Prints a header for traces and transcripts: its name, each non-zero field=value, and its flags,
+ * separated by spaces; or "malformed". Headers with the same text differ only in clock fields. */
 void head_describe(const struct head_format *format, struct bytes bytes, struct text *text);
 
 #endif

@@ -1,17 +1,18 @@
-/* Single-decree Paxos: some members choose one value, once and for good. The whole algorithm, to be
- * read beside Lamport, "Paxos Made Simple" (2001); src/consensus/paxos.md draws it.
+/* Single-decree Paxos: a group of members chooses one value, permanently. This file is the whole
+ * algorithm, as in Lamport, "Paxos Made Simple" (2001); paxos.md has diagrams. A cluster uses it at
+ * bootstrap to agree on its initial disks.
  *
- *     phase 1   PREPARE b      will you accept nothing below ballot b any more?
- *               PROMISE b      I will not; and in `vbal` I accepted this value, if any
- *     phase 2   ACCEPT b v     then accept v
- *               ACCEPTED b     it is on my disk
- *               REFUSED b      to either question: I have promised b, which is higher
- *               CHOSEN v       enough have accepted v in one ballot
+ *     phase 1   PREPARE b      promise to accept nothing below ballot b
+ *               PROMISE b      promised; carries the value last accepted, in `vbal`, if any
+ *     phase 2   ACCEPT b v     accept v in ballot b
+ *               ACCEPTED b     v is on the sender's disk
+ *               REFUSED b      reply to either request: the sender promised the higher ballot b
+ *               CHOSEN v       a quorum accepted v in one ballot
  *
- * It is an engine (engine.h) whose log has one slot, so whatever tries engines tries it as well.
+ * It is an engine (engine.h) with a one-slot log, so the engine test tools cover it too.
  *
- * Invariant: once a value was accepted in one ballot by a quorum of phase 2, every higher ballot
- * proposes that value, for a quorum of phase 1 has told its proposer. */
+ * Invariant: once a phase 2 quorum has accepted a value in one ballot, every higher ballot proposes
+ * that value, because every phase 1 quorum reports it to the proposer. */
 #include "consensus/shared/local.h"
 
 enum paxos_kind {
@@ -28,27 +29,27 @@ struct paxos_message {
     uint8_t kind;
     uint8_t flags;
     struct ballot ballot;
-    struct ballot vbal; /* PROMISE: in which its sender accepted the value that comes along */
+    struct ballot vbal; /* PROMISE: the ballot in which the attached value was accepted */
 };
 
 struct paxos {
     struct local my;
 
-    /* The acceptor: on the disk before anybody hears of it. */
+    /* Acceptor state. It is durable before any message reports it. */
     struct ballot promised; /* nothing below is accepted any more */
-    struct ballot accepted; /* the last ballot in which it accepted something, */
-    struct blob *value;     /* and what; NULL: nothing yet */
-    struct lsn written;     /* the record that says so */
+    struct ballot accepted; /* the last ballot in which it accepted a value */
+    struct blob *value;     /* that value; NULL: none yet */
+    struct lsn written;     /* the record that holds this state */
 
-    /* The proposer: in memory alone, for each life of it takes a new ballot. */
-    struct blob *wish;     /* what it would like to be chosen; NULL: it proposes nothing */
+    /* Proposer state. In memory only, because a restarted proposer takes a new ballot. */
+    struct blob *wish;     /* the value that it wants chosen; NULL: it proposes nothing */
     struct ballot ballot;  /* of its attempt; 0: none is under way */
     bool accepting;        /* the attempt is in phase 2 */
-    member_set agreed;     /* who has promised, or accepted, in this phase of it */
-    struct ballot highest; /* in which any of them had accepted something, */
-    struct blob *proposal; /* and what; in phase 2, what it proposes */
-    uint64_t round;        /* the highest that it was refused for */
-    uint64_t again_ns;     /* then it asks those who have not answered, or begins anew */
+    member_set agreed;     /* the members that have promised, or accepted, in this phase */
+    struct ballot highest; /* the highest ballot in which any of them accepted a value */
+    struct blob *proposal; /* that value; in phase 2, the value proposed */
+    uint64_t round;        /* the highest round seen in a REFUSED */
+    uint64_t again_ns;     /* when to resend the request, or start a new ballot */
     uint32_t attempts;
     struct prng prng;
 
@@ -56,7 +57,7 @@ struct paxos {
     struct blob *chosen; /* NULL: not known here */
 };
 
-/* --- What is said and written ---------------------------------------------------------------- */
+/* --- Messages and records --------------------------------------------------------------------- */
 
 static const struct head_field fields[] = {
     {"ballot", HEAD_BALLOT, offsetof(struct paxos_message, ballot)},
@@ -71,7 +72,8 @@ static const struct head_kind kinds[KINDS] = {
 static const struct head_format messages = {
     .fields = fields, .kinds = kinds, .kinds_count = KINDS, .size = sizeof(struct paxos_message)};
 
-/* Of a ballot alone. HARD: it was promised. ENTRY: the same, and in it this value was accepted. */
+/* A record header is just a ballot. HARD: it was promised. ENTRY: it was promised, and the value
+ * was accepted in it. */
 static const struct head_kind record_kind = {"", 1};
 
 static const struct head_format records = {.fields = fields,
@@ -84,7 +86,7 @@ static void say(struct effects *fx, uint16_t to, struct paxos_message message, s
     effects_send(fx, to, effects_head(fx, &messages, &message), value);
 }
 
-/* To all who have not agreed. */
+/* Sends to every peer that has not agreed yet. */
 static void say_to_all(struct paxos *p, enum paxos_kind kind, struct blob *value,
                        struct effects *fx)
 {
@@ -130,7 +132,7 @@ static bool accept(struct paxos *p, struct ballot ballot, struct blob *value, st
 {
     if (ballot_compare(ballot, p->promised) < 0)
         return false;
-    if (ballot_compare(ballot, p->accepted) > 0) { /* otherwise it is the same again */
+    if (ballot_compare(ballot, p->accepted) > 0) { /* otherwise it is a duplicate */
         p->promised = p->accepted = ballot;
         hold(&p->value, value);
         write_down(p, RECORD_ENTRY, fx);
@@ -150,8 +152,8 @@ static void learn(struct paxos *p, struct blob *value, struct effects *fx)
 
 /* --- The proposer ---------------------------------------------------------------------------- */
 
-/* Two that outbid each other in turns would never end. So each waits for a time that chance draws,
- * longer after each attempt, and as soon as it has helped somebody else. */
+/* Dueling proposers could preempt each other forever. So a proposer backs off for a random time,
+ * which grows with each attempt, and also after it has agreed to another proposer's request. */
 static void wait_a_while(struct paxos *p)
 {
     uint64_t least = p->my.config.heartbeat_ns << (p->attempts < 5 ? p->attempts : 5);
@@ -181,8 +183,8 @@ static void on_promise(struct paxos *p, const struct peer *peer,
     hold(&p->proposal, value);
 }
 
-/* Phase 1 is over: what may have been chosen is proposed again, and only if there is no such value
- * its own. */
+/* Starts phase 2. A value that may have been chosen is proposed again. The proposer uses its own
+ * value only if there is none. */
 static void propose(struct paxos *p, struct effects *fx)
 {
     if (p->proposal == NULL)
@@ -198,7 +200,7 @@ static void settle(void *engine, struct effects *fx)
     struct paxos *p = engine;
     if (ballot_is_zero(p->ballot) || p->chosen != NULL)
         return;
-    /* Its own word counts as everybody's: when it is on the disk. */
+    /* Its own vote counts like any other: only once it is durable. */
     struct ballot own = p->accepting ? p->accepted : p->promised;
     if (ballot_compare(own, p->ballot) == 0 && p->written.value <= p->my.durable.value)
         p->agreed |= p->my.self;
@@ -276,7 +278,8 @@ static uint64_t wake(const void *engine)
     return p->wish != NULL && p->chosen == NULL ? p->again_ns : TIME_NEVER;
 }
 
-/* Messages were lost, or somebody has a higher ballot: then its own leads nowhere. */
+/* Resends the request, in case messages were lost. If a higher ballot exists, the current one
+ * cannot succeed, so a new one starts. */
 static void on_time(void *engine, const struct input *input, struct effects *fx)
 {
     struct paxos *p = engine;
@@ -312,7 +315,7 @@ static void on_chosen(void *engine, const struct input *input, struct effects *f
     learn(engine, input->entry, fx);
 }
 
-/* Whoever has not heard what was chosen proposes, and hears it. */
+/* Reads are not supported. A member learns the chosen value by proposing. */
 static void on_read(void *engine, const struct input *input, struct effects *fx)
 {
     (void)engine;
@@ -345,13 +348,13 @@ static void release(void *engine)
     hold(&p->chosen, NULL);
 }
 
-/* Everybody proposes for himself, */
+/* Every member is its own proposer. */
 static uint16_t proposer(const void *engine)
 {
     return ((const struct paxos *)engine)->my.config.self;
 }
 
-/* once. */
+/* A member proposes at most once. */
 static uint32_t capacity(const void *engine)
 {
     const struct paxos *p = engine;
@@ -372,7 +375,7 @@ static void check(const void *engine)
     const struct paxos *p = engine;
     ensure(ballot_compare(p->accepted, p->promised) <= 0);
     ensure(ballot_is_zero(p->accepted) == (p->value == NULL));
-    ensure(ballot_compare(p->ballot, p->promised) <= 0); /* it has asked itself */
+    ensure(ballot_compare(p->ballot, p->promised) <= 0); /* it promised its own ballot */
     ensure(ballot_is_zero(p->highest) || p->proposal != NULL);
     ensure(!p->accepting || p->proposal != NULL);
 }
@@ -388,8 +391,8 @@ static uint64_t fingerprint(const void *engine)
     return FOLD(hash, p->round << 1 | p->accepting, p->agreed);
 }
 
-/* Other inputs mean nothing here: nobody leads, nothing comes before or behind the one slot, and
- * who has forgotten what it promised may not take part. */
+/* Other inputs do not apply: there is no leader and no other slot, and a member that has lost its
+ * promises must not take part. */
 const struct engine_ops engine_paxos = {
     .name = "paxos",
     .size = size_of,

@@ -1,5 +1,8 @@
-/* Members are rarely at the same slot. A claim for an earlier slot is checked against the digests
- * that the machine keeps. A claim for a later slot waits until this member gets there.
+/* Detects diverged state by comparing this member's digests with those that peers report (their
+ * "claims").
+ *
+ * Members are rarely at the same slot. A claim for an earlier slot is checked against the digests
+ * that the state machine keeps. A claim for a later slot waits until this member gets there.
  *
  * A member that differs from two peers cannot tell whether those agree with each other. So each
  * member also reports a digest on which it has seen a majority agree. */

@@ -9,7 +9,7 @@
 #include "monitor/report.h"
 #include "replica/request.h"
 
-/* A peer's digests at one slot. A digest that it did not report is 0; slot 0 is no claim. */
+/* A peer's reported digests at one slot. An unreported digest is 0; slot 0 means no claim. */
 struct claim {
     uint64_t slot;
     struct slot_digests digests;
@@ -20,12 +20,12 @@ struct peer_comparison {
     uint64_t incarnation;
     uint64_t report_ns;    /* arrival of the last report that was compared */
     struct claim matched;  /* the latest that was equal; claims before it are out of date */
-    struct claim majority; /* what it has seen a majority agree on; waits like `ahead` */
+    struct claim majority; /* a digest that it saw a majority agree on; waits like `ahead` */
     struct claim ahead;    /* waits until this member has applied its slot */
     struct claim mismatch; /* the latest that differed; a match at a later slot clears it */
 };
 
-/* All zero at first. */
+/* Initially zero. */
 struct comparison {
     uint64_t base_slot;     /* machine_base_slot at the last update */
     uint64_t outvoted_slot; /* at which a majority of the voters had another state; 0: none */

@@ -1,23 +1,26 @@
-/* Findings: each thing that can be wrong, how it is told from the others, and what helps. Every
- * sentence of advice that an operator reads is in this file. */
+/* The warnings of the health status: each fault that the monitor recognizes, how it is told apart
+ * from the others, and the advice for the operator. The "observer" is the member that computes the
+ * status. */
 #include "monitor/verdict.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 #include <time.h>
 
-#define FROZEN_MS 7000 /* by then TCP has given up a host that is gone (world/peer/peer.c) */
+#define FROZEN_MS 7000 /* by then TCP has timed out on a dead host (world/peer/peer.c) */
 #define SLOW_SYNC_US 100000
 #define CLOCK_OFF_MS 1000
 #define QUOTA_PERCENT 90
 #define HALF_A_DAY_MS UINT64_C(43200000)
-/* On the flags of its first start, a member that began alone would make a second cluster. */
+/* Restarted empty with its bootstrap flags, a member that began alone would create a second
+ * cluster. */
 #define TO_JOIN "all members in --initial-cluster and --initial-cluster-state existing"
 #define LOST_DIRECTORY                                                                             \
     "%s has lost its data directory: it is still running, but its writes will not survive a "      \
     "restart\n"
 
-/* Takes a member out of the set. Places follow ids; people look for names in their order. */
+/* Removes and returns the member whose name sorts first. Indexes follow ids, but readers expect
+ * name order. */
 static uint32_t take_first(const struct view *view, member_set *set)
 {
     uint32_t first = (uint32_t)__builtin_ctzll(*set);
@@ -87,7 +90,8 @@ static void say_since(const struct view *view, uint64_t silent_ms, char *ret_tex
         (void)snprintf(ret_text, capacity, " since %s%s", clock, view->zoned ? "" : " UTC");
 }
 
-/* Of two members that refuse each other, the one that gets on with nobody is to blame. */
+/* If two members reject each other, the observer is a suspect too when it reaches no other
+ * member. */
 static void find_refusal(const struct view *view, uint32_t index, struct cluster_verdict *verdict)
 {
     const struct view_member *member = &view->members[index];
@@ -169,7 +173,8 @@ static void find_absent(const struct view *view, uint32_t index, struct cluster_
 
 /* --- Links between members that are alive -----------------------------------------------------*/
 
-/* Whom a member does not hear; a link that is cut both ways counts for its first end only. */
+/* The live members that this one does not hear. A link cut in both directions is attributed to its
+ * lower index only. */
 static member_set unheard(const struct cluster_verdict *verdict, uint32_t index, bool one_way)
 {
     member_set found = 0;
@@ -179,7 +184,7 @@ static member_set unheard(const struct cluster_verdict *verdict, uint32_t index,
     return found & verdict->alive & ~verdict->hears[index];
 }
 
-/* Members that miss the same others share a finding. */
+/* Members that cannot hear the same peers share one warning. */
 static void find_cuts(const struct view *view, bool one_way, struct cluster_verdict *verdict)
 {
     member_set told = 0;
@@ -201,7 +206,7 @@ static void find_cuts(const struct view *view, bool one_way, struct cluster_verd
     }
 }
 
-/* --- What members say of themselves -----------------------------------------------------------*/
+/* --- Faults that members report --------------------------------------------------------------- */
 
 static void find_disk(const struct view *view, uint32_t index, struct cluster_verdict *verdict)
 {
@@ -401,7 +406,7 @@ static void find_doubt(const struct view *view, uint32_t index, struct cluster_v
             member->name, member->report.doubtful_slot, member->name);
 }
 
-/* A clock is off unless most clocks agree with it; the judge's own is no better than another. */
+/* A clock is off unless most clocks agree with it. The observer's own clock gets no preference. */
 static void find_clock(const struct view *view, uint32_t index, struct cluster_verdict *verdict)
 {
     const struct view_member *member = &view->members[index];
@@ -451,7 +456,7 @@ static void find_quota(const struct view *view, struct cluster_verdict *verdict)
             used, compact, more);
 }
 
-/* The worst comes first, and causes before what follows: a cut link before the lag. */
+/* Adds the most severe warnings first, and causes before effects: a cut link before the lag. */
 void verdict_find(const struct view *view, struct cluster_verdict *verdict)
 {
     static void (*const checks[])(const struct view *, uint32_t, struct cluster_verdict *) = {

@@ -1,5 +1,6 @@
-/* From the replica's counters to this member's report, from all reports to a view, and from its
- * verdict to a document. */
+/* The monitor (monitor.h). A timer turns the replica's counters into this member's report and sends
+ * it to the peers. On request, the reports of all members are combined into a view, from which the
+ * health status and /status.json are computed. */
 #include "monitor/monitor.h"
 
 #include "monitor/compare.h"
@@ -22,10 +23,10 @@
 #define SYNCS_S 60
 #define LOG_AGAIN_MS 60000
 
-/* One second of the cluster, as far as its members were heard. */
+/* One second of cluster history, from the members that reported. */
 struct sample {
     uint64_t at_ns;
-    uint64_t slot; /* the furthest */
+    uint64_t slot; /* the highest applied */
     uint64_t writes;
     uint64_t write_p99_us; /* the worst */
     uint64_t leader;       /* node */
@@ -39,16 +40,16 @@ struct monitor {
     uint64_t progress_ns; /* when a slot was last applied, or no write waited */
     struct replica_status status;
     struct report own;
-    uint64_t gist; /* of the report that was sent last */
+    uint64_t gist; /* a hash of the key facts in the last report sent */
     struct comparison comparison;
     uint64_t logged_ns;      /* when a differing state was last logged; 0: never */
     uint64_t log_dropped;    /* lines, at the last sample */
     uint64_t log_dropped_ns; /* when that number last grew */
 
-    uint64_t samples_count; /* ever; the two rings are indexed by it */
+    uint64_t samples_count; /* total taken; indexes both rings */
     struct sample samples[HISTORY_S];
-    uint64_t syncs[SYNCS_S][HISTOGRAM_BUCKETS]; /* the replica's counters at each, */
-    uint64_t commits[HISTOGRAM_BUCKETS];        /* and at the last */
+    uint64_t syncs[SYNCS_S][HISTOGRAM_BUCKETS]; /* the sync histogram at each sample */
+    uint64_t commits[HISTOGRAM_BUCKETS];        /* the commit histogram at the last sample */
     uint64_t writes;
 
     struct consul_census consul;
@@ -63,7 +64,7 @@ static uint64_t ms_since(const struct monitor *m, uint64_t then_ns)
     return (replica_now(m->config.replica) - then_ns) / MILLISECOND;
 }
 
-/* The sample before so many others; NULL if it is not kept. */
+/* The sample `back` steps before the newest; NULL if it is no longer kept. */
 static const struct sample *monitor_sample(const struct monitor *m, uint64_t back)
 {
     return back < m->samples_count && back < HISTORY_S
@@ -78,7 +79,8 @@ static bool is_older(const struct replica_peer *peer)
     return peer->cluster_version != 0 && peer->cluster_version < REPORT_CLUSTER_VERSION;
 }
 
-/* An older member speaks only when its engine has to: between followers, silence means nothing. */
+/* A member of a release without reports sends only engine messages, so silence between followers
+ * means nothing. */
 static struct report_peer observe_peer(const struct monitor *m, const struct replica_peer *peer)
 {
     struct report_peer seen = {peer->node, peer->link.incoming_ns != 0, SILENT_EVER};
@@ -129,7 +131,8 @@ static void observe(struct monitor *m)
         own->peers[i] = observe_peer(m, &status->peers[i]);
 }
 
-/* Of what a histogram has counted since it was `before`, interpolated in its bucket; 0: nothing. */
+/* A percentile of the histogram's samples since `before`, interpolated in its bucket; 0 if there
+ * are none. */
 static uint64_t percentile_us(const uint64_t *buckets, const uint64_t *before, uint64_t percent)
 {
     uint64_t rank = 0; /* in hundredths */
@@ -160,7 +163,8 @@ static void measure(struct monitor *m, uint64_t elapsed_ms)
     own->write_p99_us =
         writes > 0 ? percentile_us(status->counts.commit_ns.buckets, m->commits, 99) : 0;
     own->writes = (writes * 1000 + elapsed_ms / 2) / elapsed_ms;
-    /* Asked every second, the kernel answers from its cache of names, however slow the disk is. */
+    /* Checked every second, the path stays in the kernel's cache, so a slow disk cannot block
+     * this. */
     own->directory_lost = access(m->identity_path, F_OK) != 0 && errno == ENOENT;
     uint64_t dropped = m->config.log_lines_dropped();
     if (dropped != m->log_dropped)
@@ -187,7 +191,7 @@ static void view_peer(const struct monitor *m, const struct replica_peer *peer,
     if (contact == NULL ||
         !report_decode(bytes_of(contact->report, contact->report_size), &member->report))
         return;
-    /* What came on an earlier connection may be of an earlier start. */
+    /* A report from an earlier connection may predate a restart. */
     member->reported = link->incoming_ns != 0 && contact->report_ns >= link->incoming_ns &&
                        ms_since(m, link->heard_ns) < SILENT_MS;
     member->report_age_ms = ms_since(m, contact->report_ns);
@@ -196,7 +200,7 @@ static void view_peer(const struct monitor *m, const struct replica_peer *peer,
     member->lag_slots = max_u64(contact->applied_here, member->report.slot) - member->report.slot;
 }
 
-/* A report is compared with how far the cluster was when it came, not with how far it is now. */
+/* Lag is measured against the cluster's slot when the report arrived, not its current slot. */
 static void view_lag(const struct monitor *m, struct view_member *member)
 {
     const struct sample *sample;
@@ -232,7 +236,7 @@ static void view_addresses(struct monitor *m)
     arena_release(&arena);
 }
 
-/* A member that is still to come, or has left, has no place: then `self` is behind all. */
+/* If this member has not joined yet, or was removed, `self` is set to the member count. */
 static void view_reports(struct monitor *m)
 {
     const struct configuration *configuration =
@@ -256,7 +260,7 @@ static void view_reports(struct monitor *m)
     }
 }
 
-/* Brings status, view and verdict up to date. */
+/* Refreshes the replica's status, the view and the health status. */
 static void monitor_judge(struct monitor *m, const struct monitor_question *question)
 {
     struct machine *machine = replica_machine(m->config.replica);
@@ -325,10 +329,11 @@ uint64_t monitor_peer_lag(const struct monitor *m, const struct replica_peer *pe
 
 /* --- /status.json ------------------------------------------------------------------------------*/
 
-/* Anybody may read it, as the metrics: it holds nothing of what clients have stored. README.md
+/* Like the metrics, it needs no authentication, because it contains no client data. README.md
  * describes its fields. */
 
-/* Names come from flags and peers: they may be no UTF-8, and must not drive a terminal. */
+/* Names come from flags and peers, so they may be invalid UTF-8 or contain terminal control
+ * characters. */
 static json_t *string(const char *given)
 {
     char room[1024];
@@ -379,7 +384,7 @@ static json_t *report_of(const struct view *view, uint32_t index)
     return object;
 }
 
-/* In a word or two: the first finding about it. */
+/* A member's state in a word or two: the kind of the first warning about it. */
 static const char *state_of(const struct cluster_verdict *verdict, uint32_t index)
 {
     for (uint32_t i = 0; i < verdict->findings_count; i++) {
@@ -411,9 +416,9 @@ static json_t *member_of(const struct monitor *m, uint32_t index)
     return object;
 }
 
-/* Of several members' verdicts, the one of the greatest weight is shown: that of a member that sees
- * the cluster serve, then of the latest era, then one that knows of differing states, then with the
- * most reports, then the leader's. */
+/* Clients ask several members and show the status with the greatest weight. In order of priority:
+ * the member sees the cluster serve, has the latest era, knows of differing states, has the most
+ * reports, is the leader. */
 static uint64_t weight(const struct monitor *m, uint32_t era)
 {
     uint64_t reports = 0;
@@ -579,7 +584,7 @@ static void take_sample(struct monitor *m)
     m->samples[m->samples_count++ % HISTORY_S] = sample;
 }
 
-/* Differs when something has happened that the others should not learn a second late. */
+/* A hash of the facts that peers should learn at once. A change triggers an early report. */
 static uint64_t gist(const struct monitor *m)
 {
     uint64_t sum = hash_fold(m->own.differing_peers, m->own.leader * 2 + m->own.votes);
@@ -592,7 +597,8 @@ static uint64_t gist(const struct monitor *m)
     return sum;
 }
 
-/* A snapshot may replace the differing state before anybody looks, so the log records it too. */
+/* A snapshot may replace the differing state before an operator looks, so the log records it
+ * too. */
 static void log_difference(struct monitor *m)
 {
     if (m->own.differing_peers == 0 ||

@@ -1,6 +1,6 @@
-/* The monitor: watches one member, reports to the others, keeps ten minutes of history, and says
- * how the cluster is (src/monitor/README.md). It runs on the core thread, and only reads the
- * replica. */
+/* The monitor observes its own member, sends a report to all others every second, keeps 10 minutes
+ * of history, and computes the cluster's health status (README.md). It runs on the core thread. It
+ * changes the replica in one case only: it stops a member whose state a majority contradicts. */
 #ifndef SYNOD_MONITOR_MONITOR_H
 #define SYNOD_MONITOR_MONITOR_H
 
@@ -11,7 +11,7 @@
 
 struct monitor;
 
-/* All of it is borrowed for the monitor's life, but for the two texts, which are copied. */
+/* The two strings are copied. Everything else must outlive the monitor. */
 struct monitor_config {
     uv_loop_t *loop;
     struct world *world;
@@ -19,20 +19,20 @@ struct monitor_config {
     struct mem *mem;
     uint64_t (*log_lines_dropped)(void);
     const char *directory;   /* of the member's data */
-    const char *metrics_url; /* where it serves pages alone; empty: nowhere */
+    const char *metrics_url; /* the listener for metrics and pages only; empty: none */
 };
 
-/* What whoever asks knows, and wants. All zero is a question too. */
+/* The parameters of a status request. All zero is valid. */
 struct monitor_question {
-    uint32_t era;       /* places are those of this one: */
-    member_set running; /* members that have answered the asker */
+    uint32_t era;       /* the era that the member indexes in `running` refer to */
+    member_set running; /* members that have answered the client */
     bool history;
-    bool zoned; /* times are told for a zone so far east of UTC: */
+    bool zoned; /* show times in the zone `zone_minutes` east of UTC */
     int zone_minutes;
 };
 
 struct monitor *monitor_open(const struct monitor_config *config);
-/* It touches the replica no more, and is freed when the loop has turned. */
+/* Stops using the replica at once. The monitor is freed in a later loop iteration. */
 void monitor_close(struct monitor *monitor);
 /* Appends the document /status.json. */
 void monitor_document(struct monitor *monitor, const struct monitor_question *question,
@@ -51,7 +51,7 @@ void monitor_set_lines(struct monitor *monitor, const struct monitor_lines *line
 uint32_t monitor_voter_reports(struct monitor *monitor,
                                const struct report *ret_reports[MEMBERS_MAX]);
 
-/* The verdict in figures. */
+/* The health status as numbers, for the metrics. */
 struct monitor_health {
     unsigned health; /* 0 healthy, 1 degraded, 2 unavailable */
     uint32_t failures_tolerated;
@@ -61,8 +61,8 @@ struct monitor_health {
 struct monitor_health monitor_health(struct monitor *monitor);
 /* Consul locks whose session has no TTL, and no check that can fail. It may be seconds old. */
 uint64_t monitor_locks_without_expiry(const struct monitor *monitor);
-/* A state of shard records, and how many of this cluster's are in it. False: `index` is past the
- * last state. */
+/* The name of the `index`-th shard state, and how many of this cluster's records are in it. False
+ * if `index` is past the last state. */
 bool monitor_shard_state(const struct machine *machine, uint32_t index, const char **ret_name,
                          uint32_t *ret_count);
 /* How many slots a peer is behind, by its reports. A follower's engine does not track other

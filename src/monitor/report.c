@@ -1,7 +1,8 @@
-/* One table lists the figures, for the wire and for /status.json. New ones go at its end. */
+/* Encodes and decodes a member's status report (report.h). One table lists the numeric fields, for
+ * both the wire format and /status.json. Add new fields at its end, for compatibility. */
 #include "monitor/report.h"
 
-#define FIGURE_MAX (UINT64_C(1) << 53) /* JSON's readers count no further */
+#define FIGURE_MAX (UINT64_C(1) << 53) /* JSON parsers lose precision above this */
 #define FIGURE(name) #name, offsetof(struct report, name)
 
 static const struct {

@@ -1,15 +1,15 @@
-/* Report: what a member tells all others about itself, every second. Format: src/monitor/README.md.
- */
+/* The status report that every member sends to all others each second. The monitor computes the
+ * cluster's health from these reports. README.md gives the wire format. */
 #ifndef SYNOD_MONITOR_REPORT_H
 #define SYNOD_MONITOR_REPORT_H
 
 #include "base/base.h"
 #include "quorum/quorum.h"
 
-#define SILENT_EVER (UINT64_C(1) << 40) /* as a silence in ms: it was never heard */
+#define SILENT_EVER (UINT64_C(1) << 40) /* a silence in ms that means "never heard" */
 
 struct report {
-    uint64_t leader; /* the node that it believes to lead; 0: none */
+    uint64_t leader; /* the node that it considers the leader; 0: none */
     uint64_t term;
     uint64_t slot; /* applied */
     uint64_t revision;
@@ -17,21 +17,21 @@ struct report {
     uint64_t diverged;
     uint64_t disk_full;
     uint64_t directory_lost;
-    uint64_t disk_wait_ms;   /* since records wait, and none becomes durable */
+    uint64_t disk_wait_ms;   /* how long records have waited with none becoming durable */
     uint64_t sync_median_us; /* of the last ten seconds; 0: there was no sync */
     uint64_t sync_p99_us;    /* of the last minute in which there was one */
-    uint64_t writes;         /* that it took in the last second, */
-    uint64_t write_p99_us;   /* and how long their batches took */
-    uint64_t stalled_ms;     /* since writes wait here, and no slot is applied */
+    uint64_t writes;         /* writes that it took in the last second */
+    uint64_t write_p99_us;   /* the latency of their batches */
+    uint64_t stalled_ms;     /* how long writes have waited here with no slot applied */
     uint64_t store_bytes;
     uint64_t quota_bytes;
     uint64_t uptime_s;
     uint64_t state_age_ms;      /* rounded up; 0: unknown (replica_age) */
-    uint64_t digest;            /* 48 bits of the machine's, at `slot`; 0: not told */
-    uint64_t state_digest;      /* slot_digests.state at `slot`; 0: not told */
+    uint64_t digest;            /* 48 bits of the machine's digest at `slot`; 0: not reported */
+    uint64_t state_digest;      /* slot_digests.state at `slot`; 0: not reported */
     uint64_t checkpoint_digest; /* the same at the last multiple of MACHINE_DIGEST_INTERVAL */
     uint64_t differing_peers;   /* bit i: the state of peers[i] differs from the reporter's */
-    uint64_t logical_bytes;     /* store_bytes without compression; 0: not told */
+    uint64_t logical_bytes;     /* store_bytes without compression; 0: not reported */
     uint64_t installing;        /* this and the next: 0 or 1; see replica_readable */
     uint64_t catching_up;
     uint64_t majority_slot;   /* at which it has seen a majority of the voters agree; 0: none */
@@ -43,7 +43,7 @@ struct report {
     uint64_t rolled_back;
     uint64_t server_lines; /* this and the next: see monitor_lines */
     uint64_t server_lines_age;
-    uint64_t server_lines_differ; /* 0 or 1: from the membership */
+    uint64_t server_lines_differ; /* 0 or 1: they differ from the membership */
     char version[32];
     char metrics_url[128];
     uint32_t peers_count;
@@ -55,11 +55,11 @@ struct report {
 };
 
 void report_encode(struct buffer *out, const struct report *report);
-/* False: it is malformed. What a later version adds is passed over. */
+/* False if the report is malformed. Fields added by a later version are skipped. */
 bool report_decode(struct bytes bytes, struct report *ret_report);
-/* The figures one by one, from 0: returns the name, or NULL behind the last. */
+/* Iterates over the numeric fields, from index 0. Returns the name, or NULL after the last. */
 const char *report_figure(const struct report *report, size_t index, uint64_t *ret_value);
-/* What it says of a peer; of one that it does not know, that it never heard it. */
+/* The report's entry for a peer. An unknown peer is returned as never heard. */
 struct report_peer report_peer(const struct report *report, uint16_t node);
 
 #endif

@@ -1,5 +1,9 @@
-/* Anybody may read /status.json, and a prefix is part of a key. So while authentication is enabled,
- * the records have no prefix and no endpoints; a user gets them from Shard/List. */
+/* The `shards` section of /status.json, and the shard metrics: the state of each key prefix that is
+ * moving, or has moved, between clusters.
+ *
+ * /status.json needs no authentication, and a prefix is part of a key. So while authentication is
+ * enabled, records omit the prefix and endpoints. An authenticated user gets them from
+ * Shard/List. */
 #include "monitor/shards.h"
 
 #include "base/unicode.h"

@@ -1,4 +1,5 @@
-/* Where this cluster's prefixes are, for /status.json and the metrics. */
+/* Reports the key prefixes that this cluster has moved to, or received from, another cluster, for
+ * /status.json and the metrics. */
 #ifndef SYNOD_MONITOR_SHARDS_H
 #define SYNOD_MONITOR_SHARDS_H
 

@@ -1,8 +1,9 @@
-/* From reports to who hears whom; from that to quorums; from those to one sentence. */
+/* Computes the health status in three steps: which members hear each other, which quorums that
+ * allows, and a one-sentence headline. The "observer" is the member that computes it. */
 #include "monitor/verdict.h"
 
-#define HEARSAY_MS 1500 /* more than lies between two reports */
-#define TRIALS_MAX 8192 /* sets of members that one question may try: all there are of 13 */
+#define HEARSAY_MS 1500 /* longer than the interval between two reports */
+#define TRIALS_MAX 8192 /* member sets to try per status: all subsets of 13 */
 
 struct judge {
     const struct view *view;
@@ -10,8 +11,8 @@ struct judge {
     uint32_t count;
     member_set voters;
     member_set linked[MEMBERS_MAX]; /* both ways; itself included */
-    member_set able;                /* voters that can vote now, */
-    member_set sound;               /* and those of them that can be relied on in a failure */
+    member_set able;                /* voters that can vote now */
+    member_set sound;               /* the subset that can be relied on after a failure */
     uint32_t trials;
 };
 
@@ -20,10 +21,10 @@ static uint32_t size_of(member_set set)
     return (uint32_t)__builtin_popcountll(set);
 }
 
-/* --- Who hears whom ---------------------------------------------------------------------------*/
+/* --- Connectivity ----------------------------------------------------------------------------- */
 
-/* The word of another member counts if it heard this one well after the judge did: it may not have
- * reported yet that it lost it too. */
+/* Another member's report counts only if it heard this member well after the observer did.
+ * Otherwise it may have lost contact too, and not reported that yet. */
 static void find_alive(const struct view *view, uint32_t index, struct cluster_verdict *verdict)
 {
     uint16_t node = view->configuration->members[index].node;
@@ -78,7 +79,7 @@ static void find_able(struct judge *judge, member_set alive)
             continue;
         judge->able |= MEMBER_BIT(i);
         if (judge->linked[i] == MEMBER_BIT(i) && !quorum_phase2(judge->quorums, MEMBER_BIT(i)))
-            continue; /* for the others it has failed already */
+            continue; /* it is isolated, so it has failed already */
         if (member->restarts > 0)
             continue;
         if (member->reported
@@ -95,8 +96,7 @@ static bool is_quorum(const struct judge *judge, member_set set)
     return quorum_suffices(judge->quorums, set);
 }
 
-/* Could one of these be elected, and have values chosen, by those of them that it is linked with?
- */
+/* True if some member of the set is linked to enough of the others to be elected and to commit. */
 static bool can_go_on(const struct judge *judge, member_set set)
 {
     for (uint32_t i = 0; i < judge->count; i++) {
@@ -106,8 +106,8 @@ static bool can_go_on(const struct judge *judge, member_set set)
     return false;
 }
 
-/* Does it hold for the set, whichever `count` members of `pool` are added to it or taken from it?
- * False too when there are too many ways to try. */
+/* True if `holds` is true for `set` with any `count` members of `pool` added or removed. Also false
+ * when there are too many combinations to try. */
 static bool holds_for_any(struct judge *judge, bool (*holds)(const struct judge *, member_set),
                           member_set set, member_set pool, uint32_t count)
 {
@@ -122,8 +122,7 @@ static bool holds_for_any(struct judge *judge, bool (*holds)(const struct judge 
     return true;
 }
 
-/* A leader that is in office needs only a phase 2 quorum, which may be smaller than an election's.
- */
+/* An established leader needs only a phase 2 quorum, which may be smaller than an election's. */
 static int find_leader(const struct judge *judge)
 {
     const struct view *view = judge->view;
@@ -144,7 +143,8 @@ static int find_leader(const struct judge *judge)
     return -1;
 }
 
-/* What is seen outranks what should be: writes wait at a member that has all that was decided. */
+/* Observation overrides the quorum arithmetic: writes are waiting at a member that is fully caught
+ * up. */
 static bool is_stalled(const struct judge *judge, int leader)
 {
     for (uint32_t i = 0; i < judge->count; i++) {
@@ -176,7 +176,7 @@ static void say_margin(struct judge *judge, struct cluster_verdict *verdict, str
         verdict->tolerated++;
     for (uint32_t i = 0; i < judge->count; i++)
         needed |= can_go_on(judge, sound & ~MEMBER_BIT(i)) ? 0 : sound & MEMBER_BIT(i);
-    if (verdict->health != HEALTH_GOOD) /* a comma between two names would make a list of them */
+    if (verdict->health != HEALTH_GOOD) /* a comma between two names would read as a list */
         text_add(text, verdict->tolerated == 0 && needed != sound ? "; " : ", ");
     if (verdict->tolerated > 0) {
         text_add(text, judge->trials > TRIALS_MAX ? "at least " : "");
@@ -191,9 +191,9 @@ static void say_margin(struct judge *judge, struct cluster_verdict *verdict, str
     }
 }
 
-/* Members of `missing` that make a quorum with `present`: any one that is enough, or else a set
- * from which none can be left out. All of them, if even that is too few: a member without a vote
- * waits for the others. */
+/* Names the members of `missing` that would complete a quorum with `present`: each one that
+ * suffices alone, or else a minimal set. If even all are too few, it names all, because a member
+ * without a vote waits for the others to recover it. */
 static void say_wanted(struct judge *judge, member_set present, member_set missing,
                        struct text *text)
 {
@@ -221,12 +221,12 @@ static void say_remedy(struct judge *judge, const struct cluster_verdict *verdic
     member_set present = judge->able & judge->linked[view->self];
     member_set apart = judge->voters & ~judge->linked[view->self];
     member_set stopped = apart & ~verdict->alive & ~view->running;
-    member_set answering = 0; /* something does, at their address */
+    member_set answering = 0; /* something answers at their address */
     for (uint32_t i = 0; i < judge->count; i++) {
         enum link_trouble trouble = view->members[i].trouble;
         answering |= trouble == LINK_CLOSED || trouble == LINK_UNREACHABLE ? 0 : MEMBER_BIT(i);
     }
-    if (is_quorum(judge, present)) { /* only through the judge, which cannot lead */
+    if (is_quorum(judge, present)) { /* only through the observer, which cannot lead */
         text_print(text, "reconnect %s", view_names(view, present, " and ").text);
         return;
     }

@@ -1,9 +1,9 @@
-/* The verdict: does the cluster serve, how many more failures would it survive, what is wrong, and
- * what helps? A function of one member's view and of nothing else. The dashboard, `synod status`,
- * `synod demo` and the metrics all show what is computed here.
+/* Computes the cluster's health status: whether it serves, how many more failures it survives, what
+ * is wrong, and what to do. The result is a pure function of one member's view. The dashboard,
+ * `synod status`, `synod demo` and the metrics all show it.
  *
- * Invariant: whatever is said about quorums comes from the era's own predicates (quorum/quorum.h)
- * and the links that work, never from counting members. */
+ * Invariant: every statement about quorums comes from the current configuration's quorum predicates
+ * (quorum/quorum.h) and the working links, never from counting members. */
 #ifndef SYNOD_MONITOR_VERDICT_H
 #define SYNOD_MONITOR_VERDICT_H
 
@@ -11,7 +11,8 @@
 #include "world/world.h"
 
 #define SILENT_MS 3000 /* three reports are missing */
-/* Longer, so that a member that has stopped is silent for all before one of its links is blamed. */
+/* Longer than SILENT_MS, so that a stopped member is silent for all peers before a link is
+ * blamed. */
 #define CUT_MS 5000
 #define STUCK_MS 5000 /* for a sync, and for a write */
 #define LAGGING_S 3
@@ -19,7 +20,7 @@
 
 #define MEMBER_BIT(i) ((member_set)1 << (i))
 
-/* A member, as the judge knows it. */
+/* A member, as seen by the observer (the member that computes the status). */
 struct view_member {
     char name[256]; /* its id while it has none */
     char client_url[272];
@@ -32,63 +33,63 @@ struct view_member {
     uint64_t round_trip_us;
     uint64_t slow_ms;          /* by how much it answers late, if that makes it sick; otherwise 0 */
     uint32_t restarts;         /* in a row, if it restarts in a loop; otherwise 0 */
-    uint64_t lag_slots;        /* behind the furthest member, */
-    uint64_t lag_s;            /* which was there so long ago */
-    int64_t clock_ahead_ms;    /* of the judge's */
-    enum link_trouble trouble; /* when the judge dials it */
+    uint64_t lag_slots;        /* slots behind the most advanced member */
+    uint64_t lag_s;            /* how long ago that member passed its slot */
+    int64_t clock_ahead_ms;    /* relative to the observer's clock */
+    enum link_trouble trouble; /* the error when the observer connects to it */
     const char *reason;
 };
 
 struct view {
     const struct configuration *configuration;
-    uint32_t self; /* the judge's place; the count of members if it has none */
+    uint32_t self; /* the observer's index; the member count if it is not a member */
     struct view_member members[MEMBERS_MAX];
-    bool bootstrapping; /* the judge is a new initial member, and knows of no cluster yet */
-    bool no_space;      /* that alarm is raised */
-    member_set corrupt; /* that one, for these */
-    member_set running; /* whoever asks has reached these, even if no member does */
+    bool bootstrapping; /* the observer is an initial member with no cluster yet */
+    bool no_space;      /* the NOSPACE alarm is raised */
+    member_set corrupt; /* the members with a CORRUPT alarm */
+    member_set running; /* the client has reached these, even if no member does */
     uint64_t wall_ms;
-    bool zoned; /* times are told for a zone so far east of UTC: */
+    bool zoned; /* show times in the zone `zone_minutes` east of UTC */
     int zone_minutes;
 };
 
 enum health {
     HEALTH_GOOD,
-    HEALTH_DEGRADED,    /* it serves, and there is a finding */
-    HEALTH_UNAVAILABLE, /* nothing is decided */
+    HEALTH_DEGRADED,    /* it serves, but there is a warning */
+    HEALTH_UNAVAILABLE, /* it cannot commit writes */
 };
 
 struct finding {
     const char *kind; /* for programs: doc/operations/monitoring.md lists them */
     member_set members;
-    char text[768];   /* "what: why"; the part before the colon may stand in the headline */
-    char advice[768]; /* commands stand between backticks */
+    char text[768];   /* "what: why"; the part before the colon may appear in the headline */
+    char advice[768]; /* commands are enclosed in backticks */
 };
 
 struct cluster_verdict {
     enum health health;
     char headline[1024];
-    uint32_t tolerated;   /* any so many more members may fail; beyond 13 voters, perhaps more */
-    int leader;           /* the place of one that a quorum can follow; -1: none */
-    member_set alive;     /* the judge hears them, or somebody whom it hears does */
-    member_set differing; /* they have diverged, or their state is not that of most */
+    uint32_t tolerated;   /* any set of this size may fail; a lower bound above 13 voters */
+    int leader;           /* the index of a leader that a quorum follows; -1: none */
+    member_set alive;     /* heard by the observer, or by a member that it hears */
+    member_set differing; /* diverged, or their state differs from the majority's */
     member_set hears[MEMBERS_MAX];
     uint64_t silent_ms[MEMBERS_MAX]; /* since any other member heard it */
     uint32_t findings_count;
-    struct finding findings[FINDINGS_MAX]; /* the gravest first */
+    struct finding findings[FINDINGS_MAX]; /* the most severe first */
 };
 
 void verdict_reach(const struct view *view, struct cluster_verdict *ret_verdict);
 
 /* findings.c, for verdict.c */
-/* Adds the findings, once it is known who is alive and who hears whom. */
+/* Adds the warnings. `alive` and `hears` must be filled in first. */
 void verdict_find(const struct view *view, struct cluster_verdict *verdict);
 
 struct names {
     char text[256];
 };
 
-/* "m1, m2 and m3", with `last` in the place of " and ". */
+/* "m1, m2 and m3", with `last` instead of " and ". */
 struct names view_names(const struct view *view, member_set set, const char *last);
 
 #endif

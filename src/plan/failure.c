@@ -1,12 +1,12 @@
-/* What a layout survives. Members stand in zones, zones in regions; each fails by itself, and takes
- * along all that is in it. To count members as independent would promise a hundred times too much
- * (Ford et al. 2010). */
+/* The planner's failure model: which failures a layout survives, and its expected downtime. Members
+ * are in zones, and zones in regions. Each fails independently, and takes down everything in it.
+ * Treating members as independent would overstate availability a hundredfold (Ford et al. 2010). */
 #include "plan/plan.h"
 
 #include <math.h>
 
-/* The part of the time for which each is down: what a large cloud promises for a machine and for a
- * region, and our guess for a zone. */
+/* The fraction of time that each is down: a large cloud's SLA for a machine and for a region, and a
+ * guess for a zone. */
 #define MEMBER_DOWN 0.005
 #define ZONE_DOWN 0.001
 #define REGION_DOWN 0.0001
@@ -35,7 +35,7 @@ static member_set at_site(const struct plan_layout *layout, uint32_t site)
     return set;
 }
 
-/* Those that fail with the zone, or the region, of this member. */
+/* The members that fail with this member's zone or region. */
 static member_set domain_of(const struct plan_world *world, const struct plan_layout *layout,
                             enum plan_domain domain, uint32_t member)
 {
@@ -51,7 +51,7 @@ bool plan_survives_site(const struct plan_layout *layout, uint32_t site)
     return quorum_suffices(&layout->quorums, everybody(layout) & ~at_site(layout, site));
 }
 
-/* Whichever `more` of the candidates fail besides. */
+/* True if `alive` remains a quorum after any `more` of the candidates fail too. */
 static bool go_on_without(const struct plan_layout *layout, member_set alive, member_set candidates,
                           int more)
 {
@@ -72,7 +72,8 @@ bool plan_survives(const struct plan_world *world, const struct plan_layout *lay
     return true;
 }
 
-/* chances[set]: that just these members are alive. Adds one more thing that may be down. */
+/* chances[set] is the probability that exactly those members are alive. Adds a component that is
+ * down with probability `down`, and takes the members `with` along. */
 static void may_fail(double *chances, member_set all, member_set with, double down)
 {
     for (member_set alive = 0; alive <= all; alive++) {
@@ -92,7 +93,7 @@ double plan_standstill(const struct plan_world *world, const struct plan_layout 
         may_fail(chances, all, (member_set)1 << i, MEMBER_DOWN);
         for (enum plan_domain domain = PLAN_ZONE; domain <= PLAN_REGION; domain++) {
             member_set with = domain_of(world, layout, domain, i);
-            if (with >> i == 1) /* once, with the last of them */
+            if (with >> i == 1) /* count each domain once, at its last member */
                 may_fail(chances, all, with, domain == PLAN_ZONE ? ZONE_DOWN : REGION_DOWN);
         }
     }

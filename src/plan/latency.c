@@ -1,6 +1,6 @@
-/* What a request takes: the messages of each engine over the round trips, and what the request
- * waits for others that are under way. test/unit/replica/plan_test.c holds this against the engines
- * themselves. */
+/* Predicts request latency from each engine's message pattern, the round-trip times, and the wait
+ * for other requests in flight. model.h defines the terms. test/unit/replica/plan_test.c checks the
+ * predictions against the real engines. */
 #include "plan/model.h"
 
 #include "consensus/fastpaxos/fastpaxos.h"
@@ -8,11 +8,11 @@
 
 #include <math.h>
 
-#define UNDER_WAY 8        /* batches of one member, and rounds of its reads (replica/) */
-#define WRITE_SECONDS 6e-6 /* of the leader's core thread */
+#define UNDER_WAY 8        /* a member's batches, or read rounds, in flight (replica/) */
+#define WRITE_SECONDS 6e-6 /* per write, on the leader's core thread */
 #define WRITE_OVERHEAD 100 /* bytes beside the value */
 #define MIB (1024.0 * 1024)
-/* With so many of its rounds colliding, Fast Paxos runs classic ones half of the time. Measured. */
+/* At this collision rate, Fast Paxos runs classic rounds half of the time. Measured. */
 #define COLLISIONS_HALF 0.33
 
 const char *plan_read_mode(size_t mode)
@@ -39,7 +39,7 @@ bool plan_possible(const struct plan_layout *layout)
     return !layout->engine->electors_meet || quorum_phase1_meets(&layout->quorums, layout->count);
 }
 
-/* The member that clients at this site talk to: the nearest, and of several the leader. */
+/* The member that clients at this site use: the nearest, preferring the leader in a tie. */
 static uint32_t plan_nearest(const struct plan_world *world, const struct plan_layout *layout,
                              uint32_t site)
 {
@@ -82,8 +82,8 @@ double model_when(const struct model *m, enum quorum quorum, uint32_t from, uint
     return time;
 }
 
-/* A write through member i makes whoever comes within delays[i] wait for the rest of that time.
- * Returns by how much the longest such wait exceeds `from`, on average. */
+/* A write through member i delays any request that arrives within delays[i] until the end of that
+ * time. Returns the mean time by which the longest such wait exceeds `from`. */
 static double held_up(const struct model *m, const double *delays, double from)
 {
     double sum = 0;
@@ -109,7 +109,8 @@ static double held_up(const struct model *m, const double *delays, double from)
     }
 }
 
-/* `time`, and the wait for one of so many places, which all who wait then share (after Erlang). */
+/* `time` plus the wait for one of `places` servers, where all waiting requests share the next free
+ * one (based on Erlang's loss formula). */
 static double queued(double time, double per_second, uint32_t places)
 {
     double offered = per_second * time / 1000;
@@ -177,7 +178,7 @@ static void expose(struct model *m)
         if (m->fast > 0 && m->slots[i] > 0 && i != m->leader)
             m->exposed[i] =
                 model_when(m, FAST, i, m->leader) + m->world->sync - m->r[i][m->leader] / 2;
-        if (m->fast > 0) /* of two that collide one is exposed; waits go with the square */
+        if (m->fast > 0) /* one of two colliding writes is exposed; waits are quadratic */
             m->exposed[i] *= sqrt(1 - collides(m, i) / 2);
     }
 }
@@ -213,8 +214,8 @@ static struct plan_timings timings_of(const struct model *m)
     return (struct plan_timings){election / 10, election, lease, election == ELECTION_DEFAULT_MS};
 }
 
-/* By how much a read's wait for slots exceeds `from`: at the leader for those that are exposed, at
- * a holder for those that were announced. */
+/* The mean time by which a read's wait for slots exceeds `from`. The leader waits for exposed
+ * slots, and a follower lease holder for announced ones. */
 static double read_held_up(const struct model *m, uint32_t member, double from)
 {
     double announced[PLAN_MEMBERS_MAX] = {0};
@@ -227,13 +228,14 @@ static double read_held_up(const struct model *m, uint32_t member, double from)
     return held_up(m, announced, from);
 }
 
-/* How likely is it that members with this part of the reads have stopped asking for shares? */
+/* The probability that members with this fraction of the reads have stopped renewing their follower
+ * leases. */
 static double unshared(const struct model *m, double part)
 {
     return exp(-part * m->world->reads * SHARE_IDLE_TIMEOUTS * timings_of(m).election / 1000);
 }
 
-/* Until the leader has found the slot for a read. A lease runs out if nobody reads. */
+/* The time until the leader has the read index. Its lease expires if there are no reads. */
 static double read_at_leader(const struct model *m)
 {
     double round = model_when(m, CONFIRMS, m->leader, m->leader);
@@ -255,7 +257,7 @@ static double read_time(const struct model *m, uint32_t via, double at_leader)
     return holding + unshared(m, m->part[via]) * (asking - holding);
 }
 
-/* --- All of it ------------------------------------------------------------------------------- */
+/* --- Totals ----------------------------------------------------------------------------------- */
 
 static void limit(struct plan_times *times, double writes, const char *what)
 {
@@ -322,8 +324,8 @@ static double patience(const struct model *m, struct plan_timings timings, uint3
            1e6;
 }
 
-/* A successor waits until it misses the leader and its lease is over; then it asks who would
- * follow, asks for promises, and has its barrier accepted, and then the first write. */
+/* A successor waits until it suspects the leader and its lease has expired. Four rounds follow: the
+ * pre-vote, phase 1, the barrier no-op and the first write. */
 double plan_failover(const struct plan_world *world, const struct plan_layout *layout, bool silent)
 {
     struct model m = model_of(world, layout);

@@ -1,4 +1,6 @@
-/* The planner to itself: a layout under its load, by member. */
+/* The planner's internal latency model: a layout under its load, per member. Times are in ms. A
+ * "holder" has a follower lease for local reads. A slot is "exposed" while other members may know
+ * that it is chosen and the leader does not (consensus/shared/read_index.h). */
 #ifndef SYNOD_PLAN_MODEL_H
 #define SYNOD_PLAN_MODEL_H
 
@@ -11,27 +13,26 @@ struct model {
     uint32_t leader;
     double r[PLAN_MEMBERS_MAX][PLAN_MEMBERS_MAX]; /* round trips between members */
     double longest;
-    double part[PLAN_MEMBERS_MAX];    /* of all requests, those that come through this member */
-    double slots[PLAN_MEMBERS_MAX];   /* and the slots that its writes take in a millisecond */
-    bool apart;                       /* no two writes are ever under way together */
-    double holders;                   /* until the farthest holder has noted a slot; 0: none */
-    double agree;                     /* from the leader's proposal to its delivery */
-    uint32_t absent;                  /* voters that a fast quorum does without */
-    double fast;                      /* the part of the time in which rounds are fast */
-    double exposed[PLAN_MEMBERS_MAX]; /* for how long others may know of a write through each member
-                                         while the leader does not */
+    double part[PLAN_MEMBERS_MAX];     /* the fraction of all requests sent to this member */
+    double slots[PLAN_MEMBERS_MAX];    /* the slots per ms that its writes use */
+    bool apart;                        /* writes never overlap */
+    double holders;                    /* the round trip to the farthest holder; 0: none */
+    double agree;                      /* from the leader's proposal to its delivery */
+    uint32_t absent;                   /* how many voters a fast quorum may lack */
+    double fast;                       /* the fraction of the time in which rounds are fast */
+    double exposed[PLAN_MEMBERS_MAX];  /* How long a write through each member is exposed */
     const struct rotations *rotations; /* NULL unless it is Mencius */
 };
 
 enum quorum {
     ELECTS,
     ACCEPTS,
-    CONFIRMS, /* a read: nobody is elected without one of them */
+    CONFIRMS, /* a read: the set intersects every phase 1 quorum */
     FAST,
 };
 
 /* latency.c */
-/* One member sends to all, and each answers another: when has that one heard a quorum? */
+/* `from` sends to all members, and each replies to `to`. Returns when `to` has heard a quorum. */
 double model_when(const struct model *m, enum quorum quorum, uint32_t from, uint32_t to);
 
 /* rotations.c: Mencius */
@@ -41,7 +42,7 @@ struct rotation {
     double begun;    /* at the leader */
     double declared; /* the leader's slot is chosen */
     double delivered[PLAN_MEMBERS_MAX];
-    double rate; /* it stands for so many in a millisecond */
+    double rate; /* how many rotations per ms it represents */
 };
 
 struct rotations {
@@ -51,8 +52,8 @@ struct rotations {
 };
 
 void rotations_play(const struct model *m, struct rotations *ret_rotations);
-/* By how much the wait of a read for slots under way exceeds `from`, on average: at the leader for
- * those that are exposed, at a holder for those that were announced. */
+/* The mean time by which a read's wait for slots in flight exceeds `from`. The leader waits for
+ * exposed slots, and a holder for announced ones. */
 double rotations_held_up(const struct model *m, const struct rotations *rotations, uint32_t member,
                          double from);
 

@@ -1,9 +1,8 @@
-/* The planner: what clients will wait, and how often the cluster will stand still, for a given
- * layout of members; and which layout is best. Arithmetic alone; src/plan/README.md has the
- * formulas.
+/* The planner behind `synod plan`: predicts client latency and downtime for a layout of members,
+ * and searches for the best layout. It is pure arithmetic; README.md has the formulas.
  *
- * Times are milliseconds, rates are by the second. A *site* is a place where members or clients
- * stand, and that can fail as a whole: a region. */
+ * Times are in milliseconds, and rates are per second. A "site" is a region: a location of members
+ * or clients that can fail as a whole. */
 #ifndef SYNOD_PLAN_PLAN_H
 #define SYNOD_PLAN_PLAN_H
 
@@ -16,17 +15,17 @@
 
 struct plan_site {
     char name[PLAN_NAME_MAX];
-    uint32_t zones; /* over which members are spread here; 0: none may stand here */
-    double clients; /* the part of all requests that comes from here; the parts add up to 1 */
+    uint32_t zones; /* that members are spread over; 0: the site hosts no members */
+    double clients; /* the fraction of all requests from here; the sites add up to 1 */
 };
 
-/* What is given: the sites, the machines, and the load. */
+/* The inputs: the sites, the machines and the load. */
 struct plan_world {
     uint32_t count;
     struct plan_site sites[PLAN_SITES_MAX];
     double rtt[PLAN_SITES_MAX][PLAN_SITES_MAX]; /* [a][a]: between two machines of one site */
     double sync;
-    double uplink_bytes; /* a second */
+    double uplink_bytes; /* per second */
     double disk_bytes;
     double writes;
     double reads; /* linearizable ones */
@@ -42,7 +41,7 @@ enum plan_reads {
     PLAN_READ_MODES,
 };
 
-/* The name of each; NULL behind the last. */
+/* The name of a read mode; NULL after the last. */
 const char *plan_read_mode(size_t mode);
 /* The same for `synod member acks`: 0 to the leader, 1 direct. */
 const char *plan_acks(size_t direct);
@@ -51,8 +50,9 @@ struct plan_layout {
     uint32_t count;
     uint32_t sites[PLAN_MEMBERS_MAX];
     uint32_t leader;
-    bool ordered; /* as in the cluster, where that decides whose slot is next; else the worst order
-                   */
+    /* The members are in the cluster's order, which decides slot ownership in Mencius. Otherwise
+     * the worst order is assumed. */
+    bool ordered;
     struct quorum_system quorums;
     const struct engine_ops *engine;
     enum plan_reads reads;
@@ -71,11 +71,11 @@ struct plan_times {
     uint32_t via[PLAN_SITES_MAX];         /* the member that they talk to */
     struct plan_waits mean;
     double request;    /* the mean over reads and writes */
-    double writes_max; /* the most that the cluster takes */
+    double writes_max; /* the maximum write rate */
     const char *limit; /* what limits them */
 };
 
-/* What members have to be started with. */
+/* The timing flags that the members need. */
 struct plan_timings {
     uint32_t heartbeat;
     uint32_t election;
@@ -84,15 +84,15 @@ struct plan_timings {
 };
 
 /* latency.c */
-/* No sites and no load yet; usual machines. */
+/* Typical machines, with no sites and no load. */
 struct plan_world plan_world_usual(void);
-/* Do its engine, quorums, read mode and acknowledgements go together? */
+/* True if the engine, quorums, read mode and acknowledgement mode are compatible. */
 bool plan_possible(const struct plan_layout *layout);
-/* Of a layout that is possible. */
+/* The layout must pass plan_possible. */
 struct plan_times plan_times(const struct plan_world *world, const struct plan_layout *layout);
 struct plan_timings plan_timings(const struct plan_world *world, const struct plan_layout *layout);
-/* For how long nobody can write after the leader was killed, or fell `silent`: the mean over its
- * possible successors. INFINITY if there is none. */
+/* The write outage after the leader is killed, or goes `silent`, averaged over its possible
+ * successors. INFINITY if there is none. */
 double plan_failover(const struct plan_world *world, const struct plan_layout *layout, bool silent);
 
 /* failure.c */
@@ -102,11 +102,11 @@ enum plan_domain {
     PLAN_REGION,
 };
 
-/* Do the others still elect a leader and write, after any one such domain has failed and so many
- * members besides, whichever they are? */
+/* True if the cluster can still elect a leader and write after losing any one `domain` plus any
+ * `members` further members. */
 bool plan_survives(const struct plan_world *world, const struct plan_layout *layout,
                    enum plan_domain domain, int members);
-/* Do the others go on without all members at this site? */
+/* True if the cluster survives the loss of all members at this site. */
 bool plan_survives_site(const struct plan_layout *layout, uint32_t site);
 /* The zone of a member within its site, from 0. */
 uint32_t plan_zone(const struct plan_world *world, const struct plan_layout *layout,
@@ -115,24 +115,24 @@ uint32_t plan_zone(const struct plan_world *world, const struct plan_layout *lay
 double plan_standstill(const struct plan_world *world, const struct plan_layout *layout);
 
 /* search.c */
-/* What a layout has to offer, and what there is to choose from. */
+/* The requirements on a layout, and the options to choose from. */
 struct plan_goals {
-    enum plan_domain domain; /* it survives one of these, */
-    int spare;               /* and so many members */
+    enum plan_domain domain; /* must survive the loss of one such domain */
+    int spare;               /* plus this many members */
     double standstill;       /* minutes a year, at most */
-    uint32_t engines;        /* a bit for each place in engines_all; */
-    uint32_t read_modes;     /* for each enum plan_reads; */
+    uint32_t engines;        /* a bit for each index in engines_all */
+    uint32_t read_modes;     /* a bit for each enum plan_reads */
     uint32_t acks;           /* 1: to the leader, 2: direct */
     bool majority;           /* no other quorums */
-    /* These members, unless its count is 0; this leader, if it is one of them; these quorums,
-     * unless their count is 0. */
+    /* Fixed choices: the members (unless `count` is 0), the leader (if it is one of them), and the
+     * quorums (unless their count is 0). */
     struct plan_layout fixed;
 };
 
 enum plan_merit {
     PLAN_FASTEST,  /* for the load; of those within 5 %, the one with the fewest members */
     PLAN_WRITES,   /* the same for writes alone */
-    PLAN_SMALLEST, /* the fastest with the fewest members, however long it stands still */
+    PLAN_SMALLEST, /* the fastest with the fewest members, whatever its downtime */
     PLAN_MERITS,
 };
 
@@ -144,13 +144,14 @@ struct plan_choice {
 };
 
 struct plan_choices {
-    uint64_t layouts;                   /* that were compared; 0: none survives what was asked */
-    uint32_t count;                     /* no goal is missed if the first is PLAN_FASTEST */
-    struct plan_choice of[PLAN_MERITS]; /* those that offer something over the first */
+    uint64_t layouts; /* how many were compared; 0: none survives the required failures */
+    uint32_t count;   /* no goal is missed if the first is PLAN_FASTEST */
+    /* The best choice, then alternatives that beat it in some way. */
+    struct plan_choice of[PLAN_MERITS];
 };
 
-/* Tries three, five and seven members, at most three at a site, with every leader, quorum system,
- * engine, read mode and way to acknowledge that the goals allow. */
+/* Tries 3, 5 and 7 members, at most 3 per site, with every leader, quorum system, engine, read mode
+ * and acknowledgement mode that the goals allow. */
 void plan_search(const struct plan_world *world, const struct plan_goals *goals,
                  struct plan_choices *ret_choices);
 

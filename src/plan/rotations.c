@@ -1,10 +1,11 @@
-/* Mencius has no formula once writes overlap: each waits for the slots before its own, and spares
- * others a skip. So rotations are played through, always with the same random arrivals. */
+/* The planner's latency model for Mencius. There is no closed formula once writes overlap, because
+ * each waits for the slots before its own and saves other members a skip. So this file simulates
+ * rotations (one slot of each member), always with the same random arrivals. */
 #include "plan/model.h"
 
 #include <math.h>
 
-#define LONG_AFTER 1e7 /* milliseconds after which nothing of a rotation is left */
+#define LONG_AFTER 1e7 /* ms after which a rotation has no more effect */
 
 /* Each member uses its slot when its next write comes, or skips it when it hears that another has
  * used one. */
@@ -17,7 +18,8 @@ static void spread(const struct model *m, const double *writes, double *ret_used
     }
 }
 
-/* Raises what the rotation before left in `rotation`; returns the time of the member's own slot. */
+/* Advances the member's delivery time from the previous rotation's. Returns when it delivers its
+ * own slot. */
 static double deliver(const struct model *m, const double *chosen, uint32_t member,
                       struct rotation *rotation)
 {
@@ -37,7 +39,7 @@ static double next_write(const struct model *m, uint32_t member, struct prng *pr
     return m->slots[member] > 0 ? draw / m->slots[member] : INFINITY;
 }
 
-/* First one write through each member, alone; those are all there is if writes keep apart. */
+/* Starts with one isolated write through each member. If writes never overlap, that is all. */
 void rotations_play(const struct model *m, struct rotations *ret_rotations)
 {
     struct prng prng = prng_seed(1);

@@ -1,5 +1,5 @@
-/* The search: every layout is tried, from the fewest members on. Times are only worked out where
- * the distances alone leave it a chance, and the standstill only where the times do. */
+/* Searches all layouts for the best one (plan.h), starting with the fewest members. Latency is
+ * computed only if the distances give a layout a chance, and downtime only if the latency does. */
 #include "plan/plan.h"
 
 #include <math.h>
@@ -8,9 +8,9 @@
 #define AT_A_SITE_MAX 3
 #define WORTH_IT                                                                                   \
     1.05 /* more members, another engine or a second choice have to be faster by this factor */
-/* Of layouts that are equally fast the plainer one wins, then the one that stands still less. In
- * milliseconds: for each departure from the defaults, for a minute a year, and for a millisecond of
- * a write (of which the load may have none). */
+/* Among equally fast layouts the simpler one wins, then the one with less downtime. These penalties
+ * are in ms: per non-default option, per minute of downtime a year, and per ms of write latency
+ * (the load may have no writes). */
 #define TIE_OPTION 0.05
 #define TIE_MINUTE 1e-5
 #define TIE_WRITE 1e-6
@@ -20,13 +20,13 @@ struct search {
     const struct plan_goals *goals;
     struct plan_layout layout;
     uint64_t layouts;
-    uint32_t fewest; /* members of any layout that was kept; 0: none was */
+    uint32_t fewest; /* the fewest members of any kept layout; 0: none was kept */
     /* For each merit, by the number of members. */
     double scores[PLAN_MERITS][PLAN_MEMBERS_MAX + 1];
     struct plan_choice best[PLAN_MERITS][PLAN_MEMBERS_MAX + 1];
 };
 
-/* Is that better than all with as many members, or fewer? */
+/* True if the score beats all layouts with the same number of members, or fewer. */
 static bool wins(const struct search *s, enum plan_merit merit, double score)
 {
     if (merit == PLAN_SMALLEST && s->fewest != 0 && s->fewest < s->layout.count)
@@ -40,7 +40,7 @@ static bool wins(const struct search *s, enum plan_merit merit, double score)
     return true;
 }
 
-/* The default engine is not given up for less than predictions may be off. */
+/* Another engine must beat the default by more than the prediction error. */
 static double handicap(const struct search *s)
 {
     return s->layout.engine != engines_all[0] && (s->goals->engines & 1) ? WORTH_IT : 1;
@@ -54,8 +54,8 @@ static bool may_win(const struct search *s, double write, double read)
            wins(s, PLAN_SMALLEST, request);
 }
 
-/* Mencius takes long to work out. So it is only where it may win with writes that keep apart, and
- * with reads that are held up no longer than in Multi-Paxos. */
+/* Mencius is expensive to evaluate. So do that only if it could win with non-overlapping writes,
+ * and with reads that wait no longer than in Multi-Paxos. */
 static bool mencius_may_win(const struct search *s)
 {
     struct plan_world idle = *s->world;
@@ -114,7 +114,7 @@ static void try_modes(struct search *s, struct quorum_system quorums, uint32_t o
     }
 }
 
-/* Whatever is chosen, a write is on two disks. */
+/* Every quorum system tried here stores a write on at least two disks. */
 static void try_quorums(struct search *s)
 {
     const struct plan_layout *layout = &s->layout;
@@ -138,8 +138,7 @@ static void try_quorums(struct search *s)
         try_modes(s, quorum_hierarchical(groups, groups_count), 3);
 }
 
-/* No engine does better than Multi-Paxos would with the smallest quorums that come into question.
- */
+/* An optimistic bound: no engine beats Multi-Paxos with the smallest eligible quorums. */
 static bool has_a_chance(const struct search *s)
 {
     struct plan_layout ideal = s->layout;
@@ -171,7 +170,7 @@ static void try_leaders(struct search *s)
     }
 }
 
-/* Gives the members from `member` on the sites from `first` on. */
+/* Tries every assignment of the members from `member` on to the sites from `first` on. */
 static void try_sites(struct search *s, uint32_t member, uint32_t first)
 {
     if (member == s->layout.count) {
@@ -186,7 +185,7 @@ static void try_sites(struct search *s, uint32_t member, uint32_t first)
     }
 }
 
-/* NULL: none was kept. Those with more members were only kept if they are faster. */
+/* NULL if no layout was kept. Layouts with more members were kept only if they are faster. */
 static const struct plan_choice *best_of(const struct search *s, enum plan_merit merit)
 {
     const struct plan_choice *best = NULL;

@@ -1,4 +1,5 @@
-/* Check and fingerprint: those of Multi-Paxos, and what fast rounds add to them. */
+/* Invariant checks and the state fingerprint of Fast Paxos, for tests and the model checker. Both
+ * extend those of Multi-Paxos with the state of fast rounds. */
 #include "consensus/fastpaxos/fastpaxos.h"
 
 static void check_tally(const struct fastpaxos *f, const struct tally *tally)
@@ -31,7 +32,7 @@ void fastpaxos_check(const void *engine)
 static uint64_t fold_tally(uint64_t hash, const struct local *my, const struct tally *tally)
 {
     if ((tally->id | tally->against | tally->reports) == 0)
-        return hash; /* it was only looked at */
+        return hash; /* an empty tally equals a missing one */
     hash = FOLD(hash, tally->slot, tally->id, tally->votes, tally->against, tally->reports,
                 tally->lead);
     return tally->open ? hash_fold(hash, my->now >= tally->deadline) : hash;

@@ -1,25 +1,28 @@
-/* The coordinator: the leader of Multi-Paxos, which lets others propose while that goes well.
+/* The Fast Paxos coordinator: the Multi-Paxos leader, which lets other members propose directly
+ * while collisions are rare.
  *
- * It is in every fast quorum, so once it has voted for a value, no other can be chosen in the fast
- * round, and this one is safe in the classic round that follows. Coordinated recovery (the paper's
- * section 3.2) therefore waits for nobody's vote. The coordinator even accepts the value in the
- * classic ballot right away, with one record for both votes: to recover is to send the ACCEPT that
- * it has held back. The other slots stay fast.
+ * It is in every fast quorum. So once it has voted for a value, the fast round can choose no other,
+ * and that value is safe in the classic round that follows. Coordinated recovery (section 3.2 of
+ * the paper) therefore waits for no votes. The coordinator accepts the value in the classic ballot
+ * at once, with one record for both votes, and recovers by sending the ACCEPT that it held back.
+ * Other slots stay fast.
  *
- * Invariant: its log is that of a leader of Multi-Paxos, with the proposals in the order in which
- * they came; so a collision neither loses nor reorders those of one member. */
+ * Invariant: its log is that of a Multi-Paxos leader, with proposals in arrival order. So a
+ * collision neither loses nor reorders a member's proposals. */
 #include "consensus/fastpaxos/fastpaxos.h"
 
-/* A collision adds to the penalty what so many fast rounds take off. At the limit, which is four
- * in a row or more than one in nine for long, rounds become classic, */
+/* A collision adds PENALTY, and a successful fast round subtracts 1. Rounds become classic at the
+ * limit: after 4 collisions in a row, or a sustained rate above 1 in 9. */
 #define PENALTY 8
 #define PENALTY_LIMIT (4 * PENALTY)
-/* for an election timeout; that doubles so often while fast rounds do not last. */
+/* Classic mode lasts one election timeout, doubled up to this many times while fast mode keeps
+ * failing early. */
 #define BACKOFF_MAX 5
 
 /* --- Fast or classic ------------------------------------------------------------------------- */
 
-/* Behind the barrier phase 1 has found nothing, so any value is safe there. */
+/* Phase 1 found nothing after the barrier (the leader's first no-op), so any value is safe
+ * there. */
 void fastpaxos_on_ask(struct fastpaxos *f, const struct peer *peer, uint64_t id, struct effects *fx)
 {
     struct multipaxos_message any = {.kind = MESSAGE_ANY,
@@ -31,7 +34,7 @@ void fastpaxos_on_ask(struct fastpaxos *f, const struct peer *peer, uint64_t id,
         fastpaxos_send(f, fx, peer->node, any, NULL);
 }
 
-/* Those whose votes can be expected. */
+/* The members that can be expected to vote. */
 static member_set present(const struct fastpaxos *f)
 {
     member_set set = peers_connected(&f->classic.my);
@@ -48,7 +51,7 @@ static bool should_be_fast(const struct fastpaxos *f)
     if (c->fast ? c->penalty >= PENALTY_LIMIT : p->my.now < c->until)
         return false;
     if (p->reads.local.shares.holders != 0)
-        return false; /* a proposer would deliver without waiting for them */
+        return false; /* a proposer would not wait for follower lease holders */
     if (local_phase2(&p->my, p->my.self))
         return false; /* it decides alone: classic rounds take one round trip as well */
     return multipaxos_capacity(p) > 0 && fastpaxos_quorum(f, present(f) & ~p->my.sick);
@@ -72,7 +75,7 @@ void fastpaxos_pump_mode(struct fastpaxos *f, struct effects *fx)
             fastpaxos_on_ask(f, peer, c->ids[peer->index], fx);
 }
 
-/* --- A proposal comes ------------------------------------------------------------------------ */
+/* --- Proposals -------------------------------------------------------------------------------- */
 
 static void vote(struct fastpaxos *f, uint16_t proposer, uint64_t id, struct blob *entry,
                  struct effects *fx)
@@ -96,12 +99,12 @@ void fastpaxos_coordinate(struct fastpaxos *f, const struct peer *peer,
     uint64_t slot = proposal->slot;
     const struct window_cell *cell = window_find(&p->log, slot);
     if (!f->coordinator.fast)
-        fastpaxos_on_ask(f, peer, proposal->id, fx); /* it may have missed that */
+        fastpaxos_on_ask(f, peer, proposal->id, fx); /* it may have missed the mode change */
     if (multipaxos_capacity(p) == 0)
-        return; /* rounds are classic then, and its host sends the value again */
+        return; /* rounds are classic now; the proposer's host resends */
     if (cell != NULL && multipaxos_entries_equal(cell->entry, entry))
-        return; /* it came twice */
-    /* What was proposed for the slots before has not come, and perhaps never will. */
+        return; /* a duplicate */
+    /* Proposals for earlier slots have not arrived, and may never arrive: fill in no-ops. */
     while (p->next_slot < slot && window_fits(&p->log, slot) && local_may_add(&p->my, fx))
         multipaxos_propose(p, p->next_slot++, NULL, fx);
     if (f->coordinator.fast && slot == p->next_slot && cell == NULL) {
@@ -112,10 +115,10 @@ void fastpaxos_coordinate(struct fastpaxos *f, const struct peer *peer,
     }
 }
 
-/* --- The votes come -------------------------------------------------------------------------- */
+/* --- Votes ------------------------------------------------------------------------------------ */
 
-/* Ends the fast round of a slot. If it has chosen, those who voted for the value need only hear so.
- * For everybody else the classic round begins, and Multi-Paxos does the rest. */
+/* Ends the fast round of a slot. If it chose the value, members that voted for it only need CHOSEN.
+ * All others get the ACCEPT of the classic round, and Multi-Paxos does the rest. */
 static void close_round(struct fastpaxos *f, struct tally *tally, const struct window_cell *cell,
                         struct effects *fx)
 {
@@ -145,7 +148,7 @@ static void judge_round(struct fastpaxos *f, struct tally *tally, struct effects
         cell->chosen = true;
         c->penalty -= c->penalty > 0 ? 1 : 0;
     } else if (f->classic.my.now >= tally->deadline) {
-        c->penalty = PENALTY_LIMIT; /* somebody is slow: every round would wait as long */
+        c->penalty = PENALTY_LIMIT; /* a voter is slow: every round would wait as long */
     } else if (!fastpaxos_quorum(f, tally->votes | (present(f) & ~tally->against))) {
         c->penalty += PENALTY;
     } else if (!cell->chosen) {

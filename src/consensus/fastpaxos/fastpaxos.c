@@ -1,5 +1,5 @@
-/* Fast Paxos behind the engine's interface: what concerns fast rounds is handled here, and all else
- * goes to the Multi-Paxos with which the state begins. */
+/* The engine interface of Fast Paxos. Inputs that concern fast rounds are handled here. All others
+ * go to the Multi-Paxos state that struct fastpaxos embeds. */
 #include "consensus/fastpaxos/fastpaxos.h"
 
 static size_t fastpaxos_size(const struct engine_config *config)
@@ -26,7 +26,8 @@ static void on_record(void *engine, const struct input *input, struct effects *f
         p->promised.kind = p->recorded.kind = BALLOT_CLASSIC;
 }
 
-/* What was said to an earlier life of this member, or of its values, means nothing to this one. */
+/* Draws a new id, so that messages to an earlier incarnation of this member, or about its values,
+ * do not apply to this one. */
 static void begin_life(struct fastpaxos *f, const struct effects *fx)
 {
     const struct local *my = &f->classic.my;
@@ -112,7 +113,7 @@ static void on_message(void *engine, const struct input *input, struct effects *
         dispatch(engine, peer, &message, input->entry, fx);
 }
 
-/* Neither an "any" nor a count of votes outlives its ballot. */
+/* Resets the "any" permission and all vote counts when the promised ballot changes. */
 static void follow_promise(struct fastpaxos *f)
 {
     if (ballot_compare(f->ballot, f->classic.promised) == 0)

@@ -1,11 +1,12 @@
-/* A fast round at every member but the coordinator: it proposes, votes, and learns.
+/* Fast rounds at every member except the coordinator: proposing, voting and learning.
  *
- * The proposer names the slot. Were each acceptor to take its own next free one, a single lost
- * proposal would put it out of step with the others for good.
+ * The proposer picks the slot. If each acceptor used its own next free slot, one lost proposal
+ * would put it permanently out of step with the others.
  *
- * Invariant: a member votes at most once in a slot and fast ballot, and only where the coordinator
- * has said "any" to this very life of it. Below, phase 1 may have found a value; or an earlier life
- * may have cast a vote that was counted, and lost with its disk. */
+ * Invariant: a member votes at most once per slot and fast ballot, and only in slots for which the
+ * coordinator sent "any" to this incarnation (this run of the process). In lower slots, phase 1 may
+ * have found a value, or an earlier incarnation may have cast a vote that was counted and then lost
+ * with its disk. */
 #include "consensus/fastpaxos/fastpaxos.h"
 
 /* --- Acceptor -------------------------------------------------------------------------------- */
@@ -42,7 +43,7 @@ void fastpaxos_on_any(struct fastpaxos *f, const struct multipaxos_message *any)
     f->member.proposes = (any->flags & FLAG_FAST) != 0;
 }
 
-/* The coordinator hears of a refusal too, so that it need not wait. */
+/* A refusal is sent to the coordinator too, so that it need not wait. */
 void fastpaxos_on_proposal(struct fastpaxos *f, uint16_t from,
                            const struct multipaxos_message *proposal, struct blob *entry,
                            struct effects *fx)
@@ -62,7 +63,8 @@ void fastpaxos_on_proposal(struct fastpaxos *f, uint16_t from,
 
 /* --- Proposer -------------------------------------------------------------------------------- */
 
-/* Behind all that this member knows to be in use. Votes of older ballots do not count. */
+/* The first slot after all that this member knows to be in use. Votes in older ballots do not
+ * count. */
 static uint64_t free_slot(const struct fastpaxos *f)
 {
     uint64_t last = f->classic.log.last;
@@ -90,7 +92,7 @@ void fastpaxos_propose(struct fastpaxos *f, struct blob *entry, struct effects *
     fastpaxos_send(f, fx, f->ballot.node, message, NULL);
 }
 
-/* Who lags, or hears no fast quorum, would only cause collisions. */
+/* A member that lags, or reaches no fast quorum, would only cause collisions. */
 static bool could_propose(const struct fastpaxos *f)
 {
     const struct multipaxos *p = &f->classic;
@@ -101,7 +103,8 @@ static bool could_propose(const struct fastpaxos *f)
            fastpaxos_quorum(f, heard);
 }
 
-/* It stops proposing by itself, but begins only when it is told to, and asks once a heartbeat. */
+/* A member stops proposing on its own, but starts only when the coordinator allows it. It asks once
+ * per heartbeat. */
 void fastpaxos_pump_member(struct fastpaxos *f, struct effects *fx)
 {
     const struct multipaxos *p = &f->classic;
@@ -138,7 +141,8 @@ void fastpaxos_pump_learner(struct fastpaxos *f)
     }
 }
 
-/* A COMMIT cannot tell this: it names a ballot, and a fast one has many values. */
+/* COMMIT cannot report this outcome: it identifies a value by its ballot, and a fast ballot can
+ * have several values. */
 void fastpaxos_on_chosen(struct fastpaxos *f, const struct multipaxos_message *chosen)
 {
     struct window_cell *cell = own_vote(f, chosen->slot, chosen->id);

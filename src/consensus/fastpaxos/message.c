@@ -1,4 +1,5 @@
-/* Heads: what Fast Paxos says beyond the messages of Multi-Paxos, and its records (head.h). */
+/* Header formats (head.h) of the messages that Fast Paxos adds to Multi-Paxos, and of its
+ * records. */
 #include "consensus/fastpaxos/fastpaxos.h"
 
 static const struct head_kind kinds[FASTPAXOS_KINDS] = {
@@ -9,7 +10,7 @@ static const struct head_kind kinds[FASTPAXOS_KINDS] = {
     [MESSAGE_CHOSEN] = {"CHOSEN", FIELD_ALL | FIELD_ID | FIELD_SLOT},
 };
 
-/* Nobody promises a fast ballot alone. */
+/* Messages carry only classic ballots, because a fast ballot is never promised on its own. */
 static bool plausible(const void *head)
 {
     const struct multipaxos_message *message = head;
@@ -32,7 +33,8 @@ const struct head_format fastpaxos_messages = {
     .plausible = plausible,
 };
 
-/* A fast vote says whose value it is for: in any log, one head stands for one value of a slot. */
+/* A fast vote records the proposer's id, so that in every log a header identifies one value of its
+ * slot. */
 const struct head_format fastpaxos_records = {
     .flags = {[5] = "chosen"},
     .fields = multipaxos_record_fields,

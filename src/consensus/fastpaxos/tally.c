@@ -1,19 +1,20 @@
-/* Counting fast votes: when a value is chosen, and which one may have been.
+/* Counts fast votes, to decide when a value is chosen and, in phase 1, which value may have been.
  *
- * If classic rounds survive any F failures, a fast quorum is the coordinator and all voters but
- * E = F / 2 (the paper's N > 2E + F, for quorums of any shape). Those who answer in a phase 1 meet
- * every classic quorum, so they are more than F, which is at least 2E; and at most E of them stand
- * outside a fast quorum.
+ * If classic rounds survive any F failures, a fast quorum is the coordinator plus all but E = F / 2
+ * voters (the paper's N > 2E + F, for quorums of any shape). The members that answer a phase 1
+ * intersect every classic quorum, so there are more than F of them, and F is at least 2E. At most E
+ * of them are outside a given fast quorum.
  *
- * Invariant: a value that a fast round has chosen has more than half of the votes of that round
- * which any phase 1 hears of.
+ * Invariant: a value chosen in a fast round has more than half of that round's votes among the
+ * reports of any phase 1.
  *
- * E is derived from Q2 and not from the size of Q1, because a member that lost its disk may answer
- * again as soon as the quorums meet without it (replica/recovery/rules.c): of those that remember,
- * no more is known than that they meet every Q2. */
+ * E is derived from the phase 2 quorums (Q2), not from the size of Q1. A member that lost its disk
+ * may answer again as soon as the quorums intersect without it (replica/recovery/rules.c), so all
+ * that is known of the members with intact state is that they intersect every Q2. */
 #include "consensus/fastpaxos/fastpaxos.h"
 
-/* Finding E tries every choice of 2E voters. A majority allows more from 13 voters on. */
+/* Computing E tries every set of 2E voters, so E is capped. Majority quorums would allow more only
+ * from 13 voters up. */
 #define ABSENT_MAX 2
 
 uint32_t fastpaxos_absent_max(const struct quorum_system *quorums)
@@ -51,7 +52,7 @@ struct tally *fastpaxos_tally(struct fastpaxos *f, uint64_t slot)
 struct tally *fastpaxos_voted(struct fastpaxos *f, uint64_t slot, uint64_t id)
 {
     struct tally *tally = fastpaxos_tally(f, slot);
-    if (tally->id != id) { /* votes have overtaken their proposal, and another one came first */
+    if (tally->id != id) { /* the votes so far were for another proposal */
         tally->against |= tally->votes;
         tally->votes = 0;
     }
@@ -89,8 +90,8 @@ void fastpaxos_peer_anew(struct fastpaxos *f, const struct peer *peer)
 
 /* --- Phase 1 --------------------------------------------------------------------------------- */
 
-/* Different values cancel each other, and one that has a majority is left (Boyer and Moore 1991):
- * so a candidate holds one reported value a slot, however many there are. */
+/* Boyer-Moore majority vote (1991): different values cancel out, and a value with a majority
+ * remains. So a candidate stores one value per slot, however many are reported. */
 static void count_report(struct tally *tally, struct window_cell *cell, member_set from,
                          struct blob *entry)
 {
@@ -110,7 +111,7 @@ static void count_report(struct tally *tally, struct window_cell *cell, member_s
 
 /* The coordinator's rule (the paper's figure 2). Only the highest ballot counts. If that is a fast
  * one, no other value than that of a majority of its votes can satisfy O4; without such a majority
- * nothing was chosen, and whichever is left will do. */
+ * nothing was chosen, and any remaining value is safe. */
 void fastpaxos_report(struct multipaxos *p, struct window_cell *cell, member_set from,
                       struct ballot vbal, struct blob *entry)
 {

@@ -1,5 +1,6 @@
-/* Mencius behind the engine's interface: what its own messages say, what acceptors and learners do
- * with them, and what ends every step. All other inputs go to Multi-Paxos. */
+/* The engine interface of Mencius: its message formats, how acceptors and learners handle them,
+ * recovery after a lost disk, and the work that ends every step. All other inputs go to
+ * Multi-Paxos. mencius.h states the invariant and defines the terms. */
 #include "consensus/mencius/mencius.h"
 
 /* --- Messages and records -------------------------------------------------------------------- */
@@ -38,8 +39,8 @@ struct multipaxos_message mencius_compose(const struct mencius *m, uint8_t kind,
     return message;
 }
 
-/* The leader of Multi-Paxos may forget what it proposed, for it never uses that ballot again. An
- * owner that forgot a suggestion would skip the slot. */
+/* A SUGGEST waits for the disk, because an owner that forgot a suggestion would skip the slot. A
+ * Multi-Paxos leader can send early, because it never reuses a ballot after a restart. */
 void mencius_send(const struct mencius *m, struct effects *fx, uint16_t to,
                   const struct multipaxos_message *message, struct blob *entry)
 {
@@ -65,7 +66,7 @@ void mencius_enter_ballot(struct mencius *m)
 
 /* --- Acceptor and learner -------------------------------------------------------------------- */
 
-/* An ACCEPT in all but this: its sender does not lead. */
+/* Handled like an ACCEPT, except that the sender is not followed as leader. */
 static void on_suggest(struct multipaxos *p, uint16_t from,
                        const struct multipaxos_message *message, struct blob *entry,
                        struct effects *fx)
@@ -80,7 +81,7 @@ static void on_suggest(struct multipaxos *p, uint16_t from,
     multipaxos_take(p, from, message, entry, fx);
 }
 
-/* What there is no room for is told again. */
+/* Skips beyond the window are ignored. The owner resends them. */
 static void on_skip(struct mencius *m, const struct peer *peer,
                     const struct multipaxos_message *message, struct effects *fx)
 {
@@ -108,7 +109,7 @@ static void mencius_on_chosen(void *engine, const struct input *input, struct ef
     m->paxos.missing.arriving = true;
 }
 
-/* Could a correct member say this? */
+/* False if a correct member could not have sent this message. */
 static bool entitled(const struct mencius *m, const struct peer *peer,
                      const struct multipaxos_message *message)
 {
@@ -168,9 +169,10 @@ static void mencius_on_forget(void *engine, const struct input *input, struct ef
     m->members[m->paxos.my.index].turn_from = m->index = 0;
 }
 
-/* Its vote comes back, and not yet its slots: a skip or a suggestion may be known only to somebody
- * who was not asked. It had delivered less than a rotation beyond the logs of those who were, for
- * one of those slots is theirs; and it used no slot more than a window beyond that. */
+/* The member votes again, but may not use its slots yet: a skip or suggestion may be known only to
+ * a member that recovery did not ask. It had delivered less than a rotation beyond the logs of the
+ * members that were asked, because one slot of that rotation is theirs. And it used no slot more
+ * than a window beyond that. */
 static void mencius_on_recall(void *engine, const struct input *input, struct effects *fx)
 {
     struct mencius *m = engine;
@@ -240,9 +242,9 @@ static void mencius_on_time(void *engine, const struct input *input, struct effe
     mencius_revocation_tick(m);
 }
 
-/* Reads. Others deliver slots before the leader does, but while it leads nobody gets past a slot of
- * its own that it has not declared chosen. So every complete write lies below the first such slot.
- */
+/* Exposes slots to reads (read_index.h). Other members deliver slots before the leader does. But
+ * while it leads, no member gets past a leader-owned slot that it has not declared chosen, so every
+ * completed write lies below the first such slot. */
 static void expose(struct mencius *m)
 {
     struct multipaxos *p = &m->paxos;
@@ -253,7 +255,8 @@ static void expose(struct mencius *m)
         read_index_expose(&p->reads, slot - 1);
 }
 
-/* Nobody repeats what the leader had delivered before its ballot. */
+/* Fetches once on first hearing the leader, because no member resends what the leader delivered
+ * before its ballot. */
 static void pump_fetch(struct mencius *m, struct effects *fx)
 {
     if (m->followed || m->paxos.election.leader == NODE_NONE) {
@@ -288,7 +291,7 @@ static void mencius_settle(void *engine, struct effects *fx)
     read_index_pump(&p->reads, multipaxos_reads(p), fx);
     pump_fetch(m, fx);
     p->my.again |= p->reads.count > 0 && read_index_unsettled(&p->reads, p->log.delivered_upto);
-    if (!mencius_revoking(m)) /* to clients, a moment without a leader is an outage */
+    if (!mencius_revoking(m)) /* to clients, even a brief loss of the leader is an outage */
         election_tell_role(&p->election, &p->my, multipaxos_ready(p), p->promised, fx);
 }
 

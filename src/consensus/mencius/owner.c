@@ -1,15 +1,15 @@
-/* An owner and its slots: phase 2. It suggests its commands (rule 1), skips what it has no command
- * for as soon as somebody else waits for that (rule 2), and tells everybody what is chosen. The
- * leader does the same, and proposes no-ops in the slots of those that have no turn.
+/* Phase 2 of Mencius at the owner of a slot. The owner suggests its commands (rule 1), skips unused
+ * slots as soon as another member waits for them (rule 2), and announces what is chosen. The leader
+ * does the same, and also proposes no-ops in the slots of members without a turn.
  *
- * Invariant: nobody hears what an owner does with a slot, not even its own host, before that is on
- * its disk; and it skips only slots of which its log has no record. */
+ * Invariant: no member, and not even the owner's own host, learns what an owner did with a slot
+ * before that is on the owner's disk. An owner skips only slots for which its log has no record. */
 #include "consensus/mencius/mencius.h"
 
-/* A peer that gets no further is told again after 1, 2, 4 ... this many heartbeats. */
+/* Resends to a stalled peer back off: after 1, 2, 4, ... heartbeats, up to this many. */
 #define RESEND_TICKS_MAX 16
 
-/* --- Whose slot it is ------------------------------------------------------------------------ */
+/* --- Slot ownership --------------------------------------------------------------------------- */
 
 uint32_t mencius_owner(const struct configuration *configuration, uint64_t slot)
 {
@@ -64,8 +64,8 @@ static bool proposes(const struct mencius *m, uint64_t slot)
     return multipaxos_leads(&m->paxos);
 }
 
-/* A rotation begins with the leader's slot, and one that has begun is completed. So the log comes
- * to rest where nothing can be added without the leader, which reads rely on (mencius.c). */
+/* A rotation begins with the leader's slot, and once begun it is completed. So an idle log ends
+ * where nothing can be added without the leader. Reads rely on this (mencius.c). */
 uint64_t mencius_horizon(const struct mencius *m)
 {
     const struct multipaxos *p = &m->paxos;
@@ -83,7 +83,7 @@ static struct window_cell *record(struct mencius *m, uint64_t slot, struct blob 
     struct multipaxos *p = &m->paxos;
     struct window_cell *cell = window_claim(&p->log, slot);
     cell->acks = 0;
-    if (ballot_compare(cell->vbal, m->ballot) != 0) /* else it did so before a restart */
+    if (ballot_compare(cell->vbal, m->ballot) != 0) /* else it was recorded before a restart */
         multipaxos_accept(p, cell, m->ballot, entry, fx);
     return cell;
 }
@@ -126,8 +126,8 @@ void mencius_on_propose(void *engine, const struct input *input, struct effects 
     suggest(m, slot, input->entry, fx);
 }
 
-/* Rule 2. What the log has for the slot needs a quorum, even a no-op: that may be a revocation
- * which took the place of a suggestion here, and failed. */
+/* Rule 2. A value already in the log needs a quorum, even a no-op: it may come from a failed
+ * revocation that overwrote a suggestion here. */
 static void fill(struct mencius *m, uint64_t slot, struct effects *fx)
 {
     const struct window_cell *cell = window_find(&m->paxos.log, slot);
@@ -168,14 +168,14 @@ static void tell_chosen(const struct mencius *m, const struct peer *peer,
     mencius_send(m, fx, peer->node, &message, with_entry ? cell->entry : NULL);
 }
 
-/* Who has no vote has taken no suggestion: it gets the entry now. */
+/* A member without a vote has accepted no suggestion, so it gets the entry now. */
 static void announce(const struct mencius *m, const struct window_cell *cell, struct effects *fx)
 {
     peers_each (peer, &m->paxos.my)
         tell_chosen(m, peer, cell, !votes(m, peer) || !peer->hears_us, fx);
 }
 
-/* The others wait to hear it from the proposer of the slot, however that one comes to know. */
+/* The other members wait for the slot's proposer to announce the outcome, however it learned it. */
 bool mencius_learn(struct mencius *m, uint64_t slot, struct blob *entry, struct effects *fx)
 {
     const struct window_cell *cell = window_find(&m->paxos.log, slot);
@@ -186,7 +186,8 @@ bool mencius_learn(struct mencius *m, uint64_t slot, struct blob *entry, struct 
     return learned;
 }
 
-/* Nobody gets past a slot of the leader's before it says so: that is where shares make all wait. */
+/* Follower leases delay writes here: no member gets past a slot of the leader until the leader
+ * announces it. */
 static bool held_back(const struct mencius *m, const struct window_cell *cell)
 {
     return cell->slot > read_index_limit(&m->paxos.reads, &m->paxos.my);
@@ -225,8 +226,8 @@ static void announce_skips(struct mencius *m, struct multipaxos_message *skip, s
     skip->from = 0;
 }
 
-/* What has reached the own disk: a proposal has this member's vote, and a skip is chosen. Skips in
- * a row leave as one range, which names both of its ends and so needs no order of messages. */
+/* Handles slots that became durable: a proposal gains this member's vote, and a skip is chosen.
+ * Consecutive skips are sent as one range with both ends, so message order does not matter. */
 void mencius_pump_durable(struct mencius *m, struct effects *fx)
 {
     struct multipaxos *p = &m->paxos;
@@ -258,7 +259,7 @@ void mencius_pump_durable(struct mencius *m, struct effects *fx)
     announce_skips(m, &skip, fx);
 }
 
-/* --- Telling again --------------------------------------------------------------------------- */
+/* --- Resending -------------------------------------------------------------------------------- */
 
 void mencius_owner_tick(struct mencius *m)
 {
@@ -296,7 +297,7 @@ static void resend(const struct mencius *m, const struct peer *peer, const struc
         mencius_send(m, fx, peer->node, &message, cell->entry);
 }
 
-/* As far as the peer's window goes. What is delivered here, it fetches. */
+/* Resends up to the end of the peer's window. The peer fetches slots already delivered here. */
 void mencius_pump_resend(struct mencius *m, const struct peer *peer, struct effects *fx)
 {
     struct multipaxos *p = &m->paxos;

@@ -1,16 +1,18 @@
-/* Revocation (rule 3): when the log waits for an owner that is gone, the leader takes a higher
- * ballot. Phase 1 finds what the owner may have got chosen, and keeps acceptors from taking more of
- * it; from then on the leader proposes no-ops in its slots. Only the leader revokes, so no two
- * members outbid each other.
+/* Revocation (rule 3 of Mencius): when the log waits for a failed owner, the leader takes a higher
+ * ballot. Phase 1 finds any value that the owner may have had chosen, and stops acceptors from
+ * accepting more from it. The leader then proposes no-ops in that owner's slots. Only the leader
+ * revokes, so revokers never compete.
  *
- * One promise covers all slots, as in Multi-Paxos. So a new ballot takes everybody's turn, and
- * whoever is well claims it again at once. A member without a turn forwards to the leader.
+ * One promise covers all slots, as in Multi-Paxos. So a new ballot ends every owner's turn (its
+ * right to use its slots), and healthy owners claim theirs again at once. A member without a turn
+ * forwards its writes to the leader.
  *
- * Invariant: a turn begins behind all that the leader has found or proposed in its ballot, and
- * lasts as long as the ballot. */
+ * Invariant: a turn begins after every slot that the leader has found or proposed in its ballot,
+ * and lasts as long as the ballot. */
 #include "consensus/mencius/mencius.h"
 
-/* Who made everybody wait until it was revoked has no turn for so many election timeouts. */
+/* An owner that blocked the log until it was revoked gets no turn for this many election
+ * timeouts. */
 #define BARRED_TIMEOUTS 30
 
 /* An election timeout, in heartbeats. */
@@ -40,8 +42,8 @@ static bool may_own(const struct mencius *m)
     return multipaxos_may_vote(p) && !p->my.observes && p->log.delivered_upto >= m->forgotten_upto;
 }
 
-/* Once a heartbeat, unless its disk has not even taken the promise. An owner that misses a voter
- * goes on saying so: the leader knows whether that one is there. */
+/* Claims a turn once per heartbeat, provided that the promise is durable. An owner that cannot
+ * reach a voter keeps reporting that, because the leader knows whether that voter is up. */
 void mencius_pump_claim(struct mencius *m, struct effects *fx)
 {
     const struct multipaxos *p = &m->paxos;
@@ -55,7 +57,8 @@ void mencius_pump_claim(struct mencius *m, struct effects *fx)
         mencius_send(m, fx, p->election.leader, &claim, NULL);
 }
 
-/* Everybody waits for an owner: it has to keep up, and to reach every voter that is there. */
+/* All members wait for an owner, so it gets a turn only if it keeps up and reaches every live
+ * voter. */
 void mencius_on_claim(struct mencius *m, struct peer *peer,
                       const struct multipaxos_message *message, struct effects *fx)
 {
@@ -93,7 +96,7 @@ void mencius_on_turn(struct mencius *m, uint16_t from, const struct multipaxos_m
     mencius_take_turn(m, message->slot > next ? message->slot : next);
 }
 
-/* --- Losing it ------------------------------------------------------------------------------- */
+/* --- Losing a turn ---------------------------------------------------------------------------- */
 
 void mencius_on_peer(void *engine, const struct input *input, struct effects *fx)
 {
@@ -117,7 +120,8 @@ void mencius_revocation_tick(struct mencius *m)
     }
 }
 
-/* Only when the log waits for the owner: while nobody writes, nobody is missed. */
+/* Revokes only when the log is waiting for the owner. In an idle cluster a failed owner is
+ * harmless. */
 static void revoke_if_held_up(struct mencius *m, struct effects *fx)
 {
     struct multipaxos *p = &m->paxos;
@@ -142,7 +146,7 @@ static void revoke_if_held_up(struct mencius *m, struct effects *fx)
         multipaxos_prepare(p, fx);
         mencius_enter_ballot(m);
     } else if (overdue) {
-        multipaxos_give_way(p); /* to somebody who reaches a phase 1 quorum, over better links */
+        multipaxos_give_way(p); /* to a member with better links to a phase 1 quorum */
     }
 }
 
@@ -158,7 +162,7 @@ bool mencius_revoking(const struct mencius *m)
     return e->leader == NODE_NONE;
 }
 
-/* --- Handing over ---------------------------------------------------------------------------- */
+/* --- Leadership transfer ---------------------------------------------------------------------- */
 
 void mencius_on_transfer(void *engine, const struct input *input, struct effects *fx)
 {
@@ -167,8 +171,8 @@ void mencius_on_transfer(void *engine, const struct input *input, struct effects
     multipaxos_on_transfer(engine, input, fx);
 }
 
-/* The others go on suggesting, so there is no moment at which the successor has everything: its
- * phase 1 finds what is under way. */
+/* The other owners keep suggesting, so the successor is never fully caught up. Its phase 1 finds
+ * the slots in flight. */
 static void hand_over(struct mencius *m, struct effects *fx)
 {
     struct multipaxos *p = &m->paxos;

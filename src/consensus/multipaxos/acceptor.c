@@ -1,10 +1,11 @@
-/* The acceptor: the memory of the cluster.
+/* The Multi-Paxos acceptor: makes promises, accepts values, and reports them to a candidate, one
+ * "page" (message) per accepted slot.
  *
- * Invariant (Lamport 2001, P1a): after promising ballot b it accepts nothing below b, and
- * whatever it says about its promises and values stands in its log before the message leaves. */
+ * Invariant (Lamport 2001, P1a): after promising ballot b it accepts nothing below b. Every promise
+ * or accepted value is in its log before the message that reports it leaves. */
 #include "consensus/multipaxos/multipaxos.h"
 
-/* Pages of a promise that go out in one step, by the bytes of their entries. */
+/* Limits the entry bytes of the promise pages sent in one step. */
 #define PAGES_BYTES_MAX (4u << 20)
 
 static void acceptor_note_recorded(struct multipaxos *p, struct ballot ballot)
@@ -26,8 +27,8 @@ void multipaxos_promise(struct multipaxos *p, struct ballot ballot, struct effec
 {
     ensure(ballot_compare(ballot, p->promised) >= 0);
     p->promised = ballot;
-    /* Following a leader raises the promise in memory alone: nothing was said about it to anybody,
-     * and the first value that is accepted in that ballot records it. */
+    /* Following a leader raises the promise in memory only. That is safe because no message has
+     * reported it, and the first value accepted in that ballot records it. */
     if (ballot_compare(p->recorded, ballot) < 0)
         multipaxos_persist_hard(p, fx);
 }
@@ -46,7 +47,7 @@ void multipaxos_on_prepare(struct multipaxos *p, uint16_t from,
         return;
     }
     if (!read_lease_lets(&p->reads.lease, p->my.now, from))
-        return; /* it asks again */
+        return; /* the candidate will retry */
     int order = ballot_compare(message->ballot, p->promised);
     if (order < 0) {
         multipaxos_nack(p, from, fx);
@@ -99,7 +100,7 @@ void multipaxos_pump_pages(struct multipaxos *p, struct effects *fx)
 {
     uint64_t bytes = 0;
     if (ballot_compare(p->page_ballot, p->promised) != 0)
-        p->paging = false; /* somebody was promised more since */
+        p->paging = false; /* a higher ballot was promised since */
     while (p->paging && local_may_add(&p->my, fx)) {
         if (bytes > PAGES_BYTES_MAX) {
             p->my.again = true;
@@ -156,9 +157,9 @@ static void acceptor_reply(struct multipaxos *p, uint16_t to, uint64_t slot, str
         multipaxos_send_accepted(p, to, slot, fx);
 }
 
-/* True if the value of the slot is settled or stands in the log in this very ballot. `ret_same`:
- * and it is what the leader proposes. If not, either that one leads no more, or somebody forgot
- * what it had accepted. */
+/* True if the slot is chosen, or was accepted in this very ballot. `ret_same` says whether the
+ * value equals the leader's. If it does not, either that leader was deposed or a member has lost
+ * what it accepted. */
 static bool acceptor_has(const struct multipaxos *p, const struct multipaxos_message *message,
                          const struct blob *entry, bool *ret_same)
 {
@@ -208,7 +209,7 @@ void multipaxos_on_forget(void *engine, const struct input *input, struct effect
         multipaxos_give_way(p);
 }
 
-/* It may have granted a lease, too. */
+/* Vote recovery. The member may also have granted a lease that it has forgotten. */
 void multipaxos_on_recall(void *engine, const struct input *input, struct effects *fx)
 {
     struct multipaxos *p = engine;
@@ -216,7 +217,7 @@ void multipaxos_on_recall(void *engine, const struct input *input, struct effect
     ensure(p->election.phase == PHASE_FOLLOWING);
     p->round_max = max_u64(p->round_max, input->ballot.round);
     if (ballot_compare(input->ballot, p->promised) > 0) {
-        multipaxos_give_way(p); /* whom it followed leads in a lower one */
+        multipaxos_give_way(p); /* its leader's ballot is lower */
         p->promised = input->ballot;
     }
     multipaxos_persist_hard(p, fx);

@@ -1,7 +1,9 @@
-/* Check: every invariant that one member can see by itself, walked from end to end. Tests and the
- * simulator call this after every step; what only the whole cluster can see (one chosen value a
- * slot) is theirs to compare. And the fingerprint: what decides about the future, in one number,
- * with time reduced to the questions that the code asks of it (was the leader heard lately?). */
+/* Invariant checks and the state fingerprint of Multi-Paxos.
+ *
+ * Tests and the simulator run the check after every step. It covers everything that one member can
+ * verify alone; they check cluster-wide properties (one chosen value per slot) themselves. The
+ * fingerprint hashes all state that affects future behaviour. Times enter it only as the results of
+ * the comparisons that the code makes, such as "was the leader heard recently?". */
 #include "consensus/multipaxos/multipaxos.h"
 
 static void check_cell(const struct multipaxos *p, const struct window_cell *cell)
@@ -25,7 +27,8 @@ static void check_log(const struct multipaxos *p)
         ensure(next == NULL || !next->chosen || next->slot > read_index_limit(&p->reads, &p->my));
 }
 
-/* M2, M6, M10: one leader a ballot, which proposes within its window and has accepted it all. */
+/* A ballot has one leader, which proposes within its window and has accepted all its own
+ * proposals. */
 static void check_leader(const struct multipaxos *p)
 {
     ensure(ballot_compare(p->ballot, p->promised) == 0);

@@ -1,15 +1,15 @@
-/* Direct acknowledgements: acceptors tell every voter what they accept, and each counts for itself
- * (Lamport 2001, section 2.3). The member that took a request need not wait for the leader's
- * COMMIT: a write from afar takes one round trip to the leader instead of two. Whatever is lost
- * here, that COMMIT makes up for.
+/* Direct acknowledgements: acceptors send their votes to every voter, and each voter counts them
+ * itself (Lamport 2001, section 2.3). The member that took a request need not wait for the leader's
+ * COMMIT, so a write through a follower takes one round trip to the leader instead of two. COMMIT
+ * still covers for any lost vote.
  *
- * Others may then deliver a slot before the leader does, so to its reads every slot that it
- * proposes is exposed (read_index.h).
+ * Other members may then deliver a slot before the leader does, so the leader's reads wait for
+ * every slot that it has proposed ("exposed" in read_index.h).
  *
- * Invariant: a member counts only votes of the ballot in which it accepted the slot itself, and
- * only when its own is durable. A voter that lost its disk asks the other voters how far their
- * logs reach (replica/recovery/); so whoever counted a vote that is forgotten is asked, and
- * has the slot in its log. Learners are not asked, and do not count. */
+ * Invariant: a member counts only votes from the ballot in which it accepted the slot itself, and
+ * only once its own vote is durable. A voter that lost its disk asks the other voters how far their
+ * logs reach (replica/recovery/). So any member that counted a lost vote is asked, and has the slot
+ * in its log. Learners are not asked, so they do not count votes. */
 #include "consensus/multipaxos/multipaxos.h"
 
 void multipaxos_direct_tell(const struct multipaxos *p, uint64_t slot, struct effects *fx)
@@ -19,8 +19,8 @@ void multipaxos_direct_tell(const struct multipaxos *p, uint64_t slot, struct ef
             multipaxos_send_accepted(p, peer->node, slot, fx);
 }
 
-/* A vote may come before the ACCEPT that it answers, so it is kept with its voter and not with the
- * slot. Votes come in a row; behind a gap a new row begins. */
+/* A vote may arrive before the ACCEPT that it answers, so it is stored per voter, not per slot.
+ * Only the latest run of consecutive slots is kept; a gap starts a new run. */
 void multipaxos_direct_hear(struct multipaxos_votes *votes, const struct multipaxos_message *vote)
 {
     bool same = ballot_compare(vote->ballot, votes->ballot) == 0;

@@ -1,12 +1,11 @@
-/* Election: who should lead. Nothing here can break safety; it decides whether there is progress.
+/* Leader election for Multi-Paxos: heartbeats, pre-votes and stepping down. This file affects only
+ * progress, never safety.
  *
- * When to stand and whom to follow is in election.h. Leading takes being connected to quorums, not
- * having the longest log: what a candidate lacks it learns from the promises
- * (takeover.c).
- */
+ * election.h decides when to campaign and which leader to follow. A leader needs connections to
+ * quorums, not the longest log: it learns what it lacks from the promises (takeover.c). */
 #include "consensus/multipaxos/multipaxos.h"
 
-/* Whoever follows this leader, as far as it can know. */
+/* The members that follow this leader, as far as it knows. */
 static member_set followers(const struct multipaxos *p)
 {
     member_set set = p->my.self;
@@ -32,7 +31,7 @@ void multipaxos_give_way(struct multipaxos *p)
     election_wait_for_leader(&p->election, &p->my);
 }
 
-/* The candidacy or the leadership came to nothing. */
+/* Abandons a candidacy or leadership, and backs off. */
 static void fail(struct multipaxos *p)
 {
     multipaxos_step_down(p);
@@ -44,8 +43,7 @@ static void send_heartbeat(struct multipaxos *p, struct peer *peer, struct effec
     struct multipaxos_message message = multipaxos_compose(p, MESSAGE_HEARTBEAT);
     if (multipaxos_leads(p))
         message.flags |= FLAG_LEADING;
-    if (peer_hears(&p->my, peer) &&
-        multipaxos_may_vote(p)) /* nobody can lead with one without a vote */
+    if (peer_hears(&p->my, peer) && multipaxos_may_vote(p)) /* a non-voter cannot help a leader */
         message.flags |= FLAG_HEARS_YOU;
     message.stamp = p->my.now;
     message.echo = peer_echo(&p->my, peer);
@@ -63,7 +61,7 @@ void multipaxos_heard(struct multipaxos *p, struct peer *peer,
                       const struct multipaxos_message *message)
 {
     struct multipaxos_acceptor *acceptor = &p->acceptors[peer->index];
-    bool state = message->kind == MESSAGE_HEARTBEAT; /* the others may come out of order */
+    bool state = message->kind == MESSAGE_HEARTBEAT; /* other kinds may arrive out of order */
     peer_heard(&p->my, peer, message->delivered_upto, state);
     if (state || ballot_compare(message->ballot, acceptor->promised) > 0)
         acceptor->promised = message->ballot;
@@ -106,7 +104,8 @@ void multipaxos_on_heartbeat(struct multipaxos *p, struct peer *peer,
     }
 }
 
-/* Somebody else, perhaps this member itself, has begun phase 1 a moment ago: let it finish. */
+/* True if another candidate, possibly this member, has just begun phase 1 and should finish
+ * first. */
 static bool supports_another(const struct multipaxos *p, const struct peer *by)
 {
     return p->election.phase == PHASE_CANDIDATE ||
@@ -145,7 +144,7 @@ static void campaign(struct multipaxos *p, struct effects *fx)
 {
     struct election *e = &p->election;
     bool undisputed = e->undisputed;
-    multipaxos_step_down(p); /* also who cannot lead knows of no leader any more */
+    multipaxos_step_down(p); /* even a non-voter forgets its leader */
     if (!multipaxos_may_vote(p)) {
         election_wait_for_leader(e, &p->my);
         return;
@@ -169,7 +168,7 @@ void multipaxos_on_transfer_now(struct multipaxos *p, uint16_t from,
     if (p->election.phase != PHASE_FOLLOWING || p->election.leader != from ||
         !multipaxos_may_vote(p) || ballot_compare(message->ballot, p->promised) != 0 ||
         !read_lease_lets(&p->reads.lease, p->my.now, p->my.config.self))
-        return; /* the leader says so again */
+        return; /* the leader will repeat it */
     multipaxos_learn_upto(p, message->ballot, message->delivered_upto);
     multipaxos_step_down(p);
     multipaxos_prepare(p, fx);
@@ -190,8 +189,9 @@ void multipaxos_on_peer(void *engine, const struct input *input, struct effects 
     }
 }
 
-/* Enough to lead with said yes, and nobody in it has let go of slots that are missing here: those
- * are fetched first, for a promise could not report them. */
+/* Starts phase 1 once enough members to lead have granted the pre-vote. If one of them has dropped
+ * from memory slots that are missing here, those are fetched first, because its promise could not
+ * report them. */
 void multipaxos_pump_election(struct multipaxos *p, struct effects *fx)
 {
     if (p->election.phase != PHASE_PRE_CANDIDATE || !local_suffice(&p->my, p->willing) ||

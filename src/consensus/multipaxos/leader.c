@@ -1,11 +1,11 @@
-/* Phase 2: the leader proposes, counts, commits.
+/* Phase 2 of Multi-Paxos: the leader proposes, counts votes and commits.
  *
- * Invariant: a slot is chosen when a phase 2 quorum accepted it in exactly this leader's
- * ballot, the leader's own vote among them only once its record is durable. Slots are proposed in
- * a pipeline, chosen in any order and delivered in slot order. */
+ * Invariant: a slot is chosen when a phase 2 quorum has accepted it in exactly this leader's
+ * ballot. The leader's own vote counts only once its record is durable. Slots are pipelined, chosen
+ * in any order and delivered in slot order. */
 #include "consensus/multipaxos/multipaxos.h"
 
-/* A peer that does not answer is sent to again after 1, 2, 4 ... this many heartbeats. */
+/* Resends to a silent peer back off: after 1, 2, 4, ... heartbeats, up to this many. */
 #define RESEND_PAUSE_MAX 16
 
 /* The first slot that is not proposed yet in this ballot. */
@@ -39,7 +39,7 @@ void multipaxos_propose(struct multipaxos *p, uint64_t slot, struct blob *entry,
     p->announced_upto = p->log.delivered_upto;
     struct window_cell *cell = window_claim(&p->log, slot);
     cell->acks = 0;
-    if (!cell->chosen) /* what is settled is proposed for the others, not written again here */
+    if (!cell->chosen) /* a chosen value is sent to the others, but not rewritten here */
         multipaxos_accept(p, cell, p->ballot, entry, fx);
     if (p->my.config.direct_acks) {
         read_index_expose(&p->reads, slot);
@@ -73,7 +73,7 @@ void multipaxos_on_accepted(struct multipaxos *p, struct peer *peer,
         multipaxos_direct_hear(&p->acceptors[peer->index].votes, message);
     bool other = ballot_compare(message->ballot, p->ballot) != 0;
     if (!multipaxos_leads(p) || other)
-        return; /* an answer to somebody else, or to an earlier self */
+        return; /* a reply to another leader, or to an earlier ballot */
     if (message->slot >= leader_frontier(p)) {
         p->my.counters.dropped++;
         return;
@@ -89,7 +89,7 @@ void multipaxos_on_accepted(struct multipaxos *p, struct peer *peer,
     leader_count(p, cell, bit);
 }
 
-/* This member's own votes, in the order in which it wrote them. */
+/* Counts the leader's own votes as they become durable, in the order written. */
 void multipaxos_pump_votes(struct multipaxos *p)
 {
     if (!multipaxos_leads(p))
@@ -116,7 +116,7 @@ static uint64_t leader_first_unacked(const struct multipaxos *p, uint32_t index)
     return 0;
 }
 
-/* Sends again from the first slot that is not delivered; only as far as the peer's window goes. */
+/* Resends from the first undelivered slot, up to the end of the peer's window. */
 void multipaxos_resend(struct multipaxos *p, const struct peer *peer)
 {
     struct multipaxos_acceptor *acceptor = &p->acceptors[peer->index];
@@ -145,7 +145,7 @@ static void leader_pump_resend(struct multipaxos *p, const struct peer *peer, st
     acceptor->resend_next = 0;
 }
 
-/* What stayed unanswered for a whole interval is sent again, at growing intervals. */
+/* Resends, with backoff, proposals that went unanswered for a whole heartbeat interval. */
 void multipaxos_resend_if_stalled(struct multipaxos *p, const struct peer *peer)
 {
     struct multipaxos_acceptor *acceptor = &p->acceptors[peer->index];
@@ -198,7 +198,8 @@ void multipaxos_on_transfer(void *engine, const struct input *input, struct effe
         election_transfer(&p->election, &p->my, &p->reads.lease, input->node, progress);
 }
 
-/* Nothing is under way any more and the successor has it all: it takes over without a gap. */
+/* Tells the successor to take over once nothing is in flight and it has caught up, so that there is
+ * no gap. */
 static void leader_pump_transfer(struct multipaxos *p, struct effects *fx)
 {
     const struct peer *successor = election_successor(&p->election, &p->my);
@@ -213,8 +214,8 @@ static void leader_pump_transfer(struct multipaxos *p, struct effects *fx)
     multipaxos_send(p, fx, successor->node, &message, NULL);
 }
 
-/* The first proposal of a leadership is a no-op: once it is delivered, everything that was chosen
- * in lower ballots is delivered too, and nothing of them can surface later. */
+/* A new leader's first own proposal is a no-op, the barrier. Once it is delivered, everything
+ * chosen in lower ballots is delivered too, and no value from them can surface later. */
 static void leader_propose_barrier(struct multipaxos *p, struct effects *fx)
 {
     if (p->election.phase != PHASE_LEADING || p->barrier != 0)

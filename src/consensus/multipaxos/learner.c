@@ -1,17 +1,17 @@
-/* The learner: what is chosen, in order, without gaps.
+/* The Multi-Paxos learner: delivers chosen slots in order, without gaps.
  *
- * Replay rests on one rule: when a slot is delivered, the last ENTRY record written for it holds
- * the chosen value. Records carry how far their writer had delivered, so reading them back delivers
- * the same slots with the same values, and the window stays as small as it was.
+ * Replay relies on one rule: when a slot is delivered, the last ENTRY record written for it holds
+ * the chosen value. Each record stores how far its writer had delivered. So replay delivers the
+ * same slots with the same values, and needs no larger window than the writer did.
  *
- * The rule ends at a snapshot: below one that came from another member, the log may hold values
- * that were accepted and never chosen. So the hard state names the last such jump. Where that
- * snapshot is lost and an older one is loaded, replay neither delivers nor votes across the hole:
- * the slots are fetched, like any that are missing, and then the member is whole again.
+ * The rule does not hold below a snapshot received from another member, where the log may contain
+ * values that were accepted but never chosen. So the hard state records the last such jump. If that
+ * snapshot is lost and an older one is loaded, the member neither delivers nor votes across the
+ * hole. It fetches those slots like any other missing ones, and then votes again.
  *
- * A member marks a slot as chosen by itself only where it accepted in exactly the ballot whose
- * leader says so; anything else it fetches. Marking whatever is stored is the classic divergence.
- */
+ * A member marks a stored value as chosen only if it accepted it in exactly the ballot whose leader
+ * announces the commit. It fetches anything else. Marking whatever is stored is the classic cause
+ * of divergence. */
 #include "consensus/multipaxos/multipaxos.h"
 
 static void learner_nonvoting(struct multipaxos *p)
@@ -123,12 +123,12 @@ bool multipaxos_learn(struct multipaxos *p, uint64_t slot, struct blob *entry, s
     if (!window_fits(&p->log, slot))
         return false;
     if (multipaxos_leads(p) && slot >= p->next_slot && !p->variant->shares_ballot)
-        multipaxos_give_way(p); /* somebody else proposed this */
+        multipaxos_give_way(p); /* another leader proposed this */
     struct window_cell *cell = window_claim(&p->log, slot);
     bool same = cell->accepted && multipaxos_entries_equal(cell->entry, entry);
     bool proposed = multipaxos_leads(p) && ballot_compare(cell->vbal, p->ballot) == 0;
     if (proposed && !same)
-        multipaxos_give_way(p); /* a higher ballot chose something else: somebody else leads */
+        multipaxos_give_way(p); /* a higher ballot chose another value: this one is deposed */
     if (cell->chosen) {
         if (!same)
             effects_conflict(fx, slot);
@@ -154,7 +154,7 @@ void multipaxos_on_chosen(void *engine, const struct input *input, struct effect
     p->missing.arriving = true;
 }
 
-/* Has this leader proposed anything up to that slot of which it does not know that it is chosen? */
+/* True if this leader has a proposal up to `upto` that it does not know to be chosen. */
 static bool learner_in_doubt(const struct multipaxos *p, uint64_t upto)
 {
     for (uint64_t slot = p->log.delivered_upto + 1; slot <= upto && slot <= p->log.last; slot++) {
@@ -170,8 +170,9 @@ void multipaxos_on_snapshot(void *engine, const struct input *input, struct effe
     struct multipaxos *p = engine;
     uint64_t slot = input->slot;
     if (slot > p->log.delivered_upto) {
-        /* What a leader never proposed was chosen by another: that one leads by now. And a snapshot
-         * does not show whether its own proposals won, which its next COMMIT would claim. */
+        /* A slot that this leader never proposed was chosen under a newer leader. Also, a snapshot
+         * does not show whether this leader's own proposals won, which its next COMMIT would
+         * claim. */
         if (multipaxos_leads(p) && (slot >= p->next_slot || learner_in_doubt(p, slot)))
             multipaxos_give_way(p);
         window_jump(&p->log, slot);
@@ -190,8 +191,8 @@ void multipaxos_fetch(struct multipaxos *p, struct effects *fx)
     missing_ask(&p->missing, &p->my, p->log.delivered_upto, fx);
 }
 
-/* The leader says that the next slot is chosen, and this member did not accept it from that leader:
- * messages arrive in order between members, so it will not come any more. */
+/* Fetches if the leader reports the next slot as chosen but this member did not accept it from that
+ * leader. Connections preserve order, so that ACCEPT will not arrive any more. */
 void multipaxos_pump_fetch(struct multipaxos *p, struct effects *fx)
 {
     bool more = missing_more(&p->missing, &p->my, p->log.delivered_upto);

@@ -1,5 +1,4 @@
-/* Heads: what the members of a Multi-Paxos cluster write to each other and to their logs, as tables
- * (head.h). */
+/* Header formats of Multi-Paxos messages and log records, as tables (head.h). */
 #include "consensus/multipaxos/multipaxos.h"
 
 const struct head_field multipaxos_fields[] = {

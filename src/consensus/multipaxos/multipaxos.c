@@ -1,8 +1,8 @@
-/* Multi-Paxos behind the engine's interface (Lamport 1998, 2001): takes inputs apart, and ends
- * every step the same way, so that no input handler has to think of what else may now be possible.
+/* The engine interface of Multi-Paxos (Lamport 1998, 2001).
  *
- * A step handles one input, then runs every pump once; a pump that is stopped by the bound on
- * effects sets `again`, and wake() answers "now" until the work is done. */
+ * A step dispatches one input, then runs the "pump" functions, which do whatever work has become
+ * possible, so input handlers need not. A pump that hits the bound on effects sets `again`, and
+ * wake() returns "now" until the work is done. */
 #include "consensus/multipaxos/multipaxos.h"
 
 bool multipaxos_leads(const struct multipaxos *p)
@@ -156,15 +156,16 @@ static bool multipaxos_is_owners(const struct multipaxos_message *message)
     }
 }
 
-/* Their answers are believed: whoever forgot what it promised must not give any. */
+/* Requests whose replies count as votes. A member that has lost its promises must not answer
+ * them. */
 static bool multipaxos_votes(const struct multipaxos_message *message)
 {
     return message->kind == MESSAGE_PREPARE || message->kind == MESSAGE_PRE_PREPARE ||
            message->kind == MESSAGE_ACCEPT || message->kind == MESSAGE_READ_ROUND;
 }
 
-/* Who stands in no quorum has what is proposed when it hears that it is chosen: half a round trip
- * after the leader, where fetching it would take one more. */
+/* A member in no quorum still stores proposals. It can then deliver on the commit notice, half a
+ * round trip after the leader; fetching would take another round trip. */
 static bool multipaxos_takes(const struct multipaxos *p, const struct multipaxos_message *message)
 {
     bool observes = p->my.observes && p->log.delivered_upto >= p->replay_upto;
@@ -203,7 +204,7 @@ void multipaxos_dispatch(struct multipaxos *p, struct peer *peer,
         if (multipaxos_follow(p, from, message->ballot, fx))
             multipaxos_learn_upto(p, message->ballot, message->delivered_upto);
         break;
-    case MESSAGE_NACK: /* its ballot said it all */
+    case MESSAGE_NACK: /* multipaxos_heard has handled its ballot */
         break;
     case MESSAGE_READ_ROUND:
     case MESSAGE_READ_ACK:

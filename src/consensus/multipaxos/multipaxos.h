@@ -1,19 +1,20 @@
-/* Multi-Paxos, inside: the state that its files share, and what each file offers the others.
+/* Multi-Paxos: the state and functions that its files share.
  *
- *     multipaxos.c  the interface: dispatch of inputs, what ends every step, status
- *     message.c     what the heads of messages and records hold
- *     acceptor.c    what a member promises and accepts
- *     election.c    who should lead: heartbeats, suspicion, candidacy, stepping down
- *     takeover.c    phase 1: promises come in, a new leader adopts what they report
- *     leader.c      phase 2: propose, count votes, commit, send again, hand over
- *     learner.c     what is chosen: replay, delivery, catch-up, snapshots
+ *     multipaxos.c  the engine interface: input dispatch, the end of each step, status
+ *     message.c     header formats of messages and records
+ *     acceptor.c    promising and accepting
+ *     election.c    heartbeats, failure detection, candidacy, stepping down
+ *     takeover.c    phase 1: a new leader collects promises and adopts the reported values
+ *     leader.c      phase 2: proposing, counting votes, commit, resending, transfer
+ *     learner.c     replay, delivery, catch-up, snapshots
  *     direct.c      direct acknowledgements: every voter counts votes
- *     check.c       every invariant that one member can see; its fingerprint
+ *     check.c       local invariants and the fingerprint
  *
- * What it shares with other engines stands in ../shared.
+ * Code shared with other engines is in ../shared. A "pump" function runs at the end of every step
+ * and does whatever work has become possible. The "barrier" is a new leader's first no-op.
  *
- * The invariant behind all of it (Lamport 2001): once a quorum accepted a value for a slot in
- * one ballot, every higher ballot proposes that value there. */
+ * Invariant (Lamport 2001): once a quorum has accepted a value for a slot in one ballot, every
+ * higher ballot proposes that value there. */
 #ifndef SYNOD_CONSENSUS_MULTIPAXOS_H
 #define SYNOD_CONSENSUS_MULTIPAXOS_H
 
@@ -21,20 +22,20 @@
 #include "consensus/shared/window.h"
 
 enum multipaxos_kind {
-    MESSAGE_HEARTBEAT = 1, /* everybody to everybody; from a leader it also keeps followers */
-    MESSAGE_PRE_PREPARE,   /* would you follow me? changes nothing at the acceptor */
+    MESSAGE_HEARTBEAT = 1, /* all to all; a leader's also renews its followers' timers */
+    MESSAGE_PRE_PREPARE,   /* pre-vote; changes nothing at the acceptor */
     MESSAGE_PRE_PROMISE,
-    MESSAGE_PREPARE,       /* slot: the first that is asked for */
+    MESSAGE_PREPARE,       /* slot: the first one to report */
     MESSAGE_PROMISE,       /* a page: in (from, slot] only `slot` was accepted, in vbal */
     MESSAGE_ACCEPT,        /* slot, entry */
     MESSAGE_ACCEPTED,      /* slot */
-    MESSAGE_COMMIT,        /* nothing but the head's delivered_upto */
-    MESSAGE_NACK,          /* the head's ballot is what was promised */
+    MESSAGE_COMMIT,        /* carries only delivered_upto */
+    MESSAGE_NACK,          /* ballot: the higher one that the sender promised */
     MESSAGE_READ_ROUND,    /* id: do you still follow me? */
     MESSAGE_READ_ACK,      /* id */
     MESSAGE_READ_INDEX,    /* id: a follower asks for a safe slot */
     MESSAGE_READ_INDEX_OK, /* id, slot */
-    MESSAGE_TRANSFER_NOW,  /* take over */
+    MESSAGE_TRANSFER_NOW,  /* the leader tells its successor to take over */
     MESSAGE_KINDS,
 };
 
@@ -53,12 +54,12 @@ struct multipaxos_message {
     uint8_t flags;
     struct ballot ballot;
     uint64_t delivered_upto; /* of the sender */
-    uint64_t from;           /* PROMISE; PRE_PROMISE: the floor */
+    uint64_t from;           /* PROMISE: see above; PRE_PROMISE: the sender's log base */
     uint64_t slot;
     uint64_t id;
-    uint64_t lease; /* READ_ROUND: grant me one of this length; READ_ACK: granted; 0: none */
+    uint64_t lease; /* READ_ROUND: length requested; READ_ACK: length granted; 0: none */
     uint64_t stamp; /* HEARTBEAT: the sender's clock */
-    uint64_t echo;  /* HEARTBEAT: the receiver's clock, as of now, without the time of travel */
+    uint64_t echo;  /* HEARTBEAT: the receiver's last stamp plus the time since it arrived */
     struct ballot vbal;
 };
 
@@ -72,10 +73,10 @@ struct multipaxos_record {
 
 extern const struct head_format multipaxos_messages; /* of struct multipaxos_message */
 extern const struct head_format multipaxos_records;  /* of struct multipaxos_record */
-/* The engines that are built on this one make their own kinds of these. */
+/* Exported for the engines that extend Multi-Paxos with their own message kinds. */
 extern const struct head_field multipaxos_fields[], multipaxos_record_fields[];
 
-/* By place in multipaxos_fields. */
+/* Bit masks, by index in multipaxos_fields. */
 enum {
     FIELD_ALL = 1 | 2,
     FIELD_FROM = 4,
@@ -94,23 +95,23 @@ struct multipaxos_votes {
     uint64_t last;
 };
 
-/* Another member, as its promises and votes show it. */
+/* What this member knows of another from its promises and votes. */
 struct multipaxos_acceptor {
     struct ballot promised;
     uint64_t floor;       /* candidate: slots up to here are chosen and not in its memory */
-    uint64_t pages_upto;  /* candidate: its promise is in up to here, without a gap */
+    uint64_t pages_upto;  /* candidate: its promise pages have arrived up to here, gapless */
     uint64_t acked_upto;  /* leader: the highest slot it accepted in this ballot */
-    uint64_t resend_next; /* leader: sending again from here; 0: not */
+    uint64_t resend_next; /* leader: the next slot to resend; 0: not resending */
     uint64_t resend_end;
-    uint64_t resend_at; /* not again before */
+    uint64_t resend_at; /* the earliest time of the next resend */
     uint64_t resend_pause;
-    uint64_t unacked_slot;         /* leader: the first not accepted, at the last tick */
+    uint64_t unacked_slot;         /* leader: its first unacknowledged slot at the last tick */
     struct multipaxos_votes votes; /* its latest, with direct acknowledgements */
 };
 
 struct multipaxos;
 
-/* What an engine that is built on this one (Fast Paxos, Mencius) may have its own way. */
+/* What an engine that extends this one (Fast Paxos, Mencius) can override. */
 struct multipaxos_variant {
     const struct head_format *messages; /* multipaxos_messages, or a format that extends it */
     const struct head_format *records;
@@ -118,8 +119,9 @@ struct multipaxos_variant {
      * counts. */
     void (*report)(struct multipaxos *p, struct window_cell *cell, member_set from,
                    struct ballot vbal, struct blob *entry);
-    /* Others propose in the leader's ballot, too. So it learns of slots that it has not proposed,
-     * and how far it has delivered says nothing about what was accepted in its ballot. */
+    /* Set if other members also propose in the leader's ballot. The leader then learns of slots
+     * that it did not propose, and its delivered slot implies nothing about what was accepted in
+     * its ballot. */
     bool shares_ballot;
     /* As read_index_view.last; NULL: the last of the log. */
     uint64_t (*last)(const struct multipaxos *p);
@@ -137,40 +139,40 @@ struct multipaxos {
     struct ballot promised;
     struct ballot recorded; /* the highest ballot that some record promises */
     bool restate; /* a snapshot was loaded at boot: write the hard state again at the start */
-    bool paging;  /* promise pages are on their way to the owner of */
-    struct ballot page_ballot; /* this */
+    bool paging;  /* promise pages are being sent */
+    struct ballot page_ballot; /* the ballot whose owner receives them */
     uint64_t page_next;
 
     /* Learner. */
-    struct ballot known_ballot; /* its leader says that up to known_upto all is chosen: true here */
-    uint64_t known_upto;        /* for every slot that was accepted in exactly that ballot */
-    uint64_t replay_upto;       /* some record says that its writer had delivered so far */
-    uint64_t jumped_upto;       /* the last snapshot that took the place of slots of the log */
-    uint64_t hole_upto;         /* replay: up to here the log is no witness of what was chosen */
+    struct ballot known_ballot; /* the ballot whose leader announced known_upto */
+    uint64_t known_upto;  /* slots up to here are chosen if accepted in exactly known_ballot */
+    uint64_t replay_upto; /* the highest delivered slot that a replayed record reports */
+    uint64_t jumped_upto; /* the last snapshot that replaced slots of the log */
+    uint64_t hole_upto;   /* replay: the log does not prove what was chosen up to here */
 
     /* Candidate. */
-    struct ballot ballot; /* own: STANDING and later */
+    struct ballot ballot; /* its own, from PHASE_CANDIDATE on */
     uint64_t round_max;   /* the highest seen anywhere */
     member_set willing;
     member_set promises;
 
     /* Leader. */
-    uint64_t takeover_next; /* what the promises reported is proposed again from here */
+    uint64_t takeover_next; /* the next slot whose reported value is proposed again */
     uint64_t next_slot;
     uint64_t barrier; /* its slot; 0: not proposed yet */
     uint64_t self_acked;
     uint64_t announced_upto; /* delivered_upto in the last ACCEPT or COMMIT */
 
-    struct multipaxos_acceptor acceptors[MEMBERS_MAX]; /* by place */
+    struct multipaxos_acceptor acceptors[MEMBERS_MAX]; /* by member index */
 };
 
 /* multipaxos.c */
-/* `p` and the cells (window_size) are zero; they and the variant last as long as the engine. */
+/* `p` and the cells (window_size) must be zeroed. They and the variant must outlive the engine. */
 void multipaxos_setup(struct multipaxos *p, const struct engine_config *config,
                       const struct multipaxos_variant *variant, struct window_cell *cells);
 void multipaxos_release(void *engine);
-/* Decodes a message and notes what it tells of its sender, which is returned. NULL: it is
- * malformed, not for this member, or one of quorum_lease.h and handled. */
+/* Decodes a message, updates what is known of its sender, and returns the sender. NULL if the
+ * message is malformed, not for this member, or a follower lease message that was handled here. */
 struct peer *multipaxos_receive(struct multipaxos *p, const struct input *input,
                                 struct multipaxos_message *ret_message, struct effects *fx);
 void multipaxos_dispatch(struct multipaxos *p, struct peer *peer,
@@ -182,13 +184,13 @@ uint16_t multipaxos_proposer(const void *engine);
 uint64_t multipaxos_wake(const void *engine);
 void multipaxos_status(const void *engine, struct engine_status *ret_status);
 bool multipaxos_leads(const struct multipaxos *p);
-/* Leading, and the barrier of this leadership is delivered. */
+/* True if this member leads and has delivered its barrier. */
 bool multipaxos_ready(const struct multipaxos *p);
-/* Does this member know all that it ever accepted? Otherwise it learns, and has no vote. */
+/* True if this member remembers everything that it ever accepted. Otherwise it only learns. */
 bool multipaxos_may_vote(const struct multipaxos *p);
 /* A message from this member in its current state; ballot and delivered_upto are filled in. */
 struct multipaxos_message multipaxos_compose(const struct multipaxos *p, enum multipaxos_kind kind);
-/* Unless its own ballot is undeclared. */
+/* Sends at once. Drops the message while this candidate's ballot is not durable. */
 void multipaxos_send(const struct multipaxos *p, struct effects *fx, uint16_t to,
                      const struct multipaxos_message *message, struct blob *entry);
 void multipaxos_broadcast(const struct multipaxos *p, struct effects *fx,
@@ -199,7 +201,7 @@ bool multipaxos_entries_equal(const struct blob *a, const struct blob *b);
 /* acceptor.c */
 void multipaxos_promise(struct multipaxos *p, struct ballot ballot, struct effects *fx);
 void multipaxos_persist_hard(struct multipaxos *p, struct effects *fx);
-/* Writes the record for a value that this member accepts in `ballot`, and takes it in. */
+/* Accepts a value in `ballot`: persists it and stores it in the cell. */
 void multipaxos_accept(struct multipaxos *p, struct window_cell *cell, struct ballot ballot,
                        struct blob *entry, struct effects *fx);
 void multipaxos_on_prepare(struct multipaxos *p, uint16_t from,
@@ -207,10 +209,10 @@ void multipaxos_on_prepare(struct multipaxos *p, uint16_t from,
 void multipaxos_on_accept(struct multipaxos *p, uint16_t from,
                           const struct multipaxos_message *message, struct blob *entry,
                           struct effects *fx);
-/* A proposal in the promised ballot: accepts it if there is room, and answers `from`. */
+/* Accepts a proposal in the promised ballot if it fits in the window, and replies to `from`. */
 void multipaxos_take(struct multipaxos *p, uint16_t from, const struct multipaxos_message *message,
                      struct blob *entry, struct effects *fx);
-/* This member's vote in the promised ballot; it leaves when it is durable. */
+/* Sends this member's vote in the promised ballot, once it is durable. */
 void multipaxos_send_accepted(const struct multipaxos *p, uint16_t to, uint64_t slot,
                               struct effects *fx);
 void multipaxos_nack(struct multipaxos *p, uint16_t to, struct effects *fx);
@@ -220,15 +222,15 @@ void multipaxos_on_recall(void *engine, const struct input *input, struct effect
 
 /* election.c */
 void multipaxos_election_start(struct multipaxos *p, struct effects *fx);
-/* What every message tells about its sender. */
+/* Updates what is known of the sender of any message. */
 void multipaxos_heard(struct multipaxos *p, struct peer *peer,
                       const struct multipaxos_message *message);
-/* A message of the leader of `ballot`. False, and a NACK, if a higher one was promised. */
+/* Follows the leader of `ballot`. Sends a NACK and returns false if a higher one was promised. */
 bool multipaxos_follow(struct multipaxos *p, uint16_t from, struct ballot ballot,
                        struct effects *fx);
-/* Gives up leading or trying to; nothing else is known to lead. */
+/* Stops leading or campaigning, and forgets the current leader. */
 void multipaxos_step_down(struct multipaxos *p);
-/* Steps down, and waits for whoever leads. Nothing if this member follows. */
+/* Steps down, and waits a full election timeout for another leader. */
 void multipaxos_give_way(struct multipaxos *p);
 void multipaxos_on_heartbeat(struct multipaxos *p, struct peer *peer,
                              const struct multipaxos_message *message, struct effects *fx);
@@ -264,7 +266,7 @@ void multipaxos_on_accepted(struct multipaxos *p, struct peer *peer,
 void multipaxos_on_transfer(void *engine, const struct input *input, struct effects *fx);
 void multipaxos_resend(struct multipaxos *p, const struct peer *peer);
 void multipaxos_resend_if_stalled(struct multipaxos *p, const struct peer *peer);
-/* A peer has lost its past: what it answered counts no more. */
+/* Discards the replies of a peer that has lost its state. */
 void multipaxos_peer_anew(struct multipaxos *p, uint32_t index);
 void multipaxos_pump_votes(struct multipaxos *p);
 void multipaxos_pump_leader(struct multipaxos *p, struct effects *fx);
@@ -275,9 +277,9 @@ void multipaxos_on_record(void *engine, const struct input *input, struct effect
 void multipaxos_on_end(void *engine, const struct input *input, struct effects *fx);
 void multipaxos_on_chosen(void *engine, const struct input *input, struct effects *fx);
 void multipaxos_on_snapshot(void *engine, const struct input *input, struct effects *fx);
-/* The leader of `ballot` says that all is chosen up to `upto`. */
+/* Notes that the leader of `ballot` reports every slot up to `upto` as chosen. */
 void multipaxos_learn_upto(struct multipaxos *p, struct ballot ballot, uint64_t upto);
-/* Takes in a value that is known to be chosen. False if it is too far ahead. */
+/* Stores a value that is known to be chosen. False if it is too far ahead. */
 bool multipaxos_learn(struct multipaxos *p, uint64_t slot, struct blob *entry, struct effects *fx);
 /* Asks for the slots that come next. */
 void multipaxos_fetch(struct multipaxos *p, struct effects *fx);

@@ -1,10 +1,12 @@
-/* Phase 1: once for each leadership, for all slots at once.
+/* Phase 1 of Multi-Paxos, which a new leader runs once for all slots.
  *
- * A promise comes as pages, each of which covers a range of slots in order; it counts when its last
- * page is in, so a torn one can never pass for a short one. Invariant: when a slot is
- * proposed in the new ballot, a phase 1 quorum has reported on it, and the value is the one that
- * was reported in the highest ballot. "Forgotten because chosen" is not "empty": the candidate
- * fetches what lies below anybody's floor. */
+ * A promise arrives as ordered pages, each covering a range of slots. It counts only when its last
+ * page has arrived, so a truncated promise cannot pass for a short one.
+ *
+ * Invariant: when a slot is proposed in the new ballot, a phase 1 quorum has reported on it, and
+ * the value is the one reported with the highest ballot. A slot that an acceptor dropped from
+ * memory because it is chosen (at or below its "floor") is not empty, so the candidate fetches
+ * it. */
 #include "consensus/multipaxos/multipaxos.h"
 
 static void takeover_send_prepare(struct multipaxos *p, const struct peer *peer, struct effects *fx)
@@ -17,13 +19,13 @@ static void takeover_send_prepare(struct multipaxos *p, const struct peer *peer,
 void multipaxos_prepare(struct multipaxos *p, struct effects *fx)
 {
     if (p->round_max >= HEAD_NUMBER_MAX)
-        return; /* no ballot is left above what somebody claims to have promised */
+        return; /* a peer claims the highest possible round */
     p->round_max++;
     p->ballot = (struct ballot){p->round_max, p->my.config.self, BALLOT_CLASSIC};
     p->promises = 0;
     election_stand(&p->election, &p->my);
-    /* Its record stands before the PREPARE in the list: a ballot that left this member is never
-     * used again after a restart. */
+    /* The record precedes the PREPARE in the effect list, so a ballot that was sent is never reused
+     * after a restart. */
     multipaxos_promise(p, p->ballot, fx);
     peers_each (peer, &p->my) {
         p->acceptors[peer->index].floor = 0;
@@ -44,11 +46,11 @@ void multipaxos_prepare_again(struct multipaxos *p, struct effects *fx)
 void multipaxos_report(struct multipaxos *p, struct window_cell *cell, member_set from,
                        struct ballot vbal, struct blob *entry)
 {
-    (void)from; /* all who accepted in one ballot accepted the same */
+    (void)from; /* in one ballot, all acceptors accept the same value */
     window_report(&p->log, cell, vbal, entry);
 }
 
-/* Takes one reported value in. False if it lies too far ahead: the page is asked for again. */
+/* Stores one reported value. False if it is too far ahead; the page is then requested again. */
 static bool takeover_take_report(struct multipaxos *p, member_set from,
                                  const struct multipaxos_message *page, struct blob *entry,
                                  struct effects *fx)
@@ -74,8 +76,8 @@ void multipaxos_on_promise(struct multipaxos *p, struct peer *peer,
     member_set bit = peer_bit(peer);
     if ((p->promises & bit) != 0)
         return;
-    /* A page twice, or one in between is missing. The timer asks for the rest: a host whose disk is
-     * full drops the same page each time, and asking at once would never end. */
+    /* The page is a duplicate, or follows a gap. The timer requests the rest: a host with a full
+     * disk drops the same page each time, so an immediate retry would loop forever. */
     if (page->from != acceptor->pages_upto)
         return;
     peer->hears_us = true;
@@ -146,8 +148,8 @@ static void takeover_begin(struct multipaxos *p)
     }
 }
 
-/* The value of the highest ballot, among this member's own and the reports; a no-op where nobody
- * accepted anything. */
+/* The value with the highest ballot among this member's own and the reports, or a no-op if there is
+ * none. */
 static struct blob *takeover_pick(const struct window_cell *cell)
 {
     if (cell == NULL)

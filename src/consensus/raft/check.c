@@ -1,9 +1,11 @@
-/* Check: every invariant that one member can see by itself, walked from end to end. Tests and the
- * simulator call this after every step; what only the whole cluster can see (one leader a term, one
- * log) is theirs to compare. And the fingerprint: what decides about the future, in one number. */
+/* Invariant checks and the state fingerprint of Raft.
+ *
+ * Tests and the simulator run the check after every step. It covers everything that one member can
+ * verify alone; they check cluster-wide properties (one leader per term, one log) themselves. The
+ * fingerprint hashes all state that affects future behaviour. */
 #include "consensus/raft/raft.h"
 
-/* Leader append-only, and `match` is what was acknowledged of this very log. */
+/* Leader Append-Only, and `match` refers to this leader's current log. */
 static void check_leader(const struct raft *p)
 {
     ensure(p->vote == p->my.config.self);

@@ -1,13 +1,14 @@
-/* Election: who should lead. One vote a term, on the disk before it is told; only for a log that
- * holds all that may be committed.
+/* Raft's leader election. A member casts one vote per term, makes it durable before replying, and
+ * votes only for a log that holds every entry that may be committed. So a term has at most one
+ * leader (Election Safety), whose log holds every committed entry.
  *
- * Election safety: at most one leader a term, and its log holds every committed entry. The rest is
- * about progress: when to stand and whom to follow is in election.h; a higher term travels with
- * every message, refusals included, so that nobody is left behind alone; of two that ask each
- * other, the one with the better log, or the higher number, goes on. */
+ * The rest is about progress. election.h decides when to campaign and which leader to follow. Every
+ * message carries its sender's term, even a refusal, so no member stays isolated in another term.
+ * If two pre-candidates ask each other, the one with the better log, or else the higher node
+ * number, continues. */
 #include "consensus/raft/raft.h"
 
-/* Whoever follows this leader, as far as it can know. */
+/* The members that follow this leader, as far as it knows. */
 static member_set followers(const struct raft *p)
 {
     member_set set = p->my.self;
@@ -17,7 +18,7 @@ static member_set followers(const struct raft *p)
     return set;
 }
 
-/* Gives up leading or trying to; nothing else is known to lead. */
+/* Stops leading or campaigning, and forgets the current leader. */
 static void raft_step_down(struct raft *p)
 {
     p->barrier = 0;
@@ -35,7 +36,7 @@ void raft_give_way(struct raft *p)
     election_wait_for_leader(&p->election, &p->my);
 }
 
-/* The candidacy or the leadership came to nothing. */
+/* Abandons a candidacy or leadership, and backs off. */
 static void fail(struct raft *p)
 {
     raft_step_down(p);
@@ -61,7 +62,7 @@ static void enter_term(struct raft *p, uint64_t term)
     p->history.known_upto = 0;
 }
 
-/* A higher term exists: whoever led before does not any more. */
+/* Moves to a higher term, which deposes the previous leader. */
 void raft_adopt_term(struct raft *p, uint64_t term, struct effects *fx)
 {
     bool led = raft_leads(p);
@@ -85,7 +86,7 @@ static void send_beat(struct raft *p, struct peer *peer, struct effects *fx)
         if (progress->stream != RAFT_STREAMING || progress->match + 1 < progress->next)
             message.flags |= RAFT_FLAG_ANSWER;
     }
-    if (peer_hears(&p->my, peer) && !p->my.nonvoting) /* nobody can lead with one without a vote */
+    if (peer_hears(&p->my, peer) && !p->my.nonvoting) /* a non-voter cannot help a leader */
         message.flags |= RAFT_FLAG_HEARS_YOU;
     message.stamp = p->my.now;
     message.echo = peer_echo(&p->my, peer);
@@ -99,8 +100,9 @@ void raft_election_start(struct raft *p, struct effects *fx)
         send_beat(p, peer, fx);
 }
 
-/* Questions do not carry a term into a cluster that has a leader: it may be the asker's alone. An
- * order of the leader itself is no such question. */
+/* True for a request whose term must not be adopted, because only the sender may be in it: a
+ * PreVote, or a RequestVote while a leader is live. A transfer that the leader ordered is
+ * exempt. */
 static bool is_mere_question(const struct raft *p, const struct raft_message *message)
 {
     if (message->kind == RAFT_PRE_VOTE)
@@ -113,7 +115,7 @@ void raft_heard(struct raft *p, struct peer *peer, const struct raft_message *me
                 struct effects *fx)
 {
     struct raft_progress *progress = &p->progress[peer->index];
-    bool state = message->kind == RAFT_BEAT; /* the others may come out of order */
+    bool state = message->kind == RAFT_BEAT; /* other kinds may arrive out of order */
     peer_heard(&p->my, peer, message->delivered_upto, state);
     if (state || message->term > progress->term)
         progress->term = message->term;
@@ -129,7 +131,7 @@ bool raft_follow(struct raft *p, uint16_t from, uint64_t term, struct effects *f
         return false;
     }
     if (p->term_leader != NODE_NONE && p->term_leader != from) {
-        p->my.counters.dropped++; /* two leaders of a term: one of them is not */
+        p->my.counters.dropped++; /* a term cannot have two leaders */
         return false;
     }
     p->term_leader = from;
@@ -151,14 +153,14 @@ void raft_on_beat(struct raft *p, struct peer *peer, const struct raft_message *
     } else if (e->leader == peer->node && !e->suspected && message->term >= p->term) {
         election_suspect(e, &p->my); /* it has stepped down, or restarted */
     } else if (message->term < p->term && peer->greeted_ns != p->my.now) {
-        peer->greeted_ns = p->my.now; /* it missed a term, and asks in vain until it knows */
+        peer->greeted_ns = p->my.now; /* it missed a term, and cannot win until it knows */
         send_beat(p, peer, fx);
     }
 }
 
 /* --- Voting ---------------------------------------------------------------------------------- */
 
-/* Somebody else has got this member's vote a moment ago: let it finish. */
+/* True if this member has just voted for another candidate, which should finish first. */
 static bool supports_another(const struct raft *p, const struct peer *by)
 {
     return p->vote != by->node && p->vote != p->my.config.self &&
@@ -176,7 +178,8 @@ static bool covers(const struct raft *p, const struct raft_message *message)
     return raft_log_covered_by(p, message->log_term, message->slot);
 }
 
-/* Both ask: who has the better log goes on, or the higher number. */
+/* If both members are pre-candidates, the one with the better log, or else the higher node number,
+ * continues. */
 static bool yields(const struct raft *p, const struct peer *peer,
                    const struct raft_message *message)
 {
@@ -190,7 +193,8 @@ static bool yields(const struct raft *p, const struct peer *peer,
     return !same || peer->node > p->my.config.self;
 }
 
-/* Could this member lead, with that log? Or did it hear a moment ago of somebody who does? */
+/* True if this member offers no log repair: it has no vote, has heard a leader recently, or could
+ * lead with its log itself. */
 static bool keeps_log(const struct raft *p)
 {
     return !term_log_may_vote(&p->history) || election_leader_is_fresh(&p->election, &p->my) ||
@@ -229,7 +233,7 @@ static void count(struct raft *p, struct peer *peer, bool granted)
 
 void raft_on_pre_vote_reply(struct raft *p, struct peer *peer, const struct raft_message *message)
 {
-    /* The term in which it was asked counts: the one who answers may be terms behind. */
+    /* Match on the requested term, because the responder's own term may be lower. */
     if (p->election.phase == PHASE_PRE_CANDIDATE && message->id == p->election.attempt &&
         message->asked == p->term + 1)
         count(p, peer, (message->flags & RAFT_FLAG_GRANTED) != 0);
@@ -264,7 +268,7 @@ void raft_on_vote_reply(struct raft *p, struct peer *peer, const struct raft_mes
         count(p, peer, granted);
 }
 
-/* --- Standing -------------------------------------------------------------------------------- */
+/* --- Campaigning ------------------------------------------------------------------------------ */
 
 static void ask(struct raft *p, member_set whom, struct effects *fx)
 {
@@ -285,8 +289,8 @@ static void ask(struct raft *p, member_set whom, struct effects *fx)
     }
 }
 
-/* A new term, with the own vote in it. Both are durable before anybody hears of them, and before
- * the own vote counts. */
+/* Starts a new term and votes for itself. Both are durable before any peer hears of them, and
+ * before the own vote counts. */
 static void stand(struct raft *p, struct effects *fx)
 {
     election_stand(&p->election, &p->my);
@@ -325,20 +329,20 @@ void raft_on_transfer_now(struct raft *p, uint16_t from, const struct raft_messa
     if (p->election.phase != PHASE_FOLLOWING || p->election.leader != from ||
         message->term != p->term || !can_stand(p) ||
         !read_lease_lets(&p->reads.lease, p->my.now, p->my.config.self))
-        return; /* the leader says so again */
+        return; /* the leader will repeat it */
     raft_step_down(p);
     p->ordered = true;
     stand(p, fx);
 }
 
-/* Who would vote, or has voted, for this member. A vote counts for nothing before the own one is
- * durable: nobody else can have been asked. */
+/* The members that granted the pre-vote or vote. Empty until the own vote is durable, because no
+ * request can have left before that. */
 static member_set supporters(const struct raft *p)
 {
     return election_undeclared(&p->election, &p->my) ? 0 : p->granted | p->my.self;
 }
 
-/* Who has not said no, and is there to say yes. */
+/* The members that have granted the request, or still could. */
 static member_set hopes(const struct raft *p)
 {
     member_set set = p->my.self | p->granted;
@@ -348,7 +352,8 @@ static member_set hopes(const struct raft *p)
     return set;
 }
 
-/* Who votes elects; who would follow has to suffice for deciding as well. */
+/* An election needs a phase 1 quorum. A pre-vote also needs a phase 2 quorum, so that the winner
+ * can commit. */
 static bool enough(const struct raft *p, member_set set)
 {
     return p->election.phase == PHASE_CANDIDATE ? local_phase1(&p->my, set)
@@ -380,8 +385,8 @@ void raft_on_forget(void *engine, const struct input *input, struct effects *fx)
     raft_give_way(p);
 }
 
-/* In that term it may have voted for anybody: it does not vote in it again. It may have granted a
- * lease, too. */
+/* Vote recovery. The member may have voted for any candidate in that term, so it does not vote in
+ * it again. It may also have granted a lease. */
 void raft_on_recall(void *engine, const struct input *input, struct effects *fx)
 {
     struct raft *p = engine;
@@ -443,7 +448,8 @@ void raft_on_time(void *engine, const struct input *input, struct effects *fx)
     peers_each (peer, &p->my)
         send_beat(p, peer, fx);
     read_index_tick(&p->reads, raft_reads(p), fx);
-    /* A leader that is sending streams what is missing, or says that it must be fetched. */
+    /* While data from the leader is arriving, do not fetch: the leader streams the missing entries,
+     * or sends BEHIND. */
     if (!raft_leads(p) && !election_leader_is_sending(&p->election, &p->my))
         missing_tick(&p->missing, &p->my, p->log.delivered_upto, fx);
 }

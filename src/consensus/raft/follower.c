@@ -1,8 +1,8 @@
-/* The follower: its log becomes that of its leader.
+/* The Raft follower: handles AppendEntries, so that its log converges on the leader's.
  *
- * Invariant: what it acknowledges up to a slot is durable here and equal, up to that slot,
- * to the log of the leader of that term. A log is cut only at the first entry that truly differs:
- * an append that was delayed must not cut what newer ones brought. */
+ * Invariant: when it acknowledges a slot, its log is durable up to there and identical to the log
+ * of that term's leader. It truncates only at the first entry that really conflicts, because a
+ * delayed append must not remove entries that newer ones added. */
 #include "consensus/raft/raft.h"
 
 void raft_append(struct raft *p, uint64_t term, struct blob *entry, struct effects *fx)
@@ -13,7 +13,8 @@ void raft_append(struct raft *p, uint64_t term, struct blob *entry, struct effec
     cell->lsn = effects_persist(fx, RECORD_ENTRY, cell->slot, head, entry);
 }
 
-/* What is verified was written before, so the gate covers it. */
+/* Verified entries were persisted earlier, so the durability gate holds this reply until they are
+ * on disk. */
 void raft_acknowledge(struct raft *p, uint16_t to, struct effects *fx)
 {
     struct raft_message message = raft_compose(p, RAFT_APPENDED);
@@ -21,7 +22,7 @@ void raft_acknowledge(struct raft *p, uint16_t to, struct effects *fx)
     raft_send_durable(fx, to, &message);
 }
 
-/* Says where the two logs may meet: in front of the whole run of the term that is wrong here. */
+/* Rejects, and hints where the logs may match: before the whole run of the conflicting term. */
 static void follower_reject(struct raft *p, uint16_t to, uint64_t slot, struct effects *fx)
 {
     struct raft_message message = raft_compose(p, RAFT_REJECT);
@@ -37,7 +38,7 @@ static void follower_reject(struct raft *p, uint16_t to, uint64_t slot, struct e
     raft_send(p, fx, to, &message, NULL);
 }
 
-/* Do the logs agree up to `slot`? If not, the leader hears why. */
+/* True if the logs match up to `slot`. Otherwise it tells the leader why not. */
 static bool follower_match(struct raft *p, uint16_t from, uint64_t slot, uint64_t term,
                            struct effects *fx)
 {
@@ -63,14 +64,15 @@ void raft_on_probe(struct raft *p, struct peer *peer, const struct raft_message 
         raft_acknowledge(p, peer->node, fx);
 }
 
-/* The entry is the next one, or one that differs. False if it cannot be taken now, or never. */
+/* Appends the next entry, or replaces a conflicting one. False if that is impossible, now or
+ * ever. */
 static bool follower_take(struct raft *p, const struct raft_message *message, struct blob *entry,
                           struct effects *fx)
 {
     if (message->slot <= p->log.last && term_log_refuses(&p->history, message->slot, fx))
         return false;
     if (!term_log_make_room(&p->history, message->slot))
-        return false; /* it comes again */
+        return false; /* the leader will resend it */
     raft_append(p, message->log_term, entry, fx);
     return true;
 }

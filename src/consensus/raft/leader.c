@@ -1,9 +1,8 @@
-/* The leader: its log only grows, and everybody's becomes the same.
+/* The Raft leader: appends to its own log, never truncates it, and replicates it to all members.
  *
- * Invariant: an entry of an earlier term is never committed by counting who holds it. Only
- * an entry of this term is, by a phase 2 quorum on whose disks it lies; and all that comes before
- * it with it (figure 8 of the paper shows why). So the first entry of a term is a no-op, at once.
- */
+ * Invariant: an entry of an earlier term is never committed by counting replicas (figure 8 of the
+ * paper shows why). Only an entry of the current term is, once a phase 2 quorum has it on disk, and
+ * that commits all entries before it. So a leader starts its term with a no-op. */
 #include "consensus/raft/raft.h"
 
 static void leader_probe_from(struct raft_progress *progress, uint64_t next)
@@ -13,7 +12,7 @@ static void leader_probe_from(struct raft_progress *progress, uint64_t next)
     progress->next = next;
 }
 
-/* Elected. The no-op goes to everybody as the first question: most logs agree already. */
+/* Becomes leader. The no-op doubles as the first probe, because most logs already match. */
 void raft_lead(struct raft *p, struct effects *fx)
 {
     p->election.phase = PHASE_LEADING;
@@ -23,7 +22,7 @@ void raft_lead(struct raft *p, struct effects *fx)
     p->announced_upto = p->log.delivered_upto;
     p->behind_upto = 0;
     bool reach = window_reach(&p->log, p->log.last + 1);
-    ensure(reach); /* whoever has no place for it does not stand */
+    ensure(reach); /* can_stand() checked that it fits */
     raft_append(p, p->term, NULL, fx);
     p->barrier = p->log.last;
     for (uint32_t i = 0; i < p->my.config.configuration->count; i++) {
@@ -54,7 +53,7 @@ void raft_on_appended(struct raft *p, struct peer *peer, const struct raft_messa
 {
     struct raft_progress *progress = &p->progress[peer->index];
     if (!raft_leads(p) || message->term != p->term)
-        return; /* an answer to somebody else, or to an earlier self */
+        return; /* a reply to another leader, or to an earlier term */
     if (message->slot > p->log.last) {
         p->my.counters.dropped++;
         return;
@@ -71,8 +70,8 @@ void raft_on_appended(struct raft *p, struct peer *peer, const struct raft_messa
         progress->next = progress->match + 1;
 }
 
-/* Where to ask next: behind the last entry here that may be the same, by the term that conflicts.
- * What the peer has delivered is the same for sure. */
+/* The new nextIndex after a rejection: after the last local entry that may match, judging by the
+ * conflicting term. Slots that the peer has delivered certainly match. */
 static uint64_t leader_backtrack(const struct raft *p, const struct peer *peer,
                                  const struct raft_message *message)
 {
@@ -102,9 +101,9 @@ void raft_on_reject(struct raft *p, struct peer *peer, const struct raft_message
     bool late = progress->stream == RAFT_STREAMING ? message->slot >= progress->next
                                                    : message->slot + 1 != progress->next;
     if (late || message->slot <= progress->match)
-        return; /* about something that was settled since */
-    /* Whatever is under way behind a gap is refused as well, and each refusal would send all of it
-     * again: once in a round trip is enough. */
+        return; /* a stale rejection */
+    /* Every append in flight after a gap is rejected too, and each rejection would resend them all.
+     * So react at most once per round trip. */
     bool streaming = progress->stream == RAFT_STREAMING;
     if (streaming && !local_passed(&p->my, progress->missed_ns, peer->round_trip_ns))
         return;
@@ -146,7 +145,7 @@ void raft_peer_anew(struct raft *p, uint32_t index)
     leader_probe_from(progress, p->log.last + 1);
 }
 
-/* Falls silent towards a peer that does not answer, until it does: heartbeats ask on. */
+/* Stops streaming to a silent peer until it answers. Heartbeats keep probing it. */
 void raft_leader_tick(struct raft *p)
 {
     peers_each (peer, &p->my) {
@@ -156,7 +155,7 @@ void raft_leader_tick(struct raft *p)
             progress->asked = true;
         }
         if (progress->stream == RAFT_LAGGING)
-            progress->asked = false; /* tell it again */
+            progress->asked = false; /* repeat BEHIND */
     }
 }
 
@@ -171,7 +170,7 @@ void raft_on_transfer(void *engine, const struct input *input, struct effects *f
         election_transfer(&p->election, &p->my, &p->reads.lease, input->node, progress);
 }
 
-/* The successor has all that this member has: nobody has a better log. */
+/* Transfers once the successor has the whole log, so that no member has a better one. */
 static void leader_pump_transfer(struct raft *p, struct effects *fx)
 {
     const struct peer *successor = election_successor(&p->election, &p->my);
@@ -201,7 +200,7 @@ static void leader_ask(struct raft *p, const struct peer *peer, struct effects *
     progress->asked = true;
     if (progress->stream == RAFT_PROBING && progress->next == p->barrier &&
         p->barrier == p->log.last) {
-        leader_send_append(p, peer, fx); /* an empty entry is as small as a question */
+        leader_send_append(p, peer, fx); /* the no-op is as small as a probe */
         return;
     }
     bool lags = progress->stream == RAFT_LAGGING;
@@ -230,7 +229,7 @@ static void leader_pump_peer(struct raft *p, const struct peer *peer, struct eff
     }
 }
 
-/* Whoever got an append just now knows already. */
+/* Sends the new commit index, except to peers that just got it with an append. */
 static void leader_announce(struct raft *p, const bool *appended, struct effects *fx)
 {
     if (p->announced_upto == p->log.delivered_upto)

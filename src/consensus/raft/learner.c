@@ -1,5 +1,6 @@
-/* The learner: what is chosen, in order, without gaps. Records, fetched entries and snapshots go to
- * the log (term_log.h); what they say of terms and votes is taken here. */
+/* The Raft learner: replay, catch-up and snapshots. Records, fetched entries and snapshots go to
+ * the log (term_log.h), which delivers committed entries in order. This file restores the term and
+ * vote that they imply. */
 #include "consensus/raft/raft.h"
 
 void raft_on_record(void *engine, const struct input *input, struct effects *fx)
@@ -43,7 +44,7 @@ static void learner_take_chosen(struct raft *p, uint64_t slot, uint64_t term, st
         return;
     raft_give_way(p);
     if (!term_log_make_room(&p->history, slot))
-        return; /* deliveries lag: it is asked for again */
+        return; /* delivery lags; the entry is fetched again later */
     raft_append(p, term, entry, fx);
     p->history.commit = slot;
 }
@@ -80,8 +81,9 @@ void raft_on_snapshot(void *engine, const struct input *input, struct effects *f
         raft_persist_hard(p, flags, fx);
 }
 
-/* The leader has nothing in memory up to behind_upto, so it is fetched; once it is here the leader
- * can go on. What is chosen is in the log of every leader that comes after. */
+/* Fetches slots up to behind_upto, which have left the leader's memory, then acknowledges them so
+ * that the leader can resume. That is safe because every later leader's log holds all committed
+ * entries. */
 void raft_pump_fetch(struct raft *p, struct effects *fx)
 {
     bool more = missing_more(&p->missing, &p->my, p->log.delivered_upto);

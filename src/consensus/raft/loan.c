@@ -1,27 +1,29 @@
-/* Loans: the best log is of no use where its owner cannot lead.
+/* Log repair: lets a candidate catch up from a member that has a better log but cannot lead.
  *
- * Raft elects nobody whose log is behind that of its voters. When only one member reaches a quorum,
- * and the others do not reach each other, it may be the one who is behind: then nobody could ever
- * lead. So who refuses a candidate for that reason, and reaches no quorum itself, lends it the
- * entries that it lacks.
+ * Raft elects no candidate whose log is behind those of its voters. If only one member reaches a
+ * quorum, because the others cannot reach each other, and that member is behind, no leader could
+ * ever be elected. So a member that refuses a candidate for its log, and reaches no quorum itself,
+ * sends it the missing entries (LEND).
  *
- * Invariant: what a member has acknowledged to the leader of a term, and what that leader
- * commits with it, now or later, stays in the log of that member. Elections rest on nothing else.
- * Let (T, s) be an entry of term T that the borrower B acknowledged in T, and that is committed in
- * T at any time. It takes over entries only from a log L that is at least as good as its own, by
- * the rule of every vote: so L ends in a term of at least T. If that is T, L is not shorter, and
- * two logs that hold an entry of the same leader are the same up to there: L holds (T, s). If it is
- * a later term, L holds an entry of a later leader, and all that this one had below it; and every
- * later leader has (T, s). So the two logs differ only behind it, and B lets go of nothing else.
+ * Invariant: an entry that a member acknowledged to a term's leader, and that this leader commits,
+ * now or later, stays in that member's log. Elections rely on nothing else.
  *
- * B may well let go of an entry that is committed by others: it does not belong to their quorum. If
- * it *knows* that the entry is committed it keeps it, and what differs there is not taken.
+ * Proof. Let (T, s) be an entry of term T that the candidate C acknowledged in T, and that is
+ * committed in T at any time. C takes entries only from a log L that is at least as up to date as
+ * its own, by the voting rule, so L ends in a term of at least T. If that term is T, L is not
+ * shorter, and two logs with an entry from the same leader are identical up to there, so L holds
+ * (T, s). If it is a later term, L holds an entry of a later leader and everything that this leader
+ * had before it, and every later leader has (T, s). So the two logs differ only after (T, s), and C
+ * discards only entries after it.
  *
- * Nobody acknowledges a loan. It is compared with the log of the next leader like everything else,
- * and is committed only by a leader, or because its owner has delivered it. */
+ * C may discard an entry that others committed, because it was not part of their quorum. If it
+ * knows that an entry is committed, it keeps it and ignores a conflicting one.
+ *
+ * Repaired entries are never acknowledged. They are matched against the next leader's log like any
+ * others, and are committed only by a leader, or because their sender has delivered them. */
 #include "consensus/raft/raft.h"
 
-#define LOAN_BYTES_MAX (4u << 20) /* for one question; the next one says how far it came */
+#define LOAN_BYTES_MAX (4u << 20) /* per PreVote; the next one shows the progress */
 
 void raft_lend(struct raft *p, uint16_t to, const struct raft_message *question, struct effects *fx)
 {
@@ -32,7 +34,7 @@ void raft_lend(struct raft *p, uint16_t to, const struct raft_message *question,
     message.slot = 1 + term_log_common(&p->history, question->slot, question->log_term,
                                        question->delivered_upto);
     if (message.slot <= p->log.base)
-        return; /* it fetches what is chosen before it asks again */
+        return; /* the candidate fetches committed slots before it asks again */
     for (; message.slot <= p->log.last && bytes < LOAN_BYTES_MAX && local_may_add(&p->my, fx);
          message.slot++) {
         const struct window_cell *cell = window_find(&p->log, message.slot);
@@ -43,13 +45,13 @@ void raft_lend(struct raft *p, uint16_t to, const struct raft_message *question,
     }
 }
 
-/* Takes the entry, and lets go of what is there instead. */
+/* Appends the entry, and discards any that conflict with it. */
 static bool loan_take(struct raft *p, const struct raft_message *message, struct blob *entry,
                       struct effects *fx)
 {
     if (message->slot <= p->history.verified) {
-        /* The leader of this term was told that something else is here, and may build on it. It
-         * hears of a new term before it hears anything else from this member. */
+        /* This term's leader was told that a different entry is here, and may rely on that. Move to
+         * a new term, which that leader sees before anything else from this member. */
         if (p->term >= HEAD_NUMBER_MAX)
             return false;
         raft_adopt_term(p, p->term + 1, fx);

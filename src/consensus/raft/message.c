@@ -1,8 +1,7 @@
-/* Heads: what the members of a Raft cluster write to each other and to their logs, as tables
- * (head.h). */
+/* Header formats of Raft messages and log records, as tables (head.h). */
 #include "consensus/raft/raft.h"
 
-/* By place in the table of fields. */
+/* Bit masks, by index in the field table. */
 enum {
     FIELD_ALL = 1 | 2,
     FIELD_SLOT = 4,
@@ -53,7 +52,7 @@ static const struct head_kind kinds[RAFT_KINDS] = {
     [RAFT_LEND] = {"LEND", FIELD_ALL | FIELD_SLOT | FIELD_PREV_TERM | FIELD_LOG_TERM | FIELD_LAST},
 };
 
-/* Nobody correct says these things, whatever its state. */
+/* Rejects messages that no correct member could send, in any state. */
 static bool plausible(const void *message)
 {
     const struct raft_message *m = message;

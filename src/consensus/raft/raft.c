@@ -1,9 +1,8 @@
-/* Raft behind the engine's interface (Ongaro and Ousterhout 2014, Ongaro 2014): takes inputs apart,
- * and ends every step the same way, so that no input handler has to think of what else may now be
- * possible.
+/* The engine interface of Raft (Ongaro and Ousterhout 2014, Ongaro 2014).
  *
- * A step handles one input, then runs every pump once; a pump that is stopped by the bound on
- * effects sets `again`, and wake() answers "now" until the work is done. */
+ * A step dispatches one input, then runs the "pump" functions, which do whatever work has become
+ * possible, so input handlers need not. A pump that hits the bound on effects sets `again`, and
+ * wake() returns "now" until the work is done. */
 #include "consensus/raft/raft.h"
 
 bool raft_leads(const struct raft *p)
@@ -81,8 +80,8 @@ static void read_receive(struct raft *p, struct peer *peer, const struct raft_me
 
 /* --- Inputs ---------------------------------------------------------------------------------- */
 
-/* Every new leader needs a place for its no-op, even in a full window: it cannot commit what it
- * found before that. So many leaders in a row may fail to commit anything. */
+/* A new leader needs space for its no-op even if the window is full, because it cannot commit
+ * earlier entries without it. This many leaders in a row may fail to commit anything. */
 #define SPARE_SLOTS 64
 
 static size_t raft_size(const struct engine_config *config)
@@ -160,7 +159,7 @@ static void raft_dispatch(struct raft *p, struct peer *peer, const struct raft_m
         if (raft_follow(p, from, message->term, fx))
             term_log_learn(&p->history, message->delivered_upto);
         break;
-    case RAFT_NACK: /* its term said it all */
+    case RAFT_NACK: /* raft_heard has handled its term */
         break;
     case RAFT_READ_ROUND:
     case RAFT_READ_ACK:
@@ -191,12 +190,13 @@ static void raft_on_message(void *engine, const struct input *input, struct effe
         return;
     }
     if (message.kind == RAFT_VOTE && !read_lease_lets(&p->reads.lease, p->my.now, input->from))
-        return; /* it asks again; until then not even its term is heard of */
+        return; /* the candidate will retry; until then even its term is ignored */
     raft_heard(p, peer, &message, fx);
     raft_dispatch(p, peer, &message, input->entry, fx);
 }
 
-/* The ballot of a term is that of its leader, or of its candidate here. */
+/* The ballot reported to the host: the term, with its leader, or with this member while it is a
+ * candidate. */
 static struct ballot raft_ballot(const struct raft *p)
 {
     uint16_t node = p->election.phase >= PHASE_CANDIDATE ? p->my.config.self : p->election.leader;

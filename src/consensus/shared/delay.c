@@ -1,4 +1,5 @@
-/* The adaptive timeout. */
+/* Computes the adaptive election timeout from a peer's longest recent delay, which decays over
+ * time, and from the round-trip time (delay.h). */
 #include "consensus/shared/delay.h"
 
 /* A stall that has happened once is likely to happen again, and may then be longer. */

@@ -1,11 +1,12 @@
-/* How long a silent leader is waited for, from the delays that this member has measured.
+/* The adaptive election timeout: how long to wait for a silent leader, based on the delays that
+ * this member has measured.
  *
  * Every member sends a heartbeat to every other in each interval. A longer gap between two messages
  * of a peer is a delay of that peer. Its longest recent delay predicts how long it may be silent
  * while it is healthy. One member's delays say nothing about another member.
  *
- * This only decides when a member asks for an election, or agrees to one. No safety depends on it:
- * read leases and client leases have their own timers. */
+ * This only decides when a member asks for an election, or agrees to one. Safety does not depend on
+ * it: read leases and client leases have their own timers. */
 #ifndef SYNOD_CONSENSUS_DELAY_H
 #define SYNOD_CONSENSUS_DELAY_H
 

@@ -1,9 +1,10 @@
-/* Timing of elections and of handing over. */
+/* Timers for elections and leadership transfer, shared by all engines with a leader. election.h
+ * describes the design. Nothing here can break safety. */
 #include "consensus/shared/election.h"
 
 #define BACKOFF_MAX 5
 
-/* A random time between two parts of a heartbeat interval, given in percent of it. */
+/* A random time between `from` and `to` percent of a heartbeat interval. */
 static uint64_t election_delay(struct election *e, const struct local *my, uint32_t from,
                                uint32_t to)
 {
@@ -85,8 +86,8 @@ static uint64_t campaign_time(const struct election *e, const struct local *my)
     return excused > at ? excused + e->jitter_ns : at;
 }
 
-/* How long a candidate may need to hear from all whether they would follow it, or to be elected by
- * them and say so: two round trips, and what everybody's clocks and disks add. */
+/* How long a pre-vote, or an election and its announcement, may take: two round trips, plus an
+ * allowance for timers and disks. */
 static uint64_t candidacy(const struct local *my)
 {
     return 2 * my->config.heartbeat_ns + 2 * peers_round_trip(my);
@@ -132,7 +133,7 @@ void election_back_off(struct election *e, const struct local *my)
         e->backoff++;
 }
 
-/* --- Whom to follow -------------------------------------------------------------------------- */
+/* --- Following a leader ----------------------------------------------------------------------- */
 
 bool election_leader_is_fresh(const struct election *e, const struct local *my)
 {
@@ -236,7 +237,8 @@ bool election_ask(struct election *e, const struct local *my)
     return true;
 }
 
-/* Who granted the last leader a lease does not answer before it has run out. */
+/* A member that granted the last leader a lease does not answer until it expires, so repeat several
+ * times per lease. */
 static uint64_t repeat_pause(const struct local *my)
 {
     uint64_t pause = my->config.heartbeat_ns;
@@ -343,7 +345,7 @@ uint64_t election_wake(const struct election *e, const struct local *my,
     return wake;
 }
 
-/* --- Handing over ---------------------------------------------------------------------------- */
+/* --- Leadership transfer ---------------------------------------------------------------------- */
 
 static uint16_t furthest(const struct local *my, const uint64_t progress[MEMBERS_MAX])
 {
@@ -392,7 +394,7 @@ void election_told_successor(struct election *e, const struct local *my)
         e->yields_until = my->now + candidacy(my);
 }
 
-/* --- What the host hears --------------------------------------------------------------------- */
+/* --- Reporting to the host -------------------------------------------------------------------- */
 
 static enum role role_of(const struct election *e, bool ready)
 {

@@ -1,16 +1,17 @@
-/* When to stand for election, and whom to follow: what engines with a leader have in common. How
- * votes or promises are asked for and counted is theirs.
+/* Election timing for all engines with a leader: when to campaign and which leader to follow. Each
+ * engine requests and counts its own votes or promises. Nothing here can break safety.
  *
- * After the ballot leader election of OmniPaxos (Ng et al. 2023) and Raft's pre-vote (Ongaro 2014,
- * section 9.6): everybody sends heartbeats to everybody; a candidate first ASKS whether it would be
- * followed, which changes nothing anywhere, and members that hear a live leader say no: so a member
- * that comes back, or that lost its own link alone, disturbs nobody. A leader stays while a phase 2
- * quorum follows it (check quorum). Waiting times are random and grow with every failure, and
- * whoever said yes to another waits: no duels. Nothing here can break safety.
+ * The design follows OmniPaxos's ballot leader election (Ng et al. 2023) and Raft's pre-vote
+ * (Ongaro 2014, section 9.6). All members exchange heartbeats. A candidate first runs a pre-vote,
+ * which changes no state, and members that hear a live leader refuse it. So a member that rejoins,
+ * or that has lost only its own link, disrupts no other. A leader stays while a phase 2 quorum
+ * follows it (check quorum). To avoid duels, delays are random and grow with each failure, and a
+ * member that has supported another candidate waits.
  *
- *   FOLLOWING --suspicion--> PRE_CANDIDATE --would be followed--> CANDIDATE --phase 1--> leading
- *   and back, from each: a leader, a higher ballot, no answer, no quorum
- */
+ *     FOLLOWING --suspicion--> PRE_CANDIDATE --pre-vote won--> CANDIDATE --phase 1--> leading
+ *
+ * Every phase returns to FOLLOWING on another leader, a higher ballot, a timeout or a lost
+ * quorum. */
 #ifndef SYNOD_CONSENSUS_ELECTION_H
 #define SYNOD_CONSENSUS_ELECTION_H
 
@@ -27,14 +28,14 @@ enum phase {
 
 struct election {
     enum phase phase;
-    uint16_t leader;      /* who is followed */
+    uint16_t leader;      /* the leader that this member follows */
     uint16_t last_leader; /* the same, kept during an election */
     bool suspected;
     uint64_t leader_heard_ns;
     uint64_t following_ns; /* since when it follows this leader */
     bool watching;         /* `campaign_at` was set by the leader's last message */
     uint64_t tick_at;      /* the next heartbeat */
-    uint64_t campaign_at;  /* stands then, if no leader is heard before */
+    uint64_t campaign_at;  /* when to campaign, unless a leader is heard first */
     uint64_t jitter_ns;
     uint32_t backoff;
     struct prng prng;
@@ -44,16 +45,17 @@ struct election {
     uint64_t repeat_at;
     struct lsn ballot_lsn; /* the record of its ballot, or term */
     uint64_t promised_ns;  /* when this member last voted for another; 0: never */
-    bool undisputed; /* the era begins with its candidacy: it asks for votes before it hears anybody
-                      */
+    /* The era starts with this member's candidacy, so it requests votes before it has heard any
+     * peer. */
+    bool undisputed;
     /* Leading. */
     uint64_t led_since_ns;
     bool deserted;        /* no quorum followed at the last tick */
-    uint16_t transfer_to; /* who is to lead next; NODE_NONE: nobody */
-    uint64_t transfer_at; /* it is told then, and again */
+    uint16_t transfer_to; /* the successor in a transfer; NODE_NONE: none */
+    uint64_t transfer_at; /* when to send it the next TRANSFER_NOW */
     uint64_t transfer_deadline;
-    uint64_t yields_until; /* it does not stand against its successor before then */
-    /* What the host was told last. */
+    uint64_t yields_until; /* do not campaign against the successor before this time */
+    /* The last EFFECT_ROLE. */
     enum role told_role;
     uint16_t told_leader;
     struct ballot told_ballot;
@@ -61,32 +63,34 @@ struct election {
     struct ballot counted_ballot;
 };
 
-/* What the clock asks for. */
+/* The action that a timer requires. */
 enum election_due {
     ELECTION_NOTHING,
-    ELECTION_CAMPAIGN, /* ask whether a quorum would follow */
-    ELECTION_REPEAT,   /* ask again those that have not answered */
+    ELECTION_CAMPAIGN, /* start a pre-vote */
+    ELECTION_REPEAT,   /* repeat the request to members that have not answered */
     ELECTION_GIVE_UP,  /* step down, back off */
 };
 
 void election_init(struct election *e, const struct engine_config *config);
-/* The member has started. One that is a quorum by itself waits for nobody. */
+/* Starts the timers. A member that is a quorum by itself campaigns at once. */
 void election_start(struct election *e, const struct local *my);
 
-/* It has said yes to another one, which gets the time to be elected. */
+/* Postpones campaigning after granting a pre-vote, so that the other candidate can win. */
 void election_yield(struct election *e, const struct local *my);
-/* Soon: there is no leader any more that others would miss. */
+/* Campaigns soon, because there is no leader left to disrupt. */
 void election_hurry(struct election *e, const struct local *my);
-/* What the last candidacies failed for is over; or, if not `at_once`, is about to be. */
+/* Resets the backoff and campaigns soon, because the cause of the last failures is gone or, unless
+ * `at_once`, is about to be. */
 void election_retry(struct election *e, const struct local *my, bool at_once);
-/* A whole timeout from now. */
+/* Campaigns after a full election timeout. */
 void election_wait_for_leader(struct election *e, const struct local *my);
-/* After a failure, longer with each. */
+/* Campaigns after a delay that grows with each failure. */
 void election_back_off(struct election *e, const struct local *my);
 
-/* Does this member hear a leader, or lead? Then it helps nobody else to. */
+/* True if this member leads or hears a leader. It then supports no other candidate. */
 bool election_leader_is_fresh(const struct election *e, const struct local *my);
-/* A message of the leader. The engine has stepped down before if this one is new. */
+/* Notes a message from the leader. If the leader is new, the engine must have stepped down
+ * first. */
 void election_follow(struct election *e, const struct local *my, uint16_t leader);
 /* Bytes are arriving from `node`. If it is the leader, its heartbeats wait behind them. */
 void election_on_heard(struct election *e, const struct local *my, uint16_t node);
@@ -95,40 +99,42 @@ bool election_leader_is_sending(const struct election *e, const struct local *my
 /* For engines whose phase 1 carries entries: a candidate does not give up while they arrive.
  * Bytes from a peer that does not hear the candidate cannot be an answer, and do not count. */
 void election_prolong(struct election *e, const struct local *my, uint16_t node);
-/* It seems to be gone: the host or it itself said so. */
+/* Suspects the leader, because the host or the leader itself reported that it is gone. */
 void election_suspect(struct election *e, const struct local *my);
-/* The connection to `node` is down. If that one leads, or `supported` is it and stands: suspect. */
+/* The connection to `node` is down. Suspects it if it is the leader or, while there is none, the
+ * candidate that this member `supported`. */
 void election_on_down(struct election *e, const struct local *my, uint16_t node,
                       uint16_t supported);
-/* It votes for another: that one gets time to win, unless it leads already and this is late. */
+/* Gives a candidate that got this member's vote time to win. Does nothing if a leader is known,
+ * since the request was then late. */
 void election_support(struct election *e, const struct local *my);
-/* Has another candidate, `node`, got this member's support a moment ago? Let it finish. */
+/* True if this member has just supported the candidate `node`, which should finish first. */
 bool election_supports(const struct election *e, const struct local *my, uint16_t node);
-/* Neither leads nor stands any more, and knows of no leader. */
+/* Stops leading or campaigning, and forgets the current leader. */
 void election_step_down(struct election *e, struct local *my);
-/* Begins to ask. False, and a later try, if too few are connected to lead, or it has just handed
- * over. */
+/* Starts a pre-vote. Returns false and retries later if too few members are connected to lead, or
+ * if this member has just transferred leadership. */
 bool election_ask(struct election *e, const struct local *my);
-/* A ballot of its own; `election_ns` from now it is given up. */
+/* Becomes a candidate with its own ballot. The candidacy times out after `election_ns`. */
 void election_stand(struct election *e, struct local *my);
-/* Has this member drawn a ballot that is not on its disk yet? Then it says nothing to anybody: who
- * heard of the ballot would leave its leader, long before it is asked for a promise or a vote. */
+/* True while this candidate's ballot is not durable. It must send nothing then: a peer that saw the
+ * ballot would abandon its leader long before it is asked for a promise or vote. */
 bool election_undeclared(const struct election *e, const struct local *my);
-/* Those that were asked have not all answered. False if they cannot have been asked yet; else they
- * are asked again. */
+/* Schedules the next repeat of the candidate's request. True if the request should be resent now;
+ * false if it cannot have left yet. */
 bool election_stand_on(struct election *e, const struct local *my);
-/* A heartbeat came: if this candidate asked for votes before it heard anybody, whoever enters the
- * era after that has missed the question, and is asked again. True: the peer has just come, and is
- * sent a heartbeat without waiting for the next tick. */
+/* Handles a peer's heartbeat. If this candidate requested votes at the start of the era, a peer
+ * that entered the era later missed the request, so it is repeated. Returns true if the peer has
+ * just appeared and should get a heartbeat before the next tick. */
 bool election_meet(struct election *e, struct local *my, struct peer *peer, bool hears_us);
-/* Elected. */
+/* Notes that this member has won the election. */
 void election_lead(struct election *e, const struct local *my);
 /* Is it time for heartbeats? */
 bool election_tick(struct election *e, const struct local *my);
-/* At each heartbeat of a leader: does it go on leading? A leader that a quorum does not follow
- * serves nobody and must not keep the few that hear it from following a better one. Not at the
- * first sight of it: after a sleep of its own, what the others said meanwhile is still to be read.
- */
+/* Check quorum, at each heartbeat of a leader. False if it must step down. A leader without a
+ * quorum serves no client, and must not keep its few followers from following a better one. It
+ * takes two failed checks in a row, because after a pause of its own the peers' messages may be
+ * unread. */
 bool election_leader_tick(struct election *e, const struct local *my, member_set followers);
 
 enum election_due election_due(const struct election *e, const struct local *my,
@@ -136,21 +142,23 @@ enum election_due election_due(const struct election *e, const struct local *my,
 uint64_t election_wake(const struct election *e, const struct local *my,
                        const struct read_lease *lease);
 
-/* Handing over: to the node, if it is another member; NODE_NONE: to whoever has come furthest, by
- * place. Given up after an election timeout. */
+/* Starts a leadership transfer to `node`, if that is another member. NODE_NONE selects the member
+ * with the highest `progress` (by member index). Times out after an election timeout. */
 void election_transfer(struct election *e, const struct local *my, const struct read_lease *lease,
                        uint16_t node, const uint64_t progress[MEMBERS_MAX]);
-/* Who hands over takes nothing new, as soon as the others may help its successor: while leases for
- * reads are out, the order would be in vain, and clients are served. */
+/* True if a transferring leader must refuse proposals, which is as soon as the others may vote for
+ * its successor. While read leases are outstanding the transfer could not succeed, so the leader
+ * keeps serving clients. */
 bool election_leaving(const struct election *e, const struct local *my,
                       const struct read_lease *lease);
-/* The successor if it is time to tell it, provided that it has everything; else NULL. */
+/* The successor, if TRANSFER_NOW is due; otherwise NULL. The caller checks that it has caught
+ * up. */
 const struct peer *election_successor(const struct election *e, const struct local *my);
-/* It was told: not again before the next heartbeat. */
+/* Notes that TRANSFER_NOW was sent. It is not repeated for a heartbeat interval. */
 void election_told_successor(struct election *e, const struct local *my);
 
-/* Tells the host what changed, if anything did. `ready`: leads, and has delivered all that was
- * chosen before. Without a leader, and not standing for one, a new ballot is no news. */
+/* Emits EFFECT_ROLE if anything changed. `ready`: this member leads, and has delivered all that was
+ * chosen earlier. A new ballot alone is reported only with a leader or a candidacy. */
 void election_tell_role(struct election *e, struct local *my, bool ready, struct ballot ballot,
                         struct effects *fx);
 /* The leader, this member included; NODE_NONE: none is known. */
@@ -158,7 +166,7 @@ uint16_t election_leader(const struct election *e, const struct local *my, bool 
 /* Role, leader, counters and peers. */
 void election_status(const struct election *e, const struct local *my, bool ready,
                      struct engine_status *ret_status);
-/* For fingerprints: which deadline comes first, and what is silent for too long. */
+/* For fingerprints: hashes the order of the deadlines, and which timeouts have passed. */
 uint64_t election_fold(const struct election *e, const struct local *my, uint64_t hash);
 
 #endif

@@ -1,7 +1,8 @@
-/* The member under an engine, and its peers. */
+/* Maintains struct local (local.h): quorum tests, peer liveness, round-trip times, allowances for
+ * slow applies, and the timing of fetches. */
 #include "consensus/shared/local.h"
 
-/* The bulk work of a step stops while so many effects are still free for all else. */
+/* Bulk work stops when only this many effects are free, to leave space for the rest of the step. */
 #define EFFECTS_RESERVE 256
 
 void local_init(struct local *my, const struct engine_config *config)
@@ -304,7 +305,7 @@ uint64_t local_fold(const struct local *my, uint64_t hash)
     return hash;
 }
 
-/* Timing of requests for missing slots. */
+/* --- Fetching missing slots ------------------------------------------------------------------- */
 
 static bool anybody_has(const struct local *my, uint64_t slot)
 {

@@ -1,8 +1,8 @@
-/* What every engine knows of the member that it runs on: who it is, what time it is, how far its
- * disk has come, and which peers it hears. Every engine's state begins with it.
+/* The state that every engine keeps about the member it runs on: its identity, the time, how much
+ * of its log is durable, and which peers are reachable. Every engine's state begins with it.
  *
- * Liveness is judged from messages alone, in both directions: a peer is *heard* while its last
- * message is younger than the election timeout, and says itself whether it hears this member. */
+ * Liveness is judged from messages alone, in both directions. A peer is "heard" while its last
+ * message is younger than the election timeout, and it reports whether it hears this member. */
 #ifndef SYNOD_CONSENSUS_LOCAL_H
 #define SYNOD_CONSENSUS_LOCAL_H
 
@@ -21,8 +21,8 @@ struct allowance {
 struct peer {
     uint16_t node;
     uint32_t index;
-    bool down;     /* the host said so, and nothing came since */
-    bool hears_us; /* it said so */
+    bool down;     /* the host reported it down, and nothing arrived since */
+    bool hears_us; /* as the peer last reported */
     uint64_t delivered_upto;
     uint64_t heard_ns;     /* 0: never */
     uint64_t applied_upto; /* the slot reported by its last heartbeat */
@@ -31,9 +31,9 @@ struct peer {
     uint64_t arriving_ns; /* when bulk data last came from it; 0: never */
     uint64_t backlog_began_ns;
     uint64_t backlog_ns;       /* when the link to it was last seen busy; 0: never */
-    uint64_t reads_locally_ns; /* when it last said that it does; 0: never */
-    uint64_t stamp;            /* its clock in its last heartbeat, */
-    uint64_t stamp_ns;         /* which came then */
+    uint64_t reads_locally_ns; /* when it last reported local reads; 0: never */
+    uint64_t stamp;            /* its clock in its last heartbeat */
+    uint64_t stamp_ns;         /* when that heartbeat arrived */
     uint64_t round_trip_ns;
     uint64_t distance_ns; /* the round trip without queueing: the last sample, if that is shorter */
     bool gap_ignored;     /* the gap before its next message is no delay of its own */
@@ -48,41 +48,42 @@ struct local {
     member_set self;
     member_set everybody;
     member_set voters;
-    member_set sick; /* as the last input said */
+    member_set sick; /* too slow to wait for, according to the last input */
     uint64_t now;
     struct lsn durable;
     bool started;
-    bool nonvoting; /* a part of its past is lost: this member learns but does not vote */
-    bool observes;  /* it stands in no quorum: it takes what is proposed, and nobody counts that */
-    bool again;     /* bounded work is left over: wake at once */
-    uint64_t told_upto;             /* some leader said that all is chosen up to here */
-    struct peer peers[MEMBERS_MAX]; /* by place */
+    bool nonvoting;     /* some of its state is lost: it learns but does not vote */
+    bool observes;      /* it is in no quorum: it stores proposals, but its votes do not count */
+    bool again;         /* bounded work is left over: wake at once */
+    uint64_t told_upto; /* the highest slot that any leader reported as chosen */
+    struct peer peers[MEMBERS_MAX]; /* by member index */
     struct engine_counters counters;
     uint64_t resumed_ns; /* when the last stall of this member ended; 0: there was none */
 };
 
-/* A leader says how far all is chosen. Whoever leads later, in a higher ballot, has the same there.
- * One that leads no more may still propose something else behind it: what this member has fetched
- * since from others says nothing against that leader. */
+/* Notes that a leader reports everything up to `upto` as chosen. Every leader of a higher ballot
+ * has the same values there. A deposed leader may still propose different values after `upto`, so a
+ * mismatch with entries fetched since from other members is not a conflict. */
 void local_told(struct local *my, uint64_t upto);
 void local_init(struct local *my, const struct engine_config *config);
-/* Since when this life of the member goes on; asked at the start. */
+/* When this incarnation (run of the process) started. Call it on INPUT_START. */
 uint64_t local_alive(const struct local *my);
-/* The peer of that node; NULL for a stranger and for this member itself. */
+/* The peer with that node number; NULL for an unknown node and for this member. */
 struct peer *local_peer(const struct local *my, uint16_t node);
 /* Is the set a quorum of phase 1, or of phase 2? */
 bool local_phase1(const struct local *my, member_set set);
-/* Could a member lead with these alone: be elected, and decide? Whoever could not only disturbs. */
+/* True if the set is enough both to elect a leader and to commit. A candidate with less would only
+ * disrupt the cluster. */
 bool local_suffice(const struct local *my, member_set set);
 bool local_phase2(const struct local *my, member_set set);
-/* The highest slot that a phase 2 quorum holds, if each member, by place, holds all up to one. */
+/* The highest slot that a phase 2 quorum holds, where member i holds all slots up to held[i]. */
 uint64_t local_quorum_slot(const struct local *my, const uint64_t held[MEMBERS_MAX]);
 /* May this step do more bulk work? If not, `again` is set, and the step is continued at once. */
 bool local_may_add(struct local *my, const struct effects *fx);
 /* Counters and peers. */
 void local_status(const struct local *my, struct engine_status *ret_status);
 
-/* Every other member, by place. */
+/* Iterates over all other members, in index order. */
 /* NOLINTBEGIN(bugprone-macro-parentheses): the first argument is a name that is declared here */
 #define peers_each(peer, my)                                                                       \
     for (struct peer *peer = peer_next((my), NULL); peer != NULL; peer = peer_next((my), peer))
@@ -94,7 +95,8 @@ static inline member_set peer_bit(const struct peer *peer)
     return (member_set)1 << peer->index;
 }
 
-/* A message came. `state`: it says how things are now; others may have been overtaken. */
+/* Notes a message from the peer. `state` is set for a heartbeat, which reports the current state;
+ * other messages may be stale. */
 void peer_heard(struct local *my, struct peer *peer, uint64_t delivered_upto, bool state);
 /* The peer's current silence is a failure, and says nothing about its delays. */
 void peer_ignore_gap(struct peer *peer);
@@ -113,50 +115,53 @@ void peer_on_backlog(const struct local *my, struct peer *peer);
 bool peer_backlogged(const struct local *my, const struct peer *peer);
 /* True if large messages from it are arriving. */
 bool peer_arriving(const struct local *my, const struct peer *peer);
-/* Whom messages reach in both directions, this member included. */
+/* The members that are reachable in both directions, including this one. */
 member_set peers_connected(const struct local *my);
-/* May the peer be sent a heartbeat out of turn? At most one in a quarter of the interval. */
+/* True if the peer may be sent an extra heartbeat now. At most one per quarter interval. */
 bool peer_greet(struct local *my, struct peer *peer);
-/* A heartbeat carries the sender's clock, and the receiver's, as of now, without the time of
- * travel; of two such stamps a round trip is measured. */
+/* Round-trip measurement. A heartbeat carries the sender's clock (`stamp`), and the receiver's last
+ * stamp plus the time since it arrived (`echo`). The receiver's clock minus the echo is the round
+ * trip. */
 uint64_t peer_echo(const struct local *my, const struct peer *peer);
 void peer_measure(struct local *my, struct peer *peer, uint64_t stamp, uint64_t echo);
-/* The longest round trip to a peer that is up: what a question to all of them takes. */
+/* The longest round trip to a live peer, which is how long a request to all of them takes. */
 uint64_t peers_round_trip(const struct local *my);
 /* The same without the time that messages spent in queues, as after a member was frozen. */
 uint64_t peers_distance(const struct local *my);
-/* What decides about the future in all this, as a number (engine_ops.fingerprint). */
+/* Hashes the fields that affect future behaviour (engine_ops.fingerprint). */
 uint64_t local_fold(const struct local *my, uint64_t hash);
 
-/* Has that time passed since then? Always, if `since` never was. */
+/* True if `duration` has passed since `since`, or if `since` is 0 (never). */
 bool local_passed(const struct local *my, uint64_t since, uint64_t duration);
 /* Folds numbers into a fingerprint, in their order. */
 #define FOLD(hash, ...)                                                                            \
     hash_bytes(hash, bytes_of((uint64_t[]){__VA_ARGS__}, sizeof((uint64_t[]){__VA_ARGS__})))
 uint64_t fold_ballot(uint64_t hash, struct ballot ballot);
 uint64_t fold_entry(uint64_t hash, const struct blob *entry);
-/* How far the disk has yet to come for a record, and not where it is. */
+/* Hashes a record's distance from the durable lsn, not its absolute lsn. */
 uint64_t local_fold_lsn(const struct local *my, uint64_t hash, struct lsn lsn);
 
-/* Asking the host for chosen slots that are missing here: when. Of whom is its decision. */
+/* Decides when to ask the host for missing chosen slots. The host decides which peer to ask. */
 
 struct missing {
-    bool arriving;        /* this step took in what was fetched */
+    bool arriving;        /* this step received fetched entries */
     uint64_t asked_ns;    /* 0: never */
-    uint64_t asked_upto;  /* how far this member had delivered then, */
-    uint64_t ticked_upto; /* and at the last tick */
+    uint64_t asked_upto;  /* the delivered slot at that time */
+    uint64_t ticked_upto; /* the delivered slot at the last tick */
 };
 
-/* Asks, if anybody has more than `upto`. */
+/* Emits EFFECT_FETCH if a live peer has delivered more than `upto`. */
 void missing_ask(struct missing *missing, const struct local *my, uint64_t upto,
                  struct effects *fx);
-/* Asked lately: within a heartbeat? One without a vote is sent nothing by the leader: fetching is
- * how it learns, and its clients wait for it, so it may ask again after a sixteenth of that. */
+/* True if a fetch was requested within the last heartbeat interval, or a sixteenth of it for a
+ * non-voting member. The leader sends such a member no entries, so it learns only by fetching, and
+ * its clients wait for that. */
 bool missing_asked(const struct missing *missing, const struct local *my);
-/* At each heartbeat: whatever was on its way at the last one has arrived or is lost. */
+/* At each heartbeat: fetches if delivery has stalled. Whatever was in flight at the last one has
+ * arrived or is lost. */
 void missing_tick(struct missing *missing, const struct local *my, uint64_t upto,
                   struct effects *fx);
-/* After a step: hosts answer in parts, and each part asks for the next. True if there is one. */
+/* Call after a step. Hosts answer a fetch in parts; true if the next part should be requested. */
 bool missing_more(struct missing *missing, const struct local *my, uint64_t upto);
 uint64_t missing_fold(const struct missing *missing, const struct local *my, uint64_t hash);
 

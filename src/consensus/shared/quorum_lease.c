@@ -1,17 +1,19 @@
-/* Three clocks end in this order, in true time: the holder's share, the leader's lease, and what
- * the grantors promised the leader. */
+/* Follower leases for local reads (quorum_lease.h): granting, renewal and slot announcements.
+ *
+ * Invariant: in true time, a follower's lease expires first, then the leader's lease, then the
+ * promises that the grantors made to the leader. */
 #include "consensus/shared/read_index.h"
 
 /* --- The holder ------------------------------------------------------------------------------ */
 
-/* The leader announces a slot. It counts without a share too: one may be on its way. */
+/* Notes an announced slot, even without a lease, because a grant may be in flight. */
 static void share_note(struct share *share, uint64_t slot)
 {
     share->slot = max_u64(share->slot, slot);
 }
 
-/* The answer to a request that was sent at `asked_ns`; `slot` is the last that may be under way.
- * It counts from the question: nobody knows how long the answer was under way. */
+/* Applies the reply to a request sent at `asked_ns`; `slot` is the last that may be in flight. The
+ * lease counts from the request, because the reply's travel time is unknown. */
 static void share_take(struct share *share, uint64_t asked_ns, uint64_t length_ns, uint64_t slot)
 {
     share_note(share, slot);
@@ -26,8 +28,8 @@ static bool share_holds(const struct share *share, uint64_t now)
 
 /* --- The leader ------------------------------------------------------------------------------ */
 
-/* Gives the member at that place a share of what is left of `lease`, and tells it of `slot`.
- * Returns for how long the holder may count on it; 0: there is nothing to share. */
+/* Grants member `index` the remainder of `lease`; the grant announces `slot`. Returns how long the
+ * holder may rely on it, or 0 if too little is left. */
 static uint64_t shares_grant(struct shares *shares, uint32_t index, const struct read_lease *lease,
                              uint64_t now, uint64_t slot)
 {
@@ -37,8 +39,8 @@ static uint64_t shares_grant(struct shares *shares, uint32_t index, const struct
     uint64_t drift = 2 * read_lease_margin(lease, left); /* this clock fast, the holder's slow */
     if (left <= drift)
         return 0;
-    /* A new holder hears of the slot with its share, or has none. But a renewal may be lost while
-     * the share before it still holds. */
+    /* A new holder either learns the slot from the grant or has no lease. But a renewal may be lost
+     * while the previous lease is still valid, so it does not advance the slot. */
     share_take(share, now, left, share_holds(share, now) ? share->slot : slot);
     shares->holders |= (member_set)1 << index;
     return left - drift;
@@ -55,7 +57,7 @@ uint64_t shares_limit(const struct shares *shares, uint64_t now)
     return limit;
 }
 
-/* Forgets those that have run out. Returns when the next one does; TIME_NEVER: none is left. */
+/* Drops expired leases. Returns the next expiry, or TIME_NEVER if none is left. */
 static uint64_t shares_expire(struct shares *shares, uint64_t now)
 {
     uint64_t next = TIME_NEVER;
@@ -69,10 +71,11 @@ static uint64_t shares_expire(struct shares *shares, uint64_t now)
     return next;
 }
 
-/* Asking for shares, and announcing slots to their holders. Nothing is sent again on a timer of its
- * own: a holder keeps asking, and each request repairs what was lost. */
+/* Requests and announcements. There is no retransmission timer: a holder keeps asking, and each
+ * request repairs any loss. */
 
-/* Requests in the length of a lease: with a lease of four round trips, shares leave no gap. */
+/* Requests per lease period. If the lease lasts at least four round trips, renewals leave no
+ * gap. */
 #define ASKS_A_LEASE 6
 
 static const struct head_field fields[] = {
@@ -82,7 +85,7 @@ static const struct head_field fields[] = {
     {"lease", HEAD_NUMBER, offsetof(struct share_message, lease)},
 };
 
-/* By place in that table. */
+/* Bit masks, by index in that table. */
 enum {
     LIFE = 1,
     SLOT = 2,
@@ -158,8 +161,8 @@ bool local_reads_use(struct local_reads *local, const struct local *my)
     return share_holds(&local->share, my->now);
 }
 
-/* Writes wait for holders. So a member whose answers come too late to be of use, or not at all,
- * only tries the link. */
+/* Writes wait for lease holders. So a member whose replies arrive too late to be useful, or not at
+ * all, only probes the link. */
 static void ask(struct read_index *reads, struct read_index_view view, struct effects *fx)
 {
     struct local_reads *local = &reads->local;
@@ -169,7 +172,7 @@ static void ask(struct read_index *reads, struct read_index_view view, struct ef
     if (!local_passed(my, local->answered_ns, my->config.lease_ns * 2 / 3))
         message.lease = my->config.lease_ns;
     if (view.ready)
-        read_lease_share(&reads->lease); /* its own clients are served no worse than a holder's */
+        read_lease_share(&reads->lease); /* so that the leader's own reads are local too */
     else if (view.election->leader != NODE_NONE)
         send(view.election->leader, SHARE_ASK, message, fx);
 }

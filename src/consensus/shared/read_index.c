@@ -1,4 +1,5 @@
-/* Read rounds, and reads forwarded to the leader. */
+/* Linearizable reads: the leader's confirmation rounds, reads under a lease, and reads that
+ * followers forward to the leader. read_index.h gives the safety argument and defines the terms. */
 #include "consensus/shared/read_index.h"
 
 void read_index_init(struct read_index *reads, const struct engine_config *config)
@@ -43,7 +44,7 @@ bool read_index_may_lease(struct read_index_view view)
     return view.ready && view.election->transfer_to == NODE_NONE;
 }
 
-/* Until when a read of this moment needs no round; 0: it needs one. */
+/* Until when a read that arrives now is valid without a round; 0 if it needs one. */
 static uint64_t read_until(struct read_index *reads, struct read_index_view view)
 {
     if (reads->settled_upto < reads->exposed_upto)
@@ -51,8 +52,8 @@ static uint64_t read_until(struct read_index *reads, struct read_index_view view
     return read_index_may_lease(view) ? read_lease_use(&reads->lease, view.my->now) : 0;
 }
 
-/* A read that comes while slots are exposed has to wait for them, but under a lease for no round:
- * the clock was read after it came. */
+/* A read that arrives while slots are exposed must wait for them. Under a lease it needs no round,
+ * because the lease was checked after the read arrived. */
 static void confirm_by_lease(struct read_index *reads, struct read_index_view view,
                              struct pending_read *read)
 {
@@ -63,7 +64,7 @@ static void confirm_by_lease(struct read_index *reads, struct read_index_view vi
     ensure(read_index_unsettled(reads, read->slot));
 }
 
-/* Is the lease worth a round of its own by now? */
+/* True if a round should be started just to renew the lease. */
 static bool renewal_due(const struct read_index *reads, struct read_index_view view)
 {
     return read_index_may_lease(view) && read_lease_ends(&reads->lease, view.my->now);
@@ -74,7 +75,8 @@ uint64_t read_index_limit(const struct read_index *reads, const struct local *my
     return shares_limit(&reads->local.shares, my->now);
 }
 
-/* What a share made wait for a slot has asked the leader as well: whichever is first answers. */
+/* Answers reads under a follower lease whose slot has been delivered. Such reads also asked the
+ * leader, and the first answer wins. */
 static void answer_by_share(struct read_index *reads, uint64_t upto, struct effects *fx)
 {
     for (uint32_t i = 0; i < READS_MAX && reads->count > 0; i++) {
@@ -176,7 +178,7 @@ static void round_send(struct read_index_view view, struct read_index_round *rou
         view.send(my, peer->node, &ask, fx);
 }
 
-/* For all reads that wait. None is begun for nothing. */
+/* Starts one round for all waiting reads, unless there are none and no lease renewal is due. */
 static void round_start(struct read_index *reads, struct read_index_view view,
                         struct read_index_round *round, struct effects *fx)
 {
@@ -223,7 +225,8 @@ static void on_ack(struct read_index *reads, struct read_index_view view, struct
     }
 }
 
-/* A follower asks. What a lease answers is sent only while that holds. */
+/* Handles a follower's READ_INDEX. An answer based on the lease is sent only while the lease is
+ * valid. */
 static void on_index(struct read_index *reads, struct read_index_view view, uint16_t from,
                      uint64_t id, struct effects *fx)
 {
@@ -235,7 +238,7 @@ static void on_index(struct read_index *reads, struct read_index_view view, uint
         return;
     }
     if (view.election->phase < PHASE_TAKING_OVER)
-        return; /* it asks whoever leads, again and again until it gives up */
+        return; /* the follower retries with the current leader until it times out */
     for (uint32_t i = 0; i < READS_MAX; i++)
         if (reads->reads[i].state != READ_FREE && reads->reads[i].from == from &&
             reads->reads[i].id == id)
@@ -399,7 +402,7 @@ void read_index_check(const struct read_index *reads, struct read_index_view vie
     ensure(count == reads->count);
 }
 
-/* Numbers of reads and rounds as they are: answers that name them may still be on their way. */
+/* Read and round ids are hashed as they are, because replies that carry them may be in flight. */
 uint64_t read_index_fold(const struct read_index *reads, const struct local *my, uint64_t hash)
 {
     hash = FOLD(hash, reads->read_id, reads->round_id);

@@ -1,18 +1,18 @@
-/* Linearizable reads by read index (Ongaro 2014, section 6.4), and by leases of the leader: at
- * which slot does the state contain everything that was complete when the read came? For engines
- * with a leader.
+/* Linearizable reads by read index (Ongaro 2014, section 6.4) and by leader lease, for engines with
+ * a leader. Finds a slot at which the state includes every write that completed before the read
+ * arrived.
  *
- * The leader notes how far it has got, then asks whether it still leads, and believes it when no
- * phase 1 quorum can do without one of those who said yes: then nobody took over in between. A
- * round is sent after the reads that it confirms were registered, and its number is never used
- * twice; reads that wait while rounds are under way share the next one. Followers ask their leader
- * for a slot. While a lease is held (read_lease.h) no round is needed, and a follower that holds a
- * share of it (quorum_lease.h) need not ask.
+ * The leader notes its current slot, then asks the members whether it still leads (a "round"). It
+ * is confirmed when every phase 1 quorum includes a member that said yes, because no other leader
+ * can then have taken over. A round is sent after the reads that it confirms were registered, and
+ * its number is never reused. Reads that arrive while rounds are in flight share the next one.
+ * Followers ask their leader for a slot. A leader with a lease (read_lease.h) needs no round, and a
+ * follower with a follower lease (quorum_lease.h) need not ask.
  *
- * Where others may learn of a slot before the leader does (Fast Paxos, Mencius, direct
- * acknowledgements), a write may be complete that the leader has not delivered. Such slots are
- * *exposed*: a read includes them, and is not answered before the leader's host has seen them, for
- * one of them may have ended the era. */
+ * In Fast Paxos, in Mencius and with direct acknowledgements, other members may learn a slot before
+ * the leader does, so a write may be complete that the leader has not delivered. Such slots are
+ * "exposed". A read includes them, and is not answered until the leader's host has seen them,
+ * because one of them may have ended the era. */
 #ifndef SYNOD_CONSENSUS_READ_INDEX_H
 #define SYNOD_CONSENSUS_READ_INDEX_H
 
@@ -23,7 +23,7 @@
 #define READ_INDEX_ROUNDS_NEAR 4
 #define READ_INDEX_ROUNDS_MAX 16
 
-/* What members say to each other; every engine has a message for each, in this order. */
+/* The kinds of read message. Every engine has a message for each, in this order. */
 enum read_word {
     READ_ROUND,    /* id, lease: do you still follow me? */
     READ_ACK,      /* id, lease: I do */
@@ -36,7 +36,7 @@ struct read_index_message {
     uint64_t id;
     uint64_t slot;
     uint64_t lease;
-    uint64_t until; /* not to be sent once the clock is there */
+    uint64_t until; /* drop the message once the clock reaches this */
 };
 
 enum read_state {
@@ -51,9 +51,9 @@ struct pending_read {
     enum read_state state;
     uint16_t from;  /* NODE_NONE: this member's host; else the peer that asked */
     uint64_t token; /* the host's */
-    uint64_t id;    /* between members; of the one that asks */
+    uint64_t id;    /* identifies the read in messages; chosen by the asker */
     uint64_t slot;
-    uint64_t shared_slot; /* a share said that it is safe there; 0: none did */
+    uint64_t shared_slot; /* the slot at which a follower lease makes it safe; 0: none */
     uint64_t round;
     uint64_t deadline;
 };
@@ -63,8 +63,8 @@ struct read_index_round {
     member_set acks;
     member_set grants; /* of the lease that was asked for with it */
     uint64_t lease;    /* its length; 0: none */
-    uint64_t began_ns; /* first sent, */
-    uint64_t sent_ns;  /* and last */
+    uint64_t began_ns; /* when it was first sent */
+    uint64_t sent_ns;  /* when it was last sent */
 };
 
 struct read_index {
@@ -73,55 +73,57 @@ struct read_index {
     uint64_t read_id;
     uint64_t round_id;
     uint64_t exposed_upto;
-    uint64_t settled_upto; /* delivered in earlier steps; kept up while it is less than that */
+    uint64_t settled_upto; /* delivered in earlier steps; updated only while below exposed_upto */
     uint32_t count;
     struct pending_read reads[READS_MAX];
     struct read_index_round rounds[READ_INDEX_ROUNDS_MAX];
 };
 
-/* How the engine stands at the moment, and how it sends. */
+/* The engine's current state, and its function for sending read messages. */
 struct read_index_view {
     const struct local *my;
     const struct election *election;
-    bool ready;    /* it leads, and all that was ever acknowledged is at or below */
-    uint64_t slot; /* this one */
-    uint64_t last; /* while it leads, nobody delivers a later slot before it has raised this */
+    bool ready;    /* it leads, and every acknowledged write is at or below `slot` */
+    uint64_t slot; /* the read index */
+    uint64_t last; /* while it leads, no member delivers a slot beyond this */
     void (*send)(const struct local *my, uint16_t to, const struct read_index_message *message,
                  struct effects *fx);
 };
 
 void read_index_init(struct read_index *reads, const struct engine_config *config);
-/* The member has started; its numbers are unlike any that an earlier life of it used. */
+/* Call on INPUT_START. Picks read ids that no earlier incarnation of this member used. */
 void read_index_start(struct read_index *reads, const struct local *my, uint64_t unique);
 void read_index_ask(struct read_index *reads, struct read_index_view view, uint64_t token,
                     struct effects *fx);
-/* A ROUND is only passed on if its sender is followed, an ACK only if it is for this leadership. */
+/* The engine must pass on a READ_ROUND only if it follows the sender, and a READ_ACK only if it is
+ * for the current ballot. */
 void read_index_on_message(struct read_index *reads, struct read_index_view view, struct peer *from,
                            const struct read_index_message *message, struct effects *fx);
-/* Leader: from now on others may learn before it that this slot is chosen. */
+/* Leader: from now on, other members may learn first that this slot is chosen. */
 void read_index_expose(struct read_index *reads, uint64_t slot);
-/* Who exposes slots calls this in each step before it delivers any: reads that waited for what
- * earlier steps delivered are answered. */
+/* An engine that exposes slots calls this in each step, before it delivers any. Answers the reads
+ * that waited for slots delivered in earlier steps. */
 void read_index_settle(struct read_index *reads, struct read_index_view view, struct effects *fx);
-/* With so much delivered, is there work for read_index_settle? */
+/* True if read_index_settle has work once `delivered_upto` is delivered. */
 bool read_index_unsettled(const struct read_index *reads, uint64_t delivered_upto);
-/* The leader changed: no lease is held, and what was under way with the old one starts over. */
+/* Call when the leader changes. Drops the lease, and restarts this member's pending reads. */
 void read_index_reset(struct read_index *reads);
 void read_index_tick(struct read_index *reads, struct read_index_view view, struct effects *fx);
 void read_index_pump(struct read_index *reads, struct read_index_view view, struct effects *fx);
-/* How many rounds may be under way. Nearby a few, so that reads share them; far apart more, for a
- * read that finds none free waits a part of that long round trip. */
+/* How many rounds may be in flight. Few on a fast network, so that reads share them. More on a slow
+ * one, because a read that finds none free waits for part of a long round trip. */
 uint32_t read_index_rounds(uint64_t round_trip_ns);
 /* The next deadline of the reads and of the election. */
 uint64_t read_index_wake(const struct read_index *reads, const struct election *election,
                          const struct local *my);
-/* Does this member lead, and mean to go on? Only then it uses or renews a lease. */
+/* True if this member leads and is not transferring leadership. Only then does it use or renew a
+ * lease. */
 bool read_index_may_lease(struct read_index_view view);
-/* The last slot of which this member may let anybody know that it is chosen: the holders of its
- * shares have not heard of later ones. */
+/* The last slot that this member may reveal as chosen. Holders of its follower leases have not
+ * heard of later ones. */
 uint64_t read_index_limit(const struct read_index *reads, const struct local *my);
 
-/* Panics if something is wrong; `barrier`: no read is answered below it. */
+/* Panics if an invariant is broken. No read may be answered below `barrier`. */
 void read_index_check(const struct read_index *reads, struct read_index_view view,
                       uint64_t barrier);
 uint64_t read_index_fold(const struct read_index *reads, const struct local *my, uint64_t hash);

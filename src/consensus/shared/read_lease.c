@@ -1,8 +1,10 @@
-/* The two clocks of a lease. Invariant: held_until is over in true time before any
- * granted_until that it stands on. */
+/* The grantor's and the leader's timers of a read lease (read_lease.h).
+ *
+ * Invariant: in true time, held_until passes before every granted_until that it relies on. */
 #include "consensus/shared/read_lease.h"
 
-/* A share is what is left of the lease, so one that is shared is renewed so often in its length. */
+/* A follower lease covers only the remainder of the leader's lease. So while there are any, the
+ * leader renews this many times per lease period. */
 #define SHARED_RENEWALS 8
 
 uint64_t read_lease_margin(const struct read_lease *lease, uint64_t length_ns)

@@ -1,14 +1,18 @@
-/* Replay rests on one rule: an ENTRY record replaces everything from its slot on. So the log at any
- * record of the disk is what reading up to it builds, and each record says how far its writer had
- * delivered by then: reading delivers the same slots with the same values, and the memory needed
- * stays as small as it was.
+/* The gapless log of Raft and Zab (term_log.h): matching, truncation, snapshots and replay.
  *
- * A snapshot may be ahead of the records, or of some of them: then what they build above it does
- * not continue it, unless they bring the very entry that it ends with. Until then they are
- * *detached* and count for nothing. Where the log begins anew behind a snapshot (JUMP), and that
- * snapshot is lost, there is a hole: what lies behind it was acknowledged and cannot be kept, so
- * the member has no vote until it has fetched as much again. Only this replay sees the hole, so
- * the host is told (engine_status.forgot), which remembers it and tells the others. */
+ * Replay relies on one rule: an ENTRY record replaces everything from its slot on. So reading up to
+ * any record rebuilds the log as it was then. Each record also stores how far its writer had
+ * delivered, so replay delivers the same slots with the same values, and needs no more memory than
+ * the writer did.
+ *
+ * A snapshot may be ahead of some or all records. Entries above it then do not continue it, unless
+ * the records include the very entry that it ends with. Until that entry appears they are
+ * "detached", and ignored.
+ *
+ * If the log restarted after a snapshot (a JUMP record) and that snapshot is lost, there is a hole.
+ * The entries after it were acknowledged but cannot be kept, so the member does not vote until it
+ * has fetched as far again. Only this replay sees the hole, so it is reported to the host
+ * (engine_status.forgot), which remembers it and tells the other members. */
 #include "consensus/shared/term_log.h"
 
 void term_log_init(struct term_log *t, struct local *my, struct window *log)
@@ -94,7 +98,7 @@ void term_log_deliver(struct term_log *t, struct effects *fx)
     }
 }
 
-/* --- What others say -------------------------------------------------------------------------- */
+/* --- Input from other members ----------------------------------------------------------------- */
 
 void term_log_learn(struct term_log *t, uint64_t upto)
 {
@@ -111,8 +115,8 @@ void term_log_verify(struct term_log *t, uint64_t slot)
     term_log_learn(t, t->known_upto);
 }
 
-/* An entry that is settled here is another one there. Nobody correct says that, unless it leads no
- * more and has not heard of it. */
+/* A correct leader never contradicts a committed entry, unless it was deposed and does not know it
+ * yet. */
 bool term_log_refuses(const struct term_log *t, uint64_t slot, struct effects *fx)
 {
     bool settled = slot <= t->commit || slot <= t->verified;
@@ -132,14 +136,16 @@ bool term_log_chosen(struct term_log *t, uint64_t slot, uint64_t term, const str
         t->commit = slot; /* the same entry, so the same log up to here */
         return false;
     }
-    /* Behind a gap, or not what was chosen: then nothing can be trusted to come before it. */
+    /* The entry follows a gap or conflicts with this log, so no uncommitted entry can be trusted to
+     * precede it. */
     bool next = slot == t->commit + 1 && term >= term_log_term(t, t->commit);
     if (!next)
         t->my->counters.dropped++;
     return next;
 }
 
-/* What follows a snapshot stays only if the log holds its slot in its term. True if it stayed. */
+/* Installs a snapshot. Later entries are kept only if the log holds the snapshot's slot with the
+ * same term. Returns true if they were kept. */
 static bool jump(struct term_log *t, uint64_t slot, uint64_t term)
 {
     uint64_t own = term_log_term(t, slot);
@@ -160,12 +166,12 @@ bool term_log_snapshot(struct term_log *t, const struct input *input)
     if (input->slot > t->log->delivered_upto) {
         uint64_t term = 0;
         if (!term_mark_decode(input->head, &term) && input->slot > t->commit)
-            term_log_damaged(t); /* its log would continue nothing that is known */
+            term_log_damaged(t); /* without the term, later entries cannot be matched */
         anew = !jump(t, input->slot, term);
     }
     if (!t->my->started) {
-        t->restate = true; /* what was voted is not replayed yet */
-        /* Or all is: then what comes next continues the snapshot, and not the log. */
+        t->restate = true; /* the vote has not been replayed yet */
+        /* Or replay is complete, and new records continue the snapshot, not the log. */
         t->detached |= anew && t->my->durable.value != 0;
     }
     return anew;
@@ -208,7 +214,8 @@ void term_log_replay_entry(struct term_log *t, const struct input *input, uint64
         return;
     }
     if (input->slot <= t->log->delivered_upto) {
-        /* In the snapshot. What came before it on the disk, above it, is replaced by it. */
+        /* The slot is in the snapshot. The record still replaces earlier records of higher
+         * slots. */
         cut(t);
         t->detached = input->slot < t->log->delivered_upto ||
                       term_log_term(t, t->log->delivered_upto) != term;
@@ -265,8 +272,7 @@ bool term_mark_decode(struct bytes mark, uint64_t *ret_term)
     return *ret_term != 0;
 }
 
-/* Log matching, from inside: no gap, terms that never decrease, records in the order of the slots.
- */
+/* The local part of Log Matching: no gaps, non-decreasing terms, and records in slot order. */
 void term_log_check(const struct term_log *t, uint64_t term_max)
 {
     uint64_t term = t->log->base_term;

@@ -1,3 +1,5 @@
+/* The ring buffer of log slots that an engine keeps in memory (window.h), and the byte counts that
+ * bound its undelivered entries and its delivered tail. */
 #include "consensus/shared/window.h"
 
 static uint32_t capacity_of(const struct engine_config *config, uint32_t spare)

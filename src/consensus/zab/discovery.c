@@ -1,12 +1,12 @@
-/* Phase 1, discovery: a prospective leader closes all earlier epochs at a quorum, and takes the
- * most recent history among them as the initial history of its own.
+/* Phase 1 of Zab, discovery: a prospective leader closes all earlier epochs at a quorum, and adopts
+ * the quorum's most recent history as the initial history of its epoch.
  *
- * Who stands is a matter of progress alone (election.h). As in ZooKeeper it is usually the member
- * with the most recent history, so that none has to travel. Where that one reaches no quorum,
- * another stands, and gets the history as in the paper. */
+ * Which member campaigns affects only progress (election.h). As in ZooKeeper it is usually the one
+ * with the most recent history, so that no history has to be copied. If that member reaches no
+ * quorum, another one campaigns and pulls the history, as in the paper. */
 #include "consensus/zab/zab.h"
 
-#define PAGE_BYTES (1u << 20) /* of a history that is pulled; or an eighth of the window */
+#define PAGE_BYTES (1u << 20) /* per page of a pulled history; at most window_slots / 8 slots */
 
 /* By currentEpoch first, then by the last zxid. */
 static bool more_recent(struct zab_summary a, struct zab_summary b)
@@ -74,7 +74,8 @@ void zab_campaign(struct zab *z, bool unasked, struct effects *fx)
     }
 }
 
-/* f.1.1. Of two that ask each other, the more recent one goes on, or the higher number. */
+/* f.1.1. If two members ask each other, the one with the more recent history, or else the higher
+ * node number, continues. */
 static void on_looking(struct zab *z, const struct zab_message *m, struct effects *fx)
 {
     struct election *e = &z->election;
@@ -112,7 +113,7 @@ static void on_new_epoch(struct zab *z, const struct zab_message *m, struct effe
         zab_send(z, m->from->node, (struct zab_head){.kind = ZAB_ACKEPOCH, .slot = z->log.last},
                  fx);
     } else if (z->election.phase == PHASE_CANDIDATE && z->my.config.self > m->from->node) {
-        zab_campaign(z, true, fx); /* both drew it, and neither may get a quorum */
+        zab_campaign(z, true, fx); /* both chose this epoch, so neither may get a quorum */
     }
 }
 
@@ -136,7 +137,8 @@ static void on_history(struct zab *z, const struct zab_message *m, struct effect
     if (m->head.slot <= z->pulled_upto || m->head.slot <= z->history.commit)
         return;
     if (!term_log_holds(&z->history, m->head.slot - 1, m->head.prev_epoch)) {
-        /* Behind a gap; or it contradicts what is committed, and so has nothing to add to that. */
+        /* The transaction follows a gap. Or the history contradicts what is committed, and so has
+         * nothing to add to it. */
         if (m->head.slot - 1 == z->history.commit)
             zab_lead(z, z->history.commit, fx);
     } else if (zab_take(z, m, fx)) {
@@ -169,9 +171,9 @@ void zab_on_discovery(struct zab *z, const struct zab_message *m, struct effects
     }
 }
 
-/* l.1.2. Whatever any of the quorum has delivered comes first: a member that lost its disk has
- * fetched again what it had acknowledged, but its currentEpoch does not say so. Returns whose
- * history is to be pulled. */
+/* l.1.2. First fetches whatever any member of the quorum has delivered: a member that lost its disk
+ * has fetched again what it had acknowledged, but its currentEpoch does not show that. Returns the
+ * member whose history must be pulled, if any. */
 static uint16_t select_history(struct zab *z, struct effects *fx)
 {
     struct zab_summary best = own_summary(z);
@@ -180,8 +182,9 @@ static uint16_t select_history(struct zab *z, struct effects *fx)
         struct zab_summary s = z->followers[peer->index].summary;
         if ((z->answered & peer_bit(peer)) == 0)
             continue;
-        /* More slots of earlier epochs cannot continue these: too many disks have forgotten, and
-         * that member will see the conflict when it is synchronised. */
+        /* A longer history that ends in an earlier epoch cannot continue the committed one. Too
+         * many disks have lost data then, and that member sees the conflict when it is
+         * synchronised. */
         if (s.delivered_upto > z->fetch_upto &&
             s.last_epoch >= term_log_term(&z->history, z->history.commit))
             z->fetch_upto = s.delivered_upto;

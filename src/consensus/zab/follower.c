@@ -1,7 +1,9 @@
-/* Phases 2 and 3 at a follower: its history becomes that of its leader.
+/* Phases 2 and 3 of Zab (synchronisation and broadcast) at a follower, which adopts its leader's
+ * history.
  *
- * Invariant: it sends no ACK, and takes no proposal, before it has accepted the whole initial
- * history. Every message names the zxid that it continues, so the history never has a gap. */
+ * Invariant: a follower sends no ACK, and takes no proposal, before it has accepted the whole
+ * initial history. Every message carries the zxid that it continues, so the history never has a
+ * gap. */
 #include "consensus/zab/zab.h"
 
 static void ask_to_synchronise(const struct zab *z, uint64_t session, struct effects *fx)
@@ -10,7 +12,7 @@ static void ask_to_synchronise(const struct zab *z, uint64_t session, struct eff
     zab_send(z, z->election.leader, head, fx);
 }
 
-/* f.2.1 (DIFF, NEWLEADER) and f.3.1 (PROPOSE); a PING is a proposal of nothing. */
+/* f.2.1 (DIFF, NEWLEADER) and f.3.1 (PROPOSE). A PING is handled as an empty proposal. */
 static void on_stream(struct zab *z, const struct zab_message *m, struct effects *fx)
 {
     const struct zab_head *h = &m->head;

@@ -1,8 +1,9 @@
-/* What survives: the history (term_log.h) and the two epochs, all in one log.
+/* Zab's durable state: the history (term_log.h), acceptedEpoch and currentEpoch, all in one log.
  *
- * Invariant: currentEpoch is recorded behind the history that it vouches for. The paper sets both
- * atomically; here a crash may leave a part of the new history under the old currentEpoch, which
- * claims less than is true. The other order loses committed transactions (ZOOKEEPER-4643). */
+ * Invariant: currentEpoch is recorded after the history that it vouches for. The paper sets both
+ * atomically. Here a crash may leave part of the new history under the old currentEpoch, which is
+ * safe because it understates how recent the history is. The opposite order loses committed
+ * transactions (ZOOKEEPER-4643). */
 #include "consensus/zab/zab.h"
 
 struct lsn zab_persist(struct zab *z, uint8_t flags, struct effects *fx)
@@ -51,7 +52,7 @@ bool zab_write(struct zab *z, uint64_t slot, uint64_t epoch, struct blob *entry,
 bool zab_take(struct zab *z, const struct zab_message *m, struct effects *fx)
 {
     if (term_log_holds(&z->history, m->head.slot, m->head.slot_epoch))
-        return true; /* and what is behind it stays: that may have been acknowledged */
+        return true; /* keep later entries: they may have been acknowledged */
     return !term_log_refuses(&z->history, m->head.slot, fx) &&
            zab_write(z, m->head.slot, m->head.slot_epoch, m->entry, fx);
 }
@@ -79,7 +80,8 @@ void zab_on_record(void *engine, const struct input *input, struct effects *fx)
         term_log_replay_entry(&z->history, input, head.epoch);
 }
 
-/* What is fetched leaves currentEpoch as it is: it need not be all of an initial history. */
+/* Fetched transactions leave currentEpoch unchanged, because they may be only part of an initial
+ * history. */
 void zab_on_chosen(void *engine, const struct input *input, struct effects *fx)
 {
     struct zab *z = engine;

@@ -1,22 +1,23 @@
-/* Phases 2 and 3 at the leader: synchronisation and broadcast. To each follower they are one
- * stream,
+/* Phases 2 and 3 of Zab (synchronisation and broadcast) at the leader. Each follower gets both as
+ * one stream,
  *
  *     DIFF ... DIFF  NEWLEADER  PROPOSE  PROPOSE ...
  *
- * so nothing can fall between the two, whenever it joins.
+ * so no transaction can fall between the two phases, whenever the follower joins.
  *
  * Invariant (primary integrity): nothing is proposed until a quorum has accepted the initial
- * history in this epoch, and all of it is delivered here. */
+ * history in this epoch, and the leader has delivered all of it. */
 #include "consensus/zab/zab.h"
 
-/* l.2.1, and l.3.3 for who comes later: a session begins where the two histories may differ. */
+/* l.2.1, and l.3.3 for a follower that joins later: a session begins where the two histories may
+ * differ. */
 static void synchronise(struct zab *z, struct zab_follower *f, struct zab_summary s)
 {
     uint64_t upto = term_log_common(&z->history, s.last, s.last_epoch, s.delivered_upto);
     if (f->session != 0 && upto < f->began_at)
-        return; /* the last one brought nothing: not again before the next heartbeat */
+        return; /* the last session made no progress: wait for the next heartbeat */
     f->began_at = upto + 1;
-    f->sent_upto = upto < z->log.last ? upto : z->log.last; /* it may know a later epoch's */
+    f->sent_upto = upto < z->log.last ? upto : z->log.last; /* it may have a later epoch's slots */
     f->session = ++f->sessions;
     f->told = false;
 }
@@ -41,7 +42,7 @@ void zab_lead(struct zab *z, uint64_t upto, struct effects *fx)
     z->answered = 0;
 }
 
-/* A leader's shows the follower what it has missed, so nothing is sent again on a timer. */
+/* A leader's PING shows the follower what it has missed, so no retransmission timer is needed. */
 void zab_ping(const struct zab *z, const struct peer *peer, struct effects *fx)
 {
     const struct zab_follower *f = &z->followers[peer->index];
@@ -63,7 +64,8 @@ void zab_on_follower(struct zab *z, const struct zab_message *m)
     struct zab_follower *f = &z->followers[index];
     if (m->head.epoch != z->accepted_epoch)
         return;
-    /* All that is under way behind a gap is refused: only the first refusal names this session. */
+    /* Every message in flight after a gap is refused. Only the first refusal names the current
+     * session, so only it starts a new one. */
     if (m->head.kind == ZAB_ACKEPOCH && (f->session == 0 || f->session == m->head.session))
         synchronise(z, f, zab_summary_of(&m->head));
     if (m->head.kind == ZAB_ACK && m->head.slot <= z->log.last) {
@@ -144,7 +146,7 @@ void zab_pump_leader(struct zab *z, struct effects *fx)
 {
     commit(z, fx);
     peers_each (peer, &z->my) {
-        uint32_t before = fx->count; /* every message says how far all is committed */
+        uint32_t before = fx->count; /* every message carries the commit point */
         stream(z, peer->node, &z->followers[peer->index], fx);
         if (fx->count == before && z->announced_upto < z->log.delivered_upto)
             zab_send(z, peer->node, (struct zab_head){.kind = ZAB_COMMIT}, fx);

@@ -1,7 +1,8 @@
-/* What the members of a Zab cluster write to each other and to their logs, as tables (head.h). */
+/* Header formats of Zab messages and log records, as tables (head.h), and the function that sends
+ * every message. */
 #include "consensus/zab/zab.h"
 
-/* By place in the table of fields. */
+/* Bit masks, by index in the field table. */
 enum {
     ALL = 1 | 2,
     CURRENT = 4,

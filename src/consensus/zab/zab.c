@@ -1,5 +1,5 @@
-/* Zab behind the engine's interface: inputs go to the phases, and to the parts that engines share.
- */
+/* The engine interface of Zab: dispatches inputs to the phases (discovery.c, leader.c, follower.c)
+ * and to the code that engines share. Also holds the invariant checks and the fingerprint. */
 #include "consensus/zab/zab.h"
 
 static size_t zab_size(const struct engine_config *config)
@@ -60,7 +60,7 @@ static void on_read(void *engine, const struct input *input, struct effects *fx)
     read_index_ask(&((struct zab *)engine)->reads, view_of(engine), input->token, fx);
 }
 
-/* What every message tells about its sender, and a PING besides. */
+/* Updates what is known of the sender of any message, and handles a PING. */
 static void heard(struct zab *z, struct peer *peer, const struct zab_head *head, struct effects *fx)
 {
     peer_heard(&z->my, peer, head->delivered_upto, head->kind == ZAB_PING);
@@ -88,7 +88,7 @@ static void on_message(void *engine, const struct input *input, struct effects *
         return;
     }
     if (m.head.kind == ZAB_NEWEPOCH && !read_lease_lets(&z->reads.lease, z->my.now, input->from))
-        return; /* it asks again */
+        return; /* the candidate will retry */
     heard(z, m.from, &m.head, fx);
     bool followed = (m.head.flags & ZAB_FLAG_LEADING) != 0 && zab_on_leader(z, &m, fx);
     bool votes = term_log_may_vote(&z->history);
@@ -152,7 +152,8 @@ static void on_transfer(void *engine, const struct input *input, struct effects 
         election_transfer(&z->election, &z->my, &z->reads.lease, input->node, z->acked);
 }
 
-/* FORGET and RECALL. Who comes back may have acknowledged that epoch, and granted a lease. */
+/* Handles a lost disk and vote recovery. A recovering member may have acknowledged that epoch, and
+ * granted a lease. */
 static void on_memory(void *engine, const struct input *input, struct effects *fx)
 {
     struct zab *z = engine;
@@ -161,7 +162,7 @@ static void on_memory(void *engine, const struct input *input, struct effects *f
         zab_step_down(z);
     if (input->kind == INPUT_RECALL) {
         zab_accept_epoch(z, input->ballot.round, fx);
-        zab_persist(z, 0, fx); /* how far it has delivered stands for what it forgot */
+        zab_persist(z, 0, fx); /* its delivered slot stands in for the state that it lost */
         read_lease_start(&z->reads.lease, z->my.now);
     }
 }
