@@ -672,8 +672,7 @@ const char *command_run(struct host **host, struct stage *stage, const char *lin
         return "a transcript begins with a cluster";
     if (*host != NULL) {
         (*host)->quiet = false;
-        if (c.quiet &&
-            stage->story->summary == NULL) /* a lesson's narration explains what it skips */
+        if (c.quiet && stage->story->summary == NULL) /* a lesson narrates what it skips */
             host_draw(*host, STORY_NOTE, 0, 0, "(%s)", line);
         (*host)->quiet = c.quiet;
     }

@@ -1,4 +1,4 @@
-/* Header formats (head.h) of the messages that Fast Paxos adds to Multi-Paxos, and of its
+/* Header formats (consensus/head.h) of the messages that Fast Paxos adds to Multi-Paxos, and of its
  * records. */
 #include "consensus/fastpaxos/fastpaxos.h"
 

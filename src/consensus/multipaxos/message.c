@@ -1,4 +1,4 @@
-/* Header formats of Multi-Paxos messages and log records, as tables (head.h). */
+/* Header formats of Multi-Paxos messages and log records, as tables (consensus/head.h). */
 #include "consensus/multipaxos/multipaxos.h"
 
 const struct head_field multipaxos_fields[] = {

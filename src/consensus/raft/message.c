@@ -1,4 +1,4 @@
-/* Header formats of Raft messages and log records, as tables (head.h). */
+/* Header formats of Raft messages and log records, as tables (consensus/head.h). */
 #include "consensus/raft/raft.h"
 
 /* Bit masks, by index in the field table. */

@@ -20,7 +20,7 @@ static void share_take(struct share *share, uint64_t asked_ns, uint64_t length_n
     share->until = max_u64(share->until, asked_ns + length_ns);
 }
 
-/* Is a read that comes now safe at share->slot? */
+/* Is a read that comes now safe at the slot of the lease? */
 static bool share_holds(const struct share *share, uint64_t now)
 {
     return now < share->until;

@@ -1,5 +1,5 @@
-/* Header formats of Zab messages and log records, as tables (head.h), and the function that sends
- * every message. */
+/* Header formats of Zab messages and log records, as tables (consensus/head.h), and the function
+ * that sends every message. */
 #include "consensus/zab/zab.h"
 
 /* Bit masks, by index in the field table. */
