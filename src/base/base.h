@@ -1,5 +1,5 @@
-/* The ground floor, as other modules include it: status, panic, bytes, memory, containers,
- * checksums, and the C headers that everything is written in. */
+/* The umbrella header of the base module: status codes, assertions, bytes, memory, containers,
+ * checksums, and the standard C headers that all modules use. */
 #ifndef SYNOD_BASE_BASE_H
 #define SYNOD_BASE_BASE_H
 

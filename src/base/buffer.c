@@ -1,3 +1,4 @@
+/* Growable byte buffers with a size limit, and reference-counted immutable blobs. */
 #include "base/buffer.h"
 #include "base/status.h"
 

@@ -1,5 +1,5 @@
-/* Buffer: a growable run of bytes. No buffer without a stated maximum: a write past it latches
- * `failed` and changes nothing. */
+/* A growable byte buffer. Every buffer has a size limit: a write beyond it changes nothing and sets
+ * `failed`, which stays set, so the caller can check once at the end. */
 #ifndef SYNOD_BASE_BUFFER_H
 #define SYNOD_BASE_BUFFER_H
 
@@ -19,10 +19,10 @@ void buffer_init(struct buffer *buffer, struct mem *mem, size_t limit);
 /* A buffer in the caller's array: it never grows, and is not released. */
 struct buffer buffer_over(void *array, size_t size);
 void buffer_release(struct buffer *buffer);
-/* Empties it; keeps the memory; forgets a failure. */
+/* Empties the buffer and clears `failed`. Keeps the memory. */
 void buffer_clear(struct buffer *buffer);
 struct bytes buffer_bytes(const struct buffer *buffer);
-/* Room for `size` bytes at the end, counted as written; NULL past the limit. */
+/* Appends `size` uninitialized bytes and returns their address; NULL beyond the limit. */
 uint8_t *buffer_extend(struct buffer *buffer, size_t size);
 /* Drops the first `size` bytes. */
 void buffer_consume(struct buffer *buffer, size_t size);
@@ -37,11 +37,12 @@ void buffer_zeros(struct buffer *buffer, size_t size);
 /* A varint length, then the bytes. */
 void buffer_sized(struct buffer *buffer, struct bytes bytes);
 
-/* Blob: immutable bytes with a reference count; what travels in one slot of the log.
+/* A blob is immutable bytes with a reference count. It holds one log entry, which the network, the
+ * engine, the journal and the state machine share without copying. Nothing else in Synod is shared
+ * by reference.
  *
- * The one thing in the house that is shared by reference: network, engine, journal and apply hold
- * the same blob. Counts are not atomic: a blob belongs to the core thread, and a thread that writes
- * its bytes is lent them for the duration of a job. A NULL blob is an empty entry (a no-op). */
+ * The count is not atomic: a blob belongs to the core thread, and an I/O thread only borrows its
+ * bytes for one job. A NULL blob is an empty entry (a no-op). */
 
 struct blob {
     struct mem *mem;
@@ -55,20 +56,19 @@ struct blob {
 struct blob *blob_new(struct mem *mem, size_t size);
 /* A blob that holds a copy. */
 struct blob *blob_copy(struct mem *mem, struct bytes bytes);
-/* A blob whose size is not known yet is written into a buffer, without a copy at the end. The
- * buffer is empty before, and then behind place for the blob's head; it has memory for `expected`
- * bytes. */
+/* Builds a blob of unknown size in a buffer, without a copy at the end. The buffer must have no
+ * memory yet. This reserves the blob's header in it, and allocates `expected` more bytes. */
 void blob_begin(struct buffer *buffer, size_t expected);
-/* How much has been written since. */
+/* The bytes written since blob_begin. */
 static inline size_t blob_begun(const struct buffer *buffer)
 {
     return buffer->size - sizeof(struct blob);
 }
-/* What was written; the buffer is empty again, and has no memory. */
+/* Turns the buffer's content into a blob. The buffer is left empty and without memory. */
 struct blob *blob_end(struct buffer *buffer);
-/* One more reference; NULL stays NULL. Returns its argument. */
+/* Adds a reference, and returns its argument. NULL is allowed. */
 struct blob *blob_keep(struct blob *blob);
-/* One reference less; the last one frees. NULL is allowed. */
+/* Drops a reference, and frees the blob with the last one. NULL is allowed. */
 void blob_drop(struct blob *blob);
 /* The bytes; empty for NULL. */
 struct bytes blob_bytes(const struct blob *blob);

@@ -1,3 +1,5 @@
+/* Borrowed byte spans, and bounds-checked readers and writers over them. After its first failure, a
+ * cursor ignores all further operations. */
 #include "base/bytes.h"
 
 #include <string.h>
@@ -83,7 +85,7 @@ int hex_value(int character)
     return letter >= 'a' && letter <= 'f' ? letter - 'a' + 10 : -1;
 }
 
-/* Even adding zero to NULL is undefined, so a cursor over nothing starts here. */
+/* Even adding zero to NULL is undefined, so an empty cursor points here. */
 static uint8_t nothing[1];
 
 struct reader reader_of(struct bytes bytes)

@@ -1,7 +1,7 @@
-/* Bytes: borrowed spans, and cursors that read and write little-endian fields with bounds.
+/* Borrowed byte spans, and bounds-checked cursors that read and write little-endian fields.
  *
- * A cursor latches its first failure: decode a whole structure, then ask once. A failed read yields
- * zeros and empty spans, so code after it stays defined. */
+ * A cursor's failure is sticky, so the caller decodes a whole structure and checks once. A failed
+ * read returns zeros or an empty span, so the code after it stays well defined. */
 #ifndef SYNOD_BASE_BYTES_H
 #define SYNOD_BASE_BYTES_H
 
@@ -10,7 +10,7 @@
 #include <stdint.h>
 
 #define COUNT_OF(array) (sizeof(array) / sizeof *(array))
-/* Has the compiler check the arguments behind the format, which is the n-th. */
+/* Makes the compiler check printf arguments. The format is the n-th parameter. */
 #define PRINTF_LIKE(n) __attribute__((format(printf, n, (n) + 1)))
 
 static inline uint64_t min_u64(uint64_t a, uint64_t b)
@@ -43,26 +43,26 @@ int bytes_compare(struct bytes a, struct bytes b);
 bool bytes_equal(struct bytes a, struct bytes b);
 bool bytes_begin(struct bytes bytes, struct bytes prefix);
 bool bytes_is(struct bytes bytes, const char *text);
-/* Copies them, which memcpy may not do with empty ones. Returns the copy. */
+/* Like memcpy, but also defined for an empty span. Returns the copy. */
 struct bytes bytes_copy(void *to, struct bytes bytes);
-/* As a C string, cut to fit. False: it was cut, or has a zero in it. */
+/* Copies to a C string. Returns false if it was truncated or contains a zero byte. */
 bool bytes_to_string(struct bytes bytes, char *ret_string, size_t capacity);
-/* Takes `size` bytes from the front of `rest`, or all that it has. */
+/* Removes and returns the first `size` bytes of `rest`, or all if it has fewer. */
 struct bytes bytes_take(struct bytes *rest, size_t size);
-/* Takes what stands before the first separator, or all. The separator is dropped. */
+/* Removes and returns the bytes before the first separator, or all. Drops the separator. */
 struct bytes bytes_cut(struct bytes *rest, char separator);
-/* 0 to 15; -1 if it is no hexadecimal digit. */
+/* Returns 0 to 15, or -1 if the character is not a hexadecimal digit. */
 int hex_value(int character);
 
-/* What stands from `offset` on, if anything does. */
+/* The bytes from `offset` on; empty if that is beyond the end. */
 static inline struct bytes bytes_from(struct bytes bytes, size_t offset)
 {
     return offset <= bytes.size && bytes.size > 0
                ? bytes_of(bytes.data + offset, bytes.size - offset)
                : BYTES_EMPTY;
 }
-/* The end of the range of all keys that begin with `key`, written to ret_end, which has room for
- * the key and at least 1 byte; returns its size. */
+/* Writes the exclusive end of the range of all keys that begin with `key`, and returns its size.
+ * `ret_end` must hold `size` bytes, and at least 1. */
 size_t prefix_end(const uint8_t *key, size_t size, uint8_t *ret_end);
 
 struct reader {
@@ -81,14 +81,14 @@ uint32_t read_u32(struct reader *r);
 uint64_t read_u64(struct reader *r);
 /* LEB128, at most 10 bytes; longer or overflowing fails. */
 uint64_t read_varint(struct reader *r);
-/* A number as text, in base 10 or 16. No digit, or more than `max`, fails. */
+/* Parses digits in base 10 or 16. Fails if there is none, or the number exceeds `max`. */
 uint64_t read_digits(struct reader *r, unsigned base, uint64_t max);
 /* `size` bytes, borrowed from the input. */
 struct bytes read_bytes(struct reader *r, size_t size);
 /* A varint length and that many bytes. */
 struct bytes read_sized(struct reader *r);
 struct bytes read_rest(struct reader *r);
-/* Passes over the text if it comes next. That it does not is no failure. */
+/* Skips the text if it comes next, and returns whether it did. Never sets `failed`. */
 bool read_if(struct reader *r, const char *text);
 
 struct writer {
@@ -136,7 +136,7 @@ static inline void store_u64(uint8_t *at, uint64_t value)
     store_u32(at + 4, (uint32_t)(value >> 32));
 }
 
-/* With the highest byte first: in keys, where the order of bytes is that of numbers. */
+/* Big-endian, for keys whose byte order must match their numeric order. */
 static inline uint64_t load_be64(const uint8_t *at)
 {
     return __builtin_bswap64(load_u64(at));
@@ -151,7 +151,7 @@ static inline void store_be64(uint8_t *at, uint64_t value)
 /* Encoded size of a varint, 1 to 10. */
 size_t varint_size(uint64_t value);
 
-/* Writes so many bytes, and returns their number. */
+/* Writes a varint, and returns its size. */
 static inline size_t store_varint(uint8_t *at, uint64_t value)
 {
     size_t size = 0;

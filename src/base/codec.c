@@ -1,3 +1,5 @@
+/* The field codecs of codec.h. Each writes or reads one field, depending on the codec's
+ * direction. */
 #include "base/codec.h"
 
 bool code_more(const struct codec *c, bool wanted)

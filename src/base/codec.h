@@ -1,5 +1,5 @@
-/* Codec: one function describes a format, and both writes and reads it, so that the two directions
- * cannot differ.
+/* Bidirectional serialization: one function describes a format and both writes and reads it, so the
+ * two directions cannot differ.
  *
  *     static void code_lease(struct codec *c, struct lease *lease)
  *     {
@@ -7,8 +7,8 @@
  *         code_sized(c, &lease->owner);
  *     }
  *
- * Writing never stores into the structure. Reading believes nothing: it latches its first failure
- * in `in.failed` and goes on with zeros, so the caller asks once, at the end. */
+ * Writing never modifies the structure. Reading treats its input as untrusted: the first failure
+ * sets `in.failed`, and later fields read as zeros, so the caller checks once at the end. */
 #ifndef SYNOD_BASE_CODEC_H
 #define SYNOD_BASE_CODEC_H
 
@@ -34,16 +34,17 @@ static inline void code_check(struct codec *c, bool holds)
     c->in.failed |= codec_reads(c) && !holds;
 }
 
-/* Whether a last part follows that may be missing: it is `wanted`, or there is more to read. */
+/* Whether an optional last field is present. When writing, that is `wanted`. When reading, it is
+ * whether any input is left. */
 bool code_more(const struct codec *c, bool wanted);
 
-/* Of fixed size, little-endian. */
+/* Fixed-size little-endian integers. */
 void code_u8(struct codec *c, uint8_t *value);
 void code_u16(struct codec *c, uint16_t *value);
 void code_u32(struct codec *c, uint32_t *value);
 void code_u64(struct codec *c, uint64_t *value);
-/* One byte each: an enum or a small count up to `max`; 0 or 1; a bit for each flag, the first in
- * the lowest, and no other bit. */
+/* One byte each: an enum or a small count up to `max`; 0 or 1; and one bit per flag, starting with
+ * the lowest. Reading fails for any other value. */
 void code_byte(struct codec *c, unsigned *value, unsigned max);
 void code_bool(struct codec *c, bool *value);
 void code_flags(struct codec *c, bool *const flags[], size_t count);
@@ -53,17 +54,18 @@ void code_varint(struct codec *c, uint64_t *value);
 void code_varint32(struct codec *c, uint32_t *value, uint32_t max);
 void code_signed(struct codec *c, int64_t *value);
 
-/* Bytes behind their length, and bytes up to the end. What is read is borrowed from the input. */
+/* Length-prefixed bytes, and bytes up to the end. What is read is borrowed from the input. */
 void code_sized(struct codec *c, struct bytes *value);
 void code_rest(struct codec *c, struct bytes *value);
-/* A C string in an array, as code_sized. One that does not fit, or has a zero in it, fails. */
+/* A C string in an array, encoded like code_sized. Reading fails if it does not fit or contains a
+ * zero byte. */
 void code_string(struct codec *c, char *string, size_t capacity);
-/* These very characters. */
+/* A constant string. Reading fails unless it matches. */
 void code_magic(struct codec *c, const char *magic);
 
-/* The varint count of a list, whose items the caller codes next in what is returned. `list` is the
- * address of the pointer to them. Reading sets it to zeroed items of `size` bytes in the arena, if
- * what is left has `least` bytes for each. */
+/* Codes the count of a list, and returns its items for the caller to code next. `list` is the
+ * address of the pointer to them. Reading allocates zeroed items of `size` bytes in the arena, but
+ * fails unless the remaining input has `least` bytes for each. */
 void *code_list(struct codec *c, void *list, uint32_t *count, size_t size, size_t least);
 
 #endif

@@ -1,10 +1,11 @@
-/* Containers: a list, a heap, two ways to find things by number, and sorting. */
+/* Containers: an intrusive list and heap, a hash map and a search tree with integer keys, and a
+ * stable sort. */
 #ifndef SYNOD_BASE_CONTAINERS_H
 #define SYNOD_BASE_CONTAINERS_H
 
 #include "base/mem.h"
 
-/* List: an intrusive doubly linked ring. The link sits in the element; no allocation. */
+/* List: intrusive, circular and doubly linked. It never allocates. */
 
 struct list {
     struct list *next;
@@ -31,8 +32,7 @@ static inline void list_push(struct list *list, struct list *item)
     list->prev = item;
 }
 
-/* Takes `item` out of whatever list it is in; harmless for one that is in none (after list_init).
- */
+/* Removes `item` from its list. Harmless if it is initialized and in no list. */
 static inline void list_remove(struct list *item)
 {
     item->prev->next = item->next;
@@ -72,8 +72,8 @@ static inline void list_splice(struct list *list, struct list *from)
          at = at##_next, at##_next = at->next)
 /* NOLINTEND(bugprone-macro-parentheses) */
 
-/* Heap: an intrusive binary min-heap of deadlines. Elements know their place, so one can be moved
- * or removed in O(log n). Ties are broken by insertion order of the caller's `key2`. */
+/* Heap: an intrusive binary min-heap of deadlines. Each item stores its index, so it can be moved
+ * or removed in O(log n). The caller's `key2` breaks ties. */
 
 #define HEAP_NOWHERE UINT32_MAX
 
@@ -127,11 +127,11 @@ void map_put(struct map *map, uint64_t key, void *value);
 /* Removes and returns the value; NULL if there was none. */
 void *map_take(struct map *map, uint64_t key);
 
-/* Id tree: things by a number that somebody else chose. The node sits in the thing; no allocation.
+/* ID tree: an intrusive search tree for IDs that clients choose. It never allocates.
  *
- * A hash table with a function that everybody knows can be made slow by who chooses the numbers.
- * Here a node's place follows from the bits of its number, so the way to it has at most as many
- * steps, whatever the others are, and usually as many as a balanced tree. */
+ * A client could flood a hash table with colliding IDs. Here a node's path follows from the bits of
+ * its ID, so it has at most 64 steps whatever the other IDs are, and usually as few as in a
+ * balanced tree. */
 
 struct id_node {
     struct id_node *child[2];
@@ -143,12 +143,13 @@ struct id_tree { /* all zero: empty */
     size_t count;
 };
 
-/* NULL: there is none. */
+/* Returns NULL if the ID is not in the tree. */
 struct id_node *id_tree_find(const struct id_tree *tree, int64_t id);
-/* `node->id` is not in the tree yet. */
+/* `node->id` must not be in the tree yet. */
 void id_tree_add(struct id_tree *tree, struct id_node *node);
 void id_tree_remove(struct id_tree *tree, struct id_node *node);
-/* All of them, in no order: begins with NULL, ends with NULL. None comes or goes meanwhile. */
+/* Iterates in no particular order: pass NULL first; returns NULL at the end. The tree must not
+ * change meanwhile. */
 struct id_node *id_tree_next(const struct id_tree *tree, const struct id_node *after);
 
 /* Sort: a stable merge sort over items of any size, for modules that have no qsort. Stable, so that
@@ -157,7 +158,7 @@ struct id_node *id_tree_next(const struct id_tree *tree, const struct id_node *a
 /* Negative, zero or positive, as memcmp. `context` is what was given to sort_stable. */
 typedef int (*sort_compare_fn)(const void *a, const void *b, const void *context);
 
-/* Sorts `count` items of `size` bytes. `scratch` has room for as many. */
+/* Sorts `count` items of `size` bytes. `scratch` must be as large as `items`. */
 void sort_stable(void *items, void *scratch, size_t count, size_t size, sort_compare_fn compare,
                  const void *context);
 

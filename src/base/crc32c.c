@@ -1,4 +1,5 @@
-/* CRC-32C, by the processor's instruction or by a table. */
+/* CRC-32C, with the CPU's instructions on x86-64 and arm64, and a lookup table otherwise. All
+ * implementations give the same result. */
 #include "base/crc32c.h"
 
 #include "base/hash.h"
@@ -25,16 +26,16 @@ static uint32_t crc_portable(uint32_t crc, struct bytes bytes)
 }
 
 #if defined(__x86_64__)
-/* The instruction takes eight bytes a cycle but has its result three cycles later: three lanes of
- * a block side by side take a third of the time. */
+/* The instruction accepts 8 bytes per cycle but has a latency of 3 cycles. Interleaving three lanes
+ * of a block therefore takes a third of the time. */
 #define LANE 256u
-/* x^(8 * LANE - 33) and x^(16 * LANE - 33) modulo the polynomial, bits reflected: what moves a
- * lane's check over one lane and over two. The 33 is what the product's width and the reduction
- * add. */
+/* x^(8 * LANE - 33) and x^(16 * LANE - 33) modulo the polynomial, bit-reflected. Multiplying by
+ * them shifts a lane's CRC past one or two lanes. The 33 compensates for the product's width and
+ * the reduction. */
 #define OVER_ONE 0xb9e02b86u
 #define OVER_TWO 0xdd7e3b0cu
 
-/* The check of `lane` followed by as many zeros as `over` says. */
+/* The CRC of `lane` followed by one or two lanes of zeros, depending on `over`. */
 __attribute__((target("sse4.2,pclmul"))) static uint32_t crc_move(uint64_t lane, uint32_t over)
 {
     __m128i product =

@@ -1,4 +1,4 @@
-/* Durations in Go's notation, with days. */
+/* Parses durations in Go's notation, such as "1h30m", with the additional unit "d" for days. */
 #include "base/text.h"
 
 #include <string.h>
@@ -22,7 +22,7 @@ static const struct duration_unit *unit_at(const char *text)
     return NULL;
 }
 
-/* Not strtod, whose point is that of the locale. */
+/* Avoids strtod, whose decimal point depends on the locale. */
 static bool read_decimal(const char **at, double *ret_number)
 {
     double weight = 1;

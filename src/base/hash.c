@@ -1,3 +1,5 @@
+/* A non-cryptographic 64-bit hash, and a seeded pseudo-random generator. The hash values must never
+ * change, because members of different versions compare digests that are made from them. */
 #include "base/hash.h"
 #include "base/status.h"
 
@@ -37,7 +39,7 @@ uint64_t hash_bytes(uint64_t hash, struct bytes bytes)
     return hash_fold(hash_fold(hash, tail), bytes.size);
 }
 
-/* Each step of a hash waits for the one before; those of four lanes overlap. */
+/* Each step of a hash depends on the previous one. Four independent lanes run in parallel. */
 uint64_t hash_wide(uint64_t hash, struct bytes bytes)
 {
     if (bytes.size < 128)

@@ -1,5 +1,6 @@
-/* Hash: a fast 64-bit hash for digests of state and for tables. Not for secrets: whoever chooses
- * the input can make it collide. The same on every machine and compiler. */
+/* Hashes, checksums and pseudo-random numbers, which are the same on every machine and compiler.
+ * The 64-bit hash is for state digests and hash tables. It is fast but not cryptographic: an
+ * attacker who chooses the input can cause collisions. */
 #ifndef SYNOD_BASE_HASH_H
 #define SYNOD_BASE_HASH_H
 
@@ -11,18 +12,18 @@ uint64_t hash_u64(uint64_t value);
 uint64_t hash_fold(uint64_t hash, uint64_t value);
 /* Folds bytes, and their length, into a running hash. */
 uint64_t hash_bytes(uint64_t hash, struct bytes bytes);
-/* Another function of the same kind, which is faster for hundreds of bytes. */
+/* Like hash_bytes, but with different values, and faster for hundreds of bytes. */
 uint64_t hash_wide(uint64_t hash, struct bytes bytes);
 
 /* CRC-32C (Castagnoli, reflected polynomial 0x82f63b78), as in iSCSI (RFC 3720) and in etcd's
  * hashes. Uses the processor's instruction where the build allows it to be detected, and a table
  * elsewhere. */
 
-/* Continues `crc`, the result of an earlier call; 0 starts. */
+/* Continues `crc`, the result of an earlier call. Start with 0. */
 uint32_t crc32c(uint32_t crc, struct bytes bytes);
 
-/* Prng: small seeded pseudo-randomness (xoshiro256**, seeded by splitmix64). State is a value: copy
- * it and both copies go on alike. */
+/* A small seeded pseudo-random generator (xoshiro256**, seeded by splitmix64). A copy of the state
+ * produces the same sequence. */
 
 struct prng {
     uint64_t state[4];

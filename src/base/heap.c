@@ -1,4 +1,4 @@
-/* The heap of deadlines. */
+/* An intrusive binary min-heap, used for deadlines. Each item stores its own index in the array. */
 #include "base/containers.h"
 
 #include "base/status.h"

@@ -1,16 +1,17 @@
-/* A digital search tree: what is below a node shares the bits that lead to it. */
+/* A digital search tree for IDs that clients choose. All nodes of a subtree share the bits of the
+ * path to it, so the depth is at most 64 without any rebalancing. */
 #include "base/containers.h"
 
 #include "base/status.h"
 
-/* The turns on the way to an id, the first in the highest bit. Ids in a row part at once, and no
- * two ids have the same: the factor is odd. */
+/* The path to an ID, one bit per level, highest first. The multiplication spreads consecutive IDs.
+ * The factor is odd, so no two IDs have the same path. */
 static uint64_t turns_to(int64_t id)
 {
     return (uint64_t)id * UINT64_C(0x9e3779b97f4a7c15);
 }
 
-/* The link to the node, or the empty one where it would hang. */
+/* The link to the node with this ID, or the empty link where it would be inserted. */
 static struct id_node **link_of(struct id_node **link, int64_t id)
 {
     for (uint64_t turns = turns_to(id); *link != NULL && (*link)->id != id; turns <<= 1)
@@ -33,7 +34,7 @@ void id_tree_add(struct id_tree *tree, struct id_node *node)
     tree->count++;
 }
 
-/* Any node below may take its place: one that has none below itself. */
+/* Any descendant may replace the node, so a leaf is used. */
 void id_tree_remove(struct id_tree *tree, struct id_node *node)
 {
     struct id_node **link = link_of(&tree->root, node->id);
@@ -59,7 +60,7 @@ struct id_node *id_tree_next(const struct id_tree *tree, const struct id_node *a
         return after->child[0];
     if (after->child[1] != NULL)
         return after->child[1];
-    /* The last way to the right that was left out on the way here. */
+    /* The deepest right branch that the path to this node did not take. */
     struct id_node *next = NULL;
     uint64_t turns = turns_to(after->id);
     for (struct id_node *at = tree->root; at != after; at = at->child[turns >> 63], turns <<= 1) {

@@ -1,4 +1,5 @@
-/* See long_integer.h. */
+/* Rewrites large unsigned integers in a JSON document as marked strings, so that a parser with
+ * signed integers accepts them, and reads such strings back. */
 #include "base/long_integer.h"
 
 #define LONG_DIGITS 19u /* the fewest that can exceed INT64_MAX */

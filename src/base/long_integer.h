@@ -7,7 +7,7 @@
 /* Returns a copy of the document in which each unsigned integer that might exceed INT64_MAX is a
  * string: a zero byte, then the digits. */
 struct bytes quote_long_integers(struct arena *arena, struct bytes json);
-/* Reads the content of such a string. False: it is none, or exceeds UINT64_MAX. */
+/* Parses such a string. Returns false if it is not one, or exceeds UINT64_MAX. */
 bool unquote_long_integer(struct bytes string, uint64_t *ret_number);
 
 #endif

@@ -1,4 +1,5 @@
-/* The map from numbers to pointers. */
+/* A hash map from 64-bit integers to pointers, with linear probing and no tombstones. It is at most
+ * 75% full. */
 #include "base/containers.h"
 
 #include "base/hash.h"

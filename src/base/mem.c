@@ -1,3 +1,4 @@
+/* Allocation through a `struct mem`, which counts the bytes in use, and arenas on top of it. */
 #include "base/mem.h"
 #include "base/bytes.h"
 #include "base/status.h"

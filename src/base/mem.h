@@ -1,7 +1,8 @@
-/* Mem: the budgeted allocator that is handed to modules that may not call malloc.
+/* The allocator interface for modules that may not call malloc.
  *
- * Frees name the size, so that `used` is exact and an allocator may be an arena. Running out is a
- * panic: admission control refuses work long before (the store's quota, the window's bytes). */
+ * The caller passes the size when freeing, so `used` is exact and an allocator needs no headers.
+ * Running out of memory is a panic: admission control, such as the store's quota and the engine's
+ * window, refuses work long before. */
 #ifndef SYNOD_BASE_MEM_H
 #define SYNOD_BASE_MEM_H
 
@@ -11,10 +12,10 @@ struct mem {
     /* Like realloc: size 0 frees and returns NULL; NULL means that memory ran out. */
     void *(*resize)(struct mem *mem, void *at, size_t size_old, size_t size_new);
     size_t used;        /* bytes asked for and not yet freed */
-    struct mem *parent; /* of one that was made by mem_within */
+    struct mem *parent; /* set by mem_within */
 };
 
-/* An account of its own for a part of what `parent` gives. */
+/* An allocator that allocates from `parent`, and counts its own usage separately. */
 struct mem mem_within(struct mem *parent);
 
 /* Never NULL. The memory is not cleared. */
@@ -23,15 +24,13 @@ void *mem_alloc(struct mem *mem, size_t size);
 void *mem_zero(struct mem *mem, size_t size);
 /* Never NULL for size_new > 0; contents up to the smaller size are kept. */
 void *mem_resize(struct mem *mem, void *at, size_t size_old, size_t size_new);
-/* An array of items of `size` bytes with room for `needed`: if it has less, it is at least doubled.
- */
+/* Grows an array of `size`-byte items to hold `needed` items. The capacity at least doubles. */
 void *mem_grow(struct mem *mem, void *items, uint32_t *capacity, size_t needed, size_t size);
 /* `at` may be NULL. `size` is the size that was asked for. */
 void mem_free(struct mem *mem, void *at, size_t size);
 
-/* Arena: bump allocation for what lives as long as one request, one step, one apply.
- *
- * One block is kept over a reset, so a busy loop allocates nothing. */
+/* An arena is a bump allocator for data that is freed all at once, such as that of one request or
+ * one command. A reset keeps one block, so a busy loop allocates nothing. */
 
 struct arena_block;
 
@@ -44,12 +43,13 @@ struct arena {
 void arena_init(struct arena *arena, struct mem *mem);
 /* Frees every block. The arena may be used again. */
 void arena_release(struct arena *arena);
-/* Forgets every allocation; keeps one ordinary block for the next round. */
+/* Frees every allocation, but keeps one block of the default size for reuse. */
 void arena_reset(struct arena *arena);
 /* 16-byte aligned, not cleared, never NULL; size 0 gives a valid address. */
 void *arena_alloc(struct arena *arena, size_t size);
 void *arena_zero(struct arena *arena, size_t size);
-/* For a list that grows one by one, from NULL on: returns it with room behind its `count` items. */
+/* For an array that starts as NULL and grows one item at a time: returns it, possibly moved, with
+ * space for one more than `count` items. */
 void *arena_more(struct arena *arena, void *items, size_t count, size_t size);
 /* A copy of the bytes that lives in the arena. */
 struct bytes arena_copy(struct arena *arena, struct bytes bytes);

@@ -1,5 +1,5 @@
-/* Bottom-up merge sort: runs of 1, 2, 4, ... are merged back and forth between the items and the
- * scratch. The left run wins ties: that is what makes it stable. */
+/* A stable bottom-up merge sort. Runs of 1, 2, 4, ... items are merged back and forth between the
+ * array and the scratch space. The left run wins ties, which makes the sort stable. */
 #include "base/containers.h"
 
 #include <stdbool.h>

@@ -1,3 +1,4 @@
+/* The texts of status codes, and the panic handler. */
 #include "base/status.h"
 
 #include <stddef.h>

@@ -1,11 +1,11 @@
-/* Status codes: what the world can do to us. A broken invariant of our own is not a status, it is a
- * panic (base.h). Every function that can fail returns one of these; STATUS_OK is zero. */
+/* Status codes and assertions. A status reports an external failure, such as an I/O error or bad
+ * input; STATUS_OK is zero. A broken internal invariant is never a status, but a panic. */
 #ifndef SYNOD_BASE_STATUS_H
 #define SYNOD_BASE_STATUS_H
 
 #include <stdnoreturn.h>
 
-/* X(name, text): the one list from which the codes and their texts are made. */
+/* X(name, text): both the enum and the texts are generated from this list. */
 #define STATUS_MAP(X)                                                                              \
     X(OK, "ok")                                                                                    \
     X(INVALID, "malformed data")                                                                   \
@@ -41,11 +41,11 @@ const char *status_text(enum status status);
 
 #define MUST_CHECK __attribute__((warn_unused_result))
 
-/* Panic: the loud end of a process whose own invariant is broken. On in every build.
+/* A panic ends the process when an internal invariant is broken. It is enabled in every build.
  *
- * ensure(x) states what must hold whatever the world does; it is never used on bytes that came from
- * a disk, a wire or a client: those get a status. The hook prints and ends the process; a test or
- * the simulator may install its own, which must not return. */
+ * ensure(x) asserts what must hold for any input. Never use it to validate bytes from a disk, a
+ * peer or a client: return a status for those. The hook prints a message and ends the process. A
+ * test or the simulator may install its own, which must not return. */
 
 typedef void (*panic_hook_fn)(const char *file, int line, const char *what);
 

@@ -1,3 +1,4 @@
+/* Detects byte order marks, and escapes characters that are unsafe to display. */
 #include "base/unicode.h"
 
 struct bytes bom_skip(struct bytes file)

@@ -1,14 +1,15 @@
-/* The numbers of the format, for both directions. Everything is little-endian. */
+/* Constants of the bbolt file format, shared by the reader and the writer. All fields are
+ * little-endian. */
 #ifndef SYNOD_BOLT_FORMAT_H
 #define SYNOD_BOLT_FORMAT_H
 
 #include "bolt/bolt.h"
 
-#define PAGE_HEADER 16u /* u64 number, u16 flags, u16 count, u32 pages that it runs over */
-/* Of a leaf: u32 flags, u32 place of the key from here, u32 key size, u32 value size. Of a branch:
- * u32 place, u32 key size, u64 page. */
+#define PAGE_HEADER 16u /* u64 number, u16 flags, u16 count, u32 overflow pages */
+/* A leaf element: u32 flags, u32 key offset, u32 key size, u32 value size. A branch element: u32
+ * key offset, u32 key size, u64 page. Offsets are relative to the element. */
 #define ELEMENT 16u
-#define META_SIZE 64u /* behind the page's header */
+#define META_SIZE 64u /* after the page header */
 #define META_SUMMED 56u
 
 #define FLAG_BRANCH 0x01u

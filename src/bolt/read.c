@@ -1,15 +1,16 @@
-/* Reading: every number of the file is doubted before it is used.
+/* Reads a bbolt file (etcd's database) from memory. The file is untrusted, so every offset, size
+ * and page number is checked before use.
  *
- * Invariant: a cursor looks at no more pages than the file has, so it comes to an end. */
+ * Invariant: a cursor visits no more pages than the file has, so it always terminates. */
 #include "bolt/format.h"
 
 struct page {
-    struct bytes bytes; /* with those that it runs over into */
+    struct bytes bytes; /* including its overflow pages */
     uint32_t flags;
     uint32_t count;
 };
 
-/* Both heads, the newer one that is whole counts. */
+/* Reads one of the two meta pages. The valid one with the higher transaction ID wins. */
 static enum status read_meta(struct bytes bytes, size_t at, struct bolt_file *file, uint64_t *txid)
 {
     if (bytes.size < at + PAGE_HEADER + META_SIZE)
@@ -37,7 +38,7 @@ enum status bolt_open(struct bytes bytes, struct bolt_file *ret_file)
     uint64_t txid = 0;
     *ret_file = (struct bolt_file){.bytes = bytes};
     enum status first = read_meta(bytes, 0, ret_file, &txid);
-    /* The second is a page further on, whose size a damaged first one does not tell. */
+    /* The second meta page is one page in. If the first is damaged, try every page size. */
     for (size_t at = 1024; at <= (1u << 20); at *= 2) {
         if (first == STATUS_OK && at != ret_file->page_size)
             continue;
@@ -65,7 +66,7 @@ static bool page_read(const struct bolt_file *file, uint64_t number, struct page
     return true;
 }
 
-/* Goes down to this page; its elements have to be within it. */
+/* Descends to this page. Fails unless its elements lie within it. */
 static bool cursor_push(struct bolt_cursor *cursor, const struct page *page)
 {
     bool leaf = page->flags == FLAG_LEAF;
@@ -95,7 +96,7 @@ static struct bolt_cursor cursor_of(const struct bolt_file *file)
                                 .bytes_left = file->bytes.size};
 }
 
-/* So many bytes of the page, counted from an element. */
+/* The `size` bytes at offset `from` of an element. False if they exceed the page. */
 static bool span(struct bytes page, size_t element, uint64_t from, uint64_t size,
                  struct bytes *ret_bytes)
 {
@@ -142,7 +143,7 @@ static bool next(struct bolt_cursor *cursor, uint32_t *ret_flags, struct bytes *
     return false;
 }
 
-/* A small bucket may be a page within its own value. */
+/* A small bucket may be inline: its page is stored in its value. */
 static bool enter_bucket(struct bolt_cursor *cursor, struct bytes value)
 {
     if (value.size < 16)

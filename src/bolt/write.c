@@ -1,7 +1,7 @@
-/* Writing: pages are filled greedily, leaves first, then each level above them. bolt_count says in
- * advance what that comes to, so both go by page_fits.
+/* Writes a bbolt file (etcd's database) as a stream. Pages are filled greedily: the leaves first,
+ * then each level above them. bolt_count must predict the same layout, so both use page_fits.
  *
- * Invariant: pages leave in the order of their numbers, without a gap. */
+ * Invariant: pages are output in the order of their numbers, without a gap. */
 #include "bolt/format.h"
 
 static bool page_fits(const struct bolt_page *page, size_t size)
@@ -10,7 +10,7 @@ static bool page_fits(const struct bolt_page *page, size_t size)
     return page->count == 0 || whole <= BOLT_PAGE;
 }
 
-/* How many pages of the file it takes. */
+/* Its size in pages, including overflow pages. */
 static uint64_t page_pages(const struct bolt_page *page)
 {
     uint64_t whole = PAGE_HEADER + (uint64_t)page->count * ELEMENT + page->size;
@@ -40,7 +40,7 @@ uint64_t bolt_pages(const struct bolt_size *size, size_t key_max)
     return pages;
 }
 
-/* It is written last. A branch is one page, but a leaf with a large pair takes several. */
+/* The root is written last. If it is the only leaf, it is first, and may have overflow pages. */
 uint64_t bolt_root(const struct bolt_size *size, size_t key_max)
 {
     return size->leaves == 0 ? 0 : bolt_pages(size, key_max) - 1;
@@ -64,7 +64,7 @@ static void write_zeros(struct buffer *out, size_t size)
         memset(zeros, 0, size);
 }
 
-/* The places of keys are kept from the beginning of the content, and count from their element. */
+/* Converts key offsets from relative to the content to relative to their element. */
 static void place_elements(struct bolt_tree *tree, bool leaf)
 {
     for (uint32_t i = 0; i < tree->page.count; i++) {
@@ -146,7 +146,7 @@ void bolt_tree_put(struct bolt_tree *tree, struct bytes key, struct bytes value)
         memcpy(at, value.data, value.size);
 }
 
-/* One level above the pages that were written last. */
+/* Writes the level of branch pages above the pages that were written last. */
 static void level_end(struct bolt_tree *tree)
 {
     struct buffer below = tree->children;
@@ -181,7 +181,7 @@ void bolt_tree_release(struct bolt_tree *tree)
     buffer_release(&tree->children);
 }
 
-/* --- The head --------------------------------------------------------------------------------- */
+/* --- The first pages -------------------------------------------------------------------------- */
 
 static void write_meta(struct buffer *out, uint64_t number, uint64_t pages)
 {
@@ -195,7 +195,7 @@ static void write_meta(struct buffer *out, uint64_t number, uint64_t pages)
     buffer_u64(out, 0); /* its sequence */
     buffer_u64(out, 2); /* free pages */
     buffer_u64(out, pages);
-    buffer_u64(out, number); /* transaction: the higher of both counts */
+    buffer_u64(out, number); /* transaction ID: the higher of the two wins */
     if (!out->failed)
         buffer_u64(out, meta_sum(out->data + at));
     write_zeros(out, BOLT_PAGE - PAGE_HEADER - META_SIZE);

@@ -1,5 +1,6 @@
-/* A compressed value is one Zstandard frame, or TAG_LZ4 followed by one LZ4 block. The base of a
- * delta is the frame's prefix, or the block's dictionary. */
+/* Implements the store's compressor with LZ4 and Zstandard. A compressed value is one Zstandard
+ * frame, or TAG_LZ4 followed by one LZ4 block. A delta is a value compressed against a similar one,
+ * its base, which serves as the frame's prefix or the block's dictionary. */
 #include "compress/compress.h"
 
 #include <lz4.h>

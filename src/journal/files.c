@@ -1,7 +1,8 @@
-/* Names, listings and disk jobs as log and snapshots share them; and setting damaged files aside.
+/* File names, directory listings and disk job helpers, shared by the log and the snapshots. Also
+ * moves damaged files aside.
  *
- * Invariant: a job whose memory is allocated here is freed by its own completion, so a
- * caller can forget it. */
+ * Invariant: a job that is allocated here is freed by its own completion callback, so the caller
+ * need not track it. */
 #include "journal/files.h"
 
 #include "journal/journal.h"
@@ -105,7 +106,7 @@ void disk_start(struct world *world, struct disk_job *job, enum disk_op op,
     world->ops->disk_submit(world, DISK_QUEUE_BULK, job);
 }
 
-/* A job that nobody waits for. */
+/* A fire-and-forget job. */
 struct errand {
     struct disk_job job;
     struct world *world;
@@ -159,7 +160,7 @@ void disk_close_now(struct world *world, int file)
     (void)!disk_run(world, &job);
 }
 
-/* The block that the pages are in stands in front of them. */
+/* The address of the underlying allocation is stored just before the aligned pages. */
 uint8_t *disk_pages_alloc(struct mem *mem, uint64_t size)
 {
     uint8_t *block = mem_alloc(mem, size + DISK_PAGE + sizeof block);

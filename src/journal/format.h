@@ -1,19 +1,21 @@
-/* The files of a journal as bytes: also for who looks at them without running a member. */
+/* The on-disk formats of the log and of snapshots, and the scanner that finds the end of a log.
+ * Nothing here performs I/O, so recovery and the offline tools share it. */
 #ifndef SYNOD_JOURNAL_FORMAT_H
 #define SYNOD_JOURNAL_FORMAT_H
 
 #include "base/base.h"
 
-/* The bytes of a log: the header of a segment and the header of a record, encoded and checked.
- * Pure functions; the full specification with offsets is doc/formats/journal.md.
+/* The log format: segment headers and record headers. doc/formats/journal.md has the offsets. A
+ * record is a fixed header and a body, which consists of the caller's own header and an entry. A
+ * "check" is a CRC-32C.
  *
- * Invariant: a record's check is seeded by its segment's header, which holds a random
- * number. So no bytes that a client stored, and no record of another segment, pass for a record of
- * this one; and every record can be verified alone. */
+ * Invariant: a record's check is seeded from its segment's header, which contains a random number.
+ * So neither client data nor a record of another segment can be mistaken for a record of this one,
+ * and every record can be verified on its own. */
 
-#define SECTOR_SIZE 512u         /* what a disk writes as a whole or not at all */
-#define SEGMENT_RECORDS_AT 4096u /* the header has the first page for itself */
-#define SEGMENT_HEADER_SIZE 64u  /* of which so many bytes are used */
+#define SECTOR_SIZE 512u         /* the unit that a disk writes atomically */
+#define SEGMENT_RECORDS_AT 4096u /* the first page is reserved for the header */
+#define SEGMENT_HEADER_SIZE 64u  /* the bytes of that page that are used */
 #define SEGMENT_SIZE_MAX (1u << 30)
 #define SEGMENT_VERSION 1u
 #define RECORD_HEADER_SIZE 48u
@@ -26,12 +28,13 @@ struct segment_header {
     uint64_t number;
     uint64_t size;  /* of the whole file */
     uint64_t nonce; /* random */
-    uint32_t seed;  /* of the checks of this segment's records; result of encode and decode */
+    uint32_t seed;  /* for this segment's record checks; set by encode and decode */
 };
 
 /* Writes SEGMENT_HEADER_SIZE bytes and sets the seed. */
 void segment_header_encode(struct segment_header *header, uint8_t *at);
-/* CORRUPT: not a segment or damaged; UNSUPPORTED: of a newer version (ret_header->version). */
+/* Returns CORRUPT if it is not a segment or is damaged, and UNSUPPORTED if its version
+ * (ret_header->version) is newer. */
 enum status segment_header_decode(struct bytes bytes, struct segment_header *ret_header) MUST_CHECK;
 
 enum record_flags {
@@ -42,35 +45,34 @@ enum record_flags {
 
 struct record_header {
     uint32_t check;      /* of this header, seeded by the segment */
-    uint32_t body_check; /* of head and entry */
-    uint32_t previous;   /* the check of the record before: the chain */
-    uint32_t length;     /* header, head and entry, without padding */
+    uint32_t body_check; /* of the body */
+    uint32_t previous;   /* the previous record's check, which chains the records */
+    uint32_t length;     /* of this header and the body, without padding */
     uint32_t head_size;
     uint32_t era;
     uint64_t lsn;
     uint64_t slot;
-    uint32_t batch; /* place in the batch, from 0: everything before lsn - batch was durable when
-                     * this was written */
+    uint32_t batch; /* index in the batch; all records before lsn - batch were already durable */
     uint8_t type;
     uint8_t flags;
 };
 
 /* Writes RECORD_HEADER_SIZE bytes and sets header->check. */
 void record_header_encode(struct record_header *header, uint32_t seed, uint8_t *at);
-/* False unless the check holds and the fields fit together; needs RECORD_HEADER_SIZE bytes. */
+/* Reads RECORD_HEADER_SIZE bytes. False if the check fails or the fields are inconsistent. */
 bool record_header_decode(const uint8_t *at, uint32_t seed, struct record_header *ret_header);
 
 uint64_t record_align(uint64_t offset, uint64_t alignment);
 /* Where the next record starts after one at `offset`. */
 uint64_t record_end(const struct record_header *header, uint64_t offset);
 
-/* Scan: reads the segments of a log in order, and decides where it ends and why. Pure: it is handed
- * the bytes; recovery and the offline reader share it.
+/* The scanner is given the segments of a log in order, and decides where the log ends and why.
  *
- * Invariant: a log is cut short only where a power cut can have done it. The writer has one
- * batch under way at a time, in sectors that held zeros before. So a batch that is not whole is a
- * torn tail if (1) no later record says that it was durable, and (2) a sector of it still holds
- * zeros. Everything else is damage to acknowledged records: CORRUPT, the member must not vote. */
+ * Invariant: a log is truncated only where a power failure can explain it. The writer has one batch
+ * in flight at a time, in sectors that were zero before. So an incomplete batch is a torn tail if
+ * (1) no later record proves that it was durable, and (2) one of its sectors is still zero.
+ * Anything else is damage to acknowledged records: the result is CORRUPT, and the member must not
+ * vote. */
 
 struct scan_record {
     struct record_header header;
@@ -81,9 +83,9 @@ struct scan_record {
 };
 
 enum scan_end {
-    SCAN_END_CLEAN,   /* only zeros behind it */
-    SCAN_END_TORN,    /* a batch that a power cut left in part */
-    SCAN_END_DAMAGED, /* bytes that no power cut leaves */
+    SCAN_END_CLEAN,   /* only zeros follow */
+    SCAN_END_TORN,    /* a power failure left a partial batch */
+    SCAN_END_DAMAGED, /* a power failure cannot explain the bytes */
 };
 
 struct scan {
@@ -95,7 +97,7 @@ struct scan {
     uint64_t cluster;
     uint64_t member;
 
-    /* Where the next batch is expected, and what it continues. */
+    /* The position so far, which the next batch must continue. */
     uint64_t first;  /* number of the first segment seen; above 1: the log was trimmed */
     uint64_t number; /* of the last segment seen; 0: none */
     uint64_t lsn_next;
@@ -107,20 +109,20 @@ struct scan {
     enum scan_end end;
     uint64_t tail_segment;
     uint64_t tail_offset;  /* where the next batch may go */
-    uint64_t tail_batch;   /* where the last whole batch of this segment starts, or tail_offset */
-    uint64_t tail_nonzero; /* behind the last byte in use, whatever it is; a multiple of a sector */
-    uint64_t bad_segment;  /* of the first record that is not whole */
+    uint64_t tail_batch;   /* start of that segment's last complete batch, or tail_offset */
+    uint64_t tail_nonzero; /* end of the last sector that is not all zeros */
+    uint64_t bad_segment;  /* of the first invalid record */
     uint64_t bad_offset;
-    uint64_t later_segment; /* a record that proves the end wrong; 0: none */
+    uint64_t later_segment; /* of a later record, which rules out a torn tail; 0: none */
     uint64_t later_offset;
     uint64_t later_lsn;
 
     uint64_t records;
     uint64_t batches;
-    uint64_t bytes; /* occupied by whole batches */
+    uint64_t bytes; /* occupied by complete batches */
 };
 
-/* What to do about a log that cannot be trusted: sentences with a space before them. */
+/* The advice that is appended to errors about a damaged log. It begins with a space. */
 #define SCAN_REMEDY                                                                                \
     " The votes and entries that this member stored there are lost. A member of a larger cluster " \
     "can recover from its peers; a single member needs a copy of its data directory from before "  \
@@ -129,17 +131,17 @@ struct scan {
 void scan_init(struct scan *scan, void *owner,
                void (*on_record)(void *owner, const struct scan_record *record),
                struct text *error);
-/* Takes the next segment, whose name says `number`. ret_header is filled in when OK. */
+/* Scans the next segment. `number` is from its file name. Fills in ret_header on success. */
 enum status scan_segment(struct scan *scan, uint64_t number, struct bytes image,
                          struct segment_header *ret_header) MUST_CHECK;
-/* After the last segment: CORRUPT if something that was acknowledged is damaged or missing. */
+/* Call after the last segment. Returns CORRUPT if an acknowledged record is damaged or missing. */
 enum status scan_finish(struct scan *scan) MUST_CHECK;
 
-/* The bytes of a snapshot file: a header, blocks of content, a footer; encoded and checked piece by
- * piece, without I/O. The specification is doc/formats/snapshot.md.
+/* The snapshot format: a header, blocks of content and a footer, encoded and verified piece by
+ * piece. See doc/formats/snapshot.md.
  *
- * Invariant: the checks form a chain from the header over every block to the footer, so a
- * file that ends well holds exactly the content that was written, whole and in order. */
+ * Invariant: the checks form a chain from the header through every block to the footer. So a file
+ * with a valid footer holds exactly the content that was written, complete and in order. */
 
 #define SNAPSHOT_VERSION 2u /* 1 had no mark */
 #define SNAPSHOT_MARK_MAX 16u
@@ -148,13 +150,13 @@ enum status scan_finish(struct scan *scan) MUST_CHECK;
 #define SNAPSHOT_BLOCK_MAX (256u << 10)
 #define SNAPSHOT_FOOTER_SIZE 32u
 
-/* A few bytes that are kept with a snapshot; opaque here, often none. */
+/* The consensus engine's data in a snapshot's header. Opaque here, and often empty. */
 struct snapshot_mark {
     uint8_t size;
     uint8_t data[SNAPSHOT_MARK_MAX];
 };
 
-/* What a check of the file has seen so far; the writer keeps the same sums. */
+/* Running totals, which the writer and the verifier compute in the same way. */
 struct snapshot_sums {
     uint32_t chain;
     uint64_t blocks;
@@ -168,7 +170,7 @@ struct snapshot_header {
     struct snapshot_mark mark;
 };
 
-/* Each writes the stated number of bytes and moves the sums on. */
+/* Each writes a header or footer of its fixed size. The first two also update the sums. */
 void snapshot_header_encode(const struct snapshot_header *header, uint8_t *at,
                             struct snapshot_sums *sums);
 void snapshot_block_encode(struct bytes content, uint8_t *at, struct snapshot_sums *sums);
@@ -186,8 +188,8 @@ struct snapshot_check {
     struct snapshot_sums sums;
 };
 
-/* Takes the next item at the front of `bytes`. ret_used 0: more bytes are needed than are there.
- * ret_content is the content of a block, borrowed from `bytes`, or empty. */
+/* Verifies the header, block or footer at the start of `bytes`. `*ret_used` is 0 if more bytes are
+ * needed. `*ret_content` is a block's content, borrowed from `bytes`, or empty. */
 enum status snapshot_check_take(struct snapshot_check *check, struct bytes bytes, size_t *ret_used,
                                 struct bytes *ret_content) MUST_CHECK;
 

@@ -1,4 +1,5 @@
-/* The log's clock, and the timers that run by it. */
+/* The log clock, which is the same on every member at the same log position (clock.h), and the
+ * services' timers, which a TICK command runs when they are due. */
 #include "machine/state.h"
 
 const struct clock *machine_clock(const struct machine *machine)

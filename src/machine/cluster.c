@@ -1,6 +1,7 @@
-/* The cluster's own service: the lessor, members, configurations, alarms, digests and the log
- * clock. Only commands change this state, so every member evaluates the same digest reports in the
- * same order and raises the same alarms. */
+/* The cluster's own service: members, configurations (eras), alarms, digest reports, the log
+ * clock's TICK, and the lessor, which is the member that expires leases. Only commands change this
+ * state, so every member evaluates the same digest reports in the same order and raises the same
+ * alarms. */
 #include "machine/state.h"
 
 /* --- The lessor ------------------------------------------------------------------------------- */

@@ -1,4 +1,5 @@
-/* Encoding, checking and costing a command through the table of services. */
+/* Encodes, decodes and validates commands, and computes their cost for the quota. Each function
+ * dispatches on the command's kind through the table of services (service.h). */
 #include "machine/state.h"
 
 /* An optional prefix of a command, which names its principal. */

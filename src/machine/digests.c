@@ -1,5 +1,5 @@
-/* The digests of past slots, so that members at different slots can be compared
- * (monitor/compare.h).
+/* Keeps the digests (hashes of the state) of past slots, so that members at different slots can be
+ * compared (monitor/compare.h).
  *
  * Invariant: nothing that is replicated or saved depends on them. */
 #include "machine/state.h"

@@ -1,3 +1,6 @@
+/* Finds the keys and leases that a command touches, and asks the shard service whether this cluster
+ * still serves them or their prefix has moved (fence.h). Also encodes a prefix's hash, its mark, in
+ * lease IDs. */
 #include "machine/state.h"
 
 bool fence_stands(const struct machine *machine)

@@ -201,7 +201,7 @@ struct machine_saver *machine_save(struct machine *machine);
 bool machine_save_next(struct machine_saver *saver, struct buffer *slice);
 void machine_save_end(struct machine_saver *saver);
 /* Loads a snapshot into a new machine. It is UNSUPPORTED if the snapshot's cluster version is above
- * `level`. After machine_load_end, machine_slot is the snapshot's slot. */
+ * `cluster_version`. After machine_load_end, machine_slot is the snapshot's slot. */
 struct machine_loader;
 struct machine_loader *machine_load(struct machine *machine, uint16_t cluster_version);
 enum status machine_load_piece(struct machine_loader *loader, struct bytes piece) MUST_CHECK;

@@ -1,6 +1,5 @@
-/* Commit timestamps ("moments"). Each revision has the wall-clock time at which its batch was
- * created, with an uncertainty bound as in Spanner (Corbett et al., 2012). They map times to
- * revisions and back.
+/* Commit timestamps. Each revision has the wall-clock time at which its batch was created, with an
+ * uncertainty bound as in Spanner (Corbett et al., 2012). They map times to revisions and back.
  *
  * No command depends on them, and the digest does not cover them. A member therefore records them
  * at any cluster version. Snapshots contain them from CLOCK_CLUSTER_VERSION on, and backups never

@@ -1,4 +1,7 @@
-/* A service has no data while the cluster version is below its own. Its command therefore has the
+/* A dry run of a command that needs a higher cluster version, so that a request that would be
+ * refused does not raise the version.
+ *
+ * A service has no data while the cluster version is below its own. Its command therefore has the
  * same outcome on a new machine with the same users and members, which is cheap to make. Only the
  * store is too large to copy, so a command that depends on it has a `foresee` hook. */
 #include "machine/trial.h"

@@ -1,12 +1,12 @@
-/* Eras, as they stand in the log and in snapshots.
+/* Encodes and validates eras (configurations) for the log and for snapshots, and looks up their
+ * members.
  *
- * Some places are kept free for what is not there yet: more flags, and the quorums of fast rounds.
- * Until a level gives them a meaning anything else than what stands there now is no era, for all
- * members alike. */
+ * Some fields are reserved: more flags, and the quorums of fast rounds. Until a cluster version
+ * defines them, every member rejects an era in which they are not zero. */
 #include "quorum/quorum.h"
 
-#define FORMAT 2u /* 1 had no levels, and none of the places that are kept free */
-#define FAST 0u   /* the root of the quorums of fast rounds, plus one: there are none */
+#define FORMAT 2u /* 1 had no cluster version and no reserved fields */
+#define FAST 0u   /* reserved: the root of the fast quorums, plus 1 */
 
 /* A count or an index, in one byte. */
 static void code_small(struct codec *c, uint16_t *value, unsigned max)
@@ -107,8 +107,7 @@ bool era_valid(const struct era *era)
            quorum_system_valid(&configuration->quorums, configuration->count);
 }
 
-/* Members: from node numbers to places and sets. Configurations have a handful of members, so a
- * walk over the array is the fastest index. */
+/* A configuration has few members, so a linear search is the fastest lookup. */
 
 int configuration_index(const struct configuration *configuration, uint16_t node)
 {

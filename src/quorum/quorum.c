@@ -1,7 +1,8 @@
-/* Quorum systems: building the trees, evaluating them, and proving that they are safe.
+/* Builds and evaluates quorum systems, and checks that their quorums intersect. A system is a tree
+ * of threshold predicates over sets of members (quorum.h).
  *
- * A tree's children always come after it in the array, so evaluation ends, whatever the contents:
- * systems may come from a log record or from a peer. */
+ * A node's children always follow it in the array, so evaluation terminates even for a system that
+ * came from a log record or a peer. */
 #include "quorum/quorum.h"
 
 #include "base/base.h"
@@ -213,7 +214,7 @@ static bool quorum_node_well_formed(const struct quorum_system *system, uint32_t
         return node->child_first > index && node->child_count >= 1 &&
                (uint32_t)node->child_first + node->child_count <= system->count;
     }
-    return false; /* a number that came from a disk or a wire */
+    return false; /* an unknown kind, from a disk or a peer */
 }
 
 static bool quorum_well_formed(const struct quorum_system *system, uint64_t all)
@@ -259,7 +260,7 @@ bool quorum_meets_in(const struct quorum_system *system, uint32_t members, uint6
     uint64_t outside = quorum_first_indexes(members) & ~set;
     if (quorum_set_size(set) > QUORUM_CHECKED_MEMBERS_MAX)
         return false;
-    /* Every way to part the set: all outside may be on both sides. */
+    /* Tries every partition of the set. Members outside it count for both sides. */
     for (uint64_t part = set;; part = (part - 1) & set) {
         if (quorum_phase1(system, part | outside) && quorum_phase2(system, (set & ~part) | outside))
             return false;
@@ -268,8 +269,7 @@ bool quorum_meets_in(const struct quorum_system *system, uint32_t members, uint6
     }
 }
 
-/* Is there no way to part the members so that one side has a phase 1 quorum and the other a phase 2
- * quorum? */
+/* True if no phase 1 quorum is disjoint from a phase 2 quorum. */
 static bool quorum_phases_meet(const struct quorum_system *system, uint32_t members)
 {
     uint64_t all = quorum_first_indexes(members);

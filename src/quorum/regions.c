@@ -1,4 +1,5 @@
-/* Regions: Azure's published medians over the 30 days to 2 July 2026, mean of both directions. */
+/* Round-trip times between cloud regions, for the placement planner and the simulator. They are
+ * Azure's published medians over the 30 days to 2 July 2026, averaged over both directions. */
 #include "quorum/quorum.h"
 
 #include "base/base.h"

@@ -1,4 +1,5 @@
-/* The text of quorum systems: one function for each kind in each direction. */
+/* Parses and prints quorum systems in their one-line text form, such as "majority" or "q1=4 q2=2"
+ * (quorum.h). The parser rejects a system whose quorums do not intersect. */
 #include "quorum/quorum.h"
 
 #define ALLOWED                                                                                    \
@@ -37,7 +38,7 @@ static struct bytes next_word(struct parser *p)
     return word;
 }
 
-/* Begins the complaint about a word; always false. */
+/* Starts an error message about a word. Always returns false. */
 static bool refuse(const struct parser *p, struct bytes word, const char *why)
 {
     text_add(p->error, "\"");
@@ -84,7 +85,7 @@ static bool parse_member(const struct parser *p, struct bytes word, struct bytes
     return true;
 }
 
-/* Whoever is forgotten would have no vote, which nobody wants by accident. */
+/* Every member must be listed, so that none loses its vote by accident. */
 static bool all_seen(const struct parser *p, uint64_t seen, const char *remedy)
 {
     uint64_t forgotten = everybody(p->members) & ~seen;
@@ -163,7 +164,7 @@ static bool parse_group(const struct parser *p, struct bytes word, uint64_t *see
                         uint64_t *ret_group)
 {
     struct bytes list = word;
-    if (bytes_cut(&list, '=').size == word.size) /* what it cut off is a label */
+    if (bytes_cut(&list, '=').size == word.size) /* there is no label */
         list = word;
     *ret_group = 0;
     for (bool more = true; more;) {
@@ -179,7 +180,7 @@ static bool parse_group(const struct parser *p, struct bytes word, uint64_t *see
 
 static bool parse_groups(struct parser *p, struct quorum_system *ret_system)
 {
-    /* Each has a member of its own; the one too many is found to have none. */
+    /* Each group needs a member of its own, so parsing fails at the extra element at the latest. */
     uint64_t groups[QUORUM_CHECKED_MEMBERS_MAX + 1];
     uint32_t count = 0;
     uint64_t seen = 0;
@@ -248,7 +249,7 @@ static bool print_weights(const struct quorum_node *root, const char *const *nam
     return true;
 }
 
-/* Is it a majority in a majority of groups that part the members among them? */
+/* Whether the system is a majority in a majority of groups that partition the members. */
 static bool are_groups(const struct quorum_system *system, uint32_t members)
 {
     const struct quorum_node *root = &system->nodes[system->phase1];

@@ -1,17 +1,19 @@
-/* Compaction: what a compaction made unreadable is freed, a slice at a time.
+/* Frees the versions that a compaction has made unreadable, in slices that do not stall the loop.
  *
- * A pass works on the versions up to its target, from the newest to the oldest. Of each key it
- * meets first the version that stays: that one cuts its chain, and everything behind the cut is
- * marked, link by link, as the pass comes to it. So a slice costs what it frees, however long a
- * chain is. A deletion older than the target goes too, and with it a key that has nothing newer.
+ * A pass visits the versions up to its target revision, from the newest to the oldest. For each key
+ * it first meets the version that stays, and cuts the key's chain there. Each older version is
+ * marked as garbage when the pass visits its successor. So a slice costs only what it frees,
+ * however long a chain is. A tombstone older than the target is freed too, and so is its key if
+ * that has no newer version.
  *
- * A deletion at the target itself stays until the next pass: a watch from exactly there still sees
- * it, though not what was deleted. */
+ * A tombstone at the target itself stays until the next pass: a watch from exactly that revision
+ * still sees the deletion, though not the previous value. */
 #include "store/store_internal.h"
 
-#define HASH_BYTES_A_VERSION 1024u /* are hashed in about the time in which one is freed */
+#define HASH_BYTES_A_VERSION 1024u /* hashing these takes as long as freeing one version */
 
-/* It is out of the history. The oldest version of a key that has left the tree takes it along. */
+/* Frees a version that was removed from the history. If its key has left the tree, the key is freed
+ * with its oldest version. */
 static void compaction_free(struct store *store, struct version *v)
 {
     if (v->prev == NULL && v->key->newest == NULL)
@@ -22,8 +24,8 @@ static void compaction_free(struct store *store, struct version *v)
     store->counts.compacted++;
 }
 
-/* Marks the version for the pass to free when it comes by; one that earlier passes left is behind
- * the pass's end, and is freed now. */
+/* Marks the version, so that the pass frees it on arrival. A version that an earlier pass kept is
+ * beyond this pass's end, so it is freed now. */
 static void compaction_drop(struct store *store, struct history_position *position,
                             struct version *v)
 {
@@ -44,7 +46,7 @@ static void compaction_drop(struct store *store, struct history_position *positi
     compaction_free(store, v);
 }
 
-/* A deletion older than the target: nobody can ask for it any more. */
+/* Unlinks a tombstone older than the target, which no reader can ask for any more. */
 static void compaction_tombstone(struct store *store, struct version *v)
 {
     struct version *successor = version_successor(v);
@@ -76,7 +78,7 @@ static void compaction_visit(struct store *store, struct history_position *posit
         compaction_drop(store, position, prev);
 }
 
-/* The chunks around the end of the pass were thinned while it stood in them: tidied last. */
+/* The chunks around the end of the pass could not be merged while it was in them, so do it now. */
 static void compaction_end(struct store *store, size_t chunk)
 {
     size_t from = chunk == 0 ? 0 : chunk - 1;
@@ -138,8 +140,9 @@ void store_skip_compaction_hash(struct store *store)
     store->compaction.latest.revision = 0;
 }
 
-/* The target of the next pass, when its hash is made; 0 until then. A store that is behind by more
- * than one compaction makes none: memory has to come back however fast they come. */
+/* Hashes the next pass's target revision, and returns that revision when done; 0 until then. A
+ * store that is more than one compaction behind skips the hash, because memory must be freed
+ * however fast compactions arrive. */
 static int64_t compaction_hashed(struct store *store, uint32_t budget)
 {
     struct compaction *compaction = &store->compaction;

@@ -77,7 +77,7 @@ void compression_on_append(struct store *store, const struct version *v)
     compression->backlog += v->size;
 }
 
-/* Puts `moved` in the place of `old`, and frees that. `next` is the successor, or NULL. */
+/* Replaces `old` with `moved`, and frees `old`. `next` is its successor, or NULL. */
 static void replace(struct store *store, struct version *old, struct version *moved,
                     struct version *next)
 {
@@ -162,7 +162,7 @@ bool store_compress(struct store *store, uint64_t budget)
 {
     struct compression *compression = &store->compression;
     ensure(!store->open);
-    /* Up to the target of a pass, chains are half cut. */
+    /* A compaction pass leaves the version chains up to its target partly unlinked. */
     if (store_compression_backlog(store) == 0 ||
         (store->compaction.active && compression->mod <= store->compaction.target))
         return false;

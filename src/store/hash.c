@@ -1,5 +1,6 @@
-/* Hashing in slices, along the history. A version goes in as etcd keeps it in its database
- * (src/bolt/README.md): its place, then its pair as a protocol buffer. */
+/* Computes etcd's hash of the history (HashKV), in slices. Each version is hashed as etcd stores it
+ * in its database (src/bolt/README.md): its revision, then its key-value pair as a protocol
+ * buffer. */
 #include "store/store_internal.h"
 
 #define LINK_COST 32u      /* of a step along the versions of a key */
@@ -13,7 +14,7 @@ static void rewind_to_front(struct store_hasher *h, int64_t living_at)
     h->crc = crc32c(0, bytes_text("key"));
 }
 
-/* Perhaps it is still being made. NULL: none. */
+/* The remembered hash of a compacted revision, which may be unfinished; NULL if there is none. */
 static const struct store_hasher *remembered(const struct compaction *compaction, int64_t revision)
 {
     if (compaction->latest.revision == revision)
@@ -47,7 +48,7 @@ enum refusal store_hash_begin(const struct store *store, int64_t revision,
     return h->revision < h->compacted ? REFUSAL_COMPACTED : REFUSAL_NONE;
 }
 
-/* A field of a protocol buffer: a number, or the length of bytes that follow. 0 is left out. */
+/* Writes a protobuf field: a number, or the length of the bytes that follow. 0 is omitted. */
 static void write_field(struct writer *w, uint8_t tag, uint64_t number)
 {
     if (number == 0)
@@ -56,7 +57,7 @@ static void write_field(struct writer *w, uint8_t tag, uint64_t number)
     write_varint(w, number);
 }
 
-/* Adds what was written and what follows it. */
+/* Hashes the writer's bytes, then `following`. */
 static void hash_add(struct store_hasher *h, const struct writer *w, struct bytes following)
 {
     h->crc = crc32c(h->crc, writer_bytes(w));
@@ -87,8 +88,8 @@ static void hash_version(struct store_hasher *h, const struct version *v, struct
     hash_add(h, &w, BYTES_EMPTY);
 }
 
-/* Whether a version counts does not depend on how far this member has come in giving memory back.
- * Returns what the visit has cost. */
+/* Hashes the version if it counts, which does not depend on how far this member's compaction has
+ * progressed. Returns the cost of the visit. */
 static uint64_t hash_visit(const struct store *store, struct store_hasher *h,
                            const struct version *v, struct arena *arena)
 {
@@ -123,7 +124,7 @@ void hash_slice(const struct store *store, struct store_hasher *h, uint64_t budg
             h->mod = v->mod;
             h->sub = v->sub + 1;
         } else if (h->living == 0 && h->compacted > 0 && h->living_at > h->compacted) {
-            /* Where no key lives, etcd counts all that the compaction has left. */
+            /* If no key is live, etcd hashes everything that the compaction has kept. */
             rewind_to_front(h, h->compacted);
             position = history_seek(&store->history, 0, 0);
         } else {

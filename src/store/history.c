@@ -1,5 +1,7 @@
-/* The history's chunks. An empty chunk is harmless: its first_* still bounds its neighbours, so
- * that searches need no special case and tidying can wait for a convenient moment. */
+/* The history: all versions in revision order, as an array of chunks of pointers.
+ *
+ * An empty chunk is harmless, because its first_mod and first_sub still separate its neighbours. So
+ * searches need no special case, and freeing or merging chunks can be deferred. */
 #include "store/history.h"
 
 void history_release(struct history *history)

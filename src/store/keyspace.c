@@ -1,6 +1,8 @@
-/* A row is the tree's key with the value behind it. Savers walk in the order of keys; a row that
- * changes ahead of one leaves it a copy, which it gives first. So copies live only until the next
- * slice of a snapshot, however long the whole takes. */
+/* An ordered map of rows without history. A row is a tree key followed by its value.
+ *
+ * A saver iterates over a point-in-time view for a snapshot, in key order. If a row changes before
+ * the saver reaches it, the saver gets a copy of the old row, and returns such copies first. So a
+ * copy lives only until the next slice of the snapshot, however long the whole takes. */
 #include "store/keyspace.h"
 
 #define FINGERS 16u
@@ -8,10 +10,10 @@
 struct keyspace {
     struct mem mem; /* counts what the keyspace takes */
     struct tree rows;
-    struct tree_finger *fingers; /* no part of the state: reading moves them too */
-    uint64_t digest;             /* the sum of the rows' */
+    struct tree_finger *fingers; /* search hints, not part of the state; reads update them */
+    uint64_t digest;             /* the sum of the rows' hashes */
     uint64_t content;
-    uint32_t saves; /* begun ever; each row has the number at which it was written */
+    uint32_t saves; /* savers ever started; a row stores this count when it is written */
     struct list savers;
 };
 
@@ -23,14 +25,14 @@ struct old_row {
 struct keyspace_saver {
     struct list link;
     struct mem *mem;
-    struct keyspace *keyspace; /* NULL: it is gone */
-    uint32_t number;           /* rows with a lower one were there when it began */
-    uint64_t left;             /* of those, how many are in the tree and still to be given */
-    uint64_t digest;           /* of those that are still to be given */
-    struct buffer last;        /* the key that it has walked to */
-    struct tree_cursor at;     /* behind it; without a node if the keyspace has changed since */
+    struct keyspace *keyspace; /* NULL: it was freed */
+    uint32_t number;           /* rows with a lower `written` existed when it began */
+    uint64_t left;             /* how many of those are still to be read from the tree */
+    uint64_t digest;           /* of the rows that were not returned yet */
+    struct buffer last;        /* the last key that it visited */
+    struct tree_cursor at;     /* after that key; no node if the keyspace has changed since */
     struct old_row *old;
-    bool old_given; /* the first of them is lent to the caller */
+    bool old_given; /* the caller is borrowing the first of `old` */
 };
 
 static struct bytes row_value(const struct key *row)
@@ -50,7 +52,7 @@ static void row_write(const struct keyspace *keyspace, struct key *row, struct b
         memmove(row->bytes + row->size, value.data, value.size);
 }
 
-/* Whoever looks at a struct may look at its padding. */
+/* At least the whole struct is allocated, because the compiler may read its padding. */
 static size_t row_size(size_t content)
 {
     size_t size = offsetof(struct key, bytes) + content;
@@ -125,8 +127,9 @@ void keyspace_free(struct keyspace *keyspace)
 
 /* --- Reading --------------------------------------------------------------------------------- */
 
-/* A service works at a few places in turn: the ends of a queue and of its indexes. Their keys
- * mostly differ in size or in how they begin, so each place gets a finger of its own. */
+/* A service alternates between a few positions, such as the ends of a queue and of its indexes.
+ * Their keys mostly differ in size or in the first byte, so each gets its own finger (a cached
+ * search path). */
 static struct tree_finger *finger_for(const struct keyspace *keyspace, struct bytes key)
 {
     return &keyspace->fingers[key.size == 0 ? 0 : (key.size + key.data[0]) % FINGERS];
@@ -228,7 +231,7 @@ static bool saver_needs(const struct keyspace_saver *saver, const struct key *ro
            bytes_compare(key_bytes(row), buffer_bytes(&saver->last)) > 0;
 }
 
-/* The row is about to change or go; NULL: a new one is about to come. */
+/* Called before a row is changed or deleted, or with NULL before one is inserted. */
 static void before_change(struct keyspace *keyspace, const struct key *row)
 {
     list_each (at, &keyspace->savers) {
@@ -298,10 +301,10 @@ struct keyspace_saver *keyspace_save(struct keyspace *keyspace)
     return saver;
 }
 
-/* Rows that came since the saver began may be millions. */
+/* The most rows that one step skips. Millions may have been added since the saver began. */
 #define PASSED_MAX 64u
 
-/* NULL: it has only passed newer rows. */
+/* Returns NULL if this step has only skipped newer rows. */
 static const struct key *saver_walk(struct keyspace_saver *saver)
 {
     const struct key *row = NULL;

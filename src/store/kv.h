@@ -1,7 +1,7 @@
-/* The store's values: keys with their versions, ranges over them, events. Plain structs that borrow
- * their bytes from the store until the next command is applied or the loop iteration ends. A value
- * that had to be decompressed lies in the reader's arena. A reader that asks only for sizes gets
- * values whose `data` is NULL. */
+/* The store's data types: key-value pairs, key ranges, queries and watch events. They are plain
+ * structs that borrow their bytes from the store until the next command is applied or the loop
+ * iteration ends. A value that had to be decompressed is in the reader's arena. A reader that asks
+ * only for sizes gets values whose `data` is NULL. */
 #ifndef SYNOD_STORE_KV_H
 #define SYNOD_STORE_KV_H
 
@@ -31,7 +31,7 @@ struct stored_form {
     uint32_t checksum; /* CRC-32C of the key and the logical value */
 };
 
-/* A version with its place in the history. */
+/* A version and its position in the history. */
 struct store_change {
     struct kv kv; /* of a deletion: its key and its revision */
     uint32_t sub; /* order within the revision */
@@ -39,8 +39,8 @@ struct store_change {
     struct stored_form stored; /* of kv.value; always plain outside the store */
 };
 
-/* Which keys: as etcd says it. end empty: exactly `key`. end = "\0": every key >= key. Otherwise
- * [key, end); an end that is not behind the key is an empty range, not an error. */
+/* A key range, as in etcd. An empty `end` means exactly `key`, and "\0" means every key >= `key`.
+ * Otherwise it is [key, end), which is empty, not an error, if end <= key. */
 struct key_range {
     struct bytes key;
     struct bytes end;

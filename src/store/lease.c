@@ -1,5 +1,6 @@
-/* Leases: who exists, and which keys hang on whom. A lease keeps its keys in a small tree of its
- * own, so that revoking takes them in key order on every member alike. */
+/* The replicated part of leases: their IDs, TTLs and attached keys. Expiry is timed outside the
+ * store. Each lease keeps its keys in its own small tree, so that every member deletes them in the
+ * same order when it is revoked. */
 #include "store/store_internal.h"
 
 struct lease *lease_find(const struct store *store, int64_t id)
@@ -66,7 +67,7 @@ void store_lease_regrant(struct store *store, int64_t id, int64_t ttl)
     ensure(ttl <= LEASE_TTL_MAX);
     if (store_lease_grant(store, id, ttl) == REFUSAL_NONE)
         return;
-    /* A new generation, so that an expiry which is on its way does not count. */
+    /* A new generation, so that an expiry that is already in flight is ignored. */
     struct lease *lease = lease_find(store, id);
     lease->info = (struct lease_info){.id = id, .ttl = ttl, .generation = ++store->leases_granted};
     list_remove(&lease->link);

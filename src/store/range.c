@@ -1,5 +1,6 @@
-/* Reading: ranges at any revision that is not compacted, with etcd's sorting, filters and counts.
- */
+/* Range reads at any revision that is not compacted, with etcd's sorting, filters and counts. A
+ * large read runs in slices: as a walk if it is in key order, and as an order if it must be sorted
+ * first (range.h). */
 #include "store/store_internal.h"
 
 bool key_range_contains(const struct key_range *range, struct bytes key)
@@ -58,7 +59,7 @@ static bool range_filters(const struct range_query *query)
            query->min_create_revision != 0 || query->max_create_revision != 0;
 }
 
-/* --- Walks: they remember a key, not a place in the tree, which changes under them ------------ */
+/* --- Walks: they resume at a key, because the tree changes between slices --------------------- */
 
 /* How far a walk may go in one step, and what it has found. */
 struct slice {
@@ -68,7 +69,7 @@ struct slice {
     uint64_t budget; /* for the cost of keys and bytes together */
     struct kv *kvs;
     uint32_t count;
-    uint32_t keys;  /* that were looked at */
+    uint32_t keys;  /* visited so far */
     uint64_t bytes; /* of `kvs` */
 };
 
@@ -105,7 +106,7 @@ enum refusal range_walk_begin(const struct store *store, const struct range_quer
     return refusal;
 }
 
-/* How many pairs it is going to give if all pass the bounds; 0 if that is not known. */
+/* How many pairs the walk will return if all pass the filters; 0 if that is unknown. */
 static uint64_t walk_expects(const struct range_walk *walk)
 {
     int64_t limit = walk->query.limit;
@@ -114,7 +115,7 @@ static uint64_t walk_expects(const struct range_walk *walk)
     return (uint64_t)(limit > 0 && limit < walk->count ? limit : walk->count);
 }
 
-/* Nothing that is still to come would change the answer. */
+/* True if the remaining keys cannot change the result. */
 static bool walk_enough(const struct range_walk *walk)
 {
     if (walk->begun && key_range_single(&walk->query.range))
@@ -129,7 +130,7 @@ static struct bytes query_value(const struct store *store, const struct range_qu
     return query->keys_only ? BYTES_EMPTY : store_value(store, v, query->sizes_only ? NULL : arena);
 }
 
-/* One key of the range; true if its pair is to be given. */
+/* Visits one key of the range. Returns true if its pair belongs in the result. */
 static bool walk_visit(const struct store *store, struct range_walk *walk, const struct key *key,
                        struct arena *arena, struct kv *ret_kv)
 {
@@ -151,7 +152,7 @@ static bool walk_visit(const struct store *store, struct range_walk *walk, const
     return true;
 }
 
-/* Where it goes on. One that goes backward, for the last few of many keys, has only one slice. */
+/* Where the walk resumes. A backward walk, for the last few of many keys, has only one slice. */
 static struct tree_cursor walk_index(const struct tree *keys, const struct range_walk *walk,
                                      bool backward)
 {
@@ -215,12 +216,12 @@ enum refusal range_walk_next(const struct store *store, struct range_walk *walk,
 /* A step of sorting by value ends when it has decompressed so many bytes. */
 #define ORDER_DECOMPRESSED_MAX ((uint64_t)2 * 1024 * 1024)
 
-/* A heap of the best pairs so far, the last of them on top, so that a limit bounds it; sorted in
- * place when all keys were seen. An item points to its key: what a revision shows stays as long as
- * that can be read. */
+/* An item in a heap of the first pairs so far. The last of them is on top, so a limit bounds the
+ * heap's size. It is sorted in place once all keys were seen. An item can point to its key, because
+ * a key is not freed while a revision that has it is readable. */
 struct ordered {
-    uint64_t rank;    /* decides first: less is earlier */
-    uint32_t ordinal; /* in the order of keys: decides between equals */
+    uint64_t rank;    /* the primary sort key; lower comes first */
+    uint32_t ordinal; /* the index in key order, which breaks ties */
     const struct key *key;
 };
 
@@ -235,8 +236,7 @@ enum refusal range_order_begin(const struct store *store, const struct range_que
     all.target = SORT_KEY;
     all.keys_only &= query->target != SORT_VALUE;
     all.sizes_only = query->target != SORT_VALUE;
-    /* Told what to sort by, but not how, etcd sorts only the first keys: one more than the limit.
-     */
+    /* With a sort target but no sort order, etcd sorts only the first limit + 1 keys. */
     bool cut_first = query->order == SORT_NONE && !range_filters(query);
     all.limit = cut_first && query->limit > 0 && query->limit < INT64_MAX ? query->limit + 1 : 0;
     *ret_order = (struct range_order){
@@ -317,7 +317,7 @@ static void heap_up(struct range_order *order, uint32_t at, struct ordered item)
     order->items[at] = item;
 }
 
-/* The top of the first `count` items is free: puts the item where it belongs. */
+/* Replaces the top of the heap of `count` items with `item`, and sifts it down. */
 static void heap_down(struct range_order *order, uint32_t count, struct ordered item)
 {
     uint32_t at = 0;
@@ -426,7 +426,7 @@ enum refusal store_range(const struct store *store, const struct range_query *qu
     return store_range_within(store, query, arena, &budget, ret_result);
 }
 
-/* False: the slice's budget is not enough. */
+/* Returns false if the slice's budget is exceeded. */
 static bool walk_whole(const struct store *store, struct range_walk *walk, struct slice *slice,
                        struct range_result *ret_result)
 {

@@ -1,10 +1,10 @@
-/* Ranges that are read slice by slice while commands go on being applied: for answers that are too
- * large to be made in one turn or held in memory. A walk goes in the order of keys; what is sorted
- * in another way is an order. store_range is the same in one slice.
+/* Range reads in slices, while commands continue to be applied. They serve results that are too
+ * large to build in one loop iteration, or to hold in memory. A "walk" reads in key order. An
+ * "order" sorts by anything else first. store_range does the same in a single slice.
  *
- * Invariant: the slices together are what store_range would have given at their beginning. They end
- * with COMPACTED if compaction overtakes their revision; an order also if another store takes the
- * place of this one. */
+ * Invariant: together, the slices equal what store_range would have returned when they began. They
+ * fail with COMPACTED if their revision is compacted meanwhile. An order also fails that way if a
+ * snapshot replaces the store. */
 #ifndef SYNOD_STORE_RANGE_H
 #define SYNOD_STORE_RANGE_H
 
@@ -14,7 +14,7 @@ struct store;
 
 struct range_walk {
     struct range_query query; /* its revision is the one that is read */
-    struct bytes from;        /* the slice begins at this key, or behind it if it was given */
+    struct bytes from;        /* the next slice begins at this key, or after it if `begun` */
     bool begun;
     bool counted; /* `count` is final */
     uint64_t given;
@@ -23,34 +23,34 @@ struct range_walk {
     bool done;
 };
 
-/* What is refused whatever the state is: KEY_EMPTY, INVALID_SORT. */
+/* Validation that does not depend on the state: KEY_EMPTY, INVALID_SORT or NONE. */
 enum refusal range_query_check(const struct range_query *query);
-/* Whether the query can be walked: in the order of keys, from the first on. */
+/* Whether the query can be walked, which needs ascending key order. */
 bool range_walk_possible(const struct range_query *query);
 /* Begins a walk at the query's revision or the current one. Borrows the query's keys for as long as
  * it lasts. KEY_EMPTY, INVALID_SORT, COMPACTED, FUTURE_REVISION or NONE. */
 enum refusal range_walk_begin(const struct store *store, const struct range_query *query,
                               struct range_walk *ret_walk);
-/* The next pairs, in the arena: at most `keys_max` keys are looked at, and about `bytes_max` bytes
- * of keys and values are given. Afterwards walk->from is borrowed from the store: the caller copies
- * it before it lets go. COMPACTED or NONE. */
+/* Returns the next pairs in the arena. Visits at most `keys_max` keys, and returns about
+ * `bytes_max` bytes of keys and values. Afterwards walk->from is borrowed from the store, so the
+ * caller must copy it before yielding. COMPACTED or NONE. */
 enum refusal range_walk_next(const struct store *store, struct range_walk *walk,
                              struct arena *arena, uint32_t keys_max, uint64_t bytes_max,
                              struct kv **ret_kvs, uint32_t *ret_count);
 
 struct range_order {
     struct range_query query; /* its revision is the one that is read */
-    struct range_walk walk;   /* over all of the range, in the order of keys */
-    struct buffer from;       /* the walk's place */
+    struct range_walk walk;   /* over the whole range, in key order */
+    struct buffer from;       /* a copy of walk.from */
     struct mem *mem;
-    const struct store *store; /* valid while its generation is this one: */
+    const struct store *store; /* valid while it has this `generation` */
     uint64_t generation;
     uint64_t decompressed;  /* bytes of values that the current step has read or decompressed */
     const struct kv *pairs; /* all of them in the order of keys, if they were read at once */
     struct ordered *items;
     uint32_t capacity;
-    uint32_t count;    /* while it is found out: a heap with the last one on top; */
-    uint32_t unsorted; /* then so many of them still are, and the others behind them in order */
+    uint32_t count;    /* items; while collecting, a heap with the last one on top */
+    uint32_t unsorted; /* while sorting: the items still in the heap; the rest follow, sorted */
     uint64_t matching; /* pairs that pass the bounds */
     bool ready;
     bool more; /* there are pairs beyond the limit */
@@ -61,12 +61,11 @@ struct range_order {
 enum refusal range_order_begin(const struct store *store, const struct range_query *query,
                                struct mem *mem, struct range_order *ret_order);
 void range_order_release(struct range_order *order);
-/* Looks at so many keys more, or puts so many in their places. `ready` says when that is done.
- * COMPACTED or NONE. */
+/* Collects or sorts up to `keys_max` more keys, and sets `ready` when done. COMPACTED or NONE. */
 enum refusal range_order_go_on(const struct store *store, struct range_order *order,
                                struct arena *arena, uint32_t keys_max);
-/* Of what is ready: the pairs from the one at `*at` on, in the arena, at most `keys_max` of them
- * and about `bytes_max` bytes. `*at` moves behind them; at order->count there are no more. */
+/* Once `ready`: returns at most `keys_max` pairs and about `bytes_max` bytes in the arena, starting
+ * at index `*at`, and advances `*at`. The end is at order->count. */
 enum refusal range_order_next(const struct store *store, const struct range_order *order,
                               uint32_t *at, struct arena *arena, uint32_t keys_max,
                               uint64_t bytes_max, struct kv **ret_kvs, uint32_t *ret_count);
@@ -75,7 +74,7 @@ static inline int64_t range_order_keys(const struct range_order *order)
 {
     return order->walk.count;
 }
-/* Memory that it takes. */
+/* Its memory use in bytes. */
 size_t range_order_size(const struct range_order *order);
 
 #endif

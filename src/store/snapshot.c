@@ -1,10 +1,12 @@
-/* The store as records, each a 32-bit length and so many bytes (doc/formats/command.md): a header,
- * the leases, the versions in the order of their making, an end.
+/* Saves and loads the store as length-prefixed records (doc/formats/command.md): a header, the
+ * leases, the versions in revision order, and an end record.
  *
- * Saving remembers a place by revision, not by address. What is written after it began has a higher
- * revision and is left out; a pass of compaction never frees a version that it has yet to read.
- * Loading checks each record for itself and against what came before it, so that no sequence of
- * bytes makes a store that could not have grown by itself. */
+ * A saver runs in slices while commands are applied, so it remembers its position as a revision,
+ * not an address. Later writes have a higher revision and are left out. Compaction never frees a
+ * version that a saver has yet to read.
+ *
+ * The loader validates each record, on its own and against the earlier ones. So no input can
+ * produce a state that commands could not have produced. */
 #include "store/store_internal.h"
 
 #define STORE_FORMAT 2
@@ -26,7 +28,7 @@ enum record_kind {
 
 struct header {
     struct store_begin begin;
-    bool compressed; /* values may be; then the cursor of compression is before this place: */
+    bool compressed; /* values may be compressed; the cursor is then before (mod, sub) */
     int64_t mod;
     uint32_t sub;
 };
@@ -119,13 +121,13 @@ static void code_record(struct codec *c, struct record *record)
 struct store_saver {
     struct list link;
     struct mem *mem;
-    struct store *store; /* NULL: it is gone */
+    struct store *store; /* NULL: it was freed, or the saver was cancelled */
     struct header header;
     struct arena values; /* of the last change */
     struct lease_info *leases;
     uint64_t leases_count;
-    bool ready;     /* the pass that was under way at its start is over */
-    bool begun;     /* header and leases are out */
+    bool ready;     /* the compaction pass that was running at its start is over */
+    bool begun;     /* the header and the leases are written */
     bool backup;    /* it may be cancelled */
     bool rewinds;   /* it will go back to the first change */
     bool cancelled; /* `store` is NULL for that reason */
@@ -133,7 +135,7 @@ struct store_saver {
     uint64_t content;    /* the store's at the start, less the hashes of the versions seen since */
     uint32_t old_damage; /* how often it has been reported */
     uint64_t decompressed; /* bytes that were decompressed for the current slice */
-    int64_t mod;           /* the walk goes on at this place */
+    int64_t mod;           /* the walk resumes at (mod, sub) */
     uint32_t sub;
 };
 
@@ -156,7 +158,7 @@ struct store_saver *store_save(struct store *store)
         saver->header.sub = store->compression.sub;
     }
     arena_init(&saver->values, saver->mem);
-    /* Leases are copied: they are few and small, and unlike versions they do go away. */
+    /* Leases are copied: they are few and small, and unlike versions they have no history. */
     saver->leases = mem_alloc(store->mem.parent, store->leases.count * sizeof *saver->leases);
     list_each (at, &store->leases_list)
         saver->leases[saver->leases_count++] = container_of(at, struct lease, link)->info;
@@ -220,8 +222,8 @@ bool store_save_cancelled(const struct store_saver *saver)
     return saver->cancelled;
 }
 
-/* In the middle of a pass of compaction, chains are half cut. Later passes stay behind the saver.
- */
+/* A running compaction pass has partly unlinked version chains, so it is finished first. Later
+ * passes wait for the saver. */
 bool store_save_ready(struct store_saver *saver)
 {
     ensure(saver->store != NULL);
@@ -299,7 +301,8 @@ static bool saver_next(struct store_saver *saver, struct history_position *posit
     return true;
 }
 
-/* Flattened: of the codec only writing is left, which counts with millions of versions. */
+/* Flattened, so that the codec's read path is optimized away. That matters for millions of
+ * versions. */
 __attribute__((flatten)) static void save_record(struct buffer *slice, struct record *record)
 {
     size_t at = slice->size;
@@ -388,12 +391,12 @@ void store_save_end(struct store_saver *saver)
 
 struct store_loader {
     struct store *store;
-    struct buffer partial; /* a record that is cut by the end of a piece */
+    struct buffer partial; /* a record that spans two pieces */
     bool failed;
     bool damaged;          /* it failed because of a compressed value */
     enum record_kind last; /* 0: none yet */
     uint64_t generation;   /* of the last lease */
-    int64_t torn; /* up to here a compaction of others may have gone: versions may be missing */
+    int64_t torn;          /* up to here, etcd's unfinished compaction may have removed versions */
     uint64_t versions;
     bool compressed;   /* the header allows compressed values */
     uint64_t baseless; /* deltas whose base has not come yet */
@@ -453,7 +456,7 @@ static bool load_lease(struct store_loader *loader, const struct lease_info *inf
     return true;
 }
 
-/* Could a version say that, whatever came before it? */
+/* Checks the fields of a change on their own. */
 static bool change_valid(const struct store_change *change)
 {
     const struct kv *kv = &change->kv;
@@ -465,18 +468,18 @@ static bool change_valid(const struct store_change *change)
            (change->deletion ? kv->lease == 0 && kv->value.size == 0 : first || later);
 }
 
-/* May it follow the newest version of its key (NULL: it has none)? */
+/* Whether the change may follow `before`, the newest version of its key, or NULL. */
 static bool change_fits(const struct store_loader *loader, const struct version *before,
                         const struct store_change *change)
 {
     const struct store *store = loader->store;
     const struct kv *kv = &change->kv;
-    if (kv->mod_revision <= loader->torn) /* others may have been cut off while they compacted */
+    if (kv->mod_revision <= loader->torn) /* the backup may have interrupted a compaction */
         return before == NULL || !version_tombstone(before) || !change->deletion;
     if (kv->mod_revision < store->compaction.floor)
         return before == NULL && !change->deletion;
     if (kv->mod_revision == store->compaction.floor && before == NULL)
-        return true; /* compaction took what was there */
+        return true; /* compaction removed its predecessor */
     if (change->deletion)
         return version_lives(before);
     if (kv->mod_revision <= store->compacted)
@@ -536,7 +539,7 @@ static bool load_change(struct store_loader *loader, const struct store_change *
     return !loader->damaged;
 }
 
-/* Hangs the living keys on their leases, when it is clear which version of each is the last. */
+/* Attaches the live keys to their leases, once the last version of each is known. */
 static bool load_attach(struct store *store)
 {
     for (struct tree_cursor at = tree_first(&store->keys); at.node != NULL; tree_next(&at)) {
@@ -551,7 +554,7 @@ static bool load_attach(struct store *store)
     return true;
 }
 
-/* Records come in the order of their kinds, the first and the last one once. */
+/* Records must be ordered by kind, with exactly one header and one end. */
 static bool load_record(struct store_loader *loader, const struct record *record)
 {
     bool sound = !loader->failed && loader->last != RECORD_END && record->kind >= loader->last &&

@@ -1,9 +1,9 @@
-/* Writing: a put or a deletion is a new version, at the front of its key's chain and at the end of
- * the history. Everything that the store allocates goes through a counter of its own: that is its
- * size. */
+/* Writes to the MVCC store. A put or a deletion creates a version, which goes to the front of its
+ * key's chain and to the end of the history. The store allocates through its own counting
+ * allocator, which gives its size for the quota. */
 #include "store/store_internal.h"
 
-/* A deletion is a version with one word, and a place in the history. */
+/* A tombstone is a version with one word, plus its pointer in the history. */
 #define DELETION_COST (sizeof(struct version) + sizeof(uint64_t) + sizeof(struct version *))
 
 struct store *store_new(struct mem *mem)
@@ -21,8 +21,8 @@ struct store *store_new(struct mem *mem)
     return store;
 }
 
-/* Keys that left the tree are known only to the versions that compaction has not come to yet; the
- * oldest one frees the key, so a newer one must not look at it any more. */
+/* A key that has left the tree is reachable only from versions that compaction has yet to free. Its
+ * oldest version frees it, so the newer ones must not dereference it afterwards. */
 static void store_free_keys(struct store *store)
 {
     struct history_position position = {0, 0};
@@ -259,7 +259,7 @@ void store_delete_key(struct store *store, struct key *key, bool keep_lease)
 
 int64_t store_delete(struct store *store, const struct key_range *range)
 {
-    /* No key comes or goes: deletions only change what lives, and the cursor stays valid. */
+    /* Deleting adds tombstones but removes no key from the tree, so the cursor stays valid. */
     struct tree_cursor at = tree_seek(&store->keys, range->key);
     if (at.node == NULL || !key_range_contains(range, key_bytes(tree_key(&at))))
         return 0;

@@ -1,4 +1,5 @@
-/* What the files of the store share: the store itself and its leases. */
+/* The store's internal state and functions, shared by its source files. Other modules use
+ * store.h. */
 #ifndef SYNOD_STORE_STORE_INTERNAL_H
 #define SYNOD_STORE_STORE_INTERNAL_H
 
@@ -15,18 +16,18 @@ struct lease {
 
 #define COMPACTION_HASHES 10u /* as many as etcd remembers */
 
-/* Compaction's second half: giving memory back. It works on what is not newer than `target`, from
- * its end to the front, so that of each key it meets first the version that stays. */
+/* The background part of compaction, which frees memory. A pass visits the versions up to `target`
+ * from the newest to the oldest, so for each key it first meets the version that stays. */
 struct compaction {
     bool active;
-    int64_t floor;  /* the last target: all that is older has been compacted for good */
+    int64_t floor;  /* the target of the last finished pass */
     int64_t target; /* a revision that was compacted */
-    int64_t mod;    /* work goes on before this place */
+    int64_t mod;    /* the pass resumes before (mod, sub) */
     uint32_t sub;
     uint32_t boost; /* see store_work_boost */
-    /* What a pass frees is hashed before. Revision 0: there is no such hash. */
-    struct store_hasher latest; /* of the last compaction, until it has its turn */
-    struct store_hasher hashes[COMPACTION_HASHES]; /* the newest first, which may be under way */
+    /* A revision is hashed before its pass frees anything. Revision 0 marks an unused hasher. */
+    struct store_hasher latest; /* for the last compaction, until its hashing starts */
+    struct store_hasher hashes[COMPACTION_HASHES]; /* newest first; that one may be unfinished */
 };
 
 struct compression {
@@ -34,7 +35,7 @@ struct compression {
     bool enabled;
     bool distrusts; /* see store_distrust_snapshot */
     bool fast;      /* see store_prefer_fast_compression */
-    int64_t mod;    /* the cursor is before this place */
+    int64_t mod;    /* the cursor is before (mod, sub) */
     uint32_t sub;
     uint64_t backlog;     /* kept also while it is not enabled */
     uint64_t saved;       /* the sum of version_saving */
@@ -51,7 +52,7 @@ struct store {
     uint64_t content;     /* sum of the hashes of all current versions */
     uint64_t last_hash;   /* that hash of the last version; 0 for a deletion */
     bool folds_checksums; /* see store_fold_checksums */
-    uint64_t generation;  /* how many stores this one came after, by snapshots */
+    uint64_t generation;  /* how often a snapshot has replaced the store */
     uint64_t garbage;     /* bytes that compaction could free */
     bool open;            /* between begin and commit */
     bool vacant;          /* see store_vacate */
@@ -63,22 +64,22 @@ struct store {
     struct compaction compaction;
     struct compression compression;
     struct tree_finger deleted; /* where the last key was deleted */
-    struct list savers;         /* walks over it that are under way */
+    struct list savers;         /* the active savers */
     struct watch_index watches;
     struct store_counts counts;
 };
 
-/* The current version, if the key lives. */
+/* The key's current version; NULL if it is missing or deleted. */
 const struct version *store_living(const struct store *store, struct bytes key);
-/* Makes the change the newest version of its key; links, lives and garbage follow. `key` and `path`
- * are what tree_find gave. */
+/* Makes the change the newest version of its key, and updates the links, the live counts and
+ * `garbage`. `key` and `path` are from tree_find. */
 const struct version *store_append(struct store *store, struct key *key, struct tree_path *path,
                                    const struct store_change *change);
 /* What a current version adds to the store's `content`. */
 uint64_t content_hash(const struct version *v);
-/* Deletes a living key. Leaves its lease alone if `keep_lease`: that one is going anyway. */
+/* Deletes a live key. With `keep_lease` it stays attached, because its lease is being revoked. */
 void store_delete_key(struct store *store, struct key *key, bool keep_lease);
-/* Bytes of a version that compaction may free, its place in the history included. */
+/* The bytes that freeing a version releases, including its pointer in the history. */
 uint64_t version_cost(const struct version *version);
 uint64_t key_cost(const struct key *key);
 
@@ -109,20 +110,20 @@ bool compression_encode(const struct store *store, const struct version *v,
 struct lease *lease_find(const struct store *store, int64_t id);
 void lease_attach(struct store *store, int64_t id, struct key *key);
 void lease_detach(struct store *store, int64_t id, struct key *key);
-/* Adds a lease without a word to the digest; the loader's way. */
+/* Adds a lease without changing the digest, as the loader needs. */
 struct lease *lease_add(struct store *store, const struct lease_info *info);
 /* Leaves the tree of lease IDs as it is. */
 void lease_free(struct store *store, struct lease *lease);
 void lease_free_all(struct store *store);
 
-/* Tells those who are saving that the store goes away. */
+/* Detaches all savers, because the store is about to be freed. */
 void savers_abandon(struct store *store);
 /* The version is no longer current. */
 void savers_on_superseded(struct store *store, const struct version *v);
 /* Will any saver still read a version of this revision or an older one? */
 bool savers_need(const struct store *store, int64_t revision);
 
-/* As store_hash_next, for a hash whose versions are all there. */
+/* Like store_hash_next, if none of the hash's versions has been freed. */
 void hash_slice(const struct store *store, struct store_hasher *hasher, uint64_t budget);
 
 /* The revision up to which the next pass will free. */

@@ -1,7 +1,7 @@
-/* The tree over its nodes: descents, splits on the way in, merges on the way out.
+/* The B+ tree of keys (tree.h): search, insertion with splits, removal with merges, and ranks.
  *
- * Nodes are merged lazily, when one is a quarter full and its neighbour has room: keys that come
- * and go at one place do not make nodes come and go. */
+ * A node is merged only when it is less than a quarter full and fits into its neighbour. So
+ * inserting and removing keys at one position does not repeatedly split and merge nodes. */
 #include "store/tree.h"
 
 #define LEAF_CAPACITY_FIRST 4u
@@ -10,20 +10,21 @@
 #define NODE_SHARED 32u
 
 struct tree_slot {
-    uint64_t prefix; /* eight bytes behind the shared ones, big-endian, padded with zeros */
+    uint64_t prefix; /* the 8 bytes after the shared ones, big-endian, padded with zeros */
     struct key *key;
 };
 
-/* Behind the slots of an inner node lie its children and their counts.
- * Invariant: prefixes are taken at `skip`, and every key of the node agrees with the first in that
- * many bytes; whoever brings in a key that does not, lowers it. */
+/* In an inner node, the slots are followed by the children and their counts of live keys.
+ *
+ * Invariant: all keys of the node share their first `skip` bytes, and the slots' prefixes start
+ * there. Inserting a key that shares fewer lowers `skip`. */
 struct tree_node {
     uint32_t skip; /* leading bytes that all keys of the node share, or fewer */
     bool leaf;
     uint8_t count;
     uint8_t capacity; /* a leaf that is the root grows up to TREE_FANOUT */
-    uint8_t run_end;  /* leaf: the index behind the key that came last; a hint for splitting */
-    uint64_t live;    /* leaf: bit i is set if the key in slot i lives */
+    uint8_t run_end;  /* leaf: the index after the last inserted key; a hint for splitting */
+    uint64_t live;    /* leaf: bit i is set if the key in slot i is live */
     struct tree_node *prev;
     struct tree_node *next;      /* leaves in order */
     uint8_t shared[NODE_SHARED]; /* the first of the shared bytes, so that no key need be fetched */
@@ -61,7 +62,7 @@ static uint64_t *node_lives(struct tree_node *node)
     return (uint64_t *)(void *)(node_children(node) + TREE_FANOUT);
 }
 
-/* Living keys below the node. */
+/* The number of live keys in the subtree. */
 static uint64_t node_live(struct tree_node *node)
 {
     if (node->leaf)
@@ -113,7 +114,7 @@ static void node_refresh(struct tree_node *node, uint32_t skip)
         node->slots[i] = node_slot(node, node->slots[i].key);
 }
 
-/* Takes the shared prefix anew, for a node whose keys changed much. */
+/* Recomputes the shared prefix, for a node whose keys have changed a lot. */
 static void node_rebuild(struct tree_node *node)
 {
     const struct key *first = node->slots[0].key;
@@ -121,8 +122,8 @@ static void node_rebuild(struct tree_node *node)
     node_refresh(node, shared(first, last, first->size));
 }
 
-/* The same after a split, but only when it pays: looking at every key costs more than a few bytes
- * of prefix that all slots have in common. */
+/* The same after a split, but only if all slots' prefixes begin with the same 4 bytes. A smaller
+ * gain is not worth reading every key. */
 static void node_narrow(struct tree_node *node)
 {
     if (node->count == 0)
@@ -132,7 +133,7 @@ static void node_narrow(struct tree_node *node)
         node_rebuild(node);
 }
 
-/* Lowers the shared prefix so that `key` can come in, compared with any key `other` of the node. */
+/* Shortens the shared prefix so that `key` has it too. `other` is any key of the node. */
 static void node_fit(struct tree_node *node, const struct key *key, const struct key *other)
 {
     uint32_t skip = shared(key, other, node->skip);
@@ -146,7 +147,7 @@ static int compare_rest(const struct key *a, struct bytes b, uint32_t skip)
                          bytes_of(b.data + skip, b.size - skip));
 }
 
-/* Is the key before (< 0) or behind (> 0) everything that begins with the shared bytes? */
+/* Whether the key is before (< 0) or after (> 0) all keys that begin with the shared bytes. */
 static int compare_shared(const struct tree_node *node, struct bytes key)
 {
     size_t common = key.size < node->skip ? key.size : node->skip;
@@ -189,7 +190,7 @@ static uint32_t node_search(const struct tree_node *node, struct bytes key, bool
     return low;
 }
 
-/* The same, faster if the answer is `guess` or the slot behind it. */
+/* The same, but faster if the answer is `guess` or the next slot. */
 static uint32_t node_search_near(const struct tree_node *node, struct bytes key, uint32_t guess,
                                  bool *ret_equal)
 {
@@ -204,7 +205,7 @@ static uint32_t node_search_near(const struct tree_node *node, struct bytes key,
     return behind_previous && order >= 0 ? guess : node_search(node, key, ret_equal);
 }
 
-/* Begins to fetch what a search will look at: all at once instead of one after the other. */
+/* Prefetches what a search will read, so that the cache misses overlap. */
 static void node_prefetch(const struct tree_node *node)
 {
     __builtin_prefetch(node);
@@ -218,7 +219,7 @@ static uint64_t bits_below(uint32_t index)
     return index >= 64 ? UINT64_MAX : ((uint64_t)1 << index) - 1;
 }
 
-/* Copies the slots from `index` on, with all that belongs to them, to the place `at` of the same or
+/* Copies the slots from `index` on, with their children or live bits, to index `at` of the same or
  * another node, which then ends with them. */
 static inline void node_copy_tail(struct tree_node *to, uint32_t at, struct tree_node *from,
                                   uint32_t index)
@@ -235,7 +236,7 @@ static inline void node_copy_tail(struct tree_node *to, uint32_t at, struct tree
     to->count = (uint8_t)(at + count);
 }
 
-/* A slot for the key; what belongs to it is the caller's to fill in. */
+/* Inserts a slot for the key. The caller sets its child or live bit. */
 static void node_insert(struct tree_node *node, uint32_t index, struct key *key)
 {
     if (node->count == 0)
@@ -270,7 +271,7 @@ static void node_renew_slot(struct tree_node *node, uint32_t index)
     node->slots[index] = node_slot(node, key);
 }
 
-/* Renews the slot of a child, and its count. */
+/* Updates a child's slot and its count of live keys. */
 static void node_renew(struct tree_node *node, uint32_t index)
 {
     node_renew_slot(node, index);
@@ -346,7 +347,7 @@ struct key *tree_find(const struct tree *tree, struct bytes key, struct tree_pat
     return NULL;
 }
 
-/* Would a descent for a key that the leaf does not have end at this place? */
+/* Whether a search from the root, for a key that is not in the leaf, would end at this step. */
 static bool leaf_takes(const struct tree_step *at, struct bytes key)
 {
     const struct tree_node *leaf = at->node;
@@ -371,7 +372,7 @@ struct key *tree_find_near(const struct tree *tree, struct bytes key, struct tre
     return tree_find(tree, key, &finger->path);
 }
 
-/* Makes room in a leaf that is the root and still small. */
+/* Doubles the capacity of a root leaf that is still small. */
 static void tree_grow_root(struct tree *tree, struct tree_path *path)
 {
     struct tree_node *old = tree->root;
@@ -382,9 +383,10 @@ static void tree_grow_root(struct tree *tree, struct tree_path *path)
     path->steps[0].node = leaf;
 }
 
-/* Splits the node if it is full, for an insertion at the step, which moves along. Returns the new
- * right one, or NULL. Keys that arrive in order leave full nodes behind: at the right end the new
- * node begins empty, and in the middle of the tree a leaf is split where such a run goes on. */
+/* If the step's node is full, splits it and moves the step to the insertion point. Returns the new
+ * right node, or NULL. Keys that are inserted in order leave full nodes behind: at the right end of
+ * the tree the new node starts empty, and elsewhere a leaf is split where the ascending run
+ * continues. */
 static struct tree_node *tree_make_room(struct tree *tree, struct tree_step *at)
 {
     struct tree_node *node = at->node;
@@ -411,7 +413,7 @@ static struct tree_node *tree_make_room(struct tree *tree, struct tree_step *at)
     return right;
 }
 
-/* The new first key of a leaf is the slot of every ancestor that it is the first below. */
+/* Propagates a leaf's new first key to the slots of its ancestors. */
 static void tree_renew_first(struct tree *tree, const struct tree_path *path)
 {
     for (uint32_t level = tree->depth - 1; level > 0; level--) {
@@ -432,7 +434,8 @@ static void tree_new_root(struct tree *tree, struct tree_node *right)
     tree->depth++;
 }
 
-/* Puts `right`, split off the child at the step, beside it. Returns what the parent split off. */
+/* Inserts `right`, which was split off the step's child, after that child. Returns the parent's new
+ * right sibling if it had to split too, or NULL. */
 static struct tree_node *tree_add_child(struct tree *tree, struct tree_step at,
                                         struct tree_node *right)
 {
@@ -498,7 +501,7 @@ static void tree_drop(struct tree *tree, struct tree_node *node)
     tree->shape++;
 }
 
-/* Merges the child behind `index` into the one at it, if together they are not too full. */
+/* Merges child `index + 1` into child `index`, if together they are not too full. */
 static void tree_merge(struct tree *tree, struct tree_node *parent, uint32_t index)
 {
     struct tree_node *left = node_children(parent)[index];

@@ -1,12 +1,12 @@
-/* Tree: a B+ tree of keys in order, which knows how many of them live.
+/* A B+ tree of keys that also counts the live ones. A deleted key stays in the tree until
+ * compaction, but is not live.
  *
- * A slot is a key and eight bytes of it, taken behind the prefix that all keys of its node share,
- * so that a search rarely looks at keys themselves. Wide nodes that split at the right end when
- * keys arrive in order stay full. A leaf has one bit for each key that lives (a deleted key stays
- * until compaction), an inner node has the number below each child: counting a range is two
- * descents.
+ * A slot holds a pointer to a key and 8 of its bytes, taken after the prefix that all keys of the
+ * node share. So a search rarely reads the keys themselves. Nodes split at the right end when keys
+ * arrive in order, so they stay full. A leaf has one live bit per key, and an inner node has the
+ * number of live keys below each child, so counting a range takes two descents.
  *
- * Invariant: the slot of an inner node is the first key of the child beside it. */
+ * Invariant: each slot of an inner node holds the first key of the corresponding child. */
 #ifndef SYNOD_STORE_TREE_H
 #define SYNOD_STORE_TREE_H
 
@@ -22,8 +22,8 @@ struct tree {
     struct tree_node *root;
     uint32_t depth; /* levels; 0: empty */
     uint64_t count; /* keys */
-    uint64_t live;  /* of them, living */
-    uint64_t shape; /* grows when nodes come or go */
+    uint64_t live;  /* live keys */
+    uint64_t shape; /* incremented when nodes are added or freed */
 };
 
 struct tree_step {
@@ -31,19 +31,20 @@ struct tree_step {
     uint32_t index;
 };
 
-/* The way from the root to a place in a leaf. Valid until the tree changes. */
+/* The path from the root to a position in a leaf. Valid until the tree changes. */
 struct tree_path {
     struct tree_step steps[TREE_DEPTH_MAX];
 };
 
-/* Where a search has ended, for the next to begin there. All zero at first; any change of the tree
- * may come between. */
+/* A cached search path, which speeds up a search for a nearby key. Initialize it with zeros. It may
+ * be kept across any change of the tree. */
 struct tree_finger {
     uint64_t shape;
     struct tree_path path;
 };
 
-/* A place in the order; node NULL: past the end. Valid until keys come or go. */
+/* A position in key order; a NULL node is past the end. Valid until a key is inserted or
+ * removed. */
 struct tree_cursor {
     struct tree_node *node;
     uint32_t index;
@@ -67,23 +68,23 @@ struct key *tree_find(const struct tree *tree, struct bytes key, struct tree_pat
 struct key *tree_find_near(const struct tree *tree, struct bytes key, struct tree_finger *finger);
 /* Inserts a key where tree_find did not find it. */
 void tree_insert(struct tree *tree, struct tree_path *path, struct key *key, bool live);
-/* Changes whether the key at the path lives. */
+/* Sets whether the key at the path is live. */
 void tree_set_live(struct tree *tree, const struct tree_path *path, bool live);
-/* Takes out a key that is there. */
+/* Removes a key, which must be in the tree. */
 void tree_remove(struct tree *tree, const struct key *key);
 void tree_remove_at(struct tree *tree, const struct tree_path *path);
-/* Puts a key with the same bytes in the place of the one at the path. */
+/* Replaces the key at the path with one that has the same bytes. */
 void tree_replace(struct tree *tree, const struct tree_path *path, struct key *key);
-/* Living keys that are less than `key`. */
+/* The number of live keys that are less than `key`. */
 uint64_t tree_rank(const struct tree *tree, struct bytes key);
 
 /* The first key that is not less than `key`. */
 struct tree_cursor tree_seek(const struct tree *tree, struct bytes key);
-/* The same, of the key that a path was found for. */
+/* The same for the key that the path was searched for. */
 struct tree_cursor tree_cursor_of(const struct tree *tree, const struct tree_path *path);
-/* The living key that has so many living ones before it. */
+/* The live key with `rank` live keys before it. */
 struct tree_cursor tree_at(const struct tree *tree, uint64_t rank);
-/* The first living key from the cursor on, however many deleted ones lie between. */
+/* The first live key at or after the cursor, in logarithmic time. */
 struct tree_cursor tree_seek_live(const struct tree *tree, struct tree_cursor from);
 struct tree_cursor tree_first(const struct tree *tree);
 struct tree_cursor tree_last(const struct tree *tree);
@@ -94,7 +95,7 @@ bool tree_live(const struct tree_cursor *cursor);
 
 /* The first eight bytes, padded with zeros, as a number that sorts as they do. */
 uint64_t tree_prefix(const uint8_t *data, size_t size);
-/* Walks everything and ensures every invariant; for tests. */
+/* Asserts every invariant of the whole tree. For tests. */
 void tree_check(const struct tree *tree);
 
 #endif

@@ -1,4 +1,5 @@
-/* Making, reading and freeing versions and keys. The layout is known to this file alone. */
+/* Creates, reads and frees versions (one value or deletion of a key) and keys. Only this file knows
+ * the layout of a version's optional words. */
 #include "store/version.h"
 
 static size_t version_words(uint32_t flags)

@@ -1,10 +1,10 @@
-/* Versions and keys as they lie in memory: one allocation each, sized so that a million keys cost
- * little more than their bytes.
+/* The memory layout of keys and their versions. Each is one compact allocation, so a million keys
+ * cost little more than their bytes.
  *
- * A version is immutable but for its links (`prev`, a tombstone's successor, a delta's base), its
- * seal and the garbage mark. Compression replaces it with a smaller one of the same content. What
- * most versions do not have (a creation revision other than their own, a lease) is not stored:
- * flags say which words follow. */
+ * A version is immutable except for its links (`prev`, a tombstone's successor, a delta's base),
+ * its seal and the garbage flag. Compression replaces it with a smaller one of the same content.
+ * Fields that most versions lack, such as a lease or a separate creation revision, are optional:
+ * the flags say which words follow. */
 #ifndef SYNOD_STORE_VERSION_H
 #define SYNOD_STORE_VERSION_H
 
@@ -14,7 +14,7 @@ struct version;
 
 struct key {
     union {
-        struct version *newest; /* NULL: gone from the tree, kept only for its dying versions */
+        struct version *newest; /* NULL: removed from the tree; kept until its versions are freed */
         struct { /* a row of a keyspace without history: its value follows its bytes */
             uint32_t value_size;
             uint32_t written;
@@ -26,13 +26,13 @@ struct key {
 
 enum version_flag {
     VERSION_TOMBSTONE = 1, /* a deletion: one word, the successor */
-    VERSION_REWRITE = 2,   /* not the first of its key's life: two words, creation and number */
+    VERSION_REWRITE = 2,   /* an update: two words, the creation revision and the version number */
     VERSION_LEASED = 4,    /* one word, the lease */
-    VERSION_GARBAGE = 8,   /* compaction will free it when it comes by */
+    VERSION_GARBAGE = 8,   /* the running compaction pass will free it */
 };
 
 struct version {
-    struct version *prev; /* the one before of the same key, NULL if there is none any more */
+    struct version *prev; /* the key's previous version; NULL if there is none any more */
     struct key *key;
     int64_t mod;
     uint32_t sub : 30; /* order within the revision */
@@ -50,10 +50,11 @@ _Static_assert(sizeof(struct version) == 32,
 #define VERSION_SUB_MAX ((uint32_t)1 << 30)
 /* A compressed value must save this much. It is part of the formats of the log and snapshots. */
 #define VERSION_COMPRESSED_OVERHEAD (2 * sizeof(uint64_t))
-/* Of so many versions of a key, one is not a delta. That bounds the cost of reading an old one. */
+/* One in this many versions of a key is not a delta, which bounds the cost of reading an old
+ * one. */
 #define VERSIONS_PER_FULL_VALUE 16
 
-/* Which words a version of it needs. */
+/* The flags that a version of this change needs. */
 uint8_t version_flags(const struct store_change *change);
 struct version *version_new(struct mem *mem, struct key *key, const struct store_change *change);
 void version_free(struct mem *mem, struct version *version);
@@ -62,7 +63,7 @@ static inline bool version_tombstone(const struct version *version)
 {
     return (version->flags & VERSION_TOMBSTONE) != 0;
 }
-/* NULL does not. */
+/* False for NULL and for a tombstone. */
 static inline bool version_lives(const struct version *version)
 {
     return version != NULL && !version_tombstone(version);
@@ -96,10 +97,11 @@ bool version_may_be_delta(const struct version *version, const struct kv *next);
 /* NULL only while a snapshot is loaded, until the base has been read. */
 const struct version *version_base(const struct version *delta);
 void version_set_base(struct version *delta, const struct version *base);
-/* The first version of the key's next life, which a tombstone points to; NULL if none. */
+/* The version that recreated the key after this tombstone; NULL if there is none. */
 struct version *version_successor(const struct version *tombstone);
 void version_set_successor(struct version *tombstone, struct version *successor);
-/* The newest version of the key that is not above the revision; NULL or a tombstone: none. */
+/* The key's newest version at or before the revision. NULL or a tombstone: the key did not
+ * exist. */
 const struct version *version_at(const struct version *newest, int64_t revision);
 
 struct key *key_new(struct mem *mem, struct bytes bytes);

@@ -1,14 +1,15 @@
-/* Watchers: opened, woken by commits, and pulled along the history by their owners.
+/* Watchers: opening them, and reading their events from the history.
  *
- * A watcher is idle (it has been given everything, and commits look at it) or ready (something
- * waits for it behind `next`, and commits pass it by). Nothing is ever queued for it. */
+ * A watcher is idle or ready. An idle watcher has received everything, and each commit checks
+ * whether to wake it. A ready watcher has unread events from revision `next` on, and commits skip
+ * it. Events are never queued: the watcher's owner pulls them. */
 #include "store/watch.h"
 
 #include "store/store_internal.h"
 
-/* Versions that one pull passes without a match before it lets others go first. */
+/* The most versions that one pull scans without a match before it yields. */
 #define WATCH_SLICE 4096u
-/* A revision with more changes than that, or with so many bytes of events, is read in parts. */
+/* A revision with more changes than that, or with this many bytes of events, is read in parts. */
 #define REVISION_BYTES ((uint64_t)4 * 1024 * 1024)
 
 /* A batch that has events is worth a longer walk: etcd sends them in one response, however far
@@ -54,7 +55,7 @@ struct watcher *watch_open(struct store *store, const struct watch_spec *spec)
     uint8_t *block = mem_alloc(store->watches.mem, size);
     struct watcher *watcher = watch_of_owner(block, spec->owner_size);
     bytes_copy(block, bytes_of(spec->owner, spec->owner_size));
-    /* Of one key's watcher the union's other part, and so the end of the struct, is not there. */
+    /* A single-key watcher is allocated without the end of the union, so copy only up to that. */
     memcpy(watcher, &fresh, offsetof(struct watcher, bucket));
     bytes_copy(block + size - end.size - key.size, key);
     bytes_copy(block + size - end.size, end);
@@ -75,7 +76,7 @@ struct watcher *watch_of_owner(void *owner, size_t owner_size)
     return (struct watcher *)(void *)((uint8_t *)owner + owner_room(owner_size));
 }
 
-/* An idle watcher has been given everything so far: its place in the other store is behind that. */
+/* An idle watcher has received everything in `from`, so it resumes after that store's revision. */
 static void watch_adopt(struct store *to, struct store *from, struct watcher *watcher)
 {
     watch_index_remove(&from->watches, watcher);
@@ -106,8 +107,8 @@ uint64_t watch_count(const struct store *store)
     return store->watches.singles + store->watches.ranges;
 }
 
-/* Is what comes next gone? Memory decides, not the compaction alone: who was already reading gets
- * what is still there. */
+/* Whether the watcher's next events were compacted. For a watcher that was already open, only freed
+ * versions count, so it still gets those that are in memory. */
 static bool watch_overtaken(const struct store *store, const struct watcher *watcher)
 {
     const struct compaction *compaction = &store->compaction;
@@ -152,7 +153,7 @@ static bool pull_full(const struct watch_pull *pull)
            (pull->bytes >= pull->bytes_max || pull->revisions >= pull->revisions_max);
 }
 
-/* Goes on in a revision, from `at` in the history: to its end, for a slice, or for `bytes_max`. */
+/* Reads one revision from `at`, until it ends, a slice is scanned, or `bytes_max` is reached. */
 static void pull_revision(struct watch_pull *pull, const struct history *history,
                           struct history_position *at, struct watch_position *position,
                           uint64_t bytes_max)
@@ -172,7 +173,7 @@ static void pull_revision(struct watch_pull *pull, const struct history *history
     }
 }
 
-/* Goes along the history; returns the revision that comes next for the watcher. */
+/* Reads along the history. Returns the watcher's next revision. */
 static int64_t pull_history(struct watch_pull *pull, const struct store *store, bool *ret_large)
 {
     struct history_position position = history_seek(&store->history, pull->watcher->next, 0);
@@ -186,7 +187,7 @@ static int64_t pull_history(struct watch_pull *pull, const struct store *store, 
         struct watch_position whole = {.revision = v->mod};
         uint32_t count = pull->count;
         pull_revision(pull, &store->history, &position, &whole, REVISION_BYTES);
-        if (!whole.done) { /* too large: nothing of it is taken */
+        if (!whole.done) { /* too large: drop its events from this batch */
             pull->count = count;
             *ret_large = count == 0;
             return v->mod;
@@ -195,8 +196,8 @@ static int64_t pull_history(struct watch_pull *pull, const struct store *store, 
     }
 }
 
-/* The same for one key, along its own versions, however much else has happened; 0 if there are too
- * many of them, which are not taken then. */
+/* The same for a single key, along its own version chain, so unrelated changes cost nothing.
+ * Returns 0 and reads nothing if the chain is too long. */
 static int64_t pull_key(struct watch_pull *pull, const struct store *store)
 {
     struct tree_path path;

@@ -1,8 +1,12 @@
-/* The index of watchers. Single keys: linear hashing, so that a million watchers never wait for one
- * big rehash. Ranges: an AVL tree ordered by where they begin, each node knowing the range of its
- * subtree that ends last; its depth is logarithmic whatever clients
- * ask for. Who is ready does not count for that: a revision with a million changes wakes everybody
- * once, and finds nobody afterwards. */
+/* The index from changed keys to their watchers.
+ *
+ * Single-key watchers are in a table with linear hashing, so even a million never cause one long
+ * rehash. Range watchers are in an interval tree: an AVL tree ordered by start key, in which each
+ * node knows the range in its subtree that ends last. Its depth is logarithmic for any ranges that
+ * clients choose.
+ *
+ * Ready watchers are ignored for that maximum. So a revision with a million changes wakes each
+ * watcher once, and its remaining changes find none. */
 #include "store/watch_index.h"
 
 #define BUCKETS_FIRST 16u
@@ -19,7 +23,7 @@ static bool is_single(const struct watcher *watcher)
     return watcher->end_size == 0;
 }
 
-/* From the watcher to its bytes. */
+/* The offset of the key from the start of the struct. */
 static size_t watcher_head(const struct watcher *watcher)
 {
     return is_single(watcher) ? offsetof(struct watcher, bucket) + sizeof watcher->bucket
@@ -55,8 +59,7 @@ bool watcher_wants(const struct watcher *watcher, const struct version *version)
 /* --- Single keys --------------------------------------------------------------------------------
  */
 
-/* Linear hashing: until a bucket of the upper half is there, its twin in the lower one stands in.
- */
+/* Linear hashing: a bucket of the upper half that does not exist yet maps to the lower half. */
 static size_t bucket_of(const struct watch_index *index, uint32_t hash)
 {
     size_t bucket = hash & (index->buckets_capacity - 1);
@@ -79,7 +82,7 @@ static void bucket_take(struct watcher *watcher)
         watcher->bucket.next->bucket.link = watcher->bucket.link;
 }
 
-/* The heads move in memory: what the first of each bucket points back to moves along. */
+/* Resizing moves the array, so the back pointer of each bucket's first watcher is updated. */
 static void buckets_resize(struct watch_index *index, size_t capacity)
 {
     index->buckets =
@@ -137,7 +140,7 @@ static bool ends_behind(const struct watcher *watcher, struct bytes key)
     return key_range_endless(&range) || bytes_compare(range.end, key) > 0;
 }
 
-/* Does an idle watcher of the subtree end behind the key? */
+/* Whether the range of any idle watcher in the subtree ends after the key. */
 static bool reaches(const struct watcher *node, struct bytes key)
 {
     return node != NULL && node->node.furthest != NULL && ends_behind(node->node.furthest, key);
@@ -182,7 +185,7 @@ void watcher_make_idle(struct watcher *watcher)
         node_renew_above(watcher);
 }
 
-/* Hangs `other`, which may be NULL, where `at` hangs. */
+/* Replaces `at` in its parent with `other`, which may be NULL. */
 static void node_replace(struct watch_index *index, struct watcher *at, struct watcher *other)
 {
     struct watcher *parent = at->node.parent;
@@ -191,7 +194,7 @@ static void node_replace(struct watch_index *index, struct watcher *at, struct w
         other->node.parent = parent;
 }
 
-/* Lifts a node over its parent; the order stays. */
+/* Rotates a node above its parent. */
 static void node_lift(struct watch_index *index, struct watcher *at)
 {
     struct watcher *parent = at->node.parent;
@@ -207,7 +210,7 @@ static void node_lift(struct watch_index *index, struct watcher *at)
     node_renew(at);
 }
 
-/* From a node whose subtree has changed up to the root (Adelson-Velsky and Landis 1962). */
+/* Rebalances from a changed node up to the root (Adelson-Velsky and Landis 1962). */
 static void node_balance(struct watch_index *index, struct watcher *at)
 {
     for (; at != NULL; at = at->node.parent) {
@@ -239,7 +242,7 @@ static void range_add(struct watch_index *index, struct watcher *watcher)
     index->ranges++;
 }
 
-/* Who has two children leaves its place to the next in order, which has one at most. */
+/* A node with two children is replaced by its in-order successor, which has at most one. */
 static void range_remove(struct watch_index *index, struct watcher *watcher)
 {
     struct watcher *heir = watcher;
@@ -295,7 +298,7 @@ static void wake(struct watch_index *index, struct watcher *watcher, const struc
 {
     if (watcher->ready || version->mod < watcher->next || !watcher_wants(watcher, version))
         return;
-    /* Idle means that everything before was given: what comes next begins here. */
+    /* An idle watcher has received all earlier events, so its next ones begin here. */
     watcher->next = version->mod;
     watcher_make_ready(index, watcher);
 }

@@ -1,12 +1,13 @@
-/* Batch: the records that one write and one sync make durable together.
+/* A batch is the group of records that one write and one sync make durable. It is sealed just
+ * before the write: that completes the record headers and pads it.
  *
- * Invariant: the parts of a sealed batch, one after the other, are exactly the bytes that
- * scan.c takes for one batch; its size is a multiple of a sector, so that no later write touches a
- * sector that holds an acknowledged record. */
+ * Invariant: the parts of a sealed batch, concatenated, are exactly the bytes that scan.c reads as
+ * one batch. Its size is a multiple of the sector size, so no later write touches a sector that
+ * holds an acknowledged record. */
 #include "journal/log/log.h"
 
-/* Entries up to this size are copied: that costs less than one more part of the write, and a batch
- * of many small entries stays one batch. */
+/* Entries up to this size are copied. That is cheaper than another part in the vectored write, and
+ * many small entries still fit in one batch. */
 #define BATCH_COPY_MAX 2048u
 #define BATCH_BUFFER_MAX (64u << 20)
 #define BATCH_BUFFER_KEPT (256u << 10)
@@ -44,7 +45,7 @@ void batch_free(struct batch *batch)
 
 bool batch_full(const struct batch *batch, uint64_t size, uint64_t size_max)
 {
-    /* An entry needs a part for itself and one for the buffer behind it. */
+    /* An uncopied entry needs one part for itself, and one for the buffered bytes after it. */
     return batch->count > 0 &&
            (batch->size + size > size_max || 2 * batch->entries + 3 > DISK_PARTS_MAX);
 }

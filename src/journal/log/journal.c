@@ -1,8 +1,8 @@
-/* The journal's write path: records queue in batches, one batch is written and synced at a time,
- * and what it held is then durable. Also the plain questions.
+/* The log's write path, with group commit: records queue in batches, and one batch at a time is
+ * written and synced. Also the segment list and the simple accessors.
  *
- * Invariant: lsn_durable moves only in on_written, and only after a synced write; once
- * `failed` is set it never moves again. */
+ * Invariant: lsn_durable advances only in on_written, and only after a synced write. Once `failed`
+ * is set, it never changes again. */
 
 #include "journal/log/log.h"
 
@@ -149,7 +149,7 @@ static void note_batch(struct journal *journal, const struct batch *batch)
     for (uint32_t i = 0; i < batch->count; i++) {
         const struct batch_item *item = &batch->items[i];
         const struct record_header *header = &item->header;
-        ensure(header->lsn == journal->lsn_durable + i + 1); /* one batch after the other */
+        ensure(header->lsn == journal->lsn_durable + i + 1); /* batches complete in order */
         journal_note(journal, segment, header, segment->used + item->offset);
         uint64_t bytes = record_align(header->length, RECORD_ALIGNMENT);
         ensure(bytes <= journal->pending_bytes);
@@ -181,8 +181,8 @@ static void on_written(struct disk_job *job)
     journal->flying = NULL;
     if (job->status != STATUS_OK || journal->failed) {
         batch_free(batch);
-        /* After a failed sync the system forgets which pages were not written, and a second sync
-         * would succeed without them: what it says now cannot be believed. */
+        /* Never retry: after a failed sync the kernel forgets which pages were not written, so a
+         * second sync would succeed without them. */
         if (job->status != STATUS_OK)
             journal_fail(journal, "cannot write the log:", job);
         return;

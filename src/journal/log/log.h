@@ -1,4 +1,5 @@
-/* The log from inside. */
+/* The internal state of the log, shared by the files of this directory. Other modules use
+ * journal.h. */
 #ifndef SYNOD_JOURNAL_LOG_LOG_H
 #define SYNOD_JOURNAL_LOG_LOG_H
 
@@ -6,10 +7,10 @@
 #include "journal/format.h"
 #include "journal/journal.h"
 
-/* Positions: where in the log the last value of each slot was written. One word for each slot from
- * the first to the last that the log holds.
+/* Positions: the index from a slot to the last record that holds its value. It has one word for
+ * each slot from the first to the last in the log.
  *
- * Invariant: a slot whose position was forgotten (trimmed, or left behind by a jump) is
+ * Invariant: a slot whose position was dropped (by trimming, or by a jump to a distant slot) is
  * below positions_first. */
 
 struct position {
@@ -31,16 +32,15 @@ void positions_release(struct positions *positions);
 /* Replaces an earlier position of the slot. */
 void positions_put(struct positions *positions, uint64_t slot, struct position position);
 struct position positions_get(const struct positions *positions, uint64_t slot);
-/* Forgets every slot whose position is in this segment or before it. */
+/* Drops the positions that are in this segment or an earlier one. */
 void positions_forget(struct positions *positions, uint64_t segment);
-/* The first slot from which on nothing was forgotten; 0: no slot is known. */
+/* The first known slot after all dropped ones; 0 if there is none. */
 uint64_t positions_first(const struct positions *positions);
 
-/* What the files of the journal share: the segments, the batches on their way to the disk, and the
- * spare segment.
+/* The segments, the batches that wait to be written, and the spare segment.
  *
- * Invariant: at most one batch is being written at any time. Recovery builds on it: a
- * record that was written at all proves that every earlier batch was durable. */
+ * Invariant: at most one batch is being written at any time. Recovery relies on this: any record on
+ * disk proves that every earlier batch was durable. */
 
 struct segment {
     uint64_t number;
@@ -50,17 +50,17 @@ struct segment {
     bool allocated;    /* without written zeros; not known for a recovered segment */
     uint64_t used;     /* where the next batch goes */
     uint64_t lsn_last; /* of its durable records; 0: none yet */
-    uint64_t slot_max; /* the highest slot that any of its records is about */
+    uint64_t slot_max; /* the highest slot of any of its records */
 };
 
-/* A record that waits. Its header is completed when its batch is sealed; the head, small entries
- * and padding lie behind it in the batch's buffer. */
+/* A queued record. Its header is completed when the batch is sealed. In the batch's buffer, the
+ * header is followed by the caller's header, the entry if it is small, and padding. */
 struct batch_item {
     struct record_header header;
-    size_t at;          /* of the header in the buffer */
-    size_t tail;        /* of what comes behind the entry in the buffer */
+    size_t at;          /* offset of the header in the buffer */
+    size_t tail;        /* offset in the buffer of what follows the entry */
     uint64_t offset;    /* in the batch as written */
-    struct blob *entry; /* written from where it is, kept until durable; NULL: in the buffer */
+    struct blob *entry; /* written without a copy, kept until durable; NULL: in the buffer */
 };
 
 struct batch {
@@ -73,7 +73,8 @@ struct batch {
     uint64_t size;    /* as written; padded to a sector when sealed */
 };
 
-/* The next segment, made while it is not needed yet: zeros, then the header, then its name. */
+/* The spare is the next segment. It is prepared in advance: zeros, then the header, then the rename
+ * to its final name. */
 enum spare_state {
     SPARE_NONE,
     SPARE_CREATING,
@@ -84,7 +85,7 @@ enum spare_state {
 };
 
 struct spare {
-    uint64_t size_min; /* for the batch that waits for it; 0: none does */
+    uint64_t size_min; /* the size that a waiting batch needs; 0: none is waiting */
     uint64_t batches;  /* written since the log last moved to a new segment */
     uint64_t bytes;    /* of those batches */
     bool allocate;     /* the previous segment's batches were large: no zeros are written */
@@ -97,7 +98,7 @@ struct spare {
 
 struct journal {
     struct journal_config config;
-    struct segment *segments; /* in order, consecutive numbers; the last one is written to */
+    struct segment *segments; /* with consecutive numbers; the last one is written to */
     uint32_t segments_count;
     uint32_t segments_capacity;
     struct positions positions;
@@ -106,10 +107,10 @@ struct journal {
     uint32_t chain; /* the check of the last record that was sealed */
 
     struct batch *batch_first; /* the next to be written */
-    struct batch *batch_last;  /* the one that fills */
-    struct batch *batch_idle;  /* memory to use again */
+    struct batch *batch_last;  /* the one that records are appended to */
+    struct batch *batch_idle;  /* an empty one, kept for reuse */
     struct batch *flying;      /* being written; NULL: none */
-    bool waiting;              /* for the spare: the next batch does not fit any more */
+    bool waiting;              /* for the spare, because the next batch does not fit */
     bool refused;              /* the disk had no space for `flying`, which is not written yet */
     bool writing;              /* `write_job` is under way */
     uint64_t pending_bytes;
@@ -117,7 +118,7 @@ struct journal {
     struct bytes write_parts[DISK_PARTS_MAX];
 
     struct spare spare;
-    struct buffer leaving; /* of struct segment, on their way out: the first is under way */
+    struct buffer leaving; /* struct segment items to be removed; the first is in progress */
     struct disk_job trim_job;
     bool trim_stuck;
     bool trim_waits; /* the first removal found the disk full */
@@ -128,34 +129,35 @@ struct journal {
     struct journal_stats stats;
 };
 
-/* Of the last segment. */
+/* The last segment, which is being written to. */
 struct segment *journal_active(const struct journal *journal);
-/* NULL: not (any more) in the log. */
+/* Returns NULL if the log has no segment with that number. */
 struct segment *journal_segment(const struct journal *journal, uint64_t number);
 void journal_segment_add(struct journal *journal, const struct segment *segment);
-/* Forgets the first or the last one; its file is the caller's. */
+/* Takes the first or the last segment off the list. The caller closes its file. */
 void journal_segment_drop(struct journal *journal, struct segment *segment);
-/* A record is durable at this offset of the segment. */
+/* Indexes a record that is durable at this offset of the segment. */
 void journal_note(struct journal *journal, struct segment *segment,
                   const struct record_header *header, uint64_t offset);
 /* Submits the write of `flying`, unless it is under way. */
 void journal_write(struct journal *journal);
-/* The end: reported once. `job` failed while `doing`. */
+/* Stops the log for good, and reports the first such failure: `job` failed while `doing`. */
 void journal_fail(struct journal *journal, const char *doing, const struct disk_job *job);
 
 /* spare.c */
-/* Fills in the spare, and one job that serves to create it, to write its header and to name it. */
+/* Initializes the spare and its job, which is reused to create, write and rename the file. */
 void spare_plan(struct journal *journal, uint64_t number, uint64_t size);
 void spare_prepare(struct journal *journal);
 /* The disk is full: removes the spare, so that the current segment can use its space. */
 void spare_give_up(struct journal *journal);
-/* Makes room for a batch of this size; false: it has to wait for the spare. */
+/* Switches to the spare if a batch of this size does not fit in the active segment. Returns false
+ * if the batch must wait for the spare. */
 bool spare_room_for(struct journal *journal, uint64_t size);
 
 /* batch.c */
 struct batch *batch_new(struct mem *mem);
 void batch_free(struct batch *batch);
-/* Whether one more record of this size belongs into another batch. */
+/* Whether a further record of this size must go into a new batch. */
 bool batch_full(const struct batch *batch, uint64_t size, uint64_t size_max);
 /* Returns the bytes that the record takes. */
 uint64_t batch_add(struct batch *batch, const struct journal_record *record);
@@ -163,7 +165,7 @@ uint64_t batch_add(struct batch *batch, const struct journal_record *record);
 uint32_t batch_seal(struct batch *batch, uint32_t seed, uint32_t chain);
 /* The bytes of a sealed batch; at most DISK_PARTS_MAX spans. */
 uint32_t batch_parts(const struct batch *batch, struct bytes *parts);
-/* Empties it for the next use; drops the entries. */
+/* Empties the batch for reuse, and drops its entries. */
 void batch_clear(struct batch *batch);
 
 #endif

@@ -1,13 +1,14 @@
-/* The array from slot to place in the log; see log.h.
+/* The in-memory index from a slot to the position of its last record in the log. It is a dense
+ * array with one word per slot.
  *
- * Invariant: count spans from the first slot kept to the last one put, and stays within
- * POSITIONS_JUMP_MAX words of what was put. */
+ * Invariant: the array spans from the first slot kept to the highest one added, and one addition
+ * extends it by at most POSITIONS_JUMP_MAX words. */
 #include "journal/log/log.h"
 
-/* A slot that far away from all others starts the array anew: a member that installed a snapshot
- * has no use for the slots before it, and the hole between must not cost memory. */
+/* A slot this far beyond all others restarts the array. A member that has installed a snapshot does
+ * not need the earlier slots, and the gap must not cost memory. */
 #define POSITIONS_JUMP_MAX (1u << 20)
-#define POSITIONS_SLOT_MAX (UINT64_MAX / 2) /* no log gets there; sums of slots do not overflow */
+#define POSITIONS_SLOT_MAX (UINT64_MAX / 2) /* never reached; prevents overflow in sums */
 #define OFFSET_UNIT 8u
 
 void positions_init(struct positions *positions, struct mem *mem)
@@ -26,7 +27,8 @@ static void forget_slot(struct positions *positions, uint64_t slot)
     positions->forgotten = max_u64(positions->forgotten, slot);
 }
 
-/* Makes words up to the slot. Slots may be written out of order, so it may be at either end. */
+/* Extends the array to the slot. Slots may be written out of order, so that may be at either
+ * end. */
 static void extend(struct positions *positions, uint64_t slot)
 {
     bool front = slot < positions->base;

@@ -1,9 +1,9 @@
-/* Reading entries back, for peers that lag: consecutive slots, a stretch of a segment at a time, on
- * the bulk queue.
+/* Reads entries back from the log, for peers that lag. It reads consecutive slots, one chunk of a
+ * segment at a time, on the bulk queue.
  *
- * Invariant: what is handed out was at its slot's position when it was verified: durable,
- * and whole by its own checksums. A segment may be trimmed while it is being read; then its slots
- * have no position any more, and the read ends before them. */
+ * Invariant: a returned entry was its slot's latest durable record when it was read, and its
+ * checksums are valid. A segment may be trimmed during the read. Its slots then lose their
+ * positions, and the read ends before them. */
 #include "journal/log/log.h"
 
 #define STRETCH_MIN (64u << 10)
@@ -24,8 +24,8 @@ struct reading {
     /* With several proposers, slots are not written in order, and alternate between two segments.
      */
     struct stretch stretches[2];
-    struct journal_entry *entries; /* until the end only the sizes of their heads are known */
-    struct buffer heads;           /* one after the other */
+    struct journal_entry *entries; /* only the sizes of their headers are set until the end */
+    struct buffer heads;           /* those headers, concatenated */
     uint32_t count;
     uint64_t bytes;
 };
@@ -41,7 +41,7 @@ static void reading_end(struct reading *reading, enum status status)
     struct bytes heads = buffer_bytes(&reading->heads);
     for (uint32_t i = 0; i < count; i++)
         reading->entries[i].head = bytes_take(&heads, reading->entries[i].head.size);
-    read->done(read, status, reading->entries, count); /* which may ask for more with it */
+    read->done(read, status, reading->entries, count); /* which may reuse `read` */
     for (uint32_t i = 0; i < reading->count; i++)
         blob_drop(reading->entries[i].entry);
     buffer_release(&reading->heads);
@@ -131,7 +131,7 @@ static void reading_step(struct reading *reading)
             status = STATUS_NOT_FOUND;
             break;
         }
-        /* As much as the request may need: many small reads cost more than one larger. */
+        /* Read as much as the request may need: one large read is cheaper than many small ones. */
         uint64_t size =
             min_u64(max_u64(read->bytes_max - reading->bytes, STRETCH_MIN), STRETCH_MAX);
         const struct stretch *stretch = stretch_of(reading, segment);
@@ -143,7 +143,7 @@ static void reading_step(struct reading *reading)
         if (inside)
             status = take_entry(reading, segment, (uint8_t *)stretch->job.into + skip,
                                 stretch->job.moved - skip, slot, &needed);
-        /* A stretch fetched for an earlier slot may be older than this record. */
+        /* A chunk that was fetched for an earlier slot may be older than this record. */
         bool stale = status == STATUS_CORRUPT && position.offset != stretch->wanted;
         if (stale || (status == STATUS_TRUNCATED && needed <= segment->size - position.offset)) {
             stretch_fetch(reading, segment, position.offset, max_u64(needed, size));

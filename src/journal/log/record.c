@@ -1,6 +1,6 @@
-/* Encoding and checking of segment and record headers; see format.h.
+/* Encodes and verifies the headers of log segments and records (doc/formats/journal.md).
  *
- * Invariant: decode accepts only what encode can have written; there is one encoding. */
+ * Invariant: each header has exactly one encoding, and decoding accepts nothing else. */
 #include "journal/format.h"
 
 #define SEGMENT_CHECK_AT (SEGMENT_HEADER_SIZE - 4)
@@ -27,8 +27,8 @@ void segment_header_encode(struct segment_header *header, uint8_t *at)
     header->seed = crc32c(0, bytes_of(at, SEGMENT_HEADER_SIZE));
 }
 
-/* The magic, the version and the check keep their places in every later version, so that an old
- * program can tell "newer" from "damaged". */
+/* The magic, the version and the check keep their offsets in every later version, so that an old
+ * program can distinguish a newer segment from a damaged one. */
 enum status segment_header_decode(struct bytes bytes, struct segment_header *ret_header)
 {
     struct codec c = {.in = reader_of(bytes)};
@@ -69,7 +69,7 @@ void record_header_encode(struct record_header *header, uint32_t seed, uint8_t *
 
 bool record_header_decode(const uint8_t *at, uint32_t seed, struct record_header *ret_header)
 {
-    /* Zeros are by far the most common non-record: tell them apart before the checksum. */
+    /* Most invalid candidates are zeros, so reject those before computing the checksum. */
     uint32_t length = load_u32(at + 12);
     if (length < RECORD_HEADER_SIZE || load_u32(at) != record_check(at, seed))
         return false;

@@ -1,18 +1,16 @@
-/* Recovery: what journal_open does before the first record is written. Everything here is
- * synchronous.
+/* Crash recovery: opens the log, replays it, and drops a torn tail. All I/O here is synchronous.
  *
- * Invariant: when it ends with OK, what was replayed is durable even if the power goes now,
- * and behind it the log holds nothing but zeros. A process that died may have left its last batch
- * in the page cache only, or after a failed sync in pages that the system believes to be clean; so
- * the last batch is written and synced once more, together with zeros over whatever a torn batch
- * left behind. */
+ * Invariant: after a successful recovery, every replayed record is durable, and only zeros follow
+ * them. A crashed process may have left its last batch only in the page cache, or, after a failed
+ * sync, in pages that the kernel considers clean. So the last batch is written and synced again,
+ * together with zeros over the remains of a torn batch. */
 #include "journal/log/log.h"
 
-/* The first segment of a new log is small, so that a new member answers at once; the next one has
- * the configured size and is made in the background. */
+/* The first segment of a new log is small, so that a new member can serve at once. The next one has
+ * the configured size, and is created in the background. */
 #define FIRST_SEGMENT_SIZE (1u << 20)
 
-/* A segment on its way from the disk. */
+/* A segment that is being read. */
 struct reading {
     uint64_t number;
     struct disk_job job;
@@ -73,8 +71,8 @@ static void reading_reserve(struct recovery *recovery, struct reading *reading, 
     reading->capacity = size;
 }
 
-/* Opens the next segment in the listing and begins to read it; false: there is none. What fails is
- * told when it is its turn. */
+/* Opens the next segment in the listing and starts reading it. Returns false if there is none. An
+ * error stays in the job, and is reported when that segment is due to be scanned. */
 static bool reading_begin(struct recovery *recovery, struct reading *reading)
 {
     struct world *world = recovery->journal->config.world;
@@ -129,7 +127,7 @@ static enum status recover_segments(struct recovery *recovery)
         if (status == STATUS_OK)
             continue;
         disk_close_now(world, reading->job.file);
-        if (more && next->job.op == DISK_READ) { /* begun, so it has to be awaited */
+        if (more && next->job.op == DISK_READ) { /* it was started, so wait for it */
             (void)!disk_run(world, &next->job);
             disk_close_now(world, next->job.file);
         }
@@ -147,7 +145,7 @@ static enum status remove_now(struct recovery *recovery, uint64_t number, const 
     return run(recovery, "cannot remove an unused log file:", &job);
 }
 
-/* What is no use any more. */
+/* Removes unfinished segments and superseded floor files (see trim.c). */
 static enum status remove_others(struct recovery *recovery)
 {
     enum status status = STATUS_OK;
@@ -162,7 +160,7 @@ static enum status remove_others(struct recovery *recovery)
     return status;
 }
 
-/* What was promised about slots that were trimmed is kept by the snapshot alone. */
+/* Trimmed slots survive only in the snapshot, so it must reach the log's floor (see trim.c). */
 static enum status check_floor(struct recovery *recovery)
 {
     struct journal *journal = recovery->journal;
@@ -183,8 +181,8 @@ static enum status check_floor(struct recovery *recovery)
     return STATUS_CORRUPT;
 }
 
-/* Segments behind the end hold nothing, or a torn batch: they go, the last one first, so that the
- * numbers stay consecutive. */
+/* Segments after the end of the log hold nothing, or a torn batch. They are removed last first, so
+ * that the numbers stay consecutive. */
 static enum status remove_unused(struct recovery *recovery)
 {
     struct journal *journal = recovery->journal;
@@ -261,8 +259,8 @@ static enum status recover(struct recovery *recovery)
         status = listing_read(&recovery->files, journal->config.world, recovery->error);
     if (status == STATUS_OK)
         status = check_floor(recovery);
-    /* A segment or a floor that was named by a process that died: is its name on the disk? Before
-     * anything is removed because of it. */
+    /* A crashed process may have created a segment or a floor file without syncing the directory.
+     * Make the names durable before removing anything because of them. */
     job.op = DISK_SYNC_DIRECTORY;
     if (status == STATUS_OK)
         status = run(recovery, "cannot sync the log directory:", &job);
@@ -279,7 +277,7 @@ static enum status recover(struct recovery *recovery)
     return status;
 }
 
-/* The journal as the disk has it. NULL after a failure. */
+/* Builds the journal from the files on disk. `*ret_journal` is NULL after a failure. */
 static enum status journal_recover(const struct journal_config *config, journal_replay_fn replay,
                                    struct text *error, struct journal **ret_journal)
 {

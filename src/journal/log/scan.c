@@ -1,7 +1,8 @@
-/* Reading a log and finding its end; see format.h for the rule it applies.
+/* Scans the segments of a log, finds its end, and distinguishes a torn tail from damage. format.h
+ * states the rule.
  *
- * Invariant: a batch is handed out whole or not at all, and only when it continues the
- * chain of everything handed out before. */
+ * Invariant: a batch is delivered completely or not at all, and only if it continues the checksum
+ * chain of the records before it. */
 #include "journal/format.h"
 
 #include "journal/files.h"
@@ -28,7 +29,7 @@ static enum status refuse(struct scan *scan, enum status status, uint64_t segmen
 
 static bool is_zero(const uint8_t *at, uint64_t size)
 {
-    /* Equal to itself moved by one and starting with zero. */
+    /* All bytes are zero if the first one is, and each equals the next. */
     return size == 0 || (at[0] == 0 && memcmp(at, at + 1, size - 1) == 0);
 }
 
@@ -36,7 +37,7 @@ static bool is_zero(const uint8_t *at, uint64_t size)
 struct found {
     struct record_header header;
     uint64_t end;
-    bool header_whole; /* the header can be trusted; the rest perhaps not */
+    bool header_whole; /* the header is valid, though the body may not be */
 };
 
 static bool record_whole(struct bytes image, uint32_t seed, uint64_t offset, struct found *found)
@@ -57,9 +58,8 @@ static bool record_whole(struct bytes image, uint32_t seed, uint64_t offset, str
            is_zero(at + length, found->end - offset - length);
 }
 
-/* Does the record continue a log whose next lsn and last check are these? The first record that is
- * left of a trimmed log has nothing to continue: it stands at the start of the first segment, and
- * nowhere else. */
+/* Whether the record has the expected lsn, previous check and index in its batch. The first record
+ * of a trimmed log has no predecessor, and is accepted only at the start of the first segment. */
 static bool record_continues(const struct scan *scan, const struct record_header *header,
                              uint64_t lsn, uint32_t chain, uint32_t batch)
 {
@@ -71,7 +71,7 @@ static bool record_continues(const struct scan *scan, const struct record_header
     return header->lsn == lsn && header->previous == chain;
 }
 
-/* Verifies one batch. False: ret_bad is its first record that is not whole and in place. */
+/* Verifies one batch. On failure, `*ret_bad` is the offset of its first invalid record. */
 static bool batch_whole(const struct scan *scan, struct bytes image, uint32_t seed, uint64_t offset,
                         uint64_t *ret_end, uint64_t *ret_bad)
 {
@@ -100,7 +100,7 @@ static void batch_deliver(struct scan *scan, struct bytes image, uint32_t seed, 
         struct scan_record record = {.segment = scan->number, .offset = offset};
         const uint8_t *at = image.data + offset;
         if (!record_header_decode(at, seed, &record.header))
-            return; /* cannot be: the batch was verified */
+            return; /* unreachable: the batch was verified */
         uint32_t head_size = record.header.head_size;
         uint32_t body_size = record.header.length - RECORD_HEADER_SIZE;
         record.head = bytes_of(at + RECORD_HEADER_SIZE, head_size);
@@ -120,7 +120,7 @@ static bool sector_is_zero(struct bytes image, uint64_t at)
     return is_zero(image.data + at, min_u64(image.size - at, SECTOR_SIZE));
 }
 
-/* Where the last sector with anything in it ends; at least `from`. */
+/* The end of the last sector that is not all zeros; at least `from`. */
 static uint64_t nonzero_end(struct bytes image, uint64_t from)
 {
     uint64_t end = record_align(image.size, SECTOR_SIZE);
@@ -129,10 +129,9 @@ static uint64_t nonzero_end(struct bytes image, uint64_t from)
     return max_u64(end, from);
 }
 
-/* May this record stand here although the batch that begins at `from` is torn? Only as a part of
- * that batch: it was written with it. The first record of the batch has one place only. Elsewhere
- * it shows that the disk put the batch there, and told that it was durable: what looks torn is what
- * was there before. */
+/* Whether this record belongs to the torn batch that begins at `from`, and so is no evidence of
+ * damage. The batch's first record can only be at `from`. Anywhere else it shows a misdirected
+ * write: the disk reported the batch as durable, and what looks torn is the old content. */
 static bool of_torn_batch(const struct scan *scan, const struct record_header *header, uint64_t at,
                           uint64_t from)
 {
@@ -141,9 +140,9 @@ static bool of_torn_batch(const struct scan *scan, const struct record_header *h
     return header->batch != 0 || at == from;
 }
 
-/* Looks for a record that was written after everything before lsn_next was durable, although
- * lsn_next cannot be read. Behind the end in the same segment, records of the very batch that is
- * torn are expected; so are they at the start of the next one. */
+/* Looks for a record that proves that the unreadable record lsn_next was once durable. Records of
+ * the torn batch itself prove nothing. They are expected after the end in the same segment, or at
+ * the start of the next one. */
 static void find_later(struct scan *scan, struct bytes image, uint32_t seed, uint64_t from)
 {
     struct record_header header;
@@ -159,8 +158,8 @@ static void find_later(struct scan *scan, struct bytes image, uint32_t seed, uin
     }
 }
 
-/* What kind of end is it, judged by the first record that is not whole: a sector of a torn record
- * is as it was before the write, and that is zeros. */
+/* Classifies the end of the log by its first invalid record. A torn record has a sector that was
+ * not written, and is therefore still zero. */
 static enum scan_end judge_end(struct bytes image, uint32_t seed, uint64_t offset, uint64_t bad)
 {
     uint64_t used = nonzero_end(image, offset);
@@ -176,13 +175,13 @@ static enum scan_end judge_end(struct bytes image, uint32_t seed, uint64_t offse
     return SCAN_END_DAMAGED;
 }
 
-/* The log ends, as far as is known, in this segment at `offset`; or it ended in an earlier one, and
- * this one ought to be unused. */
+/* Records that the log ends at `offset` of this segment, as far as is known. If it already ended in
+ * an earlier segment, this one should be unused. */
 static void note_end(struct scan *scan, struct bytes image, uint32_t seed, uint64_t offset,
                      uint64_t bad)
 {
     enum scan_end end = judge_end(image, seed, offset, bad);
-    /* The expected batch is damaged here if another one is not what stands here. */
+    /* Blame this offset for the expected batch only if no other batch begins here. */
     struct record_header header;
     bool other = image.size - offset >= RECORD_HEADER_SIZE &&
                  record_header_decode(image.data + offset, seed, &header) &&
@@ -251,8 +250,8 @@ enum status scan_segment(struct scan *scan, uint64_t number, struct bytes image,
     uint64_t end;
     uint64_t bad;
     while (batch_whole(scan, image, seed, offset, &end, &bad)) {
-        /* Whatever lies behind the end of the segment before, the chain shows it was not a record.
-         */
+        /* This batch continues the chain, so no record was lost at the end of the previous
+         * segment. */
         scan->ended = false;
         scan->later_segment = 0;
         batch_deliver(scan, image, seed, offset, end);

@@ -1,8 +1,8 @@
-/* The spare segment: the next one is made in the background while the current one fills, so that
- * moving on costs no more than any other write.
+/* The spare segment: the log's next file is prepared in the background while the current one fills,
+ * so switching costs no more than any other write. Also handles a full disk.
  *
- * Invariant: a file named *.log is whole: zeros of its full size, its header, and its entry
- * in the directory are durable before the first record is written to it. */
+ * Invariant: a file named *.log is complete. Its zeros, its header and its directory entry are
+ * durable before the first record is written to it. */
 #include "journal/log/log.h"
 
 /* Written zeros save each later sync a metadata update, but every byte is written twice. From this
@@ -42,9 +42,9 @@ static void on_cleaned(struct disk_job *job)
         spare_prepare(journal);
 }
 
-/* The log goes on while the current segment has room: trimming may free what was missing. When a
- * batch waits for the spare there is nothing left to go on with, and that is the end; but a full
- * disk is no broken one: then the log waits until there is room. */
+/* The log continues while the current segment has space, and trimming may remove the cause
+ * meanwhile. If a batch is already waiting for the spare, the failure is fatal, unless the disk is
+ * only full: then the log waits for space. */
 static void spare_failed(struct journal *journal)
 {
     struct spare *spare = &journal->spare;
@@ -52,8 +52,8 @@ static void spare_failed(struct journal *journal)
     /* A full disk may also have refused to remove what the last attempt left. */
     bool full =
         failed.status == STATUS_NO_SPACE || (failed.status == STATUS_EXISTS && journal->stats.full);
-    /* Under which name it is found after a crash is unknown. If only space was missing, the next
-     * attempt is renamed over it; after any other error the log cannot go on. */
+    /* After a failed rename, it is unknown which name the file would have after a crash. If only
+     * space was missing, the next attempt is renamed over it. Any other error is fatal. */
     if (spare->state == SPARE_NAMING && !full)
         journal_fail(journal, "cannot create the next log segment:", &failed);
     if (spare->state != SPARE_CREATING)
@@ -137,7 +137,7 @@ bool spare_room_for(struct journal *journal, uint64_t size)
         return true;
     spare->size_min = record_align(SEGMENT_RECORDS_AT + size, SEGMENT_RECORDS_AT);
     if (spare->state == SPARE_READY && spare->segment.size < spare->size_min) {
-        /* A larger one is renamed over it. A crash leaves either, and both are whole and empty. */
+        /* A larger one is renamed over it. A crash leaves either, and both are valid and empty. */
         disk_close_later(journal->config.world, journal->config.mem, spare->segment.file);
         spare->state = SPARE_NONE;
     }

@@ -1,10 +1,12 @@
-/* Trimming: whole segments go from the front of the log, one after the other. Before a segment
- * goes, an empty file "log/<slot>.floor" says up to which slot the log has gone with it: without a
- * snapshot that holds these slots, what is left must not pass for all that was promised.
+/* Trimming: removes whole segments from the start of the log, one at a time. Before a segment is
+ * removed, an empty file "log/<slot>.floor" records the highest slot that goes with it. Recovery
+ * refuses the log unless a snapshot reaches that floor, because the member would otherwise have
+ * forgotten its promises without noticing.
  *
- * Invariant: the files that are there have consecutive numbers, whenever the power goes,
- * and the highest floor is not below any slot that went. So a removal starts when the one before
- * and its floor are durable, and the first that fails is the last, or is tried again. */
+ * Invariant: after a power failure at any point, the remaining segments have consecutive numbers,
+ * and the highest floor is at least every removed slot. So a removal starts only when the previous
+ * one and its own floor are durable. A failed step is retried or ends trimming; it is never
+ * skipped. */
 #include "journal/log/log.h"
 
 static void on_step(struct disk_job *job);
@@ -15,7 +17,7 @@ static const struct segment *first_leaving(const struct journal *journal)
     return (const void *)journal->leaving.data;
 }
 
-/* Removes the first segment that waits, if the floor, which is durable, covers it. */
+/* Removes the first queued segment if the durable floor covers it. Otherwise raises the floor. */
 static void removal_start(struct journal *journal)
 {
     if (journal->leaving.size == 0 || journal->trim_stuck)
@@ -33,7 +35,7 @@ static void removal_start(struct journal *journal)
     }
 }
 
-/* A full disk is no reason to give up what makes room on it: the removal stays the first. */
+/* Trimming frees space, so on a full disk the removal stays queued and is retried. */
 static void removal_fail(struct journal *journal, const struct disk_job *job)
 {
     journal->trim_waits = job->status == STATUS_NO_SPACE && job->op != DISK_SYNC_DIRECTORY;
@@ -49,7 +51,8 @@ static void on_step(struct disk_job *job)
 {
     struct journal *journal = job->owner;
     const struct journal_config *config = &journal->config;
-    /* An attempt that found the disk full may have left a floor: it says no more than its name. */
+    /* An attempt on a full disk may have left the floor file. That is fine: only its name
+     * matters. */
     bool left = job->op == DISK_CREATE && job->status == STATUS_EXISTS;
     if (job->status != STATUS_OK && !left) {
         removal_fail(journal, job);
@@ -78,7 +81,7 @@ static void remove_first(struct journal *journal)
     ensure(journal->segments_count > 1);
     ensure(segment->lsn_last < journal->lsn_durable);
     positions_forget(&journal->positions, segment->number);
-    /* Behind any read of it that is under way on the same queue. */
+    /* Closes it after any read that is in progress, because they share a queue. */
     disk_close_later(journal->config.world, journal->config.mem, segment->file);
     bool idle = journal->leaving.size == 0;
     buffer_append(&journal->leaving, bytes_of(segment, sizeof *segment));
@@ -87,8 +90,8 @@ static void remove_first(struct journal *journal)
         removal_start(journal);
 }
 
-/* A durable record must stay behind it: recovery takes an empty log with a high number for a loss.
- */
+/* A later segment must hold a durable record, because recovery treats a trimmed log without records
+ * as data loss. */
 static bool first_may_go(const struct journal *journal, uint64_t slot, uint64_t lsn_keep,
                          uint64_t keep_bytes)
 {

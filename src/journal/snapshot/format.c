@@ -1,6 +1,6 @@
-/* Encoding and checking the parts of a snapshot; see format.h.
+/* Encodes and verifies the header, blocks and footer of a snapshot file (doc/formats/snapshot.md).
  *
- * Invariant: nothing is handed out of a block whose check does not hold. */
+ * Invariant: a block's content is returned only if its checksum is valid. */
 #include "journal/format.h"
 
 /* Zeros follow, and then the check. */

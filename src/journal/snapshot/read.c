@@ -1,11 +1,11 @@
-/* Finding, loading, pruning and sending published snapshots.
+/* Finds, loads, verifies, prunes and sends published snapshots.
  *
- * Invariant: nothing here changes a published snapshot; it is read whole and checked, or
- * removed. Content is handed on only after the check of its block, and the end is reported only
- * when the footer agrees and nothing follows it. */
+ * Invariant: a published snapshot is only read or removed, never modified. Content is passed on
+ * only after its block is verified, and success is reported only if the footer is valid and nothing
+ * follows it. */
 #include "journal/snapshot/internal.h"
 
-#define STREAM_PIECE (1u << 20) /* a read */
+#define STREAM_PIECE (1u << 20) /* bytes per read */
 #define STREAM_LEAD (SNAPSHOT_BLOCK_MAX + DISK_PAGE)
 #define STREAM_PLACE (STREAM_LEAD + STREAM_PIECE)
 #define STREAM_SIZE (2 * STREAM_PLACE)
@@ -74,7 +74,7 @@ enum status snapshot_stream_take(struct snapshot_stream *stream, struct bytes pi
     stream->held = left.size;
     bytes_copy(stream_piece(stream) - left.size, left);
     stream->whole = piece.size == 0 && stream->check.expected == SNAPSHOT_PART_END;
-    /* The file ends, its content does not. */
+    /* End of file before the footer means that the file is truncated. */
     return piece.size == 0 && !stream->whole ? STATUS_CORRUPT : STATUS_OK;
 }
 
@@ -97,7 +97,7 @@ static enum status read_whole(struct snapshot_stream *stream, const char *name)
     snapshot_stream_next(stream, &job);
     enum status status = disk_run(world, &job);
     while (status == STATUS_OK && !stream->whole) {
-        /* One piece is read while the one before it is looked at. */
+        /* One piece is read while the previous one is verified. */
         struct bytes piece = snapshot_stream_arrived(stream, &job);
         if (piece.size > 0)
             disk_ahead(world, &job);
@@ -136,8 +136,8 @@ enum status snapshot_newest(const struct snapshot_config *config,
     if (status == STATUS_OK)
         status = remove_leftovers(world, &files, error);
     listing_keep(&files, SNAPSHOT_SUFFIX);
-    /* A name that is found may be in memory only: whoever gave it may have died before its sync.
-     * The log will be trimmed by what is found, so the names have to be on the disk first. */
+    /* A crashed process may have renamed a snapshot without syncing the directory. The log will be
+     * trimmed up to the snapshot that is found, so the names must be durable first. */
     struct disk_job sync = {.op = DISK_SYNC_DIRECTORY, .name = SNAPSHOT_DIRECTORY};
     if (status == STATUS_OK && files.count > 0)
         status = disk_try(world, &sync, "cannot sync the snapshot directory:", error);
@@ -158,7 +158,7 @@ enum status snapshot_newest(const struct snapshot_config *config,
         struct text text = text_of(line, sizeof line);
         text_print(&text, "%s: %s", files.names[i], status_text(whole));
         world->ops->log(world, LOG_WARN, line, "");
-        /* Of another cluster or program: an older file would be no better. */
+        /* If it is from another cluster or a newer version, an older file would be no better. */
         if (whole != STATUS_CORRUPT || i == 0) {
             text_print(error, "%s%s", line, whole == STATUS_CORRUPT ? "." SCAN_REMEDY : "");
             status = whole;

@@ -1,15 +1,14 @@
-/* Making the file of a snapshot: of slices from the owner, or of the bytes that a peer sends.
- * Either is a draft, which gets its name when all of it is on the disk.
+/* Writes snapshot files, either from the local state or from the bytes that a peer sends. Both use
+ * a draft: a temporary file that gets its final name once it is completely on disk.
  *
- * Invariant: one job at a time, in the order remove, create, write..., sync, close, rename.
- */
+ * Invariant: a draft has one disk job at a time, in the order remove, create, write..., sync,
+ * close, rename. */
 #include "journal/snapshot/internal.h"
 
 #define SLICE_MAX (64u << 20)
-/* The disk is asked to finish what it has now and then: one flush of everything at the end would
- * hold up the log's syncs for as long as it takes. */
+/* Sync periodically, because one large flush at the end would stall the log's syncs. */
 #define SYNC_EVERY (8u << 20)
-/* No client waits for the log of a member that is behind. */
+/* Less often when receiving: no client waits for the log of a member that is behind. */
 #define SYNC_EVERY_RECEIVED (64u << 20)
 #define BLOCKS_MAX (DISK_PARTS_MAX / 2 - 2)
 
@@ -17,17 +16,17 @@ struct draft {
     struct snapshot_config config;
     uint64_t slot;
     const char *suffix;
-    void (*advance)(struct draft *draft); /* it was created, or a job on its content is done */
-    void (*over)(struct draft *draft);    /* after draft_end */
+    void (*advance)(struct draft *draft); /* called after the creation and each later job */
+    void (*over)(struct draft *draft);    /* called when draft_end has finished */
     enum status status;
     bool opened;
     bool durable; /* the last write was followed by a sync */
     uint64_t sync_every;
-    uint64_t size;       /* with the write that is under way */
-    struct disk_job job; /* keeps name and file from one to the next */
+    uint64_t size;       /* including the write in progress */
+    struct disk_job job; /* reused, so it keeps the name and the file */
 };
 
-/* The first failure is the one that counts. */
+/* Keeps only the first error. */
 static void draft_note(struct draft *draft, enum status status)
 {
     if (draft->status == STATUS_OK)
@@ -98,7 +97,7 @@ static void on_closed(struct disk_job *job)
     draft_submit(draft, draft->status == STATUS_OK ? DISK_RENAME : DISK_REMOVE, on_over);
 }
 
-/* Publishes it if nothing has failed: then it is synced. Otherwise removes it. */
+/* Publishes the draft, which must be synced, if nothing has failed. Otherwise removes it. */
 static void draft_end(struct draft *draft, enum status status)
 {
     draft_note(draft, status);
@@ -124,7 +123,7 @@ struct snapshot_writer {
     bool ended; /* the footer is written or being written */
     bool cancelled;
     bool held;
-    bool waiting; /* to be let go: no job is under way */
+    bool waiting; /* paused, with no job in progress */
     struct bytes parts[DISK_PARTS_MAX];
     uint8_t edge[SNAPSHOT_HEADER_SIZE]; /* header or footer */
     uint8_t heads[BLOCKS_MAX][SNAPSHOT_BLOCK_HEADER_SIZE];
@@ -134,7 +133,7 @@ static void writer_over(struct draft *draft)
 {
     struct snapshot_writer *writer = container_of(draft, struct snapshot_writer, draft);
     if (draft->status != STATUS_OK && draft->job.op != DISK_REMOVE) {
-        draft_submit(draft, DISK_REMOVE, on_over); /* what creating or naming it has left */
+        draft_submit(draft, DISK_REMOVE, on_over); /* remains of a failed create or rename */
         return;
     }
     writer->done(writer->owner, draft->status, draft->size);
@@ -142,7 +141,7 @@ static void writer_over(struct draft *draft)
     mem_free(draft->config.mem, writer, sizeof *writer);
 }
 
-/* Asks for the next slice when the last one is used up; false when it grew out of bounds. */
+/* Asks for the next slice when the last one is used up. False if it exceeds SLICE_MAX. */
 static bool next_slice(struct snapshot_writer *writer)
 {
     while (writer->left.size == 0 && writer->more && !writer->slice.failed) {
@@ -239,14 +238,14 @@ struct snapshot_receiver {
     struct draft draft;
     uint64_t size;
     uint64_t received;
-    struct buffer filling; /* came while a write is under way */
+    struct buffer filling; /* bytes that arrived during a write */
     struct buffer writing;
     struct bytes part;
     bool idle;                       /* no job is under way */
     bool ending;                     /* no more bytes come */
     bool synced;                     /* or being synced */
     struct snapshot_stream arriving; /* checks the chunks */
-    struct buffer cut;               /* the beginning of a block that the last chunk has cut */
+    struct buffer cut;               /* the first part of a block that spans two chunks */
     struct snapshot_stream stream;   /* reads the file back */
     snapshot_verdict_fn verdict;
     snapshot_received_fn done; /* NULL: cancelled */

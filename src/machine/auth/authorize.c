@@ -1,4 +1,7 @@
-/* The rules are etcd's, with two exceptions. A principal stays valid as long as its user exists
+/* Role-based authorization: decides whether a principal (the authenticated user of a request) may
+ * execute a command or read a range.
+ *
+ * The rules are etcd's, with two exceptions. A principal stays valid as long as its user exists
  * with the same password, whereas etcd invalidates it with any change to a role. A principal that
  * names no user has no permissions, not even those that every user has. */
 #include "machine/state.h"

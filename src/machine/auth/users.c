@@ -1,5 +1,6 @@
-/* Users and roles are sorted arrays, because there are few of them. They own their strings. The
- * refusals, and the changes that increment the revision, match etcd's. */
+/* Stores users, roles and permissions, and applies changes to them. They are few, so they are kept
+ * in sorted arrays, which own their strings. The refusals, and the changes that increment the auth
+ * revision, match etcd's. */
 #include "machine/state.h"
 
 /* --- Arrays of named elements ----------------------------------------------------------------- */

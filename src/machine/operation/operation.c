@@ -1,4 +1,5 @@
-/* Encoding (doc/formats/command.md), validation and cost of operations on the store. */
+/* Encoding (doc/formats/command.md), validation and quota cost of the operations on the store: put,
+ * delete, range and transaction. txn.c executes them. */
 #include "machine/state.h"
 
 /* The most operations in a transaction, including nested ones. The search for duplicate keys is
