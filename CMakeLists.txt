@@ -1,6 +1,8 @@
-# Synod: a program built from modules. A module is a folder of src/ and a static library; what it may link is what
-# the architecture lets it include, so a forbidden call fails to link as well. The modules of lab/ are what proves it,
-# and a program of its own.
+# Synod's build. Each module is a folder of src/ and a static library. lab/ holds the verification tools, which form a
+# second program, synod-lab.
+#
+# The linker does not enforce the layering: script/lint does, from script/layers.txt. The libraries form one cycle,
+# because the machine calls the services through a table that src/service/table.c defines.
 cmake_minimum_required(VERSION 3.25)
 project(synod VERSION 0.4.0 LANGUAGES C)
 
