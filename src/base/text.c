@@ -1,7 +1,7 @@
 #include "base/text.h"
 
+#include "base/json.h"
 #include "base/status.h"
-#include "base/unicode.h"
 
 #include <stdio.h>
 
@@ -108,23 +108,13 @@ size_t utf8_size(struct bytes bytes)
     return point < least[size] || point > 0x10ffff || surrogate ? 0 : size;
 }
 
+static bool write_text(void *out, struct bytes bytes)
+{
+    text_bytes(out, bytes);
+    return !((struct text *)out)->truncated;
+}
+
 void text_json(struct text *text, struct bytes value)
 {
-    text_add(text, "\"");
-    while (value.size > 0) {
-        size_t size = utf8_size(value);
-        uint8_t c = value.data[0];
-        if (size == 0) {
-            text_add(text, "\\ufffd");
-            size = 1;
-        } else if (displayable_size(value) == 0) {
-            text_print(text, "\\u%04" PRIx32, utf8_point(bytes_of(value.data, size)));
-        } else {
-            if (c == '"' || c == '\\')
-                text_add(text, "\\");
-            text_bytes(text, bytes_of(value.data, size));
-        }
-        value = bytes_of(value.data + size, value.size - size);
-    }
-    text_add(text, "\"");
+    json_str(&(struct json){write_text, text, .escaping = JSON_FOR_LOG}, NULL, value);
 }

@@ -177,36 +177,36 @@ static void report_by_body(struct query *query, struct decoder *d)
 
 /* --- Reading ---------------------------------------------------------------------------------- */
 
-static unsigned get_services(struct query *query, struct buffer *out)
+static unsigned get_services(struct query *query, struct json *out)
 {
     struct caller caller;
     struct consul_cursor cursor =
         consul_node_instances(query_machine(query), query_caller(query, &caller)->name);
-    encode_raw(out, "{");
+    json_object_begin(out, NULL);
     for (struct consul_instance instance;
          !out->failed && consul_instances_next(&cursor, &instance);) {
         if (!query_sees(query, CONSUL_RESOURCE_SERVICE, instance.name))
             continue;
-        encode_name(out, instance.id);
+        json_key(out, instance.id);
         encode_agent_instance(out, &instance, false);
     }
-    buffer_text(out, "}");
+    json_object_end(out);
     return 200;
 }
 
-static unsigned get_checks(struct query *query, struct buffer *out)
+static unsigned get_checks(struct query *query, struct json *out)
 {
     struct caller caller;
     struct consul_cursor cursor =
         consul_checks(query_machine(query), query_caller(query, &caller)->name);
-    encode_raw(out, "{");
+    json_object_begin(out, NULL);
     for (struct consul_check check; !out->failed && consul_checks_next(&cursor, &check);) {
         if (bytes_is(check.id, CONSUL_NODE_CHECK) || !query_sees_check(query, &check))
             continue;
-        encode_name(out, check.id);
+        json_key(out, check.id);
         encode_check(out, query, &check);
     }
-    buffer_text(out, "}");
+    json_object_end(out);
     return 200;
 }
 
@@ -255,7 +255,7 @@ static uint64_t service_index(const struct query *query)
     return own_instance(query).modify_index;
 }
 
-static unsigned get_service(struct query *query, struct buffer *out)
+static unsigned get_service(struct query *query, struct json *out)
 {
     struct consul_instance instance = own_instance(query);
     encode_agent_instance(out, &instance, true);
@@ -263,34 +263,34 @@ static unsigned get_service(struct query *query, struct buffer *out)
 }
 
 static enum consul_health encode_health(struct query *query, const struct consul_instance *instance,
-                                        struct buffer *out)
+                                        struct json *out)
 {
     const struct machine *machine = query_machine(query);
     enum consul_health health = consul_instance_health(machine, instance);
-    encode_raw(out, "{");
-    encode_string(out, "AggregatedStatus", bytes_text(consul_health_names[health]));
-    encode_raw(out, "\"Service\":");
+    json_object_begin(out, NULL);
+    json_str(out, "AggregatedStatus", bytes_text(consul_health_names[health]));
+    json_key(out, bytes_text("Service"));
     encode_agent_instance(out, instance, false);
-    encode_raw(out, "\"Checks\":[");
+    json_array_begin(out, "Checks");
     encode_checks(out, query, consul_instance_checks(machine, instance->node, instance->id));
-    buffer_text(out, "]}");
+    json_raw(out, NULL, "]}");
     return health;
 }
 
 /* Load balancers read the health from the HTTP status. */
-static unsigned finish_health(struct query *query, enum consul_health health, struct buffer *out)
+static unsigned finish_health(struct query *query, enum consul_health health, struct json *out)
 {
     static const unsigned statuses[] = {200, 429, 503};
     struct bytes format;
     query->plain_text = query_value(query, "format", &format) && bytes_is(format, "text");
     if (query->plain_text) {
-        buffer_clear(out);
-        buffer_text(out, consul_health_names[health]);
+        buffer_clear(out->out);
+        buffer_text(out->out, consul_health_names[health]);
     }
     return statuses[health];
 }
 
-static unsigned get_health_by_id(struct query *query, struct buffer *out)
+static unsigned get_health_by_id(struct query *query, struct json *out)
 {
     struct consul_instance instance;
     if (!find_instance(query, "ServiceId %s not found", &instance))
@@ -298,7 +298,7 @@ static unsigned get_health_by_id(struct query *query, struct buffer *out)
     return finish_health(query, encode_health(query, &instance, out), out);
 }
 
-static unsigned get_health_by_name(struct query *query, struct buffer *out)
+static unsigned get_health_by_name(struct query *query, struct json *out)
 {
     struct caller caller;
     struct consul_cursor cursor =
@@ -307,7 +307,7 @@ static unsigned get_health_by_name(struct query *query, struct buffer *out)
     bool found = false;
     if (!query_sees(query, CONSUL_RESOURCE_SERVICE, query->name))
         return query_deny(query);
-    encode_raw(out, "[");
+    json_array_begin(out, NULL);
     for (struct consul_instance instance; consul_instances_next(&cursor, &instance);) {
         if (!bytes_equal(instance.name, query->name))
             continue;
@@ -315,7 +315,7 @@ static unsigned get_health_by_name(struct query *query, struct buffer *out)
         worst = health > worst ? health : worst;
         found = true;
     }
-    buffer_text(out, "]");
+    json_array_end(out);
     return found ? finish_health(query, worst, out) : 404;
 }
 

@@ -2,6 +2,7 @@
 #ifndef SYNOD_FRONT_CONSUL_API_H
 #define SYNOD_FRONT_CONSUL_API_H
 
+#include "base/json.h"
 #include "front/consul/front.h"
 #include "front/consul/probe/prober.h"
 #include "front/consul/target.h"
@@ -78,8 +79,9 @@ struct query {
     uint8_t storage[];
 };
 
-/* Appends the body of a successful read, and returns its status. It may also fail the call. */
-typedef unsigned render_fn(struct query *query, struct buffer *out);
+/* Writes the body of a successful read, and returns its status. It may also fail the call. A body
+ * that is not JSON goes straight into `out->out`, which is a struct buffer. */
+typedef unsigned render_fn(struct query *query, struct json *out);
 typedef void write_fn(struct query *query, struct decoder *body);
 
 struct endpoint {

@@ -7,23 +7,23 @@
 
 /* --- Reading ---------------------------------------------------------------------------------- */
 
-static unsigned get_datacenters(struct query *query, struct buffer *out)
+static unsigned get_datacenters(struct query *query, struct json *out)
 {
-    encode_raw(out, "[");
-    encode_string(out, NULL, bytes_text(query->api->config.datacenter));
-    buffer_text(out, "]");
+    json_array_begin(out, NULL);
+    json_str(out, NULL, bytes_text(query->api->config.datacenter));
+    json_array_end(out);
     return 200;
 }
 
-static unsigned get_nodes(struct query *query, struct buffer *out)
+static unsigned get_nodes(struct query *query, struct json *out)
 {
     struct consul_cursor cursor = consul_nodes(query_machine(query));
-    encode_raw(out, "[");
+    json_array_begin(out, NULL);
     for (struct consul_node node; !out->failed && consul_nodes_next(&cursor, &node);) {
         if (selects_node(query, node.name, &node))
             encode_node(out, query, &node);
     }
-    buffer_text(out, "]");
+    json_array_end(out);
     return 200;
 }
 
@@ -34,7 +34,7 @@ static int compare_tags(const void *a, const void *b, const void *context)
 }
 
 /* Writes the service, if any of its instances is selected, with the tags of all that are. */
-static void encode_service(struct query *query, struct bytes name, struct buffer *out)
+static void encode_service(struct query *query, struct bytes name, struct json *out)
 {
     struct consul_cursor cursor = consul_instances(query_machine(query), name);
     struct consul_node node;
@@ -55,20 +55,20 @@ static void encode_service(struct query *query, struct bytes name, struct buffer
     if (count > 1)
         sort_stable(tags, arena_alloc(query_arena(query), count * sizeof *tags), count,
                     sizeof *tags, compare_tags, NULL);
-    encode_name(out, name);
-    encode_raw(out, "[");
+    json_key(out, name);
+    json_array_begin(out, NULL);
     for (size_t i = 0; i < count; i++) {
         if (i == 0 || !bytes_equal(tags[i], tags[i - 1]))
-            encode_string(out, NULL, tags[i]);
+            json_str(out, NULL, tags[i]);
     }
-    buffer_text(out, "]");
+    json_array_end(out);
 }
 
-static unsigned get_services(struct query *query, struct buffer *out)
+static unsigned get_services(struct query *query, struct json *out)
 {
     struct consul_cursor cursor = consul_instances(query_machine(query), BYTES_EMPTY);
     struct bytes last = BYTES_EMPTY;
-    encode_raw(out, "{");
+    json_object_begin(out, NULL);
     for (struct consul_instance instance;
          !out->failed && consul_instances_next(&cursor, &instance);) {
         if (!consul_same_name(instance.name, last) &&
@@ -76,54 +76,55 @@ static unsigned get_services(struct query *query, struct buffer *out)
             encode_service(query, instance.name, out);
         last = instance.name;
     }
-    buffer_text(out, "}");
+    json_object_end(out);
     return 200;
 }
 
-static unsigned get_service(struct query *query, struct buffer *out)
+static unsigned get_service(struct query *query, struct json *out)
 {
     struct consul_cursor cursor = consul_instances(query_machine(query), query->name);
     struct consul_node node;
-    encode_raw(out, "[");
+    json_array_begin(out, NULL);
     for (struct consul_instance instance;
          !out->failed && consul_instances_next(&cursor, &instance);) {
         if (selects_instance(query, &instance, &node))
             encode_flat_instance(out, query, &node, &instance);
     }
-    buffer_text(out, "]");
+    json_array_end(out);
     return 200;
 }
 
-static unsigned encode_node_services(struct query *query, bool by_id, struct buffer *out)
+static unsigned encode_node_services(struct query *query, bool by_id, struct json *out)
 {
     struct consul_cursor cursor = consul_node_instances(query_machine(query), query->name);
     struct consul_node node;
     if (!query_sees(query, CONSUL_RESOURCE_NODE, query->name) ||
         !consul_node(query_machine(query), query->name, &node)) {
-        encode_raw(out, by_id ? "null" : "{\"Node\":null,\"Services\":null}");
+        json_raw(out, NULL, by_id ? "null" : "{\"Node\":null,\"Services\":null}");
         return 200;
     }
-    encode_raw(out, "{\"Node\":");
+    json_object_begin(out, NULL);
+    json_key(out, bytes_text("Node"));
     encode_node(out, query, &node);
-    encode_raw(out, by_id ? "\"Services\":{" : "\"Services\":[");
+    json_raw(out, "Services", by_id ? "{" : "[");
     for (struct consul_instance instance;
          !out->failed && consul_instances_next(&cursor, &instance);) {
         if (!query_sees(query, CONSUL_RESOURCE_SERVICE, instance.name))
             continue;
         if (by_id)
-            encode_name(out, instance.id);
+            json_key(out, instance.id);
         encode_instance(out, &instance);
     }
-    buffer_text(out, by_id ? "}}" : "]}");
+    json_raw(out, NULL, by_id ? "}}" : "]}");
     return 200;
 }
 
-static unsigned get_node(struct query *query, struct buffer *out)
+static unsigned get_node(struct query *query, struct json *out)
 {
     return encode_node_services(query, true, out);
 }
 
-static unsigned get_node_services(struct query *query, struct buffer *out)
+static unsigned get_node_services(struct query *query, struct json *out)
 {
     return encode_node_services(query, false, out);
 }

@@ -20,70 +20,71 @@ static bool prepare_service(struct query *query)
                : query_fail(query, ERROR_400, "Invalid value for ?passing");
 }
 
-static unsigned get_service(struct query *query, struct buffer *out)
+static unsigned get_service(struct query *query, struct json *out)
 {
     const struct machine *machine = query_machine(query);
     struct consul_cursor cursor = consul_instances(machine, query->name);
     struct consul_node node;
     bool passing;
     (void)read_passing(query, &passing);
-    encode_raw(out, "[");
+    json_array_begin(out, NULL);
     for (struct consul_instance instance;
          !out->failed && consul_instances_next(&cursor, &instance);) {
         if (!selects_instance(query, &instance, &node) ||
             (passing && consul_instance_health(machine, &instance) != CONSUL_PASSING))
             continue;
-        encode_raw(out, "{\"Node\":");
+        json_object_begin(out, NULL);
+        json_key(out, bytes_text("Node"));
         encode_node(out, query, &node);
-        encode_raw(out, "\"Service\":");
+        json_key(out, bytes_text("Service"));
         encode_instance(out, &instance);
-        encode_raw(out, "\"Checks\":[");
+        json_array_begin(out, "Checks");
         encode_checks(out, query, consul_instance_checks(machine, node.name, BYTES_EMPTY));
         encode_checks(out, query, consul_instance_checks(machine, node.name, instance.id));
-        buffer_text(out, "]}");
+        json_raw(out, NULL, "]}");
     }
-    buffer_text(out, "]");
+    json_array_end(out);
     return 200;
 }
 
-static unsigned get_service_checks(struct query *query, struct buffer *out)
+static unsigned get_service_checks(struct query *query, struct json *out)
 {
     const struct machine *machine = query_machine(query);
     struct consul_cursor cursor = consul_instances(machine, query->name);
     struct consul_node node;
-    encode_raw(out, "[");
+    json_array_begin(out, NULL);
     for (struct consul_instance instance;
          !out->failed && consul_instances_next(&cursor, &instance);) {
         if (query_sees(query, CONSUL_RESOURCE_SERVICE, instance.name) &&
             selects_node(query, instance.node, &node))
             encode_checks(out, query, consul_instance_checks(machine, node.name, instance.id));
     }
-    buffer_text(out, "]");
+    json_array_end(out);
     return 200;
 }
 
 /* `node` is empty for all nodes, and `state` is "any" or a status. */
 static unsigned encode_selected(struct query *query, struct bytes node_name, struct bytes state,
-                                struct buffer *out)
+                                struct json *out)
 {
     struct consul_cursor cursor = consul_checks(query_machine(query), node_name);
     struct consul_node node;
-    encode_raw(out, "[");
+    json_array_begin(out, NULL);
     for (struct consul_check check; !out->failed && consul_checks_next(&cursor, &check);) {
         if ((bytes_is(state, "any") || bytes_is(state, consul_health_names[check.status])) &&
             query_sees_check(query, &check) && selects_node(query, check.node, &node))
             encode_check(out, query, &check);
     }
-    buffer_text(out, "]");
+    json_array_end(out);
     return 200;
 }
 
-static unsigned get_node(struct query *query, struct buffer *out)
+static unsigned get_node(struct query *query, struct json *out)
 {
     return encode_selected(query, query->name, bytes_text("any"), out);
 }
 
-static unsigned get_state(struct query *query, struct buffer *out)
+static unsigned get_state(struct query *query, struct json *out)
 {
     return encode_selected(query, BYTES_EMPTY, query->name, out);
 }

@@ -38,7 +38,7 @@ static struct bytes cut_at(struct bytes key, size_t prefix_size, struct bytes se
     return found == NULL ? key : bytes_of(key.data, (size_t)(found - key.data) + separator.size);
 }
 
-static unsigned get_prefix(struct query *query, struct buffer *out)
+static unsigned get_prefix(struct query *query, struct json *out)
 {
     struct consul_cursor cursor = consul_entries(query_machine(query), query->name);
     bool names = query_has(query, "keys");
@@ -46,25 +46,25 @@ static unsigned get_prefix(struct query *query, struct buffer *out)
     struct bytes last = BYTES_EMPTY;
     if (!query_value(query, "seperator", &separator)) /* Consul's first spelling */
         (void)query_value(query, "separator", &separator);
-    encode_raw(out, "[");
+    json_array_begin(out, NULL);
     for (struct consul_entry entry; !out->failed && consul_entries_next(&cursor, &entry);) {
         struct bytes name = names ? cut_at(entry.key, query->name.size, separator) : entry.key;
         if (bytes_equal(name, last) || !query_sees(query, CONSUL_RESOURCE_KEY, entry.key))
             continue;
         if (names)
-            encode_string(out, NULL, name);
+            json_str(out, NULL, name);
         else
             encode_entry(out, &entry);
         last = name;
     }
-    buffer_text(out, "]");
+    json_array_end(out);
     if (last.size > 0 || (names && query->name.size == 0))
         return 200;
-    buffer_clear(out);
+    buffer_clear(out->out);
     return 404;
 }
 
-static unsigned get(struct query *query, struct buffer *out)
+static unsigned get(struct query *query, struct json *out)
 {
     struct consul_entry entry;
     if (query->wait.prefix)
@@ -73,12 +73,12 @@ static unsigned get(struct query *query, struct buffer *out)
         return 404;
     query->plain_text = query_has(query, "raw");
     if (query->plain_text) {
-        buffer_append(out, entry.value);
+        buffer_append(out->out, entry.value);
         return 200;
     }
-    encode_raw(out, "[");
+    json_array_begin(out, NULL);
     encode_entry(out, &entry);
-    buffer_text(out, "]");
+    json_array_end(out);
     return 200;
 }
 

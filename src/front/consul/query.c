@@ -182,7 +182,8 @@ static void render(struct query *query, uint64_t index)
                                                                             : "leader"},
         {0}};
     struct buffer out = query_buffer(query);
-    unsigned status = query->endpoint->get(query, &out);
+    struct json json = json_into(&out);
+    unsigned status = query->endpoint->get(query, &json);
     if (out.failed)
         fail_response_size(query, &out);
     else if (!query->call->finished)

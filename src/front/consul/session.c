@@ -97,9 +97,10 @@ static void on_created(struct query *query, const struct consul_result *result)
 {
     char id[CONSUL_UUID_TEXT];
     struct buffer out = query_buffer(query);
-    encode_raw(&out, "{");
-    encode_string(&out, "ID", consul_uuid_format(result->subject.data, id));
-    buffer_text(&out, "}");
+    struct json json = json_into(&out);
+    json_object_begin(&json, NULL);
+    json_str(&json, "ID", consul_uuid_format(result->subject.data, id));
+    json_object_end(&json);
     query_respond(query, 200, &out);
 }
 
@@ -140,10 +141,11 @@ static void on_renewed(struct query *query, const struct consul_result *result)
 {
     struct consul_session session;
     struct buffer out = query_buffer(query);
+    struct json json = json_into(&out);
     ensure(consul_session(query_machine(query), result->subject, &session));
-    encode_raw(&out, "[");
-    encode_session(&out, &session);
-    buffer_text(&out, "]");
+    json_array_begin(&json, NULL);
+    encode_session(&json, &session);
+    json_array_end(&json);
     query_respond(query, 200, &out);
 }
 
@@ -178,7 +180,7 @@ static bool await_any(struct query *query)
 }
 
 static void encode_if_visible(struct query *query, const struct consul_session *session,
-                              struct buffer *out)
+                              struct json *out)
 {
     struct authority authority = query_authority(query);
     if (consul_authorize_session(&authority, &query->call->who, session, PERMISSION_READ) ==
@@ -186,23 +188,23 @@ static void encode_if_visible(struct query *query, const struct consul_session *
         encode_session(out, session);
 }
 
-static unsigned get_one(struct query *query, struct buffer *out)
+static unsigned get_one(struct query *query, struct json *out)
 {
     struct consul_session session;
-    encode_raw(out, "[");
+    json_array_begin(out, NULL);
     if (consul_session(query_machine(query), query_uuid(query), &session))
         encode_if_visible(query, &session, out);
-    buffer_text(out, "]");
+    json_array_end(out);
     return 200;
 }
 
-static unsigned get_list(struct query *query, struct buffer *out)
+static unsigned get_list(struct query *query, struct json *out)
 {
     struct consul_cursor cursor = consul_sessions(query_machine(query), query->name);
-    encode_raw(out, "[");
+    json_array_begin(out, NULL);
     for (struct consul_session session; !out->failed && consul_sessions_next(&cursor, &session);)
         encode_if_visible(query, &session, out);
-    buffer_text(out, "]");
+    json_array_end(out);
     return 200;
 }
 

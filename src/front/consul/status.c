@@ -43,71 +43,72 @@ static struct server *list_servers(struct query *query, uint32_t *ret_count)
     return servers;
 }
 
-static unsigned get_leader(struct query *query, struct buffer *out)
+static unsigned get_leader(struct query *query, struct json *out)
 {
     uint32_t count;
     const struct server *servers = list_servers(query, &count);
     const char *address = "";
     for (uint32_t i = 0; i < count; i++)
         address = servers[i].leads ? servers[i].address : address;
-    encode_string(out, NULL, bytes_text(address));
+    json_str(out, NULL, bytes_text(address));
     return 200;
 }
 
-static unsigned get_peers(struct query *query, struct buffer *out)
+static unsigned get_peers(struct query *query, struct json *out)
 {
     uint32_t count;
     const struct server *servers = list_servers(query, &count);
-    encode_raw(out, "[");
+    json_array_begin(out, NULL);
     for (uint32_t i = 0; i < count; i++)
-        encode_string(out, NULL, bytes_text(servers[i].address));
-    buffer_text(out, "]");
+        json_str(out, NULL, bytes_text(servers[i].address));
+    json_array_end(out);
     return 200;
 }
 
-static unsigned get_configuration(struct query *query, struct buffer *out)
+static unsigned get_configuration(struct query *query, struct json *out)
 {
     uint32_t count;
     const struct server *servers = list_servers(query, &count);
-    encode_raw(out, "{\"Servers\":[");
+    json_raw(out, NULL, "{\"Servers\":[");
     for (uint32_t i = 0; i < count; i++) {
-        encode_raw(out, "{");
-        encode_string(out, "ID", bytes_text(servers[i].id));
-        encode_string(out, "Node", servers[i].member->name);
-        encode_string(out, "Address", bytes_text(servers[i].address));
-        encode_bool(out, "Leader", servers[i].leads);
-        encode_string(out, "ProtocolVersion", bytes_text("3"));
-        encode_bool(out, "Voter", servers[i].votes);
-        buffer_text(out, "}");
+        json_object_begin(out, NULL);
+        json_str(out, "ID", bytes_text(servers[i].id));
+        json_str(out, "Node", servers[i].member->name);
+        json_str(out, "Address", bytes_text(servers[i].address));
+        json_bool(out, "Leader", servers[i].leads);
+        json_str(out, "ProtocolVersion", bytes_text("3"));
+        json_bool(out, "Voter", servers[i].votes);
+        json_object_end(out);
     }
-    buffer_text(out, "],\"Index\":0}");
+    json_raw(out, NULL, "],\"Index\":0}");
     return 200;
 }
 
 /* `port` is 0 for a client, which Consul would call a node. */
 static void encode_member(struct query *query, const struct consul_node *node, uint16_t port,
-                          bool alive, struct buffer *out)
+                          bool alive, struct json *out)
 {
-    encode_raw(out, "{");
-    encode_string(out, "Name", node->name);
-    encode_string(out, "Addr", node->address);
-    encode_number(out, "Port", port);
-    encode_raw(out, "\"Tags\":{\"build\":\"" CONSUL_API_VERSION ":synod\"");
-    encode_string(out, "dc", bytes_text(query->api->config.datacenter));
-    encode_string(out, "id", node->id);
-    encode_string(out, "role", bytes_text(node->member != 0 ? "consul" : "node"));
-    buffer_text(out, ",\"segment\":\"\",\"synod\":\"" SYNOD_VERSION "\",\"vsn\":\"2\"}");
-    encode_number(out, "Status", alive ? SERF_ALIVE : SERF_FAILED);
-    buffer_text(out, ",\"ProtocolMin\":1,\"ProtocolMax\":5,\"ProtocolCur\":2,\"DelegateMin\":2,"
-                     "\"DelegateMax\":5,\"DelegateCur\":4}");
+    json_object_begin(out, NULL);
+    json_str(out, "Name", node->name);
+    json_str(out, "Addr", node->address);
+    json_u64(out, "Port", port);
+    json_raw(out, NULL, "\"Tags\":{\"build\":\"" CONSUL_API_VERSION ":synod\"");
+    json_str(out, "dc", bytes_text(query->api->config.datacenter));
+    json_str(out, "id", node->id);
+    json_str(out, "role", bytes_text(node->member != 0 ? "consul" : "node"));
+    json_raw(out, NULL, "\"segment\":\"\",\"synod\":\"" SYNOD_VERSION "\",\"vsn\":\"2\"}");
+    json_u64(out, "Status", alive ? SERF_ALIVE : SERF_FAILED);
+    json_raw(out, NULL,
+             "\"ProtocolMin\":1,\"ProtocolMax\":5,\"ProtocolCur\":2,\"DelegateMin\":2,"
+             "\"DelegateMax\":5,\"DelegateCur\":4}");
 }
 
 /* Clients expect an IP address. The catalog has one if the peer URL has a name. */
-static unsigned get_members(struct query *query, struct buffer *out)
+static unsigned get_members(struct query *query, struct json *out)
 {
     uint32_t count;
     const struct server *servers = list_servers(query, &count);
-    encode_raw(out, "[");
+    json_array_begin(out, NULL);
     for (const struct server *server = servers; server < servers + count; server++) {
         struct consul_node node;
         if (!consul_node(query_machine(query), server->member->name, &node) ||
@@ -118,29 +119,31 @@ static unsigned get_members(struct query *query, struct buffer *out)
                                         .member = server->member->id};
         encode_member(query, &node, server->peer.port, server->alive, out);
     }
-    buffer_text(out, "]");
+    json_array_end(out);
     return 200;
 }
 
-static unsigned get_self(struct query *query, struct buffer *out)
+static unsigned get_self(struct query *query, struct json *out)
 {
     struct caller caller;
     const struct consul_node *node = query_caller(query, &caller);
     struct bytes datacenter = bytes_text(query->api->config.datacenter);
-    encode_raw(out, "{\"Config\":{");
-    encode_string(out, "Datacenter", datacenter);
-    encode_string(out, "PrimaryDatacenter", datacenter);
-    encode_string(out, "NodeName", node->name);
-    encode_string(out, "NodeID", node->id);
-    buffer_text(out, ",\"Revision\":\"synod-" SYNOD_VERSION "\",\"Server\":false,"
-                     "\"Version\":\"" CONSUL_API_VERSION "\"},\"DebugConfig\":{");
-    encode_string(out, "Datacenter", datacenter);
-    encode_string(out, "NodeName", node->name);
-    encode_string(out, "AdvertiseAddrLAN", node->address);
-    encode_bool(out, "ACLsEnabled", front_users(query->call->front)->enabled);
-    buffer_text(out, ",\"ConnectEnabled\":false},\"Coord\":null,\"Member\":");
+    json_raw(out, NULL, "{\"Config\":{");
+    json_str(out, "Datacenter", datacenter);
+    json_str(out, "PrimaryDatacenter", datacenter);
+    json_str(out, "NodeName", node->name);
+    json_str(out, "NodeID", node->id);
+    json_raw(out, NULL,
+             "\"Revision\":\"synod-" SYNOD_VERSION "\",\"Server\":false,"
+             "\"Version\":\"" CONSUL_API_VERSION "\"},\"DebugConfig\":{");
+    json_str(out, "Datacenter", datacenter);
+    json_str(out, "NodeName", node->name);
+    json_str(out, "AdvertiseAddrLAN", node->address);
+    json_bool(out, "ACLsEnabled", front_users(query->call->front)->enabled);
+    json_raw(out, NULL, "\"ConnectEnabled\":false},\"Coord\":null");
+    json_key(out, bytes_text("Member"));
     encode_member(query, node, 0, true, out);
-    buffer_text(out, ",\"Stats\":{\"synod\":{\"version\":\"" SYNOD_VERSION "\"}},\"Meta\":{}}");
+    json_raw(out, NULL, "\"Stats\":{\"synod\":{\"version\":\"" SYNOD_VERSION "\"}},\"Meta\":{}}");
     return 200;
 }
 

@@ -60,17 +60,17 @@ static bool decode_transaction(struct decoder *d, struct transaction *txn)
 
 /* --- Results ---------------------------------------------------------------------------------- */
 
-static void encode_error(struct buffer *out, uint32_t index, struct bytes what)
+static void encode_error(struct json *out, uint32_t index, struct bytes what)
 {
-    buffer_text(out, out->size == 0 ? "{\"Results\":null,\"Errors\":[" : "");
-    encode_raw(out, "{");
-    encode_number(out, "OpIndex", index);
-    encode_string(out, "What", what);
-    buffer_text(out, "}");
+    /* The first error also opens the response. */
+    json_raw(out, NULL, out->comma ? "{" : "{\"Results\":null,\"Errors\":[{");
+    json_u64(out, "OpIndex", index);
+    json_str(out, "What", what);
+    json_object_end(out);
 }
 
 /* Writes the errors that Consul finds before it runs anything. False: there are some. */
-static bool precheck(struct query *query, const struct transaction *txn, struct buffer *out)
+static bool precheck(struct query *query, const struct transaction *txn, struct json *out)
 {
     struct authority authority = query_authority(query);
     for (uint32_t i = 0; i < txn->count; i++) {
@@ -80,13 +80,13 @@ static bool precheck(struct query *query, const struct transaction *txn, struct 
         else if (consul_authorize_op(&authority, &query->call->who, op) != REFUSAL_NONE)
             encode_error(out, i, bytes_text("Permission denied"));
     }
-    buffer_text(out, out->size > 0 ? "]" : "");
-    return out->size == 0;
+    json_raw(out, NULL, out->comma ? "]" : "");
+    return !out->comma; /* nothing was written */
 }
 
 /* Returns the status. The object stays open. */
 static unsigned encode_result(struct query *query, const struct consul_result *result,
-                              struct buffer *out)
+                              struct json *out)
 {
     if (result->failures_count > 0) {
         struct buffer what = query_buffer(query);
@@ -96,22 +96,23 @@ static unsigned encode_result(struct query *query, const struct consul_result *r
             encode_error(out, result->failures[i].op_index, buffer_bytes(&what));
         }
         buffer_release(&what);
-        buffer_text(out, "]");
+        json_array_end(out);
         return 409;
     }
-    encode_raw(out, "{\"Results\":[");
+    json_raw(out, NULL, "{\"Results\":[");
     for (uint32_t i = 0; i < result->entries_count; i++) {
-        encode_raw(out, "{\"KV\":");
+        json_object_begin(out, NULL);
+        json_key(out, bytes_text("KV"));
         encode_entry(out, &result->entries[i]);
-        buffer_text(out, "}");
+        json_object_end(out);
     }
-    buffer_text(out, "],\"Errors\":null");
+    json_raw(out, NULL, "],\"Errors\":null");
     return 200;
 }
 
 /* --- Running ---------------------------------------------------------------------------------- */
 
-static unsigned run_reads(struct query *query, const struct transaction *txn, struct buffer *out)
+static unsigned run_reads(struct query *query, const struct transaction *txn, struct json *out)
 {
     struct consul_command command = {.ops = txn->ops, .ops_count = txn->count};
     struct consul_result result;
@@ -124,24 +125,25 @@ static unsigned run_reads(struct query *query, const struct transaction *txn, st
 }
 
 /* The body is decoded again, because only its bytes are kept while the read waits. */
-static unsigned get(struct query *query, struct buffer *out)
+static unsigned get(struct query *query, struct json *out)
 {
     struct decoder decoder = decoder_of(query, query->body);
     struct transaction txn;
     unsigned status = decode_transaction(&decoder, &txn) ? run_reads(query, &txn, out) : 0;
     decoder_release(&decoder);
-    encode_number(out, "Index", 0);
-    encode_number(out, "LastContact", query_last_contact_ms(query) * MILLISECOND);
-    encode_bool(out, "KnownLeader", query_knows_leader(query));
-    buffer_text(out, ",\"ConsistencyLevel\":\"\"}");
+    json_u64(out, "Index", 0);
+    json_u64(out, "LastContact", query_last_contact_ms(query) * MILLISECOND);
+    json_bool(out, "KnownLeader", query_knows_leader(query));
+    json_raw(out, NULL, "\"ConsistencyLevel\":\"\"}");
     return status;
 }
 
 static void on_applied(struct query *query, const struct consul_result *result)
 {
     struct buffer out = query_buffer(query);
-    unsigned status = encode_result(query, result, &out);
-    buffer_text(&out, "}");
+    struct json json = json_into(&out);
+    unsigned status = encode_result(query, result, &json);
+    json_object_end(&json);
     query_respond(query, status, &out);
 }
 
@@ -160,13 +162,14 @@ static void put(struct query *query, struct decoder *body)
         return;
     }
     struct buffer errors = query_buffer(query);
-    if (precheck(query, &txn, &errors)) {
+    struct json json = json_into(&errors);
+    if (precheck(query, &txn, &json)) {
         buffer_release(&errors);
         query_submit(query, COMMAND_CONSUL_KV,
                      &(struct consul_command){.ops = txn.ops, .ops_count = txn.count}, on_applied);
         return;
     }
-    buffer_text(&errors, "}");
+    json_object_end(&json);
     query_respond(query, 409, &errors);
 }
 

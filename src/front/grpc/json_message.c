@@ -2,11 +2,10 @@
 #include "front/grpc/encoding.h"
 #include "front/grpc/json_text.h"
 
-#include "front/server/exposition.h"
+#include "base/json.h"
 #include "front/server/users/token.h"
 
 #include <ctype.h>
-#include <openssl/evp.h>
 
 #define DEPTH_MAX 32u
 
@@ -194,50 +193,37 @@ bool json_to_message(const json_t *object, const ProtobufCMessageDescriptor *typ
 
 /* --- Messages into JSON -----------------------------------------------------------------------*/
 
-static void add_base64(struct buffer *out, struct bytes bytes)
-{
-    size_t size = (bytes.size + 2) / 3 * 4;
-    buffer_u8(out, '"');
-    uint8_t *at = buffer_extend(out, size + 1); /* and a zero, */
-    if (at != NULL) {
-        EVP_EncodeBlock(at, bytes.data, (int)bytes.size);
-        at[size] = '"'; /* which makes room for the quote */
-    }
-}
-
-static void add_number(struct buffer *out, const ProtobufCFieldDescriptor *field, uint64_t value)
+/* As in protobuf's JSON mapping, 64-bit integers are strings. */
+static void add_number(struct json *out, const ProtobufCFieldDescriptor *field, uint64_t value)
 {
     const ProtobufCEnumValue *name = NULL;
     if (field->type == PROTOBUF_C_TYPE_ENUM)
         name = protobuf_c_enum_descriptor_get_value(field->descriptor, (int)value);
     if (name != NULL)
-        json_quoted(out, bytes_text(name->name));
+        json_str(out, NULL, bytes_text(name->name));
     else if (field->type == PROTOBUF_C_TYPE_BOOL)
-        buffer_print(out, "%s", value != 0 ? "true" : "false");
+        json_bool(out, NULL, value != 0);
     else if (field->type == PROTOBUF_C_TYPE_INT64)
-        buffer_print(out, "\"%lld\"", (long long)value);
+        json_print(out, NULL, "\"%" PRId64 "\"", (int64_t)value);
     else if (field->type == PROTOBUF_C_TYPE_UINT64)
-        buffer_print(out, "\"%llu\"", (unsigned long long)value);
+        json_print(out, NULL, "\"%" PRIu64 "\"", value);
     else
-        buffer_print(out, "%lld",
-                     field->type == PROTOBUF_C_TYPE_UINT32 ? (long long)value : (int)value);
+        json_i64(out, NULL, field->type == PROTOBUF_C_TYPE_UINT32 ? (int64_t)value : (int)value);
 }
 
-static bool add_packed(struct buffer *out, const ProtobufCFieldDescriptor *field,
+static bool add_packed(struct json *out, const ProtobufCFieldDescriptor *field,
                        struct bytes numbers)
 {
     struct reader r = reader_of(numbers);
-    for (const char *comma = ""; reader_left(&r) > 0 && !r.failed; comma = ",") {
-        buffer_text(out, comma);
+    while (reader_left(&r) > 0 && !r.failed)
         add_number(out, field, read_varint(&r));
-    }
     return !r.failed;
 }
 
-static bool add_object(struct buffer *out, struct bytes message,
+static bool add_object(struct json *out, struct bytes message,
                        const ProtobufCMessageDescriptor *type, unsigned depth);
 
-static bool add_value(struct buffer *out, const ProtobufCFieldDescriptor *field,
+static bool add_value(struct json *out, const ProtobufCFieldDescriptor *field,
                       const struct field_seen *seen, unsigned depth)
 {
     bool sized = field->type == PROTOBUF_C_TYPE_MESSAGE || field->type == PROTOBUF_C_TYPE_STRING ||
@@ -249,24 +235,23 @@ static bool add_value(struct buffer *out, const ProtobufCFieldDescriptor *field,
     if (field->type == PROTOBUF_C_TYPE_MESSAGE)
         return add_object(out, seen->content, field->descriptor, depth + 1);
     if (field->type == PROTOBUF_C_TYPE_STRING)
-        json_quoted(out, seen->content);
+        json_str(out, NULL, seen->content);
     else if (field->type == PROTOBUF_C_TYPE_BYTES)
-        add_base64(out, seen->content);
+        json_base64(out, NULL, seen->content);
     else
         add_number(out, field, seen->value);
     return true;
 }
 
 /* Elements of a list stand one behind the other, as our messages are written. */
-static bool add_object(struct buffer *out, struct bytes message,
+static bool add_object(struct json *out, struct bytes message,
                        const ProtobufCMessageDescriptor *type, unsigned depth)
 {
     struct reader r = reader_of(message);
     struct field_seen seen;
     const ProtobufCFieldDescriptor *list = NULL;
     bool good = depth <= DEPTH_MAX + 1; /* the answer to the deepest request has a header */
-    bool first = true;
-    buffer_u8(out, '{');
+    json_object_begin(out, NULL);
     while (good && field_next(&r, &seen)) {
         const ProtobufCFieldDescriptor *field =
             protobuf_c_message_descriptor_get_field(type, (unsigned)seen.number);
@@ -275,27 +260,21 @@ static bool add_object(struct buffer *out, struct bytes message,
         if (field == NULL || (!repeated && !chosen && seen.wire == WIRE_VARINT && seen.value == 0))
             continue;
         if (list != NULL && list != field)
-            buffer_u8(out, ']');
-        if (!first)
-            buffer_u8(out, ',');
-        if (list == NULL || list != field) {
-            json_quoted(out, bytes_text(field->name));
-            buffer_u8(out, ':');
-            if (repeated)
-                buffer_u8(out, '[');
-        }
-        first = false;
+            json_array_end(out);
+        if (!repeated)
+            json_key(out, bytes_text(field->name));
+        else if (list != field)
+            json_array_begin(out, field->name);
         list = repeated ? field : NULL;
         good = add_value(out, field, &seen, depth);
     }
-    if (list != NULL)
-        buffer_u8(out, ']');
-    buffer_u8(out, '}');
+    json_raw(out, NULL, list != NULL ? "]}" : "}");
     return good && !r.failed;
 }
 
 bool message_to_json(struct bytes message, const ProtobufCMessageDescriptor *type,
                      struct buffer *out)
 {
-    return add_object(out, message, type, 0) && !out->failed;
+    struct json json = json_into(out);
+    return add_object(&json, message, type, 0) && !out->failed;
 }

@@ -1,6 +1,8 @@
 /* Prometheus' text form: "# HELP", "# TYPE", and lines of name, labels and value. */
 #include "front/server/exposition.h"
 
+#include "base/json.h"
+
 #include <stdarg.h>
 #include <stdio.h>
 
@@ -15,29 +17,10 @@ void buffer_print(struct buffer *out, const char *format, ...)
         buffer_append(out, bytes_of(room, (size_t)size));
 }
 
-/* In UTF-8, only the quote, the backslash and control characters need escapes. */
 void json_quoted(struct buffer *out, struct bytes text)
 {
-    buffer_u8(out, '"');
-    while (text.size > 0) {
-        size_t plain = 0;
-        while (plain < text.size && text.data[plain] >= ' ' && text.data[plain] < 0x80 &&
-               text.data[plain] != '"' && text.data[plain] != '\\')
-            plain++;
-        buffer_append(out, bytes_take(&text, plain));
-        if (text.size == 0)
-            break;
-        uint8_t c = text.data[0];
-        size_t size = utf8_size(text);
-        if (size == 0 || c < ' ')
-            buffer_print(out, "\\u%04x", size == 0 ? 0xfffdU : c);
-        else if (size == 1)
-            buffer_print(out, "\\%c", c);
-        else
-            buffer_append(out, bytes_of(text.data, size));
-        text = bytes_from(text, size > 0 ? size : 1);
-    }
-    buffer_u8(out, '"');
+    struct json json = json_into(out);
+    json_str(&json, NULL, text);
 }
 
 void metric_label(struct text *labels, const char *name, struct bytes value)
