@@ -4,6 +4,7 @@
 With --browser, also the page itself in Chromium. With --keep, its screenshots stay.
 """
 import base64
+import concurrent.futures
 import json
 import sys
 import threading
@@ -123,6 +124,9 @@ def many(check, m):
     check.equal("a listing has at most 100 rows", (len(found["services"]), found["more"]), (100, True))
     for i in range(40):
         put(m, "txn", [{"KV": {"Verb": "set", "Key": f"many/{i}/{k}"}} for k in range(128)])
+    more = [{"Node": "rack", "Address": "127.0.0.2", "Service": {"Service": f"zone-{i}"}} for i in range(4500)]
+    with concurrent.futures.ThreadPoolExecutor(16) as pool:
+        list(pool.map(lambda body: put(m, "catalog/register", body), more))
 
 
 def permissions(check, m):
@@ -141,7 +145,8 @@ def permissions(check, m):
                                 ("nodes", "name", ["127.0.0.1"]), ("sessions", "first_lock", ["", "", "", "app/leader"])):
         check.equal(f"{kind} need a login", listing(m, kind), 400)
         check.equal(f"a user sees the {kind} that it may read", sorted(names(listing(m, kind, token=token)[kind], field)), wanted)
-    check("a listing stops after 5,000 records", listing(m, "keys", token=token).get("cut_short"))
+    check("a listing stops after 5,000 records", listing(m, "services", token=token).get("cut_short"))
+    check.equal("keys without a permission are skipped, not visited", sorted(listing(m, "keys", token=token)), ["keys"])
 
 
 def test(run):

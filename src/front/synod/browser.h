@@ -1,4 +1,8 @@
-/* What the handlers of synod.v1.Browser share. */
+/* Paging for the listings of the dashboard's data browser (synod.v1.Browser and ConsulBrowser).
+ *
+ * A listing runs on the core thread, so a page is bounded twice: by its rows, and by the records
+ * that it visits, including those that are filtered out or that the user may not read. A page that
+ * reaches either bound sets `more`. Browser then returns a cursor, and ConsulBrowser the flag. */
 #ifndef SYNOD_FRONT_SYNOD_BROWSER_H
 #define SYNOD_FRONT_SYNOD_BROWSER_H
 
@@ -6,7 +10,7 @@
 #include "service/znode/read.h"
 
 #define PAGE_ROWS_MAX 100U
-#define PAGE_VISITS_MAX 2000U /* records per page, including those that are skipped */
+#define PAGE_VISITS_MAX 2000U /* in Browser */
 #define PREVIEW_BYTES 128U
 
 struct page {
@@ -15,32 +19,47 @@ struct page {
     struct arena *arena;
     struct authority authority;
     struct bytes prefix;
-    struct bytes from;
-    uint32_t limit;
-    uint32_t visits;
+    struct bytes from; /* the cursor */
+    uint32_t limit;    /* of rows */
+    int64_t visits_left;
+    bool more; /* the page ended before the listing did */
 };
 
-/* False: this member must not serve reads, and the call has failed. */
+static inline struct page page_of(struct call *call, ProtobufCBinaryData prefix, uint32_t limit,
+                                  uint32_t visits_max)
+{
+    struct front *front = call->front;
+    return (struct page){
+        .call = call,
+        .machine = front_machine(front),
+        .arena = &front->arena,
+        .authority = {front_users(front), front_store(front), .arena = &front->arena},
+        .prefix = message_bytes(prefix),
+        .limit = limit == 0 || limit > PAGE_ROWS_MAX ? PAGE_ROWS_MAX : limit,
+        .visits_left = visits_max};
+}
+
+/* Returns false, after failing the call, if this member must not serve reads. */
 static inline bool page_begin(struct call *call, const Synod__V1__PageRequest *request,
                               struct page *ret_page)
 {
-    struct front *front = call->front;
-    uint32_t limit = request->limit;
-    *ret_page =
-        (struct page){.call = call,
-                      .machine = front_machine(front),
-                      .arena = &front->arena,
-                      .authority = {front_users(front), front_store(front), .arena = &front->arena},
-                      .prefix = message_bytes(request->prefix),
-                      .from = message_bytes(request->from),
-                      .limit = limit == 0 || limit > PAGE_ROWS_MAX ? PAGE_ROWS_MAX : limit};
+    *ret_page = page_of(call, request->prefix, request->limit, PAGE_VISITS_MAX);
+    ret_page->from = message_bytes(request->from);
     return call_passes(call, call_standing(call));
 }
 
-/* Counts a visit. True: the record at hand begins the next page instead. */
-static inline bool page_full(struct page *page, size_t rows)
+/* Counts a visit to a record. Returns false if that record belongs to the next page. */
+static inline bool page_visit(struct page *page)
 {
-    return rows == page->limit || page->visits++ >= PAGE_VISITS_MAX;
+    page->more |= --page->visits_left < 0;
+    return page->visits_left >= 0;
+}
+
+/* Returns whether a page that has `rows` rows can take another. */
+static inline bool page_fits(struct page *page, size_t rows)
+{
+    page->more |= rows == page->limit;
+    return rows < page->limit;
 }
 
 static inline bool page_may_read(const struct page *page, const struct key_range *range)
@@ -69,6 +88,10 @@ static inline void child_set_value(Synod__V1__Child *child, struct bytes value)
     child->value_size = value.size;
     child->value = message_data(bytes_take(&value, PREVIEW_BYTES));
 }
+
+/* Returns the next key of etcd or of Consul that has the page's prefix and that the user may read,
+ * and moves the cursor past it. Returns NULL at the end of the page, which has `rows` rows. */
+Synod__V1__Child *page_next_key(struct page *page, bool consul, size_t rows);
 
 /* Znodes are judged by ACLs as for an anonymous ZooKeeper client. A logged-in root is "super". */
 struct znode_ids browser_znode_ids(struct call *call);

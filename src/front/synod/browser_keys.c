@@ -5,13 +5,7 @@
 
 #define PREVIEWED_BELOW 1024U /* larger values may be compressed */
 
-struct key_source {
-    /* Describes the first key at or after `from`. False: there is none. */
-    bool (*seek)(const struct page *page, struct bytes from, Synod__V1__Child *ret_child);
-    uint64_t (*count)(const struct page *page, const struct key_range *folder);
-    bool fenced; /* its keys move with a shard */
-};
-
+/* Both describe the first key at or after `from`, and return false if there is none. */
 static bool etcd_seek(const struct page *page, struct bytes from, Synod__V1__Child *ret_child)
 {
     const struct store *store = page->authority.store;
@@ -30,11 +24,6 @@ static bool etcd_seek(const struct page *page, struct bytes from, Synod__V1__Chi
     return true;
 }
 
-static uint64_t etcd_count(const struct page *page, const struct key_range *folder)
-{
-    return store_count(page->authority.store, folder);
-}
-
 static bool consul_seek(const struct page *page, struct bytes from, Synod__V1__Child *ret_child)
 {
     struct consul_entry entry;
@@ -47,77 +36,77 @@ static bool consul_seek(const struct page *page, struct bytes from, Synod__V1__C
     return true;
 }
 
-static uint64_t consul_count(const struct page *page, const struct key_range *folder)
+Synod__V1__Child *page_next_key(struct page *page, bool consul, size_t rows)
 {
-    return consul_entries_count(page->machine, folder->key);
+    struct key_range allowed;
+    if (bytes_compare(page->from, page->prefix) <= 0)
+        page->from = page->prefix.size > 0 ? page->prefix : bytes_of("", 1);
+    while (authorize_first_readable(&page->authority, &page->call->who, page->from, &allowed)) {
+        Synod__V1__Child *child = message_new(page->arena, &synod__v1__child__descriptor);
+        page->from = allowed.key; /* not the key that is found, whose name may be a secret */
+        if (!(consul ? consul_seek : etcd_seek)(page, allowed.key, child) ||
+            !bytes_begin(message_bytes(child->key), page->prefix) || !page_visit(page))
+            break;
+        if (key_range_contains(&allowed, message_bytes(child->key))) {
+            if (!page_fits(page, rows))
+                break;
+            page->from = page_join(page, message_bytes(child->key), bytes_of("", 1));
+            return child;
+        }
+        /* Continue from the end of the permission, which reveals nothing as a cursor. */
+        page->from = key_range_single(&allowed) ? page_join(page, allowed.key, bytes_of("", 1))
+                                                : allowed.end;
+    }
+    return NULL;
 }
 
-static bool served(const struct page *page, const struct key_source *source,
-                   const struct key_range *range)
-{
-    return !source->fenced || call_fence_range(page->call, range) == REFUSAL_NONE;
-}
-
-/* Replaces a key that lies below the page's level by its folder. Returns the position after it. */
-static struct bytes roll_up(const struct page *page, const struct key_source *source,
-                            Synod__V1__Child *child)
+/* Replaces a key that lies below the page's level by its folder, and moves the cursor past that.
+ * Returns false for a key that has moved to another shard, which only etcd's keys can do. */
+static bool roll_up(struct page *page, bool consul, Synod__V1__Child *child)
 {
     struct bytes key = message_bytes(child->key);
     const uint8_t *slash = memchr(key.data + page->prefix.size, '/', key.size - page->prefix.size);
+    struct key_range range = {.key = key};
+    if (slash != NULL)
+        range = page_below(page, bytes_of(key.data, (size_t)(slash + 1 - key.data)));
+    bool served = consul || call_fence_range(page->call, &range) == REFUSAL_NONE;
     if (slash == NULL)
-        return page_join(page, key, bytes_of("", 1));
-    struct key_range folder = page_below(page, bytes_of(key.data, (size_t)(slash + 1 - key.data)));
+        return served;
     synod__v1__child__init(child);
-    child->key = message_data(folder.key);
+    child->key = message_data(range.key);
     child->folder = true;
-    if (page_may_read(page, &folder) && served(page, source, &folder))
-        child->count = source->count(page, &folder);
-    return folder.end;
+    if (served && page_may_read(page, &range))
+        child->count = consul ? consul_entries_count(page->machine, range.key)
+                              : store_count(page->authority.store, &range);
+    page->from = range.end;
+    return true;
 }
 
-static void list_level(struct call *call, const void *message, const struct key_source *source)
+static void list_level(struct call *call, const void *message, bool consul)
 {
     Synod__V1__Child *rows[PAGE_ROWS_MAX];
     Synod__V1__ChildrenResponse reply = SYNOD__V1__CHILDREN_RESPONSE__INIT;
     struct page page;
-    struct key_range allowed;
     if (!page_begin(call, message, &page))
         return;
-    struct bytes at = bytes_compare(page.from, page.prefix) > 0 ? page.from : page.prefix;
-    if (at.size == 0)
-        at = bytes_of("", 1);
-    while (authorize_first_readable(&page.authority, &call->who, at, &allowed)) {
-        Synod__V1__Child *child = message_new(page.arena, &synod__v1__child__descriptor);
-        if (!source->seek(&page, allowed.key, child) ||
-            !bytes_begin(message_bytes(child->key), page.prefix))
-            break;
-        struct key_range found = {.key = message_bytes(child->key)};
-        if (page_full(&page, reply.n_children)) {
-            reply.next = message_data(allowed.key); /* the key itself may be a secret */
-            break;
-        }
-        if (!key_range_contains(&allowed, found.key)) {
-            /* Continue from the end of the permission, which reveals nothing in `next`. */
-            at = key_range_single(&allowed) ? page_join(&page, allowed.key, bytes_of("", 1))
-                                            : allowed.end;
-            continue;
-        }
-        at = roll_up(&page, source, child);
-        if (child->folder || served(&page, source, &found))
+    for (Synod__V1__Child *child;
+         (child = page_next_key(&page, consul, reply.n_children)) != NULL;) {
+        if (roll_up(&page, consul, child))
             rows[reply.n_children++] = child;
     }
     reply.children = rows;
+    reply.next = message_data(page.more ? page.from : BYTES_EMPTY);
     call_reply(call, &reply.base);
 }
 
 static void call_keys(struct call *call, const void *message)
 {
-    list_level(call, message, &(struct key_source){etcd_seek, etcd_count, .fenced = true});
+    list_level(call, message, false);
 }
 
 static void call_consul_keys(struct call *call, const void *message)
 {
-    list_level(call, message, &(struct key_source){consul_seek, consul_count, .fenced = false});
+    list_level(call, message, true);
 }
 
 static void call_overview(struct call *call, const void *message)

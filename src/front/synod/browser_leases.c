@@ -20,7 +20,7 @@ static bool lease_visible(struct page *page, int64_t id, uint64_t keys)
         return true;
     if (keys > PAGE_VISITS_MAX)
         return false;
-    page->visits += (uint32_t)keys;
+    page->visits_left -= (int64_t)keys;
     return authorize_lease(&page->authority, who, id, PERMISSION_READ) == REFUSAL_NONE;
 }
 
@@ -38,7 +38,7 @@ static void call_leases(struct call *call, const void *message)
     for (struct lease_info last = lease; store_lease_next(store, &lease); last = lease) {
         struct bytes first = BYTES_EMPTY;
         uint64_t keys = store_lease_keys_count(store, lease.id);
-        if (page_full(&page, reply.n_leases)) {
+        if (!page_fits(&page, reply.n_leases) || !page_visit(&page)) {
             reply.next = cursor_of(&page, (uint64_t)last.id, last.generation);
             break;
         }
@@ -70,7 +70,7 @@ static void call_znode_sessions(struct call *call, const void *message)
          last = session.id) {
         struct bytes first = BYTES_EMPTY;
         struct znode_names ephemerals = znode_ephemerals(page.machine, session.id, page.prefix);
-        if (page_full(&page, reply.n_sessions)) {
+        if (!page_fits(&page, reply.n_sessions) || !page_visit(&page)) {
             reply.next = cursor_of(&page, last, 0);
             break;
         }

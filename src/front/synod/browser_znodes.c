@@ -101,7 +101,7 @@ static void call_znodes(struct call *call, const void *message)
     struct bytes at = bytes_compare(page.from, filter) > 0 ? page.from : filter;
     struct znode_names names = znode_children_from(page.machine, parent, at);
     for (struct bytes name; znode_names_next(&names, &name) && bytes_begin(name, filter);) {
-        if (page_full(&page, reply.n_children)) {
+        if (!page_fits(&page, reply.n_children) || !page_visit(&page)) {
             reply.next = message_data(at);
             break;
         }
