@@ -38,12 +38,11 @@ static void call_get_key(struct call *call, const void *message)
 
 static void on_changed(struct call *call, const struct result *result)
 {
-    Synod__V1__ConsulChanged reply = SYNOD__V1__CONSUL_CHANGED__INIT;
     if (CONSUL_RESULT(result)->failures_count > 0)
         call_fail_text(call, GRPC_ABORTED,
                        "synod: the key has another index: read it again and retry");
     else
-        call_reply(call, &reply.base);
+        reply_empty(call, result);
 }
 
 static void call_write_key(struct call *call, const void *message)

@@ -6,29 +6,15 @@
 #define PAGE_BYTES ((size_t)1024 * 1024) /* a page ends with the key that reaches this size */
 #define PAGE_KEYS_MAX 4096u
 
-static void on_raised(struct call *call, const struct result *result)
-{
-    (void)result;
-    Synod__V1__RaiseIndexResponse response = SYNOD__V1__RAISE_INDEX_RESPONSE__INIT;
-    call_reply(call, &response.base);
-}
-
 static void call_raise_index(struct call *call, const void *message)
 {
     const Synod__V1__RaiseIndexRequest *request = message;
     const struct command command = {.kind = COMMAND_CONSUL_RAISE_INDEX,
                                     .payload = CONSUL_PAYLOAD(.index = request->index)};
-    call_submit(call, &command, on_raised);
+    call_submit(call, &command, reply_empty);
 }
 
-/* Unconditional writes and deletions have no failures of their own. */
-static void on_written(struct call *call, const struct result *result)
-{
-    (void)result;
-    Synod__V1__WriteKeysResponse response = SYNOD__V1__WRITE_KEYS_RESPONSE__INIT;
-    call_reply(call, &response.base);
-}
-
+/* Unconditional writes and deletions have no failures of their own to report. */
 static void call_write_keys(struct call *call, const void *message)
 {
     const Synod__V1__WriteKeysRequest *request = message;
@@ -46,7 +32,7 @@ static void call_write_keys(struct call *call, const void *message)
     const struct command command = {
         .kind = COMMAND_CONSUL_KV,
         .payload = CONSUL_PAYLOAD(.ops = ops, .ops_count = (uint32_t)request->n_keys)};
-    call_submit(call, &command, on_written);
+    call_submit(call, &command, reply_empty);
 }
 
 static void call_read_keys(struct call *call, const void *message)

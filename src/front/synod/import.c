@@ -94,13 +94,6 @@ static void call_leaves(struct call *call, const void *message)
     call_reply(call, &response.base);
 }
 
-static void on_copied(struct call *call, const struct result *result)
-{
-    (void)result;
-    Synod__V1__CopyResponse response = SYNOD__V1__COPY_RESPONSE__INIT;
-    call_reply(call, &response.base);
-}
-
 static void call_copy(struct call *call, const void *message)
 {
     const Synod__V1__CopyRequest *request = message;
@@ -125,7 +118,7 @@ static void call_copy(struct call *call, const void *message)
                                 .without_past = request->without_past, .changes = changes,
                                 .changes_count = (uint32_t)request->n_changes, .leases = leases,
                                 .leases_count = (uint32_t)request->n_leases)};
-    call_submit(call, &command, on_copied);
+    call_submit(call, &command, reply_empty);
 }
 
 const struct method import_methods[] = {

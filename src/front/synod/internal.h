@@ -19,5 +19,7 @@ extern const struct method stream_methods[], clock_methods[], import_methods[], 
     shard_methods[], browser_key_methods[], browser_lease_methods[], browser_znode_methods[],
     znode_editor_methods[], consul_editor_methods[];
 reword_fn stream_reword;
+/* For call_submit: responds with an empty message. Unlike reply_done, it adds no header. */
+void reply_empty(struct call *call, const struct result *result);
 
 #endif

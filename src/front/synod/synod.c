@@ -36,6 +36,12 @@ const struct grpc_service synod_services[] = {
     {0},
 };
 
+void reply_empty(struct call *call, const struct result *result)
+{
+    (void)result;
+    call_reply(call, message_new(&call->front->arena, method_types(call_method(call))->output));
+}
+
 static void *api_open(struct front *front)
 {
     grpc_open(front, http_page_routes, ETCD_API_VERSION);

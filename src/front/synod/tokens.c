@@ -14,13 +14,6 @@ static void describe(Synod__V1__ConsulToken *message, const struct consul_token 
     message->description = message_data(token->description);
 }
 
-static void on_added(struct call *call, const struct result *result)
-{
-    (void)result;
-    Synod__V1__AddTokenResponse response = SYNOD__V1__ADD_TOKEN_RESPONSE__INIT;
-    call_reply(call, &response.base);
-}
-
 static void call_add(struct call *call, const void *message)
 {
     const Synod__V1__AddTokenRequest *request = message;
@@ -44,7 +37,7 @@ static void call_add(struct call *call, const void *message)
     }
     const struct command command = {.kind = COMMAND_CONSUL_TOKEN_ADD,
                                     .payload = CONSUL_PAYLOAD(.token = &token)};
-    call_submit(call, &command, on_added);
+    call_submit(call, &command, reply_empty);
 }
 
 static int compare_ids(const void *a, const void *b, const void *context)
@@ -89,13 +82,6 @@ static void call_list(struct call *call, const void *message)
     call_reply(call, &response.base);
 }
 
-static void on_deleted(struct call *call, const struct result *result)
-{
-    (void)result;
-    Synod__V1__DeleteTokenResponse response = SYNOD__V1__DELETE_TOKEN_RESPONSE__INIT;
-    call_reply(call, &response.base);
-}
-
 static void call_delete(struct call *call, const void *message)
 {
     const Synod__V1__DeleteTokenRequest *request = message;
@@ -104,7 +90,7 @@ static void call_delete(struct call *call, const void *message)
     struct consul_token token;
     /* An unknown ID may be a secret that was given by mistake, so it must not reach any log. */
     if (consul_token_with_id(front_machine(call->front), message_bytes(request->id), &token))
-        call_submit(call, &command, on_deleted);
+        call_submit(call, &command, reply_empty);
     else
         call_refuse(call, REFUSAL_CONSUL_NO_TOKEN);
 }
