@@ -1,4 +1,5 @@
-/* A course as JSON: for --json, and all that the page knows. */
+/* Writes the stories of a course, with the glossary, as JSON. This is the output of --json, and the
+ * only data that the web page loads. */
 #include "learn/learn.h"
 #include "learn/library.h"
 #include "terminal/terminal.h"
@@ -9,7 +10,7 @@ static void put_optional(struct json *json, const char *key, const char *text)
         json_text(json, key, text);
 }
 
-/* Pieces of text, of which some are terms of the glossary. */
+/* Writes text as an array of pieces, in which glossary terms carry their index. */
 static void put_prose(struct json *json, const char *key, const char *text)
 {
     if (text == NULL)

@@ -1,5 +1,6 @@
-/* Serves the page and the course to browsers on this machine: four fixed files, one request on each
- * connection. All has been played before; no request makes anything run. */
+/* A minimal HTTP server for `synod learn --web`, on the loopback address. It serves four fixed
+ * files, with one request per connection. The stories were played beforehand, so no request runs an
+ * engine. */
 #include "front/http/parser.h"
 #include "learn/learn.h"
 #include "learn/library.h"
@@ -7,7 +8,7 @@
 
 #include <stdlib.h>
 
-#define VISITORS_MAX 64 /* the next one displaces the oldest */
+#define VISITORS_MAX 64 /* a further connection closes the oldest */
 
 struct server {
     struct net_loop net;
@@ -22,7 +23,7 @@ struct visitor {
     struct server *server;
     uint32_t seat;
     size_t size;
-    char head[HTTP_HEAD_MAX]; /* of the request, then of the answer */
+    char head[HTTP_HEAD_MAX]; /* the request's header, and then the response's */
 };
 
 static struct visitor *visitor_of(struct net_stream *stream)

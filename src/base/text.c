@@ -1,3 +1,4 @@
+/* Bounded text output, and the validation of UTF-8. No function writes past the array. */
 #include "base/text.h"
 
 #include "base/json.h"

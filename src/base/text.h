@@ -1,6 +1,6 @@
-/* Text: a bounded writer of characters over a caller's array, for lines, JSON and metrics in
- * modules that have no stdio. The result is always terminated; what does not fit latches
- * `truncated`. */
+/* Builds a string in the caller's array, for log lines, JSON and metrics in modules that have no
+ * stdio. The result is always NUL-terminated. Output that does not fit is cut off and sets
+ * `truncated`, so a caller checks once, at the end. */
 #ifndef SYNOD_BASE_TEXT_H
 #define SYNOD_BASE_TEXT_H
 
@@ -17,11 +17,11 @@ struct text {
 };
 
 struct text text_of(char *data, size_t capacity);
-/* Forgets all behind the first `size` characters. */
+/* Keeps only the first `size` characters, and clears `truncated`. */
 void text_cut(struct text *text, size_t size);
 void text_add(struct text *text, const char *more);
 void text_bytes(struct text *text, struct bytes more);
-/* As printf: for what people read. The others are faster. */
+/* Formats like printf. The other functions are faster, so prefer them on hot paths. */
 void text_print(struct text *text, const char *format, ...) PRINTF_LIKE(2);
 void text_vprint(struct text *text, const char *format, va_list values);
 /* The same, and returns false: `return text_fail(error, "%s is missing", name);` */
@@ -30,9 +30,9 @@ void text_u64(struct text *text, uint64_t value);
 void text_i64(struct text *text, int64_t value);
 /* Lower-case hexadecimal without padding. */
 void text_hex(struct text *text, uint64_t value);
-/* As a string of JSON; bytes that are not UTF-8 become U+FFFD. */
+/* Appends a JSON string for a log line (JSON_FOR_LOG in json.h). Invalid UTF-8 becomes U+FFFD. */
 void text_json(struct text *text, struct bytes value);
-/* Size of the UTF-8 sequence with which the bytes (not empty) begin; 0 if there is none. */
+/* The size of the first UTF-8 character, or 0 if it is invalid. `bytes` must not be empty. */
 size_t utf8_size(struct bytes bytes);
 
 /* Durations are in nanoseconds. */
@@ -41,8 +41,8 @@ size_t utf8_size(struct bytes bytes);
 #define SECOND (1000 * MILLISECOND)
 #define TIME_NEVER UINT64_MAX
 
-/* Reads Go's notation, and days of 24 hours: "300ms", "-1.5h", "1d2h". False: it is none, or too
- * long. */
+/* Parses Go's notation, plus days of 24 hours: "300ms", "-1.5h", "1d2h". Returns false if the text
+ * is not a duration, or overflows. */
 bool duration_parse(const char *text, int64_t *ret_ns);
 
 #endif

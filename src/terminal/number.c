@@ -1,4 +1,4 @@
-/* Integers as flags spell them. */
+/* Parses the integer values of flags, in Go's notation and with optional size units such as MiB. */
 #include "terminal/options.h"
 
 #include <ctype.h>

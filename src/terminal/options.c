@@ -1,8 +1,8 @@
-/* Options: parsing and reading of flags; options_help.c prints them. The notations are
- * Go's, because the flags of etcd are written in them.
+/* Parses flags and environment variables, and reads their values. options_help.c prints the help.
+ * Values use Go's notations, for compatibility with etcd's flags.
  *
- * A value keeps both its text and what it was parsed to, set together or not at all. Every text,
- * wherever it came from (flag, variable, default, caller), goes through value_set. */
+ * A value keeps both its text and its parsed form, which are always set together. Every text goes
+ * through value_set, whether it comes from a flag, a variable, a default or the caller. */
 #include "terminal/options_internal.h"
 #include "terminal/print.h"
 
@@ -16,13 +16,13 @@ extern char **environ;
 
 struct option_value {
     const struct option *option;
-    const char *text; /* as written; NULL if there is none. Borrowed, */
-    char *copy;       /* perhaps from this, which is owned */
+    const char *text; /* as written, or NULL; borrowed, possibly from `copy` */
+    char *copy;       /* owned; may be NULL */
     int64_t number;   /* numbers, durations in ns, booleans as 0 and 1 */
     char **parts;     /* of a list; owned, and each part too */
     size_t parts_count;
     enum option_source source;
-    bool adjusted; /* the text is out of bounds, and `number` is not */
+    bool adjusted; /* the text was out of bounds, so `number` was replaced */
 };
 
 /* --- Values ----------------------------------------------------------------------------------- */
@@ -105,7 +105,7 @@ void choices_text(const struct option *option, struct text *out)
     }
 }
 
-/* Checks and takes a text; a list that already has parts from the same source grows. */
+/* Validates and stores a text. A list that was set by the same source is appended to. */
 static bool value_set(struct option_value *value, const char *text, enum option_source source,
                       struct text *error)
 {
@@ -229,7 +229,7 @@ static enum options_result complain_unknown(const struct options *options, const
     return OPTIONS_BAD;
 }
 
-/* One flag at argv[*at], which begins with a dash; advances *at over its value. */
+/* Parses the flag at argv[*at], which begins with a dash, and advances *at over its value. */
 static enum options_result parse_flag(struct options *options, int argc, char **argv, int *at)
 {
     const char *typed = argv[*at] + (argv[*at][1] == '-' ? 2 : 1);

@@ -1,6 +1,6 @@
-/* Option help: --help as people read it, and the guess at what a mistyped name should have been.
+/* Prints --help as text or JSON, and suggests a correction for a mistyped name.
  *
- * Help goes to stdout when it was asked for; nothing else of the parser writes there. */
+ * Requested help is the only output that the parser writes to stdout. Errors go to stderr. */
 #include "terminal/options_internal.h"
 
 #include "terminal/json.h"
@@ -18,7 +18,7 @@ static size_t help_width(FILE *out)
     return 90;
 }
 
-/* Words of `text` from `column` on, broken at `width`. */
+/* Prints `text` indented to `column`, and wraps it at `width`. */
 static void print_wrapped(FILE *out, const char *text, size_t column, size_t width)
 {
     size_t at = column;
@@ -152,7 +152,7 @@ void options_print_json(const struct options_spec *spec, FILE *out)
     json_line(&json);
 }
 
-/* Levenshtein's distance over two rows; names longer than the rows count as far. */
+/* The Levenshtein distance, computed in one row. SIZE_MAX if `b` is too long for that row. */
 static size_t distance(const char *a, const char *b)
 {
     size_t row[65];

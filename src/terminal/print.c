@@ -1,6 +1,6 @@
-/* Print: escaping, human units, and tables; see print.h.
+/* Human-readable output: escaping of untrusted bytes, sizes and durations, and tables.
  *
- * A table is kept as texts until it is printed, because the width of a column is that of its widest
+ * A table keeps its cells as strings until it is printed, because a column is as wide as its widest
  * cell. */
 #include "terminal/print.h"
 
@@ -36,9 +36,9 @@ bool bytes_utf8(struct bytes bytes)
 }
 
 enum escaping {
-    ESCAPE_MESSAGE, /* what cannot be displayed */
+    ESCAPE_MESSAGE, /* only characters that cannot be displayed */
     ESCAPE_NAME,    /* backslashes too, so that the bytes can be recovered */
-    ESCAPE_DATA,    /* for programs: as a name, but characters above the C1 controls stay */
+    ESCAPE_DATA,    /* for pipes: like ESCAPE_NAME, but keeps characters above U+009F */
 };
 
 static void escape(FILE *out, struct bytes bytes, enum escaping how)
@@ -253,7 +253,7 @@ void table_value(struct table *table, struct bytes bytes)
     table_take(table, escape_to_string(bytes, value_escaping()));
 }
 
-/* Characters, not bytes. */
+/* Counts UTF-8 characters, not bytes. */
 static size_t text_width(const char *text)
 {
     size_t width = 0;

@@ -1,7 +1,7 @@
-/* How a line of the log looks and how it gets out.
+/* Formats log lines and writes them to standard error, files or journald. Also the panic hook.
  *
- * Invariant: what is written is valid JSON whatever the arguments hold: text is escaped,
- * bytes that are not UTF-8 are replaced, and fields that would be cut are left out. */
+ * A JSON line is valid whatever the arguments contain: text is escaped, invalid UTF-8 is replaced,
+ * and fields that would be cut off are omitted. */
 #include "world/log.h"
 
 #include "base/unicode.h"
@@ -19,9 +19,9 @@
 #include <time.h>
 #include <unistd.h>
 
-/* How long one line may wait for a reader that is slow; after a drop lines do not wait at all. */
+/* How long a line may wait for a slow reader. After a drop, lines do not wait at all. */
 #define LOG_PATIENCE_MS 20
-/* A message longer than this is cut: escaped at its worst it still fits with all the rest. */
+/* Longer messages are cut, so that the line fits even if every byte needs an escape. */
 #define LOG_MESSAGE_MAX 512
 
 /* syslog's priorities; its header clashes with enum log_level. */
@@ -33,8 +33,8 @@ enum {
     LOG_PRIORITY_DEBUG = 7,
 };
 
-/* They stand for standard error in every log that writes there. */
 static _Atomic uint64_t lines_dropped;
+/* If there are any outputs, they replace standard error for every log that writes there. */
 static struct log outputs[LOG_OUTPUTS_MAX + 1]; /* standard error always fits */
 static size_t outputs_count;
 static int journal_fd = -1;
@@ -237,9 +237,8 @@ void log_field_u64(struct text *fields, const char *key, uint64_t value)
     text_print(fields, ",\"%s\":%" PRIu64, key, value);
 }
 
-/* What the real program does on a panic: says where and why in one line of the log's format, and
- * aborts, so that a core can be kept and a supervisor sees an abnormal end. */
-
+/* Logs the location and the reason of a panic in one line, and aborts, so that a core dump can be
+ * kept and a supervisor sees an abnormal exit. */
 static void panic_hook(const char *file, int line, const char *what)
 {
     char caller_room[256];
@@ -250,7 +249,7 @@ static void panic_hook(const char *file, int line, const char *what)
     struct text out = text_of(line_room, sizeof line_room);
     log_render(&out, panic_format, log_wall_us(), "fatal", caller.data, what, "");
     ssize_t written = write(STDERR_FILENO, out.data, out.size);
-    (void)written; /* there is nobody left to tell */
+    (void)written; /* a failure cannot be reported anywhere */
     for (size_t i = 0; i < COUNT_OF(outputs) && i < outputs_count; i++) {
         outputs[i].format = panic_format;
         if (outputs[i].fd != STDERR_FILENO)

@@ -64,7 +64,7 @@ struct query {
     bool has_token;
     uint8_t token_hash[CONSUL_TOKEN_HASH_SIZE];
 
-    /* Of a read. */
+    /* For reads. */
     bool stale;            /* it uses the local state */
     bool plain_text;       /* the response is not JSON */
     bool hashed;           /* its index is presented as a content hash */
@@ -74,7 +74,7 @@ struct query {
     struct consul_wait wait;
     uint8_t uuid[CONSUL_UUID_SIZE]; /* of the session that it names */
 
-    /* Of a write: responds to its result, unless it was refused. */
+    /* For writes: sends the response, unless the command was refused. */
     void (*applied)(struct query *query, const struct consul_result *result);
     uint8_t storage[];
 };

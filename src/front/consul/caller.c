@@ -1,4 +1,7 @@
-/* Who sends a request: the user of its token, and the node that it stands for. */
+/* Identifies the sender of a request: the user that its token belongs to, and its node.
+ *
+ * Synod has no Consul agents. Instead, each client machine is a node of the catalog, named after
+ * its client certificate or else its address. */
 #include "front/consul/api.h"
 
 #include <openssl/sha.h>

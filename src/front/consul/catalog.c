@@ -1,4 +1,5 @@
-/* /v1/catalog. */
+/* /v1/catalog: lists nodes and services, and registers or removes those of any node. Lists include
+ * only what the user may read. */
 #include "front/consul/api.h"
 
 #include "front/consul/definition.h"

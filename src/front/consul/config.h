@@ -1,4 +1,4 @@
-/* The settings of Consul's API. Strings and lists are borrowed for the life of the member. */
+/* The settings of Consul's API. Strings and lists are borrowed for as long as the member runs. */
 #ifndef SYNOD_FRONT_CONSUL_CONFIG_H
 #define SYNOD_FRONT_CONSUL_CONFIG_H
 

@@ -1,4 +1,5 @@
-/* Services and checks, from the JSON of a registration. */
+/* Decodes and validates the services and health checks in a registration, with Consul's defaults
+ * and error texts. */
 #include "front/consul/definition.h"
 
 #include "front/consul/encode.h"
@@ -179,7 +180,7 @@ static bool request_valid(const struct consul_definition *definition)
     return valid;
 }
 
-/* A host name is judged each time that it is resolved. */
+/* Only IP addresses are checked here. A host name is checked each time that it is resolved. */
 static bool target_allowed(struct query *query, struct consul_check *check)
 {
     struct consul_definition *definition = &check->definition;

@@ -1,4 +1,5 @@
-/* JSON for the records of the Consul service. */
+/* Writes the Consul service's keys, sessions, nodes, instances and checks as the JSON that Consul
+ * 1.7 returns, and indents responses for ?pretty. */
 #include "front/consul/encode.h"
 
 const char *const consul_health_names[CONSUL_CRITICAL + 1] = {"passing", "warning", "critical"};

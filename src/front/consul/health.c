@@ -1,4 +1,5 @@
-/* /v1/health. */
+/* /v1/health: service instances with their checks, and checks by service, node or status. Lists
+ * include only what the user may read. */
 #include "front/consul/api.h"
 
 #include "front/consul/encode.h"

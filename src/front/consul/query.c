@@ -1,4 +1,5 @@
-/* The life of a request: its options, the loop of a blocking read, and the response. */
+/* Runs a request to Consul's API: parses its consistency and blocking options, repeats a blocking
+ * read until its index changes or its time is up, submits a write, and sends the response. */
 #include "front/consul/api.h"
 
 #include "front/consul/encode.h"
@@ -198,7 +199,7 @@ static void render(struct query *query, uint64_t index)
 /* --- Reads ------------------------------------------------------------------------------------ */
 
 /* After a restore, a client may hold an index of the history that was lost. An existing key then
- * has a lower one, and the client must hear of it. */
+ * has a lower one, and the client must be told. */
 static bool should_block(const struct query *query, uint64_t index)
 {
     uint64_t seen = query->wait.index;
@@ -214,8 +215,8 @@ static void on_waited(struct call *call)
     query_read(query);
 }
 
-/* A linearizable query fails when its member loses the leader for long. That is how the holder of a
- * lock learns that it is in doubt. */
+/* A linearizable query fails when its member loses the leader for long. That is how a lock holder
+ * learns that it may have lost the lock. */
 static void answer(struct query *query)
 {
     const struct endpoint *endpoint = query->endpoint;

@@ -1,4 +1,4 @@
-/* /v1/session. */
+/* /v1/session: creates, renews, destroys and lists Consul's sessions, which hold locks on keys. */
 #include "front/consul/api.h"
 
 #include "front/consul/decode.h"

@@ -1,4 +1,5 @@
-/* IP addresses, the guard of checks, and their URLs. */
+/* Parses the IP addresses and URLs of health checks, and decides which addresses a member may
+ * connect to for a check. target.h states that policy. */
 #include "front/consul/target.h"
 
 #include <arpa/inet.h>

@@ -2,7 +2,7 @@
  *
  * Checks let a client make members open connections. A member therefore connects only to the
  * address that registered the check, to networks that the operator has listed, and to its own
- * loopback addresses if the check was registered from its machine. The guard judges the resolved
+ * loopback addresses if the check was registered from its machine. The guard checks the resolved
  * address, so a host name cannot bypass it. */
 #ifndef SYNOD_FRONT_CONSUL_TARGET_H
 #define SYNOD_FRONT_CONSUL_TARGET_H

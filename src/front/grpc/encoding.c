@@ -1,4 +1,5 @@
-/* gRPC's framing, its percent-encoding and its way to write a duration; and reading protobuf. */
+/* gRPC's message framing, gzip, percent-encoding and timeout format, and the decoding of protobuf.
+ * All input is untrusted, so every size is bounded. */
 #include "front/grpc/encoding.h"
 
 #define ZLIB_CONST
@@ -22,7 +23,7 @@ bool framing_partial(const struct framing *framing)
     return framing->head_size > 0 && !framing->delivered;
 }
 
-/* Completes the head; false if the input ends before. */
+/* Reads the rest of the 5-byte header. Returns false if the input ends first. */
 static bool framing_read_head(struct framing *framing, struct bytes *input)
 {
     size_t missing = FRAMING_HEAD_SIZE - framing->head_size;
@@ -152,8 +153,8 @@ bool field_next(struct reader *r, struct field_seen *ret)
     return !r->failed;
 }
 
-/* Decoding stops at a budget: a few bytes of a message can stand for a large structure, and a
- * hostile one consists of nothing else. */
+/* Decoding has a memory limit, because a few bytes can expand to a large structure, and a hostile
+ * message can consist entirely of such bytes. */
 #define UNFOLDED_BYTES_MAX ((size_t)32 * 1024 * 1024)
 
 struct unfolding {

@@ -1,5 +1,6 @@
-/* JSON calls, whatever their transport: routes, the origin check, request text in, response text
- * out. */
+/* The part of the JSON gateway (gateway.h) that is independent of the HTTP version: it finds the
+ * method, checks the Origin header, converts request JSON to protobuf, and converts responses back.
+ * It runs on the I/O thread. */
 #include "front/grpc/gateway.h"
 
 #include <strings.h>
@@ -15,7 +16,7 @@ static const struct failure failure_too_large = {
     GRPC_RESOURCE_EXHAUSTED,
     "the response is too large for JSON: request less, for example with a limit"};
 
-/* "/v3beta" is what some clients of etcd 3.3 still say. */
+/* Some clients of etcd 3.3 still use the prefix "/v3beta". */
 static bool is_route(struct bytes path, const char *route)
 {
     if (route != NULL && bytes_begin(path, bytes_text("/v3beta/")) &&
@@ -71,7 +72,7 @@ static bool origin_allowed(const struct front_socket *socket, const struct http_
         return false;
     for (size_t i = 0; i < config->hosts_count; i++) {
         if (strcasecmp(config->hosts[i], address.host) == 0)
-            return true; /* with either scheme: a proxy may end TLS */
+            return true; /* with either scheme: a proxy may terminate TLS */
     }
     if (address.tls != (socket->stream.secure != NULL))
         return false;
@@ -82,7 +83,7 @@ static bool origin_allowed(const struct front_socket *socket, const struct http_
 
 /* --- Errors -----------------------------------------------------------------------------------*/
 
-/* As etcd 3.4 and 3.5 say it, and as 3.6 does. */
+/* Has the fields of both etcd's formats: that of 3.4 and 3.5, and that of 3.6. */
 static void add_error(struct buffer *json, enum grpc_code code, const char *text)
 {
     buffer_text(json, "{\"error\":");
@@ -265,7 +266,8 @@ void json_call_request_taken(struct json_call *json)
 /* --- Responses --------------------------------------------------------------------------------*/
 
 /* A message is converted whole, and stays until the client has taken it. So it counts against the
- * input budget. False: the connection exceeds its share. */
+ * input budget (the server's memory limit for buffered requests). False: the connection exceeds its
+ * share. */
 static bool hold(struct json_call *json)
 {
     size_t before = json->held;
@@ -303,7 +305,7 @@ static void convert_output(struct json_call *json)
     }
     if (json->too_large) {
         stream_fail(stream, failure_too_large);
-        stream->code = failure_too_large.code; /* even if it had ended well */
+        stream->code = failure_too_large.code; /* even if the call had succeeded */
         buffer_release(&json->text);
     } else if (stream->method->stream && json->text.size > 0) {
         json->status = 200;

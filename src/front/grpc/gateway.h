@@ -44,7 +44,7 @@ bool json_call_next(struct json_call *json, struct bytes *input, struct bytes *r
 void json_call_request_taken(struct json_call *json);
 /* Fails the stream because of its request text. */
 void json_call_reject(struct json_call *json, const char *why);
-/* Fills `text`, if it is empty and the call has more to say. */
+/* Fills `text`, if it is empty and the call has more output. */
 void json_call_produce(struct json_call *json);
 /* The response with the current status and text. */
 struct http_response json_call_response(const struct json_call *json);

@@ -1,4 +1,4 @@
-/* The JSON gateway over HTTP/1.1, and over a WebSocket as etcd's proxy has it: the client's
+/* The JSON gateway over HTTP/1.1, and over a WebSocket as in etcd's WebSocket proxy: the client's
  * messages are the request body, and each line of the response is a text message. */
 #include "front/grpc/gateway.h"
 
@@ -29,7 +29,7 @@ static void websocket_accept(struct front_socket *socket, const struct http_requ
     http1_upgrade(socket);
 }
 
-/* The stream is gone afterwards. */
+/* The stream must not be used afterwards. */
 static void websocket_close(struct front_socket *socket, unsigned code)
 {
     const uint8_t payload[2] = {(uint8_t)(code >> 8), (uint8_t)code};

@@ -1,4 +1,5 @@
-/* The JSON gateway over HTTP/2. */
+/* The JSON gateway over HTTP/2: passes the JSON text of a response to nghttp2 as flow control
+ * allows, and resets a stream whose client reads nothing for 60 s. */
 #include "front/grpc/gateway.h"
 
 #define RESPONSE_STALL_MS 60000

@@ -11,7 +11,7 @@ struct http_route;
 /* The trailer with the age of the state that was read, in milliseconds. */
 #define GRPC_AGE_FIELD "synod-state-age-ms"
 
-/* The header in which a proxy sends its prefix, in hexadecimal. */
+/* The header in which `synod proxy` sends the key prefix that it serves, in hexadecimal. */
 #define GRPC_SCOPE_FIELD "synod-prefix"
 
 /* The transports of an HTTP listener that speaks both HTTP/2 and HTTP/1.1. */
@@ -39,8 +39,7 @@ void grpc_metrics_write(const struct front *front, struct buffer *out);
 
 /* --- Messages (message.c) ----------------------------------------------------------------------*/
 
-/* The write was applied, but its response is too large to send. */
-
+/* The protobuf types of a method's request and response. */
 static inline const ProtobufCMethodDescriptor *method_types(const struct method *method)
 {
     return method->schema;

@@ -9,7 +9,7 @@
 #define CONNECTION_WINDOW (8 * 1024 * 1024)
 /* A response has three headers, of which two are worth indexing. */
 #define DEFLATE_TABLE_SIZE 256U
-/* Allowances: the burst, and the refill per second. */
+/* Token buckets for resets and pings: the burst, and the refill per second. */
 #define RESETS_BURST 10000U
 #define RESETS_PER_SECOND 1000U
 #define PINGS_PER_SECOND 10U
@@ -27,7 +27,7 @@ static uint32_t allowance_refill(uint32_t left, uint64_t ms, uint32_t rate, uint
     return more > most ? most : (uint32_t)more;
 }
 
-/* Takes one from an allowance, and ends the connection if none is left. */
+/* Takes a token from a bucket, and ends the connection if none is left. */
 static void charge(struct http2 *http2, uint32_t *left)
 {
     uint64_t now = uv_now(http2->socket->io->loop);
@@ -351,14 +351,14 @@ static void set_options(nghttp2_option *options)
     nghttp2_option_set_no_auto_window_update(options, 1);
     nghttp2_option_set_no_closed_streams(options, 1);
     /* etcd's own client may send a whole URL as :authority, which nghttp2 would refuse as
-     * malformed. Nothing here relies on headers being well formed: the few that count are read with
-     * bounds. */
+     * malformed. Nothing here relies on headers being well formed: the few that are used are read
+     * with bounds checks. */
     nghttp2_option_set_no_http_messaging(options, 1);
     nghttp2_option_set_max_deflate_dynamic_table_size(options, DEFLATE_TABLE_SIZE);
     nghttp2_option_set_max_outbound_ack(options, ACKS_WAITING_MAX);
     nghttp2_option_set_max_settings(options, SETTINGS_ENTRIES_MAX);
-    /* Resets are counted here, by charge(); the library's own limit is lower (33 a second
-     * after the first thousand), counts in whole seconds and ends a session as if by an error. */
+    /* charge() limits resets instead of nghttp2, whose own limit is lower (33 a second after the
+     * first 1,000), counts in whole seconds, and ends the session with an error. */
 #ifdef HAVE_NGHTTP2_RESET_LIMIT
     nghttp2_option_set_stream_reset_rate_limit(options, UINT32_MAX, UINT32_MAX);
 #endif

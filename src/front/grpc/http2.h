@@ -12,7 +12,7 @@
 
 #include <nghttp2/nghttp2.h>
 
-#define PINGS_BURST 1000U /* the allowance of a connection, which response data renews */
+#define PINGS_BURST 1000U /* the size of the ping token bucket, which response data refills */
 
 /* --- nghttp2's memory (session_memory.c) -------------------------------------------------------*/
 
@@ -49,13 +49,13 @@ struct http2 {
     struct session_memory memory;
     struct buffer fields; /* the headers of the arriving request, until it is known to be gRPC */
     struct list pinged;   /* streams that wait for the answer to a ping */
-    uint64_t bucket_ms;   /* when the allowances were last refilled */
-    uint32_t resets;      /* the allowances that are left */
+    uint64_t bucket_ms;   /* when the token buckets were last refilled */
+    uint32_t resets;      /* tokens left for resets and for pings */
     uint32_t pings;
     struct timer keepalive;
     uint64_t heard_ms; /* the client's last sign of life */
     enum silence silence;
-    bool abused; /* an allowance ran out */
+    bool abused; /* a token bucket ran empty */
 };
 
 /* --- Streams -----------------------------------------------------------------------------------*/
@@ -80,13 +80,13 @@ struct rpc {
 
     struct json_call *json; /* of a JSON call; or NULL */
     bool routed;            /* it is a request for a route */
-    bool headless;          /* with the method HEAD */
+    bool headless;          /* the method is HEAD, so the response has no body */
     bool failed;            /* its response is that of http_render_failure */
-    size_t body_left;       /* of the route's bound */
+    size_t body_left;       /* bytes that the route's body limit still allows */
 
     /* Input. For a JSON call or a route, framing.message holds the unfinished request. */
     struct framing framing;
-    struct buffer backlog; /* waits for the call, or a later iteration, with the window shut */
+    struct buffer backlog; /* not yet consumed, so the flow-control window stays closed */
     uint8_t silent_checks; /* by the socket's stall_timer, since the last byte arrived */
     bool half_closed;      /* the client sends no more */
     bool half_closed_told;

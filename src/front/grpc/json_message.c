@@ -1,4 +1,6 @@
-/* No message is ever unfolded: JSON becomes the encoded form at once, and back. */
+/* Converts between JSON and protobuf for the gateway, by the message's descriptor and with the
+ * conventions in encoding.h. Both directions work directly on the wire format, so no protobuf-c
+ * structure is ever built. */
 #include "front/grpc/encoding.h"
 #include "front/grpc/json_text.h"
 
@@ -16,7 +18,7 @@ static void put_tag(struct buffer *out, const ProtobufCFieldDescriptor *field, e
     buffer_varint(out, (uint64_t)field->id << 3 | wire);
 }
 
-/* Underscores and capitals do not count: "range_end" is also "rangeEnd". */
+/* Ignores underscores and case: "range_end" is also "rangeEnd". */
 static bool same_name(const char *a, const char *b)
 {
     for (;; a++, b++) {
@@ -79,7 +81,7 @@ static bool put_enum(struct buffer *out, const ProtobufCFieldDescriptor *field, 
     return read_number(value, field->type, &number) ? put_number(out, field, number) : name != NULL;
 }
 
-/* Either alphabet, with its padding or without. Line breaks, which base64(1) inserts, are ignored.
+/* Accepts both alphabets, padded or not, and ignores the line breaks that base64(1) inserts.
  */
 static bool put_base64(struct buffer *out, struct bytes text)
 {
@@ -243,7 +245,7 @@ static bool add_value(struct json *out, const ProtobufCFieldDescriptor *field,
     return true;
 }
 
-/* Elements of a list stand one behind the other, as our messages are written. */
+/* The elements of a repeated field must be adjacent, as they are in Synod's own messages. */
 static bool add_object(struct json *out, struct bytes message,
                        const ProtobufCMessageDescriptor *type, unsigned depth)
 {

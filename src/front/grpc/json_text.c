@@ -1,5 +1,7 @@
-/* Jansson rejects integers above 2^63 - 1 and rounds numbers with a fraction or an exponent to
- * doubles. Such numbers are therefore rewritten before it sees them. */
+/* Finds the end of a JSON request that arrives in pieces, and parses it without losing integers.
+ *
+ * Jansson rejects integers above 2^63 - 1, and rounds numbers with a fraction or an exponent to
+ * doubles. Such numbers are therefore rewritten before Jansson sees them. */
 #include "front/grpc/json_text.h"
 
 #include <ctype.h>
@@ -122,7 +124,7 @@ static void write_number(struct buffer *out, const struct decimal *decimal)
 {
     struct json_integer integer;
     if (!decimal_to_integer(decimal, &integer)) {
-        buffer_text(out, "0.5 "); /* the space keeps malformed text behind it malformed */
+        buffer_text(out, "0.5 "); /* the space keeps malformed text after it malformed */
         return;
     }
     const char *quote = integer.magnitude > INT64_MAX ? "\"" : "";

@@ -1,4 +1,9 @@
-/* Blocks of nghttp2's. Those inside the pages have no header: none is ever freed by itself. */
+/* The allocator of one nghttp2 session, which keeps an idle connection's resident memory small.
+ *
+ * The blocks that nghttp2 allocates while it creates the session share one mapping, so that their
+ * unused parts stay in untouched pages (see struct session_memory). They have no header, because
+ * they are freed only together. Later blocks come from the I/O thread's allocator, with a size
+ * header. */
 #include "front/grpc/http2.h"
 
 #include <sys/mman.h>
@@ -9,7 +14,7 @@
 #define TABLE_SIZE ((size_t)4096)
 
 struct block {
-    size_t size; /* of the whole, this included */
+    size_t size; /* including this header */
     uint64_t align;
 };
 
@@ -19,14 +24,14 @@ static bool in_pages(const struct session_memory *memory, const void *at)
     return memory->pages != NULL && byte >= memory->pages && byte < memory->pages + PAGES_SIZE;
 }
 
-/* Rounds the size up; false: there is no room. */
+/* Aligns the size, and returns whether the block can go into the pages. */
 static bool has_room(const struct session_memory *memory, size_t *size)
 {
     *size = (*size + ALIGN - 1) & ~(ALIGN - 1);
     return memory->opening && *size <= memory->back - memory->front;
 }
 
-/* NULL: there is no room. */
+/* Returns NULL if the block cannot go into the pages. */
 static void *take_front(struct session_memory *memory, size_t size)
 {
     if (!has_room(memory, &size))
@@ -35,7 +40,7 @@ static void *take_front(struct session_memory *memory, size_t size)
     return memory->pages + memory->front - size;
 }
 
-/* Fresh pages are zeros, and each of these is taken once. */
+/* The result is zeroed, because fresh pages are, and no part of them is reused. */
 static void *take_back(struct session_memory *memory, size_t size)
 {
     if (size < TABLE_SIZE || !has_room(memory, &size))
@@ -80,7 +85,7 @@ static void *memory_resize(void *at, size_t size, void *user)
     struct session_memory *memory = user;
     if (at == NULL)
         return memory_alloc(size, user);
-    if (in_pages(memory, at)) { /* its size is not known, but it ends where the pages do */
+    if (in_pages(memory, at)) { /* its size is unknown, but bounded by the end of the pages */
         size_t most = (size_t)(memory->pages + PAGES_SIZE - (uint8_t *)at);
         return memcpy(block_new(memory, size), at, size < most ? size : most);
     }

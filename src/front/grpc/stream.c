@@ -1,5 +1,8 @@
-/* The input of a stream: its headers and messages. A unary call costs one block from a free list
- * and one buffer for its response. Its request is usually read where it arrived. */
+/* The input side of a gRPC, JSON or routed HTTP stream, on the I/O thread: reads its headers, sets
+ * its deadline, and passes complete messages to the core thread, which runs the handlers.
+ *
+ * A unary call costs one block from a free list and one buffer for its response. Its request is
+ * usually read in place. Input that has to be buffered counts against the server's input budget. */
 #include "front/grpc/gateway.h"
 
 #define DEADLINE_GRACE_MS 5000

@@ -1,4 +1,5 @@
-/* The output of an HTTP/2 stream: response headers, data, and gRPC's trailers. */
+/* The output side of an HTTP/2 stream, on the I/O thread: submits response headers, data and gRPC's
+ * trailers to nghttp2. */
 #include "front/grpc/http2.h"
 
 #define FIELD(name_, value_, size_)                                                                \

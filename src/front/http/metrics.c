@@ -204,7 +204,7 @@ static void write_state(struct machine *machine, struct buffer *out)
                  "The revision of the last compaction.", (uint64_t)store_compacted(store));
 }
 
-/* The journal counts its syncs in plain arrays of the same shape. */
+/* The journal counts its syncs in a plain array that has the layout of a histogram's buckets. */
 static void write_journal(const struct journal_stats *stats, struct buffer *out)
 {
     struct histogram sync = {.count = stats->syncs, .sum = stats->sync_ns_total};
@@ -284,7 +284,7 @@ struct peer_metric {
     double value; /* NAN: this member does not know */
 };
 
-/* The metrics of a peer one by one, from 0; false behind the last. */
+/* Gets the index-th metric of a peer. Returns false after the last. */
 static bool peer_metric(const struct replica_status *status, const struct monitor *monitor,
                         const struct replica_peer *peer, uint64_t now, size_t index,
                         struct peer_metric *ret_metric)
@@ -389,8 +389,8 @@ static void write_shards(const struct machine *machine, struct buffer *out)
 
 /* --- The groups of streams ---------------------------------------------------------------------*/
 
-/* Anybody may read metrics, and a stream's name is judged as a key is: while users are enabled
- * there is one sample for all groups together, without labels. */
+/* Metrics need no authentication, but stream names are protected like keys. So while authentication
+ * is enabled, there is one sample without labels for all groups together. */
 
 #define GROUPS_MAX 100u
 #define STREAMS_MAX 2000u /* that are searched for groups */
@@ -448,7 +448,7 @@ static void write_groups(struct replica *replica, struct buffer *out)
     uint64_t groups = 0;
     for (uint32_t i = 0;
          i < STREAMS_MAX && streams_next(keys, i > 0 ? &stream.name : NULL, &stream); i++) {
-        /* A queue to which no worker has ever come has no group yet, and its jobs age as well. */
+        /* A queue that never had a worker has no group yet, but its backlog must be reported. */
         bool unworked = stream.settings.queue && stream.groups == 0;
         group = (struct group_info){.stream = stream.number, .number = UINT64_MAX};
         if (unworked && looks++ < GROUPS_MAX)
@@ -482,7 +482,7 @@ static void write_groups(struct replica *replica, struct buffer *out)
 
 #define POLLED_AT_ONCE 64
 
-/* The figure behind `name` in /proc/self/status; 0 if there is none. */
+/* The number after `name` in /proc/self/status; 0 if there is none. */
 static uint64_t figure(const char *name)
 {
     char status[4096] = "";
@@ -495,8 +495,9 @@ static uint64_t figure(const char *name)
     return found == NULL ? 0 : strtoull(found + strlen(name), NULL, 10);
 }
 
-/* Linux says it since 6.2. Before, asking about each of the table's slots is much cheaper than
- * listing the directory, which matters with ten thousands of clients. */
+/* Since Linux 6.2, the count is the size of /proc/self/fd. On older kernels, polling each possible
+ * descriptor is much cheaper than listing that directory, which matters with tens of thousands of
+ * clients. */
 static uint64_t open_descriptors(void)
 {
     struct stat directory;

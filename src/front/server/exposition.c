@@ -1,4 +1,5 @@
-/* Prometheus' text form: "# HELP", "# TYPE", and lines of name, labels and value. */
+/* Writes metrics in Prometheus' text exposition format: a HELP and a TYPE line for each metric, and
+ * one line with name, labels and value for each sample. */
 #include "front/server/exposition.h"
 
 #include "base/json.h"

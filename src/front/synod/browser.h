@@ -93,7 +93,8 @@ static inline void child_set_value(Synod__V1__Child *child, struct bytes value)
  * and moves the cursor past it. Returns NULL at the end of the page, which has `rows` rows. */
 Synod__V1__Child *page_next_key(struct page *page, bool consul, size_t rows);
 
-/* Znodes are judged by ACLs as for an anonymous ZooKeeper client. A logged-in root is "super". */
+/* The identities for znode ACLs: those of an anonymous ZooKeeper client. A logged-in root is
+ * "super". */
 struct znode_ids browser_znode_ids(struct call *call);
 struct failure failure_of_znode(enum znode_error error);
 

@@ -1,5 +1,6 @@
-/* Lists etcd's and Consul's keys one level at a time. A page takes a few searches per row, however
- * many keys its folders contain or the user may not read. */
+/* Lists etcd's and Consul's keys for the dashboard, one level of the "/" hierarchy at a time. A
+ * page costs a few searches per row, however many keys its folders contain or the user may not
+ * read. */
 #include "front/synod/browser.h"
 #include "service/consul/census.h"
 

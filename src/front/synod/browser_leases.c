@@ -1,4 +1,5 @@
-/* Lists etcd's leases and ZooKeeper's sessions, a page at a time. */
+/* Lists etcd's leases and ZooKeeper's sessions for the dashboard, a page at a time (browser.h). The
+ * cursor identifies the last record that the previous page visited. */
 #include "front/synod/browser.h"
 
 #define CURSOR_SIZE 16U

@@ -1,5 +1,5 @@
-/* The service synod.v1.Clock: maps revisions to commit timestamps and back, and offers commit wait.
- */
+/* The service synod.v1.Clock. It maps revisions to their commit timestamps and back, and offers
+ * commit wait: waiting until a timestamp has passed on every member's clock. */
 #include "front/synod/internal.h"
 
 struct question {
@@ -55,9 +55,8 @@ static void call_moment(struct call *call, const void *message)
     question->moment.revision = request->revision > 0 ? request->revision : current;
     question->wait = request->wait;
     /* Continues at once, except on first use. That raises the cluster version, so that snapshots
-     * keep commit timestamps. */
-    call_when_applied(call, on_moments_kept)->who =
-        NULL; /* submitted by the member, not on behalf of a user */
+     * keep commit timestamps. The member submits this itself, not on behalf of a user. */
+    call_when_applied(call, on_moments_kept)->who = NULL;
     (void)replica_close_moment(call->front->replica, &call->request, 0);
 }
 
@@ -72,7 +71,8 @@ static void on_closed(struct call *call, const struct result *result)
     } else if (!moment_as_of(machine, question->as_of_ms, &moment->revision)) {
         call_fail_text(call, GRPC_OUT_OF_RANGE, not_kept);
     } else {
-        (void)moment_of(machine, moment->revision, moment); /* the oldest has none */
+        /* The oldest revision has no timestamp. */
+        (void)moment_of(machine, moment->revision, moment);
         reply(call);
     }
 }
@@ -82,8 +82,8 @@ static void call_as_of(struct call *call, const void *message)
     const Synod__V1__AsOfRequest *request = message;
     struct question *question = call_state(call, sizeof *question);
     question->as_of_ms = request->time_ms > 0 ? (uint64_t)request->time_ms : 0;
-    call_when_applied(call, on_closed)->who =
-        NULL; /* submitted by the member, not on behalf of a user */
+    /* The member submits this itself, not on behalf of a user. */
+    call_when_applied(call, on_closed)->who = NULL;
     if (!replica_close_moment(call->front->replica, &call->request, question->as_of_ms))
         call_fail_text(call, GRPC_OUT_OF_RANGE, to_come);
 }

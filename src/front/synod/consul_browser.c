@@ -1,4 +1,6 @@
-/* The service synod.v1.ConsulBrowser: short listings of the Consul data, for the dashboard. */
+/* The listings of synod.v1.ConsulBrowser: Consul's keys, services, nodes, instances and sessions,
+ * for the dashboard. Each returns only the first page (browser.h), and only what the user may read.
+ */
 #include "front/synod/browser.h"
 #include "service/consul/census.h"
 

@@ -14,7 +14,7 @@ static void call_raise_index(struct call *call, const void *message)
     call_submit(call, &command, reply_empty);
 }
 
-/* Unconditional writes and deletions have no failures of their own to report. */
+/* The operations are unconditional, so none can fail by itself. */
 static void call_write_keys(struct call *call, const void *message)
 {
     const Synod__V1__WriteKeysRequest *request = message;

@@ -1,5 +1,5 @@
-/* The services that `synod import` uses. synod.v1.Tree takes ZooKeeper's nodes with their whole
- * Stat, and synod.v1.Import takes etcd's history with its revisions. */
+/* The services that `synod import` uses. synod.v1.Tree imports ZooKeeper's nodes with their whole
+ * Stat, and synod.v1.Import imports etcd's history with its revisions. */
 #include "front/synod/internal.h"
 #include "service/znode/read.h"
 
@@ -68,7 +68,7 @@ static void call_graft(struct call *call, const void *message)
     for (size_t i = 0; i < request->n_sessions; i++) {
         const Synod__V1__TreeSession *session = request->sessions[i];
         if (session->password.len != ZNODE_PASSWORD_SIZE)
-            continue; /* without an id it is refused */
+            continue; /* its ID stays 0, so the command is refused */
         sessions[i] = (struct znode_session){.id = session->id, .timeout_ms = session->timeout_ms};
         memcpy(sessions[i].password, session->password.data, ZNODE_PASSWORD_SIZE);
     }

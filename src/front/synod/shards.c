@@ -1,4 +1,9 @@
-/* The service synod.v1.Shard: the steps of moving a prefix, and where each prefix is. */
+/* The service synod.v1.Shard: the steps of moving a key prefix to another cluster, and where each
+ * prefix is. service/shard/README.md describes the protocol.
+ *
+ * The target cluster creates a secret *ticket*, which the source receives. Once the source has
+ * committed the move, it publishes a *proof*, an HMAC keyed with that ticket. The target starts to
+ * serve the prefix only when it is shown that proof, unless the source is etcd. */
 #include "front/synod/internal.h"
 #include "service/shard/command.h"
 
@@ -8,7 +13,7 @@
 
 #define PROOF_SIZE 40U /* the revision of the freeze, and an HMAC */
 
-/* Anybody may read a proof and present it. So it must not reveal the ticket, and it covers
+/* Any client may read a proof and present it. So it must not reveal the ticket, and it covers
  * everything that ACTIVATE takes from the request. */
 static bool proof_of(struct bytes ticket, const struct shard *move, uint8_t proof[PROOF_SIZE])
 {
@@ -49,7 +54,7 @@ static Synod__V1__ShardRecord *record_of(struct call *call, const struct shard *
 
 /* What a response shows. */
 struct view {
-    bool all; /* moves, instead of the one that covers the prefix */
+    bool all; /* list all moves, not only those that cover the prefix */
     bool count;
     bool ticket;
     bool anonymous; /* authentication is enabled, and the caller has not logged in */

@@ -3,7 +3,7 @@
 #include "front/synod/internal.h"
 #include "service/stream/local/waiting.h"
 
-#define PUBLISH_GUARDS 6u /* numbers of fields */
+#define PUBLISH_GUARDS 6u /* protobuf field numbers */
 #define SETTLE_TXN 4u
 #define TXN_COMPARE 1u
 #define PAGE 100u       /* of streams, and of groups */
@@ -433,7 +433,7 @@ static struct stream_group group_step(const Synod__V1__GroupSettings *from, uint
     return step;
 }
 
-/* What would change nothing stays out of the log. */
+/* Checks a command, and queues it if `needed`. Commands that change nothing stay out of the log. */
 static void configure_plan(struct call *call, const struct command *step, bool needed)
 {
     struct configuring *c = call->state;
@@ -466,7 +466,7 @@ static void call_stream_configure(struct call *call, const void *message)
     STREAM_COMMAND(&step)->name = write_copy(&names, message_bytes(request->stream));
     STREAM_COMMAND(&step)->group = write_copy(&names, message_bytes(request->group));
     bool exists = streams_find(call_streams(call), STREAM_COMMAND(&step)->name, &stream);
-    STREAM_COMMAND(&step)->change.no_create = exists; /* then it needs no room in the quota */
+    STREAM_COMMAND(&step)->change.no_create = exists; /* then it needs no space in the quota */
     configure_plan(call, &step, !exists || STREAM_COMMAND(&step)->change.changes != 0);
     if (request->group.len > 0) {
         struct stream_group *change = &STREAM_COMMAND(&step)->group_change;
@@ -649,7 +649,7 @@ static void call_stream_purge(struct call *call, const void *message)
     const struct command command = {
         .kind = COMMAND_STREAM_CUT,
         .payload = STREAM_PAYLOAD(message_bytes(request->stream), .cut = {.trim = trim})};
-    /* The first command of a stream could raise the cluster version. */
+    /* Refuse here, because the cluster's first stream command could raise the cluster version. */
     struct stream_info stream;
     if (access_command(call, &command) == REFUSAL_NONE &&
         !streams_find(call_streams(call), message_bytes(request->stream), &stream))

@@ -1,4 +1,4 @@
-/* The list of all gRPC services. */
+/* Registers all gRPC services of the client port, etcd's and Synod's own, with the server. */
 #include "front/http/pages.h"
 #include "front/synod/internal.h"
 

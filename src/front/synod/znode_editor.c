@@ -19,9 +19,13 @@
 
 #define VERB(name) SYNOD__V1__WRITE_ZNODE_REQUEST__VERB__##name
 
-/* The commands of a guarded batch. WRITE and CLOSE run even if RESEAT is refused, but they need the
- * second seat, taken through this member. RESEAT takes it only with the password. Another client's
- * session could have it only through an earlier SEAT of this member, which may_collide rules out.
+/* The commands of a guarded batch: open a session, resume it under the predicted ID, write, and
+ * close. Opening gives a session connection epoch 1, and each resumption increments that.
+ *
+ * The write and the close run even if the resumption is refused, but they require epoch 2, reached
+ * through this member. The resumption succeeds only with the session's password. Another client's
+ * session could have that epoch only by an earlier resumption at this member, which may_collide
+ * rules out.
  */
 enum guard_step {
     STEP_SEAT,
@@ -237,8 +241,8 @@ static void on_guarded_seated(struct call *call, const struct result *result)
         close_session(call, &opened, on_abandoned);
 }
 
-/* Could another client's session have the predicted ID and a seat at this member? It may have been
- * imported, or be unknown here because this member lags. */
+/* Could another client's session have the predicted ID and a connection to this member? It may have
+ * been imported, or be unknown here because this member lags. */
 static bool may_collide(const struct call *call)
 {
     const struct znode_edit *edit = call->state;
@@ -267,7 +271,8 @@ static void submit_guarded(struct call *call)
         call_fail(call, failure_of_znode(write->ops[0].error));
         return;
     }
-    /* SEAT alone is an attempt that fails. The next one sees all that this member sent before. */
+    /* If it may collide, only open a session. That attempt fails, but the next one sees the effects
+     * of everything that this member submitted before. */
     bool seat_only = may_collide(call);
     edit->resumes_ahead = znode_resumes_ahead(call->front->replica);
     if (seat_only)

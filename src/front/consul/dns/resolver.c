@@ -1,4 +1,6 @@
-/* The records of services, nodes, addresses and the zone itself. */
+/* Chooses the DNS records that answer a query, for services, nodes, addresses and the zone itself.
+ * Instances are returned in random order. Critical ones, and those that the user may not read, are
+ * omitted. */
 #include "front/consul/dns/resolver.h"
 
 #define NAME_SERVERS_MAX 3u

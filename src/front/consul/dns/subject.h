@@ -1,4 +1,4 @@
-/* What a DNS name stands for, by its form alone. */
+/* Classifies a DNS name (service, node, address, ...) by its syntax, without the catalog. */
 #ifndef SYNOD_FRONT_CONSUL_DNS_SUBJECT_H
 #define SYNOD_FRONT_CONSUL_DNS_SUBJECT_H
 

@@ -1,6 +1,6 @@
 // Administrative actions.
 
-// Only the leader can hand over, and a page acts at its own member only.
+// Only the leader can transfer leadership, and a page sends actions only to the member that served it.
 function showActions(members) {
   const leader = members.find(member => member.node == selfOf(shown)?.report.leader);
   const heirs = members.filter(member => member.state == "up" && member.report?.role == "follower");

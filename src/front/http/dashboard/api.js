@@ -43,7 +43,7 @@ async function* callStream(path, body = {}) {
   }
 }
 
-// What is offered: "all", "browser", "login" or "nothing". The member judges each request by itself.
+// What is offered: "all", "browser", "login" or "nothing". The member still authorizes every request.
 function admit(level, note) {
   admitted = level;
   if (level == "login") token = null;

@@ -1,8 +1,8 @@
-// The cluster view: verdict, members, shards and charts.
+// The cluster view: health status, members, shards and charts.
 
 function showFindings(parent, findings) {
   const withCommands = advice => advice.split("`").map((part, i) => i % 2 ? make("code", {}, part) : part);
-  fill(parent, ...findings.map(({text, advice}, i) =>  // consecutive findings share identical advice
+  fill(parent, ...findings.map(({text, advice}, i) =>  // consecutive warnings share identical advice
     make("div", {}, make("b", {}, text), advice == findings[i + 1]?.advice ? "" : make("p", {}, ...withCommands(advice)))));
 }
 
@@ -58,7 +58,7 @@ function showMatrix(members) {
     members.map((member, i) => [head(member.name, i), ...members.map(other => cell(member, other))]));
 }
 
-// Two clusters with one ID, by the rule of src/cli/status/split.c; nothing if the answers come from one.
+// Detects two clusters with the same ID, as src/cli/status/split.c does. Undefined if there is only one.
 function splitVerdict() {
   const side = ({members}) => members.filter(member => members.some(other => other.hears && (other == member || other.report.leader == member.node)));
   const isCopy = (a, b) => a.client_url && b.client_url && a.client_url != b.client_url;
@@ -116,7 +116,7 @@ function showShards(shards) {
 
 function showCluster() {
   const members = shown.members.map(member => {
-    const {report, hears} = selfOf(answerOf(member)) ?? member;  // its own word, if it has answered
+    const {report, hears} = selfOf(answerOf(member)) ?? member;  // prefer the member's own report
     return {...member, name: visible(member.name), report, hears};
   }).sort((a, b) => a.name.localeCompare(b.name, "en", {numeric: true}));
   const mute = members.filter(member => !answerOf(member)).map(member => member.name);

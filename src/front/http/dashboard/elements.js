@@ -22,7 +22,7 @@ function make(tag, attributes, ...children) {
   return element;
 }
 
-// Children that are as they were stay in place, and with them focus and selection.
+// Unchanged children are kept, which preserves focus and selection.
 function fill(parent, ...children) {
   const old = [...parent.childNodes];
   const wanted = children.map(child => {

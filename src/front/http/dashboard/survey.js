@@ -1,18 +1,18 @@
-// Asks every member for its status. The verdict and the advice come from /status.json.
+// Asks every member for its status. The health status and the advice come from /status.json.
 
 const PATIENCE_MS = 2500, HISTORY_S = 600;
 
-const sources = new Map();  // by member id, and "" for wherever this page came from
-let shown, shownAt;         // the document whose verdict is shown
+const sources = new Map();  // by member id, and "" for this page's own origin
+let shown, shownAt;         // the status document that is displayed, and when it arrived
 let home;                   // the id of the member that served this page
-let historian;              // the source that has run for longest
+let historian;              // the source of the charts: the one with the longest uptime
 
 const selfOf = answer => answer?.members.find(member => member.id == answer.member);
 const answering = () => [...sources.values()].filter(source => source.answer);
 const answerOf = member => answering().find(source => source.answer.member == member.id)?.answer;
 const isLoopback = host => /^(localhost$|127\.|\[::1\])/.test(host);
 
-// Where this browser may find one of a member's addresses; nothing if it cannot.
+// The origin of one of a member's addresses; undefined if this browser cannot use it.
 function originOf(member, address) {
   try {
     const url = new URL(address);
@@ -46,7 +46,7 @@ function learnSources() {
     source.metrics = member.metrics_url || source.metrics;
     source.origins = [source.metrics, member.client_url].map(address => originOf(member, address)).filter(Boolean);
   }
-  // Ten minutes of history, from one that is not cut off.
+  // Prefer a member that is not partitioned, and that has ten minutes of history.
   const worth = ({answer}) => (answer.verdict.health == shown.verdict.health) * 1e3 + Math.min(selfOf(answer)?.report.uptime_s ?? 0, HISTORY_S);
   historian = answering().sort((a, b) => worth(b) - worth(a))[0];
 }
@@ -55,7 +55,7 @@ async function survey() {
   const bestSource = () => answering().sort((a, b) => b.answer.verdict.weight - a.answer.verdict.weight)[0];
   await Promise.all([...sources.values()].map(source => ask(source)));
   const first = !shown;
-  // Only this browser knows that a member which nobody hears is running. The one that judges is told.
+  // A member that no peer can reach may still answer this browser. Report that to the member whose status is shown.
   const {members = [], era} = bestSource()?.answer ?? {};
   const running = members.reduce((set, member, place) => set + (!member.alive && answerOf(member) ? 2 ** place : 0), 0);
   if (running) await ask(bestSource(), `&era=${era}&running=${running}`);
@@ -68,6 +68,6 @@ async function survey() {
   [shown, shownAt] = [best, new Date()];
   if (historian?.answer?.history) showHistory(historian.answer.history);
   learnSources();
-  if (first) return survey();  // one member's word is not shown before the others were asked
+  if (first) return survey();  // ask the other members before showing anything
   showCluster();
 }
