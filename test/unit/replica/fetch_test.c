@@ -63,6 +63,9 @@ static void a_member_finds_those_of_many_that_answer(void **state)
             cluster_cut(c, lags, (first + i) % 5, true);
         cluster_cut(c, first, lags, true);
         cluster_cut(c, lags, first, true);
+        /* The member that will answer must not reach more members, or it would become leader. */
+        cluster_cut(c, (first + 3) % 5, (first + 2) % 5, true);
+        cluster_cut(c, (first + 3) % 5, (first + 4) % 5, true);
         for (uint32_t i = 0; i < 20; i++) {
             cluster_put(c, first);
             cluster_run(c, SEC / 10);

@@ -344,10 +344,12 @@ static void disks_that_are_all_slow_change_no_leader(void **state)
     struct scene s = begin(8);
     (void)state;
     for (uint32_t i = 0; i < 3; i++)
-        sicken(&s, i, SICK_SLOW_DISK, (350 + 70 * i) * MS);
-    run(&s, s.next, 60);
+        sicken(&s, i, SICK_SLOW_DISK, (350 + 140 * i) * MS);
+    for (uint32_t second = 0; second < 60; second++) {
+        run(&s, s.next, 1);
+        assert_int_equal(cluster_replica(s.c, s.next)->sick, 0);
+    }
     assert_int_equal(s.changes, 0);
-    assert_int_equal(cluster_replica(s.c, s.next)->sick, 0);
     finish(&s);
 }
 
