@@ -9,10 +9,9 @@
 #include "replica/recovery/state.h"
 #include "service/local/part.h"
 #include "sim/compressor.h"
+#include "sim/invariants.h"
 
 #include <stdio.h>
-
-#define CHECK_EVERY 500 /* turns: the engine looks at its own invariants */
 
 static struct prng *prng_of(const struct sim_member *m)
 {
@@ -198,8 +197,7 @@ static void after_turn(struct sim_member *m)
            "member %u serves slot %" PRIu64 ", but slot %" PRIu64
            " was complete before its log began",
            m->index + 1, slot, m->first_slot);
-    if (++m->turns % CHECK_EVERY == 0 && m->replica->ops->check != NULL)
-        m->replica->ops->check(m->replica->engine);
+    invariants_after_iteration(m);
     front_turn(m);
     member_settle(m);
 }
@@ -595,6 +593,7 @@ static void finish_stop(struct sim_member *m)
 
 void member_settle(struct sim_member *m)
 {
+    invariants_after_event(m);
     if (m->state == MEMBER_STOPPING && m->stopped) {
         workload_member_down(m->sim->workload, m->index);
         replica_halt(m->replica);

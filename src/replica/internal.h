@@ -189,5 +189,7 @@ void gate_send(struct replica *r, enum message_kind kind, uint16_t to, struct by
 void gate_open(struct replica *r, uint64_t lsn_durable);
 /* Drops all held messages. */
 void gate_clear(struct replica *r);
+/* For replica_check, like every function whose name ends in _check. */
+void gate_check(const struct replica *r);
 
 #endif

@@ -117,6 +117,10 @@ struct world_events replica_events(struct replica *replica);
 void replica_start(struct replica *replica);
 /* Removes all other members. Requires config.alone, and on_ready. Completes like replica_change. */
 void replica_go_alone(struct replica *replica, struct request *request);
+/* Panics if the replica's state breaks an invariant. Call it between events. It changes nothing.
+ * Only for the simulator and tests: some of the invariants assume that peers are correct. */
+void replica_check(const struct replica *replica);
+
 /* Stops gracefully: transfers the leadership if this member has it, and then calls `stopped`. That
  * takes at most a read lease plus an election timeout. Pending requests may complete meanwhile. */
 void replica_stop(struct replica *replica, void *owner, void (*stopped)(void *owner));

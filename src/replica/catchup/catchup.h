@@ -67,6 +67,7 @@ uint16_t download_finish(struct replica *r);
 void download_cancel(struct replica *r);
 void download_tick(struct replica *r, uint64_t now);
 uint64_t download_wake(const struct replica *r);
+void download_check(const struct replica *r);
 
 /* --- fetch.c: requesting entries, and choosing the source ------------------------------------- */
 
@@ -85,9 +86,10 @@ bool fetch_on_answer(struct replica *r, uint16_t from, const struct message *mes
 void fetch_on_download(struct replica *r, uint16_t source);
 /* True while a fetch or a responsive download is in progress. */
 bool fetch_active(const struct replica *r);
-/* These three include the download. */
+/* These four include the download. */
 void fetch_tick(struct replica *r, uint64_t now);
 uint64_t fetch_wake(const struct replica *r);
 void fetch_cancel(struct replica *r);
+void fetch_check(const struct replica *r);
 
 #endif

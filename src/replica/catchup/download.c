@@ -334,3 +334,10 @@ uint64_t download_wake(const struct replica *r)
 {
     return download_active(r) ? r->download->deadline : TIME_NEVER;
 }
+
+void download_check(const struct replica *r)
+{
+    const struct download *d = r->download;
+    /* The old state is freed only for a newer one that has arrived completely. */
+    ensure(!r->installing || (d->complete && d->slot > machine_slot(r->machine)));
+}

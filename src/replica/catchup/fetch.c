@@ -272,3 +272,11 @@ void fetch_cancel(struct replica *r)
     fetch_end(r);
     download_cancel(r);
 }
+
+void fetch_check(const struct replica *r)
+{
+    const struct fetch *f = &r->catchup->fetch;
+    /* A fetch blocks all others, so it must end even if its source never answers. */
+    ensure(f->from == NODE_NONE || f->held || f->deadline != TIME_NEVER);
+    download_check(r);
+}

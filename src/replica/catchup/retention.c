@@ -4,6 +4,8 @@
  * engine's hard state and the metadata have been written again after it and are durable. */
 #include "replica/catchup/catchup.h"
 
+#include "replica/recovery/recovery.h"
+
 #define LOG_KEEP_BYTES_DEFAULT (UINT64_C(16) * 1024 * 1024)
 #define SNAPSHOTS_KEPT 2
 
@@ -28,6 +30,8 @@ void retention_publish(struct replica *r, const struct snapshot_info *info)
 
 void retention_trim_after(struct replica *r, uint64_t lsn)
 {
+    /* The trim must spare the last metadata record, and the promises of the engine. */
+    ensure(lsn == 0 || (lsn <= metadata_lsn(r) && r->engine_started));
     r->retention->restate_lsn = lsn;
     r->retention->pinned_lsn = 0;
 }
@@ -38,6 +42,7 @@ void retention_on_durable(struct replica *r, uint64_t lsn)
     if (s->restate_lsn == 0 || lsn < s->restate_lsn)
         return;
     ensure(r->snapshot.slot <= machine_slot(r->machine));
+    ensure(s->restate_lsn <= journal_durable(r->journal));
     uint64_t keep =
         r->config.log_keep_bytes != 0 ? r->config.log_keep_bytes : LOG_KEEP_BYTES_DEFAULT;
     journal_trim(r->journal, source_trim_slot(r), s->restate_lsn, keep);

@@ -258,7 +258,7 @@ static void log_read(struct serve *s, uint64_t slot)
                                    .bytes_max = SERVE_BYTES_MAX,
                                    .owner = s,
                                    .done = on_log_read};
-    ensure(!s->log_busy && slot <= r->source->log_upto);
+    ensure(!s->log_busy && slot >= r->source->log_from && slot <= r->source->log_upto);
     s->log_busy = true;
     journal_read(r->journal, &s->log);
 }

@@ -51,6 +51,7 @@ void replica_send(struct replica *r, uint16_t to, struct message *message, struc
 static void gate_pass(struct replica *r, const struct held_message *held)
 {
     struct message message = {.kind = held->kind, .era = held->era, .inner = held->head};
+    ensure(held->lsn <= journal_durable(r->journal));
     if (held->kind == MESSAGE_ENGINE && r->observer.on_release != NULL)
         r->observer.on_release(r->observer.owner, held->to, held->lsn);
     transmit(r, held->to, &message, held->entry);
@@ -103,4 +104,14 @@ void gate_clear(struct replica *r)
 {
     list_each (at, &r->gate)
         gate_release(r, container_of(at, struct held_message, link));
+}
+
+void gate_check(const struct replica *r)
+{
+    uint64_t lsn = journal_durable(r->journal) + 1; /* nothing waits longer than it must */
+    list_each (at, &r->gate) {
+        const struct held_message *held = container_of(at, struct held_message, link);
+        ensure(held->lsn >= lsn && held->lsn <= journal_last(r->journal));
+        lsn = held->lsn;
+    }
 }

@@ -48,6 +48,17 @@ static void on_outsider(struct replica *r, uint16_t from, const struct message *
         replica_send(r, from, &(struct message){.kind = MESSAGE_ENGINE}, NULL);
 }
 
+static void on_engine(struct replica *r, uint16_t from, int index, const struct message *m,
+                      struct blob *entry)
+{
+    struct peer_record sender = metadata_of(r, from);
+    ensure(m->start == sender.start && sender.lsn <= journal_durable(r->journal));
+    if (!check_configuration(r, from, m) || handover_ignores(r, index))
+        return;
+    ensure(m->era == r->era.number);
+    replica_step(r, (struct input){INPUT_MESSAGE, .from = from, .head = m->inner, .entry = entry});
+}
+
 static void on_trusted(struct replica *r, uint16_t from, const struct message *m,
                        struct blob *entry)
 {
@@ -59,9 +70,7 @@ static void on_trusted(struct replica *r, uint16_t from, const struct message *m
         return; /* as if the link had lost it */
     switch (m->kind) {
     case MESSAGE_ENGINE:
-        if (check_configuration(r, from, m) && !handover_ignores(r, index))
-            replica_step(
-                r, (struct input){INPUT_MESSAGE, .from = from, .head = m->inner, .entry = entry});
+        on_engine(r, from, index, m, entry);
         break;
     case MESSAGE_FORWARD:
         proposals_on_forward(r, entry);

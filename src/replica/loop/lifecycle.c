@@ -70,6 +70,7 @@ static void on_record(void *owner, const struct journal_record *record)
     doubt_replay(r, record);
     if (!replay_configuration(r, record))
         return;
+    ensure(record->era == r->era.number);
     replica_step(r, (struct input){.kind = INPUT_RECORD,
                                    .type = record->type,
                                    .lsn = {record->lsn},

@@ -87,6 +87,7 @@ static void postpone_expiries(struct replica *r, uint64_t took)
     uint64_t used = slow->credit_used_ns - min_u64(slow->credit_used_ns, regained);
     uint64_t credit = min_u64(took, CREDIT_MAX_NS - used);
     slow->credit_used_ns = used + credit;
+    ensure(slow->credit_used_ns <= CREDIT_MAX_NS);
     slow->credit_used_at = began;
     log_clock_on_blocked(r, credit);
     r->blocked_ns += credit;

@@ -105,6 +105,7 @@ static void effect_deliver(struct replica *r, const struct effect *fx)
     ensure(fx->head.size <= SNAPSHOT_MARK_MAX);
     if (!replica_check_entry(r, fx->entry))
         return;
+    ensure(!configuration_ended(r));
     r->mark.size = (uint8_t)fx->head.size;
     bytes_copy(r->mark.data, fx->head);
     r->apply_began_ns = replica_now(r);

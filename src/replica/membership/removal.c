@@ -31,6 +31,7 @@ bool removal_done(const struct replica *r)
 
 static void leave(struct replica *r)
 {
+    ensure(r->removal->refused != 0 || machine_slot(r->machine) > r->era.slot);
     /* A replacement that was told the identity of its predecessor needs time to find that out. */
     if (r->removal->leave_ns == 0)
         r->removal->leave_ns = replica_now(r) + REFUSED_NS;

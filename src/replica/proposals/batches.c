@@ -145,6 +145,8 @@ static size_t open_encode(struct replica *r, struct request *request, const stru
                                     .arena = &r->proposals.scratch};
     command_encode_with(&r->proposals.open, &asked, &values);
     ensure(!r->proposals.open.failed);
+    ensure(values.saved == 0 ||
+           machine_era(r->machine)->cluster_version >= CLUSTER_VERSION_FAST_COMPRESSION);
     if (values.arena->used > 0)
         arena_reset(values.arena);
     return values.saved;
@@ -221,6 +223,7 @@ static enum status open_add(struct replica *r, struct request *const *requests,
     p->open_count += count;
     for (uint32_t i = 0; i < count; i++) {
         const struct command_type *type = command_type(commands[i].kind);
+        ensure(!type->timed || p->timed == p->sequence_next); /* a TICK precedes it in its batch */
         p->open_writes += type->data && !type->renews;
     }
     return STATUS_OK;
@@ -356,7 +359,7 @@ struct blob *proposals_next_own(struct replica *r)
             close_batch(r);
             continue;
         }
-        ensure(!batch->sent);
+        ensure(!batch->sent && metadata_incarnation_is_durable(r));
         batch->sent = true;
         batch->sent_ns = replica_now(r);
         if (to == r->self)
@@ -506,4 +509,24 @@ uint64_t proposals_wake(const struct replica *r)
         wake = requests_wake(&batch->requests, min_u64(wake, resend_at(r, batch)));
     }
     return wake;
+}
+
+void proposals_check(const struct replica *r)
+{
+    const struct proposals *p = &r->proposals;
+    uint64_t sequence = p->sequence_next - p->batches_count;
+    uint64_t bytes = p->open_copies + p->open_saved;
+    uint32_t position = 0;
+    uint32_t sent = 0;
+    list_each (at, &p->batches) {
+        const struct batch *batch = container_of(at, struct batch, link);
+        ensure(batch->sequence == sequence + position);
+        ensure(!batch->sent || sent == position); /* it has not overtaken an earlier one */
+        position++;
+        sent += batch->sent;
+        bytes += batch->weight;
+    }
+    ensure(position == p->batches_count && sent <= BATCHES_INFLIGHT_MAX);
+    ensure(bytes <= p->backlog_bytes); /* no batch escapes the limit */
+    ensure(list_empty(&p->forwarded) == (p->forwarded_bytes == 0));
 }

@@ -54,6 +54,7 @@ void proposals_skip(struct replica *r, uint64_t sequence);
 void proposals_renew(struct replica *r);
 void proposals_expire(struct replica *r, uint64_t now);
 uint64_t proposals_wake(const struct replica *r);
+void proposals_check(const struct replica *r);
 
 /* --- reconfigure.c ---------------------------------------------------------------------------- */
 

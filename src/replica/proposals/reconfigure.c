@@ -4,6 +4,16 @@
 
 #include "replica/recovery/recovery.h"
 
+static void ensure_voters_support(const struct replica *r, uint16_t cluster_version)
+{
+    const struct configuration *configuration = &r->era.configuration;
+    for (uint32_t i = 0; i < configuration->count; i++) {
+        uint16_t node = configuration->members[i].node;
+        if (node != r->self && (configuration_voters(configuration) >> i & 1) != 0)
+            ensure(metadata_of(r, node).cluster_version >= cluster_version);
+    }
+}
+
 /* The leader is the first to learn of the switch, so it stays the leader if it still votes. */
 struct command reconfigure_command(const struct replica *r, struct era *next,
                                    const struct command_member *joins)
@@ -12,6 +22,10 @@ struct command reconfigure_command(const struct replica *r, struct era *next,
     member_set up = voters_healthy(r, &next->configuration) & voters;
     int leader = configuration_index(&next->configuration, r->leader);
     bool stays = leader >= 0 && (voters >> leader & 1) != 0;
+    /* The log can refuse an outdated draft only by the number that it was made from. */
+    ensure(next->number == machine_era(r->machine)->number);
+    if (next->cluster_version > machine_era(r->machine)->cluster_version)
+        ensure_voters_support(r, next->cluster_version);
     next->number++;
     next->round = r->ballot.round;
     next->first = stays ? r->leader : members_highest_rank(&next->configuration, up);

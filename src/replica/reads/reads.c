@@ -150,6 +150,7 @@ uint64_t reads_next_round(struct replica *r)
     round->token = ++reads->token_last;
     round->confirmed = false;
     round->asked_ns = now;
+    round->era = r->era.number;
     reads->refresh_ns = now + r->config.staleness_ns / 2;
     list_splice(&round->requests, &reads->waiting);
     r->counts.read_rounds++;
@@ -162,7 +163,7 @@ static void round_serve(struct replica *r, struct read_round *round)
     uint64_t took = replica_now(r) - round->asked_ns;
     histogram_add(&r->counts.read_round_ns, SHORT_FIRST_NS, took);
     r->counts.read_rounds_slow += took > ROUND_SLOW_NS;
-    ensure(round->confirmed);
+    ensure(round->confirmed && round->slot <= machine_slot(r->machine));
     list_init(&requests);
     list_splice(&requests, &round->requests);
     round->token = 0;
@@ -264,4 +265,25 @@ uint64_t reads_wake(const struct replica *r)
         wake = reads->refresh_ns;
     bool retry = !list_empty(&reads->waiting) && reads->retry_ns > replica_now(r);
     return retry && reads->retry_ns < wake ? reads->retry_ns : wake;
+}
+
+void reads_check(const struct replica *r)
+{
+    const struct reads *reads = &r->reads;
+    for (const struct read_round *round = reads->rounds; round < reads->rounds + READ_ROUNDS_MAX;
+         round++) {
+        if (round->token == 0) {
+            ensure(list_empty(&round->requests));
+            continue;
+        }
+        ensure(round->era == r->era.number);
+        ensure(!round->confirmed || round->slot > machine_slot(r->machine));
+        list_each (at, &round->requests) {
+            const struct request *request = container_of(at, struct request, link);
+            if (request->confirmed == read_confirmed) /* it arrived before the round began */
+                ensure(request->deadline - r->request_timeout_ns <= round->asked_ns);
+        }
+    }
+    if (r->config.staleness_ns != 0 && replica_recent(r))
+        ensure(replica_now(r) - reads->fresh_ns <= r->config.staleness_ns);
 }

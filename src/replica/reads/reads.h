@@ -19,5 +19,6 @@ void reads_retry(struct replica *r);
 bool reads_lease_holds(const struct replica *r, uint64_t until);
 void reads_expire(struct replica *r, uint64_t now);
 uint64_t reads_wake(const struct replica *r);
+void reads_check(const struct replica *r);
 
 #endif

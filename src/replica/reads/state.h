@@ -12,6 +12,7 @@ struct read_round {
     uint64_t slot;
     uint64_t asked_ns;
     uint64_t until; /* a read is valid if it ends before this time */
+    uint32_t era;   /* in which the round began */
     bool confirmed; /* waits only for `slot` to be applied */
     struct list requests;
 };

@@ -92,6 +92,8 @@ static struct blob *propose_charter(struct replica *r, struct bytes charter, mem
 {
     struct bootstrap *f = r->bootstrap;
     ensure(voter_is_new(r));
+    ensure((others(r) & ~r->config.absent & ~needed) == 0);
+    ensure(quorum_phase2(&r->era.configuration.quorums, needed));
     if (f->proposed)
         return NULL;
     f->proposed = true;

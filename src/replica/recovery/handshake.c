@@ -55,6 +55,7 @@ static void send_handshake(struct replica *r, uint32_t index, bool ask)
     struct engine_status engine = replica_engine(r);
     uint8_t disks[8 * MEMBERS_MAX];
     bool behind = is_behind(r);
+    ensure(metadata_is_durable(r));
     r->handshakes->told_behind |= behind;
     struct incarnation held = last_held(r, index);
     struct message m = {.kind = MESSAGE_GREET,

@@ -96,6 +96,11 @@ bool metadata_incarnation_is_durable(const struct replica *r)
     return journal_durable(r->journal) >= r->metadata->start_lsn;
 }
 
+uint64_t metadata_lsn(const struct replica *r)
+{
+    return r->metadata->lsn;
+}
+
 bool metadata_is_durable(const struct replica *r)
 {
     return journal_durable(r->journal) >= r->metadata->lsn;

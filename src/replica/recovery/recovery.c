@@ -63,14 +63,17 @@ void recovery_mark_lost(struct replica *r)
 
 /* --- Copied directories ---------------------------------------------------------------------- */
 
+static member_set other_voters(const struct replica *r)
+{
+    return configuration_voters(&r->era.configuration) & others(r);
+}
+
 /* A copy from a time with fewer members may be a quorum by itself, with no voter to ask. */
 static bool copy_may_be_outdated(const struct replica *r, uint64_t now, bool unknown_caller)
 {
-    const struct configuration *configuration = &r->era.configuration;
-    bool sole_voter = (configuration_voters(configuration) & others(r)) == 0;
     return now < r->voter->listen_ns || /* members that were added later get time to call */
            unknown_caller || r->engine_started || /* it is learning a later configuration */
-           (sole_voter && r->config.seeds_count > configuration->count);
+           (other_voters(r) == 0 && r->config.seeds_count > r->era.configuration.count);
 }
 
 bool recovery_check_copy(struct replica *r, uint64_t now, bool unknown_caller)
@@ -93,6 +96,10 @@ bool recovery_check_copy(struct replica *r, uint64_t now, bool unknown_caller)
             "caught up with the others",
             0);
     } else if (verdict == COPY_CURRENT && !copy_may_be_outdated(r, now, unknown_caller)) {
+        for (member_set left = other_voters(r); left != 0; left &= left - 1) {
+            const struct handshake *report = &r->handshakes->of[__builtin_ctzll(left)];
+            ensure(report->ready && !report->lost);
+        }
         members_log(
             r, LOG_INFO,
             "the data directory was copied or moved, and no other voter has seen a later state of "
@@ -110,10 +117,18 @@ bool recovery_awaits_confirmation(const struct replica *r)
 
 /* --- Recovering the vote --------------------------------------------------------------------- */
 
+/* The incarnation to which the log last gave this member's vote; 0 for an initial vote. */
+static uint64_t named(const struct replica *r)
+{
+    return r->era.configuration.members[self_index(r)].start;
+}
+
 /* Peers may not rely on this member's log until it has delivered slot `reach`. */
 static void become_intact(struct replica *r, uint64_t reach)
 {
     struct metadata *metadata = r->metadata;
+    /* Either the peers or the log know this incarnation as the one with the vote. */
+    ensure(r->handshakes->preparing || named(r) == r->incarnation);
     metadata->voter_status = VOTER_INTACT;
     if (metadata->rollback == ROLLBACK_FOUND)
         metadata->rollback = ROLLBACK_NONE;
@@ -148,6 +163,12 @@ bool recovery_advance(struct replica *r, struct recovery_plan *ret_plan)
 void recovery_finish(struct replica *r, const struct recovery_plan *plan)
 {
     ensure(plan->complete && voter_is_lost(r));
+    ensure(plan->at_once || plan->slot <= machine_slot(r->machine));
+    for (member_set left = other_voters(r) & ~history_abandoned(r); left != 0; left &= left - 1) {
+        const struct handshake *report = &r->handshakes->of[__builtin_ctzll(left)];
+        ensure(report->ready && ballot_compare(report->ballot, plan->ballot) <= 0);
+        ensure(report->voter_status != VOTER_INTACT || report->slot <= plan->slot);
+    }
     become_intact(r, plan->slot);
     replica_log(r, LOG_INFO,
                 "this member has recovered its state from its peers: it has its vote back");
@@ -159,12 +180,6 @@ bool recovery_awaits_slot(const struct replica *r)
 }
 
 /* --- Reconfiguration ------------------------------------------------------------------------- */
-
-/* The incarnation to which the log last gave this member's vote; 0 for an initial vote. */
-static uint64_t named(const struct replica *r)
-{
-    return r->era.configuration.members[self_index(r)].start;
-}
 
 /* A vote that was recovered in an earlier configuration is void if this one began within the slots
  * that the peers reported then. The member may have forgotten votes of this configuration, and the
@@ -292,4 +307,20 @@ uint64_t recovery_wake(const struct replica *r)
     if (!r->engine_started && voter_is_intact(r))
         wake = min_u64(wake, max_u64(r->voter->patience_ns, r->voter->quiet_ns));
     return min_u64(wake, marks_due(r));
+}
+
+void recovery_check(const struct replica *r)
+{
+    const struct metadata *metadata = r->metadata;
+    const struct handshakes *h = r->handshakes;
+    ensure(metadata->incarnations[metadata->incarnations_count - 1].start == r->incarnation);
+    ensure(metadata->met[self_index(r)].lsn == 0); /* records have moved with their members */
+    ensure(metadata->voter_status != VOTER_UNKNOWN);
+    ensure(metadata->voter_status != VOTER_NEW || !r->engine_started);
+    ensure(metadata->voter_status != VOTER_INTACT || metadata->era == r->era.number ||
+           metadata->reach < r->era.slot); /* see void_outdated_vote */
+    ensure(!r->origin->unconfirmed || !r->origin->recorded);
+    ensure(metadata->rollback != ROLLBACK_ABANDONED || (r->diverged && voter_is_lost(r)));
+    ensure((h->suspended & ~h->unchecked) == 0);
+    ensure(((h->suspended | history_conflicts(r)) & ~r->withheld) == 0);
 }

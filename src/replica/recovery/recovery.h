@@ -21,6 +21,8 @@ struct peer_record {
 void metadata_init(struct replica *r);
 /* Appends the metadata to the log, and returns the record's LSN. */
 uint64_t metadata_write(struct replica *r);
+/* The LSN of the last such record. */
+uint64_t metadata_lsn(const struct replica *r);
 void metadata_replay(struct replica *r, const struct journal_record *record);
 /* Ends the last incarnation, and records a new one with a number above `above`. */
 void metadata_next_incarnation(struct replica *r, uint64_t above);
@@ -159,6 +161,7 @@ void recovery_on_reconfigured(struct replica *r);
 void recovery_expire_lease(struct replica *r, uint64_t now);
 void recovery_tick(struct replica *r, uint64_t now);
 uint64_t recovery_wake(const struct replica *r);
+void recovery_check(const struct replica *r);
 
 /* --- warnings.c ------------------------------------------------------------------------------- */
 
