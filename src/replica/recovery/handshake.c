@@ -63,7 +63,7 @@ static void send_handshake(struct replica *r, uint32_t index, bool ask)
                         .voter_status = (uint8_t)metadata->voter_status,
                         .behind = behind,
                         .disk = r->config.identity->disk,
-                        .previous = held.start,
+                        .previous = held.number,
                         .records = held.records,
                         .recall = r->handshakes->preparing,
                         .met = metadata->met[index].start,
@@ -181,7 +181,7 @@ static void note_held_incarnation(struct replica *r, int index, const struct mes
     struct handshake *handshake = &r->handshakes->of[index];
     if (handshake->holds == m->voted)
         return;
-    bool told = last_held(r, (uint32_t)index).start == m->voted;
+    bool told = last_held(r, (uint32_t)index).number == m->voted;
     handshake->holds = m->voted;
     if (incarnation != NULL)
         metadata_holds(r, index, incarnation);

@@ -34,7 +34,7 @@ void metadata_init(struct replica *r)
 const struct incarnation *metadata_incarnation(const struct replica *r, uint64_t start)
 {
     for (uint32_t i = 0; i < r->metadata->incarnations_count; i++) {
-        if (r->metadata->incarnations[i].start == start)
+        if (r->metadata->incarnations[i].number == start)
             return &r->metadata->incarnations[i];
     }
     return NULL;
@@ -79,13 +79,13 @@ void metadata_next_incarnation(struct replica *r, uint64_t above)
     r->incarnation = start_after(r, max_u64(above, r->incarnation));
     uint32_t oldest = 0;
     while (metadata->incarnations_count == INCARNATIONS_MAX &&
-           incarnation_is_held(r, metadata->incarnations[oldest].start))
+           incarnation_is_held(r, metadata->incarnations[oldest].number))
         oldest++;
     if (metadata->incarnations_count == INCARNATIONS_MAX)
         forget_incarnation(metadata, oldest);
     ensure(metadata->incarnations_count < INCARNATIONS_MAX);
     ensure(metadata->incarnations_count == 0 ||
-           metadata->incarnations[metadata->incarnations_count - 1].start < r->incarnation);
+           metadata->incarnations[metadata->incarnations_count - 1].number < r->incarnation);
     metadata->incarnations[metadata->incarnations_count++] =
         (struct incarnation){r->incarnation, UINT64_MAX};
     metadata->start_lsn = metadata_write(r);
@@ -109,13 +109,13 @@ bool metadata_is_durable(const struct replica *r)
 void metadata_holds(struct replica *r, int index, const struct incarnation *incarnation)
 {
     struct metadata *metadata = r->metadata;
-    metadata->met[index].holds = incarnation->start;
+    metadata->met[index].holds = incarnation->number;
     uint64_t oldest = r->incarnation;
     for (uint32_t i = 0; i < r->era.configuration.count; i++) {
         if (r->era.configuration.members[i].node != r->self)
             oldest = min_u64(oldest, metadata->met[i].holds);
     }
-    while (metadata->incarnations[0].start < oldest)
+    while (metadata->incarnations[0].number < oldest)
         forget_incarnation(metadata, 0);
 }
 
@@ -155,7 +155,7 @@ static void code_metadata(struct codec *c, struct replica *r)
     code_peers(c, r, false);
     code_byte(c, &metadata->incarnations_count, INCARNATIONS_MAX);
     for (uint32_t i = 0; i < metadata->incarnations_count; i++) {
-        code_u64(c, &metadata->incarnations[i].start);
+        code_u64(c, &metadata->incarnations[i].number);
         code_u64(c, &metadata->incarnations[i].records);
     }
     /* Older records end before these fields. Newer ones may have more. */

@@ -36,7 +36,7 @@ bool recovery_has_forgotten(const struct replica *r, uint64_t voted, uint64_t lo
 {
     const struct incarnation *incarnation = metadata_incarnation(r, voted);
     bool began_new = r->metadata->voter_status == VOTER_NEW || r->voter->bootstrapped;
-    uint64_t oldest = r->metadata->incarnations[0].start;
+    uint64_t oldest = r->metadata->incarnations[0].number;
     if (r->metadata->voter_status == VOTER_LOST || voted == 0 ||
         (voted < oldest && !began_new && !legacy_is_start(oldest)))
         return false;
@@ -313,7 +313,7 @@ void recovery_check(const struct replica *r)
 {
     const struct metadata *metadata = r->metadata;
     const struct handshakes *h = r->handshakes;
-    ensure(metadata->incarnations[metadata->incarnations_count - 1].start == r->incarnation);
+    ensure(metadata->incarnations[metadata->incarnations_count - 1].number == r->incarnation);
     ensure(metadata->met[self_index(r)].lsn == 0); /* records have moved with their members */
     ensure(metadata->voter_status != VOTER_UNKNOWN);
     ensure(metadata->voter_status != VOTER_NEW || !r->engine_started);

@@ -10,7 +10,7 @@
 
 /* An incarnation that a peer may remember as this member's last voting one. */
 struct incarnation {
-    uint64_t start;   /* its number */
+    uint64_t number;
     uint64_t records; /* in the log when it ended; UINT64_MAX: it is still running */
 };
 
