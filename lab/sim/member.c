@@ -1,7 +1,10 @@
-/* One member: its process, from start to death, its clock, and when its code runs.
+/* One simulated member: its process from start to exit, its clock, when its code runs, and what
+ * happens to its disk between runs. It also tracks whether the member has lost data, so that the
+ * faults stay within what the cluster must survive.
  *
- * Invariant: when a process ends, whatever way, all of its memory is gone at once, and only
- * its disk remains. A start that fails must say why; and it may fail only where its disk did. */
+ * Invariants: however a process ends, all of its memory is gone at once, and only its disk
+ * remains. A failed start gives a reason, and is a violation unless an injected fault explains
+ * it. */
 #include "sim/internal.h"
 
 #include "replica/membership/membership.h"
@@ -58,7 +61,7 @@ void member_jump(struct sim_member *m, uint64_t forward)
         member_set_timer(m);
 }
 
-/* A machine that starts counts from anew. */
+/* After a power cut, the monotonic clock restarts at an arbitrary value. */
 static void clock_start(struct sim_member *m)
 {
     struct prng *prng = &m->sim->streams[STREAM_CLOCK];
@@ -71,7 +74,7 @@ static void no_dues(struct sim_member *m)
     m->sim->timers[m->index].at = m->sim->turns[m->index].at = TIME_NEVER;
 }
 
-/* --- What it shows --------------------------------------------------------------------------- */
+/* --- Observer -------------------------------------------------------------------------------- */
 
 static void on_anew(void *owner)
 {
@@ -164,7 +167,7 @@ static void on_installed(void *owner, uint64_t slot, const struct machine *machi
         o->on_installed(o->owner, slot, machine);
 }
 
-/* --- When its code runs ---------------------------------------------------------------------- */
+/* --- Scheduling ------------------------------------------------------------------------------ */
 
 void member_want_turn(struct sim_member *m)
 {
@@ -175,10 +178,10 @@ void member_want_turn(struct sim_member *m)
     *turn = (struct due){m->sim->now + m->sim->options.turn_ns, m->sim->sequence++};
 }
 
-/* Its fronts' part of a turn. */
+/* The part of a loop iteration that the front ends would run. */
 static void front_turn(struct sim_member *m)
 {
-    m->in_turn = true; /* what they look at is no new input */
+    m->in_turn = true; /* their calls must not schedule another iteration */
     workload_turn(m->sim->workload, m->index);
     if (m->sim->move != NULL)
         move_turn(m->sim, m->index);
@@ -244,8 +247,8 @@ void member_resume(struct sim_member *m)
     m->paused = false;
     sim->paused &= ~(1u << m->index);
     m->resumed = true;
-    /* A process that goes on finds its sockets full and its timer overdue: how much of the one it
-     * reads before it looks at the other is open. */
+    /* A resumed process finds its sockets full and its timer overdue. It may read any number of
+     * messages before it handles the timer. */
     bool timer_due = sim->timers[m->index].at <= sim->now;
     uint64_t before = prng_below(prng_of(m), m->waiting_count + 1);
     for (uint32_t i = 0; i <= m->waiting_count; i++) {
@@ -273,12 +276,12 @@ static void on_fatal(void *owner, const char *what)
     struct sim_member *m = owner;
     trace_note(m->sim, m->index, "cannot go on", what);
     sim_trace(m->sim, m->index, "fatal", 0, 0);
-    /* Nobody goes back to the version before, but where a test does it by hand. */
+    /* The simulator never downgrades a member, so every voter supports the cluster version. */
     if (what == version_too_old && m->sim->options.old > 0 &&
         (machines_voting(m->sim) >> m->index & 1) != 0)
         sim_violation(m->sim, "boot", "member %u votes, and does not know what is in the log",
                       m->index + 1);
-    member_upgrade(m); /* as it says */
+    member_upgrade(m); /* as the error message advises */
     m->told_to_join = what == discovery_lost_cluster;
     if (m->sim->running != m)
         panic("a replica fails while nothing of it runs");
@@ -325,7 +328,7 @@ static void on_removed(void *owner)
     m->left = !m->sim->options.rejoin;
 }
 
-/* As `synod serve` does it: its name is its own to say, whatever others know. */
+/* Opens the identity as `synod serve` does. The member chooses its own name. */
 static enum status bootstrap(struct sim_member *m, struct text *error)
 {
     static struct identity found; /* large */
@@ -411,9 +414,9 @@ static enum status open_replica(struct sim_member *m, struct text *error)
     return status;
 }
 
-/* A start that failed: because a disk job of it failed, because the disk is another member's or has
- * what this version does not know (then somebody does what the message says), or because it is
- * damaged and nobody can help. Anything else is wrong. */
+/* A start may fail if one of its disk jobs failed, or if the disk is damaged and there is no
+ * peer to recover from. It may also fail if the disk belongs to another member or needs a newer
+ * release; the simulator then applies the remedy. Any other failure is a violation. */
 static void boot_failed(struct sim_member *m, enum status status, const char *why)
 {
     struct sim *sim = m->sim;
@@ -504,7 +507,7 @@ void member_boot_later(struct sim_member *m, uint64_t delay)
     event_push(sim, m->boot_at, &event);
 }
 
-/* --- End ------------------------------------------------------------------------------------- */
+/* --- Exit ------------------------------------------------------------------------------------ */
 
 static void forget_waiting(struct sim_member *m)
 {
@@ -573,7 +576,7 @@ void member_stop(struct sim_member *m)
     member_settle(m);
 }
 
-/* All that was asked for has come back: what is left open or allocated now leaks. */
+/* All disk jobs have completed, so anything that stays open or allocated is a leak. */
 static void finish_stop(struct sim_member *m)
 {
     struct sim *sim = m->sim;
@@ -625,7 +628,8 @@ void member_wipe(struct sim_member *m)
     disk_wipe(&m->disk);
     m->identity.disk = prng_next(prng_of(m)) | 1;
     m->identity.log = 0;
-    /* Its flags are of the first era: by now it has to ask who it is, if it is a member still. */
+    /* Its flags describe the first configuration. After a reconfiguration it must join instead, if
+     * it is still a member. */
     m->spare = m->sim->newest.number > 1;
 }
 
@@ -634,7 +638,7 @@ void member_find(struct sim_member *m)
     sim_trace(m->sim, m->index, "finds its disk", m->backup_life, m->life);
     m->mislaid = m->spare = false;
     m->lost_life = m->life;
-    m->aged = m->born; /* somebody may hold its start on the empty disk for one with a vote */
+    m->aged = m->born; /* peers may have recorded a voting incarnation on the empty disk */
     m->first_slot = 0;
     m->old_disk = true;
     disk_copy(&m->disk, &m->backup);
@@ -658,7 +662,7 @@ void member_restore_files(struct sim_member *m)
 
 void member_mistake(struct sim_member *m, const struct sim_member *other)
 {
-    if (other == m || !other->born) { /* what it gets is empty */
+    if (other == m || !other->born) { /* that disk is empty */
         member_wipe(m);
         return;
     }
@@ -668,14 +672,15 @@ void member_mistake(struct sim_member *m, const struct sim_member *other)
     disk_copy(&m->disk, &other->disk);
 }
 
-/* Do all others hold this start for one with a vote? */
+/* Have all other voters recorded this incarnation as a voting one? */
 static bool met_by_all(const struct sim_member *m)
 {
     uint32_t all = machines_voting(m->sim);
     return (all & ~m->met & ~(1u << m->index)) == 0;
 }
 
-/* A disk that was put back passes for whole until somebody knows better, or nobody does. */
+/* Updates the simulator's view of whether the member has lost data. A restored disk looks intact
+ * to the member until a peer reveals the rollback, or all voters have accepted the incarnation. */
 void member_note(struct sim_member *m)
 {
     if (m->state != MEMBER_UP)
@@ -689,8 +694,9 @@ void member_note(struct sim_member *m)
     m->start = r->incarnation;
     if (r->metadata->voter_status == VOTER_LOST || met_by_all(m))
         m->aged = false;
-    /* It was started again just before its first vote, and needs the word of all others now; or has
-     * got that word since the last look, which holds only until an era begins within its reach. */
+    /* It restarted just before its first vote, and now needs the handshakes of all other voters. Or
+     * it has recovered that way since the last call, which is void if a configuration begins before
+     * it has caught up. */
     bool recalled = !m->voted && machine_slot(r->machine) < r->metadata->reach;
     bool abandoned = r->metadata->rollback == ROLLBACK_ABANDONED; /* after another's rollback */
     if (!m->lost && !m->aged && !abandoned &&

@@ -1,6 +1,6 @@
-/* What runs beside the replica on a member, and what it may ask of the replica beyond request.h.
- * The replica calls one set of hooks and does not know what is behind them (service/local/part.h).
- */
+/* The interface for the member-local parts of services, such as lease timers and wait queues
+ * (service/local/part.h). They attach one set of hooks, and may use the functions here in
+ * addition to request.h. The replica does not know what is behind the hooks. */
 #ifndef SYNOD_REPLICA_ATTACHMENT_H
 #define SYNOD_REPLICA_ATTACHMENT_H
 
@@ -37,7 +37,7 @@ void replica_attach(struct replica *replica, const struct replica_hooks *hooks);
 void *replica_attached(const struct replica *replica);
 
 struct mem *replica_mem(const struct replica *replica);
-/* Its node number. */
+/* This member's node number. */
 uint16_t replica_node(const struct replica *replica);
 void replica_log(const struct replica *replica, enum log_level level, const char *message);
 uint64_t replica_election_timeout(const struct replica *replica);
@@ -54,7 +54,7 @@ uint64_t replica_cut_off_at(const struct replica *replica, uint64_t patience_ns)
 bool time_for(uint64_t *next_ns, uint64_t now, uint64_t pause_ns);
 
 /* --- Holding a request -------------------------------------------------------------------------
- * Whatever holds a request keeps it in at most one list, by `link`, until it finishes it. */
+ * The holder of a request keeps it in at most one list, by `link`, until it finishes it. */
 
 enum request_kind {
     REQUEST_NONE,
@@ -98,7 +98,8 @@ bool replica_born_with(const struct replica *replica, uint16_t level);
 
 /* --- The lessor: the one member that the log names to run timers on its own clock --------------*/
 
-/* Its node is NODE_NONE before the first. `round` and `era` are valid on the lessor itself. */
+/* `node` is NODE_NONE until a member has claimed the role. `round` and `era` are valid only on
+ * the lessor itself. */
 struct command_lessor replica_lessor(const struct replica *replica);
 bool replica_is_lessor(const struct replica *replica);
 #define LESSOR_MESSAGE_MAX 64u

@@ -1,6 +1,9 @@
-/* The identity file: a fixed header, the members, and a CRC-32C over all before it. It is small
- * enough to be read and written whole. Invariant: what is read is exactly what was written,
- * or an error. */
+/* Reads and writes the identity file (identity.h), and checks that the command-line flags mean
+ * the member to which the data directory belongs. A member that ran on another's directory would
+ * vote in that member's name.
+ *
+ * The file is a fixed header, the members, and a CRC-32C of both. It is read and written whole,
+ * so a read returns exactly what was written, or an error. */
 #include "replica/identity.h"
 
 #include "journal/journal.h"
@@ -9,11 +12,11 @@
 #define IDENTITY_MAGIC UINT64_C(0x314449444f4e5953) /* "SYNODID1" */
 #define IDENTITY_VERSION 4           /* 1 had no `log`, 2 no `founders`, 3 no `generation` */
 #define IDENTITY_VERSION_LONG_URLS 5 /* the same layout; written only if a URL needs it */
-/* Of the messages between members. It is never raised again, or no cluster could be upgraded while
- * it runs: what is new comes with a level (quorum/quorum.h). */
+/* The format of peer messages. It must never change, or no running cluster could be upgraded.
+ * New features are gated by the cluster version instead (quorum/quorum.h). */
 #define LINK_FORMAT 3
 
-/* A name that is too long for the file becomes its start and a checksum. */
+/* A name that is too long for the file is stored as a prefix and a checksum. */
 static void abbreviate(const char *name, char ret_stored[IDENTITY_V4_NAME_MAX])
 {
     struct bytes whole = bytes_text(name);
@@ -335,7 +338,7 @@ enum status identity_rename(struct world *world, struct mem *mem, struct identit
     return stored || identity->outdated ? STATUS_OK : identity_write(world, mem, identity, error);
 }
 
-/* The log comes first: a member with an identity and no log has lost one. */
+/* Creates the log before the identity, so an identity without a log always means a lost log. */
 static enum status make(struct world *world, struct mem *mem, const struct identity *identity,
                         uint64_t segment_bytes, struct text *error)
 {

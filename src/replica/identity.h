@@ -1,11 +1,11 @@
-/* Identity: who this member is, on its disk, decided at bootstrap. Flags change only its name
- * afterwards, and the list of members in it follows the log. The file "identity" in the data
- * directory; format: doc/formats/identity.md.
+/* The identity file: which cluster and which member a data directory belongs to. It is written
+ * at bootstrap or on joining. Afterwards flags can change only the member's name, and the list
+ * of members follows the log. Format: doc/formats/identity.md.
  *
- * `disk` is a random number made with the directory: the cluster remembers with which disks it
- * began, so a member that comes back with another one has lost its memory, and its promises with
- * it. `log` is drawn anew whenever a log is given up because it is damaged or gone; files of an
- * earlier one are told by it. */
+ * `disk` is a random ID that is drawn when the directory is created. The cluster records the
+ * disk IDs of its initial members, so a member that returns with another one is known to have
+ * lost its data and its promises. `log` is drawn again whenever a damaged or missing log is
+ * abandoned, so that files of the earlier log are recognised. */
 #ifndef SYNOD_REPLICA_IDENTITY_H
 #define SYNOD_REPLICA_IDENTITY_H
 
@@ -20,7 +20,7 @@
 #define IDENTITY_V4_URL_MAX 256
 #define IDENTITY_URLS_MAX 4
 
-/* Of its encoding. */
+/* The maximum size of an encoded identity. */
 #define IDENTITY_SIZE_MAX                                                                          \
     (80 + MEMBERS_MAX * (16 + IDENTITY_NAME_MAX + IDENTITY_URLS_MAX * (2 + IDENTITY_URL_MAX)))
 
@@ -35,44 +35,42 @@ struct identity_member {
 struct identity {
     uint64_t cluster;
     uint64_t disk;
-    uint64_t log;        /* 0: the first */
-    uint64_t generation; /* 0; drawn when the cluster goes on with a part of its members after the
-                          * others were given up: they may not come back */
-    uint32_t era;        /* in which the cluster began, */
-    uint16_t engine;     /* and with which engine: engine_ops.id */
+    uint64_t log;        /* the ID of the current log; 0: the first one */
+    uint64_t generation; /* random after a disaster recovery, else 0; peers must have the same */
+    uint32_t era;        /* the first configuration */
+    uint16_t engine;     /* of that configuration: engine_ops.id */
     uint16_t self;       /* node number */
-    uint32_t founders;   /* the first so many members were there when the cluster began; the others
-                          * are those that a new member was told of when it came */
+    uint32_t founders;   /* how many of `members`, from index 0, are initial members */
     uint32_t members_count;
     struct identity_member members[MEMBERS_MAX];
     bool outdated; /* it was read from a file of an older format */
 };
 
-/* NOT_FOUND if the directory has none yet. CORRUPT, UNSUPPORTED or INVALID with a text. */
+/* NOT_FOUND if the directory has no identity yet. Any other failure, such as CORRUPT,
+ * UNSUPPORTED or INVALID, is described in `error`. */
 enum status identity_load(struct world *world, struct text *error,
                           struct identity *ret_identity) MUST_CHECK;
-/* The same bytes, for a member that is about to join: `self` is its number. False if they do not
- * fit, or are none. */
+/* The encoding of the file, which is also sent to a joining member. False if `out` is too small. */
 bool identity_encode(struct buffer *out, const struct identity *identity);
 bool identity_equal(const struct identity *a, const struct identity *b);
 enum status identity_decode(struct bytes file, struct identity *ret_identity) MUST_CHECK;
-/* Written beside, synced, renamed: there is a whole file, the old one or none. */
+/* Replaces the file atomically: after a crash it is the old one, the new one or still absent. */
 enum status identity_write(struct world *world, struct mem *mem, const struct identity *identity,
                            struct text *error) MUST_CHECK;
-/* The same without waiting for the disk. One at a time. */
+/* The same in the background. At most one write may be in progress. */
 void identity_write_later(struct world *world, struct mem *mem, const struct identity *identity,
                           void (*done)(void *owner, enum status status), void *owner);
 /* Whether the flags may mean another member or cluster than the directory, so that the peers in
  * them should be asked which member has this address. */
 bool identity_in_doubt(const struct identity *found, const struct identity *wanted);
-/* Judges the directory by the identity that a peer has `told` for this address. False: it is
- * another member's or cluster's. If the peer confirms it, it replaces `wanted`. */
+/* Compares the directory's identity with the one that a peer has reported for this address.
+ * False: the directory belongs to another member or cluster. If the peer confirms it, it
+ * replaces `wanted`. */
 bool identity_check_with_peer(const struct identity *found, const struct identity *told,
                               struct identity *wanted, struct text *error) MUST_CHECK;
-/* Who lives in this directory: whoever did, or else `wanted`, which is made. A member that others
- * can teach comes back from the loss of its log or its identity; one that is alone does not.
- * `segment_bytes`: as in replica_config.
- * MISMATCH: somebody else's directory. */
+/* Returns the directory's identity. An empty directory gets `wanted` and a new log. If the log
+ * or the identity is damaged, a member with peers starts a new log; a sole member fails.
+ * `segment_bytes`: as in replica_config. MISMATCH: the directory belongs to another member. */
 enum status identity_open(struct world *world, struct mem *mem, const struct identity *wanted,
                           uint64_t segment_bytes, struct text *error,
                           struct identity *ret_identity) MUST_CHECK;
@@ -92,22 +90,22 @@ enum status identity_migrate(struct world *world, struct mem *mem, struct identi
 #define IDENTITY_NOT_MIGRATED                                                                      \
     " This directory is from an earlier release, and was not migrated. Upgrade the other "         \
     "members, move the directory away, and start this member with an empty one."
-/* Gives the log up: whatever it holds does not count any more, and the member begins anew. */
+/* Abandons the log: draws a new log ID, so that the existing files no longer count. */
 enum status identity_begin_anew(struct world *world, struct mem *mem, struct identity *identity,
                                 struct text *error) MUST_CHECK;
-/* Makes a new generation: whoever has the one before is a stranger from then on. */
+/* Draws a new generation. Members that have the previous one can no longer connect. */
 enum status identity_separate(struct world *world, struct mem *mem, struct identity *identity,
                               struct text *error) MUST_CHECK;
 /* The member with this node number; never NULL for identity->self. */
 const struct identity_member *identity_member(const struct identity *identity, uint16_t node);
-/* Its place among the members with which the cluster began; -1: it came later. */
+/* The node's index among the initial members; -1 if it joined later. */
 int identity_founder(const struct identity *identity, uint16_t node);
-/* Whose log this is, as its files say: this member's, since it last began anew. */
+/* The owner ID that the log's files carry. It changes when the log is abandoned. */
 uint64_t identity_log_owner(const struct identity *identity);
-/* By what the links of members know each other: of one cluster and one generation of it, which
- * began with one engine, and with one format of messages. */
+/* The value that two members must share to connect: a hash of the cluster ID, the generation,
+ * the initial engine and the message format. */
 uint64_t identity_link(const struct identity *identity);
-/* The first era of the cluster, in which all of its members vote, by majority. */
+/* The cluster's first configuration: all initial members vote, with majority quorums. */
 struct era identity_era(const struct identity *identity);
 
 #endif

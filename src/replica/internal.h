@@ -1,6 +1,11 @@
 /* The core that all parts of the replica share: struct replica, and the functions of core/.
- * README.md lists the parts in their order. A part calls only the core and earlier parts, and only
- * loop/ steps the engine. script/lint rejects any call cycle. */
+ * README.md lists the parts in their order. A part calls only the core and earlier parts, and
+ * only loop/ steps the engine. script/lint rejects any call cycle.
+ *
+ * An era is a configuration: a section of the log with fixed members, quorums and engine. A
+ * member has an ID, which clients see, a node number, which messages use, and an index in the
+ * current era, which is its bit in a member_set. An incarnation is one run of a member. An LSN
+ * numbers a record in this member's own log, and a slot is a position in the replicated log. */
 #ifndef SYNOD_REPLICA_INTERNAL_H
 #define SYNOD_REPLICA_INTERNAL_H
 
@@ -189,7 +194,7 @@ void gate_send(struct replica *r, enum message_kind kind, uint16_t to, struct by
 void gate_open(struct replica *r, uint64_t lsn_durable);
 /* Drops all held messages. */
 void gate_clear(struct replica *r);
-/* For replica_check, like every function whose name ends in _check. */
+/* Part of replica_check, as are the other parts' PART_check functions. */
 void gate_check(const struct replica *r);
 
 #endif

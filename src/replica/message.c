@@ -1,5 +1,7 @@
-/* One function lists the fields of each kind, for both directions. Invariant: a head has exactly
- * one encoding, and whatever is not that of some message is refused. */
+/* The wire format of peer messages (message.h). One function lists the fields of each kind for
+ * both encoding and decoding, so the two cannot disagree.
+ *
+ * Invariant: a header has exactly one encoding, and any other bytes are rejected. */
 #include "replica/message.h"
 
 static void code_greeting(struct codec *c, struct message *m)
@@ -80,7 +82,7 @@ struct bytes message_encode(const struct message *message, uint8_t *room, size_t
 {
     struct buffer out = buffer_over(room, size);
     buffer_u8(&out, (uint8_t)message->kind);
-    buffer_u16(&out, 0); /* the cell: there is one */
+    buffer_u16(&out, 0); /* reserved ("cell" in the format); always 0 */
     code_message(&(struct codec){.out = &out}, (struct message *)message);
     ensure(!out.failed);
     return buffer_bytes(&out);

@@ -1,43 +1,43 @@
-/* Messages between members: encode and decode, nothing else. What an engine says to its peers
- * travels opaquely inside ENGINE; the others are the hosts': forwarding, catching up, leases. The
- * head is described here; a payload (an entry, a chunk) travels beside it. Format:
- * doc/formats/message.md.
+/* Encodes and decodes the messages between members. An engine's messages travel opaquely inside
+ * MESSAGE_ENGINE. The other kinds belong to the replica: forwarding, catch-up, leases,
+ * handshakes and monitoring. A message is a header, described here, and an optional payload such
+ * as a log entry. Format: doc/formats/message.md.
  *
- * Decoding trusts nothing: a peer's bytes may be damaged, or from another version. */
+ * The decoder validates everything, because a peer's bytes may be damaged or from another
+ * release. */
 #ifndef SYNOD_REPLICA_MESSAGE_H
 #define SYNOD_REPLICA_MESSAGE_H
 
 #include "base/base.h"
 
 enum message_kind {
-    MESSAGE_ENGINE = 1,         /* inner: the engine's head; payload: its entry */
+    MESSAGE_ENGINE = 1,         /* inner: the engine's header; payload: its entry */
     MESSAGE_FORWARD = 2,        /* payload: a batch for the leader to propose */
-    MESSAGE_FETCH = 3,          /* id, slot: please send chosen entries from here on */
-    MESSAGE_LOG = 4,            /* id, slot, inner: the head of its record; payload: the entry
-                                 * chosen there */
+    MESSAGE_FETCH = 3,          /* id, slot: requests the chosen entries from this slot on */
+    MESSAGE_LOG = 4,            /* id, slot, inner: the record's header; payload: the entry */
     MESSAGE_LOG_END = 5,        /* id, slot: the answer ends before this slot; more: ask again */
-    MESSAGE_NOTHING = 6,        /* id: cannot help */
-    MESSAGE_SNAPSHOT = 7,       /* id, slot, size: the log begins later; take this snapshot */
+    MESSAGE_NOTHING = 6,        /* id: the source cannot serve that request */
+    MESSAGE_SNAPSHOT = 7,       /* id, slot, size: offers a snapshot instead of trimmed log */
     MESSAGE_SNAPSHOT_READ = 8,  /* id, slot, offset */
     MESSAGE_SNAPSHOT_CHUNK = 9, /* id, slot, offset; payload: bytes of the file */
     MESSAGE_LEASE_ASK = 10,     /* inner: a question to the lessor */
     MESSAGE_LEASE_TELL = 11,    /* inner: its answer */
-    /* Who its sender is and what it knows of the receiver: ask, standing, behind, disk, previous,
-     * records, recall, met, voted, met_log, round, node, slot, level; inner: the disks that the
-     * cluster began with, if it knows them. */
+    /* The handshake: the sender's voter status, and what it has recorded about the receiver. It
+     * uses `slot`, `ask` and all fields after that; inner: the disk IDs of the initial members, if
+     * known; payload: a summary of the sender's history. */
     MESSAGE_GREET = 12,
-    MESSAGE_FULL = 13,     /* its sender's disk is full: for some seconds it takes no entries */
-    MESSAGE_FOUNDING = 14, /* inner: a head of Paxos at the first start; payload: a charter */
-    MESSAGE_REPORT = 15,   /* id: its sender's clock; echo, wall_ms; inner: how its sender is.
-                            * Or no inner, and a payload: a health probe */
+    MESSAGE_FULL = 13,     /* the sender's disk is full: it takes no entries for some seconds */
+    MESSAGE_FOUNDING = 14, /* inner: a header of the bootstrap's Paxos; payload: disk IDs */
+    MESSAGE_REPORT = 15,   /* id: the sender's clock; echo, wall_ms; inner: the monitor's report.
+                              Without inner, the payload is a health probe */
     MESSAGE_KIND_LAST = MESSAGE_REPORT,
 };
 
 struct message {
     enum message_kind kind;
-    uint32_t era;   /* on every message: the one that the sender is in, */
-    uint64_t start; /* which start of it this is, */
-    uint64_t log;   /* and a record up to which its log is durable */
+    uint32_t era;   /* in every message: the sender's configuration, */
+    uint64_t start; /* its incarnation, */
+    uint64_t log;   /* and an LSN up to which its log is durable */
     uint64_t id;
     uint64_t slot;
     uint64_t offset;
@@ -45,28 +45,28 @@ struct message {
     uint64_t echo; /* the last `id` that the receiver sent, plus the time since it came */
     uint64_t wall_ms;
     bool more;
-    bool ask;             /* for an answer of the same kind */
-    uint8_t voter_status; /* the replica's, */
-    bool behind;          /* but it still lacks entries from before its recovery */
-    uint64_t disk;        /* number of the sender's data directory */
-    uint64_t previous;    /* its last start with a vote that the receiver holds, and the records */
-    uint64_t records;     /* that its log had in the end: so it continues that one */
+    bool ask;             /* the receiver must reply with its own handshake */
+    uint8_t voter_status; /* enum voter_status */
+    bool behind;          /* intact, but peers must not rely on its log yet */
+    uint64_t disk;        /* the disk ID of the sender's data directory */
+    uint64_t previous;    /* the sender's last voting incarnation that the receiver knows, */
+    uint64_t records;     /* and the length of its log when that incarnation ended */
     bool recall;          /* the sender is about to vote again, in this incarnation */
-    uint64_t met;   /* the last start of the receiver that it has met; 0: none. The last in which */
-    uint64_t voted; /* the receiver may have had a vote, and how far its log was durable then, as */
-    uint64_t met_log; /* it said itself */
-    uint64_t round;   /* the highest ballot that the sender promised */
+    uint64_t met;         /* the receiver's newest incarnation that the sender knows; 0: none */
+    uint64_t voted;       /* the receiver's last incarnation that may have voted, */
+    uint64_t met_log;     /* and the durable LSN that this incarnation last reported */
+    uint64_t round;       /* the highest ballot that the sender promised */
     uint16_t node;
-    uint16_t cluster_version; /* the newest that the sender knows (quorum/quorum.h) */
+    uint16_t cluster_version; /* the newest that the sender supports (quorum/quorum.h) */
     struct bytes inner;
 };
 
-/* Of every head, without what is in `inner`. */
+/* The maximum size of a header, without `inner`. */
 #define MESSAGE_HEAD_MAX 112
 
-/* Writes the head, which has to fit. */
+/* Encodes the header into the buffer, which must be large enough. */
 struct bytes message_encode(const struct message *message, uint8_t *room, size_t size);
-/* `inner` borrows from the head. INVALID or UNSUPPORTED (a kind that is not known). */
+/* `inner` borrows from the header. Fails with INVALID, or with UNSUPPORTED for an unknown kind. */
 enum status message_decode(struct bytes head, struct message *ret_message) MUST_CHECK;
 
 #endif

@@ -1,4 +1,5 @@
-/* One sequence of disk jobs serves both the blocking and the background write. */
+/* Reads small files whole, and replaces them atomically: write NAME.tmp, sync, rename. One
+ * sequence of disk jobs serves both the blocking and the background write. */
 #include "replica/small_file.h"
 
 static enum status run(struct world *world, struct disk_job *job, enum disk_op op)

@@ -1,5 +1,6 @@
 /* Serves a member that is catching up: log entries, or a snapshot in chunks. The snapshot and the
- * log after it stay pinned until that member has them, so one transfer is enough.
+ * log after it stay pinned (safe from trimming) until that member has them, so one transfer is
+ * enough.
  *
  * Invariant: only chosen entries are served, whatever the engine. A slot is served only if this
  * member applied it from its own log, and all records that it had appended by then are durable.

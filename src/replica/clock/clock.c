@@ -1,8 +1,8 @@
-/* Gives the log its time. The member that proposes a batch stamps it. That is safe with any number
- * of proposers, but the clock advances only while a single one stamps. So timed batches go through
- * the leader, also under Mencius and Fast Paxos. Without traffic the leader proposes a TICK when a
- * timer is due. It also proposes one occasionally, because the time since the last TICK is lost
- * when the leader fails.
+/* Drives the log's clock (machine/clock.h), the replicated time on which services set timers. The
+ * member that proposes a batch stamps it. That is safe with any number of proposers, but the clock
+ * advances only while a single one stamps. So timed batches go through the leader, also under
+ * Mencius and Fast Paxos. Without traffic the leader proposes a TICK when a timer is due. It also
+ * proposes one occasionally, because the time since the last TICK is lost when the leader fails.
  *
  * Invariant: all stamps of one clock epoch count from the instant at which its first
  * stamp was applied here, without the time of slow applies. */

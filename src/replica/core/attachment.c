@@ -1,4 +1,5 @@
-/* The hooks of what is attached to the replica, and plain facts that it may ask for. */
+/* Stores the hooks of the services' member-local parts (attachment.h), and gives those parts
+ * read access to the replica's settings. */
 #include "replica/internal.h"
 
 void replica_attach(struct replica *r, const struct replica_hooks *hooks)

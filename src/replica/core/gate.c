@@ -108,7 +108,8 @@ void gate_clear(struct replica *r)
 
 void gate_check(const struct replica *r)
 {
-    uint64_t lsn = journal_durable(r->journal) + 1; /* nothing waits longer than it must */
+    uint64_t lsn =
+        journal_durable(r->journal) + 1; /* a message whose records are durable has left */
     list_each (at, &r->gate) {
         const struct held_message *held = container_of(at, struct held_message, link);
         ensure(held->lsn >= lsn && held->lsn <= journal_last(r->journal));

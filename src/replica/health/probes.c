@@ -1,5 +1,6 @@
 /* Probes. Every member measures its disk and its links, and sends the result to all others a few
- * times per period. So each member also knows the links between the others.
+ * times per period (health_period, 1 s by default). So each member also knows the links between the
+ * others.
  *
  * A probe travels in the same queue as entries, so its round trip includes the backlog of the link
  * and the time for which either process did not run. It is the payload of a REPORT without a

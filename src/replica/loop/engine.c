@@ -1,4 +1,5 @@
-/* Creates the engine of each configuration. An engine never sees its members or quorums change. */
+/* Creates and frees the consensus engine. Each configuration (era) gets a new one, so an engine
+ * never sees its members or quorums change. */
 #include "replica/loop/loop.h"
 
 /* A member outside the configuration still learns. It gets an index after all others, in no quorum,

@@ -1,4 +1,5 @@
-/* Acts on the decisions of recovery/: starts the engine, withdraws its vote, and restores it.
+/* Acts on the decisions of recovery/: starts the engine, withdraws its vote when the member
+ * turns out to have lost state, and restores it. recovery/recovery.c explains the rules.
  *
  * Invariant: when the member gives up its vote, it changes its incarnation, drops the messages in
  * the gate and tells the engine, all before the engine gets any other input. */
@@ -43,7 +44,7 @@ static void restore_vote(struct replica *r, const struct recovery_plan *plan)
         recovery_finish(r, plan);
 }
 
-/* Takes the result of a bootstrap step: a reference to the chosen charter, or NULL. */
+/* Takes the result of a bootstrap step: a reference to the chosen initial disks, or NULL. */
 static void adopt_chosen(struct replica *r, struct blob *charter)
 {
     if (charter == NULL)

@@ -4,7 +4,8 @@
  * says so is then out of its reach. So a member that has no leader, or that an unknown member
  * calls, asks the addresses that the operator gave and those of its peers which member is there.
  * An answer becomes a hint: that member is dialled at that address until the log says the same, or
- * until the link fails. A caller's word is never enough, because any process can call.
+ * until the link fails. An incoming connection alone never creates a hint, because any process
+ * can connect.
  *
  * The answer also says which member has this member's own address. From that, three kinds of
  * members learn their identity: one that started before it was added, one that was removed and
@@ -33,7 +34,7 @@ struct discovery {
     uint64_t caller_ns;   /* its last call */
     uint64_t called_ns;   /* the first call of this series */
     uint64_t caller_warn_ns;
-    uint32_t asked;   /* questions so far: the addresses take turns */
+    uint32_t asked;   /* questions so far, which rotate through the addresses */
     uint64_t changes; /* of the hints */
     uint32_t hints_count;
     struct hint hints[DISCOVERY_HINTS_MAX];
@@ -230,7 +231,7 @@ const char discovery_lost_cluster[] =
 
 /* A process calls with a node number that this member's log has not assigned. Usually this member
  * lags, and learns of the caller from its peers or by discovery. If the calls continue, it either
- * knows no current address or runs on an old copy. It never ends for that while it has data,
+ * knows no current address or runs on an old copy. It never exits for that while it has data,
  * because any process can call. */
 void discovery_on_caller(void *owner, uint16_t node)
 {

@@ -1,9 +1,10 @@
-/* Leadership transfer: on request, at shutdown, by rank, or because the leader is sick. Engines
- * elect any member with a sufficient log. The leader then transfers to a member of higher rank that
- * has kept up for a while. A leader of rank 0, a witness, transfers as soon as another can lead.
+/* Leadership transfer: on request, at shutdown, by rank, or because the leader is sick, that is,
+ * much slower than another voter (health/judge.c). Engines elect any member with a sufficient
+ * log. The leader then transfers to a member of higher rank that has kept up for a while. A
+ * leader of rank 0, a witness, transfers as soon as another can lead.
  *
- * Invariant: only the engine's own transfers and elections are used, so none of this affects what
- * is chosen, and read leases hold. */
+ * Invariant: only the engine's own transfers and elections are used, so none of this affects
+ * what is chosen, and read leases hold. */
 #include "replica/membership/membership.h"
 
 #include "replica/health/health.h"

@@ -1,6 +1,7 @@
-/* Choosing the lessor. The leader claims the role when it is elected. With an engine that has no
- * leader, the first member that is up claims it when the lessor is gone. The log decides between
- * claims (machine/cluster.c), and commands of a former lessor are ignored. */
+/* Chooses the lessor, the one member that runs lease timers on its own clock. The leader claims the
+ * role when it is elected. With an engine that has no leader, the first member that is up claims it
+ * when the lessor is gone. The log decides between claims (machine/cluster.c), and commands of a
+ * former lessor are ignored. */
 #include "replica/membership/membership.h"
 
 struct lessor_claims {

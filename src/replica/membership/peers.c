@@ -1,5 +1,6 @@
-/* Follows the log's members and addresses: tells the world which peers to dial, and rewrites the
- * identity file. */
+/* Keeps the links and the identity file in step with the members and addresses in the log. After
+ * each change it tells the world (world.h) which peers to dial. It also rewrites the identity
+ * file, so that a member that loses its log still knows its peers. */
 #include "replica/membership/membership.h"
 
 #include "replica/proposals/proposals.h"

@@ -4,7 +4,8 @@
  * A write that exceeds the memory quota also raises the NOSPACE alarm, which makes every member
  * refuse writes until an operator clears it. Reads, deletions and compactions continue.
  *
- * A request raises the cluster version only if a trial (machine/trial.h) shows that it needs to.
+ * A request raises the cluster version only if a trial, a dry run on the local state
+ * (machine/trial.h), shows that it needs to.
  * Otherwise it enters the log at the old version, where all members skip it. Its answer comes from
  * a second trial at that position, so it is linearizable even if this member was behind.
  *

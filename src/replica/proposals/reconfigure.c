@@ -22,7 +22,7 @@ struct command reconfigure_command(const struct replica *r, struct era *next,
     member_set up = voters_healthy(r, &next->configuration) & voters;
     int leader = configuration_index(&next->configuration, r->leader);
     bool stays = leader >= 0 && (voters >> leader & 1) != 0;
-    /* The log can refuse an outdated draft only by the number that it was made from. */
+    /* The log recognises an outdated draft by the number of its base configuration. */
     ensure(next->number == machine_era(r->machine)->number);
     if (next->cluster_version > machine_era(r->machine)->cluster_version)
         ensure_voters_support(r, next->cluster_version);

@@ -1,4 +1,4 @@
-/* The cluster version (`level` in the code) lets members of different releases work together.
+/* The cluster version lets members of different releases work together.
  *
  * Each member reports the version that it supports in its handshakes. Peers record that, so a
  * member that is down delays nothing. The cluster version rises in the log just before the first

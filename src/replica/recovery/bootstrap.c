@@ -1,6 +1,7 @@
-/* Bootstrap. A cluster begins with a charter: the ID of the disk with which each initial member
- * votes from the first slot on. Members that were told to start without different peers would write
- * different charters, so single-decree Paxos (consensus/paxos.c) chooses one. This file hosts it.
+/* Bootstrap. A cluster begins by agreeing on its initial disks: the ID of the data directory with
+ * which each initial member votes from the first slot on. Members that were told to start without
+ * different peers would propose different lists, so single-decree Paxos (consensus/paxos.c) chooses
+ * one. This file hosts it.
  *
  * In both phases a proposer's quorum is every member that it waits for, and at least a majority.
  * Any two such quorums intersect. A member that knows of a cluster no longer answers, so one
@@ -49,7 +50,7 @@ static void paxos_make(struct replica *r)
     engine_step(&engine_paxos, f->paxos, &(struct input){.kind = INPUT_START}, r->effects);
 }
 
-/* Returns a reference to the charter if this step has chosen it. */
+/* Returns a reference to the initial disks if this step has chosen them. */
 static struct blob *step(struct replica *r, struct input input)
 {
     struct effects *fx = r->effects;
@@ -87,7 +88,7 @@ void bootstrap_replay(struct replica *r, const struct journal_record *record)
     ensure(chosen == NULL); /* records hold promises and acceptances, never the decision */
 }
 
-/* At most once per incarnation. All of `needed` must agree. Another charter may be chosen. */
+/* At most once per incarnation. All of `needed` must agree. Another list may be chosen. */
 static struct blob *propose_charter(struct replica *r, struct bytes charter, member_set needed)
 {
     struct bootstrap *f = r->bootstrap;

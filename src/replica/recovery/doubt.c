@@ -1,4 +1,5 @@
-/* Reports writes that a fork may have replaced without a conflict that history.c could prove.
+/* Reports writes that a forked history may have replaced without a conflict that history.c could
+ * prove.
  *
  * That happens in two ways, both of which are ordinary unless a disk was rolled back. The last
  * entries before a restart may have been acknowledged, but replay cannot know that they were

@@ -1,6 +1,6 @@
 /* The metadata record holds what the replica itself must remember: its incarnation, its voter
- * status, the charter, and each peer's last incarnation and log length. The whole record is written
- * on every change and after every snapshot. The last one counts.
+ * status, the initial disks, and each peer's last incarnation and log length. The whole record is
+ * written on every change and after every snapshot. The last one counts.
  *
  * Invariant: messages are accepted only from a peer's newest known incarnation, and only once that
  * is durable here. So nothing that a member sent before it lost state is processed after its peers

@@ -2,8 +2,8 @@
  *
  * A member that has forgotten a promise or an accepted value can undo a decision. A member is LOST
  * if a peer has seen a later voting incarnation of it or a longer log than it has now, if its log
- * was damaged, or if its disk is not the one in the charter. A member that joins later also starts
- * as LOST. A lost member learns chosen entries and serves clients, but does not vote.
+ * was damaged, or if its disk is not the one recorded at bootstrap. A member that joins later also
+ * starts as LOST. A lost member learns chosen entries and serves clients, but does not vote.
  *
  * It recovers its vote when every other voter has recorded its new incarnation, which voids all its
  * earlier messages, and has reported its highest promise and its last slot. Those reports cover
@@ -15,7 +15,7 @@
  * (membership/change.c).
  *
  * A member whose directory is a file-level copy (origin.c) does not start its engine, and tells its
- * peers not to rely on it, until recovery_decide_copy has reached a verdict.
+ * peers not to rely on it, until recovery_decide_copy has decided.
  *
  * Invariant: a member votes only while it remembers every answer that it may have given. */
 #include "replica/recovery/state.h"

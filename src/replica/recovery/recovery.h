@@ -112,7 +112,7 @@ bool handshake_retry(struct replica *r, uint64_t now);
 /* Sends the scheduled handshakes, provided that the metadata in them is durable. */
 void handshake_flush(struct replica *r);
 
-/* --- bootstrap.c: the initial members agree on a charter -------------------------------------- */
+/* --- bootstrap.c: the initial members agree on their disks ------------------------------------ */
 
 void bootstrap_init(struct replica *r);
 void bootstrap_release(struct replica *r);
@@ -120,13 +120,13 @@ void bootstrap_release(struct replica *r);
 void bootstrap_replay(struct replica *r, const struct journal_record *record);
 /* Is an agreement in progress? Releases its state once the member is no longer new. */
 bool bootstrap_continues(struct replica *r);
-/* These four return a reference to the charter at the moment it is chosen, and otherwise NULL. */
+/* These four return a reference to the initial disks when they are chosen, and otherwise NULL. */
 struct blob *bootstrap_propose(struct replica *r);
 struct blob *bootstrap_on_message(struct replica *r, uint16_t from, struct bytes head,
                                   struct blob *charter);
 struct blob *bootstrap_on_durable(struct replica *r);
 struct blob *bootstrap_on_time(struct replica *r);
-/* Is this a well-formed charter, and has this member none yet? */
+/* Is this a well-formed list of initial disks, and has this member none yet? */
 bool bootstrap_needs(const struct replica *r, struct bytes charter);
 /* These two return false if a new member turns out to be lost: the cluster began without its disk.
  */

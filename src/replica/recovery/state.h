@@ -1,4 +1,4 @@
-/* The state and the helpers that the files of this folder share. */
+/* The state and the helpers that the files of recovery/ share. Other parts use recovery.h. */
 #ifndef SYNOD_REPLICA_RECOVERY_STATE_H
 #define SYNOD_REPLICA_RECOVERY_STATE_H
 
@@ -34,7 +34,7 @@ struct metadata {
     bool gap;       /* replay found that the log lacks records */
     uint64_t reach; /* after a recovery: no peer relies on this member's log before this slot */
     bool founded;   /* the cluster is known to exist */
-    uint64_t disks[MEMBERS_MAX]; /* the charter: disk IDs of the initial members; 0: absent */
+    uint64_t disks[MEMBERS_MAX]; /* the disk IDs of the initial members; 0: absent */
     struct peer_record met[MEMBERS_MAX];
     uint64_t lease_ns; /* the longest read lease that this member may have granted */
     uint32_t incarnations_count;
@@ -105,7 +105,7 @@ struct voter {
     uint64_t quiet_ns;     /* no vote before: an earlier incarnation's read lease may be running */
     uint64_t listen_ns;    /* until then, absent or unknown members get time to call */
     uint64_t awaited;      /* the vote returns when this slot is delivered; 0: none */
-    bool bootstrapped;     /* this incarnation was new, and found its disk in the charter */
+    bool bootstrapped;     /* this incarnation was new, and has one of the initial disks */
     bool damage_discarded; /* the remains of a damaged log were removed */
 };
 
@@ -171,7 +171,7 @@ void history_on_reconfigured(struct replica *r);
 member_set handshake_missing(const struct replica *r);
 /* Tells the peers when this member is no longer behind. */
 void handshake_announce_caught_up(struct replica *r);
-/* The charter as it is sent; empty if this member does not know it. */
+/* The initial disks as they are sent; empty if this member does not know them. */
 struct bytes handshake_charter(const struct replica *r, uint8_t into[8 * MEMBERS_MAX]);
 
 #endif

@@ -1,4 +1,5 @@
-/* Read-only queries about the voter status of this member and of its peers. */
+/* Read-only queries about the voter status of this member and of its peers: new (awaiting the
+ * bootstrap), lost (may have forgotten a promise, so it has no vote) or intact. See recovery.c. */
 #include "replica/recovery/state.h"
 
 #define LAG_SLOTS_MAX 1000 /* about one window of the engine */

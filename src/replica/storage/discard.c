@@ -1,4 +1,5 @@
-/* Frees state machines that are no longer used, in slices between loop iterations. */
+/* Frees the state machines that a snapshot has replaced, in slices between loop iterations.
+ * Freeing a large state at once would block the member. */
 #include "replica/storage/storage.h"
 
 #define SLICE_BYTES (UINT64_C(16) * 1024 * 1024) /* some milliseconds */

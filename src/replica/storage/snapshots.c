@@ -23,7 +23,7 @@ struct snapshots {
     struct snapshot_writer *writer; /* NULL: none is being written */
     uint64_t begun_ns;
     uint64_t pace;     /* minimum bytes per millisecond */
-    uint64_t lead;     /* minimum bytes per byte of new entries */
+    uint64_t lead;     /* minimum snapshot bytes per byte of new log entries */
     uint64_t written;  /* bytes produced so far */
     bool held;         /* paused until the next slice is due */
     bool hurry;        /* something is waiting for it to end */
