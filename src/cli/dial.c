@@ -76,16 +76,8 @@ static void on_closed(struct net_stream *stream)
 void dial_open(struct dial *dial, struct cli_host *host, const struct net_address *address,
                struct net_tls *tls)
 {
-    dial_open_as(dial, host, address, NULL, tls);
-}
-
-void dial_open_as(struct dial *dial, struct cli_host *host, const struct net_address *address,
-                  const char *server_name, struct net_tls *tls)
-{
     *dial = (struct dial){.host = host, .tls = tls, .named = *address};
     buffer_init(&dial->input, cli_mem(), INT32_MAX);
-    if (server_name != NULL)
-        snprintf(dial->named.host, sizeof dial->named.host, "%s", server_name);
     if (net_address_resolve(address, dial->found, &dial->count) == 0)
         dial_next(dial);
     else

@@ -26,9 +26,6 @@ struct dial {
 /* Blocks only for name resolution. Call dial_close even after a failure. */
 void dial_open(struct dial *dial, struct cli_host *host, const struct net_address *address,
                struct net_tls *tls);
-/* The same, but the server's certificate must be for `server_name`, unless that is NULL. */
-void dial_open_as(struct dial *dial, struct cli_host *host, const struct net_address *address,
-                  const char *server_name, struct net_tls *tls);
 /* Empties `output` if the connection can take it now; otherwise try again after a loop
  * iteration. */
 void dial_send(struct dial *dial, struct buffer *output);

@@ -226,11 +226,12 @@ int net_address_resolve(const struct net_address *address, struct sockaddr_stora
     if (net_address_numeric(address, &ret_addresses[0]))
         return 0;
     *ret_count = 0;
-    if (getaddrinfo(address->host, NULL, &hints, &found) != 0)
-        return -1;
+    int error = getaddrinfo(address->host, NULL, &hints, &found);
+    if (error != 0)
+        return error;
     *ret_count = net_address_collect(found, address->port, ret_addresses);
     freeaddrinfo(found);
-    return *ret_count > 0 ? 0 : -1;
+    return *ret_count > 0 ? 0 : EAI_NONAME;
 }
 
 void net_errno_text(int number, struct text *text)

@@ -47,7 +47,7 @@ bool net_address_numeric(const struct net_address *address, struct sockaddr_stor
 /* Distinct ones of those that a name means, at most NET_ADDRESSES_MAX, with the port filled in. */
 uint32_t net_address_collect(const struct addrinfo *found, uint16_t port,
                              struct sockaddr_storage *ret_addresses);
-/* Both steps, waiting for the name service. Returns 0, or -1 if the name is unknown. */
+/* Both steps, waiting for the name service. Returns 0 or getaddrinfo's error. */
 int net_address_resolve(const struct net_address *address, struct sockaddr_storage *ret_addresses,
                         uint32_t *ret_count);
 

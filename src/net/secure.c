@@ -155,7 +155,8 @@ static void on_sent(uv_write_t *write, int status)
         stream->events->lost(stream, waits);
     } else if (waits == 0 && stream->writing) {
         stream->writing = false;
-        stream->events->written(stream);
+        if (stream->events->written != NULL)
+            stream->events->written(stream);
     }
 }
 

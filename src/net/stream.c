@@ -142,7 +142,7 @@ static void on_written(uv_write_t *write, int status)
     buffer_release(&stream->rest);
     if (status != 0)
         stream_lost(stream, status);
-    else if (!stream->closing)
+    else if (!stream->closing && stream->events->written != NULL)
         stream->events->written(stream);
 }
 

@@ -4,6 +4,7 @@
 #include "cli/cluster/cluster.h"
 #include "consensus/engine.h"
 
+#include "net/http/client.h"
 #include "plan/plan.h"
 #include "quorum/quorum.h"
 
@@ -15,6 +16,7 @@
 #define METRIC_MESSAGES "synod_peer_messages_sent_total"
 #define METRIC_SYNCS "etcd_disk_wal_fsync_duration_seconds_count"
 #define METRIC_PUTS "synod_commands_total"
+#define METRICS_BYTES_MAX ((size_t)4 * 1024 * 1024)
 #define RESULTS_MAX 32
 #define CONNECTIONS 20 /* to each member, under full load, */
 #define STREAMS 10     /* and requests in flight on each */
@@ -154,16 +156,18 @@ static bool measure_loads(struct race *race, struct figures *measured)
 /* The sum of a metric over all its labels, and over all members. */
 static double scrape(struct demo *demo, const char *name)
 {
+    const struct http_client_request get = {bytes_text("GET"), .target = bytes_text("/metrics")};
+    struct cli_host host;
     double sum = 0;
+    cli_host_init(&host, NULL);
     for (size_t i = 0; i < demo->count; i++) {
-        char line[1024];
-        int fd = local_connect(demo->members[i].port);
-        setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &(struct timeval){.tv_sec = 2},
-                   sizeof(struct timeval));
-        dprintf(fd, "GET /metrics HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n");
-        FILE *answer = fdopen(fd, "r");
+        struct http_client client = {&host.net, demo->members[i].endpoint.url,
+                                     .options.body_max = METRICS_BYTES_MAX};
+        const struct http_reply *reply = http_client_fetch(&client, &get, 2000);
         bool found = false;
-        while (answer != NULL && fgets(line, sizeof line, answer) != NULL) {
+        for (struct bytes rest = buffer_bytes(&reply->body); rest.size > 0;) {
+            char line[1024];
+            (void)bytes_to_string(bytes_cut(&rest, '\n'), line, sizeof line);
             const char *value = strrchr(line, ' ');
             line[strcspn(line, " {")] = '\0';
             if (value != NULL && strcmp(line, name) == 0) {
@@ -171,9 +175,11 @@ static double scrape(struct demo *demo, const char *name)
                 found = true;
             }
         }
-        if (answer == NULL || fclose(answer) != 0 || !found)
+        if (reply->outcome != HTTP_OUTCOME_OK || !found)
             demo_fail(demo, "cannot read the metrics of %s", demo->members[i].name);
+        http_client_release(&client);
     }
+    cli_host_release(&host);
     return sum;
 }
 

@@ -59,21 +59,6 @@ struct bytes http_request_token(const struct http_request *request);
 enum http_parsed http_parse_body(struct bytes input, const struct http_request *request,
                                  struct buffer *room, struct bytes *ret_body, size_t *used);
 
-/* The header of a response, for a client. Borrows from the input. */
-struct http_response_head {
-    unsigned status;
-    bool until_close;            /* the body ends with the connection */
-    struct http_request framing; /* otherwise pass this to http_parse_body; also has keep_alive */
-};
-
-/* As http_parse; HTTP_PARSED_REQUEST means success. The request must not be a HEAD, and must not
- * have asked for an interim response. */
-enum http_parsed http_parse_response(struct bytes input, struct http_response_head *ret_response,
-                                     size_t *ret_used);
-/* The first field of this name, in any case. */
-bool http_response_field(const struct http_response_head *response, const char *name,
-                         struct bytes *ret_value);
-
 /* Appends the names and values of an HTTP/1.1 request's headers, each by buffer_sized. */
 void http_request_headers(const struct http_request *request, struct buffer *out);
 /* Takes parameters up to the next one of this name. False: there is none. Decodes nothing. */

@@ -2,7 +2,7 @@
  * its route, its method, path, query and headers, and its body. */
 #include "front/http/exchange.h"
 
-#include <strings.h>
+#include "net/http/syntax.h"
 
 #define RESPONSE_HEADER_MAX ((size_t)64 * 1024)
 #define EXEMPT_SIZE_MAX 2048
@@ -40,16 +40,7 @@ bool http_query_value(struct arena *arena, struct bytes *query, const char *name
 bool http_header_value(const struct route_request *request, const char *name,
                        struct bytes *ret_value)
 {
-    struct reader r = reader_of(request->headers);
-    while (reader_left(&r) > 0 && !r.failed) {
-        struct bytes found = read_sized(&r);
-        *ret_value = read_sized(&r);
-        if (found.size == strlen(name) &&
-            strncasecmp((const char *)found.data, name, found.size) == 0)
-            return true;
-    }
-    *ret_value = BYTES_EMPTY;
-    return false;
+    return http_fields_find(request->headers, name, ret_value);
 }
 
 /* --- Calls, on the core thread ----------------------------------------------------------------*/

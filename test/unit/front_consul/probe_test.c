@@ -1,72 +1,7 @@
-/* The parts of a probe that need no network: targets, the guard, requests, responses and reports.
- */
+/* The parts of a probe that need no network: targets, the guard, requests and reports. */
 #include "front/consul/probe/policy.h"
 #include "front/consul/probe/request.h"
-#include "front/consul/probe/response.h"
 #include "test.h"
-
-/* Feeds it in pieces. Returns "STATUS TEXT|BODY", a problem, or "more"; "..." marks an open body.
- */
-static const char *parse(const char *input, size_t step, bool to_head)
-{
-    static char storage[256];
-    struct text text = text_of(storage, sizeof storage);
-    struct probe_response response = {.to_head = to_head};
-    bool done = false;
-    for (struct bytes rest = bytes_text(input); rest.size > 0 && !done;)
-        done = probe_response_feed(&response, bytes_take(&rest, step));
-    if (response.status == 0)
-        return done ? response.problem : "more";
-    text_bytes(&text, bytes_of(response.status_text, response.status_text_size));
-    text_add(&text, "|");
-    text_bytes(&text, bytes_of(response.body, response.body_size));
-    text_add(&text, done ? "" : "...");
-    return storage;
-}
-
-static void responses_parse_in_any_pieces(void **state)
-{
-    static const char *const cases[][2] = {
-        {"HTTP/1.1 200 OK\r\ncontent-length: 2\r\n\r\nhi there", "200 OK|hi"},
-        {"HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n", "200 OK|"},
-        {"HTTP/1.0 503\n\nuntil close", "503|until close..."},
-        {"HTTP/1.1 204 No Content\r\n\r\n", "204 No Content|"},
-        {"HTTP/1.1 100 Continue\r\nContent-Length: 0\r\n\r\nHTTP/1.1 429 Busy\r\n\r\nx",
-         "429 Busy|x..."},
-        {"HTTP/1.1 101 Switching\r\n\r\n", "101 Switching|"},
-        {"HTTP/1.1 200 OK\r\nTransfer-Encoding: Chunked\r\nContent-Length: 1\r\n\r\n"
-         "2;a=b\r\nab\r\nA\r\n0123456789\r\n0\r\n",
-         "200 OK|ab0123456789"},
-        {"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n1\r\nabc\r\n", "200 OK|a"},
-        {"HTTP/1.1 200 OK\r\nDate: now\r\n", "more"},
-        {"HTTP/1.1 200 OK\r\nContent-Length: -1\r\n", "the response has an invalid Content-Length"},
-        {"HTTP/1.1 2000 OK\r\n", "the response is not HTTP/1.x"},
-        {"SSH-2.0", "the response is not HTTP/1.x"},
-    };
-    (void)state;
-    for (size_t i = 0; i < COUNT_OF(cases); i++) {
-        for (size_t step = 1; step <= strlen(cases[i][0]); step++)
-            assert_string_equal(parse(cases[i][0], step, false), cases[i][1]);
-    }
-    assert_string_equal(parse("HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\n", 1, true), "200 OK|");
-}
-
-static void endless_responses_end(void **state)
-{
-    static const char *const cases[][2] = {{"", "HTTP/1.1 100 Continue\r\n\r\n"},
-                                           {"HTTP/1.1 200 OK\r\nLong: ", "value"},
-                                           {"HTTP/1.1 200 OK\r\n\r\n", "body"}};
-    (void)state;
-    for (size_t i = 0; i < COUNT_OF(cases); i++) {
-        struct probe_response response = {0};
-        bool done = probe_response_feed(&response, bytes_text(cases[i][0]));
-        for (size_t fed = 0; !done && fed < PROBE_RESPONSE_MAX; fed += strlen(cases[i][1]))
-            done = probe_response_feed(&response, bytes_text(cases[i][1]));
-        assert_true(done);
-        assert_int_equal(response.status, i == 2 ? 200 : 0);
-        assert_int_equal(response.body_size, i == 2 ? CONSUL_OUTPUT_MAX : 0);
-    }
-}
 
 static void expect_request(struct consul_definition definition, const char *label, const char *wire)
 {
@@ -75,14 +10,17 @@ static void expect_request(struct consul_definition definition, const char *labe
     struct consul_target target;
     definition.type = CONSUL_CHECK_HTTP;
     assert_null(consul_target_parse(&definition, &target));
-    probe_request_write(&definition, &target, &out);
+    char space[256];
+    struct buffer fields = buffer_over(space, sizeof space);
+    struct http_client_request request = probe_request(&definition, &target, &fields);
+    http_request_write(&request, &out);
     assert_string_equal(storage, wire);
     struct text text = text_of(storage, sizeof storage);
     probe_label(&definition, &target, &text);
     assert_string_equal(storage, label);
 }
 
-#define ENDING "X-Synod-Health-Check: 1\r\nConnection: close\r\n\r\n"
+#define ENDING "X-Synod-Health-Check: 1\r\nConnection: close\r\n"
 #define DEFAULTS "User-Agent: Consul Health Check\r\nAccept: text/plain, text/*, */*\r\n"
 
 static void requests_follow_the_definition(void **state)
@@ -97,18 +35,19 @@ static void requests_follow_the_definition(void **state)
     expect_request((struct consul_definition){.target = bytes_text("http://me:p%40s@h:1?q#f")},
                    "HTTP GET http://me:xxxxx@h:1?q#f",
                    "GET /?q HTTP/1.1\r\nHost: h:1\r\n" DEFAULTS
-                   "Authorization: Basic bWU6cEBz\r\n" ENDING);
+                   "Authorization: Basic bWU6cEBz\r\n" ENDING "\r\n");
     expect_request((struct consul_definition){.target = bytes_text("https://bob@[::1]/\xc3\xa9")},
                    "HTTP GET https://bob@[::1]/\xc3\xa9",
                    "GET /%C3%A9 HTTP/1.1\r\nHost: [::1]\r\n" DEFAULTS
-                   "Authorization: Basic Ym9iOg==\r\n" ENDING);
-    expect_request((struct consul_definition){.target = bytes_text("http://h/a b"),
-                                              .method = bytes_text("PUT"),
-                                              .headers = buffer_bytes(&headers),
-                                              .body = bytes_text("ping")},
-                   "HTTP PUT http://h/a b",
-                   "PUT /a%20b HTTP/1.1\r\nHost: virtual\r\nAccept: a/b\r\nUser-Agent: mine\r\n"
-                   "Content-Length: 4\r\n" ENDING "ping");
+                   "Authorization: Basic Ym9iOg==\r\n" ENDING "\r\n");
+    expect_request(
+        (struct consul_definition){.target = bytes_text("http://h/a b"),
+                                   .method = bytes_text("PUT"),
+                                   .headers = buffer_bytes(&headers),
+                                   .body = bytes_text("ping")},
+        "HTTP PUT http://h/a b",
+        "PUT /a%20b HTTP/1.1\r\nHost: virtual\r\nAccept: a/b\r\nUser-Agent: mine\r\n" ENDING
+        "Content-Length: 4\r\n\r\nping");
 }
 
 static void malformed_targets_are_refused(void **state)
@@ -222,8 +161,6 @@ static void outputs_are_rate_limited(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(responses_parse_in_any_pieces),
-        cmocka_unit_test(endless_responses_end),
         cmocka_unit_test(requests_follow_the_definition),
         cmocka_unit_test(malformed_targets_are_refused),
         cmocka_unit_test(the_guard_allows_the_origin_and_listed_networks),

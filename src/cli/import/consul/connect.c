@@ -4,6 +4,8 @@
 #include <stdlib.h>
 #include <strings.h>
 
+#define USER_AGENT "User-Agent: synod/" SYNOD_VERSION "\r\n"
+
 static const char *variable(const char *name)
 {
     const char *value = getenv(name);
@@ -57,7 +59,7 @@ static bool read_credentials(struct source *source)
         return false;
     }
     if (token != NULL)
-        snprintf(source->fields, sizeof source->fields, "X-Consul-Token: %s\r\n", token);
+        snprintf(source->fields, sizeof source->fields, USER_AGENT "X-Consul-Token: %s\r\n", token);
     return true;
 }
 
@@ -112,7 +114,8 @@ bool source_open(struct source *source, struct import *import, const char *url)
     *source = (struct source){
         .import = import,
         .prefix = bytes_text(prefix + (prefix[0] == '/')), /* as `consul kv` does */
-        .client = {.host = &import->session->client, .timeout_ms = import->session->timeout_ms},
+        .fields = USER_AGENT,
+        .client = {.net = &import->session->client.net, .options.body_max = SOURCE_BODY_MAX},
         .batch_max = SOURCE_BATCH_MAX};
     if (!read_credentials(source)) {
         import->code = EXIT_CODE_USAGE;
@@ -122,7 +125,6 @@ bool source_open(struct source *source, struct import *import, const char *url)
         import->code = usage_error(import->options, "%s", problem);
         return false;
     }
-    http_client_init(&source->client);
     return true;
 }
 

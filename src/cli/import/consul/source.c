@@ -32,10 +32,9 @@ static void append_encoded(struct buffer *out, struct bytes text)
     }
 }
 
-/* A request with a body is a PUT. */
-static enum http_outcome send_once(struct source *source, const char *path, struct bytes name,
-                                   const char *query, struct bytes body,
-                                   struct http_reply *ret_reply)
+/* A request with a body is a PUT. The reply is valid until the next request. */
+static const struct http_reply *send_once(struct source *source, const char *path,
+                                          struct bytes name, const char *query, struct bytes body)
 {
     const char *datacenter = options_string(source->import->options, "datacenter");
     struct buffer target;
@@ -45,25 +44,31 @@ static enum http_outcome send_once(struct source *source, const char *path, stru
     buffer_text(&target, query);
     buffer_text(&target, datacenter[0] != '\0' ? "&dc=" : "");
     append_encoded(&target, bytes_text(datacenter));
-    enum http_outcome outcome =
-        http_client_send(&source->client, body.size > 0 ? "PUT" : "GET", buffer_bytes(&target),
-                         source->fields, body, ret_reply);
+    const struct http_client_request request = {.method = bytes_text(body.size > 0 ? "PUT" : "GET"),
+                                                .target = buffer_bytes(&target),
+                                                .fields = bytes_text(source->fields),
+                                                .body = body};
+    const struct http_reply *reply =
+        http_client_fetch(&source->client, &request, source->import->session->timeout_ms);
     buffer_release(&target);
     struct bytes filtered;
-    source->filtered |=
-        outcome == HTTP_OUTCOME_OK &&
-        http_response_field(&ret_reply->head, "x-consul-results-filtered-by-acls", &filtered) &&
-        bytes_is(filtered, "true");
-    return outcome;
+    source->filtered |= http_reply_field(reply, "x-consul-results-filtered-by-acls", &filtered) &&
+                        bytes_is(filtered, "true");
+    return reply;
+}
+
+/* 0 unless the response is complete. */
+static unsigned status_of(const struct http_reply *reply)
+{
+    return reply->outcome == HTTP_OUTCOME_OK ? reply->status : 0;
 }
 
 /* Pauses and returns true if the request should be sent again. `attempt` counts from 1. */
-static bool retries(const struct source *source, enum http_outcome outcome,
-                    const struct http_reply *reply, unsigned attempt)
+static bool retries(const struct source *source, const struct http_reply *reply, unsigned attempt)
 {
-    bool transient = outcome == HTTP_OUTCOME_OK
-                         ? reply->head.status >= 500 || reply->head.status == 429
-                         : outcome == HTTP_OUTCOME_NO_REPLY || outcome == HTTP_OUTCOME_TRUNCATED;
+    bool transient = status_of(reply) >= 500 || status_of(reply) == 429 ||
+                     reply->outcome == HTTP_OUTCOME_NO_REPLY ||
+                     reply->outcome == HTTP_OUTCOME_TRUNCATED;
     if (!transient || !source->answered || attempt >= ATTEMPTS)
         return false;
     uv_sleep(PAUSE_MS << (attempt - 1));
@@ -80,8 +85,8 @@ static void fail_foreign(const struct source *source, const char *sign)
 
 static void fail_status(const struct source *source, const struct http_reply *reply)
 {
-    unsigned status = reply->head.status;
-    struct bytes rest = reply->body;
+    unsigned status = reply->status;
+    struct bytes rest = buffer_bytes(&reply->body);
     struct bytes line = bytes_cut(&rest, '\n');
     const char *remedy =
         status == 401 || status == 403 ? "set CONSUL_HTTP_TOKEN or --source-token-file to a token "
@@ -95,28 +100,31 @@ static void fail_status(const struct source *source, const struct http_reply *re
                 source->name, status, QUOTED(line), remedy);
 }
 
-static void fail_request(const struct source *source, enum http_outcome outcome,
-                         const struct http_reply *reply)
+static void fail_request(const struct source *source, const struct http_reply *reply)
 {
-    if (outcome == HTTP_OUTCOME_OK)
+    const struct http_client *client = &source->client;
+    if (reply->outcome == HTTP_OUTCOME_OK)
         fail_status(source, reply);
-    else if (outcome == HTTP_OUTCOME_MALFORMED)
-        fail_foreign(source, reply->problem);
-    else if (outcome == HTTP_OUTCOME_TOO_LARGE)
-        import_fail(source->import, EXIT_CODE_FAILED, "%s: %s: import in parts, with --prefix",
-                    source->name, reply->problem);
+    else if (reply->outcome == HTTP_OUTCOME_MALFORMED)
+        fail_foreign(source, "the response is not valid HTTP/1.1");
+    else if (reply->outcome == HTTP_OUTCOME_TOO_LARGE)
+        import_fail(source->import, EXIT_CODE_FAILED,
+                    "%s: the response is larger than %zu MiB: import in parts, with --prefix",
+                    source->name, SOURCE_BODY_MAX >> 20);
     else
         import_fail(source->import, EXIT_CODE_UNREACHABLE,
-                    "cannot read from %s: %s: check the URL (http:// or https://), the network and "
-                    "the source's health",
-                    source->name, reply->problem);
+                    "cannot read from %s: %s%s: check the URL (http:// or https://), the network "
+                    "and the source's health",
+                    source->name, reply->received > 0 ? "truncated response: " : "",
+                    client->error == UV_ETIMEDOUT ? "no answer within --timeout" : client->why);
 }
 
 /* --- JSON ------------------------------------------------------------------------------------- */
 
 /* NULL if it is malformed. */
-static json_t *parse(struct bytes body)
+static json_t *parse(const struct http_reply *reply)
 {
+    struct bytes body = buffer_bytes(&reply->body);
     json_error_t error;
     if (body.size == 0)
         return NULL;
@@ -181,24 +189,22 @@ static void take_name(struct source *source, struct bytes key, struct keyspace *
 
 uint64_t source_list(struct source *source, struct keyspace *ret_names)
 {
-    struct http_reply reply;
+    const struct http_reply *reply;
     struct bytes field;
-    enum http_outcome outcome;
     unsigned attempt = 0;
     if (!going(source))
         return 0;
     do
-        outcome =
-            send_once(source, "/v1/kv/", source->prefix, "?keys&consistent", BYTES_EMPTY, &reply);
-    while (retries(source, outcome, &reply, ++attempt));
-    if (outcome != HTTP_OUTCOME_OK || (reply.head.status != 200 && reply.head.status != 404)) {
-        fail_request(source, outcome, &reply);
+        reply = send_once(source, "/v1/kv/", source->prefix, "?keys&consistent", BYTES_EMPTY);
+    while (retries(source, reply, ++attempt));
+    if (status_of(reply) != 200 && status_of(reply) != 404) {
+        fail_request(source, reply);
         return 0;
     }
-    bool indexed = http_response_field(&reply.head, "x-consul-index", &field);
-    struct reader digits = reader_of(indexed ? field : BYTES_EMPTY);
+    (void)http_reply_field(reply, "x-consul-index", &field);
+    struct reader digits = reader_of(field);
     uint64_t index = read_digits(&digits, 10, UINT64_MAX);
-    json_t *list = reply.head.status == 200 ? parse(reply.body) : json_array();
+    json_t *list = reply->status == 200 ? parse(reply) : json_array();
     if (!reader_done(&digits))
         fail_foreign(source, "there is no X-Consul-Index");
     else if (!json_is_array(list))
@@ -277,22 +283,21 @@ static bool drop_failed(struct batch *batch, const json_t *errors)
 static bool run_batch(struct source *source, struct batch *batch, struct arena *arena)
 {
     for (unsigned attempt = 0; going(source) && batch->count > 0;) {
-        struct http_reply reply;
-        enum http_outcome outcome = send_once(source, "/v1/txn", BYTES_EMPTY, "?consistent",
-                                              encode_batch(batch, arena), &reply);
-        unsigned status = outcome == HTTP_OUTCOME_OK ? reply.head.status : 0;
+        const struct http_reply *reply =
+            send_once(source, "/v1/txn", BYTES_EMPTY, "?consistent", encode_batch(batch, arena));
+        unsigned status = status_of(reply);
         if (status == 200 || status == 409) {
-            json_t *root = parse(reply.body);
+            json_t *root = parse(reply);
             if (status == 200 ? !take_results(batch, json_object_get(root, "Results"), arena)
                               : !drop_failed(batch, json_object_get(root, "Errors")))
                 fail_foreign(source, "the result of a transaction is malformed or truncated");
             json_decref(root);
             batch->count = status == 200 ? 0 : batch->count;
-        } else if (batch->count > 1 && (outcome == HTTP_OUTCOME_TOO_LARGE || status == 413 ||
+        } else if (batch->count > 1 && (reply->outcome == HTTP_OUTCOME_TOO_LARGE || status == 413 ||
                                         status == 429 || status >= 500)) {
             return false;
-        } else if (!retries(source, outcome, &reply, ++attempt)) {
-            fail_request(source, outcome, &reply);
+        } else if (!retries(source, reply, ++attempt)) {
+            fail_request(source, reply);
         }
     }
     return true;
@@ -322,14 +327,14 @@ size_t source_read(struct source *source, const struct bytes *keys, size_t count
 
 bool source_shows_all(struct source *source)
 {
-    struct http_reply reply;
-    if (source->filtered || send_once(source, "/v1/acl/token/self", BYTES_EMPTY, "?consistent",
-                                      BYTES_EMPTY, &reply) != HTTP_OUTCOME_OK)
+    if (source->filtered)
         return false;
-    if (reply.head.status != 200)
-        return reply.head.status == 401 &&
-               bytes_begin(reply.body, bytes_text("ACL support disabled"));
-    json_t *token = parse(reply.body);
+    const struct http_reply *reply =
+        send_once(source, "/v1/acl/token/self", BYTES_EMPTY, "?consistent", BYTES_EMPTY);
+    if (status_of(reply) != 200)
+        return status_of(reply) == 401 &&
+               bytes_begin(buffer_bytes(&reply->body), bytes_text("ACL support disabled"));
+    json_t *token = parse(reply);
     const json_t *policies = json_object_get(token, "Policies");
     bool manages = false;
     for (size_t i = 0; i < json_array_size(policies); i++)

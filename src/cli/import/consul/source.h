@@ -3,11 +3,12 @@
 #ifndef SYNOD_CLI_IMPORT_CONSUL_SOURCE_H
 #define SYNOD_CLI_IMPORT_CONSUL_SOURCE_H
 
-#include "cli/import/consul/http_client.h"
 #include "cli/import/import.h"
+#include "net/http/client.h"
 #include "service/consul/command.h"
 
 #define SOURCE_BATCH_MAX 64u /* Consul's limit for a transaction in version 1.7 */
+#define SOURCE_BODY_MAX ((size_t)256 * 1024 * 1024) /* of a response */
 
 #define QUOTED_MAX 200u /* of a response or a key in a message */
 /* For "%.*s". */
@@ -22,7 +23,7 @@ struct source {
     struct import *import;
     char name[NET_HOST_MAX + 32]; /* its URL, for messages */
     struct bytes prefix;
-    char fields[TOKEN_MAX + 32]; /* the header line with the token, if there is one */
+    char fields[TOKEN_MAX + 96]; /* the header lines: User-Agent, and the token if there is one */
     struct http_client client;
     bool answered;      /* it has proved to be a Consul, so failures may be transient */
     bool filtered;      /* a response has said that ACLs hid some keys */

@@ -32,17 +32,10 @@ static void release(struct lookup *lookup)
 
 static struct lookup_result resolve(const struct net_address *address)
 {
-    const struct addrinfo hints = {.ai_socktype = SOCK_STREAM, .ai_family = AF_UNSPEC};
     struct lookup_result result = {0};
-    struct addrinfo *found = NULL;
     errno = 0;
-    int error = getaddrinfo(address->host, NULL, &hints, &found);
-    if (error == 0) {
-        result.count = net_address_collect(found, address->port, result.addresses);
-        freeaddrinfo(found);
-    } else {
-        result.own_fault = error == EAI_MEMORY || errno == EMFILE || errno == ENFILE;
-    }
+    int error = net_address_resolve(address, result.addresses, &result.count);
+    result.own_fault = error != 0 && (error == EAI_MEMORY || errno == EMFILE || errno == ENFILE);
     if (result.count == 0)
         result.problem = error == EAI_AGAIN ? "the name server did not answer" : "no such host";
     return result;

@@ -1,11 +1,11 @@
-/* Runs one probe.
+/* Runs one probe of an HTTP or TCP check: resolves the target, applies the address guard, and lets
+ * the HTTP client (net/http/client.h) connect within the check's timeout.
  *
- * Invariant: it connects only to addresses in `addresses`, and only `admit` adds to those. */
+ * Invariant: the client connects only to `client.addresses`, and only `admit` adds to those. */
 #include "front/consul/probe/probe.h"
 
 #include "front/consul/probe/lookup.h"
 #include "front/consul/probe/request.h"
-#include "front/consul/probe/response.h"
 
 #include <ctype.h>
 
@@ -18,21 +18,14 @@ struct probe {
     void *owner;
     struct consul_definition definition; /* has only the type, timeout, origin and skip_verify */
     uint8_t origin[CONSUL_NAME_MAX];
-    struct net_address address;
-    struct net_address tls_address; /* with the name that the certificate must have */
-    struct buffer request;
+    char server_name[NET_HOST_MAX]; /* the check's TLSServerName */
 
     struct lookup *lookup; /* NULL: none is running */
-    struct sockaddr_storage addresses[NET_ADDRESSES_MAX];
-    uint32_t addresses_count;
-    uint32_t addresses_tried;
-    struct net_stream stream;
-    bool has_stream;
+    struct http_client client;
 
     struct timer timer;
     uint64_t timer_ms; /* by uv_now, like the next */
     uint64_t deadline_ms;
-    struct probe_response response;
 
     bool decided;
     bool delivered;
@@ -68,21 +61,20 @@ static void finish(struct probe *probe)
 {
     struct mem *mem = probe->context->net.mem;
     timer_clear(probe->context->timers, &probe->timer);
-    buffer_release(&probe->request);
+    http_client_release(&probe->client);
     deliver(probe);
     probe->events->ended(probe->owner); /* may free the context */
     mem_free(mem, probe, sizeof *probe);
 }
 
-/* Whichever of the stream, the lookup and the timer is pending then calls `finish`. */
+/* Whichever of the connection, the lookup and the timer is pending then calls `finish`. */
 static void decide(struct probe *probe, enum consul_health status)
 {
     probe->decided = true;
     probe->result.status = status;
     timer_clear(probe->context->timers, &probe->timer);
-    if (probe->has_stream)
-        net_stream_close(&probe->stream);
-    else if (probe->lookup == NULL)
+    http_client_close(&probe->client);
+    if (!probe->client.open && probe->lookup == NULL)
         set_timer(probe, 0);
 }
 
@@ -105,16 +97,17 @@ static void fail(struct probe *probe, const char *problem)
     decide(probe, CONSUL_CRITICAL);
 }
 
+/* As in Consul, a malformed or incomplete body does not invalidate the status. */
 static void decide_by_response(struct probe *probe)
 {
-    const struct probe_response *response = &probe->response;
-    unsigned status = response->status;
+    const struct http_reply *reply = &probe->client.reply;
+    unsigned status = reply->status;
     struct text *output = outcome(probe);
-    text_bytes(output, bytes_of(response->status_text, response->status_text_size));
+    text_add(output, reply->status_text);
     if (status / 100 == 3)
         text_add(output, " (redirects are not followed; register the final URL)");
     text_add(output, " Output: ");
-    text_bytes(output, bytes_of(response->body, response->body_size));
+    text_bytes(output, buffer_bytes(&reply->body));
     decide(probe, status / 100 == 2 ? CONSUL_PASSING
                   : status == 429   ? CONSUL_WARNING
                                     : CONSUL_CRITICAL);
@@ -122,116 +115,46 @@ static void decide_by_response(struct probe *probe)
 
 /* --- The connection --------------------------------------------------------------------------- */
 
-static struct probe *probe_of(struct net_stream *stream)
+/* Each address gets an equal share of the remaining time to accept the connection. */
+static void on_attempt(struct http_client *client)
 {
-    return container_of(stream, struct probe, stream);
+    struct probe *probe = container_of(client, struct probe, client);
+    uint32_t left = client->addresses_count - client->addresses_tried;
+    set_timer(probe, (probe->deadline_ms - min_u64(probe->deadline_ms, now_ms(probe))) / left);
 }
 
-static bool is_own_fault(const struct probe *probe, int error)
+static void on_done(struct http_client *client)
 {
-    /* For IPv4 this means that no local port is free. For IPv6 it usually means no route. */
-    if (error == UV_EADDRNOTAVAIL)
-        return probe->addresses[probe->addresses_tried - 1].ss_family == AF_INET;
-    return error == UV_EMFILE || error == UV_ENFILE || error == UV_ENOMEM || error == UV_ENOBUFS;
-}
-
-/* Notes the failure of the first address. `on_closed` goes on with the next. */
-static void connect_failed(struct probe *probe, int error)
-{
-    if (is_own_fault(probe, error)) {
+    struct probe *probe = container_of(client, struct probe, client);
+    enum http_outcome result = client->reply.outcome;
+    if (client->own_fault) {
         decide_nothing(probe);
-        return;
-    }
-    if (probe->addresses_tried == 1)
-        text_add(outcome(probe), uv_strerror(error));
-    net_stream_close(&probe->stream);
-}
-
-static void on_lost(struct net_stream *stream, int error)
-{
-    struct probe *probe = probe_of(stream);
-    if (!stream->answered)
-        connect_failed(probe, error);
-    else if (probe->response.status != 0)
+    } else if (client->reply.status != 0) {
         decide_by_response(probe);
-    else if (error == UV_EOF)
-        fail(probe, "the connection was closed before a complete response");
-    else
-        fail(probe, net_loop_why(stream->net, error));
-}
-
-static void on_connected(struct net_stream *stream)
-{
-    struct probe *probe = probe_of(stream);
-    if (probe->definition.type == CONSUL_CHECK_TCP) {
+    } else if (result == HTTP_OUTCOME_OK) { /* a TCP check has connected */
         text_add(outcome(probe), "Success");
         decide(probe, CONSUL_PASSING);
-        return;
+    } else if (result == HTTP_OUTCOME_MALFORMED) {
+        fail(probe, client->reply.problem);
+    } else {
+        fail(probe, client->error == UV_EOF ? "the connection was closed before a complete response"
+                                            : client->why);
     }
-    uv_buf_t request = net_vector(probe->request.data, probe->request.size);
-    int error = net_stream_read(stream, true);
-    if (error == 0)
-        error = net_stream_write(stream, &request, 1, false);
-    if (error < 0)
-        on_lost(stream, error);
 }
 
-static uv_buf_t on_room(struct net_stream *stream)
+static void on_closed(struct http_client *client)
 {
-    struct probe_context *context = probe_of(stream)->context;
-    return net_vector(context->input, sizeof context->input);
+    finish(container_of(client, struct probe, client));
 }
 
-static void on_read(struct net_stream *stream, struct bytes bytes)
+/* If the guard allowed no address, its explanation is the output. */
+static void connect_admitted(struct probe *probe)
 {
-    struct probe *probe = probe_of(stream);
-    if (!probe_response_feed(&probe->response, bytes))
-        return;
-    if (probe->response.problem != NULL)
-        fail(probe, probe->response.problem);
+    probe->client.tls = probe->context->tls[probe->definition.skip_verify];
+    if (probe->client.addresses_count > 0)
+        http_client_send(&probe->client);
     else
-        decide_by_response(probe);
-}
-
-static void on_written(struct net_stream *stream)
-{
-    (void)stream;
-}
-
-static void on_closed(struct net_stream *stream);
-
-/* Each address gets an equal share of the remaining time to accept the connection. */
-static void connect_next(struct probe *probe)
-{
-    static const struct net_events events = {.room = on_room,
-                                             .read = on_read,
-                                             .connected = on_connected,
-                                             .written = on_written,
-                                             .lost = on_lost,
-                                             .closed = on_closed};
-    struct probe_context *context = probe->context;
-    uint32_t left = probe->addresses_count - probe->addresses_tried;
-    if (left == 0) {
         decide(probe, CONSUL_CRITICAL);
-        return;
-    }
-    set_timer(probe, (probe->deadline_ms - min_u64(probe->deadline_ms, now_ms(probe))) / left);
-    probe->has_stream = true;
-    int error = net_stream_connect(&probe->stream, &context->net, &probe->tls_address,
-                                   &probe->addresses[probe->addresses_tried++],
-                                   context->tls[probe->definition.skip_verify], &events);
-    if (error != 0)
-        connect_failed(probe, error);
-}
-
-static void on_closed(struct net_stream *stream)
-{
-    struct probe *probe = probe_of(stream);
-    probe->has_stream = false;
-    if (probe->decided)
-        finish(probe);
-    else
-        connect_next(probe);
 }
 
 static void on_timer(struct timer *timer)
@@ -242,21 +165,21 @@ static void on_timer(struct timer *timer)
         finish(probe);
         return;
     }
-    if (probe->response.status != 0) {
+    if (probe->client.reply.status != 0) {
         decide_by_response(probe);
     } else if (now > probe->timer_ms + STALL_MS) {
         decide_nothing(probe);
     } else if (probe->timer_ms >= probe->deadline_ms) {
         text_print(outcome(probe), "timed out after %" PRIu64 " ms while %s",
                    probe->definition.timeout_ms,
-                   probe->lookup != NULL    ? "resolving the host name"
-                   : probe->stream.answered ? "waiting for a response"
-                                            : "connecting");
+                   probe->lookup != NULL           ? "resolving the host name"
+                   : probe->client.stream.answered ? "waiting for a response"
+                                                   : "connecting");
         decide(probe, CONSUL_CRITICAL);
-    } else if (probe->stream.answered) {
+    } else if (probe->client.stream.answered) {
         set_timer(probe, probe->deadline_ms - min_u64(probe->deadline_ms, now));
     } else {
-        connect_failed(probe, UV_ETIMEDOUT);
+        http_client_abort(&probe->client, UV_ETIMEDOUT);
     }
     if (probe->decided && probe->lookup != NULL)
         deliver(probe);
@@ -272,7 +195,7 @@ static void admit(struct probe *probe, const struct sockaddr_storage *address)
     char name[INET6_ADDRSTRLEN] = "";
     if (consul_ip_of(at, &ip) &&
         consul_guard_allows(probe->context->guard, &probe->definition, &ip)) {
-        probe->addresses[probe->addresses_count++] = *address;
+        probe->client.addresses[probe->client.addresses_count++] = *address;
         return;
     }
     (void)uv_ip_name(at, name, sizeof name);
@@ -288,28 +211,30 @@ static void on_resolved(void *owner, const struct lookup_result *result)
     } else if (result->own_fault) {
         decide_nothing(probe);
     } else if (result->problem != NULL) {
-        text_print(outcome(probe), "cannot resolve %s: %s", probe->address.host, result->problem);
+        text_print(outcome(probe), "cannot resolve %s: %s", probe->client.address.host,
+                   result->problem);
         decide(probe, CONSUL_CRITICAL);
     } else {
         for (uint32_t i = 0; i < result->count; i++)
             admit(probe, &result->addresses[i]);
-        connect_next(probe);
+        connect_admitted(probe);
     }
 }
 
 static void find_addresses(struct probe *probe)
 {
     struct sockaddr_storage at;
-    if (!net_address_numeric(&probe->address, &at)) {
+    if (!net_address_numeric(&probe->client.address, &at)) {
         set_timer(probe, probe->definition.timeout_ms);
-        probe->lookup = lookup_start(probe->context->net.loop, &probe->address, on_resolved, probe);
+        probe->lookup =
+            lookup_start(probe->context->net.loop, &probe->client.address, on_resolved, probe);
         return;
     }
     admit(probe, &at);
-    if (strcmp(probe->address.host, "localhost") == 0 &&
-        net_address_numeric(&(struct net_address){"::1", .port = probe->address.port}, &at))
+    if (strcmp(probe->client.address.host, "localhost") == 0 &&
+        net_address_numeric(&(struct net_address){"::1", .port = probe->client.address.port}, &at))
         admit(probe, &at);
-    connect_next(probe);
+    connect_admitted(probe);
 }
 
 /* --- The start -------------------------------------------------------------------------------- */
@@ -317,13 +242,13 @@ static void find_addresses(struct probe *probe)
 /* Returns NULL, or what is wrong with the name. */
 static const char *use_server_name(struct probe *probe, struct bytes name)
 {
-    bool valid = name.size < sizeof probe->tls_address.host;
+    bool valid = name.size < sizeof probe->server_name;
     for (size_t i = 0; i < name.size; i++)
         valid &= isalnum(name.data[i]) || (name.data[i] != 0 && strchr("-._:", name.data[i]));
-    probe->tls_address = probe->address;
-    if (!probe->address.tls || name.size == 0)
+    if (!probe->client.address.tls || name.size == 0)
         return NULL;
-    (void)bytes_to_string(name, probe->tls_address.host, sizeof probe->tls_address.host);
+    (void)bytes_to_string(name, probe->server_name, sizeof probe->server_name);
+    probe->client.server_name = probe->server_name;
     return valid ? NULL : "TLSServerName is not a valid host name";
 }
 
@@ -348,12 +273,17 @@ static const char *prepare(struct probe *probe, const struct consul_definition *
     probe->output.size = label.size;
     text_add(&probe->output, ": ");
     probe->label_size = probe->output.size;
-    probe->address = target.address;
-    probe->response.to_head = bytes_is(definition->method, "HEAD");
+    probe->client.address = target.address;
+    struct buffer fields;
+    struct http_client_request request = {0}; /* a TCP check only connects */
+    buffer_init(&fields, probe->context->net.mem, PROBE_FIELDS_MAX);
     if (definition->type == CONSUL_CHECK_HTTP)
-        probe_request_write(definition, &target, &probe->request);
-    return probe->request.failed ? "the request is too large"
-                                 : use_server_name(probe, definition->server_name);
+        request = probe_request(definition, &target, &fields);
+    http_client_set_request(&probe->client, &request);
+    problem = fields.failed ? "the request is too large"
+                            : use_server_name(probe, definition->server_name);
+    buffer_release(&fields);
+    return problem;
 }
 
 struct probe *probe_start(struct probe_context *context, const struct consul_definition *definition,
@@ -370,12 +300,18 @@ struct probe *probe_start(struct probe_context *context, const struct consul_def
         .origin = bytes_copy(probe->origin, bytes_take(&origin, sizeof probe->origin)),
         .skip_verify = definition->skip_verify};
     probe->output = text_of(probe->output_storage, sizeof probe->output_storage);
-    buffer_init(&probe->request, context->net.mem, PROBE_REQUEST_MAX);
+    probe->client =
+        (struct http_client){.net = &context->net,
+                             .options = {.body_max = CONSUL_OUTPUT_MAX, .preview = true},
+                             .read_buffer = net_vector(context->input, sizeof context->input),
+                             .on_attempt = on_attempt,
+                             .on_done = on_done,
+                             .on_closed = on_closed};
     timer_init(&probe->timer, on_timer);
     const char *problem = prepare(probe, definition);
     if (problem != NULL) {
         fail(probe, problem);
-    } else if (probe->address.tls && !open_tls(context, definition->skip_verify)) {
+    } else if (probe->client.address.tls && !open_tls(context, definition->skip_verify)) {
         decide_nothing(probe);
     } else {
         uv_update_time(context->net.loop); /* the time spent so far is not the target's */
@@ -390,7 +326,7 @@ void probe_cancel(struct probe *probe, bool stopping)
     decide_nothing(probe);
     if (stopping && probe->lookup != NULL)
         lookup_abandon(probe->lookup);
-    else if (stopping && !probe->has_stream)
+    else if (stopping && !probe->client.open)
         finish(probe); /* the server's timers will not fire again */
 }
 

@@ -1,8 +1,9 @@
-/* Writes the request of an HTTP probe, with the defaults of Consul's agent. */
+/* Builds the request of an HTTP probe, with the defaults of Consul's agent. */
 #include "front/consul/probe/request.h"
 
+#include "net/http/syntax.h"
+
 #include <openssl/evp.h>
-#include <stdio.h>
 
 static struct bytes method_of(const struct consul_definition *definition)
 {
@@ -12,36 +13,9 @@ static struct bytes method_of(const struct consul_definition *definition)
 /* The first value of a header; empty if there is none. */
 static struct bytes header_value(const struct consul_definition *definition, const char *wanted)
 {
-    struct bytes rest = definition->headers;
-    for (struct bytes name, value;
-         consul_list_next(&rest, &name) && consul_list_next(&rest, &value);) {
-        if (consul_same_name(name, bytes_text(wanted)))
-            return value;
-    }
-    return BYTES_EMPTY;
-}
-
-static void write_field(struct buffer *out, struct bytes name, struct bytes value)
-{
-    buffer_append(out, name);
-    buffer_text(out, ": ");
-    buffer_append(out, value);
-    buffer_text(out, "\r\n");
-}
-
-static void write_path(struct buffer *out, struct bytes path)
-{
-    if (!bytes_begin(path, bytes_text("/")))
-        buffer_text(out, "/");
-    for (size_t i = 0; i < path.size; i++) {
-        char escape[4];
-        if (path.data[i] > ' ' && path.data[i] < 0x80) {
-            buffer_u8(out, path.data[i]);
-        } else {
-            snprintf(escape, sizeof escape, "%%%02X", path.data[i]);
-            buffer_text(out, escape);
-        }
-    }
+    struct bytes value;
+    (void)http_fields_find(definition->headers, wanted, &value);
+    return value;
 }
 
 /* Takes one byte or one %XX escape. */
@@ -76,43 +50,35 @@ static void write_credentials(struct buffer *out, struct bytes rest)
 /* A check cannot set the fields that frame the request, so it cannot append a second one. */
 static void write_headers(struct buffer *out, struct bytes rest)
 {
-    static const char *const reserved[] = {"Host", "Connection", "Content-Length",
-                                           "Transfer-Encoding"};
     for (struct bytes name, value;
          consul_list_next(&rest, &name) && consul_list_next(&rest, &value);) {
-        bool skip = false;
-        for (size_t i = 0; i < COUNT_OF(reserved); i++)
-            skip |= consul_same_name(name, bytes_text(reserved[i]));
-        if (!skip)
-            write_field(out, name, value);
+        if (http_token_is(name, "Host") || http_token_is(name, "Connection") ||
+            http_token_is(name, "Content-Length") || http_token_is(name, "Transfer-Encoding"))
+            continue;
+        buffer_append(out, name);
+        buffer_text(out, ": ");
+        buffer_append(out, value);
+        buffer_text(out, "\r\n");
     }
 }
 
-void probe_request_write(const struct consul_definition *definition,
-                         const struct consul_target *target, struct buffer *out)
+struct http_client_request probe_request(const struct consul_definition *definition,
+                                         const struct consul_target *target, struct buffer *fields)
 {
-    struct bytes method = method_of(definition);
     struct bytes host = header_value(definition, "Host");
-    buffer_append(out, method);
-    buffer_text(out, " ");
-    write_path(out, target->path);
-    buffer_text(out, " HTTP/1.1\r\n");
-    write_field(out, bytes_text("Host"), host.size > 0 ? host : target->authority);
     if (header_value(definition, "User-Agent").size == 0)
-        buffer_text(out, "User-Agent: Consul Health Check\r\n");
+        buffer_text(fields, "User-Agent: Consul Health Check\r\n");
     if (header_value(definition, "Accept").size == 0)
-        buffer_text(out, "Accept: text/plain, text/*, */*\r\n");
+        buffer_text(fields, "Accept: text/plain, text/*, */*\r\n");
     if (header_value(definition, "Authorization").size == 0 && target->credentials.size > 0)
-        write_credentials(out, target->credentials);
-    write_headers(out, definition->headers);
-    if (definition->body.size > 0 || bytes_is(method, "POST") || bytes_is(method, "PUT") ||
-        bytes_is(method, "PATCH")) {
-        char digits[24];
-        snprintf(digits, sizeof digits, "%zu", definition->body.size);
-        write_field(out, bytes_text("Content-Length"), bytes_text(digits));
-    }
-    buffer_text(out, CONSUL_PROBE_HEADER ": 1\r\nConnection: close\r\n\r\n");
-    buffer_append(out, definition->body);
+        write_credentials(fields, target->credentials);
+    write_headers(fields, definition->headers);
+    buffer_text(fields, CONSUL_PROBE_HEADER ": 1\r\nConnection: close\r\n");
+    return (struct http_client_request){.method = method_of(definition),
+                                        .target = target->path,
+                                        .host = host.size > 0 ? host : target->authority,
+                                        .fields = buffer_bytes(fields),
+                                        .body = definition->body};
 }
 
 void probe_label(const struct consul_definition *definition, const struct consul_target *target,

@@ -3,15 +3,16 @@
 #define SYNOD_FRONT_CONSUL_PROBE_REQUEST_H
 
 #include "front/consul/target.h"
+#include "net/http/client.h"
 
-/* Fits every valid definition. Escaping can triple the URL, and separators can double the headers.
- */
-#define PROBE_REQUEST_MAX (8 * CONSUL_TEXT_MAX)
+/* Fits the header fields of every valid definition. Separators can double their size. */
+#define PROBE_FIELDS_MAX (8 * CONSUL_TEXT_MAX)
 #define PROBE_LABEL_MAX 1024u
 
-/* The definition's method and headers were validated when it was registered. */
-void probe_request_write(const struct consul_definition *definition,
-                         const struct consul_target *target, struct buffer *out);
+/* Writes the header fields to `fields`. The result borrows from all three arguments. The
+ * definition's method and headers were validated when it was registered. */
+struct http_client_request probe_request(const struct consul_definition *definition,
+                                         const struct consul_target *target, struct buffer *fields);
 /* Appends "HTTP GET URL", with the password hidden, or "TCP connect HOST:PORT". */
 void probe_label(const struct consul_definition *definition, const struct consul_target *target,
                  struct text *text);
