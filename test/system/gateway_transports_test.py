@@ -223,6 +223,16 @@ def guards(check, member, secure):
     check("OPTIONS permits no origin", b"access-control" not in exchange(member, b"OPTIONS /v3/kv/put HTTP/1.0\r\n\r\n").lower())
     check.equal("HEAD /health", exchange(member, b"HEAD /health HTTP/1.0\r\n\r\n").split()[1], b"200")
     check.equal("WebSocket: another version", WebSocket(member, "/v3/watch", {"Sec-WebSocket-Version": "8"}).status, 400)
+    refusal = exchange(member, b"GET /v3/watch HTTP/1.1\r\nHost: a\r\nConnection: upgrade\r\nUpgrade: websocket\r\n\r\n")
+    check("WebSocket: a refusal names the version", b"\r\nSec-WebSocket-Version: 13\r\n" in refusal, refusal)
+    check("a response has a date", b" GMT\r\n" in refusal, refusal)
+    check.equal("a target that is too long", exchange(member, b"GET /".ljust(8192, b"x")).split()[1], b"414")
+    for path, body, word in ((b"kv/put", KEY, b'"header"'), (b"lease/keepalive", {"ID": 5}, b'"result"')):
+        with connect(member.client_port) as link:
+            text = json.dumps(body).encode()
+            link.sendall(b"POST /v3/%s HTTP/1.1\r\nHost: a\r\nContent-Length: %d\r\n\r\n%s" % (path, len(text), text), socket.MSG_MORE)
+            link.shutdown(socket.SHUT_WR)
+            check(f"{path.decode()} answers a half-closed client", word in link.makefile("rb").read())
     check("WebSocket: a unary call", "header" in WebSocket(member, "/v3/kv/put").send({**KEY, "value": b64(bytes(70000))}).message())
     unmasked = WebSocket(member, "/v3/watch")
     unmasked.socket.sendall(b"\x81\x02{}")

@@ -13,7 +13,7 @@
 static void websocket_accept(struct front_socket *socket, const struct http_request *request)
 {
     static const char suffix[] = "258EAFA5-E914-47DA-95CA-C5AB0DC85B11";
-    char key[HTTP_WEBSOCKET_KEY_MAX + sizeof suffix];
+    char key[HTTP_WEBSOCKET_KEY_SIZE + sizeof suffix];
     uint8_t digest[SHA_DIGEST_LENGTH];
     uint8_t accept[2 * SHA_DIGEST_LENGTH];
     struct text text = text_of(key, sizeof key);
@@ -78,7 +78,8 @@ static bool websocket_congested(struct stream *stream)
 
 /* --- Requests and responses -------------------------------------------------------------------*/
 
-static bool produce(struct stream *stream)
+/* `headers` are for a response that has none of its own. */
+static bool produce_with(struct stream *stream, const struct http_header *headers)
 {
     struct front_socket *socket = stream->session->socket;
     struct json_call *json = rpc_of(stream)->json;
@@ -86,6 +87,7 @@ static bool produce(struct stream *stream)
     if (json->status == 0 || (json->text.size == 0 && !json->complete))
         return false;
     struct http_response response = json_call_response(json);
+    response.headers = response.headers != NULL ? response.headers : headers;
     struct buffer text = json->text; /* outlives the stream, which the last part ends */
     buffer_init(&json->text, text.mem, text.limit);
     stream->delivered = json->complete && stream->code == GRPC_OK;
@@ -99,6 +101,11 @@ static bool produce(struct stream *stream)
     return true;
 }
 
+static bool produce(struct stream *stream)
+{
+    return produce_with(stream, NULL);
+}
+
 static void begin(struct front_socket *socket, const struct http_request *request,
                   struct bytes body)
 {
@@ -106,7 +113,8 @@ static void begin(struct front_socket *socket, const struct http_request *reques
     struct stream *stream = &rpc->call.stream;
     json_call_begin(stream, request);
     if (stream->method == NULL) {
-        (void)produce(stream); /* the refusal */
+        static const struct http_header version[] = {{"Sec-WebSocket-Version", "13"}, {0}};
+        (void)produce_with(stream, request->websocket ? version : NULL); /* the refusal */
     } else if (request->websocket) {
         rpc->json->websocket = true;
         websocket_accept(socket, request);

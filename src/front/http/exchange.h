@@ -31,6 +31,8 @@ void http_set_token(struct stream *stream, struct bytes value);
 /* The header of a response reaches the transport as the stream's metadata: the status and the body
  * size as varints, then names and values as in a request. The body is the stream's output. */
 void http_encode_header(struct buffer *out, const struct http_response *response);
+/* The value of the Date header. It is valid until this thread calls the function again. */
+const char *http_date(void);
 /* Gives a stream the response for its failure, if the handler has not begun one. */
 void http_render_failure(struct stream *stream);
 

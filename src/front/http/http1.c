@@ -2,7 +2,8 @@
  * their requests. */
 #include "front/http/exchange.h"
 
-#define IDLE_MS 60000 /* between requests */
+#define IDLE_MS 60000       /* between requests */
+#define HALF_CLOSED_MS 5000 /* without output, for a call that may last indefinitely */
 #define OUTPUT_MAX ((size_t)2 * 1024 * 1024)
 /* Limits on pipelining. Beyond them the connection closes after the response in progress, and HTTP
  * requires the client to send the other requests again. */
@@ -68,6 +69,7 @@ static const char *status_phrase(uint64_t status)
                                           [405] = "Method Not Allowed",
                                           [409] = "Conflict",
                                           [413] = "Content Too Large",
+                                          [414] = "URI Too Long",
                                           [429] = "Too Many Requests",
                                           [431] = "Request Header Fields Too Large",
                                           [499] = "Client Closed Request",
@@ -149,8 +151,8 @@ void http1_send_chunk(struct front_socket *socket, struct bytes json)
     bool chunked = !http->http_1_0;
     http->ended |= !chunked;
     if (!http->responding)
-        buffer_print(&http->output, "HTTP/1.1 200 OK\r\nContent-Type: %s\r\n%s%s\r\n",
-                     HTTP_TYPE_JSON, chunked ? "Transfer-Encoding: chunked\r\n" : "",
+        buffer_print(&http->output, "HTTP/1.1 200 OK\r\nContent-Type: %s\r\nDate: %s\r\n%s%s\r\n",
+                     HTTP_TYPE_JSON, http_date(), chunked ? "Transfer-Encoding: chunked\r\n" : "",
                      http->ended ? "Connection: close\r\n" : "");
     http->responding = true;
     if (chunked)
@@ -331,7 +333,10 @@ static bool parse_request(struct http1 *http)
     size_t size;
     enum http_parsed parsed = http_parse(buffer_bytes(&http->input), &request, &size);
     http->headless = parsed == HTTP_PARSED_REQUEST && bytes_is(request.method, "HEAD");
-    if (parsed == HTTP_PARSED_TOO_LARGE)
+    if (parsed == HTTP_PARSED_TOO_LARGE && memchr(http->input.data, ' ', HTTP_HEAD_MAX) != NULL &&
+        memchr(http->input.data + 2, '\n', HTTP_HEAD_MAX - 2) == NULL) /* in the request line */
+        reject(http, LIMIT_REQUEST_SIZE, 414, "URI Too Long\n");
+    else if (parsed == HTTP_PARSED_TOO_LARGE)
         reject(http, LIMIT_REQUEST_SIZE, 431, "Request Header Fields Too Large\n");
     else if (parsed == HTTP_PARSED_VERSION)
         reject(http, LIMITS, 505, "HTTP Version Not Supported\n");
@@ -440,10 +445,16 @@ static void release_responses(struct http1 *http)
     http->output_held = 0;
 }
 
-/* Has the handler responded, so that the call only waits for the client to read? */
-static bool is_sending(const struct http1 *http)
+/* Does the current call continue although its client sends no more? Such a client may still read
+ * (nc -N), but one that has gone looks the same. A call that ends by itself is answered. One that
+ * may last indefinitely gets a timeout. A WebSocket ends at once, and so does a gateway call that
+ * waits for a lock or a job: it must not be granted to a client that has gone. */
+static bool survives_half_close(struct http1 *http)
 {
-    return current_stream(http->socket) != NULL && http->streaming == NULL && http->responding;
+    const struct stream *stream = current_stream(http->socket);
+    if (stream != NULL && method_lasts(stream->method))
+        front_socket_expire(http->socket, LIMIT_IDLE, HALF_CLOSED_MS);
+    return stream != NULL && !http->upgraded && (http->streaming == NULL || !stream->method->waits);
 }
 
 static bool http1_produce(struct front_socket *socket)
@@ -462,18 +473,17 @@ static bool http1_produce(struct front_socket *socket)
     buffer_append(&socket->io->gather, buffer_bytes(&http->output));
     buffer_release(&http->output);
     if (http->half_closed)
-        return is_sending(http);
+        return survives_half_close(http);
     bool reading = !http->ended || http->discard_left > 0;
     return current_stream(socket) != NULL || (reading && !socket->ending);
 }
 
-/* A client that has gone looks the same, so a call that waits or streams is cancelled. */
 static bool http1_half_closed(struct front_socket *socket)
 {
     struct http1 *http = socket->state;
     http->half_closed = true;
     front_socket_touch(socket);
-    return current_stream(socket) == NULL || is_sending(http);
+    return current_stream(socket) == NULL || survives_half_close(http);
 }
 
 static void http1_written(struct front_socket *socket)

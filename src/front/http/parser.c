@@ -4,16 +4,17 @@
 
 #include "net/http/syntax.h"
 
+#include <ctype.h>
+
 static bool is_token(uint8_t c)
 {
-    if ((c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9'))
-        return true;
-    return c != 0 && strchr("!#$%&'*+-.^_`|~", c) != NULL;
+    return isalnum(c) || (c != 0 && strchr("!#$%&'*+-.^_`|~", c) != NULL);
 }
 
-static bool is_visible(uint8_t c)
+/* The characters of a host name, an IP literal or a port (RFC 3986, section 3.2.2). */
+static bool is_host(uint8_t c)
 {
-    return c > 0x20 && c < 0x7f;
+    return isalnum(c) || (c != 0 && strchr("-._~%!$&'()*+,;=:[]", c) != NULL);
 }
 
 static bool is_field_content(uint8_t c)
@@ -46,27 +47,30 @@ static bool take_line(struct bytes *input, struct bytes *ret)
     return true;
 }
 
-/* A client that takes the member for a proxy sends a whole URL: returns its path and query. */
-static struct bytes without_authority(struct bytes target)
+/* Visible ASCII, or UTF-8: clients such as curl do not escape it, and Go's server accepts it. */
+static bool is_target(struct bytes text)
 {
-    struct reader r = reader_of(target);
-    if (!read_if(&r, "http://") && !read_if(&r, "https://"))
-        return target;
-    target = read_rest(&r);
-    while (target.size > 0 && target.data[0] != '/' && target.data[0] != '?')
-        target = bytes_from(target, 1);
-    return target.size > 0 ? target : bytes_text("/");
+    while (text.size > 0 && text.data[0] > ' ' && text.data[0] != 0x7f && utf8_size(text) > 0)
+        text = bytes_from(text, utf8_size(text));
+    return text.size == 0;
 }
 
 bool http_request_target(struct http_request *request, struct bytes method, struct bytes target)
 {
-    if (method.size == 0 || !all(method, is_token) || target.size == 0 || !all(target, is_visible))
+    if (method.size == 0 || !all(method, is_token) || target.size == 0 || !is_target(target))
         return false;
     bool whole_server = bytes_is(method, "OPTIONS") && bytes_is(target, "*");
-    target = without_authority(target);
     request->method = method;
     request->path = bytes_cut(&target, '?');
     request->query = target;
+    /* A client that takes the member for a proxy sends a whole URL. */
+    struct reader url = reader_of(request->path);
+    if (read_if(&url, "http://") || read_if(&url, "https://")) {
+        struct bytes rest = read_rest(&url);
+        request->host = bytes_cut(&(struct bytes){rest.data, rest.size}, '/');
+        request->path =
+            rest.size > request->host.size ? bytes_from(rest, request->host.size) : bytes_text("/");
+    }
     return whole_server || bytes_begin(request->path, bytes_text("/"));
 }
 
@@ -77,9 +81,10 @@ static enum http_parsed parse_request_line(struct bytes line, struct http_reques
     if (!take_until(&line, ' ', &method) || !take_until(&line, ' ', &target) ||
         !http_request_target(request, method, target))
         return HTTP_PARSED_BAD;
-    request->keep_alive = bytes_is(line, "HTTP/1.1");
-    request->http_1_0 = bytes_is(line, "HTTP/1.0");
-    return request->keep_alive || request->http_1_0 ? HTTP_PARSED_REQUEST : HTTP_PARSED_VERSION;
+    request->http_1_0 = bytes_is(line, "HTTP/1.0"); /* a later minor version counts as 1.1 */
+    bool known =
+        line.size == 8 && bytes_begin(line, bytes_text("HTTP/1.")) && isdigit(line.data[7]);
+    return known ? HTTP_PARSED_REQUEST : HTTP_PARSED_VERSION;
 }
 
 static void parse_cookies(struct bytes cookies, struct http_request *request)
@@ -95,7 +100,7 @@ static void parse_cookies(struct bytes cookies, struct http_request *request)
 
 void http_request_field(struct http_request *request, struct bytes name, struct bytes value)
 {
-    if (http_token_is(name, "host")) {
+    if (http_token_is(name, "host") && request->host.size == 0) { /* a whole URL overrides it */
         request->host = value;
     } else if (http_token_is(name, "origin")) {
         request->from_page = true;
@@ -128,25 +133,25 @@ struct bytes http_request_token(const struct http_request *request)
 struct field_counts {
     unsigned hosts;
     unsigned lengths;
-    bool upgrade; /* Connection lists it */
+    bool upgrade, close; /* Connection lists it */
 };
 
 static void parse_connection_field(struct bytes name, struct bytes value,
                                    struct http_request *request, struct field_counts *counts)
 {
     if (http_token_is(name, "connection")) {
-        request->keep_alive = !http_list_has(value, "close") &&
-                              (request->keep_alive || http_list_has(value, "keep-alive"));
+        request->keep_alive |= http_list_has(value, "keep-alive");
+        counts->close |= http_list_has(value, "close");
         counts->upgrade |= http_list_has(value, "upgrade");
     } else if (http_token_is(name, "expect")) {
-        request->waits = http_token_is(value, "100-continue");
+        request->waits |= !request->http_1_0 && http_list_has(value, "100-continue");
     } else if (http_token_is(name, "upgrade")) {
-        request->websocket |=
-            http_list_has(value, "websocket"); /* others, such as h2c, are ignored */
+        /* Others, such as h2c, are ignored. */
+        request->websocket |= !request->http_1_0 && http_list_has(value, "websocket");
     } else if (http_token_is(name, "sec-websocket-version")) {
         request->websocket_13 = http_list_has(value, "13");
     } else if (http_token_is(name, "sec-websocket-key")) {
-        request->websocket_key = value.size <= HTTP_WEBSOCKET_KEY_MAX ? value : BYTES_EMPTY;
+        request->websocket_key = value.size == HTTP_WEBSOCKET_KEY_SIZE ? value : BYTES_EMPTY;
     } else if (http_token_is(name, "sec-websocket-protocol")) {
         request->websocket_protocol = value;
     } else if (http_token_is(name, "cookie")) {
@@ -172,14 +177,15 @@ static bool parse_field(struct bytes line, struct http_request *request,
     counts->hosts += http_token_is(name, "host");
     parse_connection_field(name, value, request, counts);
     http_request_field(request, name, value);
-    return true;
+    return !http_token_is(name, "host") || all(value, is_host);
 }
 
 static enum http_parsed parse_head(struct bytes head, struct http_request *request)
 {
     struct bytes line;
     struct field_counts counts = {0};
-    if (!take_line(&head, &line))
+    /* Some clients send an empty line after the previous request's body. */
+    if (!take_line(&head, &line) || (line.size == 0 && !take_line(&head, &line)))
         return HTTP_PARSED_BAD;
     enum http_parsed parsed = parse_request_line(line, request);
     if (parsed != HTTP_PARSED_REQUEST)
@@ -191,6 +197,9 @@ static enum http_parsed parse_head(struct bytes head, struct http_request *reque
     }
     if (line.size > 0 || head.size > 0) /* a line ends in a bare LF */
         return HTTP_PARSED_BAD;
+    /* An HTTP/1.0 proxy knows no chunks, so it may see the next request begin elsewhere. */
+    request->keep_alive =
+        !counts.close && (!request->http_1_0 || (request->keep_alive && !request->chunked));
     request->has_body = request->chunked || request->body_size > 0;
     request->websocket &= counts.upgrade && !request->has_body && bytes_is(request->method, "GET");
     return counts.hosts == 1 || (counts.hosts == 0 && request->http_1_0) ? HTTP_PARSED_REQUEST
@@ -208,6 +217,13 @@ enum http_parsed http_parse(struct bytes input, struct http_request *ret_request
     return parse_head(bytes_of(input.data, *ret_used), ret_request);
 }
 
+/* Does the line end in CR, and have no other control character that a proxy may take for its end?
+ */
+static bool is_clean_line(struct bytes line)
+{
+    return all(bytes_take(&line, line.size - 1), is_field_content) && bytes_is(line, "\r");
+}
+
 /* One chunk, or the last, which is empty and may have fields behind it: those do not count. */
 static enum http_parsed parse_chunk(struct bytes *input, struct bytes *ret_chunk)
 {
@@ -216,10 +232,9 @@ static enum http_parsed parse_chunk(struct bytes *input, struct bytes *ret_chunk
     struct bytes rest = *input;
     if (!take_until(&rest, '\n', &line))
         return input->size > HTTP_HEAD_MAX ? HTTP_PARSED_BAD : HTTP_PARSED_MORE;
-    if (line.size == 0 || line.data[line.size - 1] != '\r')
-        return HTTP_PARSED_BAD;
-    line.size--;
-    if (!http_parse_size(http_trim(bytes_cut(&line, ';')), 16, &size))
+    if (!is_clean_line(line) ||
+        !http_parse_size(http_trim(bytes_cut(&(struct bytes){line.data, line.size - 1}, ';')), 16,
+                         &size))
         return HTTP_PARSED_BAD;
     if (size > 0 && rest.size < size + 2)
         return HTTP_PARSED_MORE;
@@ -227,7 +242,7 @@ static enum http_parsed parse_chunk(struct bytes *input, struct bytes *ret_chunk
     do { /* behind a chunk there is an empty line; behind the last one it ends the fields */
         if (!take_until(&rest, '\n', &line))
             return input->size - size > HTTP_HEAD_MAX ? HTTP_PARSED_BAD : HTTP_PARSED_MORE;
-    } while (size == 0 && !bytes_is(line, "\r"));
+    } while (size == 0 && line.size > 1 && is_clean_line(line));
     *input = rest;
     return bytes_is(line, "\r") ? HTTP_PARSED_REQUEST : HTTP_PARSED_BAD;
 }

@@ -6,7 +6,7 @@
 #include "base/base.h"
 
 #define HTTP_HEAD_MAX 8192
-#define HTTP_WEBSOCKET_KEY_MAX 64
+#define HTTP_WEBSOCKET_KEY_SIZE 24 /* 16 bytes in base64 */
 
 /* Borrows from the input. */
 struct http_request {
@@ -42,7 +42,7 @@ enum http_parsed {
     HTTP_PARSED_REQUEST,
     HTTP_PARSED_BAD,
     HTTP_PARSED_TOO_LARGE,
-    HTTP_PARSED_VERSION, /* neither HTTP/1.0 nor HTTP/1.1 */
+    HTTP_PARSED_VERSION, /* not HTTP/1.x */
 };
 
 /* Parses the header at the start of the input; `ret_used` is its size. */

@@ -4,6 +4,8 @@
 
 #include "net/http/syntax.h"
 
+#include <time.h>
+
 #define RESPONSE_HEADER_MAX ((size_t)64 * 1024)
 #define EXEMPT_SIZE_MAX 2048
 
@@ -101,12 +103,24 @@ static void encode_field(struct buffer *out, const char *name, const char *value
     buffer_sized(out, bytes_of(value, strcspn(value, "\r\n")));
 }
 
+const char *http_date(void)
+{
+    static _Thread_local char text[32];
+    static _Thread_local time_t cached;
+    time_t now = time(NULL);
+    if (now != cached)
+        (void)strftime(text, sizeof text, "%a, %d %b %Y %T GMT", gmtime_r(&now, &(struct tm){0}));
+    cached = now;
+    return text;
+}
+
 void http_encode_header(struct buffer *out, const struct http_response *response)
 {
     buffer_varint(out, response->status);
     buffer_varint(out, response->body.size);
     encode_field(out, "Content-Type", response->type);
     encode_field(out, "X-Content-Type-Options", "nosniff");
+    encode_field(out, "Date", http_date());
     for (const struct http_header *at = response->headers; at != NULL && at->name != NULL; at++)
         encode_field(out, at->name, at->value);
 }
@@ -151,7 +165,7 @@ unsigned http_status_of(enum grpc_code code)
 
 void http_render_failure(struct stream *stream)
 {
-    uint8_t space[128];
+    uint8_t space[256];
     struct buffer header = buffer_over(space, sizeof space);
     const struct http_router *router =
         container_of(stream->session->socket->protocol, struct http_router, protocol);

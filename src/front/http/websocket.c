@@ -48,6 +48,17 @@ static void unmask(struct websocket_reader *reader, struct bytes masked, uint8_t
     reader->payload_read += masked.size;
 }
 
+/* The body of a Close frame is empty, or a status code that may be sent and a reason in UTF-8. */
+static bool is_valid_close(struct bytes body)
+{
+    unsigned code = body.size >= 2 ? (unsigned)body.data[0] << 8 | body.data[1] : 0;
+    struct bytes reason = bytes_from(body, 2);
+    while (reason.size > 0 && utf8_size(reason) > 0)
+        reason = bytes_from(reason, utf8_size(reason));
+    bool defined = (code >= 1000 && code <= 1003) || (code >= 1007 && code <= 1014);
+    return body.size == 0 || (reason.size == 0 && (defined || (code >= 3000 && code <= 4999)));
+}
+
 static enum websocket_event read_payload(struct websocket_reader *reader, struct bytes *input,
                                          struct buffer *scratch, struct bytes *ret_payload)
 {
@@ -71,6 +82,8 @@ static enum websocket_event read_payload(struct websocket_reader *reader, struct
     if (reader->in_payload || opcode == WEBSOCKET_PONG)
         return WEBSOCKET_EVENT_MORE;
     *ret_payload = bytes_of(reader->control, (size_t)reader->payload_size);
+    if (opcode == WEBSOCKET_CLOSE && !is_valid_close(*ret_payload))
+        return WEBSOCKET_EVENT_ERROR;
     return opcode == WEBSOCKET_PING ? WEBSOCKET_EVENT_PING : WEBSOCKET_EVENT_CLOSE;
 }
 

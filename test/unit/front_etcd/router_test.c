@@ -266,6 +266,11 @@ static void client_half_close(const char *requests)
     front_socket_take(client.socket, &client.received);
     client.socket->stream.events->lost(&client.socket->stream, UV_EOF);
     client_turn();
+    if (client.socket != NULL) { /* a call is parked: let its timeout expire */
+        assert_true(heap_contains(&client.socket->timer.item));
+        client.socket->timer.fire(&client.socket->timer);
+        client_turn();
+    }
     assert_null(client.socket);
     assert_int_equal(client.rig->front->calls, 0);
 }
@@ -275,6 +280,28 @@ static void a_half_close_does_not_cut_a_response(void **state)
     client_open(state, (struct front_config){0});
     client_half_close("GET /large HTTP/1.1\r\nHost: a\r\n\r\n");
     assert_int_equal(client_response(200, true).size, 2 * MIB);
+    client_close();
+}
+
+static void a_half_closed_client_gets_a_later_response(void **state)
+{
+    client_open(state, (struct front_config){0});
+    client.rig->replica->hold = true;
+    client_send("PUT", "/kv/a", bytes_text("v"));
+    client.socket->stream.events->lost(&client.socket->stream, UV_EOF);
+    client_turn();
+    fake_replica_release(client.rig->replica);
+    client_turn();
+    assert_true(bytes_is(client_response(200, true), "true"));
+    assert_null(client.socket);
+    client.socket = connect_http1();
+    client_send("GET", "/wait", BYTES_EMPTY);
+    client.socket->stream.events->lost(&client.socket->stream, UV_EOF);
+    client_turn();
+    respond_index(api.parked, 200, bytes_text("changed"));
+    client_turn();
+    assert_true(bytes_is(client_response(200, true), "changed"));
+    assert_null(client.socket);
     client_close();
 }
 
@@ -382,6 +409,7 @@ int main(void)
         OVER_BOTH(a_body_counts_against_the_input_budget),
         OVER_BOTH(a_page_is_served_when_the_input_budget_is_used_up),
         cmocka_unit_test(a_half_close_does_not_cut_a_response),
+        cmocka_unit_test(a_half_closed_client_gets_a_later_response),
         cmocka_unit_test(a_half_close_ends_a_parked_request),
         OVER_BOTH(a_parked_request_is_answered_later),
         OVER_BOTH(a_disconnect_ends_a_parked_request),
