@@ -203,7 +203,7 @@ const struct http_reply *http_client_fetch(struct http_client *client,
         client->reply.outcome = HTTP_OUTCOME_NO_REPLY;
         return &client->reply;
     }
-    char input[64 * 1024];
+    static char input[64 * 1024]; /* the loop also reads between requests, to notice a close */
     client->read_buffer = net_vector(input, sizeof input);
     http_client_send(client);
     for (uint64_t progress = 0, since_ns = uv_hrtime(); client->busy;) {
@@ -216,6 +216,5 @@ const struct http_reply *http_client_fetch(struct http_client *client,
         if (expired || progress != before)
             since_ns = uv_hrtime();
     }
-    (void)net_stream_read(&client->stream, false); /* `input` goes out of scope */
     return &client->reply;
 }

@@ -67,7 +67,8 @@ void http_client_close(struct http_client *client);
 void http_client_release(struct http_client *client);
 
 /* Resolves `address`, sends the request, and runs the loop until it has ended. It fails with
- * UV_ETIMEDOUT after `timeout_ms` without progress. The loop needs a periodic timer for that. */
+ * UV_ETIMEDOUT after `timeout_ms` without progress. The loop needs a periodic timer for that.
+ * Only one thread of the program may use this function. */
 const struct http_reply *http_client_fetch(struct http_client *client,
                                            const struct http_client_request *request,
                                            uint64_t timeout_ms);
