@@ -1,4 +1,5 @@
-/* Addresses: from URLs to what sockets take, and back to text. */
+/* Parses, compares, prints and resolves network addresses (address.h). Only net_address_resolve
+ * uses the name service. */
 #include "net/address.h"
 
 #include <arpa/inet.h>
@@ -126,7 +127,7 @@ static uint32_t zone_index(const char *zone)
 
 bool net_address_numeric(const struct net_address *address, struct sockaddr_storage *ret)
 {
-    /* What localhost means is settled (RFC 6761), and a minimal system has no file that says it. */
+    /* RFC 6761 fixes the meaning of localhost, and a minimal system may have no /etc/hosts. */
     const char *host = strcmp(address->host, "localhost") == 0 ? "127.0.0.1" : address->host;
     memset(ret, 0, sizeof *ret);
     if (address->local) {

@@ -1,8 +1,8 @@
-/* Addresses: what people write, as http://host:port or unix:///path, and what the system connects
- * to and listens on.
+/* Network addresses: parses URLs such as http://host:port and unix:///path, and resolves them to
+ * socket addresses.
  *
- * Invariant: an address comes once, however often the system names it; listening on it twice would
- * fail. */
+ * Invariant: resolving returns each address once, even if the resolver repeats it. Listening on it
+ * twice would fail. */
 #ifndef SYNOD_NET_ADDRESS_H
 #define SYNOD_NET_ADDRESS_H
 
@@ -12,24 +12,24 @@
 #include <sys/socket.h>
 
 #define NET_HOST_MAX 256
-#define NET_ADDRESSES_MAX 4 /* that a name is taken to mean */
+#define NET_ADDRESSES_MAX 4 /* per host name; further ones are ignored */
 
 struct net_address {
-    char host[NET_HOST_MAX]; /* a name or a number, without brackets; or the path of a socket */
+    char host[NET_HOST_MAX]; /* a name, an IP address without brackets, or a socket's path */
     uint16_t port;
     bool local; /* a Unix socket */
     bool tls;
 };
 
-/* Reads "http://host:port" or "unix:///path", or the same as https and unixs, where TLS is spoken;
- * a host with colons stands in brackets, and nothing follows the port. Returns NULL, or what is
- * wrong with it, and then the address is all zero. */
+/* Parses "http://host:port" or "unix:///path"; https and unixs select TLS. An IPv6 address needs
+ * brackets, and nothing may follow the port. Returns NULL, or the problem, and then the address is
+ * zeroed. */
 const char *net_address_parse(const char *url, struct net_address *ret_address);
-/* The same, where `scheme` ("redis") is understood as http is, and with an "s" as https. It is for
- * listeners, so an empty host means 0.0.0.0. */
+/* The same, but also accepts `scheme` (such as "redis") for http, and with an added "s" for https.
+ * It is for listeners, so an empty host means 0.0.0.0. */
 const char *net_address_parse_as(const char *url, const char *scheme,
                                  struct net_address *ret_address);
-/* Both lead to the same place, spoken to in the same way. */
+/* Compares the host's text, the port, the kind of socket and the use of TLS. */
 bool net_address_equal(const struct net_address *a, const struct net_address *b);
 /* Would listeners at both need the same socket? TLS is ignored, and all wildcards are one. */
 bool net_address_same_socket(const struct net_address *a, const struct net_address *b);
@@ -39,22 +39,24 @@ bool net_address_takes_ipv6(const struct net_address *address, const struct net_
 /* Turns a wildcard into the one that accepts both IP families: [::], or 0.0.0.0 on a system without
  * IPv6. Other addresses stay. */
 void net_address_dual_stack(struct sockaddr_storage *at);
-/* As a person would write it, without the scheme. */
+/* Appends host:port, or the socket's path, without a scheme. */
 void net_address_text(const struct net_address *address, struct text *text);
 
-/* Numbers, paths and "localhost" are understood without asking anybody; false: it is a name. */
+/* Converts an IP address, a socket path or "localhost" without a lookup. False: it is a host
+ * name. */
 bool net_address_numeric(const struct net_address *address, struct sockaddr_storage *ret);
-/* Distinct ones of those that a name means, at most NET_ADDRESSES_MAX, with the port filled in. */
+/* Takes up to NET_ADDRESSES_MAX distinct addresses from getaddrinfo's result, and sets their
+ * port. */
 uint32_t net_address_collect(const struct addrinfo *found, uint16_t port,
                              struct sockaddr_storage *ret_addresses);
-/* Both steps, waiting for the name service. Returns 0 or getaddrinfo's error. */
+/* Resolves any address, and blocks during a lookup. Returns 0 or getaddrinfo's error. */
 int net_address_resolve(const struct net_address *address, struct sockaddr_storage *ret_addresses,
                         uint32_t *ret_count);
 
 /* What net_stream_peer writes for a Unix socket. */
 #define NET_PEER_LOCAL "a local socket"
 
-/* What an errno means, to stand in the middle of a line. */
+/* Appends the text of an errno value, in lower case for use inside a sentence. */
 void net_errno_text(int number, struct text *text);
 
 #endif

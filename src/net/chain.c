@@ -1,3 +1,5 @@
+/* A bounded depth-first search for a certificate path, used when the path that OpenSSL builds is
+ * not accepted. OpenSSL verifies each candidate. chain.h gives the reason and the invariant. */
 #include "net/chain.h"
 
 #include <openssl/err.h>

@@ -1,4 +1,4 @@
-/* The names of gRPC's status codes; see grpc_code.h. */
+/* The names of gRPC's status codes, spelled as in Go because metric labels use them. */
 #include "net/grpc_code.h"
 
 const char *grpc_code_name(unsigned code)

@@ -23,10 +23,10 @@ enum grpc_code {
 };
 #define GRPC_CODES 17
 
-/* "DeadlineExceeded" and so on; "Unknown" for what is no code. Static storage. */
+/* A static string such as "DeadlineExceeded"; "Unknown" for an invalid code. */
 const char *grpc_code_name(unsigned code);
 
-/* With GRPC_UNKNOWN, how synod.v1 begins to say that a write may have been done. */
+/* In synod.v1, GRPC_UNKNOWN with this message prefix means that a write may have been applied. */
 #define GRPC_OUTCOME_UNKNOWN "synod: outcome unknown"
 
 /* Clients recognize these errors by how their texts begin. The request has changed nothing. */

@@ -1,3 +1,5 @@
+/* Extracts keys and certificates from PKCS #12 stores and encrypted PKCS #8 keys, as ZooKeeper
+ * deployments have them (key_store.h). Nothing decrypted is written to disk. */
 #include "net/key_store.h"
 
 #include <openssl/pem.h>

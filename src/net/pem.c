@@ -1,3 +1,5 @@
+/* Reads certificates and keys from files (pem.h). Each file is first converted to the strict PEM
+ * that OpenSSL accepts, in memory that is wiped afterwards. */
 #include "net/pem.h"
 
 #include "net/address.h"

@@ -1,22 +1,26 @@
+/* TLS for streams: runs OpenSSL between the socket's bytes and the owner's, through a memory BIO.
+ * It limits the time for incoming handshakes in each loop iteration, and gathers writes into full
+ * records. secure.h states the invariant. */
 #include "net/secure.h"
 
 #include <openssl/err.h>
 #include <openssl/x509v3.h>
 
-/* So much is read at once; with what OpenSSL kept of a record it fits into an owner's room. */
+/* The size of one read. Together with a partial record that OpenSSL has kept, it fits into a read
+ * buffer of 64 KiB. */
 #define CIPHER_SIZE ((size_t)48 * 1024)
-/* Handshakes take a millisecond of the processor, where a request takes microseconds. When so much
- * of a turn went into those of others, a new one waits for the next turn: a crowd that comes back
- * after a failure, or somebody who means harm, cannot hold up elections and writes. */
+/* A handshake takes about 1 ms of CPU time, and a request only microseconds. Once handshakes have
+ * used this much of a loop iteration, incoming ones wait for the next. So neither a reconnect storm
+ * nor an attacker can delay elections and writes. */
 #define TURN_NS UINT64_C(4000000)
-#define HANDSHAKE_BYTE 0x16 /* what every connection of TLS begins with */
-/* Some messages have to be answered, by OpenSSL and at once. Whoever sends those and reads no
- * answer may cost so much memory. */
+#define HANDSHAKE_BYTE 0x16 /* the first byte of every TLS connection */
+/* OpenSSL replies to some TLS messages by itself. This bounds the unsent replies to a peer that
+ * sends such messages and does not read. */
 #define ANSWERS_MAX ((size_t)64 * 1024)
 #define RECORD_SIZE ((size_t)SSL3_RT_MAX_PLAIN_LENGTH)
 #define RECORD_OVERHEAD ((size_t)32) /* header, nonce and tag of the AEAD cipher suites */
 
-/* --- Between OpenSSL and memory ---------------------------------------------------------------*/
+/* --- The memory BIO --------------------------------------------------------------------------- */
 
 static int wire_read(BIO *wire, char *into, int size)
 {
@@ -45,7 +49,7 @@ static long wire_control(BIO *wire, int command, long number, void *pointer)
     return command == BIO_CTRL_FLUSH;
 }
 
-/* One for all connections, whatever their threads. */
+/* Shared by the connections of all threads. */
 static BIO_METHOD *wire_method;
 
 static void wire_method_make(void)
@@ -57,7 +61,7 @@ static void wire_method_make(void)
         panic("out of memory");
 }
 
-/* --- Beginning and end ------------------------------------------------------------------------*/
+/* --- Opening and closing ---------------------------------------------------------------------- */
 
 SSL *secure_begin(struct net_tls *tls, const struct net_address *to)
 {
@@ -116,10 +120,10 @@ SSL *secure_detach(struct secure *secure)
     return ssl;
 }
 
-/* What became of a call that did not succeed: UV_EAGAIN, it needs more bytes; UV_EOF; or UV_EPROTO,
- * and net->reason says why. SSL_get_error wants OpenSSL's queue of errors to be emptied before each
- * call, which costs a tenth of all that TLS does; so it is only asked where it can know more
- * than the state: in a handshake, or when that has failed. */
+/* Classifies a failed OpenSSL call: UV_EAGAIN if it needs more input, UV_EOF, or UV_EPROTO with the
+ * cause in net->reason. SSL_get_error requires clearing OpenSSL's error queue before each call,
+ * which is a tenth of the cost of TLS. So it is used only where the connection's state does not
+ * give the answer: during a handshake, or after a failure. */
 static int outcome(struct net_stream *stream)
 {
     struct secure *secure = stream->secure;
@@ -135,7 +139,7 @@ static int outcome(struct net_stream *stream)
     }
     struct text reason = text_of(stream->net->reason, sizeof stream->net->reason);
     verify_explain(secure->ssl, &reason);
-    secure->established = false; /* it is good for nothing any more, not even a farewell */
+    secure->established = false; /* unusable now, even for close_notify */
     return UV_EPROTO;
 }
 
@@ -273,7 +277,7 @@ void net_loop_release(struct net_loop *net)
     net->cipher = NULL;
 }
 
-/* Goes on with the handshake; true once it is over. */
+/* Continues the handshake. Returns true once it is complete. */
 static bool greet(struct net_stream *stream)
 {
     struct secure *secure = stream->secure;
@@ -281,7 +285,7 @@ static bool greet(struct net_stream *stream)
     ERR_clear_error();
     int error = SSL_do_handshake(secure->ssl) == 1 ? 0 : outcome(stream);
     stream->net->greeted_ns += uv_hrtime() - began;
-    int waits = send_owed(stream); /* if it failed, that tells the other side why */
+    int waits = send_owed(stream); /* after a failure, this sends the alert */
     if (error == UV_EAGAIN && waits >= 0)
         return false;
     if (error != 0 || waits < 0) {
@@ -303,7 +307,7 @@ void secure_greet(struct net_stream *stream)
         (void)greet(stream);
 }
 
-/* Decrypts until there is no room, then 0; or nothing more, then as `outcome`. */
+/* Decrypts into the buffer. Returns 0 if it is full, and otherwise the same as `outcome`. */
 static int fill(struct net_stream *stream, uv_buf_t room, size_t *ret_size)
 {
     struct secure *secure = stream->secure;
@@ -319,7 +323,7 @@ static int fill(struct net_stream *stream, uv_buf_t room, size_t *ret_size)
     return 0;
 }
 
-/* He did not begin as TLS does, and need not. */
+/* Continues without TLS, for a client that sent no handshake to a listener that allows that. */
 static void take_plain(struct net_stream *stream, struct bytes bytes)
 {
     secure_release(stream);
@@ -359,7 +363,7 @@ void secure_take(struct net_stream *stream, struct bytes bytes)
         stream->events->lost(stream, waits < 0 ? waits : error);
 }
 
-/* The other side's certificate, if it was asked for and is good. */
+/* The peer's certificate, if it was required and verified; otherwise NULL. */
 static X509 *verified(const struct net_stream *stream)
 {
     const SSL *ssl = stream->secure != NULL ? stream->secure->ssl : NULL;

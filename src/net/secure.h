@@ -1,9 +1,10 @@
-/* What a stream that speaks TLS has besides, and what stream.c leaves to it.
+/* The TLS layer of a stream, which stream.c calls.
  *
- * Between the system and OpenSSL the bytes pass through memory: what came is read by it from
- * `input`, what it has to say gathers in `owed`. So sockets stay libuv's. Invariant: the owner of a
- * stream hears and says nothing before the handshake is over, and OpenSSL may say something of its
- * own at any time without the owner knowing. */
+ * OpenSSL works on memory only: it reads encrypted bytes from `input`, and writes to an output
+ * buffer. So libuv keeps control of the sockets.
+ *
+ * Invariant: the stream's owner neither reads nor writes before the handshake is complete. OpenSSL
+ * may send messages of its own at any time, which the owner does not see. */
 #ifndef SYNOD_NET_SECURE_H
 #define SYNOD_NET_SECURE_H
 
@@ -12,27 +13,28 @@
 
 struct secure {
     SSL *ssl;
-    struct bytes input; /* what came, and was not read yet */
-    struct buffer owed; /* what is to be sent, behind what is being sent */
+    struct bytes input; /* received, and not yet read by OpenSSL */
+    struct buffer owed; /* encrypted output, to follow the write in progress */
     bool established;
     bool sending;
-    bool plain_too; /* who does not begin with a handshake may speak plainly */
+    bool plain_too; /* a client that sends no handshake may continue without TLS */
 };
 
-/* A connection that begins now, as the files are now; `to` is NULL if it was accepted. */
+/* Creates a TLS connection from the current certificate files. `to` is NULL if it was accepted. */
 SSL *secure_begin(struct net_tls *tls, const struct net_address *to);
 void secure_attach(struct net_stream *stream, SSL *ssl);
 void secure_release(struct net_stream *stream);
-/* Nothing is on its way in it, so that it can leave the stream. */
+/* True if no input or output is buffered, so that the connection can move to another thread. */
 bool secure_at_rest(const struct secure *secure);
 SSL *secure_detach(struct secure *secure);
-/* Where encrypted bytes go that come next; no room if it is the turn of others. */
+/* The buffer for the next encrypted input. It is empty if an incoming handshake must wait for the
+ * next loop iteration. */
 uv_buf_t secure_room(struct net_stream *stream);
 void secure_take(struct net_stream *stream, struct bytes bytes);
-/* The connection is there, and we have the first word. */
+/* Starts the client's side of the handshake, once the socket has connected. */
 void secure_greet(struct net_stream *stream);
 int secure_write(struct net_stream *stream, const uv_buf_t *vectors, unsigned count);
-/* Says that nothing more will come, if the system takes it at once. */
+/* Sends close_notify, if the kernel takes it at once. */
 void secure_farewell(struct net_stream *stream);
 
 #endif

@@ -1,4 +1,5 @@
-/* A certificate that vouches for itself: it hides what is said, and proves nothing. */
+/* Generates the self-signed certificates for --auto-tls. They encrypt a connection, but
+ * authenticate neither side. */
 #include "net/net.h"
 
 #include <fcntl.h>
@@ -23,7 +24,7 @@ static bool add_extension(X509 *certificate, int kind, const char *value)
     return good;
 }
 
-/* As the extension has them: "IP:10.0.0.1,DNS:m1". */
+/* Adds the subject alternative names, in OpenSSL's syntax: "IP:10.0.0.1,DNS:m1". */
 static bool add_hosts(X509 *certificate, const char *const *hosts, size_t count)
 {
     char room[2048];
@@ -54,7 +55,7 @@ static bool fill_in(X509 *certificate, EVP_PKEY *key, const char *const *hosts, 
            X509_sign(certificate, key, EVP_sha256()) > 0;
 }
 
-/* One of the two is written: the other is NULL. */
+/* Writes either `certificate` or `key`; the other must be NULL. */
 static bool write_file(const char *path, X509 *certificate, EVP_PKEY *key)
 {
     int descriptor = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW, 0600);

@@ -1,4 +1,5 @@
-/* Streams and listeners over libuv's handles; what TLS adds is in secure.c. */
+/* Streams and listeners on libuv's TCP and pipe handles (net.h). A write is first attempted
+ * synchronously, and only the remainder is queued. secure.c adds TLS. */
 #include "net/net.h"
 #include "net/secure.h"
 
@@ -50,7 +51,7 @@ static void stream_lost(struct net_stream *stream, int error)
         stream->events->lost(stream, error);
 }
 
-/* --- Beginning --------------------------------------------------------------------------------*/
+/* --- Opening ---------------------------------------------------------------------------------- */
 
 int net_stream_accept(struct net_stream *stream, struct net_loop *net, uv_stream_t *listener,
                       const struct net_events *events)
@@ -105,7 +106,7 @@ void net_stream_tune(struct net_stream *stream, unsigned keepalive_s)
     (void)uv_tcp_keepalive(&stream->handle.tcp, 1, keepalive_s);
 }
 
-/* --- Bytes ------------------------------------------------------------------------------------*/
+/* --- Reading and writing ---------------------------------------------------------------------- */
 
 static void on_room(uv_handle_t *handle, size_t suggested, uv_buf_t *ret_room)
 {
@@ -122,7 +123,7 @@ static void on_read(uv_stream_t *handle, ssize_t size, const uv_buf_t *room)
         secure_take(stream, bytes);
     else if (size > 0)
         stream->events->read(stream, bytes);
-    else if (size < 0 && size != UV_ENOBUFS) /* that is what secure_room says; it is asked again */
+    else if (size < 0 && size != UV_ENOBUFS) /* secure_room has postponed the read */
         stream_lost(stream, (int)size);
 }
 
@@ -146,7 +147,7 @@ static void on_written(uv_write_t *write, int status)
         stream->events->written(stream);
 }
 
-/* Leaves out the bytes that have gone; returns how many vectors are left at *vectors. */
+/* Skips the bytes that were sent. Returns how many vectors remain at *vectors. */
 static unsigned skip(uv_buf_t **vectors, unsigned count, size_t gone)
 {
     while (count > 0 && gone >= (*vectors)->len) {
@@ -212,7 +213,7 @@ void net_stream_take(struct net_stream *stream, struct buffer *into)
     stream->events->written(stream);
 }
 
-/* --- End --------------------------------------------------------------------------------------*/
+/* --- Closing ---------------------------------------------------------------------------------- */
 
 static void on_closed(uv_handle_t *handle)
 {
@@ -256,9 +257,9 @@ uint16_t net_stream_peer(const struct net_stream *stream, struct text *text)
     return 0;
 }
 
-/* --- To another thread ------------------------------------------------------------------------*/
+/* --- Moving to another thread ----------------------------------------------------------------- */
 
-/* The descriptor is doubled, so that closing it here does not end the connection. */
+/* The descriptor is duplicated, so closing the stream does not end the connection. */
 bool net_stream_leave(struct net_stream *stream, struct net_passage *ret_passage)
 {
     uv_os_fd_t descriptor;
@@ -291,8 +292,8 @@ void net_passage_end(const struct net_passage *passage)
     (void)close(passage->descriptor);
 }
 
-/* Listening: TCP, or a file that is a Unix socket. What a process that died left of such a file is
- * taken away; where somebody still answers, it stays. */
+/* Listening. A Unix socket file that a dead process has left is removed. One that still accepts
+ * connections stays. */
 
 static bool is_abandoned(const struct sockaddr_un *at)
 {

@@ -1,4 +1,5 @@
-/* From the files of TLS to OpenSSL's context, at first and whenever they change. */
+/* Builds an OpenSSL context from the TLS settings and files (tls.h), and rebuilds it when a file
+ * changes. So certificates rotate without a restart. A failed reload keeps the previous context. */
 #include "net/chain.h"
 #include "net/pem.h"
 #include "net/verify.h"
@@ -12,7 +13,7 @@
 
 #define FILES 4
 
-/* A file that is another one than before, or was written since. */
+/* Identifies a version of a file: it changes when the file is replaced or written. */
 struct stamp {
     dev_t device;
     ino_t file;
@@ -24,13 +25,14 @@ struct net_tls {
     struct net_tls_config config;
     SSL_CTX *context;
     int64_t expires;
-    STACK_OF(X509_CRL) * revoked; /* apart: no trouble with other files may hold these back */
-    struct stamp stamps[FILES];   /* of what was read last, good or not */
+    STACK_OF(X509_CRL) * revoked; /* separate, so another bad file cannot delay them */
+    struct stamp stamps[FILES];   /* of the files last read, valid or not */
 };
 
-/* --- One file after the other -----------------------------------------------------------------*/
+/* --- Reading the files ------------------------------------------------------------------------ */
 
-/* What OpenSSL says of a file is about its syntax; what is never said is what stands in it. */
+/* Reports a system error, or else `what`. It never quotes the file, which may hold a key. Returns
+ * false. */
 static bool complain(struct text *error, const char *file, const char *what)
 {
     unsigned long number = ERR_peek_error();
@@ -43,7 +45,7 @@ static bool complain(struct text *error, const char *file, const char *what)
     return false;
 }
 
-/* A passphrase is asked of nobody: nobody sits there. */
+/* Keeps OpenSSL from prompting for a passphrase. */
 static int no_passphrase(char *into, int size, int writing, void *owner)
 {
     (void)into;
@@ -117,7 +119,7 @@ static bool read_trusted(const struct net_tls_config *config, SSL_CTX *context, 
     return good || complain(error, config->trusted, "cannot load its certificates");
 }
 
-/* Each authority has a list of its own. False: there is none, or one is damaged. */
+/* Reads all CRLs of a file, since each CA has its own. False: there is none, or one is damaged. */
 static bool read_lists(BIO *file, STACK_OF(X509_CRL) * lists)
 {
     X509_CRL *list;
@@ -142,7 +144,7 @@ static bool read_lists(BIO *file, STACK_OF(X509_CRL) * lists)
     return false;
 }
 
-/* Replaces the lists in use, if the file is good. */
+/* Replaces the CRLs in use, if the file is valid. */
 static bool read_revoked(struct net_tls *tls, struct text *error)
 {
     const char *path = tls->config.revoked;
@@ -168,8 +170,7 @@ static int no_rules(STACK_OF(X509) * path, void *owner)
     return X509_V_OK;
 }
 
-/* When the first ends of our certificate and those that vouch for it, as far as they are known
- * here. */
+/* The earliest expiry time of our certificate and those of its issuers that are known here. */
 static int64_t chain_end(SSL_CTX *context)
 {
     int64_t first = INT64_MAX;
@@ -194,7 +195,7 @@ static int64_t chain_end(SSL_CTX *context)
     return first;
 }
 
-/* --- Rules ------------------------------------------------------------------------------------*/
+/* --- Protocol settings ------------------------------------------------------------------------ */
 
 static bool read_version(const char *text, int usual, int *ret_version, struct text *error)
 {
@@ -220,7 +221,7 @@ static bool set_versions(const struct net_tls_config *config, SSL_CTX *context, 
            SSL_CTX_set_max_proto_version(context, max) == 1;
 }
 
-/* Go leaves out the end of some names. */
+/* Go's names for some suites lack the final "_SHA256". */
 static const SSL_CIPHER *find_suite(SSL_CTX *context, const char *name)
 {
     const STACK_OF(SSL_CIPHER) *all = SSL_CTX_get_ciphers(context);
@@ -252,7 +253,7 @@ static bool is_obsolete_suite(const char *name)
     return false;
 }
 
-/* Those of TLS 1.3 are chosen apart; if none of them is named, all of them stay. */
+/* OpenSSL configures the suites of TLS 1.3 separately. If the list names none, all stay enabled. */
 static bool set_suites(const struct net_tls_config *config, SSL_CTX *context, struct text *error)
 {
     char rooms[2][2048];
@@ -280,7 +281,7 @@ static bool set_suites(const struct net_tls_config *config, SSL_CTX *context, st
                                  : SSL_CTX_set_min_proto_version(context, TLS1_3_VERSION) == 1);
 }
 
-/* gRPC's clients insist on h2, others may only know HTTP/1.1; both are spoken. */
+/* ALPN: gRPC clients require h2, and other clients may know only HTTP/1.1. */
 static int choose_protocol(SSL *ssl, const unsigned char **chosen, unsigned char *size,
                            const unsigned char *offered, unsigned offered_size, void *owner)
 {
@@ -292,8 +293,8 @@ static int choose_protocol(SSL *ssl, const unsigned char **chosen, unsigned char
     return found == OPENSSL_NPN_NEGOTIATED ? SSL_TLSEXT_ERR_OK : SSL_TLSEXT_ERR_NOACK;
 }
 
-/* A connection that was resumed would be believed without its certificate being looked at again, so
- * there is none. To negotiate anew costs us more than the one who asks for it, so nobody may. */
+/* Session resumption is off, because it would skip the certificate checks. Renegotiation is off,
+ * because it costs us more than the peer that requests it. */
 static void set_manners(const struct net_tls_config *config, SSL_CTX *context)
 {
     bool checks = config->accepts ? config->asks : !config->trusts_all;
@@ -310,7 +311,7 @@ static void set_manners(const struct net_tls_config *config, SSL_CTX *context)
     /* verify_certificate checks the extended key usage. OpenSSL's TLS purposes also require key
      * usage bits and Netscape certificate types, which Go ignores. */
     (void)SSL_CTX_set_purpose(context, X509_PURPOSE_ANY);
-    /* Whatever certificate is in the file of the trusted is trusted, no matter who signed it. */
+    /* Every certificate in the CA file is a trust anchor, even if it is not self-signed. */
     X509_VERIFY_PARAM_set_flags(SSL_CTX_get0_param(context), X509_V_FLAG_PARTIAL_CHAIN);
     if (config->accepts && !config->http1_only)
         SSL_CTX_set_alpn_select_cb(context, choose_protocol, NULL);
@@ -318,10 +319,10 @@ static void set_manners(const struct net_tls_config *config, SSL_CTX *context)
         (void)SSL_CTX_set_alpn_protos(context, (const unsigned char *)"\x02h2", 3);
 }
 
-/* --- All of it --------------------------------------------------------------------------------*/
+/* --- Loading and reloading -------------------------------------------------------------------- */
 
-/* Replaces the context in use, if the files are good. One that is valid is not replaced by one
- * that has expired. */
+/* Replaces the context in use, if the files are valid. An expired certificate never replaces one
+ * that is still valid. */
 static bool read_context(struct net_tls *tls, struct text *error)
 {
     const struct net_tls_config *config = &tls->config;
@@ -346,7 +347,7 @@ static bool read_context(struct net_tls *tls, struct text *error)
     return good;
 }
 
-/* Missing ones have no stamp; that they are missing is found out when they are read. */
+/* A missing file gets a zero stamp. The error is reported when the file is read. */
 static void look(const struct net_tls_config *config, struct stamp stamps[FILES])
 {
     const char *const files[FILES] = {config->certificate, config->key, config->trusted,

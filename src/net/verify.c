@@ -1,5 +1,6 @@
-/* What OpenSSL does not know about certificates: who is meant by one, which names are let in, and
- * how to tell people why somebody was not. */
+/* Certificate checks beyond OpenSSL's own, mostly to match Go and therefore etcd: common names,
+ * host names, extended key usage, revocation and the lists of allowed names. It also turns
+ * OpenSSL's errors into messages for operators. */
 #include "net/verify.h"
 #include "net/chain.h"
 
@@ -14,7 +15,7 @@
 bool verify_common_name(X509 *certificate, struct text *name)
 {
     X509_NAME *subject = X509_get_subject_name(certificate);
-    /* Of several the last counts, as for etcd and for the authorities that are written in Go. */
+    /* If there are several, the last one counts, as in etcd and in CAs that are written in Go. */
     int at = -1;
     for (int next; (next = X509_NAME_get_index_by_NID(subject, NID_commonName, at)) >= 0;)
         at = next;
@@ -22,7 +23,7 @@ bool verify_common_name(X509 *certificate, struct text *name)
     int size = at < 0 ? -1
                       : ASN1_STRING_to_UTF8(
                             &utf8, X509_NAME_ENTRY_get_data(X509_NAME_get_entry(subject, at)));
-    /* A name that ends early for some is none. */
+    /* Reject an embedded NUL byte: code that uses C strings would see a shorter name. */
     bool good = size > 0 && memchr(utf8, '\0', (size_t)size) == NULL;
     if (good)
         text_bytes(name, bytes_of(utf8, (size_t)size));
@@ -183,12 +184,12 @@ static void explain_certificate(long verdict, struct text *reason)
         text_add(reason, X509_verify_cert_error_string(verdict));
 }
 
-/* What the other side found wrong, in its own word. */
+/* Describes the alert with which the peer rejected the handshake. */
 static void explain_alert(unsigned long error, int alert, struct text *reason)
 {
     const char *word = SSL_alert_desc_string_long(alert);
     text_add(reason, "the remote side rejected the TLS handshake: ");
-    const char *other = ERR_reason_error_string(error); /* NULL for an alert that is made up */
+    const char *other = ERR_reason_error_string(error); /* NULL for an undefined alert */
     text_add(reason, strcmp(word, "unknown") != 0 || other == NULL ? word : other);
 }
 

@@ -9,7 +9,7 @@
 #include <openssl/ssl.h>
 
 /* tls.c */
-/* The context for a new connection: the files are looked at. */
+/* The context for a new connection. Reloads the files first if they have changed. */
 SSL_CTX *tls_context(struct net_tls *tls);
 const struct net_tls_config *tls_config_of(const SSL *ssl);
 bool tls_is_revoked(const SSL *ssl, X509 *certificate);
@@ -18,11 +18,11 @@ bool tls_is_revoked(const SSL *ssl, X509 *certificate);
 /* For SSL_CTX_set_cert_verify_callback: verifies the chain, then extended key usage, revocation
  * and names. */
 int verify_certificate(X509_STORE_CTX *store, void *unused);
-/* The certificate of the other side has to be for this host. False: there is no memory. */
+/* Requires the server's certificate to be valid for this host. False: out of memory. */
 bool verify_expect(SSL *ssl, const struct net_address *to);
-/* False: it has none, or one that is not whole. */
+/* Appends the common name. False: there is none, it contains a NUL byte, or it does not fit. */
 bool verify_common_name(X509 *certificate, struct text *name);
-/* Why the last call on `ssl` failed, for a person; empties OpenSSL's queue of errors. */
+/* Appends a readable cause of the last failure on `ssl`, and clears OpenSSL's error queue. */
 void verify_explain(const SSL *ssl, struct text *reason);
 
 #endif

@@ -1,11 +1,12 @@
-/* /health, as load balancers and old probes ask it, and /livez and /readyz with their named checks,
- * as Kubernetes does. */
+/* The health endpoints, compatible with etcd's: /health for load balancers and older probes, and
+ * /livez and /readyz with named checks for Kubernetes. A check that needs a linearizable read
+ * responds when that read completes. */
 #include "front/http/internal.h"
 
 static const char *const check_names[CHECKS] = {"data_corruption", "serializable_read",
                                                 "linearizable_read", "non_learner"};
 
-/* The checks that a path names, a bit for each; 0: it is no such page. */
+/* The checks that a path selects, one bit each; 0: the path is no health endpoint. */
 static unsigned checks_of(struct bytes path)
 {
     struct reader r = reader_of(path);
@@ -22,7 +23,7 @@ static unsigned checks_of(struct bytes path)
     return 0;
 }
 
-/* --- What is wrong ----------------------------------------------------------------------------*/
+/* --- Finding problems ------------------------------------------------------------------------- */
 
 static const char *alarm_problem(struct http_pages *pages, struct bytes query)
 {
@@ -68,7 +69,7 @@ static const char *check_problem(struct http_pages *pages, const struct replica_
     }
 }
 
-/* --- Answers ----------------------------------------------------------------------------------*/
+/* --- Response bodies -------------------------------------------------------------------------- */
 
 static bool check_wanted(const struct route_request *request, unsigned check)
 {
@@ -208,7 +209,7 @@ void http_health(struct call *call, const struct route_request *request)
 
 #define CHECK_LABELS "name=\"%s\",type=\"%s\""
 
-/* Of the checks that somebody has asked for: a counter of all results, or a gauge of the last. */
+/* Writes a counter of all results, or a gauge of the last one, for each check that has run. */
 static void write_checks(const struct http_pages *pages, struct buffer *out, enum metric_type type,
                          const char *name, const char *help)
 {

@@ -1,5 +1,6 @@
-/* The HTTP/1.1 transport. A connection has one call at a time, so responses leave in the order of
- * their requests. */
+/* The server's HTTP/1.1 transport: reads requests from a client socket, starts a call for each
+ * through the router, and writes the responses. A connection has one call at a time, so responses
+ * leave in the order of their requests. It always runs on the core thread. */
 #include "front/http/exchange.h"
 
 #define IDLE_MS 60000       /* between requests */

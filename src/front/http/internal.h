@@ -1,4 +1,4 @@
-/* What the files of the pages share. */
+/* Declarations shared by pages.c, health.c and metrics.c, which serve the monitoring endpoints. */
 #ifndef SYNOD_FRONT_HTTP_INTERNAL_H
 #define SYNOD_FRONT_HTTP_INTERNAL_H
 

@@ -1,4 +1,5 @@
-/* The route table of the pages, and the handlers of the small ones. */
+/* The routes of the monitoring endpoints ("pages"), and the handlers of the small ones: the
+ * dashboard's files, /status.json, /version and /debug/vars. */
 #include "front/http/internal.h"
 
 #include <time.h>

@@ -1,5 +1,6 @@
-/* One pass over a complete head. Lines end in CR LF, names are tokens, nothing is folded, a body is
- * only noticed. See src/front/http/README.md for why it is written here. */
+/* Parses HTTP/1.x requests for the server (RFC 9112): a complete header in one pass, and then a
+ * sized or chunked body. It is strict, to prevent request smuggling: lines end in CR LF, field
+ * names are tokens, and folded lines are rejected. README.md explains why it is not a library. */
 #include "front/http/parser.h"
 
 #include "net/http/syntax.h"
@@ -31,7 +32,7 @@ static bool all(struct bytes bytes, bool (*is)(uint8_t c))
     return true;
 }
 
-/* Takes up to the first `c`, which is dropped; false if there is none, and all was taken. */
+/* Takes the bytes before the first `c`, and drops `c`. False: there is none, and all were taken. */
 static bool take_until(struct bytes *input, char c, struct bytes *ret)
 {
     size_t before = input->size;
@@ -129,7 +130,7 @@ struct bytes http_request_token(const struct http_request *request)
     return request->token.size > 0 ? request->token : request->authorization;
 }
 
-/* What the fields of a head add up to. */
+/* Facts that are checked once all fields of a header are parsed. */
 struct field_counts {
     unsigned hosts;
     unsigned lengths;
@@ -159,7 +160,7 @@ static void parse_connection_field(struct bytes name, struct bytes value,
     }
 }
 
-/* Of two lengths, or a length and chunks, a proxy may have believed the other. */
+/* Rejects two lengths, or a length with chunks, because a proxy may have used the other one. */
 static bool parse_field(struct bytes line, struct http_request *request,
                         struct field_counts *counts)
 {
@@ -224,7 +225,7 @@ static bool is_clean_line(struct bytes line)
     return all(bytes_take(&line, line.size - 1), is_field_content) && bytes_is(line, "\r");
 }
 
-/* One chunk, or the last, which is empty and may have fields behind it: those do not count. */
+/* Takes one whole chunk. The last one is empty, and its trailer fields are ignored. */
 static enum http_parsed parse_chunk(struct bytes *input, struct bytes *ret_chunk)
 {
     struct bytes line;
@@ -239,7 +240,7 @@ static enum http_parsed parse_chunk(struct bytes *input, struct bytes *ret_chunk
     if (size > 0 && rest.size < size + 2)
         return HTTP_PARSED_MORE;
     *ret_chunk = bytes_take(&rest, (size_t)size);
-    do { /* behind a chunk there is an empty line; behind the last one it ends the fields */
+    do { /* an empty line ends a chunk, or the trailers after the last one */
         if (!take_until(&rest, '\n', &line))
             return input->size - size > HTTP_HEAD_MAX ? HTTP_PARSED_BAD : HTTP_PARSED_MORE;
     } while (size == 0 && line.size > 1 && is_clean_line(line));

@@ -53,7 +53,7 @@ bool http_request_target(struct http_request *request, struct bytes method, stru
 void http_request_field(struct http_request *request, struct bytes name, struct bytes value);
 /* The authentication token, wherever the request has it; empty: none. */
 struct bytes http_request_token(const struct http_request *request);
-/* Parses the body at the start of the input. A chunked body is assembled in `room`, and `used`
+/* Parses the body at the start of the input. A chunked body is assembled in the buffer; `used`
  * counts the input that was consumed. Both start empty, and parsing resumes from them when more
  * input has arrived. So nothing is parsed twice, however small the pieces are. */
 enum http_parsed http_parse_body(struct bytes input, const struct http_request *request,

@@ -1,5 +1,6 @@
-/* Routing runs on the I/O thread. A request then travels to the core as one message: the owner of
- * its route, its method, path, query and headers, and its body. */
+/* The HTTP router (router.h), shared by HTTP/1.1 and HTTP/2. Routing runs on the connection's I/O
+ * thread. The request then travels to the core thread, where its handler runs, as one message: the
+ * owner of its route, its method, path, query and headers, and its body. */
 #include "front/http/exchange.h"
 
 #include "net/http/syntax.h"

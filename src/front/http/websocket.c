@@ -1,4 +1,5 @@
-/* WebSocket frames: an incremental reader and a writer. */
+/* WebSocket frames (RFC 6455) for the JSON gateway: an incremental reader that validates and
+ * unmasks a client's frames in constant memory, and a writer. */
 #include "front/http/websocket.h"
 
 #define FINAL 0x80

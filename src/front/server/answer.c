@@ -1,5 +1,6 @@
-/* The output budget: each connection's share, and the output that calls hold, ordered by when their
- * clients last read. All of this runs on the core thread. */
+/* The output budget, which bounds the memory for responses that clients have not read. Each
+ * connection has a share. Output beyond it is held on the core thread, where all of this runs. When
+ * held output exceeds the budget, the call whose client has not read for the longest time fails. */
 #include "front/server/call.h"
 
 #define POSTING_KEPT ((size_t)1024 * 1024)
@@ -19,7 +20,7 @@ struct answer {
     size_t held; /* the part that counts against the budget */
 };
 
-/* --- Before the log ---------------------------------------------------------------------------*/
+/* --- Checking the size of a response in advance ----------------------------------------------- */
 
 static bool txn_reads(const struct txn *txn)
 {
@@ -56,7 +57,7 @@ bool answer_too_large(struct front *front, const struct command *command)
     const struct txn *txn = op->kind == COMMAND_TXN ? &op->txn : &alone;
     if (!txn_reads(txn))
         return false;
-    /* Encoding moves an answer once for each transaction around it. */
+    /* Encoding moves a response once for each transaction around it. */
     uint64_t most =
         answer_bytes_max(front) / (1 + (command_txn_depth(txn) - 1) / COMMAND_TXN_DEPTH_USUAL);
     arena_reset(&front->slice);
@@ -65,7 +66,7 @@ bool answer_too_large(struct front *front, const struct command *command)
     return exceeds;
 }
 
-/* --- Room -------------------------------------------------------------------------------------*/
+/* --- Capacity --------------------------------------------------------------------------------- */
 
 size_t call_output_waiting(const struct call *call)
 {
@@ -120,7 +121,7 @@ void answer_make_way(struct call *call)
     }
 }
 
-/* --- What is held -----------------------------------------------------------------------------*/
+/* --- Held output ------------------------------------------------------------------------------ */
 
 void call_hold(struct call *call, size_t more, size_t less)
 {

@@ -1,5 +1,6 @@
-/* The core's half of a call. It receives news from the I/O thread, and sends the handlers' results
- * back as orders (io_thread.h). */
+/* The core thread's half of a call (call.h): admits its messages, runs its handlers, submits its
+ * requests to the replica, and ends it exactly once. It receives events from the call's I/O thread,
+ * and sends the handlers' results back as actions (io_thread.h). */
 #include "front/server/call.h"
 
 /* --- Beginning and end ------------------------------------------------------------------------*/
@@ -76,7 +77,7 @@ void call_order(struct call *call, struct mail order, struct bytes bytes)
     io_order(call->stream.session->io, &order, bytes);
 }
 
-/* The stream is closed. No further news of the call will arrive. */
+/* The stream is closed. No further event for the call will arrive. */
 static void call_gone(struct call *call)
 {
     if (!call->finished)
@@ -106,7 +107,7 @@ void *call_state(struct call *call, size_t size)
     return memset(call->state, 0, size);
 }
 
-/* --- News -------------------------------------------------------------------------------------*/
+/* --- Events ----------------------------------------------------------------------------------- */
 
 /* Watches and renewals that begin during an election wait for its end, like those that began
  * earlier. Other calls fail at once, because to their clients "no leader" means that nothing was
@@ -208,7 +209,8 @@ static enum status call_readable(const struct call *call)
     return status == STATUS_CORRUPT && call_method(call)->diagnostic ? STATUS_OK : status;
 }
 
-/* The scope comes first, because the client's token may be one of the cluster that has it now. */
+/* The scope (a proxy's key prefix) is checked first. If that prefix has moved, the client's token
+ * may belong to the cluster that has it now. */
 static enum refusal call_admitted(struct call *call)
 {
     enum refusal refusal = call_fence_scope(call, false);

@@ -19,7 +19,7 @@ struct call {
     struct stream stream; /* the core reads only its constant fields and its counters */
     struct front *front;
     struct list woken;    /* in front->woken, session->crowded or front->parked */
-    bool set_aside;       /* it is one of the latter two */
+    bool set_aside;       /* it is in one of the latter two */
     bool busy;            /* further messages wait for call_resume */
     bool unheard;         /* further messages wait until the client reads its output */
     bool finished;        /* for the handlers; the I/O thread may still be sending */
@@ -58,10 +58,10 @@ static inline const struct method *call_method(const struct call *call)
 /* --- For the rest of the server ----------------------------------------------------------------*/
 
 void call_init(struct call *call, struct front *front);
-/* Handles news from the call's I/O thread. */
+/* Handles an event from the call's I/O thread. */
 void call_hear(struct call *call, enum news news, struct bytes bytes);
 void call_run_woken(struct call *call);
-/* Sends an order to the call's I/O thread. */
+/* Sends an action to the call's I/O thread. */
 void call_order(struct call *call, struct mail order, struct bytes bytes);
 /* All of call->answer has gone to the I/O thread. */
 void call_gave_all(struct call *call);

@@ -10,8 +10,8 @@
 #include "front/server/front.h"
 #include "net/net.h"
 
-#define SOCKET_HANDSHAKE_MS                                                                        \
-    5000 /* from connecting, or a request's first byte, to its header's end */
+/* The time from connecting, or from a request's first byte, to the end of its header. */
+#define SOCKET_HANDSHAKE_MS 5000
 #define SOCKET_SNIFF_MAX 4
 
 struct front_socket;
@@ -177,7 +177,7 @@ struct stream {
     _Atomic bool awaits_input; /* raw: the core holds the first part of a large request */
     bool held;                 /* a message is with the core, and the next one must wait */
     bool taken;                /* a unary call has its message */
-    bool known;                /* the core has heard of the stream */
+    bool known;                /* the core has had an event for it */
     bool gone;                 /* closed, and waiting for the core to release it */
 
     struct buffer output;
@@ -205,11 +205,11 @@ static inline struct bytes stream_unsent(const struct stream *stream)
 
 /* For transports. The transport's part of a new stream is zeroed. */
 struct stream *stream_new(struct front_session *session, const struct stream_ops *ops);
-/* Sends news to the stream's call. */
+/* Sends an event to the stream's call. */
 void stream_tell(struct stream *stream, enum news news, struct bytes bytes);
 /* Schedules ops->woken. */
 void stream_wake(struct stream *stream);
-/* Sets the token, before the first news. */
+/* Sets the token, before the first event. */
 void stream_set_token(struct stream *stream, struct bytes token);
 /* False: a large token puts the connection over its share, and the stream has failed. */
 bool stream_admit_token(struct stream *stream);

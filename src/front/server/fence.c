@@ -1,4 +1,7 @@
-/* The calls' side of machine/fence.h. */
+/* Refuses calls for keys that have moved, or are moving, to another cluster. The replicated record
+ * of those prefixes is the fence (machine/fence.h). A call from a proxy is also checked by its
+ * scope, the prefix that the proxy serves. Open streams are checked again when the fence
+ * changes. */
 #include "front/server/call.h"
 
 /* A call that names a marked lease also touches the prefix of that mark. */

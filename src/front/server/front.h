@@ -1,10 +1,10 @@
-/* The state of the server, shared with transports and handlers.
+/* The state of the client server (a "front"), shared with transports and handlers.
  *
  * A front has I/O threads. An I/O thread has sockets. A socket has one session, which has streams.
  * A stream is the I/O thread's half of a call.
  *
- * Callbacks never write to a socket. They touch it, and each touched socket is written once at the
- * end of the loop iteration. */
+ * Callbacks never write to a socket. They mark it (front_socket_touch), and each marked socket is
+ * written once at the end of the loop iteration. */
 #ifndef SYNOD_FRONT_SERVER_FRONT_H
 #define SYNOD_FRONT_SERVER_FRONT_H
 
@@ -43,7 +43,7 @@ struct front {
     uint32_t threads_count;
     uint32_t threads_left;        /* not ended yet */
     uint32_t thread_next;         /* for the next connection */
-    uv_async_t wake;              /* signals news; open while there are other I/O threads */
+    uv_async_t wake;              /* signals events; open while there are other I/O threads */
     _Atomic uint32_t connections; /* this and the next two are totals over all I/O threads */
     _Atomic uint32_t calls;
     _Atomic uint64_t input_bytes; /* in use of the input budget */

@@ -1,4 +1,5 @@
-/* I/O threads: their timers, their messages to and from the core, and their start and end. */
+/* The client server's I/O threads (io_thread.h): their timers, the mailboxes that carry messages to
+ * and from the core thread, and their startup and shutdown. */
 #include "front/server/call.h"
 
 #include <pthread.h>
@@ -137,12 +138,12 @@ static size_t mailbox_empty(struct mailbox *box,
     return size;
 }
 
-/* --- News and orders ---------------------------------------------------------------------------*/
+/* --- Events and actions ----------------------------------------------------------------------- */
 
-/* News and orders are function calls on the first I/O thread, and messages on the others. The
+/* Events and actions are function calls on the first I/O thread, and messages on the others. The
  * receiver is signalled once, at the end of the loop iteration. */
 
-/* An I/O thread stops reading while the core is this far behind its news. */
+/* An I/O thread stops reading while this many bytes of its events wait for the core. */
 #define NEWS_BYTES_MAX ((size_t)16 * 1024 * 1024)
 
 static void io_read(struct io_thread *io, bool on)
@@ -248,7 +249,7 @@ void io_read_news(struct io_thread *io)
         io_order(io, &(struct mail){.kind = ORDER_READ_ON}, BYTES_EMPTY);
 }
 
-/* --- The turn ---------------------------------------------------------------------------------*/
+/* --- The end of a loop iteration -------------------------------------------------------------- */
 
 /* An idle handle keeps the loop from sleeping. The work is done in the prepare handle. */
 static void on_idle(uv_idle_t *idle)
@@ -309,7 +310,7 @@ static void on_prepare(uv_prepare_t *prepare)
         (void)uv_idle_stop(&io->idle);
 }
 
-/* --- Beginning --------------------------------------------------------------------------------*/
+/* --- Startup ---------------------------------------------------------------------------------- */
 
 void io_open(struct io_thread *io, struct front *front, uv_loop_t *loop, struct mem *mem)
 {
@@ -377,7 +378,7 @@ enum status io_start(struct io_thread *io, struct front *front, const struct mem
     return STATUS_NO_MEMORY;
 }
 
-/* --- End --------------------------------------------------------------------------------------*/
+/* --- Shutdown --------------------------------------------------------------------------------- */
 
 void io_stop(struct io_thread *io)
 {
@@ -406,8 +407,7 @@ void io_check_end(struct io_thread *io)
 {
     if (!io->closing || io->ending || !list_empty(&io->sockets) || io->blocks > 0)
         return;
-    /* The other I/O threads still send news, and the core needs this one's handles to process it.
-     */
+    /* The core needs these handles while other I/O threads can still send events. */
     if (is_first(io) && io->front->threads_left > 0)
         return;
     io->ending = true;

@@ -3,11 +3,11 @@
  * its own loop, and connections move to them once their transport is known. Handlers, and all state
  * that they use, stay on the core thread.
  *
- * An I/O thread sends news to the core, and the core sends orders back. Both are function calls on
- * the first I/O thread, and messages in mailboxes on the others.
+ * An I/O thread sends events to the core, and the core sends actions back. Both are function calls
+ * on the first I/O thread, and messages in mailboxes on the others.
  *
- * An I/O thread never mentions a call after NEWS_GONE, and the core never mentions it after
- * ORDER_RELEASED. So the I/O thread can free the call when that order arrives. */
+ * An I/O thread never refers to a call after NEWS_GONE, and the core never refers to it after
+ * ORDER_RELEASED. So the I/O thread can free the call when that action arrives. */
 #ifndef SYNOD_FRONT_SERVER_IO_THREAD_H
 #define SYNOD_FRONT_SERVER_IO_THREAD_H
 
@@ -48,7 +48,7 @@ void timer_clear(struct timers *timers, struct timer *timer);
 
 struct mail {
     void *about;
-    uint32_t size; /* of the bytes that follow it in a box */
+    uint32_t size; /* of the bytes that follow it in the mailbox */
     uint8_t kind;
     uint8_t code;
 };
@@ -57,12 +57,12 @@ struct mailbox {
     uv_mutex_t mutex; /* guards all the rest */
     struct mem mem;
     struct buffer waiting;
-    struct buffer opened; /* being read; only its reader looks in without the mutex */
+    struct buffer opened; /* being read; only the reader uses it without the mutex */
 };
 
 /* --- I/O threads -------------------------------------------------------------------------------*/
 
-/* What an I/O thread tells the core about a call. */
+/* The events that an I/O thread reports to the core about a call. */
 enum news {
     NEWS_LEADER,          /* the call requires a leader */
     NEWS_MESSAGE,         /* a message from the client */
@@ -76,7 +76,7 @@ enum news {
     NEWS_IO_THREAD_ENDED, /* not about a call: the thread has ended */
 };
 
-/* What the core tells an I/O thread: about a call, or about the I/O thread as a whole. */
+/* The actions that the core requests of an I/O thread, for one call or for the whole thread. */
 enum order {
     ORDER_OUTPUT,   /* bytes for the client */
     ORDER_METADATA, /* bytes for the transport itself */
@@ -149,7 +149,7 @@ struct io_thread {
     bool closing;
     bool waiting;     /* nothing is read until the core has caught up */
     bool ending;      /* its handles are being closed */
-    bool ended;       /* the core has heard that it ended */
+    bool ended;       /* the core has received its final event */
     uint32_t handles; /* not closed yet */
     _Atomic uint64_t stats[METHODS_MAX + 1][IO_STATS]; /* by method.number; the core reads them */
     struct {
@@ -157,12 +157,12 @@ struct io_thread {
         uint32_t suppressed; /* events since the last line */
     } limit_logs[LIMITS];
 
-    /* Only if it posts. */
+    /* Only if it uses mailboxes. */
     struct mailbox orders; /* to the I/O thread */
     struct mailbox news;   /* from it */
     bool orders_posted;    /* since the last signal; used by the core only */
     bool news_posted;      /* since the last signal; used by the I/O thread only */
-    uv_async_t wake;       /* there are orders */
+    uv_async_t wake;       /* signals waiting actions */
 
     /* Only if it has a thread of its own. */
     uv_loop_t own_loop;
@@ -193,8 +193,8 @@ void io_close(struct io_thread *io);
 void io_stop(struct io_thread *io);
 /* Keeps the loop from sleeping before the end of this iteration has run. */
 void io_wake(struct io_thread *io);
-/* The end of a loop iteration: resumes woken streams; then writes touched sockets, and signals the
- * core if there is news. */
+/* These two end a loop iteration. The first resumes woken streams. The second writes touched
+ * sockets, and signals the core if events were posted. */
 void io_go_on(struct io_thread *io);
 void io_flush(struct io_thread *io);
 bool io_busy(const struct io_thread *io);
@@ -203,16 +203,16 @@ void io_handle_closed(struct io_thread *io);
 /* Ends an I/O thread that is closing, once nothing of it is left. */
 void io_check_end(struct io_thread *io);
 
-/* On the I/O thread: sends news to the core. */
+/* On the I/O thread: sends an event to the core. */
 void io_tell(struct io_thread *io, enum news news, struct call *call, struct bytes bytes);
-/* The same, on an I/O thread that posts, for any mail. */
+/* The same for any message, on an I/O thread that uses mailboxes. */
 void io_post(struct io_thread *io, const struct mail *mail, struct bytes bytes);
-/* On the core: sends an order to an I/O thread. */
+/* On the core: sends an action to an I/O thread. */
 void io_order(struct io_thread *io, const struct mail *order, struct bytes bytes);
 /* Handle what the other side has posted. */
 void io_read_orders(struct io_thread *io);
 void io_read_news(struct io_thread *io);
-/* On the core, at the end of a loop iteration: wakes the I/O thread if orders were posted. */
+/* On the core, at the end of a loop iteration: wakes the I/O thread if actions were posted. */
 void io_signal(struct io_thread *io);
 
 #endif

@@ -1,4 +1,5 @@
-/* Opening and closing the server, and the work at the end of each loop iteration. */
+/* Opens and closes the client server, and runs the end of each loop iteration: it resumes woken
+ * calls for a bounded time, and then flushes the sockets. */
 #include "front/server/call.h"
 
 #define MIB (UINT64_C(1024) * 1024)
@@ -52,7 +53,7 @@ void front_log(struct front *front, enum log_level level, const char *message, c
         front->config.log(front->config.log_owner, level, message, fields);
 }
 
-/* --- The end of a turn ------------------------------------------------------------------------*/
+/* --- The end of a loop iteration -------------------------------------------------------------- */
 
 /* The time is bounded, because many woken calls add up. The rest run first in the next iteration.
  */
@@ -172,7 +173,7 @@ static enum status front_start_threads(struct front *front, struct text *error)
     return STATUS_OK;
 }
 
-/* --- Beginning --------------------------------------------------------------------------------*/
+/* --- Startup ---------------------------------------------------------------------------------- */
 
 static uint64_t or_else(uint64_t value, uint64_t otherwise)
 {
@@ -247,9 +248,9 @@ enum status front_open(const struct front_config *config, struct text *error,
     return status;
 }
 
-/* --- End --------------------------------------------------------------------------------------*/
+/* --- Shutdown --------------------------------------------------------------------------------- */
 
-/* Sends an order to every I/O thread except the core's. */
+/* Sends an action to every I/O thread except the core's. */
 static void front_order(struct front *front, enum order order)
 {
     for (uint32_t i = 0; i < front->threads_count; i++)

@@ -205,7 +205,7 @@ void stream_output_add(struct stream *stream, struct bytes bytes)
 static void receive_output(struct stream *stream, struct bytes bytes)
 {
     if (stream->gone)
-        return; /* the core subtracts it when it hears NEWS_GONE */
+        return; /* the core subtracts it on NEWS_GONE */
     if (stream->finished) {
         output_less(stream, bytes.size);
         return;

@@ -1,8 +1,9 @@
-/* Copies the keys of a running Consul. Consul has no snapshot reads, so the copy goes in rounds. A
- * round reads every key and writes those that differ. The copy is consistent if the source's index
- * is the same before and after a round. Finally, the cluster's keys are read back and compared.
+/* `synod import consul`: copies the keys of a running Consul. Consul has no snapshot reads, so the
+ * copy goes in rounds. A round reads every key and writes those that differ. The copy is consistent
+ * if the source's index is the same before and after a round. Finally, the cluster's keys are read
+ * back and compared.
  *
- * As in graft.c, a write whose outcome is unknown ends the import. */
+ * A write whose outcome is unknown ends the import. */
 #include "cli/import/consul/source.h"
 #include "cli/keys/keys.h"
 
@@ -11,8 +12,9 @@
 
 #define ROUNDS_MAX 5u
 #define BATCH_BYTES_MAX ((size_t)256 * 1024) /* a larger value is written alone */
-/* The index of a prefix is lower than those of the source's other keys and of its catalog, and the
- * source may go on while its clients move. */
+/* The cluster's index is raised this far above the source's. The index of a prefix may be lower
+ * than those of the source's other keys and its catalog, and the source may take more writes while
+ * its clients migrate. */
 #define INDEX_LEAP (UINT64_C(1) << 32)
 
 #define FIND_OUT "import again with --replace"

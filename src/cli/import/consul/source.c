@@ -1,5 +1,6 @@
-/* Consul cannot list keys in pages, so the names come in one response. The values are read by
- * transactions, which also reach keys that no URL can name, such as those with "//". */
+/* Reads keys from a running Consul over its HTTP API, and retries transient failures. Consul cannot
+ * list keys in pages, so the names come in one response. The values are read by transactions, which
+ * also reach keys that no URL can name, such as those with "//". */
 #include "cli/import/consul/source.h"
 
 #include "base/long_integer.h"

@@ -1,4 +1,5 @@
-/* One call of getaddrinfo on a detached thread. */
+/* Resolves a probe's host name on a detached thread (lookup.h). The loop and the thread each hold a
+ * reference to the lookup, so the loop can abandon one that hangs. */
 #include "front/consul/probe/lookup.h"
 
 #include <errno.h>

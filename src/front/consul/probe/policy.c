@@ -1,4 +1,6 @@
-/* The local half of the confirmation protocol. The replicated half is check_apply_probe. */
+/* Decides whether this member probes a check, and whether a result is worth a log entry. A failure
+ * that one prober reports only makes the check suspected, until the other prober confirms it. The
+ * replicated half of that protocol is check_apply_probe. */
 #include "front/consul/probe/policy.h"
 
 enum probe_role probe_role(const struct consul_check *check, struct consul_probers probers,

@@ -1,4 +1,5 @@
-/* Builds the request of an HTTP probe, with the defaults of Consul's agent. */
+/* Builds the request of an HTTP probe from the check's definition, with the default headers of
+ * Consul's agent, and the label that begins the check's output. */
 #include "front/consul/probe/request.h"
 
 #include "net/http/syntax.h"

@@ -1,7 +1,9 @@
-/* Access: the calls' side of service/users/authorize.h. */
+/* Identifies a call's user, by token, password login or client certificate, and checks that user's
+ * permissions on the member's current state. The rules themselves are in
+ * service/users/authorize.h. */
 #include "front/server/call.h"
 
-/* --- Who --------------------------------------------------------------------------------------*/
+/* --- Authentication --------------------------------------------------------------------------- */
 
 /* A token is invalid once its user was deleted, or changed after it was issued. */
 static enum refusal identify_token(struct call *call, struct bytes token)
@@ -58,7 +60,7 @@ const struct principal *access_who(const struct call *call)
     return front_users(call->front)->enabled ? &call->who : NULL;
 }
 
-/* --- What -------------------------------------------------------------------------------------*/
+/* --- Authorization ---------------------------------------------------------------------------- */
 
 /* The state that the rules check. They allow everything while authentication is disabled. */
 static struct authority authority_of(struct front *front)

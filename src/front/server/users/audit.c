@@ -1,5 +1,5 @@
-/* What a change is about is written down when it is asked for, because the request is gone when the
- * outcome is known. */
+/* The audit log: one line for each change that a client requests. The subject is recorded when the
+ * request arrives, because the request has been freed by the time that the outcome is known. */
 #include "front/server/call.h"
 
 #include "machine/service.h"
@@ -24,7 +24,7 @@ void audit_fields(struct call *call, const struct text *fields)
     struct front *front = call->front;
     if (front->config.audit == AUDIT_NONE || call->audit != NULL)
         return;
-    /* Half a field is none, and half a line no JSON. */
+    /* Truncated fields would make the line invalid JSON, so they are dropped. */
     size_t size = fields->truncated ? 0 : fields->size;
     call->audit = mem_alloc(front->mem, size + 1);
     memcpy(call->audit, fields->data, size);
@@ -47,7 +47,7 @@ void audit_end(struct call *call, enum grpc_code code)
         mem_free(front->mem, call->audit, strlen(call->audit) + 1);
         call->audit = NULL;
     }
-    /* A change is not called back when its client leaves, or nobody waits for it any longer. */
+    /* A submitted change may still be applied after its client has left or timed out. */
     bool open = code == GRPC_CANCELED || code == GRPC_DEADLINE_EXCEEDED || code == GRPC_UNAVAILABLE;
     describe_text(&line, "outcome", bytes_text(open ? "InDoubt" : grpc_code_name(code)));
     front_log(front, LOG_INFO, "audit", room);

@@ -1,8 +1,10 @@
-/* A token is three pieces of base64 with dots between: what it is signed with, the claims, and the
- * signature of both. OpenSSL does the signing; two things are its own business here: signatures on
- * elliptic curves are two plain numbers in a token, and keys may be secrets.
+/* Signs and verifies JSON Web Tokens. A token has three base64url parts, separated by dots: a
+ * header that names the algorithm, the claims, and a signature of both. OpenSSL computes
+ * signatures. This file converts ECDSA signatures between OpenSSL's ASN.1 and JWT's two plain
+ * numbers, and loads HMAC secrets as keys.
  *
- * Invariant: a token is only taken if it names our method. So none can choose a weaker one. */
+ * Invariant: a token is accepted only if it names the configured algorithm, so it cannot select a
+ * weaker one. */
 #include "front/server/users/token.h"
 
 #include "front/server/exposition.h"
@@ -22,10 +24,10 @@
 
 struct method {
     const char *name;
-    const char *digest; /* NULL: the method has its own */
-    const char *key;    /* what kind of */
+    const char *digest; /* NULL: the algorithm has its own */
+    const char *key;    /* OpenSSL's name for the key type */
     bool pss;
-    int number_size; /* of a signature that is two numbers; 0: it is none */
+    int number_size; /* bytes in each number of an ECDSA signature; otherwise 0 */
 };
 
 static const struct method methods[] = {
@@ -41,7 +43,7 @@ static const struct method methods[] = {
 struct jwt {
     const struct method *method;
     EVP_PKEY *key;
-    bool signs; /* it is a private one, or a secret */
+    bool signs; /* the key is a private key or an HMAC secret */
     uint64_t ttl_s;
 };
 
@@ -56,7 +58,7 @@ static const struct method *method_of(const char *name)
     return NULL;
 }
 
-/* Whoever has the key of such a method can sign as well as check. */
+/* HMAC uses one secret both to sign and to verify. */
 static bool is_secret(const struct method *method)
 {
     return strcmp(method->key, HMAC_KEY) == 0;
@@ -95,7 +97,7 @@ static bool is_set(const char *path)
     return path != NULL && path[0] != '\0';
 }
 
-/* Both, if there are both, belong together. */
+/* If both a private and a public key are configured, they must match. */
 static bool open_keys(struct jwt *jwt, const struct jwt_config *config, struct text *error)
 {
     if (is_set(config->private_file)) {
@@ -158,7 +160,7 @@ static bool set_padding(const struct jwt *jwt, EVP_PKEY_CTX *key, bool signs)
            EVP_PKEY_CTX_set_rsa_pss_saltlen(key, salt) == 1;
 }
 
-/* From ASN.1 to the two numbers. */
+/* Converts an ECDSA signature from ASN.1 to two plain numbers, in place. Returns 0 on failure. */
 static size_t plain_numbers(const struct jwt *jwt, uint8_t signature[SIGNATURE_MAX], size_t size)
 {
     const uint8_t *at = signature;
@@ -172,7 +174,7 @@ static size_t plain_numbers(const struct jwt *jwt, uint8_t signature[SIGNATURE_M
     return done ? 2 * (size_t)number : 0;
 }
 
-/* And back. */
+/* The reverse conversion. */
 static size_t asn1_numbers(const struct jwt *jwt, struct bytes plain,
                            uint8_t signature[SIGNATURE_MAX])
 {
@@ -196,7 +198,7 @@ static size_t asn1_numbers(const struct jwt *jwt, struct bytes plain,
     return size < 0 ? 0 : (size_t)size;
 }
 
-/* Returns the size; 0: it could not be made. */
+/* Returns the signature's size, or 0 on failure. */
 static size_t sign(const struct jwt *jwt, struct bytes content, uint8_t signature[SIGNATURE_MAX])
 {
     size_t size = SIGNATURE_MAX;
@@ -261,7 +263,7 @@ bool jwt_sign(const struct jwt *jwt, const struct principal *who, uint64_t now_s
     return size > 0;
 }
 
-/* What stands between the two, in the room until that is used again. Empty: it is no base64. */
+/* Decodes base64url into the buffer, whose contents it replaces. Empty: the text is invalid. */
 static struct bytes decode(const uint8_t *begin, const uint8_t *end, struct buffer *room)
 {
     buffer_clear(room);
@@ -274,7 +276,7 @@ static json_t *load(struct bytes json)
     return json.size == 0 ? NULL : json_loadb((const char *)json.data, json.size, 0, NULL);
 }
 
-/* `missing` if it is not there, -1 if it is no number. */
+/* Returns `missing` if the claim is absent, and -1 if it is not a number. */
 static double number_of(const json_t *object, const char *name, double missing)
 {
     const json_t *value = json_object_get(object, name);
@@ -283,7 +285,7 @@ static double number_of(const json_t *object, const char *name, double missing)
     return json_is_number(value) ? json_number_value(value) : -1;
 }
 
-/* The name is copied into the room. */
+/* The user name is appended to the buffer. */
 static bool read_claims(const json_t *claims, uint64_t now_s, struct buffer *room,
                         struct jwt_claims *ret_claims)
 {

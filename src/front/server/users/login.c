@@ -1,4 +1,5 @@
-/* Logins: tokens that were checked, in the order of their last use. */
+/* A cache of verified tokens ("logins"), so that a signature is checked once and not for every
+ * call. It evicts the least recently used. This file also issues tokens. */
 #include "front/server/call.h"
 
 #include <openssl/crypto.h>
@@ -63,7 +64,7 @@ static struct login *login_add(struct logins *logins, uint64_t key, struct bytes
     return login;
 }
 
-/* Checks a token that is not known here. */
+/* Verifies a token that is not in the cache. */
 static bool token_read(struct front *front, struct bytes token, struct principal *ret_who,
                        uint64_t *ret_left_s)
 {

@@ -1,5 +1,8 @@
-/* Passwords: the work is done by the loop's pool of threads. A hash that Go has made begins with
- * "$2a$", which means another algorithm here for some passwords: "$2b$" is the one that it used. */
+/* Hashes and compares passwords with bcrypt, in libuv's thread pool. The queue is bounded, and
+ * clients with fewer waiting jobs go first.
+ *
+ * Go labels its hashes "$2a$", but computes what libcrypt calls "$2b$". The two differ for some
+ * passwords, so comparisons always use "$2b$". */
 #include "front/server/call.h"
 
 #include <crypt.h>
@@ -17,9 +20,9 @@ struct password_job {
     struct list waiting;
     uv_work_t work;
     struct front *front;
-    struct call *call; /* NULL: nobody wants to know any more */
+    struct call *call; /* NULL: the call has ended */
     password_done_fn done;
-    uint32_t turn; /* those that wait are in this order */
+    uint32_t turn; /* the queue is sorted by this, lowest first */
     unsigned cost;
     bool compares;
     bool good;
@@ -78,7 +81,7 @@ static void on_worked(uv_work_t *work, int cancelled)
 {
     struct password_job *job = container_of(work, struct password_job, work);
     struct front *front = job->front;
-    (void)cancelled; /* nobody does that */
+    (void)cancelled; /* uv_cancel is never called */
     front->passwords.running--;
     if (job->call != NULL) {
         job->call->password = NULL;
@@ -89,7 +92,7 @@ static void on_worked(uv_work_t *work, int cancelled)
     front_handle_closed(front);
 }
 
-/* Half of the processors are left to everybody else. */
+/* Leaves at least half of the processors to other work, if there are several. */
 static unsigned running_max(void)
 {
     unsigned half = uv_available_parallelism() / 2;
@@ -110,8 +113,8 @@ void passwords_go_on(struct front *front)
     }
 }
 
-/* The more of its connection wait already, and then of its host, the later it is a call's turn.
- * False: too many. */
+/* A call's position in the queue depends on the waiting jobs of its connection, and then on those
+ * of its host. False: too many are waiting. */
 static bool turn_of(struct passwords *passwords, const struct call *call, uint32_t *ret_turn)
 {
     const struct front_session *own = call->stream.session;
@@ -147,9 +150,9 @@ bool password_hash(struct call *call, const char *password, password_done_fn don
     while (later != &passwords->waiting &&
            container_of(later, struct password_job, waiting)->turn <= turn)
         later = later->next;
-    list_push(later, &job->waiting); /* in front of it */
+    list_push(later, &job->waiting); /* inserts it before `later` */
     passwords->waiting_count++;
-    front_wake(front); /* it begins when the turn ends */
+    front_wake(front); /* it starts at the end of this loop iteration */
     return true;
 }
 
@@ -178,7 +181,7 @@ bool password_compare_user(struct call *call, const struct user *user, struct by
     char room[PASSWORD_MAX + 1];
     struct text text = text_of(room, sizeof room);
     text_bytes(&text, password);
-    /* Cut at a NUL byte or at the limit, it would be another password. */
+    /* Truncating at a NUL byte or at the limit would compare a different password. */
     bool possible = user != NULL && strlen(room) == password.size;
     bool begun = password_compare(call, room, possible ? user->password : BYTES_EMPTY, done);
     OPENSSL_cleanse(room, sizeof room);

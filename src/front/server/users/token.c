@@ -1,5 +1,6 @@
-/* A simple token is, in base64: u64 issued, u64 auth revision, the user's name, and the HMAC-SHA256
- * of these under the secret. */
+/* Signs and verifies simple tokens (token.h), and implements base64url. A simple token is the
+ * base64url encoding of: the time of issue (u64), the auth revision (u64), the user name, and the
+ * HMAC-SHA256 of these under the cluster's secret. */
 #include "front/server/users/token.h"
 
 #include <ctype.h>

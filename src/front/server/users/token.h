@@ -13,7 +13,7 @@ struct jwt;
 #define TOKEN_SECRET_SIZE 32
 
 struct token_claims {
-    struct principal who; /* borrows from `room` */
+    struct principal who; /* borrows from the scratch buffer */
     uint64_t issued_s;    /* Unix time, by the issuing member's clock */
 };
 
@@ -36,7 +36,7 @@ bool base64_decode(struct bytes text, struct buffer *bytes);
  * may share. Using one does not extend its expiry. */
 
 struct jwt_claims {
-    struct principal who; /* borrows from `room` */
+    struct principal who; /* borrows from the scratch buffer */
     uint64_t expires_s;   /* Unix time; UINT64_MAX: never */
 };
 

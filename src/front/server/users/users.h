@@ -43,7 +43,7 @@ struct login {
     struct list used;  /* in logins->used, or in no list once it is forgotten */
     uint64_t until_ms; /* by the loop's clock */
     uint64_t key;      /* in logins->known */
-    uint32_t holds;    /* the calls that have it, and logins */
+    uint32_t holds;    /* references: from calls, and one from the cache */
     size_t token_size;
     uint8_t bytes[]; /* the token; the name */
 };
@@ -81,13 +81,14 @@ struct passwords {
     uint32_t running;
 };
 
-/* On the core thread. `hash` is the new one, or NULL: the password did not match, or none could be
- * made. The job is over. */
+/* Runs on the core thread when the job has ended. `hash` is NULL if the password did not match, or
+ * if hashing failed. */
 typedef void (*password_done_fn)(struct call *call, const char *hash);
 
 /* At the end of a loop iteration: starts waiting jobs. */
 void passwords_go_on(struct front *front);
-/* Makes a hash. A call has one job at a time, which ends with it. False: too many wait. */
+/* Hashes a password. A call may have one job at a time, and its end cancels the job. False: too
+ * many jobs are waiting. */
 bool password_hash(struct call *call, const char *password, password_done_fn done);
 /* Does the password match the hash? An invalid hash matches none, and takes just as long. */
 bool password_compare(struct call *call, const char *password, struct bytes hash,
