@@ -1,6 +1,7 @@
 /* Writes a history file (history_file.h) in canonical form, so equal histories give equal files. */
 #include "check/history_file.h"
 
+#include "base/json.h"
 #include "check/utf8.h"
 
 static void put_text(struct buffer *buffer, const char *text)
@@ -34,20 +35,6 @@ static void put_hex(struct buffer *buffer, struct bytes bytes)
     put_text(buffer, "\"}");
 }
 
-static void put_character(struct buffer *buffer, uint8_t byte)
-{
-    if (byte == '"' || byte == '\\') {
-        buffer_u8(buffer, '\\');
-        buffer_u8(buffer, byte);
-    } else if (byte < 0x20) {
-        put_text(buffer, "\\u00");
-        buffer_u8(buffer, (uint8_t) "0123456789abcdef"[byte >> 4]);
-        buffer_u8(buffer, (uint8_t) "0123456789abcdef"[byte & 15]);
-    } else {
-        buffer_u8(buffer, byte);
-    }
-}
-
 static void put_string(const struct history *history, struct buffer *buffer, uint32_t string)
 {
     struct bytes bytes = history->strings[string];
@@ -55,10 +42,8 @@ static void put_string(const struct history *history, struct buffer *buffer, uin
         put_hex(buffer, bytes);
         return;
     }
-    buffer_u8(buffer, '"');
-    for (size_t i = 0; i < bytes.size; i++)
-        put_character(buffer, bytes.data[i]);
-    buffer_u8(buffer, '"');
+    struct json json = json_into(buffer);
+    json_str(&json, NULL, bytes);
 }
 
 static void put_pair(const struct history *history, struct buffer *buffer,

@@ -213,18 +213,16 @@ static void json_record(struct json *json, const char *key, const Synod__V1__Sha
 static void print_json(const Synod__V1__ShardResponse *list, const json_t *conflicts)
 {
     struct json json = json_begin();
-    if (list->own != NULL) {
+    if (list->own != NULL)
         json_record(&json, "own", list->own);
-    } else {
-        (void)fputs("\"own\":null", json.out);
-        json.comma = true;
-    }
+    else
+        json_raw(&json, "own", "null");
     json_array_begin(&json, "moves");
     for (size_t i = 0; i < list->n_moves; i++)
         json_record(&json, NULL, list->moves[i]);
     json_array_end(&json);
     if (json_array_size(conflicts) > 0) {
-        (void)fputs(",\"two_owners\":", json.out);
+        json_key(&json, bytes_text("two_owners"));
         (void)json_dumpf(conflicts, json.out, JSON_COMPACT | JSON_ENSURE_ASCII);
     }
     json_end(&json);

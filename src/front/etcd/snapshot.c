@@ -8,6 +8,7 @@
  *
  * Compaction waits for a snapshot in progress. So a client that stops reading is cut off, and the
  * replica cancels a backup that keeps the store above its quota. */
+#include "base/json.h"
 #include "front/etcd/database.h"
 #include "front/etcd/handler.h"
 
@@ -120,16 +121,12 @@ static void lease_pairs(struct backup *backup, struct pairs *pairs)
     }
 }
 
-static void json_urls(struct buffer *out, const char *name, const struct bytes *urls,
-                      uint32_t count)
+static void json_urls(struct json *out, const char *key, const struct bytes *urls, uint32_t count)
 {
-    buffer_text(out, name);
-    for (uint32_t i = 0; i < count; i++) {
-        if (i > 0)
-            buffer_u8(out, ',');
-        json_quoted(out, urls[i]);
-    }
-    buffer_u8(out, ']');
+    json_array_begin(out, key);
+    for (uint32_t i = 0; i < count; i++)
+        json_str(out, NULL, urls[i]);
+    json_array_end(out);
 }
 
 static void member_pairs(struct backup *backup, struct pairs *pairs)
@@ -142,12 +139,13 @@ static void member_pairs(struct backup *backup, struct pairs *pairs)
         char id[17];
         snprintf(id, sizeof id, "%" PRIx64, members[i].id);
         buffer_clear(&json);
-        buffer_print(&json, "{\"id\":%" PRIu64, members[i].id);
-        json_urls(&json, ",\"peerURLs\":[", members[i].peer_urls, members[i].peer_urls_count);
-        buffer_text(&json, ",\"name\":");
-        json_quoted(&json, members[i].name);
-        json_urls(&json, ",\"clientURLs\":[", members[i].client_urls, members[i].client_urls_count);
-        buffer_u8(&json, '}');
+        struct json out = json_into(&json);
+        json_object_begin(&out, NULL);
+        json_u64(&out, "id", members[i].id);
+        json_urls(&out, "peerURLs", members[i].peer_urls, members[i].peer_urls_count);
+        json_str(&out, "name", members[i].name);
+        json_urls(&out, "clientURLs", members[i].client_urls, members[i].client_urls_count);
+        json_object_end(&out);
         pairs_add(pairs, bytes_text(id), buffer_bytes(&json));
     }
     buffer_release(&json);
