@@ -170,7 +170,7 @@ static void print_violation(const struct history *h, const struct check_verdict 
     printf("  cannot be placed (%s):\n", v->rule);
     print_operation(h, v->culprit);
     printf("  because %s\n", v->what);
-    if (v->other != CHECK_NOBODY) {
+    if (v->other != CHECK_NONE) {
         printf("  compare:\n");
         print_operation(h, v->other);
     }
@@ -229,7 +229,7 @@ static void json_violation(struct json *json, const struct history *h,
     json_text(json, "rule", v->rule);
     json_bytes(json, "because", bytes_text(v->what));
     json_operation(json, h, "cannot_be_placed", v->culprit);
-    if (v->other != CHECK_NOBODY)
+    if (v->other != CHECK_NONE)
         json_operation(json, h, "compare", v->other);
     json_array_begin(json, "concurrent");
     for (uint32_t i = 0; i < h->count; i++) {

@@ -216,11 +216,11 @@ static void progress_clear(const struct campaign *c)
 
 static void print_failure(const struct sim_options *options, const struct sim_result *result)
 {
-    char room[COMMAND_MAX];
-    struct text command = text_of(room, sizeof room);
+    char buffer[COMMAND_MAX];
+    struct text command = text_of(buffer, sizeof buffer);
     sim_options_command(options, &command);
     printf("FAILED seed %" PRIu64 " (%s): %s: %s\n  replay: %s\n", options->seed,
-           engine_by_id(options->engine)->name, result->oracle, result->violation, room);
+           engine_by_id(options->engine)->name, result->oracle, result->violation, buffer);
     fflush(stdout);
 }
 
@@ -340,15 +340,15 @@ static void json_failures(struct json *json, const struct campaign *c)
     json_array_begin(json, "failures");
     for (uint64_t i = 0; i < c->failures_count && i < FAILURES_PRINTED; i++) {
         const struct failure *f = &c->failures[i];
-        char room[COMMAND_MAX];
-        struct text command = text_of(room, sizeof room);
+        char buffer[COMMAND_MAX];
+        struct text command = text_of(buffer, sizeof buffer);
         sim_options_command(&f->options, &command);
         json_object_begin(json, NULL);
         json_u64(json, "seed", f->options.seed);
         json_text(json, "engine", engine_by_id(f->options.engine)->name);
         json_text(json, "oracle", f->result.oracle);
         json_text(json, "violation", f->result.violation);
-        json_text(json, "replay", room);
+        json_text(json, "replay", buffer);
         json_object_end(json);
     }
     json_array_end(json);
@@ -477,7 +477,7 @@ static int play(const struct campaign *c, const struct sim_options *options, boo
 }
 
 /* Validates the flags that go with --learn. Returns an error message, or NULL. */
-static const char *judge_learning(const struct options *given)
+static const char *check_learn_flags(const struct options *given)
 {
     if (options_bool(given, "learn") && strcmp(options_string(given, "move"), "none") != 0)
         return "--learn cannot show a run with --move; use --columns";
@@ -562,8 +562,8 @@ int cmd_sim(int argc, char **argv)
         options_complain(&spec, PLANT_REPLACED);
     else if (!choose_engines(c))
         options_complain(&spec, "--engine: unknown engine");
-    else if (judge_learning(&options) != NULL)
-        options_complain(&spec, "%s", judge_learning(&options));
+    else if (check_learn_flags(&options) != NULL)
+        options_complain(&spec, "%s", check_learn_flags(&options));
     else if (choose_oracle(c) && apply_sets(&options, &probe))
         code = run(c, seed);
     options_release(&options);

@@ -18,7 +18,7 @@
 #define NOTHING UINT64_MAX
 
 /* A worker's current task. Written by the worker, read by the parent. */
-struct post {
+struct progress {
     _Atomic uint64_t task;     /* NOTHING: none */
     _Atomic uint64_t since_ns; /* its CPU time when the task began */
 };
@@ -37,9 +37,9 @@ struct worker {
     struct report report;
 };
 
-struct crew {
+struct pool {
     const struct sim_jobs *jobs;
-    struct post *posts;
+    struct progress *progresses;
     struct worker *workers;
     uint32_t alive;
 };
@@ -79,21 +79,21 @@ static bool write_all(int file, const void *data, size_t size)
     return true;
 }
 
-static void work(const struct sim_jobs *jobs, struct post *post, uint64_t first, int pipe)
+static void work(const struct sim_jobs *jobs, struct progress *progress, uint64_t first, int pipe)
 {
     static struct report report;
     for (uint64_t i = first; i < jobs->tasks; i += jobs->workers) {
         struct sim_options options;
         if (jobs->deadline_ns != 0 && sim_jobs_clock_ns() >= jobs->deadline_ns)
             break;
-        post->since_ns = read_clock(CLOCK_PROCESS_CPUTIME_ID);
-        post->task = i;
+        progress->since_ns = read_clock(CLOCK_PROCESS_CPUTIME_ID);
+        progress->task = i;
         jobs->task(jobs->owner, i, &options);
         sim_run(&options, &report.result);
         report.task = i;
         if (!write_all(pipe, &report, sizeof report))
             break;
-        post->task = NOTHING;
+        progress->task = NOTHING;
         if (jobs->tasks - i <= jobs->workers)
             break;
     }
@@ -101,10 +101,10 @@ static void work(const struct sim_jobs *jobs, struct post *post, uint64_t first,
     _exit(0);
 }
 
-static bool worker_start(struct crew *crew, uint32_t w)
+static bool worker_start(struct pool *pool, uint32_t w)
 {
     int ends[2];
-    struct worker *worker = &crew->workers[w];
+    struct worker *worker = &pool->workers[w];
     if (pipe(ends) != 0)
         return false;
     fflush(NULL);
@@ -120,26 +120,26 @@ static bool worker_start(struct crew *crew, uint32_t w)
         if (getppid() != parent)
             _exit(1);
         close(ends[0]);
-        work(crew->jobs, &crew->posts[w], worker->next, ends[1]);
+        work(pool->jobs, &pool->progresses[w], worker->next, ends[1]);
     }
     close(ends[1]);
     worker->pid = pid;
     worker->pipe = ends[0];
     worker->received = 0;
     worker->killed = false;
-    crew->alive++;
+    pool->alive++;
     return true;
 }
 
-static void report_death(struct crew *crew, uint32_t w, int status)
+static void report_death(struct pool *pool, uint32_t w, int status)
 {
-    struct worker *worker = &crew->workers[w];
-    uint64_t task = crew->posts[w].task;
+    struct worker *worker = &pool->workers[w];
+    uint64_t task = pool->progresses[w].task;
     struct sim_result result = {.failed = true};
     snprintf(result.oracle, sizeof result.oracle, "%s", worker->killed ? "hang" : "crash");
     if (worker->killed)
         snprintf(result.violation, sizeof result.violation, "timed out after %llu s",
-                 (unsigned long long)(crew->jobs->hang_ns / 1000000000));
+                 (unsigned long long)(pool->jobs->hang_ns / 1000000000));
     else if (WIFSIGNALED(status))
         snprintf(result.violation, sizeof result.violation,
                  "the process was killed by signal %d (%s)", WTERMSIG(status),
@@ -147,77 +147,77 @@ static void report_death(struct crew *crew, uint32_t w, int status)
     else
         snprintf(result.violation, sizeof result.violation, "the process exited with status %d",
                  WEXITSTATUS(status));
-    crew->posts[w].task = NOTHING;
-    crew->jobs->done(crew->jobs->owner, task, &result);
-    worker->next = task + crew->jobs->workers;
-    if (worker->next < crew->jobs->tasks && task < UINT64_MAX - crew->jobs->workers)
-        worker_start(crew, w);
+    pool->progresses[w].task = NOTHING;
+    pool->jobs->done(pool->jobs->owner, task, &result);
+    worker->next = task + pool->jobs->workers;
+    if (worker->next < pool->jobs->tasks && task < UINT64_MAX - pool->jobs->workers)
+        worker_start(pool, w);
 }
 
 /* End of file on the pipe means that the worker has exited. */
-static void worker_ended(struct crew *crew, uint32_t w)
+static void worker_ended(struct pool *pool, uint32_t w)
 {
-    struct worker *worker = &crew->workers[w];
+    struct worker *worker = &pool->workers[w];
     int status = 0;
     close(worker->pipe);
     waitpid(worker->pid, &status, 0);
     worker->pid = 0;
-    crew->alive--;
-    if (crew->posts[w].task != NOTHING)
-        report_death(crew, w, status);
+    pool->alive--;
+    if (pool->progresses[w].task != NOTHING)
+        report_death(pool, w, status);
 }
 
-static void worker_read(struct crew *crew, uint32_t w)
+static void worker_read(struct pool *pool, uint32_t w)
 {
-    struct worker *worker = &crew->workers[w];
+    struct worker *worker = &pool->workers[w];
     char *at = (char *)&worker->report + worker->received;
     ssize_t size = read(worker->pipe, at, sizeof worker->report - worker->received);
     if (size < 0 && errno == EINTR)
         return;
     if (size <= 0) {
-        worker_ended(crew, w);
+        worker_ended(pool, w);
         return;
     }
     worker->received += (size_t)size;
     if (worker->received < sizeof worker->report)
         return;
     worker->received = 0;
-    crew->jobs->done(crew->jobs->owner, worker->report.task, &worker->report.result);
+    pool->jobs->done(pool->jobs->owner, worker->report.task, &worker->report.result);
 }
 
-static void look_for_hangs(struct crew *crew)
+static void look_for_hangs(struct pool *pool)
 {
-    for (uint32_t w = 0; w < crew->jobs->workers; w++) {
-        struct worker *worker = &crew->workers[w];
-        const struct post *post = &crew->posts[w];
-        if (worker->pid == 0 || worker->killed || post->task == NOTHING ||
-            worker_cpu_ns(worker) < post->since_ns + crew->jobs->hang_ns)
+    for (uint32_t w = 0; w < pool->jobs->workers; w++) {
+        struct worker *worker = &pool->workers[w];
+        const struct progress *progress = &pool->progresses[w];
+        if (worker->pid == 0 || worker->killed || progress->task == NOTHING ||
+            worker_cpu_ns(worker) < progress->since_ns + pool->jobs->hang_ns)
             continue;
         worker->killed = true;
         kill(worker->pid, SIGKILL);
     }
 }
 
-static void supervise(struct crew *crew)
+static void supervise(struct pool *pool)
 {
-    uint32_t count = crew->jobs->workers;
+    uint32_t count = pool->jobs->workers;
     struct pollfd *polls = calloc(count, sizeof *polls);
     uint64_t ticked = 0;
-    while (crew->alive > 0 && polls != NULL) {
+    while (pool->alive > 0 && polls != NULL) {
         for (uint32_t w = 0; w < count; w++) {
-            bool runs = crew->workers[w].pid != 0;
-            polls[w] = (struct pollfd){.fd = runs ? crew->workers[w].pipe : -1, .events = POLLIN};
+            bool runs = pool->workers[w].pid != 0;
+            polls[w] = (struct pollfd){.fd = runs ? pool->workers[w].pipe : -1, .events = POLLIN};
         }
         poll(polls, count, TICK_MS);
         for (uint32_t w = 0; w < count; w++) {
-            if (crew->workers[w].pid != 0 && polls[w].revents != 0)
-                worker_read(crew, w);
+            if (pool->workers[w].pid != 0 && polls[w].revents != 0)
+                worker_read(pool, w);
         }
-        look_for_hangs(crew);
+        look_for_hangs(pool);
         uint64_t now = sim_jobs_clock_ns();
-        if (crew->jobs->tick != NULL && now - ticked > TICK_MS * UINT64_C(1000000)) {
+        if (pool->jobs->tick != NULL && now - ticked > TICK_MS * UINT64_C(1000000)) {
             ticked = now;
-            crew->jobs->tick(crew->jobs->owner);
+            pool->jobs->tick(pool->jobs->owner);
         }
     }
     free(polls);
@@ -225,22 +225,23 @@ static void supervise(struct crew *crew)
 
 bool sim_jobs_run(const struct sim_jobs *jobs)
 {
-    struct crew crew = {.jobs = jobs};
-    size_t posts_size = jobs->workers * sizeof *crew.posts;
-    crew.posts = mmap(NULL, posts_size, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
-    crew.workers = calloc(jobs->workers, sizeof *crew.workers);
-    bool good = crew.posts != MAP_FAILED && crew.workers != NULL;
+    struct pool pool = {.jobs = jobs};
+    size_t progresses_size = jobs->workers * sizeof *pool.progresses;
+    pool.progresses =
+        mmap(NULL, progresses_size, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+    pool.workers = calloc(jobs->workers, sizeof *pool.workers);
+    bool good = pool.progresses != MAP_FAILED && pool.workers != NULL;
     for (uint32_t w = 0; good && w < jobs->workers; w++) {
-        crew.posts[w].task = NOTHING;
-        crew.workers[w].next = w;
+        pool.progresses[w].task = NOTHING;
+        pool.workers[w].next = w;
         if (w < jobs->tasks)
-            good = worker_start(&crew, w);
+            good = worker_start(&pool, w);
     }
     if (!good)
         fprintf(stderr, "synod sim: cannot start workers: %s\n", strerror(errno));
-    supervise(&crew);
-    free(crew.workers);
-    if (crew.posts != MAP_FAILED)
-        munmap(crew.posts, posts_size);
+    supervise(&pool);
+    free(pool.workers);
+    if (pool.progresses != MAP_FAILED)
+        munmap(pool.progresses, progresses_size);
     return good;
 }

@@ -29,14 +29,14 @@ struct check_options {
 };
 
 #define CHECK_WHAT_MAX 512
-#define CHECK_NOBODY UINT32_MAX
+#define CHECK_NONE UINT32_MAX
 
 struct check_verdict {
     enum check_outcome outcome;
     const char *rule;          /* the broken rule: "value", "real time", ...; NULL if OK */
     char what[CHECK_WHAT_MAX]; /* an explanation; "" if OK */
-    uint32_t culprit;          /* the operation that cannot be linearized, or CHECK_NOBODY */
-    uint32_t other;            /* one that contradicts it, or CHECK_NOBODY */
+    uint32_t culprit;          /* the operation that cannot be linearized, or CHECK_NONE */
+    uint32_t other;            /* one that contradicts it, or CHECK_NONE */
     uint32_t checked;          /* operations considered: OK ones, and relevant unknown ones */
     uint64_t steps;            /* search steps used */
     /* A valid order for the longest part of the history that has one; for check_general, within one

@@ -9,7 +9,7 @@
 
 #define STEPS_DEFAULT 3000000u
 
-void gen_say_slot(const struct general *g, struct text *text, uint32_t key, uint32_t slot)
+void gen_format_slot(const struct general *g, struct text *text, uint32_t key, uint32_t slot)
 {
     check_describe_string(g->h, g->strings[key], text);
     if (slot == 0) {
@@ -51,7 +51,7 @@ static void refute(struct general *g, const struct gen_result *result)
     v->rule = "no order";
     v->culprit = op->number;
     text_add(&text, "no order explains it: in the longest one that can be found, ");
-    gen_say_slot(g, &text, key_of_op(g, op), result->state);
+    gen_format_slot(g, &text, key_of_op(g, op), result->state);
     text_add(&text, " when it has to be placed, and none of the ");
     text_u64(&text, count_concurrent(g->h, op->number));
     text_add(&text, " operations concurrent with it can change that and fit themselves");
@@ -110,8 +110,7 @@ static enum check_outcome check_all(struct general *g)
 void check_general(const struct history *history, struct mem *mem,
                    const struct check_options *options, struct check_verdict *ret_verdict)
 {
-    *ret_verdict =
-        (struct check_verdict){.culprit = CHECK_NOBODY, .other = CHECK_NOBODY, .mem = mem};
+    *ret_verdict = (struct check_verdict){.culprit = CHECK_NONE, .other = CHECK_NONE, .mem = mem};
     struct general g = {.h = history, .verdict = ret_verdict};
     g.steps_max = options->steps > 0 ? options->steps : STEPS_DEFAULT;
     arena_init(&g.arena, mem);

@@ -315,7 +315,7 @@ static void compile_operation(struct general *g, uint32_t number)
     if (o->outcome == HISTORY_FAILED || (!ok && !writes))
         op.role = GEN_LEFT_OUT;
     else if (o->serializable && !writes)
-        op.role = GEN_LOOSE;
+        op.role = GEN_SERIALIZABLE;
     g->ops[g->ops_count++] = op;
 }
 

@@ -71,7 +71,7 @@ struct gen_span {
 enum gen_role {
     GEN_REQUIRED, /* answered, or unknown but observed: it took effect */
     GEN_OPTIONAL,
-    GEN_LOOSE, /* serializable: its answer was true at some time before it returned */
+    GEN_SERIALIZABLE, /* serializable: its answer was true at some time before it returned */
     GEN_LEFT_OUT,
 };
 
@@ -87,7 +87,7 @@ struct gen_op {
     struct gen_span tests;
     struct gen_span branches[2]; /* [succeeded] */
     uint32_t twin;               /* 1 + an earlier, equivalent optional operation; 0: none */
-    uint32_t place;              /* in its partition */
+    uint32_t position;           /* in its partition */
     struct gen_hash hash;
 };
 
@@ -168,7 +168,7 @@ struct general {
 void gen_compile(struct general *g);
 void gen_unknown(struct general *g);
 void gen_partition(struct general *g);
-void gen_say_slot(const struct general *g, struct text *text, uint32_t key, uint32_t slot);
+void gen_format_slot(const struct general *g, struct text *text, uint32_t key, uint32_t slot);
 /* Returns false, and fills in the verdict, if some answer is explained by no write. */
 bool gen_explained(struct general *g);
 
@@ -193,6 +193,6 @@ struct gen_result {
 
 /* Searches one partition. `prune` skips orders that cannot succeed. Without it, the culprit is the
  * first operation, by return time, that cannot be placed. */
-void gen_search(struct general *g, uint32_t partition, bool clever, struct gen_result *ret_result);
+void gen_search(struct general *g, uint32_t partition, bool prune, struct gen_result *ret_result);
 
 #endif

@@ -7,23 +7,23 @@
 
 /* --- visited states ------------------------------------------------------------------------ */
 
-static void memory_grow(struct gen_memory *m)
+static void visited_grow(struct gen_visited *m)
 {
-    struct gen_memory old = *m;
+    struct gen_visited old = *m;
     m->capacity = old.capacity == 0 ? 256 : old.capacity * 2;
     m->count = 0;
     m->cells = mem_zero(m->mem, m->capacity * sizeof *m->cells);
     for (size_t i = 0; i < old.capacity; i++) {
         if (old.cells[i].high != 0 || old.cells[i].low != 0)
-            gen_memory_add(m, old.cells[i]);
+            gen_visited_add(m, old.cells[i]);
     }
     mem_free(m->mem, old.cells, old.capacity * sizeof *old.cells);
 }
 
-bool gen_memory_add(struct gen_memory *m, struct gen_hash hash)
+bool gen_visited_add(struct gen_visited *m, struct gen_hash hash)
 {
     if ((m->count + 1) * 3 > m->capacity * 2)
-        memory_grow(m);
+        visited_grow(m);
     hash.low |= hash.high == 0 && hash.low == 0;
     size_t mask = m->capacity - 1;
     size_t at = (size_t)hash_u64(hash.low) & mask;
@@ -36,28 +36,28 @@ bool gen_memory_add(struct gen_memory *m, struct gen_hash hash)
     return true;
 }
 
-void gen_memory_forget(struct gen_memory *m)
+void gen_visited_forget(struct gen_visited *m)
 {
     if (m->count < 4096)
         return; /* clearing would cost more than it frees */
     mem_free(m->mem, m->cells, m->capacity * sizeof *m->cells);
-    *m = (struct gen_memory){.mem = m->mem};
+    *m = (struct gen_visited){.mem = m->mem};
 }
 
-void gen_memory_release(struct gen_memory *m)
+void gen_visited_release(struct gen_visited *m)
 {
     mem_free(m->mem, m->cells, m->capacity * sizeof *m->cells);
-    *m = (struct gen_memory){.mem = m->mem};
+    *m = (struct gen_visited){.mem = m->mem};
 }
 
 /* --- preparation --------------------------------------------------------------------------- */
 
-static void ring_add(struct gen_search *s, uint32_t head, uint32_t place)
+static void ring_add(struct gen_search *s, uint32_t head, uint32_t position)
 {
     struct gen_link *links = s->links;
-    links[place] = (struct gen_link){.next = head, .prev = links[head].prev};
-    links[links[head].prev].next = place;
-    links[head].prev = place;
+    links[position] = (struct gen_link){.next = head, .prev = links[head].prev};
+    links[links[head].prev].next = position;
+    links[head].prev = position;
 }
 
 static int compare_ends(const void *one, const void *two, const void *context)
@@ -102,20 +102,20 @@ void gen_search_count(struct gen_search *s, const struct gen_op *op, uint32_t by
     }
 }
 
-static void list_loose(struct gen_search *s, uint32_t *list, uint32_t place)
+static void list_serializable(struct gen_search *s, uint32_t *list, uint32_t position)
 {
-    s->listings[s->listings_count] = (struct gen_listing){.next = *list, .op = place};
+    s->listings[s->listings_count] = (struct gen_listing){.next = *list, .op = position};
     *list = ++s->listings_count;
 }
 
 /* A serializable read can become true only through a change to a key that it read or compared. */
-static void list_op(struct gen_search *s, uint32_t place, bool count_only, uint32_t *count)
+static void list_op(struct gen_search *s, uint32_t position, bool count_only, uint32_t *count)
 {
-    const struct gen_op *op = gen_op_at(s, place);
+    const struct gen_op *op = gen_op_at(s, position);
     struct gen_span steps = op->branches[op->succeeded];
     *count += op->tests.to - op->tests.from;
     for (uint32_t i = op->tests.from; !count_only && i < op->tests.to; i++)
-        list_loose(s, &s->lists[s->g->tests[i].key].any, place);
+        list_serializable(s, &s->lists[s->g->tests[i].key].any, position);
     for (uint32_t i = steps.from; i < steps.to; i++) {
         const struct gen_step *step = &s->g->steps[i];
         *count += step->to - step->from;
@@ -124,11 +124,11 @@ static void list_op(struct gen_search *s, uint32_t place, bool count_only, uint3
         uint32_t at = 0;
         for (uint32_t key = step->from; !count_only && key < step->to; key++) {
             if (at < found_count && s->g->slots[found[at]].key == key)
-                list_loose(s, &s->counts[found[at++]].list, place);
+                list_serializable(s, &s->counts[found[at++]].list, position);
             else if (at == found_count && step->count > found_count)
-                list_loose(s, &s->lists[key].any, place); /* beyond its limit */
+                list_serializable(s, &s->lists[key].any, position); /* beyond its limit */
             else
-                list_loose(s, &s->lists[key].missing, place);
+                list_serializable(s, &s->lists[key].missing, position);
         }
     }
 }
@@ -137,12 +137,12 @@ static void list_all(struct gen_search *s)
 {
     uint32_t count = 0;
     for (uint32_t i = 0; i < s->count; i++) {
-        if (gen_op_at(s, i)->role == GEN_LOOSE)
+        if (gen_op_at(s, i)->role == GEN_SERIALIZABLE)
             list_op(s, i, true, &count);
     }
     s->listings = arena_alloc(&s->g->arena, count * sizeof *s->listings);
     for (uint32_t i = 0; i < s->count; i++) {
-        if (gen_op_at(s, i)->role == GEN_LOOSE)
+        if (gen_op_at(s, i)->role == GEN_SERIALIZABLE)
             list_op(s, i, false, &count);
     }
 }
@@ -175,7 +175,7 @@ static bool is_single(const struct gen_search *s)
 }
 
 /* Whether the answer reveals the whole state of a partition with one key. */
-static bool tells_state(const struct gen_search *s, const struct gen_op *op)
+static bool reveals_state(const struct gen_search *s, const struct gen_op *op)
 {
     struct gen_span steps = op->branches[op->succeeded];
     for (uint32_t i = steps.from; i < steps.to; i++) {
@@ -210,7 +210,7 @@ static void find_certain(struct gen_search *s)
             s->certain[i] = sure;
         }
         writes += op->pure ? 0 : op->forced ? 1 : 2;
-        told |= single && op->pure && tells_state(s, op);
+        told |= single && op->pure && reveals_state(s, op);
         end = op->end > end ? op->end : end;
     }
 }
@@ -257,20 +257,20 @@ static void fill(struct gen_search *s)
         reset_counts(s, gen_op_at(s, i));
     for (uint32_t i = 0; i < s->count; i++) {
         struct gen_op *op = &s->g->ops[s->order[i]];
-        op->place = i;
+        op->position = i;
         s->rank[i] = required;
         required += op->role == GEN_REQUIRED;
-        if (op->role == GEN_LOOSE)
+        if (op->role == GEN_SERIALIZABLE)
             continue;
         ring_add(s, s->count + (op->role == GEN_OPTIONAL), i);
         gen_search_count(s, op, 1);
     }
 }
 
-void gen_search_init(struct gen_search *s, struct general *g, uint32_t partition, bool clever)
+void gen_search_init(struct gen_search *s, struct general *g, uint32_t partition, bool prune)
 {
     struct arena *arena = &g->arena;
-    *s = (struct gen_search){.g = g, .model = &g->model, .clever = clever};
+    *s = (struct gen_search){.g = g, .model = &g->model, .prune = prune};
     s->order = g->order + g->partition_from[partition];
     s->count = g->partition_from[partition + 1] - g->partition_from[partition];
     s->links = arena_alloc(arena, ((size_t)s->count + 2) * sizeof *s->links);
@@ -286,7 +286,7 @@ void gen_search_init(struct gen_search *s, struct general *g, uint32_t partition
     s->model->log.size = 0;
     buffer_init(&s->trail, arena->mem, SIZE_MAX / 2);
     buffer_init(&s->frames, arena->mem, SIZE_MAX / 2);
-    s->memory.mem = arena->mem;
+    s->visited.mem = arena->mem;
     fill(s);
     order_ends(s);
     list_all(s);
@@ -297,5 +297,5 @@ void gen_search_release(struct gen_search *s)
 {
     buffer_release(&s->trail);
     buffer_release(&s->frames);
-    gen_memory_release(&s->memory);
+    gen_visited_release(&s->visited);
 }

@@ -87,7 +87,7 @@ static void match_list(struct gen_search *s, uint32_t listing)
 }
 
 /* Places the serializable reads that the changes since this size of the undo log have satisfied. */
-static void match_loose(struct gen_search *s, size_t log)
+static void match_serializable(struct gen_search *s, size_t log)
 {
     for (size_t at = log; s->listings_count > 0 && at < s->model->log.size;
          at += sizeof(struct gen_change)) {
@@ -123,7 +123,7 @@ static void place_op(struct gen_search *s, uint32_t what, size_t log)
     s->sequence[s->sequence_count++] = what;
     toggle(s, op);
     trail_add(s, GEN_TRAIL_PLACED, what, log);
-    match_loose(s, log);
+    match_serializable(s, log);
 }
 
 /* Places an operation with this branch, if that fits. */
@@ -139,7 +139,7 @@ static bool place_branch(struct gen_search *s, uint32_t what, bool succeeded)
         return false;
     }
     gen_search_count(s, op, UINT32_MAX);
-    if (s->clever && is_hopeless(s, log)) {
+    if (s->prune && is_hopeless(s, log)) {
         gen_search_count(s, op, 1);
         gen_model_undo(s->model, log);
         return false;
@@ -324,7 +324,7 @@ static void forget_past(struct gen_search *s)
     s->trail.size = 0;
     s->frames.size = 0;
     s->model->log.size = 0;
-    gen_memory_forget(&s->memory);
+    gen_visited_forget(&s->visited);
 }
 
 /* The hash of the search state: the placed set, the model's state and the pending writes. */
@@ -352,7 +352,7 @@ static enum step_result arrive(struct gen_search *s)
     if (first != s->count && s->certain[first] && s->placed_required == s->rank[first] &&
         nothing_else)
         forget_past(s);
-    if (!gen_memory_add(&s->memory, hash_here(s)))
+    if (!gen_visited_add(&s->visited, hash_here(s)))
         return STEP_DEAD;
     struct gen_frame frame = {
         .trail = s->trail.size, .candidate = s->count, .pending_from = s->pending_from};
@@ -366,7 +366,7 @@ static bool is_candidate(const struct gen_search *s, uint32_t at)
 {
     const struct gen_op *op = gen_op_at(s, at);
     const struct gen_op *twin = op->twin != 0 ? &s->g->ops[op->twin - 1] : NULL;
-    if (op->pure || (twin != NULL && !s->placed[twin->place]))
+    if (op->pure || (twin != NULL && !s->placed[twin->position]))
         return false;
     return !is_pending(s) || is_simple(s, op) || notices_pending(s, op, s->sequence_count);
 }
@@ -393,7 +393,7 @@ static uint32_t next_candidate(struct gen_search *s, struct gen_frame *frame)
 }
 
 /* Resumes at the last frame that has an untried candidate. False if there is none. */
-static bool go_on(struct gen_search *s)
+static bool backtrack(struct gen_search *s)
 {
     while (s->frames.size > 0) {
         struct gen_frame *frame =
@@ -423,7 +423,7 @@ static bool go_on(struct gen_search *s)
 static enum check_outcome run(struct gen_search *s)
 {
     for (uint32_t i = 0; i < s->count; i++) {
-        if (gen_op_at(s, i)->role == GEN_LOOSE)
+        if (gen_op_at(s, i)->role == GEN_SERIALIZABLE)
             match(s, i);
     }
     s->pending_from = s->sequence_count;
@@ -432,14 +432,14 @@ static enum check_outcome run(struct gen_search *s)
             return CHECK_OK;
         if (s->g->verdict->steps + s->looks / 64 > s->g->steps_max)
             return CHECK_UNDECIDED;
-    } while (go_on(s));
+    } while (backtrack(s));
     return CHECK_VIOLATION;
 }
 
-void gen_search(struct general *g, uint32_t partition, bool clever, struct gen_result *ret_result)
+void gen_search(struct general *g, uint32_t partition, bool prune, struct gen_result *ret_result)
 {
     struct gen_search s;
-    gen_search_init(&s, g, partition, clever);
+    gen_search_init(&s, g, partition, prune);
     ret_result->outcome = run(&s);
     if (s.best_new)
         copy_best(&s);

@@ -41,7 +41,7 @@ struct gen_listing {
     uint32_t op;   /* index in the partition */
 };
 
-struct gen_memory {
+struct gen_visited {
     struct mem *mem;
     struct gen_hash *cells; /* both 0: free */
     size_t capacity;
@@ -53,7 +53,7 @@ struct gen_search {
     struct gen_model *model;
     const uint32_t *order; /* the partition's operations, by call */
     uint32_t count;
-    bool clever;
+    bool prune;
     struct gen_link *links; /* two rings: [count] heads the required, [count + 1] the optional */
     uint32_t *by_end;       /* required and serializable ones, by return time */
     uint32_t by_end_count;
@@ -71,7 +71,7 @@ struct gen_search {
     struct gen_hash hash; /* of the set of placed operations */
     struct buffer trail;
     struct buffer frames;
-    struct gen_memory memory;
+    struct gen_visited visited;
     uint32_t *sequence; /* the linearization so far */
     uint32_t sequence_count;
     uint32_t pending_from; /* index in `sequence` of the trailing unobserved writes */
@@ -86,19 +86,19 @@ struct gen_search {
     uint32_t best_base; /* length of their common prefix, which is final */
 };
 
-static inline const struct gen_op *gen_op_at(const struct gen_search *s, uint32_t place)
+static inline const struct gen_op *gen_op_at(const struct gen_search *s, uint32_t position)
 {
-    return &s->g->ops[s->order[place]];
+    return &s->g->ops[s->order[position]];
 }
 
 /* Returns false if the state was already visited. */
-bool gen_memory_add(struct gen_memory *memory, struct gen_hash hash);
+bool gen_visited_add(struct gen_visited *visited, struct gen_hash hash);
 /* Clears the cache, unless it is small. */
-void gen_memory_forget(struct gen_memory *memory);
-void gen_memory_release(struct gen_memory *memory);
+void gen_visited_forget(struct gen_visited *visited);
+void gen_visited_release(struct gen_visited *visited);
 
 /* Prepares a search from the empty state, with nothing placed. */
-void gen_search_init(struct gen_search *s, struct general *g, uint32_t partition, bool clever);
+void gen_search_init(struct gen_search *s, struct general *g, uint32_t partition, bool prune);
 void gen_search_release(struct gen_search *s);
 /* The branches that an operation may have taken, as [from, to) of 0 and 1. */
 struct gen_span gen_branches(const struct gen_op *op);

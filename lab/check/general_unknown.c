@@ -136,24 +136,24 @@ static void note_blind(struct general *g, struct gen_op *op, bool succeeded, str
         notices[key].blind = true;
 }
 
-struct secrecy {
+struct visibility {
     const struct key_notice *notices;
     bool noticed;
 };
 
-static void look_closely(struct general *g, struct gen_op *op, bool succeeded,
-                         struct gen_step *step, void *context)
+static void note_visibility(struct general *g, struct gen_op *op, bool succeeded,
+                            struct gen_step *step, void *context)
 {
     (void)op;
     (void)succeeded;
-    struct secrecy *secrecy = context;
-    const struct key_notice *notices = secrecy->notices;
+    struct visibility *visibility = context;
+    const struct key_notice *notices = visibility->notices;
     if (step->kind == HISTORY_REVOKE)
-        secrecy->noticed |= step->from < step->to;
+        visibility->noticed |= step->from < step->to;
     else if (step->kind == HISTORY_PUT)
-        secrecy->noticed |= g->slots[step->slot].readers > 0 || notices[step->from].blind;
+        visibility->noticed |= g->slots[step->slot].readers > 0 || notices[step->from].blind;
     for (uint32_t key = step->from; step->kind == HISTORY_DELETE && key < step->to; key++)
-        secrecy->noticed |= notices[key].blind || notices[key].missing;
+        visibility->noticed |= notices[key].blind || notices[key].missing;
 }
 
 /* --- what remains -------------------------------------------------------------------------- */
@@ -208,7 +208,7 @@ void gen_unknown(struct general *g)
     each_op(g, GEN_REQUIRED, NULL, note_write);
     each_op(g, GEN_OPTIONAL, NULL, note_write);
     each_op(g, GEN_REQUIRED, NULL, note_read);
-    each_op(g, GEN_LOOSE, NULL, note_read);
+    each_op(g, GEN_SERIALIZABLE, NULL, note_read);
     struct key_notice *notices = arena_zero(&g->arena, g->keys_count * sizeof *notices);
     for (enum gen_role role = GEN_REQUIRED; role < GEN_LEFT_OUT; role++)
         each_op(g, role, notices, note_blind);
@@ -221,9 +221,9 @@ void gen_unknown(struct general *g)
         if (op->role != GEN_OPTIONAL)
             continue;
         require_proven(g, op);
-        struct secrecy secrecy = {.notices = notices};
-        each_step(g, op, &secrecy, look_closely);
-        if (op->role == GEN_OPTIONAL && !secrecy.noticed)
+        struct visibility visibility = {.notices = notices};
+        each_step(g, op, &visibility, note_visibility);
+        if (op->role == GEN_OPTIONAL && !visibility.noticed)
             op->role = GEN_LEFT_OUT;
     }
     find_twins(g);
@@ -260,7 +260,7 @@ bool gen_explained(struct general *g)
 {
     struct orphan orphan = {.there = false};
     each_op(g, GEN_REQUIRED, &orphan, look_for_orphan);
-    each_op(g, GEN_LOOSE, &orphan, look_for_orphan);
+    each_op(g, GEN_SERIALIZABLE, &orphan, look_for_orphan);
     if (!orphan.there)
         return true;
     struct check_verdict *v = g->verdict;
@@ -272,7 +272,7 @@ bool gen_explained(struct general *g)
     if (orphan.slot == 0) {
         text_add(&text, "keys where there never were any");
     } else {
-        gen_say_slot(g, &text, g->slots[orphan.slot].key, orphan.slot);
+        gen_format_slot(g, &text, g->slots[orphan.slot].key, orphan.slot);
         text_add(&text, ", which no operation wrote that can have taken effect");
     }
     return false;

@@ -92,7 +92,7 @@ static void read_pair(struct parsed *p, bool with_key)
     struct history_pair pair = {0};
     uint32_t seen = 0;
     bool first = true;
-    json_in_take(&p->in, '{');
+    json_in_expect(&p->in, '{');
     while (json_in_more(&p->in, '}', &first)) {
         switch (read_field(&p->in, names, &seen)) {
         case 0:
@@ -145,14 +145,14 @@ static void read_found(struct parsed *p, struct parsed_op *parsed)
     parsed->pairs_begin = p->pairs.size / sizeof(struct history_pair);
     parsed->array = json_in_peek(&p->in) == '[';
     bool first = true;
-    if (json_in_took_null(&p->in))
+    if (json_in_accept_null(&p->in))
         return;
     if (!parsed->array) {
         read_pair(p, false);
         parsed->op.found_count = 1;
         return;
     }
-    json_in_take(&p->in, '[');
+    json_in_expect(&p->in, '[');
     while (json_in_more(&p->in, ']', &first)) {
         read_pair(p, true);
         parsed->op.found_count++;
@@ -252,11 +252,11 @@ static void read_close_branches(struct parsed *p)
 static void read_ops(struct parsed *p, enum branch branch)
 {
     bool first = true;
-    json_in_take(&p->in, '[');
+    json_in_expect(&p->in, '[');
     while (json_in_more(&p->in, ']', &first)) {
         struct parsed_op parsed = {0};
         bool first_field = true;
-        json_in_take(&p->in, '{');
+        json_in_expect(&p->in, '{');
         while (json_in_more(&p->in, '}', &first_field)) {
             int field = read_field(&p->in, op_names, &parsed.seen);
             if (field >= 0)
@@ -272,7 +272,7 @@ static void read_compare(struct parsed *p)
     struct history_compare compare = {0};
     uint32_t seen = 0;
     bool first = true;
-    json_in_take(&p->in, '{');
+    json_in_expect(&p->in, '{');
     while (json_in_more(&p->in, '}', &first)) {
         switch (read_field(&p->in, names, &seen)) {
         case 0:
@@ -348,7 +348,7 @@ static void read_operation_field(struct parsed *p, int field)
         p->call = json_in_u64(&p->in);
         break;
     case FIELD_RETURN:
-        p->end_null = json_in_took_null(&p->in);
+        p->end_null = json_in_accept_null(&p->in);
         p->end = p->end_null ? UINT64_MAX : json_in_u64(&p->in);
         break;
     case FIELD_OUTCOME:
@@ -361,7 +361,7 @@ static void read_operation_field(struct parsed *p, int field)
         p->serializable = json_in_bool(&p->in);
         break;
     case FIELD_IF:
-        json_in_take(&p->in, '[');
+        json_in_expect(&p->in, '[');
         while (json_in_more(&p->in, ']', &first))
             read_compare(p);
         break;
@@ -480,7 +480,7 @@ static void record(struct parsed *p)
 static void read_operation(struct parsed *p)
 {
     bool first = true;
-    json_in_take(&p->in, '{');
+    json_in_expect(&p->in, '{');
     while (json_in_more(&p->in, '}', &first)) {
         int field = read_field(&p->in, field_names, &p->seen);
         if (field >= 0)
@@ -501,7 +501,7 @@ static void read_header(struct parsed *p)
     static const char *const names[] = {"format", "version", NULL};
     uint32_t seen = 0;
     bool first = true;
-    json_in_take(&p->in, '{');
+    json_in_expect(&p->in, '{');
     while (json_in_more(&p->in, '}', &first)) {
         int field = read_field(&p->in, names, &seen);
         if (field == 0 && !bytes_equal(json_in_string(&p->in), bytes_text("synod-history")))

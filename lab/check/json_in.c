@@ -28,7 +28,7 @@ uint8_t json_in_peek(struct json_in *in)
     return in->at < in->end ? *in->at : 0;
 }
 
-bool json_in_took(struct json_in *in, char character)
+bool json_in_accept(struct json_in *in, char character)
 {
     if (in->failed || json_in_peek(in) != (uint8_t)character)
         return false;
@@ -36,9 +36,9 @@ bool json_in_took(struct json_in *in, char character)
     return true;
 }
 
-void json_in_take(struct json_in *in, char character)
+void json_in_expect(struct json_in *in, char character)
 {
-    if (in->failed || json_in_took(in, character))
+    if (in->failed || json_in_accept(in, character))
         return;
     char why[] = "expected '?'";
     why[10] = character;
@@ -49,10 +49,10 @@ bool json_in_more(struct json_in *in, char close, bool *first)
 {
     bool was_first = *first;
     *first = false;
-    if (in->failed || json_in_took(in, close))
+    if (in->failed || json_in_accept(in, close))
         return false;
     if (!was_first)
-        json_in_take(in, ',');
+        json_in_expect(in, ',');
     return !in->failed;
 }
 
@@ -122,7 +122,7 @@ static void json_in_escape(struct json_in *in)
 
 struct bytes json_in_string(struct json_in *in)
 {
-    json_in_take(in, '"');
+    json_in_expect(in, '"');
     buffer_clear(in->scratch);
     while (!in->failed) {
         uint8_t byte = in->at < in->end ? *in->at : 0;
@@ -149,13 +149,13 @@ struct bytes json_in_string_or_hex(struct json_in *in)
 {
     if (json_in_peek(in) != '{')
         return json_in_string(in);
-    json_in_take(in, '{');
+    json_in_expect(in, '{');
     if (!bytes_equal(json_in_name(in), bytes_text("hex"))) {
         json_in_fail(in, "expected a string or {\"hex\":\"...\"}");
         return BYTES_EMPTY;
     }
     struct bytes digits = json_in_string(in);
-    json_in_take(in, '}');
+    json_in_expect(in, '}');
     uint8_t *out = in->scratch->data;
     for (size_t i = 0; i + 1 < digits.size; i += 2) {
         int high = hex_digit(digits.data[i]);
@@ -172,7 +172,7 @@ struct bytes json_in_string_or_hex(struct json_in *in)
 struct bytes json_in_name(struct json_in *in)
 {
     struct bytes name = json_in_string(in);
-    json_in_take(in, ':');
+    json_in_expect(in, ':');
     return in->failed ? BYTES_EMPTY : name;
 }
 
@@ -200,7 +200,7 @@ uint64_t json_in_u64(struct json_in *in)
 
 int64_t json_in_i64(struct json_in *in)
 {
-    bool negative = json_in_took(in, '-');
+    bool negative = json_in_accept(in, '-');
     uint64_t value = json_in_u64(in);
     if (value > (uint64_t)INT64_MAX + negative) {
         json_in_fail(in, "a number that is too large");
@@ -209,7 +209,7 @@ int64_t json_in_i64(struct json_in *in)
     return negative ? (int64_t)(0 - value) : (int64_t)value;
 }
 
-static bool json_in_took_word(struct json_in *in, const char *word)
+static bool json_in_accept_word(struct json_in *in, const char *word)
 {
     size_t size = strlen(word);
     if (in->failed || json_in_peek(in) != (uint8_t)word[0] || (size_t)(in->end - in->at) < size ||
@@ -221,14 +221,14 @@ static bool json_in_took_word(struct json_in *in, const char *word)
 
 bool json_in_bool(struct json_in *in)
 {
-    if (json_in_took_word(in, "true"))
+    if (json_in_accept_word(in, "true"))
         return true;
-    if (!json_in_took_word(in, "false"))
+    if (!json_in_accept_word(in, "false"))
         json_in_fail(in, "expected true or false");
     return false;
 }
 
-bool json_in_took_null(struct json_in *in)
+bool json_in_accept_null(struct json_in *in)
 {
-    return json_in_took_word(in, "null");
+    return json_in_accept_word(in, "null");
 }

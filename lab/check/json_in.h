@@ -25,9 +25,9 @@ void json_in_fail_field(struct json_in *in, const char *name, const char *why);
 /* The next non-whitespace character, without consuming it; 0 at the end. */
 uint8_t json_in_peek(struct json_in *in);
 /* Consumes this character, or fails. */
-void json_in_take(struct json_in *in, char character);
+void json_in_expect(struct json_in *in, char character);
 /* Consumes this character if it is next. */
-bool json_in_took(struct json_in *in, char character);
+bool json_in_accept(struct json_in *in, char character);
 /* The condition of a loop over an object or array; `*first` must start as true. Consumes the comma
  * between items. Returns false after consuming `close`, or after a failure. */
 bool json_in_more(struct json_in *in, char close, bool *first);
@@ -40,6 +40,6 @@ struct bytes json_in_name(struct json_in *in);
 int64_t json_in_i64(struct json_in *in);
 uint64_t json_in_u64(struct json_in *in);
 bool json_in_bool(struct json_in *in);
-bool json_in_took_null(struct json_in *in);
+bool json_in_accept_null(struct json_in *in);
 
 #endif

@@ -18,15 +18,15 @@
 
 #define STEPS_DEFAULT 5000000u
 
-struct text *rev_refute(struct revisions *a, uint32_t place, const char *rule, uint32_t op,
+struct text *rev_refute(struct revisions *a, uint32_t position, const char *rule, uint32_t op,
                         uint32_t other)
 {
-    if (a->refuted && place < a->best) {
+    if (a->refuted && position < a->best) {
         a->said = text_of(a->nothing, sizeof a->nothing);
         return &a->said;
     }
     a->refuted = true;
-    a->best = place;
+    a->best = position;
     a->verdict->rule = rule;
     a->verdict->culprit = op;
     a->verdict->other = other;
@@ -34,26 +34,26 @@ struct text *rev_refute(struct revisions *a, uint32_t place, const char *rule, u
     return &a->said;
 }
 
-void rev_say_string(const struct revisions *a, struct text *text, uint32_t string)
+void rev_format_string(const struct revisions *a, struct text *text, uint32_t string)
 {
     check_describe_string(a->h, string, text);
 }
 
-void rev_say_number(struct text *text, const char *before, int64_t number)
+void rev_format_number(struct text *text, const char *before, int64_t number)
 {
     text_add(text, before);
     text_i64(text, number);
 }
 
-void rev_say_pair(const struct revisions *a, struct text *text, uint32_t key, uint32_t value,
-                  int64_t create, int64_t mod, int64_t version)
+void rev_format_pair(const struct revisions *a, struct text *text, uint32_t key, uint32_t value,
+                     int64_t create, int64_t mod, int64_t version)
 {
-    rev_say_string(a, text, key);
+    rev_format_string(a, text, key);
     text_add(text, "=");
-    rev_say_string(a, text, value);
-    rev_say_number(text, " (create ", create);
-    rev_say_number(text, ", mod ", mod);
-    rev_say_number(text, ", version ", version);
+    rev_format_string(a, text, value);
+    rev_format_number(text, " (create ", create);
+    rev_format_number(text, ", mod ", mod);
+    rev_format_number(text, ", version ", version);
     text_add(text, ")");
 }
 
@@ -96,15 +96,14 @@ static void clear_refutation(struct check_verdict *v)
 {
     v->rule = NULL;
     v->what[0] = '\0';
-    v->culprit = CHECK_NOBODY;
-    v->other = CHECK_NOBODY;
+    v->culprit = CHECK_NONE;
+    v->other = CHECK_NONE;
 }
 
 void check_revisions(const struct history *history, struct mem *mem,
                      const struct check_options *options, struct check_verdict *ret_verdict)
 {
-    *ret_verdict =
-        (struct check_verdict){.culprit = CHECK_NOBODY, .other = CHECK_NOBODY, .mem = mem};
+    *ret_verdict = (struct check_verdict){.culprit = CHECK_NONE, .other = CHECK_NONE, .mem = mem};
     struct revisions a = {.h = history, .verdict = ret_verdict};
     a.steps_max = options->steps > 0 ? options->steps : STEPS_DEFAULT;
     struct buffer chosen;

@@ -32,7 +32,7 @@ struct demand {
 struct choice {
     int64_t revision;
     size_t undo;
-    uint32_t place;
+    uint32_t position;
     uint32_t candidate;
 };
 
@@ -150,10 +150,10 @@ static bool check_counts(struct search *s)
         s->gaps |= missing > 0;
         if (missing <= (int64_t)reached)
             continue;
-        struct text *text = rev_refute(a, i, "missing revision", item->op, CHECK_NOBODY);
-        rev_say_number(text, "up to revision ", item->revision);
-        rev_say_number(text, " nobody claims ", missing);
-        rev_say_number(text, " of the revisions, and the outcome of only ", (int64_t)reached);
+        struct text *text = rev_refute(a, i, "missing revision", item->op, CHECK_NONE);
+        rev_format_number(text, "up to revision ", item->revision);
+        rev_format_number(text, " nobody claims ", missing);
+        rev_format_number(text, " of the revisions, and the outcome of only ", (int64_t)reached);
         text_add(text, " operations that were called by then is unknown");
         return false;
     }
@@ -365,12 +365,12 @@ static bool demands_met(const struct search *s, int64_t revision)
 }
 
 /* Tries a candidate at a gap. Returns false, with nothing changed, if it cannot be the writer. */
-static bool gap_try(struct search *s, uint32_t index, int64_t revision, uint32_t place)
+static bool gap_try(struct search *s, uint32_t index, int64_t revision, uint32_t position)
 {
     const struct candidate *c = &s->candidates[index];
     const struct history_operation *o = &s->a->h->operations[c->op];
     bool twin_first = c->twin != 0 && !s->candidates[c->twin - 1].used;
-    if (c->used || twin_first || o->call > s->deadlines[place] ||
+    if (c->used || twin_first || o->call > s->deadlines[position] ||
         (o->outcome == HISTORY_OK && o->revision != revision))
         return false;
     s->a->verdict->steps++;
@@ -388,22 +388,23 @@ static bool gap_try(struct search *s, uint32_t index, int64_t revision, uint32_t
 
 /* Fills the gap with the first fitting candidate from `index` on. With `only`, it must also
  * matter. */
-static bool gap_fill(struct search *s, uint32_t index, bool only, int64_t revision, uint32_t place)
+static bool gap_fill(struct search *s, uint32_t index, bool only, int64_t revision,
+                     uint32_t position)
 {
     size_t undo = s->replay.undo.size;
     for (; index < s->candidates_count; index++) {
-        if ((only && !s->candidates[index].matters) || !gap_try(s, index, revision, place))
+        if ((only && !s->candidates[index].matters) || !gap_try(s, index, revision, position))
             continue;
         struct choice choice = {
-            .revision = revision, .undo = undo, .place = place, .candidate = index};
+            .revision = revision, .undo = undo, .position = position, .candidate = index};
         buffer_append(&s->choices, bytes_of(&choice, sizeof choice));
         s->candidates[index].used = true;
         s->replay.revision = revision;
         return true;
     }
     struct text *text =
-        rev_refute(s->a, place, "missing revision", s->a->items[place].op, CHECK_NOBODY);
-    rev_say_number(text, "nobody can have written revision ", revision);
+        rev_refute(s->a, position, "missing revision", s->a->items[position].op, CHECK_NONE);
+    rev_format_number(text, "nobody can have written revision ", revision);
     return false;
 }
 
@@ -466,7 +467,7 @@ static bool another_matters(const struct search *s, const struct choice *choice)
 {
     for (uint32_t i = 0; i < s->candidates_count; i++) {
         const struct candidate *c = &s->candidates[i];
-        if (s->a->h->operations[c->op].call > s->deadlines[choice->place])
+        if (s->a->h->operations[c->op].call > s->deadlines[choice->position])
             return false; /* all later candidates are too late as well */
         if (c->matters && !c->used)
             return true;
@@ -492,12 +493,12 @@ static bool gap_again(struct search *s, bool item_failed, uint32_t *ret_place)
         rev_replay_undo(&s->replay, choice.undo);
         s->candidates[choice.candidate].used = false;
         s->replay.revision = choice.revision - 1;
-        *ret_place = choice.place;
+        *ret_place = choice.position;
         s->a->verdict->steps++;
         if (item_failed && !matters && !another_matters(s, &choice))
             continue;
         if (gap_fill(s, choice.candidate + 1, item_failed && !matters, choice.revision,
-                     choice.place))
+                     choice.position))
             return true;
         item_failed = false; /* earlier gaps may have used the candidates that it needs */
     }
@@ -537,22 +538,22 @@ static bool search_is_futile(struct search *s)
 static bool search_run(struct search *s, bool *ret_undecided)
 {
     struct revisions *a = s->a;
-    uint32_t place = 0;
-    while (place < a->items_count) {
-        const struct rev_item *item = &a->items[place];
+    uint32_t position = 0;
+    while (position < a->items_count) {
+        const struct rev_item *item = &a->items[position];
         int64_t before = item->revision - (item->kind == REV_WRITE);
         bool gap = s->replay.revision < before;
         bool fine;
         if (gap) {
-            fine = gap_fill(s, 0, false, s->replay.revision + 1, place);
+            fine = gap_fill(s, 0, false, s->replay.revision + 1, position);
         } else {
-            fine = rev_replay_item(&s->replay, item, place);
-            place += fine;
+            fine = rev_replay_item(&s->replay, item, position);
+            position += fine;
         }
         a->verdict->steps++;
         if (fine)
             continue;
-        if (search_is_futile(s) || !gap_again(s, !gap, &place))
+        if (search_is_futile(s) || !gap_again(s, !gap, &position))
             return false;
         *ret_undecided = a->verdict->steps > a->steps_max;
         if (*ret_undecided)

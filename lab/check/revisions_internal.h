@@ -97,12 +97,12 @@ bool rev_partial(struct revisions *a);
 
 /* Records that the operation cannot be linearized at this item, and returns the text for the
  * reason. The text is discarded if an earlier attempt got further. */
-struct text *rev_refute(struct revisions *a, uint32_t place, const char *rule, uint32_t op,
+struct text *rev_refute(struct revisions *a, uint32_t position, const char *rule, uint32_t op,
                         uint32_t other);
-void rev_say_string(const struct revisions *a, struct text *text, uint32_t string);
-void rev_say_pair(const struct revisions *a, struct text *text, uint32_t key, uint32_t value,
-                  int64_t create, int64_t mod, int64_t version);
-void rev_say_number(struct text *text, const char *before, int64_t number);
+void rev_format_string(const struct revisions *a, struct text *text, uint32_t string);
+void rev_format_pair(const struct revisions *a, struct text *text, uint32_t key, uint32_t value,
+                     int64_t create, int64_t mod, int64_t version);
+void rev_format_number(struct text *text, const char *before, int64_t number);
 
 /* --- the model of complete histories ------------------------------------------------------- */
 
@@ -123,7 +123,7 @@ struct rev_replay {
 void rev_replay_init(struct rev_replay *r, struct revisions *a);
 void rev_replay_release(struct rev_replay *r);
 /* Replays one item. False after recording a violation, for which it needs the item's index. */
-bool rev_replay_item(struct rev_replay *r, const struct rev_item *item, uint32_t place);
+bool rev_replay_item(struct rev_replay *r, const struct rev_item *item, uint32_t position);
 /* Do the operation's compares hold now? */
 bool rev_replay_holds(const struct rev_replay *r, const struct history_operation *operation);
 /* Applies the writes of a branch at a revision, without checks. True if anything changed. */

@@ -197,9 +197,9 @@ static bool add_past_reads(struct revisions *a, uint32_t number)
         if (ops[i].at == 0)
             continue;
         if (ops[i].at > o->revision) {
-            struct text *text = rev_refute(a, 0, "future", number, CHECK_NOBODY);
-            rev_say_number(text, "it read at revision ", ops[i].at);
-            rev_say_number(text, ", which is behind the store's revision ", o->revision);
+            struct text *text = rev_refute(a, 0, "future", number, CHECK_NONE);
+            rev_format_number(text, "it read at revision ", ops[i].at);
+            rev_format_number(text, ", which is behind the store's revision ", o->revision);
             return false;
         }
         bool first = true;
@@ -216,9 +216,9 @@ static bool add_operation(struct revisions *a, uint32_t number)
     const struct history_operation *o = &a->h->operations[number];
     bool wrote = rev_wrote(o);
     if (o->revision < (wrote ? 2 : 1)) {
-        struct text *text = rev_refute(a, 0, "first revision", number, CHECK_NOBODY);
-        rev_say_number(text, "an empty store has revision 1, a first write makes it 2: it says ",
-                       o->revision);
+        struct text *text = rev_refute(a, 0, "first revision", number, CHECK_NONE);
+        rev_format_number(text, "an empty store has revision 1, a first write makes it 2: it says ",
+                          o->revision);
         return false;
     }
     if (wrote) {
@@ -226,7 +226,7 @@ static bool add_operation(struct revisions *a, uint32_t number)
         if (other != 0) {
             struct text *text =
                 rev_refute(a, 0, "one write a revision", number, (uint32_t)(other - 1));
-            rev_say_number(text, "two operations wrote at revision ", o->revision);
+            rev_format_number(text, "two operations wrote at revision ", o->revision);
             return false;
         }
         map_put(&a->writes, (uint64_t)o->revision, (void *)((uintptr_t)number + 1));
@@ -272,23 +272,23 @@ bool rev_sort(struct revisions *a)
 /* Reports that `later` was called after the item had returned, but is ordered before it. If both
  * were answered, the culprit is `later`, which missed the item's effect. The item is the culprit if
  * it saw an operation that had not been called yet. */
-static bool refute_time(struct revisions *a, uint32_t place, uint32_t later, bool from_future)
+static bool refute_time(struct revisions *a, uint32_t position, uint32_t later, bool from_future)
 {
-    const struct rev_item *item = &a->items[place];
+    const struct rev_item *item = &a->items[position];
     const struct history_operation *o = &a->h->operations[later];
     if (from_future || o->outcome != HISTORY_OK) {
-        struct text *text = rev_refute(a, place, "real time", item->op, later);
-        rev_say_number(text, "it returned at revision ", item->revision);
+        struct text *text = rev_refute(a, position, "real time", item->op, later);
+        rev_format_number(text, "it returned at revision ", item->revision);
         text_add(text, " before #");
         text_u64(text, later);
         text_add(text, " was called, which is not behind that");
         return false;
     }
-    struct text *text = rev_refute(a, place, "real time", later, item->op);
-    rev_say_number(text, "it is at revision ", o->revision);
+    struct text *text = rev_refute(a, position, "real time", later, item->op);
+    rev_format_number(text, "it is at revision ", o->revision);
     text_add(text, ", although #");
     text_u64(text, item->op);
-    rev_say_number(text, ", which is at revision ", item->revision);
+    rev_format_number(text, ", which is at revision ", item->revision);
     text_add(text, ", had returned before it was called");
     return false;
 }
@@ -299,9 +299,9 @@ static bool refute_time(struct revisions *a, uint32_t place, uint32_t later, boo
 bool rev_real_time(struct revisions *a)
 {
     uint64_t point = 0;
-    uint32_t point_op = CHECK_NOBODY;
+    uint32_t point_op = CHECK_NONE;
     uint64_t state = 0; /* the earliest time at which this revision can have existed */
-    uint32_t state_op = CHECK_NOBODY;
+    uint32_t state_op = CHECK_NONE;
     int64_t revision = 0;
     for (uint32_t i = 0; i < a->items_count; i++) {
         const struct rev_item *item = &a->items[i];
@@ -314,10 +314,10 @@ bool rev_real_time(struct revisions *a)
             state = point;
             state_op = point_op;
         }
-        bool loose = o->serializable && !rev_may_write(o);
-        if (o->end < (loose ? state : point))
-            return refute_time(a, i, loose ? state_op : point_op, loose);
-        if (!loose && o->call > point) {
+        bool serializable = o->serializable && !rev_may_write(o);
+        if (o->end < (serializable ? state : point))
+            return refute_time(a, i, serializable ? state_op : point_op, serializable);
+        if (!serializable && o->call > point) {
             point = o->call;
             point_op = item->op;
         }

@@ -22,7 +22,7 @@ struct partial {
     struct fact *facts;
     int64_t *revisions; /* of the writes so far, in order */
     int64_t count;
-    uint32_t place;
+    uint32_t position;
     const struct rev_item *item;
 };
 
@@ -63,22 +63,22 @@ static bool refute(struct partial *p, const char *rule, uint32_t key,
                    const struct history_pair *pair, int64_t revision)
 {
     const struct fact *fact = &p->facts[key];
-    struct text *text = rev_refute(p->a, p->place, rule, p->item->op, fact->writer - 1);
+    struct text *text = rev_refute(p->a, p->position, rule, p->item->op, fact->writer - 1);
     text_add(text, "it found ");
     if (pair != NULL)
-        rev_say_pair(p->a, text, pair->key, pair->value, pair->create, pair->mod, pair->version);
+        rev_format_pair(p->a, text, pair->key, pair->value, pair->create, pair->mod, pair->version);
     else
         text_add(text, "nothing");
-    rev_say_number(text, " at revision ", revision);
-    rev_say_number(text, ", but at revision ", fact->seen);
+    rev_format_number(text, " at revision ", revision);
+    rev_format_number(text, ", but at revision ", fact->seen);
     text_add(text, " ");
-    rev_say_string(p->a, text, p->a->strings[key]);
+    rev_format_string(p->a, text, p->a->strings[key]);
     if (fact->value == 0) {
         text_add(text, " did not exist");
     } else {
         text_add(text, " was ");
-        rev_say_string(p->a, text, fact->value);
-        rev_say_number(text, " with mod ", fact->mod);
+        rev_format_string(p->a, text, fact->value);
+        rev_format_number(text, " with mod ", fact->mod);
     }
     text_add(text, ", and nobody can have made it so in between");
     return false;
@@ -90,12 +90,12 @@ static const char *adoption_flaw(const struct partial *p, const struct fact *fac
 {
     if (pair->mod <= fact->seen || pair->mod > revision || !is_gap(p, pair->mod))
         return "value";
-    bool same_life = fact->value != 0 && (pair->create == fact->create || fact->create == 0);
-    if (same_life && fact->version != 0) {
+    bool same_creation = fact->value != 0 && (pair->create == fact->create || fact->create == 0);
+    if (same_creation && fact->version != 0) {
         int64_t between = pair->version - fact->version - 1;
         return between < 0 || between > gaps(p, fact->seen, pair->mod - 1) ? "version" : NULL;
     }
-    if (same_life)
+    if (same_creation)
         return NULL;
     if (pair->create <= fact->seen || !is_gap(p, pair->create))
         return "create revision";
@@ -166,9 +166,9 @@ static bool observe_range(struct partial *p, const struct history_op *op, int64_
                    (op->limit == 0 ? !cut : op->found_count <= op->limit);
     if (counted && (!cut || op->found_count == op->limit))
         return true;
-    struct text *text = rev_refute(p->a, p->place, "count", p->item->op, CHECK_NOBODY);
-    rev_say_number(text, "it counted ", op->count);
-    rev_say_number(text, " keys and found ", op->found_count);
+    struct text *text = rev_refute(p->a, p->position, "count", p->item->op, CHECK_NONE);
+    rev_format_number(text, "it counted ", op->count);
+    rev_format_number(text, " keys and found ", op->found_count);
     return false;
 }
 
@@ -210,10 +210,10 @@ static bool partial_delete(struct partial *p, const struct history_op *op, int64
     bool open = op->end != 0 && gaps(p, 1, revision - 1) > 0;
     if (!answered || (op->count >= least && (open || op->count <= most)))
         return true;
-    struct text *text = rev_refute(p->a, p->place, "deleted", p->item->op, CHECK_NOBODY);
-    rev_say_number(text, "keys deleted: ", op->count);
-    rev_say_number(text, ", but there were at least ", least);
-    rev_say_number(text, " and at most ", most);
+    struct text *text = rev_refute(p->a, p->position, "deleted", p->item->op, CHECK_NONE);
+    rev_format_number(text, "keys deleted: ", op->count);
+    rev_format_number(text, ", but there were at least ", least);
+    rev_format_number(text, " and at most ", most);
     return false;
 }
 
@@ -285,9 +285,10 @@ static bool partial_item(struct partial *p)
     const struct history_operation *o = &p->a->h->operations[item->op];
     int64_t before = item->revision - (item->kind == REV_WRITE);
     if (item->kind != REV_PAST && !holds_or_may(p, o, item->succeeded, before)) {
-        struct text *text = rev_refute(p->a, p->place, "branch", item->op, CHECK_NOBODY);
-        rev_say_number(text, "it took the wrong branch: its compares were decided before revision ",
-                       item->revision);
+        struct text *text = rev_refute(p->a, p->position, "branch", item->op, CHECK_NONE);
+        rev_format_number(text,
+                          "it took the wrong branch: its compares were decided before revision ",
+                          item->revision);
         return false;
     }
     if (item->kind == REV_WRITE)
@@ -310,8 +311,8 @@ bool rev_partial(struct revisions *a)
         p.facts[i].seen = 1;
     uint32_t best = a->best;
     a->best = 0;
-    for (p.place = 0; p.place < a->items_count; p.place++) {
-        p.item = &a->items[p.place];
+    for (p.position = 0; p.position < a->items_count; p.position++) {
+        p.item = &a->items[p.position];
         if (!partial_item(&p))
             return false;
     }

@@ -174,14 +174,14 @@ bool rev_replay_holds(const struct rev_replay *r, const struct history_operation
     return true;
 }
 
-static void say_state(const struct rev_replay *r, struct text *text, uint32_t key)
+static void format_state(const struct rev_replay *r, struct text *text, uint32_t key)
 {
     const struct rev_key *state = &r->keys[key];
     if (state->value != 0) {
-        rev_say_pair(r->a, text, r->a->strings[key], state->value, state->create, state->mod,
-                     state->version);
+        rev_format_pair(r->a, text, r->a->strings[key], state->value, state->create, state->mod,
+                        state->version);
     } else {
-        rev_say_string(r->a, text, r->a->strings[key]);
+        rev_format_string(r->a, text, r->a->strings[key]);
         text_add(text, " does not exist");
     }
 }
@@ -194,7 +194,7 @@ static uint32_t made_by(const struct rev_replay *r, uint32_t key)
 
 /* Checks that `pair` (NULL: missing) is the key's current state. */
 static bool check_pair(struct rev_replay *r, uint32_t key, const struct history_pair *pair,
-                       uint32_t number, uint32_t place)
+                       uint32_t number, uint32_t position)
 {
     const struct rev_key *state = &r->keys[key];
     const char *rule = NULL;
@@ -208,30 +208,30 @@ static bool check_pair(struct rev_replay *r, uint32_t key, const struct history_
         rule = "version";
     if (rule == NULL)
         return true;
-    struct text *text = rev_refute(r->a, place, rule, number, made_by(r, key));
+    struct text *text = rev_refute(r->a, position, rule, number, made_by(r, key));
     text_add(text, "it found ");
     if (pair != NULL)
-        rev_say_pair(r->a, text, pair->key, pair->value, pair->create, pair->mod, pair->version);
+        rev_format_pair(r->a, text, pair->key, pair->value, pair->create, pair->mod, pair->version);
     else
         text_add(text, "nothing");
-    rev_say_number(text, ", but at revision ", r->revision);
+    rev_format_number(text, ", but at revision ", r->revision);
     text_add(text, " ");
-    say_state(r, text, key);
+    format_state(r, text, key);
     return false;
 }
 
 static bool refute_count(struct rev_replay *r, const char *rule, const char *what, int64_t said,
-                         int64_t real, uint32_t number, uint32_t place)
+                         int64_t real, uint32_t number, uint32_t position)
 {
-    struct text *text = rev_refute(r->a, place, rule, number, CHECK_NOBODY);
-    rev_say_number(text, what, said);
-    rev_say_number(text, ", but at revision ", r->revision);
-    rev_say_number(text, " there are ", real);
+    struct text *text = rev_refute(r->a, position, rule, number, CHECK_NONE);
+    rev_format_number(text, what, said);
+    rev_format_number(text, ", but at revision ", r->revision);
+    rev_format_number(text, " there are ", real);
     return false;
 }
 
 static bool check_range(struct rev_replay *r, const struct history_op *op, uint32_t number,
-                        uint32_t place)
+                        uint32_t position)
 {
     uint32_t from;
     uint32_t to;
@@ -241,60 +241,60 @@ static bool check_range(struct rev_replay *r, const struct history_op *op, uint3
         uint32_t key = rev_key_of(r->a, op->found[i].key);
         at = next_present(r, at, to);
         if (at == to || key < at)
-            return check_pair(r, key, &op->found[i], number, place) &&
+            return check_pair(r, key, &op->found[i], number, position) &&
                    refute_count(r, "order", "it found a key out of order or outside: keys found ",
-                                op->found_count, count_present(r, from, to), number, place);
+                                op->found_count, count_present(r, from, to), number, position);
         if (key > at)
-            return check_pair(r, at, NULL, number, place);
-        if (!check_pair(r, at++, &op->found[i], number, place))
+            return check_pair(r, at, NULL, number, position);
+        if (!check_pair(r, at++, &op->found[i], number, position))
             return false;
     }
     int64_t count = count_present(r, from, to);
     int64_t shown = op->limit > 0 && op->limit < count ? op->limit : count;
     if (op->found_count < shown)
-        return check_pair(r, next_present(r, at, to), NULL, number, place);
+        return check_pair(r, next_present(r, at, to), NULL, number, position);
     if (op->found_count > shown)
-        return refute_count(r, "limit", "keys found ", op->found_count, shown, number, place);
+        return refute_count(r, "limit", "keys found ", op->found_count, shown, number, position);
     if (op->count != count)
-        return refute_count(r, "count", "it counted ", op->count, count, number, place);
+        return refute_count(r, "count", "it counted ", op->count, count, number, position);
     if (op->more != (shown < count))
         return refute_count(r, "more",
                             op->more ? "it said that there are more than "
                                      : "it said that there are no more than ",
-                            op->found_count, count, number, place);
+                            op->found_count, count, number, position);
     return true;
 }
 
 static bool check_op(struct rev_replay *r, const struct history_op *op, uint32_t number,
-                     uint32_t place)
+                     uint32_t position)
 {
     if (op->kind == HISTORY_RANGE)
-        return check_range(r, op, number, place);
+        return check_range(r, op, number, position);
     return check_pair(r, rev_key_of(r->a, op->key), op->found_count > 0 ? op->found : NULL, number,
-                      place);
+                      position);
 }
 
 /* --- an item ------------------------------------------------------------------------------- */
 
-static bool refute_branch(struct rev_replay *r, const struct rev_item *item, uint32_t place)
+static bool refute_branch(struct rev_replay *r, const struct rev_item *item, uint32_t position)
 {
     const struct history_operation *o = &r->a->h->operations[item->op];
-    uint32_t other = CHECK_NOBODY;
-    for (uint32_t i = 0; i < o->compares_count && other == CHECK_NOBODY; i++)
+    uint32_t other = CHECK_NONE;
+    for (uint32_t i = 0; i < o->compares_count && other == CHECK_NONE; i++)
         other = made_by(r, rev_key_of(r->a, o->compares[i].key));
-    struct text *text = rev_refute(r->a, place, "branch", item->op, other);
-    rev_say_number(text, "at revision ", item->revision);
+    struct text *text = rev_refute(r->a, position, "branch", item->op, other);
+    rev_format_number(text, "at revision ", item->revision);
     text_add(text, item->succeeded ? " its compares do not hold, but it took the branch `then`: "
                                    : " its compares hold, but it took the branch `else`: ");
     for (uint32_t i = 0; i < o->compares_count; i++) {
         text_add(text, i > 0 ? ", " : "");
-        say_state(r, text, rev_key_of(r->a, o->compares[i].key));
+        format_state(r, text, rev_key_of(r->a, o->compares[i].key));
     }
     return false;
 }
 
 static bool play_op(struct rev_replay *r, const struct history_op *op, const struct rev_item *item,
-                    uint32_t place)
+                    uint32_t position)
 {
     switch (op->kind) {
     case HISTORY_PUT:
@@ -302,54 +302,54 @@ static bool play_op(struct rev_replay *r, const struct history_op *op, const str
         return true;
     case HISTORY_GET:
     case HISTORY_RANGE:
-        return op->at != 0 || check_op(r, op, item->op, place);
+        return op->at != 0 || check_op(r, op, item->op, position);
     case HISTORY_DELETE:
         break;
     case HISTORY_REVOKE:
         /* If this revocation wrote its revision, the gap search has already applied it. */
         return !rev_replay_lease_in_use(r, op->lease) ||
-               refute_count(r, "revoked lease", "keys deleted: ", 0, 1, item->op, place);
+               refute_count(r, "revoked lease", "keys deleted: ", 0, 1, item->op, position);
     }
     int64_t deleted = play_delete(r, op, item->op);
     return deleted == op->count ||
-           refute_count(r, "deleted", "keys deleted: ", op->count, deleted, item->op, place);
+           refute_count(r, "deleted", "keys deleted: ", op->count, deleted, item->op, position);
 }
 
 /* Checks an operation's reads of an older revision, when the replay reaches that revision. */
-static bool play_past(struct rev_replay *r, const struct rev_item *item, uint32_t place)
+static bool play_past(struct rev_replay *r, const struct rev_item *item, uint32_t position)
 {
     uint32_t count;
     const struct history_op *ops = history_taken(&r->a->h->operations[item->op], &count);
     for (uint32_t i = 0; i < count; i++) {
-        if (ops[i].at == item->revision && !check_op(r, &ops[i], item->op, place))
+        if (ops[i].at == item->revision && !check_op(r, &ops[i], item->op, position))
             return false;
     }
     return true;
 }
 
-static bool refute_idle(struct rev_replay *r, const struct rev_item *item, uint32_t place)
+static bool refute_idle(struct rev_replay *r, const struct rev_item *item, uint32_t position)
 {
-    struct text *text = rev_refute(r->a, place, "phantom", item->op, CHECK_NOBODY);
-    rev_say_number(text, "its value was seen as written at revision ", item->revision);
+    struct text *text = rev_refute(r->a, position, "phantom", item->op, CHECK_NONE);
+    rev_format_number(text, "its value was seen as written at revision ", item->revision);
     text_add(text, ", where it changes nothing");
     return false;
 }
 
-bool rev_replay_item(struct rev_replay *r, const struct rev_item *item, uint32_t place)
+bool rev_replay_item(struct rev_replay *r, const struct rev_item *item, uint32_t position)
 {
     const struct history_operation *o = &r->a->h->operations[item->op];
     r->revision = item->revision;
     if (item->kind == REV_PAST)
-        return play_past(r, item, place);
+        return play_past(r, item, position);
     if (rev_replay_holds(r, o) != item->succeeded)
-        return refute_branch(r, item, place);
+        return refute_branch(r, item, position);
     if (o->outcome != HISTORY_OK)
         return rev_replay_branch(r, item->op, item->succeeded, item->revision) ||
-               refute_idle(r, item, place);
+               refute_idle(r, item, position);
     uint32_t count;
     const struct history_op *ops = history_taken(o, &count);
     for (uint32_t i = 0; i < count; i++) {
-        if (!play_op(r, &ops[i], item, place))
+        if (!play_op(r, &ops[i], item, position))
             return false;
     }
     return true;

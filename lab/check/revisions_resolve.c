@@ -41,11 +41,11 @@ static bool refute_phantom(struct resolver *r, uint32_t reader, const struct his
                            uint32_t failed)
 {
     struct text *text =
-        rev_refute(r->a, 0, failed != CHECK_NOBODY ? "failed write" : "phantom", reader, failed);
+        rev_refute(r->a, 0, failed != CHECK_NONE ? "failed write" : "phantom", reader, failed);
     text_add(text, "it found ");
-    rev_say_pair(r->a, text, pair->key, pair->value, pair->create, pair->mod, pair->version);
-    text_add(text, failed != CHECK_NOBODY ? ", which only an operation that failed wrote"
-                                          : ", which nobody wrote at that revision");
+    rev_format_pair(r->a, text, pair->key, pair->value, pair->create, pair->mod, pair->version);
+    text_add(text, failed != CHECK_NONE ? ", which only an operation that failed wrote"
+                                        : ", which nobody wrote at that revision");
     return false;
 }
 
@@ -54,7 +54,7 @@ static bool resolve_pair(struct resolver *r, uint32_t reader, const struct histo
 {
     struct revisions *a = r->a;
     const struct put_by *found = NULL;
-    uint32_t failed = CHECK_NOBODY;
+    uint32_t failed = CHECK_NONE;
     uint32_t unknown = 0;
     for (const struct put_by *w = map_get(&r->writers, put_key(pair->key, pair->value)); w != NULL;
          w = w->next) {
@@ -65,10 +65,10 @@ static bool resolve_pair(struct resolver *r, uint32_t reader, const struct histo
         unknown++;
         found = w;
     }
-    if (unknown == 0 && (!r->partial || failed != CHECK_NOBODY))
+    if (unknown == 0 && (!r->partial || failed != CHECK_NONE))
         return refute_phantom(r, reader, pair, failed);
     if (unknown == 1 && a->resolved[found->op] && !r->partial)
-        return refute_phantom(r, reader, pair, CHECK_NOBODY); /* it wrote another revision */
+        return refute_phantom(r, reader, pair, CHECK_NONE); /* it wrote another revision */
     /* If there are several possible writers, the gap search tries them. */
     if (unknown != 1 || a->resolved[found->op])
         return true;
@@ -88,11 +88,11 @@ static bool resolve_answers(struct resolver *r, uint32_t number)
         for (uint32_t j = 0; j < ops[i].found_count; j++) {
             const struct history_pair *pair = &ops[i].found[j];
             if (pair->mod > o->revision || pair->mod < 2) {
-                struct text *text = rev_refute(a, 0, "future", number, CHECK_NOBODY);
+                struct text *text = rev_refute(a, 0, "future", number, CHECK_NONE);
                 text_add(text, "it found ");
-                rev_say_pair(a, text, pair->key, pair->value, pair->create, pair->mod,
-                             pair->version);
-                rev_say_number(text, ", which cannot be at revision ", o->revision);
+                rev_format_pair(a, text, pair->key, pair->value, pair->create, pair->mod,
+                                pair->version);
+                rev_format_number(text, ", which cannot be at revision ", o->revision);
                 return false;
             }
             if (map_get(&a->writes, (uint64_t)pair->mod) == NULL && !resolve_pair(r, number, pair))

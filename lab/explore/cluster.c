@@ -145,7 +145,7 @@ static bool counted(const struct explore *x, const struct change *c, uint32_t in
                     uint32_t value)
 {
     const struct explore_state *state = c->state;
-    const struct explore_standing *own =
+    const struct explore_voter_status *own =
         &explore_component_at(x, state->components[index])->voter_status;
     const struct configuration *era = explore_era_of(x, &c->ledger, slot);
     bool told = x->options.engine->owner != NULL &&
@@ -408,21 +408,21 @@ static bool change_serve(struct explore *x, struct change *c, uint32_t index, ui
 
 /* A member with enough recovery replies gets its vote back as soon as it has the required slots,
  * and no others. A later recovery would be equivalent to slower peers. */
-static bool change_recall(struct explore *x, struct change *c)
+static bool change_recover(struct explore *x, struct change *c)
 {
     uint8_t reach;
     uint32_t word;
     for (uint32_t index = 0; index < x->options.members; index++) {
         const uint32_t *component = &c->state->components[index];
-        if (!explore_may_recall(x, c->state, index, &reach, &word))
+        if (!explore_may_recover(x, c->state, index, &reach, &word))
             continue;
         for (uint8_t slot = explore_component_at(x, *component)->applied + 1; slot <= reach; slot++)
             if (!change_serve(x, c, index, slot))
                 return false;
         if (explore_component_at(x, *component)->applied < reach)
             continue;
-        if (!change_member(x, c, index, STEP_RECALL, word) || !change_connect(x, c, index, false) ||
-            !change_prompt(x, c))
+        if (!change_member(x, c, index, STEP_RECOVER, word) ||
+            !change_connect(x, c, index, false) || !change_prompt(x, c))
             return false;
     }
     return true;
@@ -479,7 +479,7 @@ enum explore_applied explore_apply(struct explore *x, struct explore_state *stat
     bool ok = change_act(x, &c);
     for (uint32_t i = 0; ok && last && c.synced && i < x->options.members; i++)
         ok = change_sync(x, &c, i);
-    if (!ok || !change_prompt(x, &c) || !change_recall(x, &c) || !holds(x, &c))
+    if (!ok || !change_prompt(x, &c) || !change_recover(x, &c) || !holds(x, &c))
         return APPLIED_VIOLATED;
     if (c.cut) {
         x->cut++;
@@ -539,10 +539,10 @@ static void possible_at_member(struct possible *p, uint32_t index)
         possible_add(p, ACTION_TIMEOUT, index, 0);
     if (component->votes && x->options.members > 1 && !x->options.heartbeats)
         possible_add(p, ACTION_TIMEOUT_UNHEARD, index, 0);
-    if (component->room && used[LIMIT_PROPOSALS] < EXPLORE_VALUES_MAX)
+    if (component->has_capacity && used[LIMIT_PROPOSALS] < EXPLORE_VALUES_MAX)
         possible_add(p, ACTION_PROPOSE, index, used[LIMIT_PROPOSALS] + 1u);
     uint32_t next = component->era + 1u;
-    if (component->room && next < EXPLORE_ERAS_MAX && x->options.voters[next] != 0)
+    if (component->has_capacity && next < EXPLORE_ERAS_MAX && x->options.voters[next] != 0)
         possible_add(p, ACTION_END, index, 0);
     if (used[LIMIT_READS] < EXPLORE_READS_MAX)
         possible_add(p, ACTION_READ, index, used[LIMIT_READS]);

@@ -14,8 +14,8 @@
 
 #define HEARTBEAT_NS UINT64_C(100000000)
 #define ELECTION_NS UINT64_C(1000000000)
-#define LIFE_NS (UINT64_C(1) << 44) /* each incarnation gets its own range of time */
-#define REFERENCES (1u << 30)       /* values are never freed: counts are reset before each step */
+#define INCARNATION_NS (UINT64_C(1) << 44) /* each incarnation gets its own range of time */
+#define REFERENCES (1u << 30) /* values are never freed: counts are reset before each step */
 #define WAKES_MAX 3
 #define AGAIN_MAX 64
 
@@ -78,13 +78,13 @@ static uint8_t host_value(const struct explore *x, const struct blob *entry)
 
 /* Interns a message from the current member. */
 static uint32_t host_message(struct explore *x, enum explore_message_kind kind, uint32_t to,
-                             uint64_t slot, struct bytes head, uint8_t value)
+                             uint64_t slot, struct bytes header, uint8_t value)
 {
     char buffer[256];
     struct text words = text_of(buffer, sizeof buffer);
     struct explore_message message;
     memset(&message, 0, sizeof message);
-    ensure(head.size <= EXPLORE_HEAD_MAX);
+    ensure(header.size <= EXPLORE_HEADER_MAX);
     message.kind = (uint8_t)kind;
     message.from = (uint8_t)x->index;
     message.to = (uint8_t)to;
@@ -93,16 +93,16 @@ static uint32_t host_message(struct explore *x, enum explore_message_kind kind, 
     message.era_slot = kind == CARRIES_SNAPSHOT ? x->image->snapshot_era_slot : 0;
     message.value = value;
     message.slot = (uint8_t)slot;
-    message.head_size = (uint8_t)head.size;
-    if (head.size > 0)
-        memcpy(message.head, head.data, head.size);
+    message.header_size = (uint8_t)header.size;
+    if (header.size > 0)
+        memcpy(message.header, header.data, header.size);
     if (kind == CARRIES_ENGINE)
-        head_describe(x->options.engine->messages, head, &words);
+        header_describe(x->options.engine->messages, header, &words);
     else
-        text_bytes(&words, head);
+        text_bytes(&words, header);
     message.heartbeat =
         kind == CARRIES_ERA ||
-        (kind == CARRIES_ENGINE && head_is_heartbeat(x->options.engine->messages, head));
+        (kind == CARRIES_ENGINE && header_is_heartbeat(x->options.engine->messages, header));
     uint64_t hash = hash_u64((uint64_t)kind << 32 | x->index << 24 | to << 16 |
                              (uint64_t)message.start << 8 | value);
     hash = hash_fold(hash_bytes(hash, bytes_of(words.data, words.size)), slot);
@@ -161,13 +161,13 @@ static void host_persist(struct explore *x, const struct effect *effect)
 {
     struct explore_record record;
     memset(&record, 0, sizeof record);
-    ensure(effect->head.size <= EXPLORE_HEAD_MAX);
+    ensure(effect->header.size <= EXPLORE_HEADER_MAX);
     record.type = effect->type;
     record.era = x->image->era;
     record.slot = (uint8_t)effect->slot;
     record.value = host_value(x, effect->entry);
-    record.head_size = (uint8_t)effect->head.size;
-    memcpy(record.head, effect->head.data, effect->head.size);
+    record.header_size = (uint8_t)effect->header.size;
+    memcpy(record.header, effect->header.data, effect->header.size);
     host_append(x, &record, effect->lsn);
     static const char *const types[] = {"?", "ENTRY", "HARD", "ACCEPT"};
     char buffer[24];
@@ -182,7 +182,7 @@ static void host_gate(struct explore *x, const struct effect *effect)
     struct explore_image *image = x->image;
     int to = configuration_index(&x->eras[0], effect->to);
     ensure(to >= 0);
-    uint32_t name = host_message(x, CARRIES_ENGINE, (uint32_t)to, 0, effect->head,
+    uint32_t name = host_message(x, CARRIES_ENGINE, (uint32_t)to, 0, effect->header,
                                  host_value(x, effect->entry));
     uint64_t lsn = image_last(image);
     if (effect->kind == EFFECT_SEND_EARLY || (image->held_count == 0 && lsn <= image->durable)) {
@@ -228,8 +228,8 @@ static void host_deliver(struct explore *x, const struct effect *effect)
     }
     image->applied = (uint8_t)effect->slot;
     memset(image->mark, 0, sizeof image->mark);
-    image->mark_size = (uint8_t)effect->head.size;
-    memcpy(image->mark, effect->head.data, effect->head.size);
+    image->mark_size = (uint8_t)effect->header.size;
+    memcpy(image->mark, effect->header.data, effect->header.size);
     host_item(x, ITEM_DELIVER, (uint32_t)effect->slot << 8 | value);
     x->over = value == VALUE_END + image->era;
 }
@@ -393,7 +393,7 @@ static void host_sync(struct explore *x)
     struct explore_image *image = x->image;
     image->durable++;
     explore_narrate(x, "has record %llu on disk", (unsigned long long)image->durable);
-    explore_standing_durable(&image->voter_status, image->durable);
+    explore_voter_status_durable(&image->voter_status, image->durable);
     host_open_gate(x);
     explore_host_input(x, (struct input){.kind = INPUT_DURABLE, .lsn = {image->durable}});
     host_trim_log(x);
@@ -409,7 +409,7 @@ void explore_host_engine(struct explore *x)
         .begin_slot = image->era_slot,
         .begin_round = image->era,
         .first = x->booting ? NODE_NONE : configuration->members[first].node,
-        .alive_ns = image->era > 0 ? image->lives * LIFE_NS : 0,
+        .alive_ns = image->era > 0 ? image->boots * INCARNATION_NS : 0,
         .configuration = configuration,
         .heartbeat_ns = HEARTBEAT_NS,
         .election_ns = ELECTION_NS,
@@ -417,7 +417,7 @@ void explore_host_engine(struct explore *x)
         .window_bytes = 4096,
         .tail_slots = x->options.tail_slots,
         .tail_bytes = 4096,
-        .seed = (uint64_t)image->era << 16 | (uint64_t)image->lives << 8 | x->index,
+        .seed = (uint64_t)image->era << 16 | (uint64_t)image->boots << 8 | x->index,
     };
     memset(image->engine, 0, x->image_size - sizeof *image);
     x->options.engine->init(image->engine, &config);
@@ -435,7 +435,7 @@ void explore_host_start(struct explore *x)
 {
     struct explore_image *image = x->image;
     x->booting = true;
-    image->now = image->lives * LIFE_NS;
+    image->now = image->boots * INCARNATION_NS;
     image->era = image->snapshot_era;
     image->era_slot = image->snapshot_era_slot;
     explore_host_engine(x);
@@ -447,17 +447,18 @@ void explore_host_start(struct explore *x)
         explore_host_input_once(
             x, (struct input){.kind = INPUT_SNAPSHOT,
                               .slot = image->snapshot,
-                              .head = bytes_of(image->snapshot_mark, image->snapshot_mark_size)});
+                              .header = bytes_of(image->snapshot_mark, image->snapshot_mark_size)});
     for (uint16_t i = 0; i < image->records_count; i++) {
         const struct explore_record *record = explore_array_at(&x->records, image->records[i]);
         if (!explore_era_replay(x, record))
             continue;
-        explore_host_input_once(x, (struct input){.kind = INPUT_RECORD,
-                                                  .type = record->type,
-                                                  .lsn = {image->lsn_first + i},
-                                                  .slot = record->slot,
-                                                  .head = bytes_of(record->head, record->head_size),
-                                                  .entry = x->values[record->value]});
+        explore_host_input_once(
+            x, (struct input){.kind = INPUT_RECORD,
+                              .type = record->type,
+                              .lsn = {image->lsn_first + i},
+                              .slot = record->slot,
+                              .header = bytes_of(record->header, record->header_size),
+                              .entry = x->values[record->value]});
     }
     x->booting = false;
     explore_host_begin(x);
@@ -476,8 +477,8 @@ static void host_crash(struct explore *x, uint32_t kept)
     memset(image->held, 0, sizeof image->held);
     memset(image->held_lsn, 0, sizeof image->held_lsn);
     image->trim_lsn = 0;
-    image->lives++;
-    explore_standing_restart(&image->voter_status, last);
+    image->boots++;
+    explore_voter_status_restart(&image->voter_status, last);
     explore_host_start(x);
 }
 
@@ -503,7 +504,7 @@ static void host_snapshot(struct explore *x, uint8_t slot, struct bytes mark)
     }
     explore_host_input(x, (struct input){.kind = INPUT_SNAPSHOT,
                                          .slot = slot,
-                                         .head = bytes_of(image->snapshot_mark, mark.size)});
+                                         .header = bytes_of(image->snapshot_mark, mark.size)});
     /* The host records its own state too. Once that is durable, everything before it may be
      * trimmed. */
     image->trim_lsn = explore_host_note(x, RECORD_HOST, 0);
@@ -531,7 +532,7 @@ void explore_host_serve(struct explore *x, uint32_t to, uint8_t slot)
     const struct explore_record *record = slot >= image->log_from ? host_find_entry(x, slot) : NULL;
     if (record != NULL)
         host_send(x, host_message(x, CARRIES_CHOSEN, to, slot,
-                                  bytes_of(record->head, record->head_size), record->value));
+                                  bytes_of(record->header, record->header_size), record->value));
     else if (image->snapshot >= slot)
         host_send(x, host_message(x, CARRIES_SNAPSHOT, to, image->snapshot,
                                   bytes_of(image->snapshot_mark, image->snapshot_mark_size), 0));
@@ -543,7 +544,7 @@ static void host_receive(struct explore *x, uint32_t name)
     struct input input = {
         .from = x->eras[0].members[message.from].node,
         .slot = message.slot,
-        .head = bytes_of(message.head, message.head_size),
+        .header = bytes_of(message.header, message.header_size),
         .entry = x->values[message.value],
     };
     if (message.start != x->image->voter_status.met[message.from])
@@ -573,7 +574,7 @@ static void host_receive(struct explore *x, uint32_t name)
             break;
         if (message.era != x->image->era)
             explore_era_jump(x, message.era, message.era_slot);
-        host_snapshot(x, message.slot, input.head);
+        host_snapshot(x, message.slot, input.header);
         break;
     }
 }
@@ -652,8 +653,8 @@ static void host_act(struct explore *x, enum explore_action kind, uint32_t argum
     case STEP_SERVE:
         explore_host_serve(x, argument & 7, (uint8_t)(argument >> 3));
         break;
-    case STEP_RECALL:
-        explore_recall(x, argument);
+    case STEP_RECOVER:
+        explore_recover(x, argument);
         break;
     case STEP_CONNECT:
         explore_host_input(x, (struct input){.kind = INPUT_PEER,
@@ -689,7 +690,7 @@ static uint64_t host_fingerprint(const struct explore *x)
                             (uint64_t)image->era_slot << 32 | (uint64_t)image->snapshot_era << 40 |
                             (uint64_t)image->snapshot_era_slot << 48);
     hash = hash_fold(hash, image->trim_lsn != 0 ? image->trim_lsn - image->durable : 0);
-    hash = explore_standing_fold(image, hash);
+    hash = explore_voter_status_fold(image, hash);
     hash = hash_bytes(hash, bytes_of(image->mark, image->mark_size));
     return hash_bytes(hash, bytes_of(image->snapshot_mark, image->snapshot_mark_size));
 }
@@ -734,7 +735,7 @@ uint32_t explore_host_boot(struct explore *x, uint32_t index)
     x->persisted = 0;
     memset(x->image, 0, x->image_size);
     x->image->lsn_first = 1;
-    x->image->lives = 1;
+    x->image->boots = 1;
     explore_host_start(x);
     x->bases[index] = explore_memory(NULL, x->image_size);
     memcpy(x->bases[index], x->image, x->image_size);
@@ -772,7 +773,7 @@ void explore_host_init(struct explore *x)
     x->image_size = sizeof *x->image + engine_size;
     ensure(x->image_size / 8 <= UINT16_MAX);
     x->image = explore_memory(NULL, x->image_size);
-    x->delta_spare_places = explore_memory(NULL, x->image_size / 8 * sizeof(uint16_t));
+    x->delta_spare_offsets = explore_memory(NULL, x->image_size / 8 * sizeof(uint16_t));
     x->delta_spare_words = explore_memory(NULL, x->image_size / 8 * sizeof(uint64_t));
     x->fx = explore_memory(NULL, sizeof *x->fx);
     effects_init(x->fx, (struct lsn){0});
@@ -786,7 +787,7 @@ void explore_host_free(struct explore *x)
     for (uint32_t i = 0; i < x->options.members; i++)
         free(x->bases[i]);
     free(x->image);
-    free(x->delta_spare_places);
+    free(x->delta_spare_offsets);
     free(x->delta_spare_words);
     free(x->fx);
     catcher = NULL;

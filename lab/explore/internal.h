@@ -25,7 +25,7 @@
 #define EXPLORE_RECORDS_MAX 48
 #define EXPLORE_HELD_MAX 32
 #define EXPLORE_MESSAGES_MAX 63 /* in flight */
-#define EXPLORE_HEAD_MAX 128
+#define EXPLORE_HEADER_MAX 128
 #define EXPLORE_SLOTS_MAX 15
 #define EXPLORE_READS_MAX 4
 #define EXPLORE_LEADERS_MAX 8
@@ -51,13 +51,13 @@ struct explore_message {
     uint8_t to;
     uint8_t value;
     uint8_t slot;
-    uint8_t head_size;
+    uint8_t header_size;
     bool heartbeat;
     uint8_t start;    /* the sender's incarnation */
     uint8_t era;      /* of the sender, or of the snapshot */
     uint8_t era_slot; /* that era began after this slot */
     uint8_t unused[6];
-    uint8_t head[EXPLORE_HEAD_MAX];
+    uint8_t header[EXPLORE_HEADER_MAX];
 };
 
 struct explore_record {
@@ -65,14 +65,14 @@ struct explore_record {
     uint8_t era;
     uint8_t slot;
     uint8_t value;
-    uint8_t head_size;
-    uint8_t head[EXPLORE_HEAD_MAX];
+    uint8_t header_size;
+    uint8_t header[EXPLORE_HEADER_MAX];
 };
 
 /* A host's own voter status, and the incarnations of its peers. Incarnations are counted only where
  * they matter: each start without a vote is a new one. */
-struct explore_standing {
-    uint64_t whole_lsn; /* recovery is final once this record is durable; 0: none pending */
+struct explore_voter_status {
+    uint64_t intact_lsn; /* recovery is final once this record is durable; 0: none pending */
     uint32_t words[EXPLORE_MEMBERS_MAX]; /* each peer's recovery reply, or 0 */
     uint8_t met[EXPLORE_MEMBERS_MAX];    /* each peer's accepted incarnation */
     uint8_t lost;                        /* its disk says that it has no vote */
@@ -87,8 +87,8 @@ struct explore_image {
     uint64_t lsn_first; /* of records[0] */
     uint64_t durable;
     uint64_t trim_lsn; /* trim the log before this record once it is durable; 0: none */
-    struct explore_standing voter_status;
-    uint8_t lives;
+    struct explore_voter_status voter_status;
+    uint8_t boots;
     uint8_t applied;
     uint8_t snapshot;
     uint8_t log_from; /* slots from here on were applied out of the log */
@@ -120,10 +120,10 @@ struct explore_component {
     uint8_t snapshot;
     uint8_t era;
     bool votes;
-    bool room;
+    bool has_capacity;
     bool leads;
     uint32_t word; /* its reply to a recovering member (loss.c) */
-    struct explore_standing voter_status;
+    struct explore_voter_status voter_status;
     /* By slot, what its disk says: value + 1 of the last durable ENTRY, HOLDS_SNAPSHOT, or 0. */
     uint8_t holds[EXPLORE_SLOTS_MAX + 1];
 };
@@ -149,7 +149,7 @@ enum explore_action {
     ACTIONS,
     STEP_CONNECT = ACTIONS, /* internal: its connection to member `argument` is up */
     STEP_SERVE,             /* it sends a chosen slot */
-    STEP_RECALL,            /* it votes again */
+    STEP_RECOVER,           /* it votes again */
 };
 
 /* Packs an action: kind, member index, argument. */
@@ -274,7 +274,7 @@ struct explore {
     size_t image_size;
     struct explore_image *image; /* the member that is taking a step */
     struct explore_image *bases[EXPLORE_MEMBERS_MAX];
-    uint16_t *delta_spare_places;
+    uint16_t *delta_spare_offsets;
     uint64_t *delta_spare_words;
 
     struct explore_names message_names;
@@ -285,9 +285,9 @@ struct explore {
     struct explore_array ledgers;
     struct explore_names component_names;
     struct explore_array components;
-    struct explore_array delta_places; /* the index of each changed word */
-    struct explore_array delta_words;  /* its new value */
-    struct explore_array outcomes;     /* 32-bit words */
+    struct explore_array delta_offsets; /* the index of each changed word */
+    struct explore_array delta_words;   /* its new value */
+    struct explore_array outcomes;      /* 32-bit words */
     struct {
         struct explore_step *cells;
         uint64_t capacity;
@@ -428,11 +428,11 @@ uint32_t explore_word(const struct explore_image *image, const struct engine_sta
 void explore_lose(struct explore *x);
 void explore_meet(struct explore *x, uint32_t argument); /* incarnation << 3 | index */
 void explore_be_told(struct explore *x, uint32_t word);
-void explore_recall(struct explore *x, uint32_t word);
+void explore_recover(struct explore *x, uint32_t word);
 /* A crash, or a record becoming durable, decides whether the vote recovery is final. */
-void explore_standing_restart(struct explore_standing *voter_status, uint64_t last);
-void explore_standing_durable(struct explore_standing *voter_status, uint64_t lsn);
-uint64_t explore_standing_fold(const struct explore_image *image, uint64_t hash);
+void explore_voter_status_restart(struct explore_voter_status *voter_status, uint64_t last);
+void explore_voter_status_durable(struct explore_voter_status *voter_status, uint64_t lsn);
+uint64_t explore_voter_status_fold(const struct explore_image *image, uint64_t hash);
 /* The members that can advance the recovery of member `index`: those that must still accept its
  * handshake, and those that must still reply. */
 member_set explore_may_meet(const struct explore *x, const struct explore_state *state,
@@ -441,8 +441,8 @@ member_set explore_may_tell(const struct explore *x, const struct explore_state 
                             uint32_t index);
 /* True if the member has enough replies to vote again once it has delivered `ret_slot`. `ret_word`
  * holds the ballot and slot to recover. */
-bool explore_may_recall(const struct explore *x, const struct explore_state *state, uint32_t index,
-                        uint8_t *ret_slot, uint32_t *ret_word);
+bool explore_may_recover(const struct explore *x, const struct explore_state *state, uint32_t index,
+                         uint8_t *ret_slot, uint32_t *ret_word);
 
 /* cluster.c */
 uint64_t explore_state_fingerprint(const struct explore *x, const struct explore_state *state);

@@ -69,8 +69,8 @@ void explore_describe_message(const struct explore *x, const struct explore_mess
                                         [CARRIES_ERA] = "the next era"};
     char value[24];
     if (message->kind == CARRIES_ENGINE) {
-        head_describe(x->options.engine->messages, bytes_of(message->head, message->head_size),
-                      text);
+        header_describe(x->options.engine->messages,
+                        bytes_of(message->header, message->header_size), text);
     } else {
         text_add(text, names[message->kind]);
         text_add(text, " slot=");

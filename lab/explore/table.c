@@ -124,7 +124,7 @@ uint32_t explore_name_ledger(struct explore *x, const struct explore_ledger *led
 struct delta {
     uint32_t index;
     uint32_t count;
-    uint16_t *places;
+    uint16_t *offsets;
     uint64_t *words;
 };
 
@@ -133,8 +133,8 @@ static bool same_component(const struct explore *x, uint32_t name, const void *w
     const struct delta *delta = what;
     const struct explore_component *component = explore_component_at(x, name);
     return component->index == delta->index && component->delta_count == delta->count &&
-           memcmp(explore_array_at(&x->delta_places, component->delta_first), delta->places,
-                  delta->count * sizeof *delta->places) == 0 &&
+           memcmp(explore_array_at(&x->delta_offsets, component->delta_first), delta->offsets,
+                  delta->count * sizeof *delta->offsets) == 0 &&
            memcmp(explore_array_at(&x->delta_words, component->delta_first), delta->words,
                   delta->count * sizeof *delta->words) == 0;
 }
@@ -145,12 +145,12 @@ static struct delta component_delta(struct explore *x, uint64_t *ret_hash)
     const uint64_t *base = (const uint64_t *)x->bases[x->index];
     const uint64_t *image = (const uint64_t *)x->image;
     struct delta delta = {
-        .index = x->index, .places = x->delta_spare_places, .words = x->delta_spare_words};
+        .index = x->index, .offsets = x->delta_spare_offsets, .words = x->delta_spare_words};
     uint64_t hash = x->index;
     for (size_t i = 0; i < x->image_size / 8; i++) {
         if (image[i] == base[i])
             continue;
-        delta.places[delta.count] = (uint16_t)i;
+        delta.offsets[delta.count] = (uint16_t)i;
         delta.words[delta.count++] = image[i];
         hash = hash_fold(hash_fold(hash, i), image[i]);
     }
@@ -193,14 +193,14 @@ uint32_t explore_name_component(struct explore *x, uint64_t fingerprint)
         .era = image->era,
         .votes = image->voter_status.lost == 0 &&
                  (configuration_voters(&x->eras[image->era]) >> x->index & 1) != 0,
-        .room = x->options.engine->capacity(image->engine) > 0,
+        .has_capacity = x->options.engine->capacity(image->engine) > 0,
         .leads = status.role == ROLE_LEADER,
         .word = explore_word(image, &status),
         .voter_status = image->voter_status,
     };
     component_hold(x, component);
-    memcpy(explore_array_add(&x->delta_places, delta.count), delta.places,
-           delta.count * sizeof *delta.places);
+    memcpy(explore_array_add(&x->delta_offsets, delta.count), delta.offsets,
+           delta.count * sizeof *delta.offsets);
     memcpy(explore_array_add(&x->delta_words, delta.count), delta.words,
            delta.count * sizeof *delta.words);
     return name;
@@ -211,11 +211,11 @@ void explore_load_component(struct explore *x, uint32_t name)
     const struct explore_component *component = explore_component_at(x, name);
     x->index = component->index;
     memcpy(x->image, x->bases[x->index], x->image_size);
-    const uint16_t *places = explore_array_at(&x->delta_places, component->delta_first);
+    const uint16_t *offsets = explore_array_at(&x->delta_offsets, component->delta_first);
     const uint64_t *words = explore_array_at(&x->delta_words, component->delta_first);
     uint64_t *image = (uint64_t *)x->image;
     for (uint32_t i = 0; i < component->delta_count; i++)
-        image[places[i]] = words[i];
+        image[offsets[i]] = words[i];
 }
 
 /* --- Steps ------------------------------------------------------------------------------------ */
@@ -389,7 +389,7 @@ void explore_tables_init(struct explore *x)
     x->records.size = sizeof(struct explore_record);
     x->ledgers.size = sizeof(struct explore_ledger);
     x->components.size = sizeof(struct explore_component);
-    x->delta_places.size = sizeof(uint16_t);
+    x->delta_offsets.size = sizeof(uint16_t);
     x->delta_words.size = sizeof(uint64_t);
     x->outcomes.size = sizeof(uint32_t);
     x->parents.size = sizeof(struct explore_parent);
@@ -397,9 +397,9 @@ void explore_tables_init(struct explore *x)
 
 void explore_tables_free(struct explore *x)
 {
-    struct explore_array *arrays[] = {&x->messages,     &x->records,     &x->ledgers,
-                                      &x->components,   &x->delta_words, &x->outcomes,
-                                      &x->delta_places, &x->parents};
+    struct explore_array *arrays[] = {&x->messages,      &x->records,     &x->ledgers,
+                                      &x->components,    &x->delta_words, &x->outcomes,
+                                      &x->delta_offsets, &x->parents};
     for (size_t i = 0; i < sizeof arrays / sizeof arrays[0]; i++)
         free(arrays[i]->items);
     names_free(&x->message_names);
@@ -427,7 +427,7 @@ uint64_t explore_bytes(const struct explore *x)
     return names_bytes(&x->message_names) + names_bytes(&x->record_names) +
            names_bytes(&x->ledger_names) + names_bytes(&x->component_names) +
            array_bytes(&x->messages) + array_bytes(&x->records) + array_bytes(&x->ledgers) +
-           array_bytes(&x->components) + array_bytes(&x->delta_places) +
+           array_bytes(&x->components) + array_bytes(&x->delta_offsets) +
            array_bytes(&x->delta_words) + array_bytes(&x->outcomes) + array_bytes(&x->parents) +
            x->steps.capacity * sizeof *x->steps.cells +
            x->visited.capacity * sizeof *x->visited.cells + x->current.bytes + x->next.bytes;

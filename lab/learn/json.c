@@ -39,7 +39,7 @@ static void put_member(struct json *json, const struct story_member *m)
         json_object_begin(json, NULL);
         json_u64(json, "slot", cell->slot);
         json_text(json, "value", cell->value);
-        json_text(json, "standing", standings[cell->standing]);
+        json_text(json, "standing", standings[cell->state]);
         json_object_end(json);
     }
     json_array_end(json);

@@ -98,10 +98,10 @@ static void draw_log(struct pen *pen, const struct story_member *m)
     static const char *const ends[] = {"...)", ")", "]"};
     uint32_t used = 0;
     for (const struct story_cell *c = m->cells; c < m->cells + m->cells_count; c++) {
-        bool committed = c->standing == STORY_COMMITTED;
+        bool committed = c->state == STORY_COMMITTED;
         char text[SHEET_COLUMNS];
         snprintf(text, sizeof text, "%c%" PRIu64 " %s%s", committed ? '[' : '(', c->slot, c->value,
-                 ends[c->standing]);
+                 ends[c->state]);
         if (used + strlen(text) > pen->width)
             used = 0;
         struct pen cell = {pen->sheet, pen->row - (used > 0), pen->left + used, pen->width, 0};

@@ -49,11 +49,11 @@ uint32_t library_lessons(struct story *ret_stories[LESSONS_MAX])
 
 static bool names_function(struct bytes line, const char *name)
 {
-    struct bytes head = take(&line, '(');
+    struct bytes signature = take(&line, '(');
     size_t size = strlen(name);
-    return head.size > size && isalpha(head.data[0]) &&
-           strchr(" *", head.data[head.size - size - 1]) != NULL &&
-           memcmp(head.data + head.size - size, name, size) == 0;
+    return signature.size > size && isalpha(signature.data[0]) &&
+           strchr(" *", signature.data[signature.size - size - 1]) != NULL &&
+           memcmp(signature.data + signature.size - size, name, size) == 0;
 }
 
 /* Relies on the formatter: a function's signature and braces start in column 0, after an empty

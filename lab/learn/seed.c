@@ -1,8 +1,8 @@
 /* Turns the end of a simulated run into a story for `synod sim --learn`. The seed is deterministic,
  * and runs twice: once to count its events, and once to record the last ones. */
 #include "learn/learn.h"
+#include "sim/listener.h"
 #include "sim/run.h"
-#include "sim/witness.h"
 
 #define STEP_EVENTS 12u
 #define STEPS 12u
@@ -11,20 +11,20 @@
 
 _Static_assert(SIM_MEMBERS_MAX <= STORY_MEMBERS_MAX, "every member has a lane");
 
-struct held {
+struct log_entry {
     uint64_t slot;
     uint16_t hash; /* of the entry; 0: a no-op */
 };
 
 struct recorder {
-    struct sim_witness witness;
+    struct sim_listener listener;
     const struct sim_options *options;
     struct story *story;
     uint64_t until_ns;
     uint64_t seen;
     uint64_t skipped; /* the number of events before the story begins */
     uint64_t step_ns; /* when the step began */
-    struct held logs[SIM_MEMBERS_MAX][SLOTS_KEPT];
+    struct log_entry logs[SIM_MEMBERS_MAX][SLOTS_KEPT];
     uint64_t delivered[SIM_MEMBERS_MAX];
 };
 
@@ -58,25 +58,26 @@ static const struct {
     {"wiped", STORY_FAULT, "has lost its disk"},
 };
 
-static void phrase(struct story *story, const struct sim_sight *sight, struct story_event *event)
+static void phrase(struct story *story, const struct sim_notice *notice, struct story_event *event)
 {
-    char room[128];
-    struct text text = text_of(room, sizeof room);
+    char buffer[128];
+    struct text text = text_of(buffer, sizeof buffer);
     for (size_t i = 0; i < sizeof phrases / sizeof phrases[0]; i++) {
-        if (strcmp(phrases[i].what, sight->what) != 0)
+        if (strcmp(phrases[i].what, notice->what) != 0)
             continue;
         for (const char *at = phrases[i].words; *at != '\0'; at++) {
             if (*at == 'A' || *at == 'B')
-                text_u64(&text, *at == 'A' ? sight->a : sight->b);
+                text_u64(&text, *at == 'A' ? notice->a : notice->b);
             else
                 text_bytes(&text, bytes_of(at, 1));
         }
         event->kind = phrases[i].kind;
-        event->text = story_text(story, "%s", room);
+        event->text = story_text(story, "%s", buffer);
         return;
     }
-    if (sight->a != 0 || sight->b != 0)
-        event->text = story_text(story, "%s %" PRIu64 " %" PRIu64, sight->what, sight->a, sight->b);
+    if (notice->a != 0 || notice->b != 0)
+        event->text =
+            story_text(story, "%s %" PRIu64 " %" PRIu64, notice->what, notice->a, notice->b);
 }
 
 static const char *value_of(const struct recorder *r, uint32_t index, uint64_t slot)
@@ -85,29 +86,30 @@ static const char *value_of(const struct recorder *r, uint32_t index, uint64_t s
     return hash == 0 ? "no-op" : story_text(r->story, "%04x", hash);
 }
 
-static struct story_event event_of(const struct recorder *r, const struct sim_sight *sight)
+static struct story_event event_of(const struct recorder *r, const struct sim_notice *notice)
 {
-    uint16_t here = (uint16_t)(sight->index + 1);
-    uint16_t peer = (uint16_t)(sight->a + 1);
-    struct story_event event = {.kind = STORY_NOTE, .from = here, .text = sight->what};
-    if (sight->kind == SIGHT_SEND)
-        return (struct story_event){NULL, STORY_SENT, here, peer, sight->what};
-    if (sight->kind == SIGHT_LOSS)
-        return (struct story_event){NULL, STORY_LOST, here, peer, sight->what};
-    if (sight->kind == SIGHT_ARRIVAL)
-        return (struct story_event){NULL, STORY_ARRIVED, peer, here, sight->what};
-    if (sight->kind == SIGHT_NOTE) {
-        phrase(r->story, sight, &event);
+    uint16_t here = (uint16_t)(notice->index + 1);
+    uint16_t peer = (uint16_t)(notice->a + 1);
+    struct story_event event = {.kind = STORY_NOTE, .from = here, .text = notice->what};
+    if (notice->kind == NOTICE_SEND)
+        return (struct story_event){NULL, STORY_SENT, here, peer, notice->what};
+    if (notice->kind == NOTICE_LOSS)
+        return (struct story_event){NULL, STORY_LOST, here, peer, notice->what};
+    if (notice->kind == NOTICE_ARRIVAL)
+        return (struct story_event){NULL, STORY_ARRIVED, peer, here, notice->what};
+    if (notice->kind == NOTICE_NOTE) {
+        phrase(r->story, notice, &event);
         return event;
     }
-    bool commits = sight->kind == SIGHT_DELIVERY;
+    bool commits = notice->kind == NOTICE_DELIVERY;
     event.kind = commits ? STORY_COMMIT : STORY_DISK;
     event.text = story_text(r->story, "%s %s in slot %" PRIu64, commits ? "commits" : "stores",
-                            value_of(r, sight->index, sight->a), sight->a);
+                            value_of(r, notice->index, notice->a), notice->a);
     return event;
 }
 
-static void portray(const struct recorder *r, const struct sim *sim, struct story_scene *scene)
+static void describe_members(const struct recorder *r, const struct sim *sim,
+                             struct story_scene *scene)
 {
     scene->members_count = r->options->members;
     for (uint32_t index = 0; index < scene->members_count; index++) {
@@ -129,28 +131,30 @@ static void portray(const struct recorder *r, const struct sim *sim, struct stor
     }
 }
 
-static void follow_log(struct recorder *r, const struct sim_sight *sight)
+static void follow_log(struct recorder *r, const struct sim_notice *notice)
 {
-    if (sight->kind == SIGHT_ENTRY || sight->kind == SIGHT_DELIVERY) {
+    if (notice->kind == NOTICE_ENTRY || notice->kind == NOTICE_DELIVERY) {
         uint64_t hash =
-            sight->entry == NULL ? 0 : hash_bytes(0, blob_bytes(sight->entry)) % UINT16_MAX + 1;
-        r->logs[sight->index][sight->a % SLOTS_KEPT] = (struct held){sight->a, (uint16_t)hash};
+            notice->entry == NULL ? 0 : hash_bytes(0, blob_bytes(notice->entry)) % UINT16_MAX + 1;
+        r->logs[notice->index][notice->a % SLOTS_KEPT] =
+            (struct log_entry){notice->a, (uint16_t)hash};
     }
-    if (sight->kind == SIGHT_DELIVERY || strcmp(sight->what, "installed") == 0)
-        r->delivered[sight->index] = sight->a;
-    if (strcmp(sight->what, "boot") == 0) { /* its log reappears as it delivers again */
-        memset(r->logs[sight->index], 0, sizeof r->logs[0]);
-        r->delivered[sight->index] = 0;
+    if (notice->kind == NOTICE_DELIVERY || strcmp(notice->what, "installed") == 0)
+        r->delivered[notice->index] = notice->a;
+    if (strcmp(notice->what, "boot") == 0) { /* its log reappears as it delivers again */
+        memset(r->logs[notice->index], 0, sizeof r->logs[0]);
+        r->delivered[notice->index] = 0;
     }
 }
 
-static void see(struct sim_witness *witness, const struct sim *sim, const struct sim_sight *sight)
+static void see(struct sim_listener *listener, const struct sim *sim,
+                const struct sim_notice *notice)
 {
-    struct recorder *r = container_of(witness, struct recorder, witness);
+    struct recorder *r = container_of(listener, struct recorder, listener);
     struct story *story = r->story;
     if (sim_violated(sim) || sim_now(sim) > r->until_ns)
         return;
-    follow_log(r, sight);
+    follow_log(r, notice);
     if (r->seen++ < r->skipped)
         return;
     if ((r->seen - 1 - r->skipped) % STEP_EVENTS == 0) {
@@ -160,25 +164,25 @@ static void see(struct sim_witness *witness, const struct sim *sim, const struct
     struct story_step *step = &story->steps[story->count - 1];
     step->text = story_text(story, "From %.3f to %.3f ms.", (double)r->step_ns / 1e6,
                             (double)sim_now(sim) / 1e6);
-    story_add(story, step->scenes[0], event_of(r, sight));
-    portray(r, sim, step->scenes[0]);
+    story_add(story, step->scenes[0], event_of(r, notice));
+    describe_members(r, sim, step->scenes[0]);
 }
 
 struct story *learn_seed(const struct sim_options *options, uint64_t until_ns)
 {
     static struct recorder r;
     struct story *story = story_new("seed");
-    struct sim_options witnessed = *options;
+    struct sim_options observed = *options;
     struct sim_result result;
     uint64_t skipped = UINT64_MAX;
-    witnessed.witness = &r.witness;
+    observed.listener = &r.listener;
     for (int run = 0; run < 2; run++) {
-        r = (struct recorder){.witness = {see},
+        r = (struct recorder){.listener = {see},
                               .options = options,
                               .story = story,
                               .until_ns = until_ns,
                               .skipped = skipped};
-        sim_run(&witnessed, &result);
+        sim_run(&observed, &result);
         skipped = r.seen > STEPS * STEP_EVENTS ? r.seen - STEPS * STEP_EVENTS : 0;
     }
     if (story->count == 0) {

@@ -37,7 +37,7 @@ struct screen {
     uint32_t scroll;
     uint32_t height; /* between the title and the keys */
     struct sheet sheet;
-    struct termios found;
+    struct termios original;
     int signals;
 };
 
@@ -156,7 +156,7 @@ static void draw(struct screen *s)
 
 /* --- Keys ------------------------------------------------------------------------------------ */
 
-static void look(struct screen *s, enum view view)
+static void set_view(struct screen *s, enum view view)
 {
     s->view = view;
     s->scroll = 0;
@@ -164,7 +164,7 @@ static void look(struct screen *s, enum view view)
 
 static void go(struct screen *s, uint32_t step, bool broken, bool ask)
 {
-    look(s, VIEW_STORY);
+    set_view(s, VIEW_STORY);
     s->step = step;
     s->broken = broken && step >= story_of(s)->fork;
     s->asking = ask && step_of(s)->question != NULL;
@@ -175,7 +175,7 @@ static void choose(struct screen *s, uint32_t story)
 {
     s->story = story % s->course->count;
     go(s, 0, false, true);
-    look(s, VIEW_CONTENTS);
+    set_view(s, VIEW_CONTENTS);
 }
 
 static void next(struct screen *s)
@@ -184,7 +184,7 @@ static void next(struct screen *s)
         uint32_t left = s->sheet.count - s->height - s->scroll;
         s->scroll += left < s->height ? left : s->height;
     } else if (s->view != VIEW_STORY) {
-        look(s, VIEW_STORY);
+        set_view(s, VIEW_STORY);
     } else if (!at_end(s)) {
         go(s, s->step + !s->asking, s->broken, !s->asking);
     } else if (s->course->count > 1) {
@@ -204,9 +204,9 @@ static void press(struct screen *s, char key)
     } else if (key == 'k') {
         s->scroll -= s->scroll > 0;
     } else if (key == 'm') {
-        look(s, VIEW_CONTENTS);
+        set_view(s, VIEW_CONTENTS);
     } else if (s->view != VIEW_STORY) {
-        look(s, VIEW_STORY);
+        set_view(s, VIEW_STORY);
     } else if (key == 'b') {
         go(s, s->step - (s->step > 0), s->broken, false);
     } else if (key == 'p') {
@@ -214,7 +214,7 @@ static void press(struct screen *s, char key)
     } else if (key == 'x' && story_of(s)->rule != NULL) {
         go(s, story_of(s)->fork, !s->broken, false);
     } else if (key == 'g' || key == '?' || key == 's') {
-        look(s, key == 's' ? VIEW_LINKS : VIEW_TERMS);
+        set_view(s, key == 's' ? VIEW_LINKS : VIEW_TERMS);
     } else if (s->asking && key > '0' && (uint32_t)(key - '0') <= step_of(s)->answers_count) {
         go(s, s->step, s->broken, false);
         s->guess = (uint32_t)(key - '0');
@@ -226,7 +226,7 @@ static void press(struct screen *s, char key)
 /* Switches to the alternate screen, hides the cursor, and turns off line wrapping. */
 static void take_terminal(const struct screen *s)
 {
-    struct termios keys = s->found;
+    struct termios keys = s->original;
     keys.c_lflag &= ~(tcflag_t)(ICANON | ECHO);
     keys.c_cc[VMIN] = 1;
     (void)tcsetattr(STDIN_FILENO, TCSANOW, &keys);
@@ -237,7 +237,7 @@ static void return_terminal(const struct screen *s)
 {
     fputs("\033[?7h\033[?25h\033[?1049l", stdout);
     fflush(stdout);
-    (void)tcsetattr(STDIN_FILENO, TCSANOW, &s->found);
+    (void)tcsetattr(STDIN_FILENO, TCSANOW, &s->original);
 }
 
 /* Arrows become the letters that do the same; other sequences become 0. */
@@ -278,22 +278,22 @@ static char await_key(const struct screen *s)
 
 int learn_terminal(const struct course *course)
 {
-    static const int heeded[] = {SIGINT, SIGQUIT, SIGTERM, SIGHUP, SIGTSTP, SIGWINCH};
+    static const int handled[] = {SIGINT, SIGQUIT, SIGTERM, SIGHUP, SIGTSTP, SIGWINCH};
     struct screen s = {
         .course = course,
         .sheet = {.colour = getenv("NO_COLOR") == NULL, .unicode = terminal_unicode()}};
     sigset_t signals;
     sigemptyset(&signals);
-    for (size_t i = 0; i < sizeof heeded / sizeof heeded[0]; i++)
-        sigaddset(&signals, heeded[i]);
-    if (tcgetattr(STDIN_FILENO, &s.found) != 0 || (s.signals = signalfd(-1, &signals, 0)) < 0) {
+    for (size_t i = 0; i < sizeof handled / sizeof handled[0]; i++)
+        sigaddset(&signals, handled[i]);
+    if (tcgetattr(STDIN_FILENO, &s.original) != 0 || (s.signals = signalfd(-1, &signals, 0)) < 0) {
         perror("synod learn: cannot use this terminal (try --plain)");
         return 1;
     }
     sigprocmask(SIG_BLOCK, &signals, NULL);
     take_terminal(&s);
     choose(&s, course->first);
-    look(&s, course->contents ? VIEW_CONTENTS : VIEW_STORY);
+    set_view(&s, course->contents ? VIEW_CONTENTS : VIEW_STORY);
     for (char key = 0; key != 'q'; key = await_key(&s)) {
         if (key != 0)
             press(&s, key);

@@ -8,51 +8,51 @@
 
 #include <stdlib.h>
 
-#define VISITORS_MAX 64 /* a further connection closes the oldest */
+#define CONNECTIONS_MAX 64 /* a further connection closes the oldest */
 
 struct server {
     struct net_loop net;
     union net_handle listener;
     struct bytes course;
-    struct visitor *visitors[VISITORS_MAX];
-    uint32_t visits;
+    struct connection *connections[CONNECTIONS_MAX];
+    uint32_t accepted;
 };
 
-struct visitor {
+struct connection {
     struct net_stream stream;
     struct server *server;
-    uint32_t seat;
+    uint32_t index;
     size_t size;
-    char head[HTTP_HEAD_MAX]; /* the request's header, and then the response's */
+    char header[HTTP_HEADER_MAX]; /* the request's header, and then the response's */
 };
 
-static struct visitor *visitor_of(struct net_stream *stream)
+static struct connection *connection_of(struct net_stream *stream)
 {
-    return container_of(stream, struct visitor, stream);
+    return container_of(stream, struct connection, stream);
 }
 
-static void dismiss(struct net_stream *stream)
+static void disconnect(struct net_stream *stream)
 {
     if (stream->closing)
         return;
-    visitor_of(stream)->server->visitors[visitor_of(stream)->seat] = NULL;
+    connection_of(stream)->server->connections[connection_of(stream)->index] = NULL;
     net_stream_close(stream);
 }
 
-static void answer(struct visitor *v, const char *status, const char *type, struct bytes body)
+static void answer(struct connection *v, const char *status, const char *type, struct bytes body)
 {
-    int size = snprintf(v->head, sizeof v->head,
+    int size = snprintf(v->header, sizeof v->header,
                         "HTTP/1.1 %s\r\nContent-Type: %s; charset=utf-8\r\nContent-Length: %zu\r\n"
                         "Content-Security-Policy: default-src 'self'; img-src data:\r\n"
                         "Allow: GET\r\nCache-Control: no-store\r\nConnection: close\r\n\r\n",
                         status, type, body.size);
-    uv_buf_t parts[] = {{v->head, (size_t)size}, {(char *)body.data, body.size}};
+    uv_buf_t parts[] = {{v->header, (size_t)size}, {(char *)body.data, body.size}};
     (void)net_stream_read(&v->stream, false);
     if (net_stream_write(&v->stream, parts, body.size > 0 ? 2 : 1, false) != 1)
-        dismiss(&v->stream);
+        disconnect(&v->stream);
 }
 
-static void serve(struct visitor *v, struct bytes path)
+static void serve(struct connection *v, struct bytes path)
 {
     const struct {
         const char *path;
@@ -73,20 +73,20 @@ static void serve(struct visitor *v, struct bytes path)
     answer(v, "404 Not Found", "text/plain", bytes_text("The stories are at /\n"));
 }
 
-static uv_buf_t on_room(struct net_stream *stream)
+static uv_buf_t on_buffer(struct net_stream *stream)
 {
-    struct visitor *v = visitor_of(stream);
-    return (uv_buf_t){v->head + v->size, sizeof v->head - v->size};
+    struct connection *v = connection_of(stream);
+    return (uv_buf_t){v->header + v->size, sizeof v->header - v->size};
 }
 
 static void on_read(struct net_stream *stream, struct bytes bytes)
 {
-    struct visitor *v = visitor_of(stream);
+    struct connection *v = connection_of(stream);
     struct http_request request;
     size_t used;
     v->size += bytes.size;
-    enum http_parsed parsed = http_parse(bytes_of(v->head, v->size), &request, &used);
-    if (parsed == HTTP_PARSED_MORE && v->size < sizeof v->head)
+    enum http_parsed parsed = http_parse(bytes_of(v->header, v->size), &request, &used);
+    if (parsed == HTTP_PARSED_MORE && v->size < sizeof v->header)
         return;
     if (parsed != HTTP_PARSED_REQUEST)
         answer(v, "400 Bad Request", "text/plain", bytes_text("Send a short HTTP/1.1 request\n"));
@@ -99,31 +99,34 @@ static void on_read(struct net_stream *stream, struct bytes bytes)
 static void on_lost(struct net_stream *stream, int error)
 {
     (void)error;
-    dismiss(stream);
+    disconnect(stream);
 }
 
 static void on_closed(struct net_stream *stream)
 {
-    free(visitor_of(stream));
+    free(connection_of(stream));
 }
 
 static void on_connection(uv_stream_t *listener, int error)
 {
-    static const struct net_events events = {
-        .room = on_room, .read = on_read, .written = dismiss, .lost = on_lost, .closed = on_closed};
+    static const struct net_events events = {.buffer = on_buffer,
+                                             .read = on_read,
+                                             .written = disconnect,
+                                             .lost = on_lost,
+                                             .closed = on_closed};
     struct server *server = listener->data;
     if (error != 0)
         return;
-    struct visitor *v = calloc(1, sizeof *v);
+    struct connection *v = calloc(1, sizeof *v);
     ensure(v != NULL);
     v->server = server;
-    v->seat = server->visits++ % VISITORS_MAX;
-    if (server->visitors[v->seat] != NULL)
-        dismiss(&server->visitors[v->seat]->stream);
-    server->visitors[v->seat] = v;
+    v->index = server->accepted++ % CONNECTIONS_MAX;
+    if (server->connections[v->index] != NULL)
+        disconnect(&server->connections[v->index]->stream);
+    server->connections[v->index] = v;
     if (net_stream_accept(&v->stream, &server->net, listener, &events) != 0 ||
         net_stream_read(&v->stream, true) != 0)
-        dismiss(&v->stream);
+        disconnect(&v->stream);
 }
 
 int learn_serve(const struct course *course, uint16_t port)
@@ -133,7 +136,8 @@ int learn_serve(const struct course *course, uint16_t port)
     struct sockaddr_storage at = {0};
     int size = sizeof at;
     (void)uv_ip4_addr("127.0.0.1", port, (struct sockaddr_in *)&at);
-    int error = net_listen(&server.listener, uv_default_loop(), &at, VISITORS_MAX, on_connection);
+    int error =
+        net_listen(&server.listener, uv_default_loop(), &at, CONNECTIONS_MAX, on_connection);
     if (error == 0)
         error = uv_tcp_getsockname(&server.listener.tcp, (struct sockaddr *)&at, &size);
     if (error != 0) {

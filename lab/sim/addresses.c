@@ -11,7 +11,7 @@ struct question {
     uint32_t from;
     uint32_t to;
     uint32_t port;
-    uint64_t life;
+    uint64_t incarnation;
     size_t size;
     uint8_t bytes[];
 };
@@ -87,9 +87,9 @@ static void question_arrives(void *owner, uint64_t argument)
     struct text url = text_of(buffer, sizeof buffer);
     (void)argument;
     sim_url(q->to, q->port, &url);
-    bool reached = asker->life == q->life && member_works(asker) && member_works(asked) &&
-                   addresses_listens(asked, q->port) && !sim->links[q->from][q->to].cut &&
-                   !sim->links[q->to][q->from].cut;
+    bool reached = asker->incarnation == q->incarnation && member_works(asker) &&
+                   member_works(asked) && addresses_listens(asked, q->port) &&
+                   !sim->links[q->from][q->to].cut && !sim->links[q->to][q->from].cut;
     bool own = identity_link(&asker->identity) == identity_link(&asked->identity);
     const struct world_events *events = &asked->world_events;
     if (reached && !events->on_question(events->owner, bytes_of(q->bytes, q->size), &answer))
@@ -101,7 +101,7 @@ static void question_arrives(void *owner, uint64_t argument)
     asker->world_events.on_answer(asker->world_events.owner, url.data,
                                   own ? asked->identity.self : NODE_NONE, buffer_bytes(&answer));
     sim->running = NULL;
-    member_want_turn(asker);
+    member_want_iteration(asker);
 }
 
 void addresses_ask(struct sim_member *m, const char *url, struct bytes question)
@@ -112,7 +112,7 @@ void addresses_ask(struct sim_member *m, const char *url, struct bytes question)
         if (port == SIM_PORTS)
             continue;
         struct question *q = mem_alloc(&sim->pool.mem, sizeof *q + question.size);
-        *q = (struct question){sim, m->index, to, port, m->life, question.size};
+        *q = (struct question){sim, m->index, to, port, m->incarnation, question.size};
         bytes_copy(q->bytes, question);
         uint64_t delay = regions_delay_ns(&sim->options, m->index, to) + sim->options.delay_ns;
         sim_at(sim, sim->now + 4 * delay, question_arrives, q, 0);

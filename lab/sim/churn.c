@@ -13,7 +13,7 @@ static struct prng *prng_of(struct sim *sim)
     return &sim->streams[STREAM_PROCESS];
 }
 
-uint32_t sim_founders(const struct sim *sim)
+uint32_t sim_initial_members(const struct sim *sim)
 {
     uint32_t founders = sim->options.founders;
     return founders == 0 || founders > sim->options.members ? sim->options.members : founders;
@@ -67,7 +67,7 @@ uint32_t sim_unchanged(const struct sim *sim)
 }
 
 /* Converts a set of machines to a set of indexes in a configuration. */
-static member_set places_of(const struct configuration *configuration, uint32_t machines)
+static member_set indexes_of(const struct configuration *configuration, uint32_t machines)
 {
     member_set set = 0;
     for (uint32_t i = 0; i < configuration->count; i++)
@@ -77,7 +77,7 @@ static member_set places_of(const struct configuration *configuration, uint32_t 
 
 static bool decide(const struct configuration *configuration, uint32_t machines)
 {
-    member_set set = places_of(configuration, machines);
+    member_set set = indexes_of(configuration, machines);
     return quorum_phase1(&configuration->quorums, set) &&
            quorum_phase2(&configuration->quorums, set);
 }
@@ -88,16 +88,16 @@ bool member_decides_alone(const struct sim_member *m, const struct era *era)
 }
 
 /* Until a new era has an entry, it needs the quorums of the old one as well. */
-bool machines_decide(const struct sim *sim, uint32_t machines)
+bool forms_quorum(const struct sim *sim, uint32_t machines)
 {
     return decide(&sim->newest.configuration, machines) && decide(&sim->before, machines);
 }
 
-bool machines_remember(const struct sim *sim, uint32_t machines)
+bool can_recover_votes(const struct sim *sim, uint32_t machines)
 {
     const struct configuration *configuration = &sim->newest.configuration;
-    return quorum_meets_in(&configuration->quorums, configuration->count,
-                           places_of(configuration, machines));
+    return quorum_intersects_in(&configuration->quorums, configuration->count,
+                                indexes_of(configuration, machines));
 }
 
 uint32_t machines_voting(const struct sim *sim)
@@ -128,8 +128,8 @@ static bool introduced(const struct sim_member *m, const struct sim_member *othe
                        struct identity *ret_found)
 {
     for (uint32_t port = 0; port < SIM_PORTS; port++) {
-        char room[32];
-        struct text url = text_of(room, sizeof room);
+        char storage[32];
+        struct text url = text_of(storage, sizeof storage);
         sim_url(m->index, port, &url);
         if (replica_introduce(other->replica, bytes_of(url.data, url.size), ret_found) == STATUS_OK)
             return true;
@@ -183,7 +183,7 @@ void churn_tick(struct sim *sim)
             m->told_to_join = false;
             member_die(m, DEATH_KILL);
             disk_wipe(&m->disk);
-            m->born = false;
+            m->initialized = false;
             m->spare = true;
         }
     }

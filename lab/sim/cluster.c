@@ -11,7 +11,7 @@
 #include <stdio.h>
 
 /* More than a correct run needs. A member that keeps waking at one instant is livelocked. */
-#define EVENTS_A_MOMENT_MAX 200000u
+#define EVENTS_PER_INSTANT_MAX 200000u
 #define EVENTS_MAX UINT64_C(20000000)
 
 /* --- The queue ------------------------------------------------------------------------------- */
@@ -78,7 +78,7 @@ static struct sim_event event_pop(struct sim *sim)
 /* --- The loop -------------------------------------------------------------------------------- */
 
 /* Holds back the packets and disk completions of a paused process until it resumes. */
-static bool wait_for_it(struct sim *sim, const struct sim_event *event)
+static bool defer_if_paused(struct sim *sim, const struct sim_event *event)
 {
     if (event->kind != EVENT_PACKET && event->kind != EVENT_DISK)
         return false;
@@ -99,7 +99,7 @@ static bool wait_for_it(struct sim *sim, const struct sim_event *event)
 static void dispatch(struct sim *sim, const struct sim_event *event)
 {
     struct sim_member *m = &sim->members[event->index];
-    if (wait_for_it(sim, event))
+    if (defer_if_paused(sim, event))
         return;
     switch (event->kind) {
     case EVENT_CALL:
@@ -112,7 +112,7 @@ static void dispatch(struct sim *sim, const struct sim_event *event)
         member_disk_done(m, event->argument);
         break;
     case EVENT_BOOT:
-        if (m->boot_at == sim->now && m->life == event->argument)
+        if (m->boot_at == sim->now && m->incarnation == event->argument)
             member_boot(m);
         break;
     case EVENT_LINK:
@@ -127,7 +127,8 @@ static bool due_earlier(const struct due *due, const struct event_key *key)
 }
 
 /* Timers and loop iterations are kept outside the heap, because they are rescheduled so often. */
-static struct sim_member *next_of_members(struct sim *sim, struct event_key *key, bool *ret_turn)
+static struct sim_member *next_of_members(struct sim *sim, struct event_key *key,
+                                          bool *ret_iteration)
 {
     struct sim_member *next = NULL;
     for (uint32_t i = 0; i < sim->options.members; i++) {
@@ -135,12 +136,12 @@ static struct sim_member *next_of_members(struct sim *sim, struct event_key *key
             continue;
         if (due_earlier(&sim->timers[i], key)) {
             *key = (struct event_key){sim->timers[i].at, sim->timers[i].sequence, 0};
-            *ret_turn = false;
+            *ret_iteration = false;
             next = &sim->members[i];
         }
-        if (due_earlier(&sim->turns[i], key)) {
-            *key = (struct event_key){sim->turns[i].at, sim->turns[i].sequence, 0};
-            *ret_turn = true;
+        if (due_earlier(&sim->iterations[i], key)) {
+            *key = (struct event_key){sim->iterations[i].at, sim->iterations[i].sequence, 0};
+            *ret_iteration = true;
             next = &sim->members[i];
         }
     }
@@ -148,14 +149,14 @@ static struct sim_member *next_of_members(struct sim *sim, struct event_key *key
 }
 
 /* `time` may be in the past, for the timer of a process that was paused. */
-static void move_on(struct sim *sim, uint64_t time)
+static void advance_time(struct sim *sim, uint64_t time)
 {
     if (time > sim->now) {
         sim->now = time;
-        sim->moment_events = 0;
+        sim->instant_events = 0;
     }
     sim->events_done++;
-    if (++sim->moment_events > EVENTS_A_MOMENT_MAX || sim->events_done > EVENTS_MAX) {
+    if (++sim->instant_events > EVENTS_PER_INSTANT_MAX || sim->events_done > EVENTS_MAX) {
         sim_violation(sim, "livelock", "there is no end of work at %llu ns",
                       (unsigned long long)sim->now);
         sim->over = true;
@@ -171,19 +172,19 @@ static struct event_key first_event(const struct sim *sim)
 static void run_one(struct sim *sim)
 {
     struct event_key key = first_event(sim);
-    bool turn = false;
-    struct sim_member *m = next_of_members(sim, &key, &turn);
+    bool iteration = false;
+    struct sim_member *m = next_of_members(sim, &key, &iteration);
     if (m == NULL && sim->events.count == 0) {
         sim_violation(sim, "livelock", "nothing will ever happen any more");
         sim->over = true;
         return;
     }
-    move_on(sim, key.time);
+    advance_time(sim, key.time);
     if (m == NULL) {
         struct sim_event event = event_pop(sim);
         dispatch(sim, &event);
-    } else if (turn) {
-        member_turn(m);
+    } else if (iteration) {
+        member_iteration(m);
     } else {
         member_timer(m);
     }
@@ -220,7 +221,7 @@ static void run_earlier(struct sim *a, struct sim *b)
     uint64_t time = min_u64(at_a, at_b);
     if (time > a->now) {
         a->now = b->now = time;
-        a->moment_events = b->moment_events = 0;
+        a->instant_events = b->instant_events = 0;
     }
     run_one(at_a <= at_b ? a : b);
 }
@@ -249,26 +250,26 @@ void loop_init(struct sim *sim)
     churn_init(sim);
 }
 
-uint32_t machines_whole(const struct sim *sim)
+uint32_t machines_intact(const struct sim *sim)
 {
     uint32_t whole = 0;
     for (uint32_t i = 0; i < sim->options.members; i++) {
         const struct sim_member *m = &sim->members[i];
-        whole |= (uint32_t)((m->voted || !members_founded(sim)) && !member_gone(m)) << i;
+        whole |= (uint32_t)((m->voted || !members_bootstrapped(sim)) && !member_lost(m)) << i;
     }
     return whole;
 }
 
 bool members_may_lose(const struct sim *sim, uint32_t index)
 {
-    return member_gone(&sim->members[index]) ||
-           machines_decide(sim, machines_whole(sim) & ~(1u << index));
+    return member_lost(&sim->members[index]) ||
+           forms_quorum(sim, machines_intact(sim) & ~(1u << index));
 }
 
-bool members_founded(const struct sim *sim)
+bool members_bootstrapped(const struct sim *sim)
 {
-    for (uint32_t i = 0; sim->newest.number == 1 && i < sim_founders(sim); i++) {
-        if (!sim->members[i].founded)
+    for (uint32_t i = 0; sim->newest.number == 1 && i < sim_initial_members(sim); i++) {
+        if (!sim->members[i].cluster_exists)
             return false;
     }
     return true;
@@ -319,7 +320,7 @@ struct replica *sim_replica(struct sim *sim, uint32_t index)
     if (m->state != MEMBER_UP && m->state != MEMBER_STOPPING)
         return NULL;
     if (sim->running == NULL)
-        member_want_turn(m);
+        member_want_iteration(m);
     return m->replica;
 }
 
@@ -328,9 +329,9 @@ bool sim_paused(const struct sim *sim, uint32_t index)
     return sim->members[index].paused;
 }
 
-uint64_t sim_life(const struct sim *sim, uint32_t index)
+uint64_t sim_incarnation(const struct sim *sim, uint32_t index)
 {
-    return sim->members[index].life;
+    return sim->members[index].incarnation;
 }
 
 /* --- Violations ------------------------------------------------------------------------------ */

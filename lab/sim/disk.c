@@ -347,8 +347,8 @@ static enum status do_list(struct sim_disk *disk, struct disk_job *job)
     if (strikes(disk, disk->faults.read_error))
         return fails(job, STATUS_IO, EIO);
     size_t directory = strlen(job->name);
-    size_t room = (disk->names_count + 1) * sizeof(const char *);
-    const char **sorted = mem_alloc(disk->mem, room);
+    size_t size = (disk->names_count + 1) * sizeof(const char *);
+    const char **sorted = mem_alloc(disk->mem, size);
     size_t count = 0;
     for (uint32_t i = 0; i < disk->names_count; i++) {
         const struct disk_name *name = &disk->names[i];
@@ -358,7 +358,7 @@ static enum status do_list(struct sim_disk *disk, struct disk_job *job)
     qsort(sorted, count, sizeof sorted[0], compare_names);
     for (size_t i = 0; i < count; i++)
         job->listed(job->owner, sorted[i]);
-    mem_free(disk->mem, sorted, room);
+    mem_free(disk->mem, sorted, size);
     return STATUS_OK;
 }
 
@@ -465,7 +465,7 @@ void disk_close_all(struct sim_disk *disk)
 void disk_power_cut(struct sim_disk *disk)
 {
     disk_close_all(disk);
-    lies_come_true(disk, true);
+    lies_reveal(disk, true);
     for (uint32_t i = 0; i < disk->names_count; i++) {
         struct disk_name *name = &disk->names[i];
         if (name->live != name->media && draw_percent(disk->prng, 50))
@@ -480,7 +480,7 @@ void disk_power_cut(struct sim_disk *disk)
 
 void disk_evict(struct sim_disk *disk)
 {
-    lies_come_true(disk, false);
+    lies_reveal(disk, false);
 }
 
 /* A random page of the file that has data; pages_count if none has. */

@@ -138,14 +138,14 @@ static struct disk_sector *lie_take(struct sim_disk *disk, const struct disk_fil
 
 /* Before a sector is overwritten, saves what the medium holds, in case of a power cut. */
 static void sector_before(struct sim_disk *disk, struct disk_file *file, struct disk_page *page,
-                          bool fresh, uint64_t number, bool goes_on)
+                          bool fresh, uint64_t number, bool continues)
 {
     uint32_t index = (uint32_t)(number % PAGE_SECTORS);
     uint8_t bit = (uint8_t)(1u << index);
     struct disk_sector *old;
     if (page->unsynced & bit) {
         /* The system may have written the sector back between two writes. */
-        if (disk->lazy || !draw_chance(disk->prng, 250000) || goes_on)
+        if (disk->lazy || !draw_chance(disk->prng, 250000) || continues)
             return;
         for (old = file->unsynced; old->number != number; old = old->next)
             ;
@@ -166,9 +166,9 @@ static void sector_before(struct sim_disk *disk, struct disk_file *file, struct 
 }
 
 void file_write(struct sim_disk *disk, struct disk_file *file, uint64_t offset, struct bytes bytes,
-                bool goes_on)
+                bool continues)
 {
-    uint64_t shared = goes_on && offset % DISK_SECTOR != 0 ? offset / DISK_SECTOR : UINT64_MAX;
+    uint64_t shared = continues && offset % DISK_SECTOR != 0 ? offset / DISK_SECTOR : UINT64_MAX;
     const uint8_t *from = bytes.data;
     uint64_t size = bytes.size;
     if (offset + size > file->size && size > 0)
@@ -297,7 +297,7 @@ void file_lie(struct sim_disk *disk, struct disk_file *file, uint64_t sector, ui
     disk->lies = lie;
 }
 
-void lies_come_true(struct sim_disk *disk, bool all_end)
+void lies_reveal(struct sim_disk *disk, bool all_end)
 {
     for (struct disk_sector **at = &disk->lies; *at != NULL;) {
         struct disk_sector *lie = *at;

@@ -45,7 +45,7 @@ const uint8_t *file_medium(const struct disk_file *file, uint64_t sector);
 /* Writes to the page cache only. With `continues`, this is part of the same write as the preceding
  * bytes, so a sector that they share is never written back between the two. */
 void file_write(struct sim_disk *disk, struct disk_file *file, uint64_t offset, struct bytes bytes,
-                bool goes_on);
+                bool continues);
 void file_sync(struct sim_disk *disk, struct disk_file *file);
 /* A failed sync: all sectors are marked clean, but only some have reached the medium. */
 void file_sync_fails(struct sim_disk *disk, struct disk_file *file, uint32_t queue);
@@ -59,6 +59,6 @@ void file_lie(struct sim_disk *disk, struct disk_file *file, uint64_t sector, ui
               const uint8_t *data);
 bool file_may_lie(const struct disk_file *file, uint64_t sector);
 /* Makes every armed lie visible to reads. With `all_end`, also discards the unarmed ones. */
-void lies_come_true(struct sim_disk *disk, bool all_end);
+void lies_reveal(struct sim_disk *disk, bool all_end);
 
 #endif

@@ -20,7 +20,7 @@
 #define NOTICE_NS (5 * SECONDS)
 
 struct reporter {
-    uint64_t life;
+    uint64_t incarnation;
     uint64_t report_ns; /* when its next report is due */
     struct comparison comparison;
     struct report report;
@@ -32,7 +32,7 @@ struct divergence {
     struct sim *sim;
     struct reporter reporters[SIM_MEMBERS_MAX];
     struct sim_member *victim; /* NULL: none yet */
-    uint64_t life;             /* of the victim, when it was altered */
+    uint64_t incarnation;      /* of the victim, when it was altered */
     uint64_t base_slot;
     uint64_t slot;
     bool sole_voter; /* the victim has been a majority by itself, and may outvote its learners */
@@ -49,7 +49,7 @@ static void inject(struct divergence *d)
     struct machine *machine = m->replica->machine;
     machine_store(machine)->content++;
     d->victim = m;
-    d->life = m->life;
+    d->incarnation = m->incarnation;
     d->base_slot = machine_base_slot(machine);
     d->slot = machine_slot(machine);
     sim->result->faults++;
@@ -58,7 +58,7 @@ static void inject(struct divergence *d)
 
 static bool differs_now(const struct divergence *d, const struct sim_member *m)
 {
-    return m == d->victim && m->life == d->life &&
+    return m == d->victim && m->incarnation == d->incarnation &&
            machine_base_slot(m->replica->machine) == d->base_slot;
 }
 
@@ -76,7 +76,7 @@ static bool can_report_to(const struct divergence *d, const struct sim_member *f
 {
     const struct link *link = &d->sim->links[from->index][to->index];
     return from->healed && member_works(from) && link->up && !link->cut &&
-           d->sim->now >= d->sim->sick.drained_ns && link->lives[1] == to->life &&
+           d->sim->now >= d->sim->sick.drained_ns && link->incarnations[1] == to->incarnation &&
            machine_slot(from->replica->machine) >= d->slot &&
            metadata_of(from->replica, (uint16_t)(to->index + 1)).cluster_version >=
                REPORT_CLUSTER_VERSION;
@@ -166,8 +166,8 @@ static void compare_and_report(struct divergence *d, struct sim_member *m)
 {
     static struct replica_status status; /* large */
     struct reporter *reporter = &d->reporters[m->index];
-    if (reporter->life != m->life)
-        *reporter = (struct reporter){.life = m->life};
+    if (reporter->incarnation != m->incarnation)
+        *reporter = (struct reporter){.incarnation = m->incarnation};
     replica_status(m->replica, &status);
     comparison_update(&reporter->comparison, m->replica->machine, &status, replica_now(m->replica),
                       &reporter->report);

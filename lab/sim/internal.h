@@ -87,14 +87,14 @@ struct sim_member {
     struct list queues[DISK_QUEUES]; /* of disk jobs; the first is in progress */
     struct identity identity;
     member_set absent;        /* initial members to bootstrap without */
-    bool sovereign;           /* its disk may hold an era in which it alone is a quorum */
+    bool sole_quorum;         /* its disk may hold an era in which it alone is a quorum */
     bool told_to_join;        /* it exited, asking to rejoin with an empty disk */
     bool alone;               /* forced to form a cluster alone (replica_config) */
     uint16_t cluster_version; /* the highest that its release supports; 0: the latest */
     struct replica *replica;  /* NULL: down */
     struct world_events world_events;
     struct replica_observer observer;
-    uint64_t life;
+    uint64_t incarnation;
     uint64_t boot_at;                /* time of the next boot; TIME_NEVER: none */
     uint64_t boot_jobs;              /* disk jobs of this boot so far */
     bool boot_struck;                /* a fault was injected into one of them */
@@ -104,7 +104,7 @@ struct sim_member {
     bool adopts;                     /* `identity` is yet to be written over that on its disk */
     bool inherited;                  /* its disk still has the log of another identity */
     struct sim_member *successor;    /* the machine that has its address now, or NULL */
-    struct identity told;            /* the identity that it is about to take */
+    struct identity next_identity;   /* the identity that it is about to take */
     uint32_t peers;                  /* the machines that it dials and accepts */
     uint32_t dials[SIM_MEMBERS_MAX]; /* the port that it dials on each */
     uint32_t only_port;              /* the port that it listens on; SIM_PORTS: all */
@@ -113,36 +113,36 @@ struct sim_member {
     bool paused;
     bool installing;           /* was loading a snapshot after the last iteration */
     uint64_t first_slot;       /* completed before its log began; every answer must include it */
-    bool in_turn;              /* its clients are running; they schedule no iteration */
+    bool in_iteration;         /* its clients are running; they schedule no iteration */
     bool resumed;              /* after a pause, its clients run first */
     bool stopped;              /* the replica is ready to be halted */
     bool old_disk;             /* an earlier disk was put back since the last wipe */
-    bool born;                 /* a log and an identity were made on this disk */
-    bool founded;              /* it has durably recorded the cluster's initial disks */
+    bool initialized;          /* a log and an identity were made on this disk */
+    bool cluster_exists;       /* it has durably recorded the cluster's initial disks */
     bool lost;                 /* its disk was wiped, damaged or restored, and it cannot vote yet */
-    uint64_t lost_life;        /* the incarnation during or after which it was lost */
-    bool honest;               /* at boot, its disk had no hidden damage */
-    bool aged;                 /* an old disk was restored, and it has not noticed yet */
+    uint64_t lost_incarnation; /* the incarnation during or after which it was lost */
+    bool damage_visible;       /* at boot, its disk had no hidden damage */
+    bool stale_disk;           /* an old disk was restored, and it has not noticed yet */
     bool voted;                /* it has durably been an intact voter */
-    bool mislaid;              /* `backup` is its complete disk from before a wipe */
-    bool mistaken;             /* the disk is another member's */
+    bool has_wiped_disk;       /* `backup` is its complete disk from before a wipe */
+    bool foreign_disk;         /* the disk is another member's */
     struct sim_disk backup;    /* a copy of its disk */
-    uint64_t backup_life;      /* incarnation during or after which it was made; 0: none */
-    bool halted;               /* it reported a damaged disk and exited permanently */
-    bool healed;               /* free of faults, and required to make progress */
-    uint64_t batches_before;   /* its own batches that were applied when it was healed */
-    struct sim_event *waiting; /* events that came while it was paused, in order */
+    uint64_t backup_incarnation; /* incarnation during or after which it was made; 0: none */
+    bool halted;                 /* it reported a damaged disk and exited permanently */
+    bool healed;                 /* free of faults, and required to make progress */
+    uint64_t batches_before;     /* its own batches that were applied when it was healed */
+    struct sim_event *waiting;   /* events that came while it was paused, in order */
     uint32_t waiting_count;
     uint32_t waiting_capacity;
-    uint64_t start; /* the replica's id of this incarnation; 0: not seen yet */
-    uint32_t met;   /* machines that have durably recorded it as a voter */
+    uint64_t replica_incarnation; /* the replica's id of this incarnation; 0: not seen yet */
+    uint32_t met;                 /* machines that have durably recorded it as a voter */
 
     /* Its clock: local = base_local + (true - base_true) * (1 + drift / a million). */
     uint64_t base_local;
     uint64_t base_true;
     int64_t drift;
     uint64_t timer_local; /* its local deadline; sim->timers has it in true time */
-    uint64_t turns;
+    uint64_t iterations;
     uint64_t blocked_until; /* a slow apply ends then; the rest of its step happens at that time */
     uint64_t apply_ns;      /* how long the entry that is being applied takes */
     uint64_t cpu_ns;        /* spent in slow applies */
@@ -162,12 +162,12 @@ void slow_apply_end(struct sim_member *m);
 
 /* One direction between two members. Each direction has its own connection. */
 struct link {
-    bool cut;            /* messages are dropped silently */
-    bool up;             /* the sender has a connection */
-    uint64_t lives[2];   /* of sender and receiver, when it was established */
-    uint64_t clog_until; /* messages are delayed until then */
-    uint64_t arrival;    /* of the last in-order message */
-    uint64_t busy_until; /* a slow link has transmitted all that was sent by then */
+    bool cut;                 /* messages are dropped silently */
+    bool up;                  /* the sender has a connection */
+    uint64_t incarnations[2]; /* of sender and receiver, when it was established */
+    uint64_t clog_until;      /* messages are delayed until then */
+    uint64_t arrival;         /* of the last in-order message */
+    uint64_t busy_until;      /* a slow link has transmitted all that was sent by then */
     uint64_t bytes_sent;
     uint64_t bytes_received;
     uint64_t due; /* time of the pending EVENT_LINK; 0: none */
@@ -201,8 +201,8 @@ struct nemesis {
 
 struct sick_write {
     struct request request;
-    uint64_t life;     /* of the member that it was submitted to */
-    uint64_t since_ns; /* 0: it has ended */
+    uint64_t incarnation; /* of the member that it was submitted to */
+    uint64_t since_ns;    /* 0: it has ended */
     uint64_t next_ns;
     bool failed;
 };
@@ -241,7 +241,7 @@ struct sim {
     struct events events;
     /* Each member's next timer and loop iteration, in arrays that are quick to scan. */
     struct due timers[SIM_MEMBERS_MAX];
-    struct due turns[SIM_MEMBERS_MAX];
+    struct due iterations[SIM_MEMBERS_MAX];
     uint32_t paused;            /* a bit for each */
     uint16_t engines[SIM_ERAS]; /* the engine of each era, for the trace */
     struct sim_member members[SIM_MEMBERS_MAX];
@@ -269,8 +269,8 @@ struct sim {
     enum death crash_as;
     jmp_buf exit; /* out of the run */
     uint64_t packets_flying;
-    uint64_t moment_events; /* events at the current virtual time */
-    uint64_t fatals;        /* members that exited with a fatal error */
+    uint64_t instant_events; /* events at the current virtual time */
+    uint64_t fatals;         /* members that exited with a fatal error */
 };
 
 /* divergence.c */
@@ -313,15 +313,15 @@ void rejoin_on_replaced(void *owner, const struct identity *identity);
 bool rejoin_awaits_disk(const struct sim_member *m, const struct identity *identity);
 
 /* churn.c */
-uint32_t sim_founders(const struct sim *sim);
+uint32_t sim_initial_members(const struct sim *sim);
 void churn_init(struct sim *sim);
 void churn_on_era(struct sim *sim, const struct era *era);
 bool member_decides_alone(const struct sim_member *m, const struct era *era);
 /* Whether this set of machines is a quorum on its own. */
-bool machines_decide(const struct sim *sim, uint32_t machines);
+bool forms_quorum(const struct sim *sim, uint32_t machines);
 /* Whether any two quorums intersect within this set, so that a member that has lost its data can
  * recover its vote from it. */
-bool machines_remember(const struct sim *sim, uint32_t machines);
+bool can_recover_votes(const struct sim *sim, uint32_t machines);
 uint32_t machines_voting(const struct sim *sim);
 /* Whether the machine is a member in the newest era. */
 bool member_belongs(const struct sim_member *m);
@@ -353,13 +353,13 @@ void member_pause(struct sim_member *m);
 void member_resume(struct sim_member *m);
 void member_wipe(struct sim_member *m);
 /* Gives back the disk that the member had before it was wiped. */
-void member_find(struct sim_member *m);
+void member_unwipe(struct sim_member *m);
 /* Replaces the disk with its block-level backup. */
 void member_restore(struct sim_member *m);
 /* The same with a file-level copy, which the member can detect. */
 void member_restore_files(struct sim_member *m);
 /* Replaces the disk with a copy of another member's, as by an operator's mistake. */
-void member_mistake(struct sim_member *m, const struct sim_member *other);
+void member_swap_disk(struct sim_member *m, const struct sim_member *other);
 /* Updates the simulator's view of the member's voter status, for example after vote recovery. */
 void member_note(struct sim_member *m);
 void member_drift(struct sim_member *m, int64_t drift);
@@ -369,25 +369,25 @@ uint64_t member_clock(const struct sim_member *m);
 void member_faults_changed(struct sim_member *m);
 /* Whether its disk may be damaged permanently. If so, the member counts as lost from now on. */
 bool member_may_damage(struct sim_member *m);
-void member_want_turn(struct sim_member *m);
-void member_turn(struct sim_member *m);
+void member_want_iteration(struct sim_member *m);
+void member_iteration(struct sim_member *m);
 void member_timer(struct sim_member *m);
 void member_disk_done(struct sim_member *m, uint64_t queue);
 /* Whether the member is running and not paused. */
 bool member_works(const struct sim_member *m);
 /* Whether the member has lost data from its disk, even if it has not noticed yet. */
-bool member_gone(const struct sim_member *m);
+bool member_lost(const struct sim_member *m);
 /* Kills the member whose code is running, by a jump to the event loop. */
-void member_vanish(struct sim_member *m, enum death how) __attribute__((__noreturn__));
+void member_crash_now(struct sim_member *m, enum death how) __attribute__((__noreturn__));
 /* A point at which the member may be made to crash. */
 void member_crash_point(struct sim_member *m);
 /* Whether a quorum would remain if this member lost its data too. */
 bool members_may_lose(const struct sim *sim, uint32_t index);
 /* The voters that have kept all their promises on disk. */
-uint32_t machines_whole(const struct sim *sim);
+uint32_t machines_intact(const struct sim *sim);
 /* Whether all initial members have recorded the bootstrap. No disk may be lost before that, because
  * no other member could supply the information. */
-bool members_founded(const struct sim *sim);
+bool members_bootstrapped(const struct sim *sim);
 
 /* world.c */
 void world_init(struct sim_member *m);

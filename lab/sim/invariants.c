@@ -26,7 +26,7 @@ void invariants_after_event(const struct sim_member *m)
 void invariants_after_iteration(struct sim_member *m)
 {
     const struct replica *r = m->replica;
-    if (++m->turns % SLOW_CHECK_INTERVAL != 0)
+    if (++m->iterations % SLOW_CHECK_INTERVAL != 0)
         return;
     if (r->ops->check != NULL)
         r->ops->check(r->engine);

@@ -26,7 +26,7 @@ bool member_works(const struct sim_member *m)
     return (m->state == MEMBER_UP || m->state == MEMBER_STOPPING) && !m->paused;
 }
 
-bool member_gone(const struct sim_member *m)
+bool member_lost(const struct sim_member *m)
 {
     return m->lost || m->halted;
 }
@@ -69,14 +69,14 @@ static void clock_start(struct sim_member *m)
     m->base_local = 1 + draw_logarithmic(prng, 1, 1000 * SECONDS);
 }
 
-static void no_dues(struct sim_member *m)
+static void unschedule(struct sim_member *m)
 {
-    m->sim->timers[m->index].at = m->sim->turns[m->index].at = TIME_NEVER;
+    m->sim->timers[m->index].at = m->sim->iterations[m->index].at = TIME_NEVER;
 }
 
 /* --- Observer -------------------------------------------------------------------------------- */
 
-static void on_anew(void *owner)
+static void on_log_abandoned(void *owner)
 {
     struct sim_member *m = owner;
     sim_trace(m->sim, m->index, "begins anew", 0, 0);
@@ -101,7 +101,7 @@ static void on_era(void *owner, const struct era *era)
     const struct replica_observer *o = oracle_observer(m->sim->oracle, m->index);
     m->sim->engines[era->number % SIM_ERAS] = era->engine;
     churn_on_era(m->sim, era);
-    m->sovereign |= member_decides_alone(m, era);
+    m->sole_quorum |= member_decides_alone(m, era);
     if (era->number > m->sim->result->eras)
         m->sim->result->eras = era->number;
     sim_trace(m->sim, m->index, "era", era->number, era->engine);
@@ -169,26 +169,26 @@ static void on_installed(void *owner, uint64_t slot, const struct machine *machi
 
 /* --- Scheduling ------------------------------------------------------------------------------ */
 
-void member_want_turn(struct sim_member *m)
+void member_want_iteration(struct sim_member *m)
 {
-    struct due *turn = &m->sim->turns[m->index];
-    if (turn->at != TIME_NEVER || m->in_turn ||
+    struct due *iteration = &m->sim->iterations[m->index];
+    if (iteration->at != TIME_NEVER || m->in_iteration ||
         (m->state != MEMBER_UP && m->state != MEMBER_STOPPING))
         return;
-    *turn = (struct due){m->sim->now + m->sim->options.turn_ns, m->sim->sequence++};
+    *iteration = (struct due){m->sim->now + m->sim->options.turn_ns, m->sim->sequence++};
 }
 
 /* The part of a loop iteration that the front ends would run. */
-static void front_turn(struct sim_member *m)
+static void front_iteration(struct sim_member *m)
 {
-    m->in_turn = true; /* their calls must not schedule another iteration */
-    workload_turn(m->sim->workload, m->index);
+    m->in_iteration = true; /* their calls must not schedule another iteration */
+    workload_iteration(m->sim->workload, m->index);
     if (m->sim->move != NULL)
-        move_turn(m->sim, m->index);
-    m->in_turn = false;
+        move_iteration(m->sim, m->index);
+    m->in_iteration = false;
 }
 
-static void after_turn(struct sim_member *m)
+static void after_iteration(struct sim_member *m)
 {
     if (m->installing != m->replica->installing) {
         m->installing = m->replica->installing;
@@ -201,24 +201,24 @@ static void after_turn(struct sim_member *m)
            " was complete before its log began",
            m->index + 1, slot, m->first_slot);
     invariants_after_iteration(m);
-    front_turn(m);
+    front_iteration(m);
     member_settle(m);
 }
 
-void member_turn(struct sim_member *m)
+void member_iteration(struct sim_member *m)
 {
-    m->sim->turns[m->index].at = TIME_NEVER;
+    m->sim->iterations[m->index].at = TIME_NEVER;
     if (m->resumed) {
         m->resumed = false;
-        front_turn(m);
+        front_iteration(m);
     }
     m->sim->running = m;
     if (m->replica->installing && m->sim->nemesis.phase == PHASE_SAFETY &&
         draw_chance(prng_of(m), m->sim->options.install_faults))
-        member_vanish(m, DEATH_KILL);
-    m->world_events.on_turn(m->world_events.owner);
+        member_crash_now(m, DEATH_KILL);
+    m->world_events.on_iteration(m->world_events.owner);
     m->sim->running = NULL;
-    after_turn(m);
+    after_iteration(m);
 }
 
 void member_timer(struct sim_member *m)
@@ -228,7 +228,7 @@ void member_timer(struct sim_member *m)
     m->sim->running = m;
     m->world_events.on_timer(m->world_events.owner);
     m->sim->running = NULL;
-    after_turn(m);
+    after_iteration(m);
 }
 
 void member_pause(struct sim_member *m)
@@ -255,7 +255,7 @@ void member_resume(struct sim_member *m)
         if (i == before && timer_due)
             sim->timers[m->index] = (struct due){sim->now, sim->sequence++};
         if (i == before)
-            sim->turns[m->index] = (struct due){sim->now, sim->sequence++};
+            sim->iterations[m->index] = (struct due){sim->now, sim->sequence++};
         if (i < m->waiting_count)
             event_push(sim, sim->now, &m->waiting[i]);
     }
@@ -287,7 +287,7 @@ static void on_fatal(void *owner, const char *what)
         panic("a replica fails while nothing of it runs");
     m->sim->fatals++;
     m->sim->result->loads_failed += m->replica->installing;
-    member_vanish(m, DEATH_KILL);
+    member_crash_now(m, DEATH_KILL);
 }
 
 static void on_ready(void *owner)
@@ -347,7 +347,7 @@ static enum status bootstrap(struct sim_member *m, struct text *error)
     if (status != STATUS_OK)
         return status;
     m->identity = found;
-    m->born = true;
+    m->initialized = true;
     return status;
 }
 
@@ -423,17 +423,17 @@ static void boot_failed(struct sim_member *m, enum status status, const char *wh
     bool alone = sim->newest.configuration.count == 1 || sim->before.count == 1;
     bool damaged = m->lost && alone;
     bool struck = m->boot_struck;
-    bool mistaken = m->mistaken && status == STATUS_MISMATCH;
+    bool foreign_disk = m->foreign_disk && status == STATUS_MISMATCH;
     bool old = m->cluster_version != 0 && status == STATUS_UNSUPPORTED;
     sim_trace(sim, m->index, "does not start", (uint64_t)status, 0);
     trace_note(sim, m->index, "does not start:", why);
     if (why[0] == '\0')
         sim_violation(sim, "boot", "member %u does not start, and does not say why (%s)",
                       m->index + 1, status_text(status));
-    else if (!damaged && !struck && !mistaken && !old)
+    else if (!damaged && !struck && !foreign_disk && !old)
         sim_violation(sim, "boot", "member %u does not start: %s", m->index + 1, why);
     member_die(m, DEATH_KILL);
-    if (mistaken)
+    if (foreign_disk)
         member_wipe(m);
     member_upgrade(m);
     if (damaged && !struck) {
@@ -452,22 +452,22 @@ void member_boot(struct sim_member *m)
     if (m->state != MEMBER_DOWN || m->halted || m->spare || m->left ||
         sim->nemesis.phase == PHASE_OVER)
         return;
-    m->life++;
+    m->incarnation++;
     if (m->alone) /* the operator accepts the loss of what it lacks */
         m->first_slot = 0;
-    else if (!m->born && !m->old_disk)
+    else if (!m->initialized && !m->old_disk)
         m->first_slot = oracle_complete_at(sim->oracle, sim->now);
-    if (sim->options.old > 0 && m->life > 1 && draw_percent(prng_of(m), 40))
+    if (sim->options.old > 0 && m->incarnation > 1 && draw_percent(prng_of(m), 40))
         member_upgrade(m);
     m->state = MEMBER_BOOTING;
     m->boot_at = TIME_NEVER;
     m->boot_jobs = 0;
     m->boot_struck = false;
     m->stopped = m->resumed = false;
-    m->start = 0;
+    m->replica_incarnation = 0;
     m->met = 0;
-    m->honest = m->disk.lies == NULL;
-    sim_trace(sim, m->index, "boot", m->life, 0);
+    m->damage_visible = m->disk.lies == NULL;
+    sim_trace(sim, m->index, "boot", m->incarnation, 0);
     if (m->lost)
         oracle_member_down(sim->oracle, m->index, true);
     world_init(m);
@@ -484,7 +484,7 @@ void member_boot(struct sim_member *m)
     }
     m->state = MEMBER_UP;
     m->inherited = false;
-    sim->result->restarts += m->life > 1;
+    sim->result->restarts += m->incarnation > 1;
     disk_faults_set(m);
     m->world_events = replica_events(m->replica);
     network_member_up(sim, m->index);
@@ -492,7 +492,7 @@ void member_boot(struct sim_member *m)
     replica_start(m->replica);
     sim->running = NULL;
     workload_member_up(sim->workload, m->index);
-    member_want_turn(m);
+    member_want_iteration(m);
 }
 
 void member_boot_later(struct sim_member *m, uint64_t delay)
@@ -503,7 +503,7 @@ void member_boot_later(struct sim_member *m, uint64_t delay)
         m->state != MEMBER_DOWN)
         return;
     m->boot_at = sim->now + delay;
-    struct sim_event event = {.kind = EVENT_BOOT, .index = m->index, .argument = m->life};
+    struct sim_event event = {.kind = EVENT_BOOT, .index = m->index, .argument = m->incarnation};
     event_push(sim, m->boot_at, &event);
 }
 
@@ -520,7 +520,7 @@ static void forget_waiting(struct sim_member *m)
 
 static void process_over(struct sim_member *m, enum death how)
 {
-    oracle_member_down(m->sim->oracle, m->index, member_gone(m));
+    oracle_member_down(m->sim->oracle, m->index, member_lost(m));
     pool_release(&m->pool);
     m->replica = NULL;
     m->state = MEMBER_DOWN;
@@ -529,7 +529,7 @@ static void process_over(struct sim_member *m, enum death how)
     m->base_true = m->sim->now;
     m->blocked_until = 0;
     m->sim->paused &= ~(1u << m->index);
-    no_dues(m);
+    unschedule(m);
     for (uint32_t i = 0; i < DISK_QUEUES; i++)
         list_init(&m->queues[i]);
     forget_waiting(m);
@@ -541,7 +541,7 @@ void member_die(struct sim_member *m, enum death how)
     struct sim *sim = m->sim;
     if (m->state == MEMBER_DOWN)
         return;
-    sim_trace(sim, m->index, how == DEATH_POWER ? "loses power" : "is killed", m->life, 0);
+    sim_trace(sim, m->index, how == DEATH_POWER ? "loses power" : "is killed", m->incarnation, 0);
     sim->result->crashes++;
     if (m->state == MEMBER_UP || m->state == MEMBER_STOPPING)
         workload_member_down(sim->workload, m->index);
@@ -601,7 +601,7 @@ void member_settle(struct sim_member *m)
         workload_member_down(m->sim->workload, m->index);
         replica_halt(m->replica);
         m->state = MEMBER_DRAINING;
-        no_dues(m);
+        unschedule(m);
     }
     if (m->state == MEMBER_DRAINING && list_empty(&m->queues[0]) && list_empty(&m->queues[1]))
         finish_stop(m);
@@ -610,8 +610,8 @@ void member_settle(struct sim_member *m)
 static void lose(struct sim_member *m)
 {
     m->lost = true;
-    m->lost_life = m->life;
-    m->aged = m->mistaken = m->mislaid = false;
+    m->lost_incarnation = m->incarnation;
+    m->stale_disk = m->foreign_disk = m->has_wiped_disk = false;
 }
 
 void member_wipe(struct sim_member *m)
@@ -621,10 +621,10 @@ void member_wipe(struct sim_member *m)
     lose(m);
     if (whole && m->sim->options.restore > 0) {
         disk_copy(&m->backup, &m->disk);
-        m->backup_life = m->life;
-        m->mislaid = true;
+        m->backup_incarnation = m->incarnation;
+        m->has_wiped_disk = true;
     }
-    m->born = m->old_disk = false;
+    m->initialized = m->old_disk = false;
     disk_wipe(&m->disk);
     m->identity.disk = prng_next(prng_of(m)) | 1;
     m->identity.log = 0;
@@ -633,12 +633,13 @@ void member_wipe(struct sim_member *m)
     m->spare = m->sim->newest.number > 1;
 }
 
-void member_find(struct sim_member *m)
+void member_unwipe(struct sim_member *m)
 {
-    sim_trace(m->sim, m->index, "finds its disk", m->backup_life, m->life);
-    m->mislaid = m->spare = false;
-    m->lost_life = m->life;
-    m->aged = m->born; /* peers may have recorded a voting incarnation on the empty disk */
+    sim_trace(m->sim, m->index, "finds its disk", m->backup_incarnation, m->incarnation);
+    m->has_wiped_disk = m->spare = false;
+    m->lost_incarnation = m->incarnation;
+    m->stale_disk =
+        m->initialized; /* peers may have recorded a voting incarnation on the empty disk */
     m->first_slot = 0;
     m->old_disk = true;
     disk_copy(&m->disk, &m->backup);
@@ -646,9 +647,9 @@ void member_find(struct sim_member *m)
 
 void member_restore(struct sim_member *m)
 {
-    sim_trace(m->sim, m->index, "restored", m->backup_life, m->life);
+    sim_trace(m->sim, m->index, "restored", m->backup_incarnation, m->incarnation);
     lose(m);
-    m->aged = true;
+    m->stale_disk = true;
     m->first_slot = 0;
     m->old_disk = true;
     disk_copy(&m->disk, &m->backup);
@@ -660,15 +661,15 @@ void member_restore_files(struct sim_member *m)
     disk_renew_files(&m->disk);
 }
 
-void member_mistake(struct sim_member *m, const struct sim_member *other)
+void member_swap_disk(struct sim_member *m, const struct sim_member *other)
 {
-    if (other == m || !other->born) { /* that disk is empty */
+    if (other == m || !other->initialized) { /* that disk is empty */
         member_wipe(m);
         return;
     }
     sim_trace(m->sim, m->index, "takes the disk of", other->index + 1, 0);
     lose(m);
-    m->mistaken = true;
+    m->foreign_disk = true;
     disk_copy(&m->disk, &other->disk);
 }
 
@@ -688,34 +689,34 @@ void member_note(struct sim_member *m)
     const struct replica *r = m->replica;
     if (journal_durable(r->journal) < r->metadata->lsn)
         return;
-    m->founded |= r->metadata->founded;
+    m->cluster_exists |= r->metadata->cluster_exists;
     if (journal_durable(r->journal) == journal_last(r->journal))
-        m->sovereign = member_decides_alone(m, &r->era);
-    m->start = r->incarnation;
+        m->sole_quorum = member_decides_alone(m, &r->era);
+    m->replica_incarnation = r->incarnation;
     if (r->metadata->voter_status == VOTER_LOST || met_by_all(m))
-        m->aged = false;
+        m->stale_disk = false;
     /* It restarted just before its first vote, and now needs the handshakes of all other voters. Or
      * it has recovered that way since the last call, which is void if a configuration begins before
      * it has caught up. */
-    bool recalled = !m->voted && machine_slot(r->machine) < r->metadata->reach;
+    bool recovering = !m->voted && machine_slot(r->machine) < r->metadata->reach;
     bool abandoned = r->metadata->rollback == ROLLBACK_ABANDONED; /* after another's rollback */
-    if (!m->lost && !m->aged && !abandoned &&
-        (r->metadata->voter_status == VOTER_LOST || recalled) && members_vote(r)) {
+    if (!m->lost && !m->stale_disk && !abandoned &&
+        (r->metadata->voter_status == VOTER_LOST || recovering) && members_vote(r)) {
         /* A full list of incarnations may have dropped the one that a silent peer remembers. That
          * looks exactly like an old disk, and the safe answer is to recover. */
         bool overflowed = r->metadata->incarnations_count == INCARNATIONS_MAX;
-        if (m->voted && m->lost_life == 0 && !m->boot_struck && !overflowed)
+        if (m->voted && m->lost_incarnation == 0 && !m->boot_struck && !overflowed)
             sim_violation(m->sim, "boot", "member %u has forgotten its vote, and its disk is sound",
                           m->index + 1);
         m->lost = true;
-        m->lost_life = m->life - 1;
+        m->lost_incarnation = m->incarnation - 1;
     }
     m->voted |= r->metadata->voter_status == VOTER_INTACT && members_vote(r);
-    if (!m->lost || m->aged || m->life <= m->lost_life || !m->honest ||
+    if (!m->lost || m->stale_disk || m->incarnation <= m->lost_incarnation || !m->damage_visible ||
         r->metadata->voter_status != VOTER_INTACT ||
         machine_slot(r->machine) < r->metadata->reach || !r->engine_started || !r->origin->recorded)
         return;
-    m->lost = m->mislaid = false;
+    m->lost = m->has_wiped_disk = false;
     sim_trace(m->sim, m->index, "whole again", 0, 0);
 }
 
@@ -723,13 +724,13 @@ static bool may_damage(void *owner)
 {
     struct sim_member *m = owner;
     struct sim *sim = m->sim;
-    if (sim->nemesis.phase != PHASE_SAFETY || !members_founded(sim) ||
+    if (sim->nemesis.phase != PHASE_SAFETY || !members_bootstrapped(sim) ||
         (!sim->options.damage_all_copies && !members_may_lose(sim, m->index)))
         return false;
     if (!m->lost)
         sim_trace(sim, m->index, "tainted", 0, 0);
     m->lost = true;
-    m->lost_life = m->life;
+    m->lost_incarnation = m->incarnation;
     return true;
 }
 
@@ -746,9 +747,9 @@ static void identity_init(struct sim_member *m)
                                     .era = 1,
                                     .engine = sim->options.engine,
                                     .self = (uint16_t)(m->index + 1),
-                                    .founders = sim_founders(sim),
-                                    .members_count = sim_founders(sim)};
-    for (uint32_t i = 0; i < sim_founders(sim); i++) {
+                                    .initial_members = sim_initial_members(sim),
+                                    .members_count = sim_initial_members(sim)};
+    for (uint32_t i = 0; i < sim_initial_members(sim); i++) {
         struct identity_member *member = &m->identity.members[i];
         member->id = 100 + i;
         member->node = (uint16_t)(i + 1);
@@ -772,10 +773,10 @@ void member_init(struct sim *sim, uint32_t index)
     m->disk.may_damage = may_damage;
     for (uint32_t i = 0; i < DISK_QUEUES; i++)
         list_init(&m->queues[i]);
-    no_dues(m);
+    unschedule(m);
     m->boot_at = TIME_NEVER;
     m->observer = (struct replica_observer){.owner = m,
-                                            .on_anew = on_anew,
+                                            .on_log_abandoned = on_log_abandoned,
                                             .on_recovered = on_recovered,
                                             .on_era = on_era,
                                             .on_input = on_input,
@@ -785,7 +786,7 @@ void member_init(struct sim *sim, uint32_t index)
                                             .on_installed = on_installed};
     identity_init(m);
     addresses_init(sim, index);
-    m->spare = index >= sim_founders(sim);
+    m->spare = index >= sim_initial_members(sim);
     if (draw_chance(prng_of(m), sim->options.old))
         m->cluster_version = (uint16_t)draw_between(prng_of(m), 1, CLUSTER_VERSION_LATEST - 1);
     clock_start(m);

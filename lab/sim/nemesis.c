@@ -30,7 +30,7 @@ static bool strikes(struct sim *sim, uint32_t chance)
     return true;
 }
 
-static struct sim_member *anybody(struct sim *sim)
+static struct sim_member *any_member(struct sim *sim)
 {
     return &sim->members[prng_below(prng_of(sim), sim->options.members)];
 }
@@ -104,7 +104,7 @@ static void cut_but_bridge(struct sim *sim)
     }
 }
 
-static void on_deafer(void *owner, uint64_t argument)
+static void on_clog_again(void *owner, uint64_t argument)
 {
     struct sim *sim = owner;
     if (sim->nemesis.phase != PHASE_SAFETY || !sim->nemesis.partitioned)
@@ -132,7 +132,7 @@ static void cut_off_leader(struct sim *sim)
         network_cut(sim, leader, peer, true);
         network_clog(sim, peer, leader, sim->now + held);
     }
-    sim_at(sim, sim->now + held + MS, on_deafer, sim, leader);
+    sim_at(sim, sim->now + held + MS, on_clog_again, sim, leader);
 }
 
 static void partition(struct sim *sim)
@@ -167,8 +167,8 @@ static void clog_link(struct sim *sim)
 {
     if (sim->options.members < 2 || !strikes(sim, sim->options.clog))
         return;
-    uint32_t from = anybody(sim)->index;
-    uint32_t to = anybody(sim)->index;
+    uint32_t from = any_member(sim)->index;
+    uint32_t to = any_member(sim)->index;
     uint64_t until = sim->now + draw_exponential(prng_of(sim), SECONDS);
     if (from != to)
         network_clog(sim, from, to, until);
@@ -214,7 +214,7 @@ static void on_disk_better(void *owner, uint64_t argument)
 static void disks(struct sim *sim)
 {
     const struct sim_options *o = &sim->options;
-    struct sim_member *m = anybody(sim);
+    struct sim_member *m = any_member(sim);
     if (strikes(sim, o->disk_slow))
         m->disk_slow_until = sim->now + draw_exponential(prng_of(sim), SECONDS);
     if (strikes(sim, o->disk_full)) {
@@ -223,7 +223,7 @@ static void disks(struct sim *sim)
         sim_at(sim, m->disk_full_until, on_disk_better, sim, m->index);
         member_faults_changed(m);
     }
-    if (draw_chance(prng_of(sim), o->rot) && m->born && member_may_damage(m) &&
+    if (draw_chance(prng_of(sim), o->rot) && m->initialized && member_may_damage(m) &&
         disk_rot(&m->disk)) {
         sim->result->faults++;
         sim_trace(sim, m->index, "rot", 0, 0);
@@ -246,12 +246,12 @@ static void on_pause_over(void *owner, uint64_t argument)
 {
     struct sim *sim = owner;
     struct sim_member *m = &sim->members[argument & 7];
-    if (sim->nemesis.phase == PHASE_SAFETY && m->life == argument >> 3)
+    if (sim->nemesis.phase == PHASE_SAFETY && m->incarnation == argument >> 3)
         member_resume(m);
 }
 
 /* Notes which members have durably recorded each member's current incarnation as a voter. */
-static void note_meetings(struct sim *sim)
+static void note_handshakes(struct sim *sim)
 {
     for (uint32_t i = 0; i < sim->options.members; i++)
         member_note(&sim->members[i]);
@@ -263,7 +263,8 @@ static void note_meetings(struct sim *sim)
         for (uint32_t k = 0; k < sim->options.members; k++) {
             struct sim_member *other = &sim->members[k];
             int at = configuration_index(&m->replica->era.configuration, (uint16_t)(k + 1));
-            if (other->start != 0 && at >= 0 && m->replica->metadata->met[at].voted == other->start)
+            if (other->replica_incarnation != 0 && at >= 0 &&
+                m->replica->metadata->met[at].voted == other->replica_incarnation)
                 other->met |= 1u << i;
         }
     }
@@ -274,7 +275,7 @@ static bool remembered(const struct sim *sim, const struct sim_member *m)
 {
     for (uint32_t i = 0; i < sim->options.members; i++) {
         const struct sim_member *other = &sim->members[i];
-        if (other != m && other->founded && !member_gone(other))
+        if (other != m && other->cluster_exists && !member_lost(other))
             return true;
     }
     return false;
@@ -288,28 +289,29 @@ static bool remembered(const struct sim *sim, const struct sim_member *m)
 static void replace_disk(struct sim *sim)
 {
     const struct sim_options *o = &sim->options;
-    struct sim_member *m = anybody(sim);
+    struct sim_member *m = any_member(sim);
     uint32_t others = machines_voting(sim) & ~(1u << m->index);
     if (m->spare || m->left || m->early || m->adopts)
         return;
-    if (o->restore > 0 && m->born && !m->lost && m->state != MEMBER_BOOTING && !m->sovereign &&
-        draw_percent(prng_of(sim), 5)) {
+    if (o->restore > 0 && m->initialized && !m->lost && m->state != MEMBER_BOOTING &&
+        !m->sole_quorum && draw_percent(prng_of(sim), 5)) {
         disk_copy(&m->backup, &m->disk);
-        m->backup_life = m->life;
+        m->backup_incarnation = m->incarnation;
     }
-    if (m->state == MEMBER_DOWN && m->mislaid && strikes(sim, o->restore))
-        member_find(m);
-    if (m->state != MEMBER_DOWN || member_gone(m) || !members_founded(sim) || !remembered(sim, m))
+    if (m->state == MEMBER_DOWN && m->has_wiped_disk && strikes(sim, o->restore))
+        member_unwipe(m);
+    if (m->state != MEMBER_DOWN || member_lost(m) || !members_bootstrapped(sim) ||
+        !remembered(sim, m))
         return;
     bool may = members_may_lose(sim, m->index);
     if ((may || o->damage_all_copies) && strikes(sim, o->wipe))
         member_wipe(m);
     else if (may && strikes(sim, o->mistake))
-        member_mistake(m, anybody(sim));
-    else if (may && m->backup_life != 0 && m->backup_life < m->life && (others & ~m->met) == 0 &&
-             strikes(sim, o->restore))
+        member_swap_disk(m, any_member(sim));
+    else if (may && m->backup_incarnation != 0 && m->backup_incarnation < m->incarnation &&
+             (others & ~m->met) == 0 && strikes(sim, o->restore))
         member_restore(m);
-    else if (may && m->backup_life != 0 && disk_find(&m->backup, "origin") != NULL &&
+    else if (may && m->backup_incarnation != 0 && disk_find(&m->backup, "origin") != NULL &&
              strikes(sim, o->restore))
         member_restore_files(m);
 }
@@ -318,22 +320,22 @@ static void processes(struct sim *sim)
 {
     const struct sim_options *o = &sim->options;
     if (strikes(sim, o->crash))
-        die(sim, anybody(sim), DEATH_POWER);
+        die(sim, any_member(sim), DEATH_POWER);
     if (strikes(sim, o->kill))
-        die(sim, anybody(sim), DEATH_KILL);
+        die(sim, any_member(sim), DEATH_KILL);
     if (strikes(sim, o->blackout)) {
         for (uint32_t i = 0; i < o->members; i++)
             die(sim, &sim->members[i], DEATH_POWER);
     }
     if (strikes(sim, o->stop))
-        member_stop(anybody(sim));
+        member_stop(any_member(sim));
     if (strikes(sim, o->pause)) {
-        struct sim_member *m = anybody(sim);
+        struct sim_member *m = any_member(sim);
         if (member_works(m)) {
             member_pause(m);
             uint64_t mean =
                 draw_percent(prng_of(sim), 50) ? o->election_ns / 2 : 3 * o->election_ns;
-            in_a_while(sim, mean, on_pause_over, m->life << 3 | m->index);
+            in_a_while(sim, mean, on_pause_over, m->incarnation << 3 | m->index);
         }
     }
     replace_disk(sim);
@@ -343,11 +345,11 @@ static void clocks(struct sim *sim)
 {
     const struct sim_options *o = &sim->options;
     if (o->drift > 0 && draw_percent(prng_of(sim), 2)) {
-        struct sim_member *m = anybody(sim); /* drawn first: argument order is unspecified */
+        struct sim_member *m = any_member(sim); /* drawn first: argument order is unspecified */
         member_drift(m, (int64_t)prng_below(prng_of(sim), 2 * o->drift + 1) - (int64_t)o->drift);
     }
     if (strikes(sim, o->jump)) {
-        struct sim_member *m = anybody(sim);
+        struct sim_member *m = any_member(sim);
         member_jump(m, draw_exponential(prng_of(sim), 5 * SECONDS));
     }
 }
@@ -392,38 +394,38 @@ static void heal_links(struct sim *sim, uint32_t hub)
 /* Heals a random quorum, or all members if the bootstrap is incomplete. False if none is left. */
 static bool heal_quorum(struct sim *sim)
 {
-    uint32_t places[SIM_MEMBERS_MAX] = {0};
+    uint32_t order[SIM_MEMBERS_MAX] = {0};
     uint32_t count = 0;
     for (uint32_t i = 0; i < sim->options.members; i++) {
         const struct sim_member *m = &sim->members[i];
-        if (!member_gone(m) && !m->spare && !m->left)
-            places[count++] = i;
+        if (!member_lost(m) && !m->spare && !m->left)
+            order[count++] = i;
     }
     uint32_t needed = 0;
     uint32_t healed = 0;
-    uint32_t whole = machines_whole(sim);
-    while (needed < count && !machines_decide(sim, healed & whole)) {
+    uint32_t whole = machines_intact(sim);
+    while (needed < count && !forms_quorum(sim, healed & whole)) {
         uint64_t other = needed + prng_below(prng_of(sim), count - needed);
-        uint32_t index = places[other];
-        places[other] = places[needed];
-        places[needed++] = index;
+        uint32_t index = order[other];
+        order[other] = order[needed];
+        order[needed++] = index;
         healed |= 1u << index;
     }
-    if (!machines_decide(sim, healed & whole))
+    if (!forms_quorum(sim, healed & whole))
         return false;
     uint64_t chosen =
         draw_percent(prng_of(sim), 60) ? needed : draw_between(prng_of(sim), needed, count);
-    bool founded = members_founded(sim);
-    if (!founded)
+    bool cluster_exists = members_bootstrapped(sim);
+    if (!cluster_exists)
         chosen = count;
     uint32_t hub = NO_HUB;
-    bool star = founded && draw_percent(prng_of(sim), 25);
+    bool star = cluster_exists && draw_percent(prng_of(sim), 25);
     for (uint32_t i = 0; i < chosen; i++) {
-        heal(sim, &sim->members[places[i]]);
+        heal(sim, &sim->members[order[i]]);
         /* Every member knows the initial members, however far behind it is. */
-        if (star && hub == NO_HUB && places[i] < sim_founders(sim) &&
-            (machines_voting(sim) >> places[i] & 1) != 0)
-            hub = places[i];
+        if (star && hub == NO_HUB && order[i] < sim_initial_members(sim) &&
+            (machines_voting(sim) >> order[i] & 1) != 0)
+            hub = order[i];
     }
     sim->nemesis.era = sim->newest.number;
     heal_links(sim, hub);
@@ -437,14 +439,14 @@ static void heal_for_era(struct sim *sim)
 {
     uint32_t healed = 0;
     for (uint32_t i = 0; i < sim->options.members; i++)
-        healed |= (uint32_t)(sim->members[i].healed && !member_gone(&sim->members[i])) << i;
-    if (sim->nemesis.era == sim->newest.number && machines_decide(sim, healed))
+        healed |= (uint32_t)(sim->members[i].healed && !member_lost(&sim->members[i])) << i;
+    if (sim->nemesis.era == sim->newest.number && forms_quorum(sim, healed))
         return;
     sim->nemesis.era = sim->newest.number;
-    for (uint32_t i = 0; i < 2 * sim->options.members && !machines_decide(sim, healed); i++) {
+    for (uint32_t i = 0; i < 2 * sim->options.members && !forms_quorum(sim, healed); i++) {
         bool lost = i >= sim->options.members;
         struct sim_member *m = &sim->members[lost ? i - sim->options.members : i];
-        if (m->healed || m->halted || (member_gone(m) && !lost) || m->spare || m->left)
+        if (m->healed || m->halted || (member_lost(m) && !lost) || m->spare || m->left)
             continue;
         heal(sim, m);
         healed |= (uint32_t)!lost << m->index;
@@ -487,7 +489,7 @@ static bool unacquainted(const struct sim_member *m)
 static bool counts(const struct sim_member *m)
 {
     bool all = m->sim->nemesis.phase > PHASE_LIVENESS;
-    return m->healed && member_belongs(m) && !(all ? m->halted : member_gone(m) || unacquainted(m));
+    return m->healed && member_belongs(m) && !(all ? m->halted : member_lost(m) || unacquainted(m));
 }
 
 /* Reports a liveness violation, with the state of every member. */
@@ -586,7 +588,7 @@ static bool all_vote(struct sim *sim)
 {
     uint32_t healed = machines_healed(sim);
     bool all = sim->nemesis.phase > PHASE_LIVENESS;
-    if (!all && (sim->nemesis.star || !machines_decide(sim, healed & machines_whole(sim))))
+    if (!all && (sim->nemesis.star || !forms_quorum(sim, healed & machines_intact(sim))))
         return true;
     for (uint32_t i = 0; i < sim->options.members; i++) {
         const struct sim_member *m = &sim->members[i];
@@ -651,7 +653,7 @@ static bool settled(struct sim *sim)
 }
 
 /* Too much is damaged for progress. The run ends, and only its safety is checked. */
-static void surrender(struct sim *sim)
+static void end_unrecoverable(struct sim *sim)
 {
     for (uint32_t i = 0; i < sim->options.members; i++)
         member_die(&sim->members[i], DEATH_KILL);
@@ -662,12 +664,12 @@ static void surrender(struct sim *sim)
 
 /* New quorums were requested while all members had their data, but committed after one had lost it.
  * Without that member there is no quorum, and its vote cannot be recovered. */
-static bool doomed(const struct sim *sim)
+static bool quorum_lost(const struct sim *sim)
 {
     uint32_t machines = 0;
     for (uint32_t i = 0; i < sim->options.members; i++)
-        machines |= (uint32_t)!member_gone(&sim->members[i]) << i;
-    return !machines_decide(sim, machines) && !machines_remember(sim, machines);
+        machines |= (uint32_t)!member_lost(&sim->members[i]) << i;
+    return !forms_quorum(sim, machines) && !can_recover_votes(sim, machines);
 }
 
 static void liveness_begin(struct sim *sim)
@@ -677,7 +679,7 @@ static void liveness_begin(struct sim *sim)
     for (uint32_t i = 0; i < sim->options.members; i++)
         sim->members[i].boot_at = TIME_NEVER;
     if (!heal_quorum(sim))
-        surrender(sim);
+        end_unrecoverable(sim);
 }
 
 /* Runs the final checks, then shuts all members down gracefully. */
@@ -735,8 +737,8 @@ static void watch_phase(struct sim *sim)
             phase_set(sim, PHASE_RECOVERY);
             compression_upgrade_all(sim);
             heal_all(sim);
-        } else if (doomed(sim)) {
-            surrender(sim);
+        } else if (quorum_lost(sim)) {
+            end_unrecoverable(sim);
         } else if (late) {
             explain(sim, "a healed quorum makes no progress");
         }
@@ -744,8 +746,8 @@ static void watch_phase(struct sim *sim)
     case PHASE_RECOVERY:
         if (progressed_and_converged(sim) && !compression_awaited(sim)) {
             recovery_end(sim);
-        } else if (doomed(sim)) {
-            surrender(sim);
+        } else if (quorum_lost(sim)) {
+            end_unrecoverable(sim);
         } else if (late) {
             explain(sim, "not all recover");
         }
@@ -773,7 +775,7 @@ static void tick(void *owner, uint64_t argument)
     (void)argument;
     /* Schedule the next tick first: a member that crashes below jumps out of this function. */
     sim_at(sim, sim->now + TICK_NS, tick, sim, 0);
-    note_meetings(sim);
+    note_handshakes(sim);
     addresses_tick(sim);
     if (sim->nemesis.phase != PHASE_OVER)
         churn_tick(sim);

@@ -18,8 +18,8 @@
 struct packet {
     uint32_t from;
     uint32_t to;
-    uint64_t life_from;
-    uint64_t life_to;
+    uint64_t incarnation_from;
+    uint64_t incarnation_to;
     bool late; /* outlives its connection */
     bool has_entry;
     size_t head_size;
@@ -53,7 +53,7 @@ static bool faulty(const struct sim *sim, uint32_t from, uint32_t to)
 
 /* --- Connections ----------------------------------------------------------------------------- */
 
-static void tell(struct sim *sim, uint32_t index, uint32_t peer, bool up)
+static void notify_link(struct sim *sim, uint32_t index, uint32_t peer, bool up)
 {
     struct sim_member *m = &sim->members[index];
     if (!sim->options.hints || m->paused || m->replica == NULL || m->state == MEMBER_DRAINING)
@@ -62,7 +62,7 @@ static void tell(struct sim *sim, uint32_t index, uint32_t peer, bool up)
     sim->running = m;
     m->world_events.on_peer(m->world_events.owner, (uint16_t)(peer + 1), up);
     sim->running = NULL;
-    member_want_turn(m);
+    member_want_iteration(m);
     member_settle(m);
 }
 
@@ -82,7 +82,7 @@ static bool process_there(const struct sim_member *m)
 }
 
 /* Members connect only to known peers, and refuse others. */
-static bool acquainted(const struct sim *sim, uint32_t from, uint32_t to)
+static bool know_each_other(const struct sim *sim, uint32_t from, uint32_t to)
 {
     const struct sim_member *a = &sim->members[from];
     const struct sim_member *b = &sim->members[to];
@@ -93,15 +93,16 @@ static bool acquainted(const struct sim *sim, uint32_t from, uint32_t to)
 static bool link_sound(const struct sim *sim, uint32_t from, uint32_t to)
 {
     const struct link *link = &sim->links[from][to];
-    return process_there(&sim->members[to]) && sim->members[to].life == link->lives[1] &&
-           !link->cut && acquainted(sim, from, to);
+    return process_there(&sim->members[to]) &&
+           sim->members[to].incarnation == link->incarnations[1] && !link->cut &&
+           know_each_other(sim, from, to);
 }
 
 static void link_break(struct sim *sim, uint32_t from, uint32_t to)
 {
     sim->links[from][to].up = false;
     link_plan(sim, from, to, DIAL_NS);
-    tell(sim, from, to, false);
+    notify_link(sim, from, to, false);
 }
 
 /* The dialled member does not know the caller. Both are notified. */
@@ -135,7 +136,7 @@ void network_link_due(struct sim *sim, uint32_t from, uint32_t to)
     }
     bool reached = !m->paused && !peer->paused && process_there(peer) && !link->cut &&
                    !sim->links[to][from].cut;
-    if (!reached || !acquainted(sim, from, to)) {
+    if (!reached || !know_each_other(sim, from, to)) {
         link_plan(sim, from, to, DIAL_NS / 2 + prng_below(prng_of(sim), 4 * DIAL_NS));
         if (reached && !m->early && !peer->early && (m->peers >> to & 1) != 0 &&
             (peer->peers >> from & 1) == 0 && addresses_listens(peer, m->dials[to]))
@@ -143,10 +144,10 @@ void network_link_due(struct sim *sim, uint32_t from, uint32_t to)
         return;
     }
     link->up = true;
-    link->lives[0] = m->life;
-    link->lives[1] = peer->life;
+    link->incarnations[0] = m->incarnation;
+    link->incarnations[1] = peer->incarnation;
     link->arrival = link->busy_until = sim->now;
-    tell(sim, from, to, true);
+    notify_link(sim, from, to, true);
 }
 
 void network_peers_changed(struct sim *sim, uint32_t index)
@@ -264,8 +265,8 @@ static struct packet *packet_new(struct sim *sim, uint32_t from, uint32_t to, st
     struct packet *packet = mem_alloc(&sim->pool.mem, sizeof *packet + head.size + body.size);
     *packet = (struct packet){.from = from,
                               .to = to,
-                              .life_from = sim->members[from].life,
-                              .life_to = sim->members[to].life,
+                              .incarnation_from = sim->members[from].incarnation,
+                              .incarnation_to = sim->members[to].incarnation,
                               .has_entry = entry != NULL,
                               .head_size = head.size,
                               .entry_size = body.size};
@@ -345,8 +346,8 @@ void network_deliver(struct sim *sim, void *at)
     struct packet *packet = at;
     struct sim_member *m = &sim->members[packet->to];
     bool alive = process_there(m) && !sim->links[packet->from][packet->to].cut;
-    if (!packet->late &&
-        (m->life != packet->life_to || sim->members[packet->from].life != packet->life_from))
+    if (!packet->late && (m->incarnation != packet->incarnation_to ||
+                          sim->members[packet->from].incarnation != packet->incarnation_from))
         alive = false;
     struct bytes head = bytes_of(packet->bytes, packet->head_size);
     if (!alive) {
@@ -365,6 +366,6 @@ void network_deliver(struct sim *sim, void *at)
     sim->running = NULL;
     blob_drop(entry);
     network_drop(sim, packet);
-    member_want_turn(m);
+    member_want_iteration(m);
     member_settle(m);
 }

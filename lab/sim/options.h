@@ -159,9 +159,9 @@ struct sim_options {
     bool lease_reads;       /* leaders serve reads under leases */
 
     /* How it is run. */
-    bool columns;                /* print the trace */
-    const char *without;         /* this oracle is switched off; NULL: none */
-    struct sim_witness *witness; /* observes the run; may be NULL */
+    bool columns;                  /* print the trace */
+    const char *without;           /* this oracle is switched off; NULL: none */
+    struct sim_listener *listener; /* observes the run; may be NULL */
 };
 
 /* Draws everything from the seed. */

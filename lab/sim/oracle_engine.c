@@ -88,16 +88,16 @@ static void check_ballot(struct member_watch *watch, const struct effect *effect
     if (effect->to == NODE_NONE && effect->role != ROLE_LEADER)
         return;
     struct ballot_owner *owner = ballot_owner(o, watch->era, ballot_of(watch, effect->ballot));
-    uint64_t life = sim_life(o->sim, watch->index);
+    uint64_t incarnation = sim_incarnation(o->sim, watch->index);
     bool other =
         owner->leader != NODE_NONE && effect->to != NODE_NONE && owner->leader != effect->to;
     if (effect->role == ROLE_LEADER) {
-        other |=
-            owner->index != UINT32_MAX && (owner->index != watch->index || owner->life != life);
+        other |= owner->index != UINT32_MAX &&
+                 (owner->index != watch->index || owner->incarnation != incarnation);
         other |= effect->to != watch->index + 1;
         o->counts.leader_changes += owner->index == UINT32_MAX;
         owner->index = watch->index;
-        owner->life = life;
+        owner->incarnation = incarnation;
     }
     if (effect->to != NODE_NONE)
         owner->leader = effect->to;
@@ -128,15 +128,15 @@ static void check_proposal(struct member_watch *watch, const struct effect *effe
     uint32_t slot = (uint32_t)effect->slot;
     o->proposals =
         sim_grow(o->mem, o->proposals, &o->proposals_capacity, slot + 1, sizeof(struct proposal *));
-    uint64_t head = hash_bytes(watch->era, effect->head);
+    uint64_t header = hash_bytes(watch->era, effect->header);
     uint64_t entry = oracle_entry_hash(blob_bytes(effect->entry));
     struct proposal *proposal = o->proposals[slot];
-    while (proposal != NULL && proposal->head != head)
+    while (proposal != NULL && proposal->header != header)
         proposal = proposal->next;
     if (proposal == NULL) {
         proposal = arena_alloc(&o->arena, sizeof *proposal);
         bool owned = engine_by_id(watch->engine)->owner != NULL;
-        *proposal = (struct proposal){o->proposals[slot], head, entry, owned ? watch : NULL,
+        *proposal = (struct proposal){o->proposals[slot], header, entry, owned ? watch : NULL,
                                       effect->lsn.value};
         o->proposals[slot] = proposal;
         return;

@@ -67,13 +67,13 @@ struct ballot_owner {
     struct ballot ballot;
     uint16_t leader; /* as followers report it; 0: none has yet */
     uint32_t index;  /* the member that claimed to lead; UINT32_MAX: none yet */
-    uint64_t life;
+    uint64_t incarnation;
 };
 
 /* An entry that was recorded at a slot under one header. Each slot has a list of these. */
 struct proposal {
     struct proposal *next;
-    uint64_t head;
+    uint64_t header;
     uint64_t entry;
     /* Where slots have owners: the one member that has recorded it so far, and in which record. */
     const struct member_watch *only;

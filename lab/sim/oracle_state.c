@@ -5,8 +5,8 @@
  */
 #include "sim/oracle_internal.h"
 
-static void object(struct oracle *o, uint32_t index, const char *what, int64_t revision,
-                   struct bytes key)
+static void violation(struct oracle *o, uint32_t index, const char *what, int64_t revision,
+                      struct bytes key)
 {
     const char *text = key.size == 0 ? "" : (const char *)key.data;
     if (sim_oracle_on(o->sim, "model"))
@@ -29,7 +29,7 @@ static void compare_keys(struct oracle *o, uint32_t index, struct store *store, 
                                 .revision = revision};
     struct range_result found;
     if (store_range(store, &query, &o->scratch, &found) != REFUSAL_NONE) {
-        object(o, index, "no reading", revision, BYTES_EMPTY);
+        violation(o, index, "no reading", revision, BYTES_EMPTY);
         return;
     }
     uint32_t at = 0;
@@ -38,13 +38,13 @@ static void compare_keys(struct oracle *o, uint32_t index, struct store *store, 
         if (v == NULL)
             continue;
         if (at == found.kvs_count || !oracle_kv_equal(&found.kvs[at], v)) {
-            object(o, index, "a key is missing or wrong", revision, v->key->key);
+            violation(o, index, "a key is missing or wrong", revision, v->key->key);
             return;
         }
         at++;
     }
     if (at < found.kvs_count)
-        object(o, index, "a key too much", revision, found.kvs[at].key);
+        violation(o, index, "a key too much", revision, found.kvs[at].key);
 }
 
 static uint32_t lease_keys(const struct oracle *o, int64_t id, int64_t revision)
@@ -75,12 +75,12 @@ static void compare_leases(struct oracle *o, uint32_t index, struct store *store
                      info.generation == lease->generation && info.remaining == lease->remaining;
         (void)store_lease_keys(store, lease->id, &o->scratch, &keys);
         if (!found || keys != lease_keys(o, lease->id, revision)) {
-            object(o, index, "a lease is missing or wrong", lease->id, BYTES_EMPTY);
+            violation(o, index, "a lease is missing or wrong", lease->id, BYTES_EMPTY);
             return;
         }
     }
     if (lived != store_leases(store))
-        object(o, index, "a lease too much", revision, BYTES_EMPTY);
+        violation(o, index, "a lease too much", revision, BYTES_EMPTY);
 }
 
 void state_compare(struct oracle *o, uint32_t index, struct machine *machine)

@@ -356,7 +356,7 @@ static void (*const models[SERVICES_MAX])(struct truth *t, const struct command 
     [SERVICE_OF(COMMAND_PUT)] = model_kv,
     [SERVICE_OF(COMMAND_LEASE_GRANT)] = model_lease,
     [SERVICE_OF(COMMAND_STREAM_ADD)] = stream_model_apply,
-    [SERVICE_OF(COMMAND_ZNODE_SEAT)] = tree_model_apply,
+    [SERVICE_OF(COMMAND_ZNODE_CONNECT)] = tree_model_apply,
     [SERVICE_OF(COMMAND_LESSOR)] = model_cluster,
     [SERVICE_OF(COMMAND_LOCK)] = model_lock,
     [SERVICE_OF(COMMAND_CONSUL_KV)] = consul_model_apply,

@@ -141,7 +141,7 @@ static void give(struct pool *pool, void *at, size_t size)
 }
 
 /* Whether an allocation can be resized without moving. */
-static int same_place(void *at, size_t size_old, size_t size_new)
+static int fits_in_place(void *at, size_t size_old, size_t size_new)
 {
     if (size_old <= SMALL_MAX || size_new <= SMALL_MAX)
         return size_old <= SMALL_MAX && size_new <= SMALL_MAX &&
@@ -160,7 +160,7 @@ static void *pool_resize(struct mem *mem, void *at, size_t size_old, size_t size
     }
     if (at == NULL)
         return take(pool, size_new);
-    if (same_place(at, size_old, size_new))
+    if (fits_in_place(at, size_old, size_new))
         return at;
     void *made = take(pool, size_new);
     memcpy(made, at, size_old < size_new ? size_old : size_new);

@@ -17,8 +17,8 @@
 
 static bool may_return(const struct sim_member *m)
 {
-    return m->index < m->sim->newest.node_last && !member_belongs(m) && m->born && !m->early &&
-           !m->adopts && !m->spare && !m->left && !m->halted;
+    return m->index < m->sim->newest.node_last && !member_belongs(m) && m->initialized &&
+           !m->early && !m->adopts && !m->spare && !m->left && !m->halted;
 }
 
 const char *sim_removed_url(const struct sim *sim)
@@ -33,7 +33,7 @@ const char *sim_removed_url(const struct sim *sim)
 bool rejoin_awaits_disk(const struct sim_member *m, const struct identity *identity)
 {
     const struct identity_member *self = identity_member(identity, identity->self);
-    for (uint32_t i = 0; i < m->index && m->life == 0 && self->peer_urls_count == 2; i++) {
+    for (uint32_t i = 0; i < m->index && m->incarnation == 0 && self->peer_urls_count == 2; i++) {
         const struct sim_member *other = &m->sim->members[i];
         if (may_return(other) && strcmp(other->url, self->peer_urls[1]) == 0)
             return true;
@@ -50,17 +50,17 @@ void rejoin_on_replaced(void *owner, const struct identity *identity)
     if (m->successor != NULL)
         return;
     m->successor = next;
-    if (next == m || (next->spare && next->life == 0)) {
+    if (next == m || (next->spare && next->incarnation == 0)) {
         uint64_t disk = m->identity.disk;
-        next->told = *identity;
-        next->told.disk = disk;
+        next->next_identity = *identity;
+        next->next_identity.disk = disk;
     }
 }
 
 static void take_over(struct sim_member *m)
 {
     struct sim_member *next = m->successor;
-    bool moves = next != m && next->spare && next->life == 0;
+    bool moves = next != m && next->spare && next->incarnation == 0;
     member_die(m, DEATH_KILL);
     m->successor = NULL;
     m->left = next != m;
@@ -69,9 +69,9 @@ static void take_over(struct sim_member *m)
     sim_trace(m->sim, next->index, "joins with the disk of", m->index + 1, 0);
     if (moves)
         disk_copy(&next->disk, &m->disk);
-    next->identity = next->told;
+    next->identity = next->next_identity;
     next->adopts = next->inherited = true;
-    next->spare = next->early = next->born = false;
+    next->spare = next->early = next->initialized = false;
     member_boot_later(next, 1);
 }
 
@@ -81,7 +81,7 @@ static void start_early(struct sim_member *m)
     struct identity_member *self = join_entry(identity, identity->self);
     *self = (struct identity_member){.id = 1, .node = identity->self, .peer_urls_count = 1};
     memcpy(self->peer_urls[0], m->url, sizeof m->url);
-    identity->founders = identity->members_count;
+    identity->initial_members = identity->members_count;
     identity->cluster += identity->self;
     m->spare = false;
     m->early = true;
@@ -95,7 +95,7 @@ void rejoin_tick(struct sim *sim)
         struct sim_member *m = &sim->members[i];
         if (m->successor != NULL)
             take_over(m);
-        if (m->spare && m->life == 0 && i == sim->newest.node_last &&
+        if (m->spare && m->incarnation == 0 && i == sim->newest.node_last &&
             sim_removed_url(sim) == NULL &&
             draw_percent(&sim->streams[STREAM_PROCESS], EARLY_PERCENT))
             start_early(m);

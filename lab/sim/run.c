@@ -16,8 +16,8 @@ static struct sim *current; /* for the panic hook, which has no context argument
 static void on_panic(const char *file, int line, const char *what)
 {
     struct sim *sim = current;
-    const char *room = strstr(file, "src/");
-    sim_violation(sim, "panic", "%s:%d: %s", room == NULL ? file : room, line, what);
+    const char *relative = strstr(file, "src/");
+    sim_violation(sim, "panic", "%s:%d: %s", relative == NULL ? file : relative, line, what);
     sim->panicked = true;
     longjmp(sim->exit, 1);
 }

@@ -31,7 +31,7 @@ static uint32_t machines_healthy(const struct sim *sim)
     uint32_t set = 0;
     for (uint32_t i = 0; i < sim->options.members; i++) {
         const struct sim_member *m = &sim->members[i];
-        set |= (uint32_t)(m->healed && member_belongs(m) && !member_gone(m)) << i;
+        set |= (uint32_t)(m->healed && member_belongs(m) && !member_lost(m)) << i;
     }
     return set;
 }
@@ -132,7 +132,7 @@ static struct sim_member *leader_of(struct sim *sim)
 static bool sick_are_minority(const struct sim *sim, uint32_t healthy)
 {
     uint32_t voters = machines_voting(sim);
-    return machines_decide(sim, healthy) &&
+    return forms_quorum(sim, healthy) &&
            ((voters & ~healthy) == 0 || __builtin_popcount(voters & healthy) >= 2);
 }
 
@@ -195,7 +195,7 @@ static bool connected_quorum(const struct sim *sim, uint32_t members)
                 return false;
         }
     }
-    return machines_decide(sim, members);
+    return forms_quorum(sim, members);
 }
 
 /* A member of an earlier release sends no probes. Its link to a peer is known only to the voters
@@ -251,19 +251,20 @@ static bool writes_promptly(struct sim *sim, struct sim_member *m)
     uint64_t prompt = period_of(sim) + 20 * (o->delay_ns + o->disk_ns) + (o->regions > 0) * SECONDS;
     if (m->state != MEMBER_UP)
         return false;
-    if (write->since_ns != 0 && write->life == m->life)
+    if (write->since_ns != 0 && write->incarnation == m->incarnation)
         return sim->now - write->since_ns <= prompt;
     bool failed = write->failed;
     if (sim->now < write->next_ns)
         return !failed;
-    *write = (struct sick_write){
-        .life = m->life, .since_ns = sim->now, .next_ns = sim->now + period_of(sim) / 2};
+    *write = (struct sick_write){.incarnation = m->incarnation,
+                                 .since_ns = sim->now,
+                                 .next_ns = sim->now + period_of(sim) / 2};
     struct command command = members_own(m->replica);
     request_init(&write->request, on_written);
     sim->running = m;
     replica_submit(m->replica, &write->request, &command);
     sim->running = NULL;
-    member_want_turn(m);
+    member_want_iteration(m);
     return !failed;
 }
 

@@ -64,7 +64,7 @@ uint64_t sim_blocked_ns(const struct sim *sim);
 /* The true time at which that member acts: in the rest of a slow step, the end of its apply. */
 uint64_t sim_now_at(const struct sim *sim, uint32_t index);
 /* Increases with each boot. A request to an earlier incarnation has an unknown outcome. */
-uint64_t sim_life(const struct sim *sim, uint32_t index);
+uint64_t sim_incarnation(const struct sim *sim, uint32_t index);
 
 /* Fails the run, which then ends soon. Only the first violation is recorded. `oracle` is a stable
  * short name, such as "agreement". */

@@ -12,10 +12,10 @@ uint64_t slow_apply_allowance(struct world *world, struct bytes entry)
     return slow ? m->sim->options.slow_apply_ns : 0;
 }
 
-static void on_unblocked(void *owner, uint64_t life)
+static void on_unblocked(void *owner, uint64_t incarnation)
 {
     struct sim_member *m = owner;
-    if (m->life == life)
+    if (m->incarnation == incarnation)
         member_resume(m);
 }
 
@@ -43,7 +43,7 @@ void slow_apply_end(struct sim_member *m)
     m->blocked_until = max_u64(m->blocked_until, sim->now) + m->apply_ns;
     m->apply_ns = 0;
     member_pause(m);
-    sim_at(sim, m->blocked_until, on_unblocked, m, m->life);
+    sim_at(sim, m->blocked_until, on_unblocked, m, m->incarnation);
 }
 
 uint64_t sim_blocked_ns(const struct sim *sim)

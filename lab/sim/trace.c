@@ -9,7 +9,7 @@
 
 #include "replica/internal.h"
 #include "replica/message.h"
-#include "sim/witness.h"
+#include "sim/listener.h"
 
 #include <stdio.h>
 
@@ -19,7 +19,7 @@ static const char *const message_names[] = {
     "?",       "engine",   "forward",       "fetch",          "log",       "log end",
     "nothing", "snapshot", "snapshot read", "snapshot chunk", "lease ask", "lease tell",
     "greet",   "full",     "founding",      "report"};
-static const char *const standing_names[] = {"", "new", "lost", "whole"};
+static const char *const voter_status_names[] = {"", "new", "lost", "whole"};
 
 static void fold(struct sim *sim, uint64_t what, uint32_t index, uint64_t a, uint64_t b)
 {
@@ -83,12 +83,12 @@ static bool describe(const struct sim *sim, struct bytes head, char line[WORDS_M
         return true;
     }
     const struct engine_ops *ops = engine_by_id(sim->engines[m.era % SIM_ERAS]);
-    if (m.kind == MESSAGE_GREET) {
+    if (m.kind == MESSAGE_HANDSHAKE) {
         snprintf(line, WORDS_MAX,
                  "greet %s%s start=%" PRIx64 " behind=%" PRIx64 "/%" PRIu64 " met=%" PRIx64
                  "/%" PRIu64 " ballot=%" PRIu64 ".%u slot=%" PRIu64,
-                 standing_names[m.voter_status % 4], m.ask ? " asks" : "", m.start, m.previous,
-                 m.records, m.met, m.met_log, m.round, m.node, m.slot);
+                 voter_status_names[m.voter_status % 4], m.ask ? " asks" : "", m.incarnation,
+                 m.previous, m.records, m.met, m.met_log, m.round, m.node, m.slot);
         return true;
     }
     if (m.kind != MESSAGE_ENGINE || ops == NULL || ops->messages == NULL) {
@@ -99,8 +99,8 @@ static bool describe(const struct sim *sim, struct bytes head, char line[WORDS_M
         return m.kind != MESSAGE_REPORT;
     }
     struct text text = text_of(line, WORDS_MAX);
-    head_describe(ops->messages, m.inner, &text);
-    return !head_is_heartbeat(ops->messages, m.inner);
+    header_describe(ops->messages, m.inner, &text);
+    return !header_is_heartbeat(ops->messages, m.inner);
 }
 
 static const char *const disk_names[] = {"create",         "open",           "close",  "read",
@@ -121,31 +121,31 @@ static void print_fold(enum trace_kind kind, uint64_t a, uint64_t b)
 
 /* --- The listener ---------------------------------------------------------------------------- */
 
-static void show(struct sim *sim, struct sim_sight sight)
+static void show(struct sim *sim, struct sim_notice notice)
 {
-    if (sim->options.witness != NULL)
-        sim->options.witness->see(sim->options.witness, sim, &sight);
+    if (sim->options.listener != NULL)
+        sim->options.listener->see(sim->options.listener, sim, &notice);
 }
 
-static void show_message(struct sim *sim, enum sight_kind kind, uint32_t index, uint32_t peer,
+static void show_message(struct sim *sim, enum notice_kind kind, uint32_t index, uint32_t peer,
                          struct bytes head)
 {
     char line[WORDS_MAX];
-    if (sim->options.witness != NULL && describe(sim, head, line))
-        show(sim, (struct sim_sight){.kind = kind, .index = index, .what = line, .a = peer});
+    if (sim->options.listener != NULL && describe(sim, head, line))
+        show(sim, (struct sim_notice){.kind = kind, .index = index, .what = line, .a = peer});
 }
 
 void trace_loss(struct sim *sim, uint32_t from, uint32_t to, struct bytes head)
 {
-    show_message(sim, SIGHT_LOSS, from, to, head);
+    show_message(sim, NOTICE_LOSS, from, to, head);
 }
 
 void trace_effect(struct sim *sim, uint32_t index, const struct effect *effect)
 {
     bool delivers = effect->kind == EFFECT_DELIVER;
     if (delivers || (effect->kind == EFFECT_PERSIST && effect->type == RECORD_ENTRY))
-        show(sim, (struct sim_sight){delivers ? SIGHT_DELIVERY : SIGHT_ENTRY, index, "",
-                                     effect->slot, 0, effect->entry});
+        show(sim, (struct sim_notice){delivers ? NOTICE_DELIVERY : NOTICE_ENTRY, index, "",
+                                      effect->slot, 0, effect->entry});
 }
 
 bool sim_member_status(const struct sim *sim, uint32_t index, struct engine_status *ret_status)
@@ -177,7 +177,7 @@ void trace_message(struct sim *sim, enum trace_kind kind, uint32_t index, uint32
     if (head.size >= 24)
         ends = hash_fold(ends, load_u64(head.data + 16));
     fold(sim, (uint64_t)kind | (uint64_t)peer << 8, index, entry_size << 16 | head.size, ends);
-    show_message(sim, kind == TRACE_SEND ? SIGHT_SEND : SIGHT_ARRIVAL, index, peer, head);
+    show_message(sim, kind == TRACE_SEND ? NOTICE_SEND : NOTICE_ARRIVAL, index, peer, head);
     if (!sim->options.columns)
         return;
     line_begin(sim, index);
@@ -201,7 +201,7 @@ void trace_note(struct sim *sim, uint32_t index, const char *what, const char *m
 void sim_trace(struct sim *sim, uint32_t index, const char *what, uint64_t a, uint64_t b)
 {
     fold(sim, hash_bytes(TRACE_KINDS, bytes_text(what)), index, a, b);
-    show(sim, (struct sim_sight){SIGHT_NOTE, index, what, a, b, NULL});
+    show(sim, (struct sim_notice){NOTICE_NOTE, index, what, a, b, NULL});
     if (!sim->options.columns)
         return;
     line_begin(sim, index);

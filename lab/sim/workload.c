@@ -67,8 +67,8 @@ void workload_free(struct workload *w)
     mem_free(w->mem, w, sizeof *w);
 }
 
-void workload_object(struct workload *w, const char *oracle, const char *what,
-                     const struct ask *ask, int64_t a, int64_t b)
+void workload_violation(struct workload *w, const char *oracle, const char *what,
+                        const struct ask *ask, int64_t a, int64_t b)
 {
     if (!sim_oracle_on(w->sim, oracle))
         return;
@@ -115,7 +115,7 @@ static uint64_t client_pause(struct workload *w, uint32_t client)
 }
 
 /* Whether clients may use this member. After the safety phase they avoid paused members. */
-static bool place_open(struct workload *w, uint32_t index)
+static bool member_usable(struct workload *w, uint32_t index)
 {
     /* After the safety phase, clients also avoid a removed member that keeps running. */
     if (w->calm && w->options->rejoin && !sim_belongs(w->sim, index))
@@ -135,10 +135,10 @@ static uint32_t client_member(struct workload *w, uint32_t client)
     } else if (!workload_up(w, index) || draw_percent(w->prng, moves)) {
         index = (uint32_t)prng_below(w->prng, members);
     }
-    for (uint32_t i = 0; i < members && !place_open(w, index); i++)
+    for (uint32_t i = 0; i < members && !member_usable(w, index); i++)
         index = (index + 1) % members;
     w->clients[client].index = index;
-    return place_open(w, index) ? index : NOWHERE;
+    return member_usable(w, index) ? index : NOWHERE;
 }
 
 static void client_wake(void *owner, uint64_t argument)
@@ -261,9 +261,9 @@ static void ask_era(struct ask *ask)
 {
     struct replica *replica = sim_replica(ask->workload->sim, ask->index);
     struct prng *prng = ask->workload->prng;
-    char room[2][1024];
-    struct text quorums = text_of(room[0], sizeof room[0]);
-    struct text why = text_of(room[1], sizeof room[1]);
+    char storage[2][1024];
+    struct text quorums = text_of(storage[0], sizeof storage[0]);
+    struct text why = text_of(storage[1], sizeof storage[1]);
     struct replica_agreement now;
     uint32_t count = 0;
     if (ask->workload->options->old > 0 && prng_below(prng, 100) < 50) {
@@ -278,7 +278,7 @@ static void ask_era(struct ask *ask)
     if (draw_percent(prng, 50))
         draw_quorums(ask->workload, &now, &quorums);
     struct replica_change change = {.engine = engines_all[prng_below(prng, count)]->name,
-                                    .quorums = room[0]};
+                                    .quorums = storage[0]};
     change.acks =
         draw_chance(prng, ask->workload->options->direct_acks) ? ACKS_DIRECT : ACKS_LEADER;
     if (change.acks == ACKS_DIRECT)
@@ -305,8 +305,8 @@ static void ask_member(struct ask *ask)
     uint64_t whom = prng_below(w->prng, configuration->count);
     bool joins = what < 45 && era->node_last < sim_members(w->sim);
     bool moves = !joins && (what < 45 || what >= 80);
-    char room[32];
-    struct text url = text_of(room, sizeof room);
+    char storage[32];
+    struct text url = text_of(storage, sizeof storage);
     sim_url(joins ? era->node_last : configuration->members[whom].node - 1u,
             moves ? (uint32_t)prng_below(w->prng, SIM_PORTS) : 0, &url);
     const char *reused = joins ? sim_removed_url(w->sim) : NULL;
@@ -428,17 +428,17 @@ void workload_member_down(struct workload *w, uint32_t index)
     }
 }
 
-void workload_turn(struct workload *w, uint32_t index)
+void workload_iteration(struct workload *w, uint32_t index)
 {
     for (uint32_t i = 0; w->asks_count > 0 && i < w->options->clients; i++) {
         struct ask *ask = w->clients[i].ask;
         if (ask != NULL && ask->waiting && ask->index == index)
             ask_hand_over(ask);
     }
-    watches_turn(w, index);
+    watches_iteration(w, index);
     for (uint32_t i = 0; i < WORKLOAD_PARTS_MAX; i++) {
         if (w->parts[i] != NULL)
-            workload_parts[i]->turn(w->parts[i], index);
+            workload_parts[i]->iteration(w->parts[i], index);
     }
 }
 

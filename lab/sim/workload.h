@@ -54,7 +54,7 @@ void workload_start(struct workload *workload);
 void workload_member_up(struct workload *workload, uint32_t index);
 void workload_member_down(struct workload *workload, uint32_t index);
 /* Call after each loop iteration of a member. Reads its watchers' events, as a front end does. */
-void workload_turn(struct workload *workload, uint32_t index);
+void workload_iteration(struct workload *workload, uint32_t index);
 /* For the liveness phase: clients continue at a moderate pace, and disrupt nothing themselves. */
 void workload_calm(struct workload *workload);
 /* Clients send no new requests. */

@@ -28,8 +28,8 @@ static void check_put(struct ask *ask, const struct command *command, int64_t re
     const struct truth_version *v = event_of(ask->workload->truth, revision, command->put.key);
     if (v == NULL || v->deleted || !bytes_equal(v->value, command->put.value) ||
         v->lease != command->put.lease)
-        workload_object(ask->workload, "answer", "an acknowledged put is not in the log", ask,
-                        revision, 0);
+        workload_violation(ask->workload, "answer", "an acknowledged put is not in the log", ask,
+                           revision, 0);
 }
 
 static void check_delete(struct ask *ask, const struct command *command, int64_t revision,
@@ -45,8 +45,8 @@ static void check_delete(struct ask *ask, const struct command *command, int64_t
     }
     /* A deletion that found nothing creates no revision, and reports another write's. */
     if (result->delete.deleted != 0 && deleted != result->delete.deleted)
-        workload_object(ask->workload, "answer", "an acknowledged deletion is not in the log", ask,
-                        result->delete.deleted, deleted);
+        workload_violation(ask->workload, "answer", "an acknowledged deletion is not in the log",
+                           ask, result->delete.deleted, deleted);
 }
 
 /* A previous value must be the key's version at the preceding revision. */
@@ -56,8 +56,8 @@ static void check_previous(struct ask *ask, const struct kv *kv, int64_t revisio
     const struct truth_key *key = truth_key(t, kv->key);
     const struct truth_version *v = key == NULL ? NULL : truth_version_at(key, revision - 1);
     if (v == NULL || !oracle_kv_equal(kv, v))
-        workload_object(ask->workload, "answer", "a previous value is wrong", ask, revision,
-                        kv->mod_revision);
+        workload_violation(ask->workload, "answer", "a previous value is wrong", ask, revision,
+                           kv->mod_revision);
 }
 
 static void check_written(struct ask *ask, const struct command *command,
@@ -78,8 +78,9 @@ static void check_written(struct ask *ask, const struct command *command,
             check_written(ask, &commands[i], &result->txn.operations[i], revision);
     } else if (command->kind == COMMAND_COMPACT &&
                ask->workload->truth->compacted < COMPACT_COMMAND(command)->revision) {
-        workload_object(ask->workload, "answer", "an acknowledged compaction is not in the log",
-                        ask, COMPACT_COMMAND(command)->revision, ask->workload->truth->compacted);
+        workload_violation(ask->workload, "answer", "an acknowledged compaction is not in the log",
+                           ask, COMPACT_COMMAND(command)->revision,
+                           ask->workload->truth->compacted);
     }
 }
 
@@ -170,7 +171,7 @@ bool ask_answered(struct ask *ask, enum status status, enum refusal refusal)
     else
         w->counts.operations++;
     if (full)
-        w->clients[ask->client].chores = 3;
+        w->clients[ask->client].cleanup_steps = 3;
     bool success = status == STATUS_OK && refusal == REFUSAL_NONE;
     if (success && ask->recorded) {
         w->recorded_puts += ask->kind == ASK_WRITE && ask->command.kind == COMMAND_PUT;
@@ -233,15 +234,16 @@ static void check_found(struct workload *w, const struct ask *ask, const struct 
         if (v == NULL)
             continue;
         if (count < found->kvs_count && !oracle_kv_equal(&found->kvs[count], v))
-            workload_object(w, "answer", "a key was read as it never was", ask, revision, v->mod);
+            workload_violation(w, "answer", "a key was read as it never was", ask, revision,
+                               v->mod);
         count++;
     }
     uint64_t shown = found->kvs_count;
     bool cut = query->limit > 0 && count > query->limit;
     if (found->count != count || shown != (uint64_t)(cut ? query->limit : count) ||
         found->more != cut)
-        workload_object(w, "answer", "a read shows other keys than there are", ask, count,
-                        found->count);
+        workload_violation(w, "answer", "a read shows other keys than there are", ask, count,
+                           found->count);
 }
 
 /* Checks that a read was refused if and only if it had to be. Returns a refusal in either case,
@@ -257,8 +259,8 @@ static enum refusal check_refusal(struct workload *w, const struct ask *ask, uin
     else if (revision > 0 && revision < truth->compacted)
         right = REFUSAL_COMPACTED;
     if (refusal != right)
-        workload_object(w, "compaction", "a read was refused, or should have been", ask, revision,
-                        truth->compacted);
+        workload_violation(w, "compaction", "a read was refused, or should have been", ask,
+                           revision, truth->compacted);
     return refusal == REFUSAL_NONE ? right : refusal;
 }
 
@@ -268,8 +270,8 @@ static enum refusal read_state(struct workload *w, const struct ask *ask, uint32
 {
     struct store *store = workload_store(w, index);
     if (replica_installing(sim_replica(w->sim, index)))
-        workload_object(w, "answer", "a read is served from a vacated store", ask,
-                        store_revision(store), 0);
+        workload_violation(w, "answer", "a read is served from a vacated store", ask,
+                           store_revision(store), 0);
     enum refusal refusal = store_range(store, query, &w->scratch, ret_found);
     refusal = check_refusal(w, ask, index, query->revision, refusal);
     if (refusal == REFUSAL_NONE)
@@ -323,8 +325,8 @@ static void check_age(const struct ask *ask)
         return;
     uint64_t complete = oracle_complete_at(w->oracle, ask->call_ns - bound);
     if (slot < complete)
-        workload_object(w, "stale", "a read shows an older state than it may", ask, (int64_t)slot,
-                        (int64_t)complete);
+        workload_violation(w, "stale", "a read shows an older state than it may", ask,
+                           (int64_t)slot, (int64_t)complete);
 }
 
 void on_stale_read(struct request *request, enum status status, const struct result *result)

@@ -412,16 +412,16 @@ static void ask_users(struct workload *w, uint32_t client, uint32_t index)
 }
 
 /* Recovers from NOSPACE in three requests: delete, compact, clear the alarm. */
-static void ask_chore(struct workload *w, uint32_t client, uint32_t index)
+static void ask_cleanup(struct workload *w, uint32_t client, uint32_t index)
 {
     struct client *c = &w->clients[client];
     static const uint8_t zero[1] = {0};
     struct command command = {.kind = COMMAND_DELETE};
-    c->chores--;
-    if (c->chores == 2) {
+    c->cleanup_steps--;
+    if (c->cleanup_steps == 2) {
         command.delete.range = (struct key_range){bytes_of(zero, 1), bytes_of(zero, 1)};
         ask_write(w, client, index, &command);
-    } else if (c->chores == 1) {
+    } else if (c->cleanup_steps == 1) {
         command = (struct command){.kind = COMMAND_COMPACT};
         COMPACT_COMMAND(&command)->revision = store_revision(workload_store(w, index));
         ask_simple(w, ASK_COMPACT, client, index, command);
@@ -465,8 +465,8 @@ void ask_something(struct workload *w, uint32_t client, uint32_t index)
                                 w->calm ? 0 : o->weight_era,
                                 w->calm ? 0 : o->weight_member};
     uint64_t sum = 0;
-    if (w->clients[client].chores > 0) {
-        ask_chore(w, client, index);
+    if (w->clients[client].cleanup_steps > 0) {
+        ask_cleanup(w, client, index);
         return;
     }
     if (w->clients[client].probe != 0) {

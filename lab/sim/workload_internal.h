@@ -62,13 +62,13 @@ struct ask {
 };
 
 struct client {
-    uint32_t index;  /* its preferred member */
-    struct ask *ask; /* NULL: idle */
-    bool planned;    /* a wake-up is scheduled; a second one would multiply */
-    bool sleeping;   /* the safety phase's request budget is used up */
-    uint32_t chores; /* remaining steps to recover from NOSPACE */
-    bool holder;     /* it keeps a lease and renews it repeatedly */
-    int64_t held;    /* that lease; 0: none */
+    uint32_t index;         /* its preferred member */
+    struct ask *ask;        /* NULL: idle */
+    bool planned;           /* a wake-up is scheduled; a second one would multiply */
+    bool sleeping;          /* the safety phase's request budget is used up */
+    uint32_t cleanup_steps; /* remaining steps to recover from NOSPACE */
+    bool holder;            /* it keeps a lease and renews it repeatedly */
+    int64_t held;           /* that lease; 0: none */
     uint32_t held_epoch;
     int64_t probe;    /* a lease that it revoked, which must not be renewable; 0: none */
     uint64_t wake_at; /* time of its next request; 0: after a random pause */
@@ -122,7 +122,7 @@ struct workload_part {
     void *(*start)(struct workload *w);
     /* Like the functions of the same names in workload.h. */
     void (*member_down)(void *part, uint32_t index);
-    void (*turn)(void *part, uint32_t index);
+    void (*iteration)(void *part, uint32_t index);
     bool (*quiet)(const void *part);
     void (*judge)(void *part);
 };
@@ -183,8 +183,8 @@ void ask_submit(struct ask *ask);
 void ask_end(struct ask *ask);
 struct store *workload_store(struct workload *w, uint32_t index);
 bool workload_up(struct workload *w, uint32_t index);
-void workload_object(struct workload *w, const char *oracle, const char *what,
-                     const struct ask *ask, int64_t a, int64_t b);
+void workload_violation(struct workload *w, const char *oracle, const char *what,
+                        const struct ask *ask, int64_t a, int64_t b);
 
 /* --- workload_ask.c -------------------------------------------------------------------------- */
 
@@ -225,7 +225,7 @@ int64_t lease_pick(struct workload *w);
 /* Reserves an id for a lease that a part grants and renews itself. Other clients use it too. */
 int64_t lease_reserve(struct workload *w, int64_t ttl);
 /* Notes a request or answer about the lease, after which it may last a full TTL again. */
-void lease_spoken_of(struct workload *w, int64_t id);
+void lease_note_use(struct workload *w, int64_t id);
 void lease_on_ended(void *owner, const struct truth_lease *lease);
 void lease_on_checkpoint(void *owner, const struct truth_lease *truth);
 /* Whether the lease should have expired by now, given that clients have stopped renewing it. */
@@ -237,7 +237,7 @@ void lease_judge(struct workload *w);
 void watches_init(struct workload *w);
 void watches_start(struct workload *w);
 void watches_member_down(struct workload *w, uint32_t index);
-void watches_turn(struct workload *w, uint32_t index);
+void watches_iteration(struct workload *w, uint32_t index);
 void watches_judge(struct workload *w);
 void watches_release(struct workload *w);
 

@@ -14,7 +14,7 @@
 /* With fewer requests of a kind, a correct cluster may well answer none. */
 #define VACUOUS_ASKED 10u
 
-static void object(struct workload *w, const char *by, const struct check_verdict *verdict)
+static void violation(struct workload *w, const char *by, const struct check_verdict *verdict)
 {
     if (sim_oracle_on(w->sim, "linearizable"))
         sim_violation(w->sim, "linearizable", "by %s: %s: %s", by, verdict->rule, verdict->what);
@@ -92,7 +92,7 @@ static void judge_revisions(struct workload *w)
     w->counts.history += verdict.checked;
     w->counts.general_unknown += verdict.outcome == CHECK_UNDECIDED;
     if (verdict.outcome == CHECK_VIOLATION)
-        object(w, "revisions", &verdict);
+        violation(w, "revisions", &verdict);
     /* judge_kinds() detects a cluster that answers nothing. This detects unchecked answers. */
     if (verdict.outcome == CHECK_VACUOUS && w->recorded_puts > 0 && w->recorded_reads > 0 &&
         sim_oracle_on(w->sim, "vacuous"))
@@ -112,7 +112,7 @@ static void judge_general(struct workload *w)
     w->counts.general++;
     w->counts.general_unknown += verdict.outcome == CHECK_UNDECIDED;
     if (verdict.outcome == CHECK_VIOLATION)
-        object(w, "search", &verdict);
+        violation(w, "search", &verdict);
     check_verdict_release(&verdict);
 }
 

@@ -36,7 +36,7 @@ int64_t lease_reserve(struct workload *w, int64_t ttl)
     return ++w->leases_count;
 }
 
-void lease_spoken_of(struct workload *w, int64_t id)
+void lease_note_use(struct workload *w, int64_t id)
 {
     known(w, id)->asked_ns = sim_now(w->sim);
 }
@@ -57,8 +57,9 @@ static void check_ended(struct workload *w, const struct known_lease *lease)
         !lease->granted)
         return;
     if (truth->ended_ns < lease->alive_until)
-        workload_object(w, "lease", "a lease ended before its time (id, ms too early)", NULL,
-                        lease->id, (int64_t)((lease->alive_until - truth->ended_ns) / WORKLOAD_MS));
+        workload_violation(w, "lease", "a lease ended before its time (id, ms too early)", NULL,
+                           lease->id,
+                           (int64_t)((lease->alive_until - truth->ended_ns) / WORKLOAD_MS));
 }
 
 /* A new lessor could start from the checkpoint at any time, so it must never promise less than the
@@ -70,8 +71,8 @@ static void check_checkpoint(struct workload *w, const struct known_lease *lease
         return;
     uint64_t end = sim_now(w->sim) + (uint64_t)truth->remaining * WORKLOAD_S;
     if (end < lease->alive_until)
-        workload_object(w, "lease", "a checkpoint would end a lease early (id, ms too early)", NULL,
-                        lease->id, (int64_t)((lease->alive_until - end) / WORKLOAD_MS));
+        workload_violation(w, "lease", "a checkpoint would end a lease early (id, ms too early)",
+                           NULL, lease->id, (int64_t)((lease->alive_until - end) / WORKLOAD_MS));
 }
 
 void lease_on_checkpoint(void *owner, const struct truth_lease *truth)
@@ -144,8 +145,8 @@ static void lease_granted(struct ask *ask, struct known_lease *lease, const stru
     if (!current(ask, lease))
         return;
     if (truth == NULL || truth->ttl != lease->ttl || LEASE_RESULT(result)->ttl != lease->ttl) {
-        workload_object(w, "answer", "an acknowledged lease is not in the log", ask, lease->id,
-                        LEASE_RESULT(result)->ttl);
+        workload_violation(w, "answer", "an acknowledged lease is not in the log", ask, lease->id,
+                           LEASE_RESULT(result)->ttl);
         return;
     }
     lease->granted = true;
@@ -164,8 +165,8 @@ static void lease_revoked(struct ask *ask, struct known_lease *lease)
         return;
     const struct truth_lease *truth = truth_lease(w->truth, lease->id);
     if (truth == NULL || truth->slot_ended == 0) {
-        workload_object(w, "answer", "an acknowledged revocation is not in the log", ask, lease->id,
-                        0);
+        workload_violation(w, "answer", "an acknowledged revocation is not in the log", ask,
+                           lease->id, 0);
     } else if (w->oracle->complete < truth->slot_ended) {
         w->oracle->complete = truth->slot_ended;
     }
@@ -173,7 +174,7 @@ static void lease_revoked(struct ask *ask, struct known_lease *lease)
 
 static bool lease_answered(struct ask *ask, enum status status, enum refusal refusal)
 {
-    lease_spoken_of(ask->workload, ask->lease);
+    lease_note_use(ask->workload, ask->lease);
     return ask_answered(ask, status, refusal);
 }
 
@@ -187,7 +188,7 @@ static void on_lease_written(struct request *request, enum status status,
         lease->revocations--;
     /* An id is reused only when it is certainly free. */
     if (ask->kind == ASK_GRANT && status == STATUS_OK && result->refusal == REFUSAL_LEASE_EXISTS)
-        workload_object(w, "lease", "a lease that nobody has exists", ask, lease->id, 0);
+        workload_violation(w, "lease", "a lease that nobody has exists", ask, lease->id, 0);
     if (lease_answered(ask, status, status == STATUS_OK ? result->refusal : REFUSAL_NONE)) {
         if (ask->kind == ASK_GRANT) {
             lease_granted(ask, lease, result);
@@ -213,12 +214,14 @@ static void on_renewed(struct request *request, enum status status, const struct
         if (ttl <= 0 && w->clients[ask->client].held == lease->id)
             w->clients[ask->client].held = 0;
         if (ttl <= 0 && alive_since(ask, lease)) {
-            workload_object(w, "lease", "a lease that lives was not renewed", ask, lease->id, ttl);
+            workload_violation(w, "lease", "a lease that lives was not renewed", ask, lease->id,
+                               ttl);
         } else if (ttl > 0 && gone_before(ask, lease)) {
-            workload_object(w, "lease", "a lease was renewed after its end", ask, lease->id, ttl);
+            workload_violation(w, "lease", "a lease was renewed after its end", ask, lease->id,
+                               ttl);
         } else if (ttl > 0 && current(ask, lease) && ttl != lease->ttl) {
-            workload_object(w, "lease", "a renewal tells another time to live", ask, lease->id,
-                            ttl);
+            workload_violation(w, "lease", "a renewal tells another time to live", ask, lease->id,
+                               ttl);
         } else if (ttl > 0 && current(ask, lease) && lease->granted) {
             uint64_t until = alive_until(ask, ttl);
             if (until > lease->alive_until)
@@ -239,12 +242,12 @@ static void on_queried(struct request *request, enum status status, const struct
     if (lease_answered(ask, status, REFUSAL_NONE)) {
         int64_t ttl = LEASE_RESULT(result)->ttl;
         if (ttl < 0 && alive_since(ask, lease))
-            workload_object(w, "lease", "a lease that lives is not known", ask, lease->id, ttl);
+            workload_violation(w, "lease", "a lease that lives is not known", ask, lease->id, ttl);
         else if (ttl >= 0 && gone_before(ask, lease))
-            workload_object(w, "lease", "a lease is known after its end", ask, lease->id, ttl);
+            workload_violation(w, "lease", "a lease is known after its end", ask, lease->id, ttl);
         else if (ttl > lease->ttl && current(ask, lease))
-            workload_object(w, "lease", "a lease has more left than it was given", ask, lease->id,
-                            ttl);
+            workload_violation(w, "lease", "a lease has more left than it was given", ask,
+                               lease->id, ttl);
     }
     ask_end(ask);
 }
@@ -302,8 +305,8 @@ static void lease_put(struct workload *w, uint32_t client, uint32_t index, int64
     ask_submit(ask);
 }
 
-static struct ask *lease_speak_new(struct workload *w, enum ask_kind kind, uint32_t client,
-                                   uint32_t index, struct known_lease *lease)
+static struct ask *lease_ask_new(struct workload *w, enum ask_kind kind, uint32_t client,
+                                 uint32_t index, struct known_lease *lease)
 {
     struct ask *ask = ask_new(w, kind, client, index);
     lease->asked_ns = sim_now(w->sim);
@@ -312,16 +315,16 @@ static struct ask *lease_speak_new(struct workload *w, enum ask_kind kind, uint3
     return ask;
 }
 
-static void lease_speak(struct workload *w, enum ask_kind kind, uint32_t client, uint32_t index,
-                        struct known_lease *lease)
+static void lease_send(struct workload *w, enum ask_kind kind, uint32_t client, uint32_t index,
+                       struct known_lease *lease)
 {
-    ask_submit(lease_speak_new(w, kind, client, index, lease));
+    ask_submit(lease_ask_new(w, kind, client, index, lease));
 }
 
-static void lease_take_back(struct workload *w, uint32_t client, uint32_t index,
-                            struct known_lease *lease)
+static void lease_ask_revoke(struct workload *w, uint32_t client, uint32_t index,
+                             struct known_lease *lease)
 {
-    struct ask *ask = lease_speak_new(w, ASK_REVOKE, client, index, lease);
+    struct ask *ask = lease_ask_new(w, ASK_REVOKE, client, index, lease);
     lease->revoking = true;
     lease->revocations++;
     ask->command =
@@ -344,9 +347,9 @@ void lease_ask(struct workload *w, uint32_t client, uint32_t index)
     }
     struct known_lease *lease = known(w, id);
     if (what == 5)
-        lease_take_back(w, client, index, lease);
+        lease_ask_revoke(w, client, index, lease);
     else
-        lease_speak(w, what == 6 ? ASK_QUERY : ASK_RENEW, client, index, lease);
+        lease_send(w, what == 6 ? ASK_QUERY : ASK_RENEW, client, index, lease);
 }
 
 /* Prefers a paused member, which may still believe that it is the lessor when it resumes. */
@@ -359,7 +362,7 @@ void lease_probe(struct workload *w, uint32_t client)
     for (uint32_t i = 0; i < members && !sim_paused(w->sim, index); i++)
         index = (index + 1) % members;
     if (workload_up(w, index))
-        lease_speak(w, draw_percent(w->prng, 70) ? ASK_RENEW : ASK_QUERY, client, index, lease);
+        lease_send(w, draw_percent(w->prng, 70) ? ASK_RENEW : ASK_QUERY, client, index, lease);
 }
 
 /* Usually renews in time, sometimes just as the lease expires, and eventually gives it up. */
@@ -377,11 +380,11 @@ void lease_hold(struct workload *w, uint32_t client, uint32_t index)
     if (what == 0)
         c->held = 0; /* let it expire */
     else if (what == 1)
-        lease_take_back(w, client, index, lease);
+        lease_ask_revoke(w, client, index, lease);
     else if (what < 5)
         lease_put(w, client, index, lease->id);
     else
-        lease_speak(w, what == 5 ? ASK_QUERY : ASK_RENEW, client, index, lease);
+        lease_send(w, what == 5 ? ASK_QUERY : ASK_RENEW, client, index, lease);
 }
 
 void lease_submit(struct ask *ask)
@@ -420,7 +423,7 @@ void lease_judge(struct workload *w)
     const struct truth *t = w->truth;
     for (uint32_t i = 0; i < t->leases_count; i++) {
         if (lease_overdue(w, t->leases[i]))
-            workload_object(w, "lease", "a lease outlived its time", NULL, t->leases[i]->id,
-                            t->leases[i]->ttl);
+            workload_violation(w, "lease", "a lease outlived its time", NULL, t->leases[i]->id,
+                               t->leases[i]->ttl);
     }
 }

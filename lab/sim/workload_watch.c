@@ -18,7 +18,7 @@
 
 static void watch_wake(void *owner, uint64_t argument);
 
-static void object(struct watch *watch, const char *what, int64_t a, int64_t b)
+static void violation(struct watch *watch, const char *what, int64_t a, int64_t b)
 {
     struct workload *w = watch->workload;
     if (sim_oracle_on(w->sim, "watch"))
@@ -52,7 +52,7 @@ static void check_complete(struct watch *watch, int64_t revision)
 {
     const struct truth_version *v = expect(watch, revision);
     if (v != NULL)
-        object(watch, "an event was passed over", v->mod, revision);
+        violation(watch, "an event was passed over", v->mod, revision);
     if (revision >= watch->next)
         watch->next = revision + 1;
 }
@@ -65,12 +65,12 @@ static void check_previous(struct watch *watch, const struct event *event,
         before = NULL;
     if (event->has_previous) {
         if (!watch->previous || before == NULL || !oracle_kv_equal(&event->previous, before))
-            object(watch, "a previous value is wrong", v->mod, event->previous.mod_revision);
+            violation(watch, "a previous value is wrong", v->mod, event->previous.mod_revision);
         return;
     }
     int64_t compacted = store_compacted(workload_store(watch->workload, watch->index));
     if (watch->previous && before != NULL && v->mod > compacted)
-        object(watch, "a previous value is missing", v->mod, before->mod);
+        violation(watch, "a previous value is missing", v->mod, before->mod);
 }
 
 static void check_event(struct watch *watch, const struct event *event)
@@ -79,12 +79,12 @@ static void check_event(struct watch *watch, const struct event *event)
     watch->workload->counts.events++;
     if (v == NULL || v->mod != event->kv.mod_revision || !bytes_equal(v->key->key, event->kv.key) ||
         v->deleted != (event->kind == EVENT_DELETE)) {
-        object(watch, "another event than the next one", event->kv.mod_revision,
-               v == NULL ? 0 : v->mod);
+        violation(watch, "another event than the next one", event->kv.mod_revision,
+                  v == NULL ? 0 : v->mod);
         return;
     }
     if (!v->deleted && !oracle_kv_equal(&event->kv, v))
-        object(watch, "an event is wrong", v->mod, event->kv.create_revision);
+        violation(watch, "an event is wrong", v->mod, event->kv.create_revision);
     check_previous(watch, event, v);
     watch->at++;
 }
@@ -112,8 +112,8 @@ static void watch_compacted(struct watch *watch, int64_t compacted)
 {
     struct workload *w = watch->workload;
     if (compacted != store_compacted(workload_store(w, watch->index)) || watch->next >= compacted)
-        object(watch, "cancelled for a compaction that did not overtake it", watch->next,
-               compacted);
+        violation(watch, "cancelled for a compaction that did not overtake it", watch->next,
+                  compacted);
     watch->next = compacted;
     watch->at = truth_seek(w->truth, compacted);
     watch_quit(watch, true, 1 + prng_below(w->prng, 50 * WORKLOAD_MS));
@@ -124,8 +124,8 @@ static void watch_given(struct watch *watch, const struct watch_batch *batch)
     for (uint32_t i = 0; i < batch->count; i++) {
         check_event(watch, &batch->events[i]);
         if (batch->events[i].kv.mod_revision > batch->revision)
-            object(watch, "an event behind the revision of its batch",
-                   batch->events[i].kv.mod_revision, batch->revision);
+            violation(watch, "an event behind the revision of its batch",
+                      batch->events[i].kv.mod_revision, batch->revision);
     }
     check_complete(watch, batch->revision);
 }
@@ -148,7 +148,7 @@ static bool watch_pull(struct watch *watch, uint64_t bytes, uint32_t revisions)
         watch_given(watch, &batch);
         return false;
     case WATCH_LARGE: /* the workload has too few keys for this */
-        object(watch, "a revision that is too large for one batch", batch.revision + 1, 0);
+        violation(watch, "a revision that is too large for one batch", batch.revision + 1, 0);
         return false;
     case WATCH_AGAIN:
     case WATCH_EVENTS:
@@ -177,7 +177,7 @@ static void watch_progress(struct watch *watch)
         check_complete(watch, store_revision(store));
 }
 
-void watches_turn(struct workload *w, uint32_t index)
+void watches_iteration(struct workload *w, uint32_t index)
 {
     if (w->ready[index] > 0 && replica_installing(sim_replica(w->sim, index)))
         return; /* a front end suspends its watches meanwhile */

@@ -14,7 +14,7 @@ static struct sim_member *member_of(struct world *world)
     return container_of(world, struct sim_member, world);
 }
 
-void member_vanish(struct sim_member *m, enum death how)
+void member_crash_now(struct sim_member *m, enum death how)
 {
     m->sim->crash_as = how;
     longjmp(m->sim->crash, 1);
@@ -28,8 +28,8 @@ void member_crash_point(struct sim_member *m)
     if (draw_chance(&sim->streams[STREAM_PROCESS], sim->options.crash_at_effect)) {
         sim->result->faults++;
         sim_trace(sim, m->index, "crash point", 0, 0);
-        member_vanish(m,
-                      draw_percent(&sim->streams[STREAM_PROCESS], 50) ? DEATH_POWER : DEATH_KILL);
+        member_crash_now(m, draw_percent(&sim->streams[STREAM_PROCESS], 50) ? DEATH_POWER
+                                                                            : DEATH_KILL);
     }
 }
 
@@ -153,8 +153,8 @@ static enum status op_disk_run(struct world *world, struct disk_job *job)
         sim->result->faults++;
         sim_trace(sim, m->index, "crash at boot", m->boot_jobs, job->op);
         disk_interrupt(&m->disk, job);
-        member_vanish(m,
-                      draw_percent(&sim->streams[STREAM_PROCESS], 50) ? DEATH_POWER : DEATH_KILL);
+        member_crash_now(m, draw_percent(&sim->streams[STREAM_PROCESS], 50) ? DEATH_POWER
+                                                                            : DEATH_KILL);
     }
     uint64_t struck = m->disk.faults_struck;
     enum status status = disk_perform(&m->disk, DISK_QUEUE_LOG, job);
@@ -182,7 +182,7 @@ static void queue_start(struct sim_member *m, uint64_t queue)
     struct disk_job *job = container_of(m->queues[queue].next, struct disk_job, link);
     job->took_ns = disk_time(m, job);
     struct sim_event event = {
-        .kind = EVENT_DISK, .index = m->index, .argument = m->life << 1 | queue};
+        .kind = EVENT_DISK, .index = m->index, .argument = m->incarnation << 1 | queue};
     event_push(m->sim, m->sim->now + job->took_ns, &event);
 }
 
@@ -207,7 +207,7 @@ void member_disk_done(struct sim_member *m, uint64_t argument)
 {
     struct sim *sim = m->sim;
     uint64_t queue = argument & 1;
-    if (m->life != argument >> 1 || m->state == MEMBER_DOWN)
+    if (m->incarnation != argument >> 1 || m->state == MEMBER_DOWN)
         return;
     if (m->disk_hangs >> queue & 1) {
         struct sim_event event = {.kind = EVENT_DISK, .index = m->index, .argument = argument};
@@ -215,9 +215,9 @@ void member_disk_done(struct sim_member *m, uint64_t argument)
         return;
     }
     struct disk_job *job = container_of(m->queues[queue].next, struct disk_job, link);
-    bool turns = job->op == DISK_CREATE || job->op == DISK_RENAME || job->op == DISK_REMOVE ||
-                 job->op == DISK_SYNC_DIRECTORY;
-    if (turns && sim->nemesis.phase == PHASE_SAFETY && m->state == MEMBER_UP &&
+    bool changes_names = job->op == DISK_CREATE || job->op == DISK_RENAME ||
+                         job->op == DISK_REMOVE || job->op == DISK_SYNC_DIRECTORY;
+    if (changes_names && sim->nemesis.phase == PHASE_SAFETY && m->state == MEMBER_UP &&
         draw_chance(&sim->streams[STREAM_PROCESS], sim->options.crash_at_name)) {
         sim->result->faults++;
         sim_trace(sim, m->index, "crash at name", job->op, 0);
@@ -233,7 +233,7 @@ void member_disk_done(struct sim_member *m, uint64_t argument)
         queue_start(m, queue);
     memory_faults_finish_job(m, job);
     sim->running = NULL;
-    member_want_turn(m);
+    member_want_iteration(m);
     member_settle(m);
 }
 

@@ -69,16 +69,16 @@ static bool break_report(struct command *c)
     struct host_message **at = named_message(c);
     if (at == NULL || h->eras[0] != &engine_paxos)
         return wrong(c, "only the promises of engine=paxos can lose their report");
-    const struct head_format *format = engine_paxos.messages;
-    const struct head_field *vbal = format->fields;
+    const struct header_format *format = engine_paxos.messages;
+    const struct header_field *vbal = format->fields;
     struct host_message *message = *at;
-    _Alignas(16) uint8_t head[HEAD_SIZE_MAX];
-    ensure(format->size <= sizeof head);
-    ensure(head_decode(format, bytes_of(message->head, message->head_size), head));
+    _Alignas(16) uint8_t header[HEADER_SIZE_MAX];
+    ensure(format->size <= sizeof header);
+    ensure(header_decode(format, bytes_of(message->header, message->header_size), header));
     while (strcmp(vbal->name, "vbal") != 0)
         vbal++;
-    memset(head + vbal->offset, 0, sizeof(struct ballot));
-    message->head_size = (uint8_t)head_encode(format, head, message->head).size;
+    memset(header + vbal->offset, 0, sizeof(struct ballot));
+    message->header_size = (uint8_t)header_encode(format, header, message->header).size;
     blob_drop(message->entry);
     message->entry = NULL;
     host_draw(h, STORY_FAULT, message->from, 0, "conceals what it has accepted");

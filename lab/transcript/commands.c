@@ -518,30 +518,31 @@ static bool do_wipe(struct command *c)
 
 /* Vote recovery, as the replica does it once all peers have accepted the member that lost its disk:
  * they discard its old replies, and it learns what it may have promised. */
-static bool do_recall(struct command *c)
+static bool do_recover(struct command *c)
 {
     struct host *h = host_of(c);
     uint16_t which = live(c, 1);
-    struct input recall = {.kind = INPUT_RECALL};
+    struct input recovery = {.kind = INPUT_RECOVER};
     for (uint16_t i = 1; c->wrong == NULL && i <= h->count; i++) {
         if (i == which)
             continue;
         if (!host_up(h, i))
             return wrong(c, "all others must be up");
-        host_step(h, i,
-                  (struct input){.kind = INPUT_PEER, .from = which, .up = true, .anew = true});
+        host_step(
+            h, i,
+            (struct input){.kind = INPUT_PEER, .from = which, .up = true, .lost_state = true});
         struct engine_status status = host_status(h, i);
-        if (ballot_compare(status.ballot, recall.ballot) > 0)
-            recall.ballot = status.ballot;
-        if (status.next_slot > recall.slot + 1)
-            recall.slot = status.next_slot - 1;
+        if (ballot_compare(status.ballot, recovery.ballot) > 0)
+            recovery.ballot = status.ballot;
+        if (status.next_slot > recovery.slot + 1)
+            recovery.slot = status.next_slot - 1;
         if (status.next_slot > h->members[which].host.applied.slot + 1)
             return wrong(c, "it has to fetch what the others have in their logs");
     }
     if (c->wrong == NULL) {
         h->members[which].lost = false;
         host_draw(h, STORY_NOTE, which, 0, "may vote again");
-        host_step(h, which, recall);
+        host_step(h, which, recovery);
     }
     return true;
 }
@@ -564,7 +565,7 @@ static bool do_fetch(struct command *c)
         host_step(h, to,
                   (struct input){.kind = INPUT_CHOSEN,
                                  .slot = slot,
-                                 .head = bytes_of(record->head, record->head_size),
+                                 .header = bytes_of(record->header, record->header_size),
                                  .entry = record->entry});
     }
     return true;
@@ -644,7 +645,7 @@ static const struct verb commands[] = {
     {"pending", do_pending},
     {"log", do_log},
     {"wipe", do_wipe},
-    {"recall", do_recall},
+    {"recall", do_recover},
     {"hops", do_hops},
     {"write", command_propose},
     {"era", command_era},

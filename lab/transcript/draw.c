@@ -41,8 +41,8 @@ void host_draw(struct host *h, enum story_kind kind, uint16_t from, uint16_t to,
 static const char *note_of(const struct host *h, uint16_t node)
 {
     const struct host_member *m = &h->members[node];
-    char room[64];
-    struct text cut = text_of(room, sizeof room);
+    char buffer[64];
+    struct text cut = text_of(buffer, sizeof buffer);
     uint32_t unreached = 0;
     if (m->lost)
         return "may not vote";
@@ -59,7 +59,7 @@ static const char *note_of(const struct host *h, uint16_t node)
         }
     }
     if (2 * unreached >= h->count) /* note it only on the smaller side */
-        return story_text(h->stage->story, "cut off from%s", room);
+        return story_text(h->stage->story, "cut off from%s", buffer);
     if (m->era > 0)
         return story_text(h->stage->story, "era %u: %s", m->era + 1, m->host.ops->name);
     return m->lies ? "disk lies" : m->manual ? "slow disk" : NULL;
@@ -69,7 +69,7 @@ static void portray_log(const struct host *h, uint16_t node, struct story_member
 {
     const struct host_member *m = &h->members[node];
     for (uint64_t slot = 1; slot < HOST_SLOTS_MAX; slot++) {
-        char room[HOST_VALUE_MAX];
+        char buffer[HOST_VALUE_MAX];
         const struct host_record *record = engine_host_entry(&m->host, slot);
         struct story_cell cell = {slot, STORY_COMMITTED, host_applied(h, node, slot)};
         if (record == NULL && !host_up(h, node))
@@ -77,8 +77,8 @@ static void portray_log(const struct host *h, uint16_t node, struct story_member
         if (slot > m->host.applied.slot && !(h->broken.eras && m->values[slot][0] != '\0')) {
             if (record == NULL || slot >= m->next_slot)
                 continue;
-            cell.standing = record->lsn > m->host.durable ? STORY_WRITING : STORY_ACCEPTED;
-            cell.value = host_value(record->entry, room);
+            cell.state = record->lsn > m->host.durable ? STORY_WRITING : STORY_ACCEPTED;
+            cell.value = host_value(record->entry, buffer);
         }
         int quote = cell.value[0] == '\'';
         cell.value = story_text(h->stage->story, "%.*s", (int)strlen(cell.value) - 2 * quote,

@@ -13,15 +13,15 @@ struct host_mark host_mark_of(uint64_t slot, struct bytes bytes)
     return mark;
 }
 
-struct host_message *host_message_new(uint16_t from, uint16_t to, struct bytes head,
+struct host_message *host_message_new(uint16_t from, uint16_t to, struct bytes header,
                                       struct blob *entry)
 {
     struct host_message *message = calloc(1, sizeof *message);
-    ensure(head.size <= sizeof message->head);
+    ensure(header.size <= sizeof message->header);
     message->from = from;
     message->to = to;
-    message->head_size = (uint8_t)head.size;
-    memcpy(message->head, head.data, head.size);
+    message->header_size = (uint8_t)header.size;
+    memcpy(message->header, header.data, header.size);
     message->entry = blob_keep(entry);
     return message;
 }
@@ -49,12 +49,12 @@ static void append(struct engine_host *host, const struct effect *effect)
     }
     struct host_record *record = &host->log[host->log_count++];
     *record = (struct host_record){.type = effect->type,
-                                   .head_size = (uint8_t)effect->head.size,
+                                   .header_size = (uint8_t)effect->header.size,
                                    .lsn = effect->lsn.value,
                                    .slot = effect->slot,
                                    .entry = blob_keep(effect->entry)};
-    ensure(effect->head.size <= sizeof record->head);
-    memcpy(record->head, effect->head.data, effect->head.size);
+    ensure(effect->header.size <= sizeof record->header);
+    memcpy(record->header, effect->header.data, effect->header.size);
     host->written = record->lsn;
 }
 
@@ -71,7 +71,7 @@ static void release_held(struct engine_host *host)
 static void send(struct engine_host *host, const struct effect *effect)
 {
     struct host_message *message =
-        host_message_new(host->node, effect->to, effect->head, effect->entry);
+        host_message_new(host->node, effect->to, effect->header, effect->entry);
     if (effect->kind == EFFECT_SEND_EARLY) {
         host->user->send(host, message);
         return;
@@ -103,7 +103,7 @@ void engine_host_step(struct engine_host *host, struct input input, uint64_t now
             append(host, effect);
         host->user->effect(host, effect);
         if (effect->kind == EFFECT_DELIVER)
-            host->applied = host_mark_of(effect->slot, effect->head);
+            host->applied = host_mark_of(effect->slot, effect->header);
     }
 }
 
@@ -129,7 +129,7 @@ static void tell_snapshot(struct engine_host *host, uint64_t now)
     engine_host_step(host,
                      (struct input){.kind = INPUT_SNAPSHOT,
                                     .slot = newest->slot,
-                                    .head = bytes_of(newest->bytes, newest->size)},
+                                    .header = bytes_of(newest->bytes, newest->size)},
                      now);
 }
 
@@ -180,7 +180,7 @@ void engine_host_boot(struct engine_host *host, const struct engine_config *conf
                                         .type = record->type,
                                         .lsn = {record->lsn},
                                         .slot = record->slot,
-                                        .head = bytes_of(record->head, record->head_size),
+                                        .header = bytes_of(record->header, record->header_size),
                                         .entry = record->entry},
                          now);
     }

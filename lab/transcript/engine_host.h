@@ -19,8 +19,8 @@ struct host_mark {
 
 struct host_record {
     uint8_t type;
-    uint8_t head_size;
-    uint8_t head[HEAD_SIZE_MAX];
+    uint8_t header_size;
+    uint8_t header[HEADER_SIZE_MAX];
     uint64_t lsn;
     uint64_t slot;
     struct blob *entry;
@@ -35,8 +35,8 @@ struct host_message {
     uint16_t to;
     uint8_t era; /* for a caller with several eras */
     bool due;    /* for a caller that delivers in rounds */
-    uint8_t head_size;
-    uint8_t head[HEAD_SIZE_MAX];
+    uint8_t header_size;
+    uint8_t header[HEADER_SIZE_MAX];
     struct blob *entry;
 };
 
@@ -92,7 +92,7 @@ uint32_t engine_host_trim(struct engine_host *host, uint64_t lsn, uint64_t slot)
 const struct host_record *engine_host_entry(const struct engine_host *host, uint64_t slot);
 
 struct host_mark host_mark_of(uint64_t slot, struct bytes bytes);
-struct host_message *host_message_new(uint16_t from, uint16_t to, struct bytes head,
+struct host_message *host_message_new(uint16_t from, uint16_t to, struct bytes header,
                                       struct blob *entry);
 void host_message_free(struct host_message *message);
 

@@ -79,7 +79,7 @@ void host_record_words(const struct engine_ops *ops, const struct host_record *r
         text_u64(&text, record->slot);
     }
     if (ops->records != NULL)
-        head_describe(ops->records, bytes_of(record->head, record->head_size), &text);
+        header_describe(ops->records, bytes_of(record->header, record->header_size), &text);
     if (record->type == RECORD_ENTRY) {
         text_add(&text, " ");
         text_add(&text, host_value(record->entry, value));

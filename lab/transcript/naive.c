@@ -36,33 +36,33 @@ struct naive {
     uint64_t committed;
 };
 
-static const struct head_field fields[] = {{"member", HEAD_NODE, offsetof(struct note, member)},
-                                           {"at", HEAD_CLOCK, offsetof(struct note, at)},
-                                           {"slot", HEAD_NUMBER, offsetof(struct note, slot)}};
-static const struct head_kind kinds[KINDS] = {
+static const struct header_field fields[] = {{"member", HEADER_NODE, offsetof(struct note, member)},
+                                             {"at", HEADER_CLOCK, offsetof(struct note, at)},
+                                             {"slot", HEADER_NUMBER, offsetof(struct note, slot)}};
+static const struct header_kind kinds[KINDS] = {
     [ALIVE] = {"ALIVE", 1 | 2}, [COPY] = {"COPY", 4}, [COPIED] = {"COPIED", 4}};
-static const struct head_format notes = {
+static const struct header_format notes = {
     .fields = fields, .kinds = kinds, .kinds_count = KINDS, .size = sizeof(struct note)};
 
 static void tell(struct naive *n, member_set whom, struct note note, struct effects *fx)
 {
-    uint8_t room[HEAD_SIZE_MAX];
+    uint8_t buffer[HEADER_SIZE_MAX];
     peers_each (peer, &n->my)
         if (whom & peer_bit(peer))
-            effects_send(fx, peer->node, head_encode(&notes, &note, room),
+            effects_send(fx, peer->node, header_encode(&notes, &note, buffer),
                          note.kind == COPY ? n->write : NULL);
 }
 
 /* Forwards a new heartbeat to both neighbours, except the one that sent it. */
-static void gossip(struct naive *n, struct note news, member_set from, struct effects *fx)
+static void gossip(struct naive *n, struct note beat, member_set from, struct effects *fx)
 {
     uint32_t count = n->my.config.configuration->count;
     member_set neighbours = 1u << (n->my.index + 1) % count;
     neighbours |= 1u << (n->my.index + count - 1) % count;
-    if (news.member == NODE_NONE || news.at <= n->alive_ns[news.member - 1])
+    if (beat.member == NODE_NONE || beat.at <= n->alive_ns[beat.member - 1])
         return;
-    n->alive_ns[news.member - 1] = news.at;
-    tell(n, neighbours & ~from, news, fx);
+    n->alive_ns[beat.member - 1] = beat.at;
+    tell(n, neighbours & ~from, beat, fx);
 }
 
 static member_set heard_of(const struct naive *n)
@@ -109,7 +109,7 @@ static void on_note(struct naive *n, const struct input *input, struct effects *
 {
     struct note note;
     member_set from = (member_set)1 << (input->from - 1);
-    if (!head_decode(&notes, input->head, &note))
+    if (!header_decode(&notes, input->header, &note))
         return;
     if (note.kind == ALIVE) {
         gossip(n, note, from, fx);

@@ -7,8 +7,8 @@
 void host_words(const struct host *h, const struct host_message *message, char *into, size_t size)
 {
     struct text text = text_of(into, size);
-    head_describe(h->eras[message->era]->messages, bytes_of(message->head, message->head_size),
-                  &text);
+    header_describe(h->eras[message->era]->messages,
+                    bytes_of(message->header, message->header_size), &text);
     if (message->entry != NULL) {
         char value[HOST_VALUE_MAX];
         text_add(&text, " ");
@@ -124,7 +124,7 @@ void host_deliver(struct host *h, struct host_message **at, bool keep)
         host_step(h, copy.to,
                   (struct input){.kind = INPUT_MESSAGE,
                                  .from = copy.from,
-                                 .head = bytes_of(copy.head, copy.head_size),
+                                 .header = bytes_of(copy.header, copy.header_size),
                                  .entry = copy.entry});
     blob_drop(copy.entry);
     uint64_t wake = host_wake(h, copy.to);

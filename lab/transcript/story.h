@@ -42,7 +42,7 @@ struct story_event {
     const char *text;
 };
 
-enum story_standing {
+enum story_cell_state {
     STORY_WRITING, /* not durable yet */
     STORY_ACCEPTED,
     STORY_COMMITTED,
@@ -50,7 +50,7 @@ enum story_standing {
 
 struct story_cell {
     uint64_t slot;
-    enum story_standing standing;
+    enum story_cell_state state;
     const char *value;
 };
 

@@ -6,7 +6,7 @@
 
 /* The path to an ID, one bit per level, highest first. The multiplication spreads consecutive IDs.
  * The factor is odd, so no two IDs have the same path. */
-static uint64_t turns_to(int64_t id)
+static uint64_t path_to(int64_t id)
 {
     return (uint64_t)id * UINT64_C(0x9e3779b97f4a7c15);
 }
@@ -14,8 +14,8 @@ static uint64_t turns_to(int64_t id)
 /* The link to the node with this ID, or the empty link where it would be inserted. */
 static struct id_node **link_of(struct id_node **link, int64_t id)
 {
-    for (uint64_t turns = turns_to(id); *link != NULL && (*link)->id != id; turns <<= 1)
-        link = &(*link)->child[turns >> 63];
+    for (uint64_t path = path_to(id); *link != NULL && (*link)->id != id; path <<= 1)
+        link = &(*link)->child[path >> 63];
     return link;
 }
 
@@ -62,9 +62,9 @@ struct id_node *id_tree_next(const struct id_tree *tree, const struct id_node *a
         return after->child[1];
     /* The deepest right branch that the path to this node did not take. */
     struct id_node *next = NULL;
-    uint64_t turns = turns_to(after->id);
-    for (struct id_node *at = tree->root; at != after; at = at->child[turns >> 63], turns <<= 1) {
-        if (turns >> 63 == 0 && at->child[1] != NULL)
+    uint64_t path = path_to(after->id);
+    for (struct id_node *at = tree->root; at != after; at = at->child[path >> 63], path <<= 1) {
+        if (path >> 63 == 0 && at->child[1] != NULL)
             next = at->child[1];
     }
     return next;

@@ -36,10 +36,10 @@ void text_add(struct text *text, const char *more)
 
 void text_vprint(struct text *text, const char *format, va_list values)
 {
-    size_t room = text->capacity - text->size;
-    int size = vsnprintf(text->data + text->size, room, format, values);
-    text->truncated |= (size_t)size >= room;
-    text->size += size < 0 ? 0 : min_u64((size_t)size, room - 1);
+    size_t space = text->capacity - text->size;
+    int size = vsnprintf(text->data + text->size, space, format, values);
+    text->truncated |= (size_t)size >= space;
+    text->size += size < 0 ? 0 : min_u64((size_t)size, space - 1);
     text->data[text->size] = '\0';
 }
 

@@ -12,7 +12,7 @@
 
 #define BOLT_PAGE ((size_t)4096)
 /* The pages before the buckets: two meta pages, the freelist and the root bucket. */
-#define BOLT_HEAD_PAGES 4u
+#define BOLT_HEADER_PAGES 4u
 
 /* --- Writing ------------------------------------------------------------------------------------
  */
@@ -68,8 +68,8 @@ struct bolt_bucket {
 
 /* Writes the first pages of a file of `pages` pages. The buckets must be sorted by name, and fit on
  * one page. */
-void bolt_head(struct buffer *out, struct mem *mem, const struct bolt_bucket *buckets,
-               uint32_t buckets_count, uint64_t pages);
+void bolt_header(struct buffer *out, struct mem *mem, const struct bolt_bucket *buckets,
+                 uint32_t buckets_count, uint64_t pages);
 
 /* --- Reading ------------------------------------------------------------------------------------
  */

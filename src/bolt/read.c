@@ -57,10 +57,10 @@ static bool page_read(const struct bolt_file *file, uint64_t number, struct page
     if (number >= pages)
         return false;
     const uint8_t *at = file->bytes.data + number * file->page_size;
-    uint64_t over = load_u32(at + 12);
-    if (load_u64(at) != number || over >= pages - number)
+    uint64_t overflow = load_u32(at + 12);
+    if (load_u64(at) != number || overflow >= pages - number)
         return false;
-    ret_page->bytes = bytes_of(at, (size_t)((over + 1) * file->page_size));
+    ret_page->bytes = bytes_of(at, (size_t)((overflow + 1) * file->page_size));
     ret_page->flags = (uint32_t)at[8] | (uint32_t)at[9] << 8;
     ret_page->count = (uint32_t)at[10] | (uint32_t)at[11] << 8;
     return true;
@@ -112,15 +112,15 @@ static bool element_read(struct bolt_cursor *cursor, uint32_t *ret_flags, struct
 {
     struct bytes page = cursor->levels[cursor->depth - 1].page;
     size_t at = PAGE_HEADER + (size_t)cursor->levels[cursor->depth - 1].at * ELEMENT;
-    uint64_t place = load_u32(page.data + at + 4);
+    uint64_t offset = load_u32(page.data + at + 4);
     uint64_t key_size = load_u32(page.data + at + 8);
     uint64_t value_size = load_u32(page.data + at + 12);
     *ret_flags = load_u32(page.data + at);
     if (key_size + value_size > cursor->bytes_left)
         return false;
     cursor->bytes_left -= key_size + value_size;
-    return span(page, at, place, key_size, ret_key) &&
-           span(page, at, place + key_size, value_size, ret_value);
+    return span(page, at, offset, key_size, ret_key) &&
+           span(page, at, offset + key_size, value_size, ret_value);
 }
 
 static bool next(struct bolt_cursor *cursor, uint32_t *ret_flags, struct bytes *ret_key,

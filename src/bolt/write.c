@@ -49,12 +49,12 @@ uint64_t bolt_root(const struct bolt_size *size, size_t key_max)
 /* --- One page --------------------------------------------------------------------------------- */
 
 static void write_header(struct buffer *out, uint64_t page, uint32_t flags, uint32_t count,
-                         uint32_t over)
+                         uint32_t overflow)
 {
     buffer_u64(out, page);
     buffer_u16(out, (uint16_t)flags);
     buffer_u16(out, (uint16_t)count);
-    buffer_u32(out, over);
+    buffer_u32(out, overflow);
 }
 
 static void write_zeros(struct buffer *out, size_t size)
@@ -65,11 +65,11 @@ static void write_zeros(struct buffer *out, size_t size)
 }
 
 /* Converts key offsets from relative to the content to relative to their element. */
-static void place_elements(struct bolt_tree *tree, bool leaf)
+static void rebase_offsets(struct bolt_tree *tree, bool leaf)
 {
     for (uint32_t i = 0; i < tree->page.count; i++) {
-        uint8_t *place = tree->elements.data + (size_t)i * ELEMENT + (leaf ? 4 : 0);
-        store_u32(place, load_u32(place) + (tree->page.count - i) * ELEMENT);
+        uint8_t *offset = tree->elements.data + (size_t)i * ELEMENT + (leaf ? 4 : 0);
+        store_u32(offset, load_u32(offset) + (tree->page.count - i) * ELEMENT);
     }
 }
 
@@ -93,7 +93,7 @@ static void page_end(struct bolt_tree *tree, bool leaf)
     uint64_t used = PAGE_HEADER + (uint64_t)tree->page.count * ELEMENT + tree->page.size;
     if (!tree->elements.failed && !tree->content.failed) {
         note_child(tree, leaf);
-        place_elements(tree, leaf);
+        rebase_offsets(tree, leaf);
         write_header(tree->out, tree->next, leaf ? FLAG_LEAF : FLAG_BRANCH, tree->page.count,
                      (uint32_t)(pages - 1));
         buffer_append(tree->out, buffer_bytes(&tree->elements));
@@ -201,8 +201,8 @@ static void write_meta(struct buffer *out, uint64_t number, uint64_t pages)
     write_zeros(out, BOLT_PAGE - PAGE_HEADER - META_SIZE);
 }
 
-void bolt_head(struct buffer *out, struct mem *mem, const struct bolt_bucket *buckets,
-               uint32_t buckets_count, uint64_t pages)
+void bolt_header(struct buffer *out, struct mem *mem, const struct bolt_bucket *buckets,
+                 uint32_t buckets_count, uint64_t pages)
 {
     struct bolt_tree root;
     uint64_t page;
@@ -220,6 +220,6 @@ void bolt_head(struct buffer *out, struct mem *mem, const struct bolt_bucket *bu
         store_u64(value + 8, 0);
     }
     bool whole = bolt_tree_end(&root, &page);
-    ensure(!whole || (page == 3 && root.next == BOLT_HEAD_PAGES));
+    ensure(!whole || (page == 3 && root.next == BOLT_HEADER_PAGES));
     bolt_tree_release(&root);
 }

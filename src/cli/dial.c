@@ -15,7 +15,7 @@ void dial_give_up(struct dial *dial, const char *why)
         snprintf(dial->why, sizeof dial->why, "%s", why);
 }
 
-static uv_buf_t on_room(struct net_stream *stream)
+static uv_buf_t on_buffer(struct net_stream *stream)
 {
     struct cli_host *host = container_of(stream->net, struct cli_host, net);
     return uv_buf_init((char *)host->grpc->read_buffer, sizeof host->grpc->read_buffer);
@@ -52,7 +52,7 @@ static void on_closed(struct net_stream *stream);
 
 static void dial_next(struct dial *dial)
 {
-    static const struct net_events events = {on_room,     on_read, on_writable,
+    static const struct net_events events = {on_buffer,   on_read, on_writable,
                                              on_writable, on_lost, on_closed};
     dial->stream = (struct net_stream){0};
     dial->open = true;

@@ -2,8 +2,8 @@
  * The public entry points of a client: opening, closing, and waiting for replies.
  *
  * A client can be driven in three ways: by a blocking wait, by the program's event loop, or by a
- * background thread. All three run the same loop iteration, client_turn, with the client's mutex
- * held (except in synod_close, when no other thread is left).
+ * background thread. All three run the same loop iteration, client_run_once, with the client's
+ * mutex held (except in synod_close, when no other thread is left).
  */
 #include "client/task.h"
 
@@ -15,7 +15,7 @@
 
 #define TIMEOUT_MS 5000
 #define PROBE_MS_MIN 500
-#define PATIENCE_MS 250 /* first connect timeout, if there is another endpoint */
+#define CONNECT_MS 250 /* first connect timeout, if there is another endpoint */
 
 static const struct synod_reply no_memory = {
     .status = SYNOD_NO_MEMORY, .message = "out of memory, or the client is NULL", .bytes.data = ""};
@@ -49,10 +49,10 @@ int client_sleep_ms(struct synod *client, uint64_t until_ms)
 }
 
 /* Reads first, so that no write is sent to a member that has already closed the connection. */
-void client_turn(struct synod *client, uint64_t until_ms)
+void client_run_once(struct synod *client, uint64_t until_ms)
 {
-    grpc_client_turn(&client->grpc, client_sleep_ms(client, until_ms));
-    client->turned_ms = client->grpc.now_ms;
+    grpc_client_poll(&client->grpc, client_sleep_ms(client, until_ms));
+    client->polled_ms = client->grpc.now_ms;
     do {
         while (!list_empty(&client->runnable))
             task_step(container_of(client->runnable.next, struct synod_task, run));
@@ -69,7 +69,7 @@ void client_leave(struct synod *client)
 {
     if (client->asleep && (client->closing || has_work(client))) {
         client->asleep = false;
-        (void)eventfd_write(client->bell, 1);
+        (void)eventfd_write(client->wake_fd, 1);
     }
     pthread_mutex_unlock(&client->mutex);
 }
@@ -77,18 +77,18 @@ void client_leave(struct synod *client)
 static void *run_thread(void *argument)
 {
     struct synod *client = argument;
-    struct pollfd both[] = {{client->bell, POLLIN, 0}, {client->grpc.epoll, POLLIN, 0}};
+    struct pollfd both[] = {{client->wake_fd, POLLIN, 0}, {client->grpc.epoll, POLLIN, 0}};
     client_enter(client);
     while (!client->closing) {
-        eventfd_t rings;
-        client_turn(client, 0);
+        eventfd_t wakeups;
+        client_run_once(client, 0);
         if (!list_empty(&client->ready))
             pthread_cond_broadcast(&client->replied);
         int timeout = client_sleep_ms(client, GRPC_NEVER);
         client->asleep = true;
         client_leave(client);
         if (poll(both, 2, timeout) > 0 && both[0].revents != 0)
-            (void)eventfd_read(client->bell, &rings);
+            (void)eventfd_read(client->wake_fd, &wakeups);
         client_enter(client);
         client->asleep = false;
     }
@@ -116,19 +116,19 @@ static void await(struct synod *client, const struct synod_task *task, int timeo
 {
     uint64_t now = grpc_client_clock(&client->grpc);
     uint64_t until = timeout_ms < 0 ? GRPC_NEVER : grpc_deadline(now, (uint64_t)timeout_ms);
-    bool threaded = client->bell >= 0;
+    bool threaded = client->wake_fd >= 0;
     /* Leases must be renewed even while the user works through queued replies. A sole task that
      * holds nothing reads no further, which leaves its backlog at the server. */
     bool alone =
         client->tasks.next == client->tasks.prev && task != NULL && task->held_until_ms == 0;
     if (!threaded &&
-        (has_reply(client, task) ? now > client->turned_ms && !alone : timeout_ms == 0))
-        client_turn(client, 0);
+        (has_reply(client, task) ? now > client->polled_ms && !alone : timeout_ms == 0))
+        client_run_once(client, 0);
     for (; !has_reply(client, task) && now < until; now = grpc_client_clock(&client->grpc)) {
         if (threaded)
             await_thread(client, until - now);
         else
-            client_turn(client, until);
+            client_run_once(client, until);
     }
 }
 
@@ -270,8 +270,8 @@ void synod_end(struct synod_task *task)
     if (task->give_back != NULL)
         task_orphan(task->give_back(task));
     task_free(task);
-    if (urgent && client->bell < 0 && !client->closing) /* the next wait may be far off */
-        client_turn(client, 0);
+    if (urgent && client->wake_fd < 0 && !client->closing) /* the next wait may be far off */
+        client_run_once(client, 0);
     client_leave(client);
 }
 
@@ -316,7 +316,7 @@ struct synod_config synod_environment(void)
 /* Returns NULL for an empty text. */
 static char *copy(struct synod *client, const char *text)
 {
-    ProtobufCBinaryData data = pile_join(&client->pile, synod_text(text), "");
+    ProtobufCBinaryData data = pool_join(&client->pool, synod_text(text), "");
     return data.len > 0 ? (char *)data.data : NULL;
 }
 
@@ -328,8 +328,8 @@ static bool read_endpoints(struct synod *client, const char *given, bool tls,
     size_t most = 1;
     for (const char *at = list; at != NULL && *at != '\0'; at++)
         most += *at == ',';
-    client->endpoints = pile_array(&client->pile, most, sizeof *client->endpoints);
-    if (client->pile.failed)
+    client->endpoints = pool_array(&client->pool, most, sizeof *client->endpoints);
+    if (client->pool.failed)
         return report(error, SYNOD_NO_MEMORY, 0, "out of memory");
     for (char *one; (one = strsep(&list, ",")) != NULL;) {
         one += strspn(one, " ");
@@ -370,7 +370,7 @@ void cluster_set_endpoints(struct synod_cluster *cluster, const struct grpc_endp
     connection->endpoints = endpoints;
     connection->endpoints_count = count;
     connection->endpoint = 0;
-    connection->dial_timeout_ms = PATIENCE_MS;
+    connection->dial_timeout_ms = CONNECT_MS;
     connection->sole_timeout_ms = timeout_ms;
     if (connection->state == GRPC_CLOSED) /* opening it applies the upper limit */
         connection->probe_ms = max_u64(timeout_ms / 5, PROBE_MS_MIN);
@@ -389,7 +389,7 @@ static bool configure(struct synod *client, const struct synod_config *config,
     client->password = rest != NULL ? rest : copy(client, config->password);
     client->timeout_ms = config->timeout_ms != 0 ? config->timeout_ms : TIMEOUT_MS;
     client->fail_fast = config->fail_fast;
-    client->grpc.looks_up_aside = config->thread;
+    client->grpc.async_lookup = config->thread;
     if (!read_endpoints(client, config->endpoints, tls->trusted != NULL || tls->certificate != NULL,
                         error))
         return false;
@@ -401,12 +401,12 @@ static bool configure(struct synod *client, const struct synod_config *config,
 
 static bool start_thread(struct synod *client)
 {
-    client->bell = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
-    if (client->bell >= 0 && !grpc_thread_start(&client->thread, run_thread, client)) {
-        close(client->bell);
-        client->bell = -1;
+    client->wake_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+    if (client->wake_fd >= 0 && !grpc_thread_start(&client->thread, run_thread, client)) {
+        close(client->wake_fd);
+        client->wake_fd = -1;
     }
-    return client->bell >= 0;
+    return client->wake_fd >= 0;
 }
 
 /* None of these calls allocates or fails on Linux. */
@@ -432,7 +432,7 @@ struct synod *synod_open(const struct synod_config *config, struct synod_error *
     report(ret_error, SYNOD_NO_MEMORY, 0, "out of memory, file descriptors or threads");
     if (client == NULL)
         return NULL;
-    client->bell = -1;
+    client->wake_fd = -1;
     init_locks(client);
     list_init(&client->tasks);
     list_init(&client->orphans);
@@ -456,7 +456,7 @@ struct synod *synod_open(const struct synod_config *config, struct synod_error *
 static bool owes(const struct synod *client)
 {
     list_each (at, &client->orphans) {
-        if (!container_of(at, struct synod_task, sibling)->errand)
+        if (!container_of(at, struct synod_task, sibling)->internal)
             return true;
     }
     return false;
@@ -469,20 +469,20 @@ void synod_close(struct synod *client)
     client_enter(client);
     client->closing = true;
     client_leave(client);
-    if (client->bell >= 0) {
+    if (client->wake_fd >= 0) {
         pthread_join(client->thread, NULL);
-        close(client->bell);
+        close(client->wake_fd);
     }
     while (!list_empty(&client->tasks))
         synod_end(container_of(client->tasks.next, struct synod_task, sibling));
     uint64_t until = grpc_client_clock(&client->grpc) + client->timeout_ms;
     while (owes(client) && client->grpc.now_ms < until)
-        client_turn(client, until);
+        client_run_once(client, until);
     list_each (at, &client->orphans)
         task_free(container_of(at, struct synod_task, sibling));
     grpc_client_release(&client->grpc);
     route_release(client);
-    pile_release(&client->pile);
+    pool_release(&client->pool);
     pthread_cond_destroy(&client->replied);
     pthread_mutex_destroy(&client->mutex);
     free(client);

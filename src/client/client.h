@@ -11,8 +11,8 @@
 
 /* A memory pool: an arena that, unlike base's, does not abort when memory runs out. It sets
  * `failed`, so a caller can build a whole structure and check once, at the end. */
-struct pile { /* all zero: empty */
-    struct pile_block *blocks;
+struct pool { /* all zero: empty */
+    struct pool_block *blocks;
     size_t size; /* of all blocks */
     bool failed;
 };
@@ -39,7 +39,7 @@ struct synod {
     uint64_t timeout_ms;
     bool fail_fast;
     bool follows;     /* moved prefixes; false: every task stays at home */
-    struct pile pile; /* copies of the config */
+    struct pool pool; /* copies of the config */
 
     char *user; /* NULL: no login */
     char *password;
@@ -51,12 +51,12 @@ struct synod {
     struct list ready;    /* the user's that have a reply */
     struct list notified; /* for synod_notified */
     struct list leases;   /* the tasks that keep one alive */
-    uint64_t turned_ms;
+    uint64_t polled_ms;
 
     pthread_mutex_t mutex; /* guards all fields; recursive, as tasks start children by the API */
     pthread_cond_t replied;
     pthread_t thread;
-    int bell; /* wakes the thread; -1: there is none */
+    int wake_fd; /* wakes the thread; -1: there is none */
     bool asleep;
     bool closing;
 };
@@ -64,14 +64,14 @@ struct synod {
 /* The poll timeout for a caller that must wake by `until_ms`; -1: none. */
 int client_sleep_ms(struct synod *client, uint64_t until_ms);
 /* Runs one loop iteration. If there is no work, it first waits for some until `until_ms`. */
-void client_turn(struct synod *client, uint64_t until_ms);
+void client_run_once(struct synod *client, uint64_t until_ms);
 /* The cluster that the task was last sent to. It lives as long as the client. */
 struct synod_cluster *client_cluster_of(const struct synod_task *task);
 /* Makes a task that has not run yet begin at this cluster, unless either is NULL. Returns it. */
 struct synod_task *client_send_to(struct synod_task *task, struct synod_cluster *cluster);
 /* Checks a message's nesting depth. protobuf-c recurses without limit and would overflow the
  * stack. */
-bool parcel_is_shallow(const ProtobufCMessageDescriptor *type, struct bytes message);
+bool message_is_shallow(const ProtobufCMessageDescriptor *type, struct bytes message);
 
 static inline ProtobufCBinaryData to_wire(struct synod_bytes bytes)
 {

@@ -21,23 +21,23 @@ struct synod_keys synod_prefix(const char *prefix)
 
 /* --- Requests -------------------------------------------------------------------------------- */
 
-static void set_range(struct pile *pile, struct synod_keys keys, ProtobufCBinaryData *key,
+static void set_range(struct pool *pool, struct synod_keys keys, ProtobufCBinaryData *key,
                       ProtobufCBinaryData *end)
 {
     const ProtobufCBinaryData zero = to_wire((struct synod_bytes){"", 1});
     *key = keys.key.size == 0 && (keys.prefix || keys.end.size > 0) ? zero : to_wire(keys.key);
-    *end = keys.prefix ? pile_join(pile, keys.key, "") : to_wire(keys.end);
+    *end = keys.prefix ? pool_join(pool, keys.key, "") : to_wire(keys.end);
     if (keys.prefix && end->len == 0)
         *end = zero;
     else if (keys.prefix)
         end->len = prefix_end(key->data, key->len, end->data);
 }
 
-Etcdserverpb__RangeRequest keys_to_wire(struct pile *pile, struct synod_keys keys,
+Etcdserverpb__RangeRequest keys_to_wire(struct pool *pool, struct synod_keys keys,
                                         const struct synod_get_options *options)
 {
     Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
-    set_range(pile, keys, &request.key, &request.range_end);
+    set_range(pool, keys, &request.key, &request.range_end);
     if (options != NULL) {
         request.revision = options->revision;
         request.limit = options->limit;
@@ -58,12 +58,12 @@ struct operation {
     };
 };
 
-static void operation_to_wire(struct pile *pile, const struct synod_operation *from,
+static void operation_to_wire(struct pool *pool, const struct synod_operation *from,
                               struct operation *to)
 {
     etcdserverpb__request_op__init(&to->any);
     if (from->verb == SYNOD_GET) {
-        to->get = keys_to_wire(pile, from->keys, &from->get);
+        to->get = keys_to_wire(pool, from->keys, &from->get);
         to->any.request_case = ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_RANGE;
         to->any.request_range = &to->get;
     } else if (from->verb == SYNOD_PUT) {
@@ -75,34 +75,34 @@ static void operation_to_wire(struct pile *pile, const struct synod_operation *f
         to->any.request_put = &to->put;
     } else {
         etcdserverpb__delete_range_request__init(&to->deletion);
-        set_range(pile, from->keys, &to->deletion.key, &to->deletion.range_end);
+        set_range(pool, from->keys, &to->deletion.key, &to->deletion.range_end);
         to->any.request_case = ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_DELETE_RANGE;
         to->any.request_delete_range = &to->deletion;
     }
 }
 
-static Etcdserverpb__RequestOp **branch_to_wire(struct pile *pile,
+static Etcdserverpb__RequestOp **branch_to_wire(struct pool *pool,
                                                 const struct synod_operation *from, size_t count)
 {
-    Etcdserverpb__RequestOp **branch = pile_array(pile, count, sizeof(void *));
-    struct operation *operations = pile_array(pile, count, sizeof *operations);
-    for (size_t i = 0; i < count && !pile->failed; i++) {
-        operation_to_wire(pile, &from[i], &operations[i]);
+    Etcdserverpb__RequestOp **branch = pool_array(pool, count, sizeof(void *));
+    struct operation *operations = pool_array(pool, count, sizeof *operations);
+    for (size_t i = 0; i < count && !pool->failed; i++) {
+        operation_to_wire(pool, &from[i], &operations[i]);
         branch[i] = &operations[i].any;
     }
     return branch;
 }
 
-Etcdserverpb__TxnRequest txn_to_wire(struct pile *pile, const struct synod_transaction *txn)
+Etcdserverpb__TxnRequest txn_to_wire(struct pool *pool, const struct synod_transaction *txn)
 {
     Etcdserverpb__TxnRequest request = ETCDSERVERPB__TXN_REQUEST__INIT;
-    Etcdserverpb__Compare *compares = pile_array(pile, txn->when_count, sizeof *compares);
-    request.compare = pile_array(pile, txn->when_count, sizeof(void *));
-    for (size_t i = 0; i < txn->when_count && !pile->failed; i++) {
+    Etcdserverpb__Compare *compares = pool_array(pool, txn->when_count, sizeof *compares);
+    request.compare = pool_array(pool, txn->when_count, sizeof(void *));
+    for (size_t i = 0; i < txn->when_count && !pool->failed; i++) {
         const struct synod_compare *from = &txn->when[i];
         Etcdserverpb__Compare *to = request.compare[request.n_compare++] = &compares[i];
         etcdserverpb__compare__init(to);
-        set_range(pile, from->keys, &to->key, &to->range_end);
+        set_range(pool, from->keys, &to->key, &to->range_end);
         /* The enums of synod.h have etcd's values, and etcd's fields are in target order. */
         to->result = (Etcdserverpb__Compare__CompareResult)from->relation;
         to->target = (Etcdserverpb__Compare__CompareTarget)from->target;
@@ -113,8 +113,8 @@ Etcdserverpb__TxnRequest txn_to_wire(struct pile *pile, const struct synod_trans
         else
             to->version = from->number;
     }
-    request.success = branch_to_wire(pile, txn->then, txn->then_count);
-    request.failure = branch_to_wire(pile, txn->otherwise, txn->otherwise_count);
+    request.success = branch_to_wire(pool, txn->then, txn->then_count);
+    request.failure = branch_to_wire(pool, txn->otherwise, txn->otherwise_count);
     request.n_success = txn->then_count;
     request.n_failure = txn->otherwise_count;
     return request;
@@ -153,24 +153,24 @@ struct synod_pair pair_from_wire(const Mvccpb__KeyValue *kv)
                                .lease = kv->lease};
 }
 
-void pairs_from_wire(struct pile *pile, Mvccpb__KeyValue *const *kvs, size_t count,
+void pairs_from_wire(struct pool *pool, Mvccpb__KeyValue *const *kvs, size_t count,
                      struct synod_reply *reply)
 {
-    struct synod_pair *pairs = pile_array(pile, count, sizeof *pairs);
+    struct synod_pair *pairs = pool_array(pool, count, sizeof *pairs);
     for (size_t i = 0; pairs != NULL && i < count; i++)
         pairs[reply->count++] = pair_from_wire(kvs[i]);
     reply->pairs = pairs;
 }
 
-void txn_from_wire(struct pile *pile, const Etcdserverpb__TxnResponse *response,
+void txn_from_wire(struct pool *pool, const Etcdserverpb__TxnResponse *response,
                    struct synod_reply *reply)
 {
-    struct synod_reply *results = pile_array(pile, response->n_responses, sizeof *results);
+    struct synod_reply *results = pool_array(pool, response->n_responses, sizeof *results);
     for (size_t i = 0; results != NULL && i < response->n_responses; i++) {
         const Etcdserverpb__ResponseOp *one = response->responses[i];
         results[i] = *reply;
         if (one->response_case == ETCDSERVERPB__RESPONSE_OP__RESPONSE_RESPONSE_RANGE) {
-            pairs_from_wire(pile, one->response_range->kvs, one->response_range->n_kvs,
+            pairs_from_wire(pool, one->response_range->kvs, one->response_range->n_kvs,
                             &results[i]);
             results[i].total = one->response_range->count;
         } else if (one->response_case ==
@@ -183,19 +183,19 @@ void txn_from_wire(struct pile *pile, const Etcdserverpb__TxnResponse *response,
     reply->succeeded = response->succeeded;
 }
 
-static void hear_range(struct synod_task *task, struct parcel *parcel)
+static void handle_range(struct synod_task *task, struct reply *reply)
 {
-    const Etcdserverpb__RangeResponse *response = parcel->response;
-    pairs_from_wire(&parcel->pile, response->kvs, response->n_kvs, &parcel->view);
-    parcel->view.total = response->count;
-    task_conclude(task, parcel);
+    const Etcdserverpb__RangeResponse *response = reply->response;
+    pairs_from_wire(&reply->pool, response->kvs, response->n_kvs, &reply->view);
+    reply->view.total = response->count;
+    task_conclude(task, reply);
 }
 
-static void hear_deletion(struct synod_task *task, struct parcel *parcel)
+static void handle_delete(struct synod_task *task, struct reply *reply)
 {
-    const Etcdserverpb__DeleteRangeResponse *response = parcel->response;
-    parcel->view.total = response->deleted;
-    task_conclude(task, parcel);
+    const Etcdserverpb__DeleteRangeResponse *response = reply->response;
+    reply->view.total = response->deleted;
+    task_conclude(task, reply);
 }
 
 bool txn_answers(const Etcdserverpb__TxnResponse *response, const struct txn_task *txn)
@@ -204,11 +204,11 @@ bool txn_answers(const Etcdserverpb__TxnResponse *response, const struct txn_tas
            response->n_responses == (response->succeeded ? txn->then_count : txn->otherwise_count);
 }
 
-static void hear_txn(struct synod_task *task, struct parcel *parcel)
+static void handle_txn(struct synod_task *task, struct reply *reply)
 {
-    txn_from_wire(&parcel->pile, parcel->response, &parcel->view);
-    if (txn_answers(parcel->response, (struct txn_task *)task))
-        task_conclude(task, parcel);
+    txn_from_wire(&reply->pool, reply->response, &reply->view);
+    if (txn_answers(reply->response, (struct txn_task *)task))
+        task_conclude(task, reply);
     else
         task_malformed(task);
 }
@@ -216,16 +216,16 @@ static void hear_txn(struct synod_task *task, struct parcel *parcel)
 /* --- Tasks ----------------------------------------------------------------------------------- */
 
 const struct task_method task_range = {KV "Range", &etcdserverpb__range_response__descriptor,
-                                       SYNOD_CALL_READS, .hear = hear_range};
+                                       SYNOD_CALL_READS, .handle = handle_range};
 
 static struct synod_task *run(struct synod *client, const struct task_method *method,
                               const struct synod_operation *what)
 {
-    struct pile pile = {0};
+    struct pool pool = {0};
     struct operation operation;
-    operation_to_wire(&pile, what, &operation);
-    struct synod_task *task = task_once(client, method, pile.failed ? NULL : &operation.message);
-    pile_release(&pile);
+    operation_to_wire(&pool, what, &operation);
+    struct synod_task *task = task_once(client, method, pool.failed ? NULL : &operation.message);
+    pool_release(&pool);
     return task;
 }
 
@@ -250,17 +250,18 @@ struct synod_task *synod_put(struct synod *client, struct synod_bytes key, struc
 
 struct synod_task *synod_delete(struct synod *client, struct synod_keys keys)
 {
-    static const struct task_method method = {
-        KV "DeleteRange", &etcdserverpb__delete_range_response__descriptor, .hear = hear_deletion};
+    static const struct task_method method = {KV "DeleteRange",
+                                              &etcdserverpb__delete_range_response__descriptor,
+                                              .handle = handle_delete};
     return run(client, &method, &(struct synod_operation){.verb = SYNOD_DELETE, .keys = keys});
 }
 
 struct synod_task *synod_txn(struct synod *client, const struct synod_transaction *transaction)
 {
     static const struct task_method reads = {KV "Txn", &etcdserverpb__txn_response__descriptor,
-                                             SYNOD_CALL_READS, .hear = hear_txn};
+                                             SYNOD_CALL_READS, .handle = handle_txn};
     static const struct task_method writes = {KV "Txn", &etcdserverpb__txn_response__descriptor,
-                                              .hear = hear_txn};
+                                              .handle = handle_txn};
     const struct task_method *method = &reads;
     const char *problem = transaction != NULL ? txn_problem(transaction) : "no transaction given";
     if (problem != NULL)
@@ -274,7 +275,7 @@ struct synod_task *synod_txn(struct synod *client, const struct synod_transactio
         if (operation_at(transaction, i)->verb != SYNOD_GET)
             method = &writes;
     }
-    Etcdserverpb__TxnRequest request = txn_to_wire(&txn->task.pile, transaction);
+    Etcdserverpb__TxnRequest request = txn_to_wire(&txn->task.pool, transaction);
     task_ask(&txn->task, method, &request.base);
     return task_start(&txn->task);
 }

@@ -26,7 +26,7 @@ struct lease {
     bool moving; /* a request waits until it is confirmed at another cluster */
 };
 
-static void hear_renewal(struct synod_task *task, struct parcel *parcel);
+static void handle_renewal(struct synod_task *task, struct reply *reply);
 
 static void lose(struct synod_task *task)
 {
@@ -48,13 +48,13 @@ static void renew(struct lease *lease)
 {
     static const struct task_method method = {
         LEASE "LeaseKeepAlive", &etcdserverpb__lease_keep_alive_response__descriptor,
-        SYNOD_CALL_READS, .hear = hear_renewal, .refused = renewal_refused};
+        SYNOD_CALL_READS, .handle = handle_renewal, .refused = renewal_refused};
     Etcdserverpb__LeaseKeepAliveRequest request = ETCDSERVERPB__LEASE_KEEP_ALIVE_REQUEST__INIT;
     request.id = lease->id;
     task_ask(&lease->task, &method, &request.base);
 }
 
-static void confirmed(struct lease *lease, struct parcel *parcel, int64_t ttl_s, bool tell)
+static void confirmed(struct lease *lease, struct reply *reply, int64_t ttl_s, bool report)
 {
     struct synod_task *task = &lease->task;
     if (ttl_s <= 0 || ttl_s > TASK_HOLD_MS_MAX / 1000) {
@@ -73,21 +73,21 @@ static void confirmed(struct lease *lease, struct parcel *parcel, int64_t ttl_s,
     /* The lease may outlive its TTL, because a new leader restarts the full TTL. */
     task->deadline_ms = task_now(task) + ttl_ms + task->client->timeout_ms;
     task->patient = true;
-    parcel->view.lease = lease->id;
-    parcel->view.ttl_s = ttl_s;
-    if (tell)
-        task_reply(task, parcel);
+    reply->view.lease = lease->id;
+    reply->view.ttl_s = ttl_s;
+    if (report)
+        task_reply(task, reply);
     if (task->parent != NULL)
         task_schedule(task->parent);
     renew(lease);
 }
 
-static void hear_renewal(struct synod_task *task, struct parcel *parcel)
+static void handle_renewal(struct synod_task *task, struct reply *reply)
 {
-    const Etcdserverpb__LeaseKeepAliveResponse *response = parcel->response;
+    const Etcdserverpb__LeaseKeepAliveResponse *response = reply->response;
     if (response->ttl <= 0 && !task->cluster->only_etcd && route_follow(task))
         return;
-    confirmed((struct lease *)task, parcel, response->ttl,
+    confirmed((struct lease *)task, reply, response->ttl,
               task->give_back == NULL && task->unread == 0);
 }
 
@@ -108,17 +108,17 @@ static struct synod_task *revoke_lease(struct synod_task *task)
     request.id = ((struct lease *)task)->id;
     struct synod_task *revocation = task_once(task->client, &method, &request.base);
     if (revocation != NULL)
-        revocation->reach = task->reach;
+        revocation->scope = task->scope;
     return client_send_to(revocation, task->cluster);
 }
 
-static void hear_grant(struct synod_task *task, struct parcel *parcel)
+static void handle_grant(struct synod_task *task, struct reply *reply)
 {
-    const Etcdserverpb__LeaseGrantResponse *response = parcel->response;
+    const Etcdserverpb__LeaseGrantResponse *response = reply->response;
     struct lease *lease = (struct lease *)task;
     lease->id = response->id;
     task->give_back = revoke_lease;
-    confirmed(lease, parcel, response->ttl, true);
+    confirmed(lease, reply, response->ttl, true);
 }
 
 struct synod_task *synod_lease(struct synod *client, int64_t ttl_s)
@@ -126,7 +126,7 @@ struct synod_task *synod_lease(struct synod *client, int64_t ttl_s)
     /* Retried like a read: a duplicate lease is never used and simply expires. */
     static const struct task_method method = {LEASE "LeaseGrant",
                                               &etcdserverpb__lease_grant_response__descriptor,
-                                              SYNOD_CALL_READS, .hear = hear_grant};
+                                              SYNOD_CALL_READS, .handle = handle_grant};
     Etcdserverpb__LeaseGrantRequest request = ETCDSERVERPB__LEASE_GRANT_REQUEST__INIT;
     if (ttl_s < 0)
         return task_invalid(client, "a lease TTL cannot be negative");
@@ -153,9 +153,9 @@ struct synod_task *synod_keep_alive(struct synod *client, int64_t lease)
 
 /* --- Bringing a lease to the cluster of its keys --------------------------------------------- */
 
-static void hear_regrant(struct synod_task *task, struct parcel *parcel)
+static void handle_regrant(struct synod_task *task, struct reply *reply)
 {
-    (void)parcel;
+    (void)reply;
     renew((struct lease *)task);
 }
 
@@ -171,7 +171,7 @@ static bool granted_before(struct synod_task *task, const struct grpc_status *st
 /* It has keys here, which this client may not know. An empty scope keeps it from moving. */
 static void stay(struct lease *lease)
 {
-    lease->task.reach.size = 0;
+    lease->task.scope.size = 0;
     renew(lease);
 }
 
@@ -182,15 +182,15 @@ static bool keys_refused(struct synod_task *task, const struct grpc_status *stat
     return true;
 }
 
-static void hear_keys(struct synod_task *task, struct parcel *parcel)
+static void handle_keys(struct synod_task *task, struct reply *reply)
 {
     static const struct task_method method = {
         LEASE "LeaseGrant", &etcdserverpb__lease_grant_response__descriptor, SYNOD_CALL_READS,
-        .hear = hear_regrant, .refused = granted_before};
-    const Etcdserverpb__LeaseTimeToLiveResponse *response = parcel->response;
+        .handle = handle_regrant, .refused = granted_before};
+    const Etcdserverpb__LeaseTimeToLiveResponse *response = reply->response;
     Etcdserverpb__LeaseGrantRequest request = ETCDSERVERPB__LEASE_GRANT_REQUEST__INIT;
     struct lease *lease = (struct lease *)task;
-    struct synod_cluster *owner = route_owner(task->cluster, &task->reach);
+    struct synod_cluster *owner = route_owner(task->cluster, &task->scope);
     if (response->ttl < 0) { /* it has moved with its keys, or has ended */
         route_move(task, owner);
         renew(lease);
@@ -199,7 +199,7 @@ static void hear_keys(struct synod_task *task, struct parcel *parcel)
     } else {
         struct synod_task *revocation = task->give_back != NULL ? revoke_lease(task) : NULL;
         if (revocation != NULL)
-            revocation->reach.known = false; /* of the empty lease that stays behind */
+            revocation->scope.known = false; /* of the empty lease that stays behind */
         task_orphan(revocation);
         route_move(task, owner);
         request.id = lease->id;
@@ -212,11 +212,11 @@ static void bring(struct lease *lease)
 {
     static const struct task_method method = {
         LEASE "LeaseTimeToLive", &etcdserverpb__lease_time_to_live_response__descriptor,
-        SYNOD_CALL_READS, .hear = hear_keys, .refused = keys_refused};
+        SYNOD_CALL_READS, .handle = handle_keys, .refused = keys_refused};
     Etcdserverpb__LeaseTimeToLiveRequest request = ETCDSERVERPB__LEASE_TIME_TO_LIVE_REQUEST__INIT;
-    bool under_way = lease->moving || lease->task.cluster != lease->confirmed_at;
+    bool in_progress = lease->moving || lease->task.cluster != lease->confirmed_at;
     lease->moving = true;
-    if (under_way)
+    if (in_progress)
         return;
     request.id = lease->id;
     request.keys = true;
@@ -239,14 +239,14 @@ static void admit(void *owner, int64_t id)
         struct lease *lease = container_of(at, struct lease, task.lease_link);
         if (lease->id != id)
             continue;
-        struct reach reach = lease->task.reach;
-        reach_add(&reach, reach_bytes(&task->reach));
+        struct scope scope = lease->task.scope;
+        scope_add(&scope, scope_bytes(&task->scope));
         bool here = lease->confirmed_at == task->cluster && lease->task.cluster == task->cluster;
-        if (!here && route_owner(lease->task.cluster, &reach) != task->cluster) {
+        if (!here && route_owner(lease->task.cluster, &scope) != task->cluster) {
             admission->refused = true;
             continue;
         }
-        lease->task.reach = reach;
+        lease->task.scope = scope;
         admission->waits |= !here;
         if (!here)
             bring(lease);
@@ -257,7 +257,7 @@ bool leases_admit(struct synod_task *task, struct bytes request)
 {
     struct admission admission = {.task = task};
     if (!list_empty(&task->client->leases))
-        (void)reach_of(task->method->path, request, admit, &admission);
+        (void)scope_of(task->method->path, request, admit, &admission);
     if (admission.refused)
         task_refuse(task, GRPC_FAILED_PRECONDITION, ROUTE_SPANS);
     return !admission.refused && !admission.waits;

@@ -54,68 +54,68 @@ static void await_deletion(struct lock *lock, struct synod_bytes key, int64_t to
     }
 }
 
-static void granted(struct lock *lock, struct parcel *parcel)
+static void granted(struct lock *lock, struct reply *reply)
 {
     lock->phase = LOCK_GRANTED;
-    parcel->view.bytes = lock->key;
-    parcel->view.token = lock->token;
-    parcel->view.lease = lock->request.lease;
-    parcel->view.ttl_s = lock->ttl_s;
-    task_keep(&lock->task, parcel);
+    reply->view.bytes = lock->key;
+    reply->view.token = lock->token;
+    reply->view.lease = lock->request.lease;
+    reply->view.ttl_s = lock->ttl_s;
+    task_keep(&lock->task, reply);
     await_deletion(lock, lock->key, lock->token);
 }
 
 /* --- On etcd --------------------------------------------------------------------------------- */
 
-static struct synod_keys line_of(struct pile *pile, struct synod_bytes name)
+static struct synod_keys waiters_of(struct pool *pool, struct synod_bytes name)
 {
-    return (struct synod_keys){.key = from_wire(pile_join(pile, name, "/")), .prefix = true};
+    return (struct synod_keys){.key = from_wire(pool_join(pool, name, "/")), .prefix = true};
 }
 
-static void hear_line(struct synod_task *task, struct parcel *parcel)
+static void handle_waiters(struct synod_task *task, struct reply *reply)
 {
     struct lock *lock = (struct lock *)task;
-    const Etcdserverpb__RangeResponse *line = parcel->response;
-    if (line->n_kvs == 0 || line->kvs[0]->create_revision != lock->token)
+    const Etcdserverpb__RangeResponse *waiters = reply->response;
+    if (waiters->n_kvs == 0 || waiters->kvs[0]->create_revision != lock->token)
         lock_fail(lock, SYNOD_LOST, 0, GONE);
-    else if (line->n_kvs == 1)
-        granted(lock, parcel);
+    else if (waiters->n_kvs == 1)
+        granted(lock, reply);
     else if (lock->request.wait_ms < 0)
         lock_fail(lock, SYNOD_BUSY, 0, TAKEN);
     else
-        await_deletion(lock, from_wire(line->kvs[1]->key), line->kvs[1]->create_revision);
+        await_deletion(lock, from_wire(waiters->kvs[1]->key), waiters->kvs[1]->create_revision);
 }
 
 /* Reads our key, and the one before it. */
-static void look(struct lock *lock)
+static void read_waiters(struct lock *lock)
 {
     static const struct task_method method = {"/etcdserverpb.KV/Range",
                                               &etcdserverpb__range_response__descriptor,
-                                              SYNOD_CALL_READS, .hear = hear_line};
-    struct pile pile = {0};
+                                              SYNOD_CALL_READS, .handle = handle_waiters};
+    struct pool pool = {0};
     Etcdserverpb__RangeRequest request =
-        keys_to_wire(&pile, line_of(&pile, from_wire(lock->request.name)), NULL);
+        keys_to_wire(&pool, waiters_of(&pool, from_wire(lock->request.name)), NULL);
     request.sort_target = ETCDSERVERPB__RANGE_REQUEST__SORT_TARGET__CREATE;
     request.sort_order = ETCDSERVERPB__RANGE_REQUEST__SORT_ORDER__DESCEND;
     request.max_create_revision = lock->token;
     request.limit = 2;
     request.keys_only = true;
-    task_ask(&lock->task, &method, pile.failed ? NULL : &request.base);
-    pile_release(&pile);
+    task_ask(&lock->task, &method, pool.failed ? NULL : &request.base);
+    pool_release(&pool);
 }
 
-static void hear_place(struct synod_task *task, struct parcel *parcel)
+static void handle_joined(struct synod_task *task, struct reply *reply)
 {
     struct lock *lock = (struct lock *)task;
-    const struct synod_reply *view = &parcel->view;
-    txn_from_wire(&parcel->pile, parcel->response, &parcel->view);
-    if (parcel->pile.failed || view->count != 1 ||
+    const struct synod_reply *view = &reply->view;
+    txn_from_wire(&reply->pool, reply->response, &reply->view);
+    if (reply->pool.failed || view->count != 1 ||
         (!view->succeeded && view->results[0].count != 1)) {
         task_malformed(task);
         return;
     }
     lock->token = view->succeeded ? view->revision : view->results[0].pairs[0].create_revision;
-    look(lock);
+    read_waiters(lock);
 }
 
 static bool on_refusal(struct synod_task *task, const struct grpc_status *status)
@@ -126,11 +126,11 @@ static bool on_refusal(struct synod_task *task, const struct grpc_status *status
     return true;
 }
 
-static void join_line(struct lock *lock)
+static void join_queue(struct lock *lock)
 {
     static const struct task_method method = {
         "/etcdserverpb.KV/Txn", &etcdserverpb__txn_response__descriptor, SYNOD_CALL_READS,
-        .hear = hear_place, .refused = on_refusal};
+        .handle = handle_joined, .refused = on_refusal};
     char tail[24];
     if (lock->request.shared_by != 0) {
         lock_fail(lock, SYNOD_REFUSED, GRPC_UNIMPLEMENTED,
@@ -138,29 +138,29 @@ static void join_line(struct lock *lock)
         return;
     }
     snprintf(tail, sizeof tail, "/%" PRIx64, (uint64_t)lock->request.lease);
-    lock->key = from_wire(pile_join(&lock->task.pile, from_wire(lock->request.name), tail));
+    lock->key = from_wire(pool_join(&lock->task.pool, from_wire(lock->request.name), tail));
     struct synod_compare missing = {.keys.key = lock->key, .target = SYNOD_IF_CREATE_REVISION};
     struct synod_operation get = {.verb = SYNOD_GET, .keys = missing.keys};
     struct synod_operation put = {SYNOD_PUT, missing.keys, from_wire(lock->request.value),
                                   .lease = lock->request.lease};
     Etcdserverpb__TxnRequest request =
-        txn_to_wire(&lock->task.pile, &(struct synod_transaction){&missing, 1, &put, 1, &get, 1});
+        txn_to_wire(&lock->task.pool, &(struct synod_transaction){&missing, 1, &put, 1, &get, 1});
     task_ask(&lock->task, &method, &request.base);
 }
 
 /* --- On Synod, and on both ------------------------------------------------------------------- */
 
-static void hear_turn(struct synod_task *task, struct parcel *parcel)
+static void handle_acquire(struct synod_task *task, struct reply *reply)
 {
     struct lock *lock = (struct lock *)task;
-    const Synod__V1__AcquireResponse *response = parcel->response;
+    const Synod__V1__AcquireResponse *response = reply->response;
     if (!response->acquired) {
         lock_fail(lock, SYNOD_BUSY, 0, TAKEN);
         return;
     }
     lock->key = from_wire(response->key);
     lock->token = response->token;
-    granted(lock, parcel);
+    granted(lock, reply);
 }
 
 static bool on_acquire_refusal(struct synod_task *task, const struct grpc_status *status)
@@ -168,7 +168,7 @@ static bool on_acquire_refusal(struct synod_task *task, const struct grpc_status
     if (status->code != GRPC_UNIMPLEMENTED)
         return on_refusal(task, status);
     task->cluster->only_etcd = true;
-    join_line((struct lock *)task);
+    join_queue((struct lock *)task);
     return true;
 }
 
@@ -182,17 +182,18 @@ static void acquire(struct lock *lock, const struct synod_reply *lease)
 {
     static const struct task_method method = {
         "/synod.v1.Lock/Acquire", &synod__v1__acquire_response__descriptor,
-        SYNOD_CALL_READS | SYNOD_CALL_WAITS, .hear = hear_turn, .refused = on_acquire_refusal};
+        SYNOD_CALL_READS | SYNOD_CALL_WAITS, .handle = handle_acquire,
+        .refused = on_acquire_refusal};
     lock->request.lease = lease->lease;
     lock->ttl_s = lease->ttl_s;
     lock->task.give_back = unlock;
     if (lock->task.cluster->only_etcd)
-        join_line(lock);
+        join_queue(lock);
     else
         task_ask(&lock->task, &method, &lock->request.base);
 }
 
-static void hear_children(struct lock *lock)
+static void handle_children(struct lock *lock)
 {
     const struct synod_reply *reply = task_take(lock->lease);
     if (reply != NULL && reply->status == SYNOD_OK) {
@@ -210,7 +211,7 @@ static void hear_children(struct lock *lock)
     } else {
         task_free(lock->deletion);
         lock->deletion = NULL;
-        look(lock);
+        read_waiters(lock);
     }
 }
 
@@ -221,7 +222,7 @@ static void lock_step(struct synod_task *task)
     if (lock->phase == LOCK_HELD && task_now(task) >= task->held_until_ms)
         lock_fail(lock, SYNOD_LOST, 0, "lost: the lease could not be renewed in time");
     else
-        hear_children(lock);
+        handle_children(lock);
     if (task->over)
         return;
     /* The process may have paused since the grant: report it only in the first half of the TTL. */
@@ -243,15 +244,15 @@ struct synod_task *synod_lock(struct synod *client, struct synod_bytes name,
     if (lock == NULL)
         return NULL;
     synod__v1__acquire_request__init(&lock->request);
-    lock->request.name = pile_join(&lock->task.pile, name, "");
-    lock->request.value = pile_join(&lock->task.pile, chosen.value, "");
+    lock->request.name = pool_join(&lock->task.pool, name, "");
+    lock->request.value = pool_join(&lock->task.pool, chosen.value, "");
     lock->request.shared_by = chosen.permits;
     lock->request.wait_ms = chosen.no_wait ? -1 : 0;
     lock->task.step = lock_step;
     lock->task.deadline_ms = GRPC_NEVER; /* it lasts as long as its lease */
     lock->lease = task_adopt(&lock->task, synod_lease(client, chosen.ttl_s));
     if (lock->lease != NULL) /* so that it is granted where the lock is known to be */
-        reach_add_line(&lock->lease->reach, bytes_of(name.data, name.size));
+        scope_add_lock(&lock->lease->scope, bytes_of(name.data, name.size));
     return task_start(&lock->task);
 }
 
@@ -275,13 +276,13 @@ struct synod_task *synod_proclaim(struct synod *client, const struct synod_reply
 
 struct synod_task *synod_leader(struct synod *client, struct synod_bytes name)
 {
-    struct pile pile = {0};
-    Etcdserverpb__RangeRequest request = keys_to_wire(&pile, line_of(&pile, name), NULL);
+    struct pool pool = {0};
+    Etcdserverpb__RangeRequest request = keys_to_wire(&pool, waiters_of(&pool, name), NULL);
     request.sort_target = ETCDSERVERPB__RANGE_REQUEST__SORT_TARGET__CREATE;
     request.sort_order = ETCDSERVERPB__RANGE_REQUEST__SORT_ORDER__ASCEND;
     request.limit = 1;
-    struct synod_task *task = task_once(client, &task_range, pile.failed ? NULL : &request.base);
-    pile_release(&pile);
+    struct synod_task *task = task_once(client, &task_range, pool.failed ? NULL : &request.base);
+    pool_release(&pool);
     return task;
 }
 
@@ -293,10 +294,10 @@ struct observer {
     uint64_t value_hash;
 };
 
-static void hear_leader(struct synod_task *task, struct parcel *parcel)
+static void handle_leader(struct synod_task *task, struct reply *reply)
 {
     struct observer *seen = (struct observer *)task;
-    const V3electionpb__LeaderResponse *response = parcel->response;
+    const V3electionpb__LeaderResponse *response = reply->response;
     const Mvccpb__KeyValue *kv = response->kv;
     task->expired = 0;
     if (kv == NULL || kv->create_revision < seen->token)
@@ -308,8 +309,8 @@ static void hear_leader(struct synod_task *task, struct parcel *parcel)
     seen->token = kv->create_revision;
     seen->revision = kv->mod_revision;
     seen->value_hash = hash;
-    pairs_from_wire(&parcel->pile, &response->kv, 1, &parcel->view);
-    task_reply(task, parcel);
+    pairs_from_wire(&reply->pool, &response->kv, 1, &reply->view);
+    task_reply(task, reply);
 }
 
 static void observe(struct synod_task *task)
@@ -317,7 +318,7 @@ static void observe(struct synod_task *task)
     static const struct task_method method = {
         "/v3electionpb.Election/Observe", &v3electionpb__leader_response__descriptor,
         SYNOD_CALL_READS | SYNOD_CALL_WAITS | SYNOD_CALL_STREAMS | METHOD_UNKNOWN_REFUSES,
-        .hear = hear_leader, .resume = observe};
+        .handle = handle_leader, .resume = observe};
     task_ask(task, &method, &((struct observer *)task)->request.base);
 }
 
@@ -327,7 +328,7 @@ struct synod_task *synod_observe(struct synod *client, struct synod_bytes name)
     if (observer == NULL)
         return NULL;
     v3electionpb__leader_request__init(&observer->request);
-    observer->request.name = pile_join(&observer->task.pile, name, "");
+    observer->request.name = pool_join(&observer->task.pool, name, "");
     observe(&observer->task);
     return task_start(&observer->task);
 }

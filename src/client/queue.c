@@ -26,13 +26,13 @@ static bool on_refusal(struct synod_task *task, const struct grpc_status *status
     return task->over;
 }
 
-static struct synod_entry *entries_from_wire(struct parcel *parcel, Synod__V1__Entry *const *from,
+static struct synod_entry *entries_from_wire(struct reply *reply, Synod__V1__Entry *const *from,
                                              size_t count)
 {
-    struct synod_entry *entries = pile_array(&parcel->pile, count, sizeof *entries);
+    struct synod_entry *entries = pool_array(&reply->pool, count, sizeof *entries);
     for (size_t i = 0; entries != NULL && i < count; i++) {
         size_t size = from[i]->n_fields;
-        struct synod_field *fields = pile_array(&parcel->pile, size, sizeof *fields);
+        struct synod_field *fields = pool_array(&reply->pool, size, sizeof *fields);
         if (fields == NULL)
             return NULL;
         for (size_t f = 0; f < size; f++)
@@ -41,8 +41,8 @@ static struct synod_entry *entries_from_wire(struct parcel *parcel, Synod__V1__E
         entries[i] = (struct synod_entry){from[i]->id, size == 1 ? fields[0].value : synod_text(""),
                                           fields, size, 0};
     }
-    parcel->view.entries = entries;
-    parcel->view.count = count;
+    reply->view.entries = entries;
+    reply->view.count = count;
     return entries;
 }
 
@@ -62,11 +62,11 @@ struct synod_task *synod_make_queue(struct synod *client, struct synod_bytes nam
     return task_once(client, &method, &request.base);
 }
 
-static void hear_id(struct synod_task *task, struct parcel *parcel)
+static void handle_id(struct synod_task *task, struct reply *reply)
 {
-    const Synod__V1__PublishResponse *response = parcel->response;
-    parcel->view.bytes = synod_text(response->n_ids == 1 ? response->ids[0] : "");
-    task_conclude(task, parcel);
+    const Synod__V1__PublishResponse *response = reply->response;
+    reply->view.bytes = synod_text(response->n_ids == 1 ? response->ids[0] : "");
+    task_conclude(task, reply);
 }
 
 struct synod_task *synod_publish(struct synod *client, struct synod_bytes name,
@@ -75,7 +75,7 @@ struct synod_task *synod_publish(struct synod *client, struct synod_bytes name,
 {
     static const struct task_method method = {
         STREAM "Publish", &synod__v1__publish_response__descriptor, SYNOD_CALL_REPEATABLE,
-        .hear = hear_id, .refused = on_refusal};
+        .handle = handle_id, .refused = on_refusal};
     Synod__V1__PublishRequest request = SYNOD__V1__PUBLISH_REQUEST__INIT;
     Synod__V1__Entry entry = SYNOD__V1__ENTRY__INIT;
     Synod__V1__Field field = SYNOD__V1__FIELD__INIT;
@@ -137,18 +137,18 @@ static void not_settled(struct synod_task *task)
                             : TAKEN_OVER);
 }
 
-static void hear_settled(struct synod_task *task, struct parcel *parcel)
+static void handle_settled(struct synod_task *task, struct reply *reply)
 {
-    const Synod__V1__SettleResponse *response = parcel->response;
+    const Synod__V1__SettleResponse *response = reply->response;
     const struct txn_task *txn = (struct txn_task *)task;
     if (response->txn != NULL)
-        txn_from_wire(&parcel->pile, response->txn, &parcel->view);
+        txn_from_wire(&reply->pool, response->txn, &reply->view);
     if (!is_settled(response))
         not_settled(task);
     else if (txn->then_count + txn->otherwise_count > 0 && !txn_answers(response->txn, txn))
         task_malformed(task);
     else
-        task_conclude(task, parcel);
+        task_conclude(task, reply);
 }
 
 static bool on_settle_refusal(struct synod_task *task, const struct grpc_status *status)
@@ -163,14 +163,14 @@ static struct synod_task *settle(struct job *job, Synod__V1__Outcome outcome,
 {
     static const struct task_method method = {
         STREAM "Settle", &synod__v1__settle_response__descriptor, SYNOD_CALL_REPEATABLE,
-        .hear = hear_settled, .refused = on_settle_refusal};
+        .handle = handle_settled, .refused = on_settle_refusal};
     struct synod *client = job->task.client;
     struct txn_task *txn = task_new(client, sizeof *txn);
     Etcdserverpb__TxnRequest request;
     if (txn == NULL)
         return NULL;
     if (options.transaction != NULL) {
-        request = txn_to_wire(&txn->task.pile, options.transaction);
+        request = txn_to_wire(&txn->task.pool, options.transaction);
         txn->then_count = request.n_success;
         txn->otherwise_count = request.n_failure;
     }
@@ -212,16 +212,16 @@ struct synod_task *synod_settle(struct synod_task *job, enum synod_outcome outco
     return task;
 }
 
-static void hear_job(struct synod_task *task, struct parcel *parcel);
-static void hear_extended(struct synod_task *task, struct parcel *parcel);
+static void handle_job(struct synod_task *task, struct reply *reply);
+static void handle_extended(struct synod_task *task, struct reply *reply);
 
 static void take(struct job *job)
 {
     static const struct task_method waits = {STREAM "Take", &synod__v1__take_response__descriptor,
-                                             SYNOD_CALL_READS | SYNOD_CALL_WAITS, .hear = hear_job,
-                                             .refused = on_refusal};
+                                             SYNOD_CALL_READS | SYNOD_CALL_WAITS,
+                                             .handle = handle_job, .refused = on_refusal};
     static const struct task_method looks = {STREAM "Take", &synod__v1__take_response__descriptor,
-                                             SYNOD_CALL_READS, .hear = hear_job,
+                                             SYNOD_CALL_READS, .handle = handle_job,
                                              .refused = on_refusal};
     task_keep(&job->task, NULL);
     job->task.give_back = NULL;
@@ -234,7 +234,7 @@ static void held(struct job *job)
 {
     static const struct task_method method = {STREAM "Settle",
                                               &synod__v1__settle_response__descriptor,
-                                              SYNOD_CALL_READS, .hear = hear_extended};
+                                              SYNOD_CALL_READS, .handle = handle_extended};
     struct synod_task *task = &job->task;
     uint64_t hold =
         (uint64_t)(job->delivery->hold_ms != 0 ? job->delivery->hold_ms : TASK_HOLD_MS_MAX);
@@ -250,9 +250,9 @@ static void held(struct job *job)
     ask_settle(task, &method, job, SYNOD__V1__OUTCOME__EXTEND, job->delivery->hold_ms, NULL);
 }
 
-static void hear_extended(struct synod_task *task, struct parcel *parcel)
+static void handle_extended(struct synod_task *task, struct reply *reply)
 {
-    if (is_settled(parcel->response))
+    if (is_settled(reply->response))
         held((struct job *)task);
     else if (task->kept != NULL)
         take((struct job *)task);
@@ -260,10 +260,10 @@ static void hear_extended(struct synod_task *task, struct parcel *parcel)
         task_end(task, SYNOD_LOST, GRPC_ABORTED, TAKEN_OVER);
 }
 
-static void hear_job(struct synod_task *task, struct parcel *parcel)
+static void handle_job(struct synod_task *task, struct reply *reply)
 {
     struct job *job = (struct job *)task;
-    const Synod__V1__TakeResponse *response = parcel->response;
+    const Synod__V1__TakeResponse *response = reply->response;
     const Synod__V1__Delivery *one = response->n_deliveries > 0 ? response->deliveries[0] : NULL;
     if (one == NULL && job->request.wait_ms > 0) {
         take(job);
@@ -272,13 +272,13 @@ static void hear_job(struct synod_task *task, struct parcel *parcel)
     } else if (one->entry == NULL || one->hold_ms < 0 || one->hold_ms > TASK_HOLD_MS_MAX) {
         task_malformed(task);
     } else {
-        struct synod_entry *entry = entries_from_wire(parcel, &one->entry, 1);
+        struct synod_entry *entry = entries_from_wire(reply, &one->entry, 1);
         if (entry != NULL)
             entry->deliveries = one->count;
-        parcel->view.token = one->token;
+        reply->view.token = one->token;
         job->delivery = one;
         task->give_back = give_back;
-        task_keep(task, parcel);
+        task_keep(task, reply);
         held(job);
     }
 }
@@ -299,15 +299,15 @@ struct synod_task *synod_take(struct synod *client, struct synod_bytes name,
         return NULL;
     /* Tokens distinguish the workers of one host. Per-worker names would pile up on the server. */
     (void)gethostname(host, sizeof host - 1);
-    struct pile *pile = &job->task.pile;
+    struct pool *pool = &job->task.pool;
     synod__v1__take_request__init(&job->request);
-    job->stream = pile_join(pile, name, "");
+    job->stream = pool_join(pool, name, "");
     job->request.streams = &job->stream;
     job->request.n_streams = 1;
     job->request.group =
-        pile_join(pile, synod_text(chosen.group != NULL ? chosen.group : "workers"), "");
+        pool_join(pool, synod_text(chosen.group != NULL ? chosen.group : "workers"), "");
     job->request.consumer =
-        pile_join(pile, synod_text(chosen.consumer != NULL ? chosen.consumer : host), "");
+        pool_join(pool, synod_text(chosen.consumer != NULL ? chosen.consumer : host), "");
     job->request.wait_ms = chosen.no_wait ? -1 : WAIT_MS;
     job->task.patient = !chosen.no_wait;
     job->task.step = job_step;
@@ -320,20 +320,20 @@ struct synod_task *synod_take(struct synod *client, struct synod_bytes name,
 struct follower {
     struct synod_task task;
     ProtobufCBinaryData stream;
-    char place[ID_SIZE]; /* where to resume, at any member; from the last response */
+    char cursor[ID_SIZE]; /* where to resume, at any member; from the last response */
 };
 
-static void hear_entries(struct synod_task *task, struct parcel *parcel)
+static void handle_entries(struct synod_task *task, struct reply *reply)
 {
     struct follower *follower = (struct follower *)task;
-    const Synod__V1__ReadResponse *response = parcel->response;
-    snprintf(follower->place, sizeof follower->place, "%s", response->upto);
-    (void)entries_from_wire(parcel, response->entries, response->n_entries);
-    parcel->view.bytes = synod_text(response->upto);
-    parcel->view.gap = response->lost;
+    const Synod__V1__ReadResponse *response = reply->response;
+    snprintf(follower->cursor, sizeof follower->cursor, "%s", response->upto);
+    (void)entries_from_wire(reply, response->entries, response->n_entries);
+    reply->view.bytes = synod_text(response->upto);
+    reply->view.gap = response->lost;
     task->deadline_ms = GRPC_NEVER;
     task->expired = 0;
-    task_reply(task, parcel);
+    task_reply(task, reply);
 }
 
 static void follow(struct synod_task *task)
@@ -341,13 +341,13 @@ static void follow(struct synod_task *task)
     static const struct task_method method = {STREAM "Read",
                                               &synod__v1__read_response__descriptor,
                                               SYNOD_CALL_READS | SYNOD_CALL_STREAMS,
-                                              hear_entries,
+                                              handle_entries,
                                               follow,
                                               on_refusal};
     struct follower *follower = (struct follower *)task;
     Synod__V1__ReadRequest request = SYNOD__V1__READ_REQUEST__INIT;
     request.stream = follower->stream;
-    request.after = follower->place;
+    request.after = follower->cursor;
     request.follow = true;
     task_ask(task, &method, &request.base);
 }
@@ -360,8 +360,8 @@ struct synod_task *synod_follow(struct synod *client, struct synod_bytes name, c
     struct follower *follower = task_new(client, sizeof *follower);
     if (follower == NULL)
         return NULL;
-    follower->stream = pile_join(&follower->task.pile, name, "");
-    snprintf(follower->place, sizeof follower->place, "%s", after != NULL ? after : "$");
+    follower->stream = pool_join(&follower->task.pool, name, "");
+    snprintf(follower->cursor, sizeof follower->cursor, "%s", after != NULL ? after : "$");
     follow(&follower->task);
     return task_start(&follower->task);
 }

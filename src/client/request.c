@@ -20,10 +20,10 @@
 
 /* --- Transport callbacks --------------------------------------------------------------------- */
 
-static void forget_heard(struct synod_task *task)
+static void forget_received(struct synod_task *task)
 {
-    list_each (at, &task->heard)
-        parcel_free(container_of(at, struct parcel, link));
+    list_each (at, &task->received)
+        reply_free(container_of(at, struct reply, link));
 }
 
 static void on_end(struct grpc_call *call, const struct grpc_status *status)
@@ -35,7 +35,7 @@ static void on_end(struct grpc_call *call, const struct grpc_status *status)
 }
 
 /* Ends the attempt as if the transport had failed with this status. */
-static void break_off(struct synod_task *task, int code, const char *why)
+static void abort_call(struct synod_task *task, int code, const char *why)
 {
     struct grpc_status *status = &task->call.status;
     grpc_call_cancel(&task->call);
@@ -47,26 +47,26 @@ static void break_off(struct synod_task *task, int code, const char *why)
 
 void task_malformed(struct synod_task *task)
 {
-    forget_heard(task);
-    break_off(task, GRPC_INTERNAL, "malformed response");
+    forget_received(task);
+    abort_call(task, GRPC_INTERNAL, "malformed response");
 }
 
 static void on_message(struct grpc_call *call, struct bytes message)
 {
     struct synod_task *task = call->owner;
-    struct parcel *parcel = parcel_decode(task->method->response, message);
+    struct reply *reply = reply_decode(task->method->response, message);
     if ((task->method->flags & SYNOD_CALL_STREAMS) == 0)
-        forget_heard(task);
-    if (parcel == NULL)
-        break_off(task, GRPC_INTERNAL, "malformed response, or out of memory");
+        forget_received(task);
+    if (reply == NULL)
+        abort_call(task, GRPC_INTERNAL, "malformed response, or out of memory");
     else
-        list_push(&task->heard, &parcel->link);
+        list_push(&task->received, &reply->link);
     task_schedule(task);
 }
 
 void task_request_init(struct synod_task *task)
 {
-    list_init(&task->heard);
+    list_init(&task->received);
     grpc_call_init(&task->call);
     task->call.on_message = on_message;
     task->call.on_end = on_end;
@@ -74,49 +74,49 @@ void task_request_init(struct synod_task *task)
     task->epoch = task->cluster->connection.epoch;
 }
 
-void task_hang_up(struct synod_task *task)
+void task_cancel(struct synod_task *task)
 {
     grpc_call_cancel(&task->call);
-    forget_heard(task);
+    forget_received(task);
     task->state = REQUEST_NONE;
 }
 
 /* Returns where the message is to be written; NULL: the task is over. */
 static uint8_t *ask(struct synod_task *task, const struct task_method *method, size_t size)
 {
-    task_hang_up(task);
+    task_cancel(task);
     grpc_call_begin(&task->call);
-    uint8_t *room = task->over || task->pile.failed ? NULL : grpc_call_message(&task->call, size);
+    uint8_t *space = task->over || task->pool.failed ? NULL : grpc_call_message(&task->call, size);
     task->method = method;
     task->parked_method = NULL;
-    if (room != NULL)
+    if (space != NULL)
         task->state = REQUEST_UNSENT;
     else if (size > GRPC_MESSAGE_MAX)
         task_end(task, SYNOD_INVALID, 0, "the request exceeds 64 MiB");
     else
         task_end(task, SYNOD_NO_MEMORY, 0, "out of memory");
-    return room;
+    return space;
 }
 
 void task_ask(struct synod_task *task, const struct task_method *method,
               const ProtobufCMessage *request)
 {
-    task->pile.failed |= request == NULL;
-    uint8_t *room =
-        ask(task, method, task->pile.failed ? 0 : protobuf_c_message_get_packed_size(request));
-    if (room != NULL)
-        protobuf_c_message_pack(request, room);
+    task->pool.failed |= request == NULL;
+    uint8_t *space =
+        ask(task, method, task->pool.failed ? 0 : protobuf_c_message_get_packed_size(request));
+    if (space != NULL)
+        protobuf_c_message_pack(request, space);
 }
 
 /* --- Logging in ------------------------------------------------------------------------------ */
 
-static void hear_token(struct synod_task *task, struct parcel *parcel)
+static void handle_token(struct synod_task *task, struct reply *reply)
 {
-    const Etcdserverpb__AuthenticateResponse *response = parcel->response;
+    const Etcdserverpb__AuthenticateResponse *response = reply->response;
     char **token = task->cluster->connection.token;
     *token = strdup(response->token);
-    parcel->pile.failed |= *token == NULL;
-    task_conclude(task, parcel);
+    reply->pool.failed |= *token == NULL;
+    task_conclude(task, reply);
 }
 
 /* Starts a login unless one is in progress. False: out of memory. */
@@ -124,7 +124,7 @@ static bool log_in(struct synod_cluster *cluster)
 {
     static const struct task_method method = {
         "/etcdserverpb.Auth/Authenticate", &etcdserverpb__authenticate_response__descriptor,
-        SYNOD_CALL_READS | METHOD_UNKNOWN_REFUSES, .hear = hear_token};
+        SYNOD_CALL_READS | METHOD_UNKNOWN_REFUSES, .handle = handle_token};
     Etcdserverpb__AuthenticateRequest request = ETCDSERVERPB__AUTHENTICATE_REQUEST__INIT;
     if (cluster->login != NULL)
         return true;
@@ -135,26 +135,26 @@ static bool log_in(struct synod_cluster *cluster)
     cluster->login = client_send_to(task_once(cluster->client, &method, &request.base), cluster);
     if (cluster->login == NULL)
         return false;
-    cluster->login->errand = true;
+    cluster->login->internal = true;
     task_orphan(cluster->login);
     return true;
 }
 
 /* If a login or cluster check has failed, the tasks that waited for it get its error as their
  * own. */
-static void wake_waiting(const struct synod_task *errand, bool succeeded)
+static void wake_waiting(const struct synod_task *internal, bool succeeded)
 {
-    struct synod *client = errand->client;
-    const struct synod_reply *end = &errand->end;
+    struct synod *client = internal->client;
+    const struct synod_reply *end = &internal->end;
     list_each (at, &client->blocked) {
         struct synod_task *task = container_of(at, struct synod_task, run);
-        if (!succeeded && task->cluster == errand->cluster && task->state == REQUEST_UNSENT)
-            break_off(task, end->grpc_code != 0 ? end->grpc_code : GRPC_INTERNAL, end->message);
+        if (!succeeded && task->cluster == internal->cluster && task->state == REQUEST_UNSENT)
+            abort_call(task, end->grpc_code != 0 ? end->grpc_code : GRPC_INTERNAL, end->message);
     }
     list_splice(&client->runnable, &client->blocked);
 }
 
-static void errand_ended(struct synod_task *task)
+static void internal_ended(struct synod_task *task)
 {
     struct synod_cluster *cluster = task->cluster;
     bool done = task->end.status == SYNOD_DONE;
@@ -173,9 +173,9 @@ static void errand_ended(struct synod_task *task)
     }
 }
 
-void task_again(struct synod_task *task)
+void task_retry(struct synod_task *task)
 {
-    task_hang_up(task);
+    task_cancel(task);
     task->state = REQUEST_UNSENT;
     if (task->method->resume != NULL)
         task->method->resume(task);
@@ -184,11 +184,11 @@ void task_again(struct synod_task *task)
 bool task_log_in_again(struct synod_task *task)
 {
     struct synod_cluster *cluster = task->cluster;
-    if (task->client->user == NULL || task->errand || task->expired++ >= LOGINS_MAX)
+    if (task->client->user == NULL || task->internal || task->expired++ >= LOGINS_MAX)
         return false;
     if (task->login == cluster->logins)
         cluster->logged_in = false;
-    task_again(task);
+    task_retry(task);
     return true;
 }
 
@@ -246,7 +246,7 @@ static bool impatient(const struct synod_task *task)
            task->deadline_ms != GRPC_NEVER;
 }
 
-static void judge_unanswered(struct synod_task *task, const struct grpc_status *status)
+static void handle_unanswered(struct synod_task *task, const struct grpc_status *status)
 {
     struct grpc_connection *connection = &task->cluster->connection;
     unsigned flags = task->method->flags;
@@ -265,12 +265,12 @@ static void judge_unanswered(struct synod_task *task, const struct grpc_status *
     }
     task->retry_ms = round ? task_now(task) + RETRY_MS : 0;
     task->expired = 0;
-    task_again(task);
+    task_retry(task);
 }
 
 /* A transient refusal: nothing was done, and the same member may soon succeed. Closing the
  * connection would put other tasks' writes in doubt. */
-static bool passes(struct synod_task *task, const struct grpc_status *status)
+static bool is_transient(struct synod_task *task, const struct grpc_status *status)
 {
     if (task->call.needs_leader && says(status, "etcdserver: no leader"))
         return ++task->leaderless % ELECTION_TRIES != 0;
@@ -279,7 +279,7 @@ static bool passes(struct synod_task *task, const struct grpc_status *status)
 }
 
 /* A move has paused these keys. Nothing was done, and every member would say the same. */
-static void judge_moving(struct synod_task *task, const struct grpc_status *status)
+static void handle_moving(struct synod_task *task, const struct grpc_status *status)
 {
     uint64_t retry_ms = task_now(task) + MOVING_RETRY_MS;
     uint64_t answer_ms = min_u64(MOVING_ANSWER_MS, task->client->timeout_ms / 4);
@@ -289,7 +289,7 @@ static void judge_moving(struct synod_task *task, const struct grpc_status *stat
         return;
     }
     task->retry_ms = retry_ms;
-    task_again(task);
+    task_retry(task);
 }
 
 static void refuse(struct synod_task *task, const struct grpc_status *status)
@@ -307,7 +307,7 @@ void task_refuse(struct synod_task *task, int code, const char *why)
 }
 
 /* A member that has diverged refuses a request before it submits it, so another may be asked. */
-static void judge_corrupt(struct synod_task *task, const struct grpc_status *status)
+static void handle_corrupt(struct synod_task *task, const struct grpc_status *status)
 {
     struct grpc_connection *connection = &task->cluster->connection;
     if (++task->corrupt >= members(task) || half_read(task) ||
@@ -319,10 +319,10 @@ static void judge_corrupt(struct synod_task *task, const struct grpc_status *sta
         grpc_connection_fail(connection, status->message);
     task->retry_ms = 0;
     task->expired = 0;
-    task_again(task);
+    task_retry(task);
 }
 
-static void judge(struct synod_task *task, const struct grpc_status *status)
+static void handle_error(struct synod_task *task, const struct grpc_status *status)
 {
     const struct task_method *method = task->method;
     if (token_expired(status) && !half_read(task) && task_log_in_again(task))
@@ -332,61 +332,61 @@ static void judge(struct synod_task *task, const struct grpc_status *status)
         task_end(task, SYNOD_REFUSED, GRPC_RESOURCE_EXHAUSTED, status->message);
     } else if (begins(status, GRPC_PREFIX_MOVING_HEAD) ||
                (begins(status, MOVED_DURING_CALL) && (method->flags & HARMLESS) != 0)) {
-        judge_moving(task, status);
-    } else if (passes(task, status) && task_now(task) + RETRY_MS < task->deadline_ms) {
+        handle_moving(task, status);
+    } else if (is_transient(task, status) && task_now(task) + RETRY_MS < task->deadline_ms) {
         task->retry_ms = task_now(task) + RETRY_MS;
-        task_again(task);
+        task_retry(task);
     } else if (status->code == GRPC_DATA_LOSS && says(status, "etcdserver: corrupt cluster")) {
-        judge_corrupt(task, status);
+        handle_corrupt(task, status);
     } else if (unanswered(method, status)) {
-        judge_unanswered(task, status);
+        handle_unanswered(task, status);
     } else if (!begins(status, GRPC_PREFIX_MOVED_HEAD) || half_read(task) || !route_follow(task)) {
         refuse(task, status);
     }
 }
 
-static void hear_first(struct synod_task *task)
+static void handle_first(struct synod_task *task)
 {
-    struct parcel *parcel = container_of(task->heard.next, struct parcel, link);
+    struct reply *reply = container_of(task->received.next, struct reply, link);
     struct list unclaimed;
     list_init(&unclaimed);
-    list_move(&unclaimed, &parcel->link);
+    list_move(&unclaimed, &reply->link);
     task->answered = true;
     task->leaderless = 0;
     task->corrupt = 0;
-    (task->method->hear != NULL ? task->method->hear : task_conclude)(task, parcel);
+    (task->method->handle != NULL ? task->method->handle : task_conclude)(task, reply);
     if (!list_empty(&unclaimed))
-        parcel_free(parcel);
+        reply_free(reply);
 }
 
 static void receive(struct synod_task *task)
 {
-    while (!list_empty(&task->heard) && streams(task))
-        hear_first(task);
+    while (!list_empty(&task->received) && streams(task))
+        handle_first(task);
     if (task->state == REQUEST_SENT && task->method->resume != NULL &&
         task->unread > TASK_UNREAD_MAX)
-        task_again(task);
+        task_retry(task);
     if (task->state != REQUEST_ENDED)
         return;
     if (task->call.status.code != GRPC_OK) {
-        judge(task, &task->call.status);
-    } else if (!list_empty(&task->heard)) {
+        handle_error(task, &task->call.status);
+    } else if (!list_empty(&task->received)) {
         task->state = REQUEST_NONE;
         task->expired = 0;
         task->in_doubt |= (task->method->flags & SYNOD_CALL_READS) == 0; /* until the reply */
-        hear_first(task);
+        handle_first(task);
     } else if (streams(task) && task->method->resume == NULL) {
         task_end(task, SYNOD_DONE, 0, "there are no more replies");
     } else {
-        break_off(task, GRPC_INTERNAL, "the call ended without a response");
+        abort_call(task, GRPC_INTERNAL, "the call ended without a response");
     }
 }
 
 void task_receive(struct synod_task *task)
 {
     receive(task);
-    if (task->over && task->errand)
-        errand_ended(task);
+    if (task->over && task->internal)
+        internal_ended(task);
 }
 
 /* --- Sending --------------------------------------------------------------------------------- */
@@ -412,12 +412,12 @@ static void send_now(struct synod_task *task)
                                (method->flags & METHOD_STAYS_OPEN) != 0)) {
         task->state = REQUEST_SENT;
     } else {
-        break_off(task, GRPC_UNAVAILABLE, connection->error);
+        abort_call(task, GRPC_UNAVAILABLE, connection->error);
     }
 }
 
 /* No member can be reached: all have refused since the task began, or its deadline has passed. */
-static bool hopeless(const struct synod_task *task)
+static bool no_member_left(const struct synod_task *task)
 {
     const struct grpc_connection *connection = &task->cluster->connection;
     size_t count = members(task);
@@ -433,7 +433,7 @@ static void send_when_ready(struct synod_task *task, bool admitted)
     struct synod_cluster *cluster = task->cluster;
     bool connected = cluster->connection.state == GRPC_READY;
     bool checked = cluster->checked || task == cluster->check;
-    bool known = client->user == NULL || cluster->logged_in || task->errand;
+    bool known = client->user == NULL || cluster->logged_in || task->internal;
     if (connected && checked && known && admitted) {
         send_now(task);
         return;
@@ -442,7 +442,7 @@ static void send_when_ready(struct synod_task *task, bool admitted)
         list_push(&client->blocked, &task->run);
     route_refresh(task);
     if (connected && !(checked ? known || log_in(cluster) : route_check(cluster)))
-        break_off(task, GRPC_INTERNAL, "out of memory");
+        abort_call(task, GRPC_INTERNAL, "out of memory");
 }
 
 void task_send(struct synod_task *task)
@@ -453,17 +453,17 @@ void task_send(struct synod_task *task)
         return;
     if (connection->state == GRPC_CLOSED)
         grpc_connection_open(connection, &task->client->grpc);
-    if (hopeless(task)) {
+    if (no_member_left(task)) {
         if (connection->failures == 0)
             grpc_connection_fail(connection, "the server is not responding");
         task->deadline_ms = task_now(task);
-        break_off(task, GRPC_UNAVAILABLE, connection->error);
+        abort_call(task, GRPC_UNAVAILABLE, connection->error);
     } else if (task_now(task) >= task->deadline_ms) {
         if (task->state == REQUEST_UNSENT && unanswered(task->method, &task->call.status) &&
             task->call.status.message[0] != '\0' && !token_expired(&task->call.status))
             on_end(&task->call, NULL); /* the last failure says more than a timeout */
         else
-            break_off(task, GRPC_DEADLINE_EXCEEDED, "context deadline exceeded");
+            abort_call(task, GRPC_DEADLINE_EXCEEDED, "context deadline exceeded");
     }
     if (task->state != REQUEST_UNSENT || task_now(task) < task->retry_ms ||
         (task->method->resume != NULL && task->unread > TASK_UNREAD_MAX / 2))
@@ -478,12 +478,12 @@ struct raw_call {
     struct task_method method;
 };
 
-static void hear_piece(struct synod_task *task, struct parcel *parcel)
+static void handle_piece(struct synod_task *task, struct reply *reply)
 {
     if (task->deadline_ms != GRPC_NEVER)
         task->deadline_ms = grpc_deadline(task_now(task), task->client->timeout_ms);
-    parcel->pile.failed |= task->unread > GRPC_MESSAGE_MAX;
-    task_reply(task, parcel);
+    reply->pool.failed |= task->unread > GRPC_MESSAGE_MAX;
+    task_reply(task, reply);
 }
 
 struct synod_task *synod_call(struct synod *client, const char *path, struct synod_bytes request,
@@ -495,12 +495,12 @@ struct synod_task *synod_call(struct synod *client, const char *path, struct syn
     struct raw_call *raw = task_new(client, sizeof *raw);
     if (raw == NULL)
         return NULL;
-    raw->method.path = (const char *)pile_join(&raw->task.pile, synod_text(path), "").data;
+    raw->method.path = (const char *)pool_join(&raw->task.pool, synod_text(path), "").data;
     raw->method.flags = flags | METHOD_UNKNOWN_REFUSES;
-    raw->method.hear = (flags & SYNOD_CALL_STREAMS) != 0 ? hear_piece : NULL;
-    uint8_t *room = ask(&raw->task, &raw->method, request.size);
-    if (room != NULL)
-        memcpy(room, to_wire(request).data, request.size);
+    raw->method.handle = (flags & SYNOD_CALL_STREAMS) != 0 ? handle_piece : NULL;
+    uint8_t *space = ask(&raw->task, &raw->method, request.size);
+    if (space != NULL)
+        memcpy(space, to_wire(request).data, request.size);
     return task_start(&raw->task);
 }
 

@@ -24,14 +24,14 @@ struct target {
     struct synod_cluster cluster;
     struct synod_cluster *source;
     uint64_t id;
-    struct reach prefix;
+    struct scope prefix;
     /* The arguments of Activate. */
     int64_t revision;
     bool has_compaction_key;
     uint8_t proof[PROOF_MAX];
     size_t proof_size;
 
-    struct pile pile; /* the endpoints */
+    struct pool pool; /* the endpoints */
     const char *endpoints_text;
     char *token;
     uint64_t refresh_ms;
@@ -53,16 +53,16 @@ static struct bytes bytes_wire(ProtobufCBinaryData data)
 static struct synod_cluster *next_hop(struct synod_cluster *from, struct bytes keys)
 {
     for (struct synod_cluster *at = from->next; at != NULL; at = at->next) {
-        if (target_of(at)->source == from && bytes_begin(keys, reach_bytes(&target_of(at)->prefix)))
+        if (target_of(at)->source == from && bytes_begin(keys, scope_bytes(&target_of(at)->prefix)))
             return at;
     }
     return NULL;
 }
 
-struct synod_cluster *route_owner(struct synod_cluster *from, const struct reach *reach)
+struct synod_cluster *route_owner(struct synod_cluster *from, const struct scope *scope)
 {
     struct synod_cluster *next;
-    while (reach->known && (next = next_hop(from, reach_bytes(reach))) != NULL)
+    while (scope->known && (next = next_hop(from, scope_bytes(scope))) != NULL)
         from = next;
     return from;
 }
@@ -95,7 +95,7 @@ void route_release(struct synod *client)
     while (client->home.next != NULL) {
         struct target *target = target_of(client->home.next);
         client->home.next = target->cluster.next;
-        pile_release(&target->pile);
+        pool_release(&target->pool);
         free(target->token);
         free(target);
     }
@@ -109,17 +109,17 @@ static const char *set_endpoints(struct target *target, const char *text)
 {
     const struct grpc_connection *source = &target->source->connection;
     bool tls = source->endpoints[source->endpoint].url.tls;
-    struct pile pile = {0};
+    struct pool pool = {0};
     char problem[400];
     size_t count = 0;
     size_t most = 1;
     bool plain = false;
     for (const char *at = text; *at != '\0' && most < ENDPOINTS_MAX; at++)
         most += *at == ',';
-    const char *copy = (const char *)pile_join(&pile, synod_text(text), "").data;
-    char *list = (char *)pile_join(&pile, synod_text(text), "").data;
-    struct grpc_endpoint *endpoints = pile_array(&pile, most, sizeof *endpoints);
-    for (char *one; !pile.failed && count < most && (one = strsep(&list, ",")) != NULL;) {
+    const char *copy = (const char *)pool_join(&pool, synod_text(text), "").data;
+    char *list = (char *)pool_join(&pool, synod_text(text), "").data;
+    struct grpc_endpoint *endpoints = pool_array(&pool, most, sizeof *endpoints);
+    for (char *one; !pool.failed && count < most && (one = strsep(&list, ",")) != NULL;) {
         one += strspn(one, " ");
         if (one[0] == '\0' ||
             !grpc_endpoint_parse(one, tls, &endpoints[count], problem, sizeof problem))
@@ -128,16 +128,16 @@ static const char *set_endpoints(struct target *target, const char *text)
         count += endpoints[count].url.tls || !tls;
     }
     if (count == 0) {
-        bool failed = pile.failed;
-        pile_release(&pile);
+        bool failed = pool.failed;
+        pool_release(&pool);
         return failed  ? MOVED(", but there is no memory to follow it")
                : plain ? MOVED(" to a cluster without TLS, and a TLS client does not follow it "
                                "there; connect to it directly (see `synod shard list`)")
                        : MOVED(", but its recorded endpoints are invalid; see `synod shard list`");
     }
     grpc_connection_fail(&target->cluster.connection, "the cluster has new endpoints");
-    pile_release(&target->pile);
-    target->pile = pile;
+    pool_release(&target->pool);
+    target->pool = pool;
     target->endpoints_text = copy;
     cluster_set_endpoints(&target->cluster, endpoints, count);
     return NULL;
@@ -162,7 +162,7 @@ static const char *add_target(struct synod_cluster *source, const Synod__V1__Sha
     cluster_init(&target->cluster, client, &target->token);
     target->source = source;
     target->id = move->cluster;
-    reach_add(&target->prefix, bytes_wire(move->prefix));
+    scope_add(&target->prefix, bytes_wire(move->prefix));
     target->revision = move->revision;
     target->has_compaction_key = move->has_compaction_key;
     target->proof_size = bytes_copy(target->proof, bytes_wire(move->proof)).size;
@@ -194,7 +194,7 @@ static const char *learn(struct synod_cluster *source, const Synod__V1__ShardRes
 static void ask_locate(struct synod_task *task, const struct task_method *method)
 {
     Synod__V1__ShardRecord request = SYNOD__V1__SHARD_RECORD__INIT;
-    request.prefix = (ProtobufCBinaryData){task->reach.size, task->reach.prefix};
+    request.prefix = (ProtobufCBinaryData){task->scope.size, task->scope.prefix};
     task_ask(task, method, &request.base);
 }
 
@@ -207,16 +207,16 @@ static void unpark(struct synod_task *task)
     grpc_call_swap_request(&task->call, &task->parked);
 }
 
-static void hear_move(struct synod_task *task, struct parcel *parcel)
+static void handle_move(struct synod_task *task, struct reply *reply)
 {
-    const char *problem = learn(task->cluster, parcel->response, reach_bytes(&task->reach));
+    const char *problem = learn(task->cluster, reply->response, scope_bytes(&task->scope));
     unpark(task);
     if (problem != NULL) {
         task_refuse(task, GRPC_FAILED_PRECONDITION, problem);
         return;
     }
-    route_move(task, route_owner(task->cluster, &task->reach));
-    task_again(task);
+    route_move(task, route_owner(task->cluster, &task->scope));
+    task_retry(task);
 }
 
 static bool locate_refused(struct synod_task *task, const struct grpc_status *status)
@@ -230,17 +230,17 @@ static bool locate_refused(struct synod_task *task, const struct grpc_status *st
 bool route_follow(struct synod_task *task)
 {
     static const struct task_method locate = {LOCATE, &synod__v1__shard_response__descriptor,
-                                              SYNOD_CALL_READS, .hear = hear_move,
+                                              SYNOD_CALL_READS, .handle = handle_move,
                                               .refused = locate_refused};
     const struct task_method *method = task->method;
-    if (!task->client->follows || !task->reach.known || task->errand || method == &locate)
+    if (!task->client->follows || !task->scope.known || task->internal || method == &locate)
         return false;
-    struct synod_cluster *owner = route_owner(task->cluster, &task->reach);
-    task_hang_up(task);
+    struct synod_cluster *owner = route_owner(task->cluster, &task->scope);
+    task_cancel(task);
     task->retry_ms = 0;
     if (owner != task->cluster) {
         route_move(task, owner);
-        task_again(task);
+        task_retry(task);
         return true;
     }
     grpc_call_swap_request(&task->call, &task->parked);
@@ -251,27 +251,27 @@ bool route_follow(struct synod_task *task)
 
 bool route_choose(struct synod_task *task)
 {
-    if (!task->client->follows || task->errand || task->parked_method != NULL)
+    if (!task->client->follows || task->internal || task->parked_method != NULL)
         return true;
     struct bytes request = grpc_call_request(&task->call);
-    struct reach reach = reach_of(task->method->path, request, NULL, NULL);
-    if (reach.known)
-        task->reach = reach;
+    struct scope scope = scope_of(task->method->path, request, NULL, NULL);
+    if (scope.known)
+        task->scope = scope;
     if (list_empty(&task->lease_link)) /* lease.c decides where a lease is renewed */
-        route_move(task, route_owner(task->cluster, &task->reach));
-    return !reach.known || leases_admit(task, request);
+        route_move(task, route_owner(task->cluster, &task->scope));
+    return !scope.known || leases_admit(task, request);
 }
 
 /* --- Checking a target ----------------------------------------------------------------------- */
 
-static void hear_identity(struct synod_task *task, struct parcel *parcel);
+static void handle_identity(struct synod_task *task, struct reply *reply);
 
 static void activate(struct synod_task *task, struct target *target)
 {
     /* It counts as a read, because it is safe to repeat and no user sees its outcome. */
     static const struct task_method method = {"/synod.v1.Shard/Activate",
                                               &synod__v1__shard_response__descriptor,
-                                              SYNOD_CALL_READS, .hear = hear_identity};
+                                              SYNOD_CALL_READS, .handle = handle_identity};
     Synod__V1__ShardRecord request = SYNOD__V1__SHARD_RECORD__INIT;
     request.revision = target->revision;
     request.has_compaction_key = target->has_compaction_key;
@@ -291,18 +291,18 @@ static void reject(struct synod_task *task)
 }
 
 /* A cluster that was bootstrapped again has the same ID, but no record. */
-static void hear_identity(struct synod_task *task, struct parcel *parcel)
+static void handle_identity(struct synod_task *task, struct reply *reply)
 {
     struct target *target = target_of(task->cluster);
-    const Synod__V1__ShardRecord *own = ((const Synod__V1__ShardResponse *)parcel->response)->own;
-    if (parcel->view.cluster_id != target->id || own == NULL ||
-        !bytes_equal(bytes_wire(own->prefix), reach_bytes(&target->prefix))) {
+    const Synod__V1__ShardRecord *own = ((const Synod__V1__ShardResponse *)reply->response)->own;
+    if (reply->view.cluster_id != target->id || own == NULL ||
+        !bytes_equal(bytes_wire(own->prefix), scope_bytes(&target->prefix))) {
         reject(task);
     } else if (own->phase != SYNOD__V1__SHARD_RECORD__PHASE__ACTIVE) {
         activate(task, target);
     } else {
         task->cluster->checked = task->epoch == task->cluster->connection.epoch;
-        task_conclude(task, parcel);
+        task_conclude(task, reply);
     }
 }
 
@@ -315,14 +315,14 @@ static bool identity_refused(struct synod_task *task, const struct grpc_status *
 }
 
 /* Asks a cluster about the target's prefix, in the background. NULL: there is no memory. */
-static struct synod_task *start_errand(struct target *target, struct synod_cluster *at,
-                                       const struct task_method *method)
+static struct synod_task *start_internal(struct target *target, struct synod_cluster *at,
+                                         const struct task_method *method)
 {
     struct synod_task *task = task_new(at->client, sizeof *task);
     if (task == NULL)
         return NULL;
-    task->errand = true;
-    task->reach = target->prefix;
+    task->internal = true;
+    task->scope = target->prefix;
     route_move(task, at);
     ask_locate(task, method);
     task_orphan(task_start(task));
@@ -332,27 +332,27 @@ static struct synod_task *start_errand(struct target *target, struct synod_clust
 bool route_check(struct synod_cluster *cluster)
 {
     static const struct task_method method = {LOCATE, &synod__v1__shard_response__descriptor,
-                                              SYNOD_CALL_READS, .hear = hear_identity,
+                                              SYNOD_CALL_READS, .handle = handle_identity,
                                               .refused = identity_refused};
     if (cluster->check == NULL)
-        cluster->check = start_errand(target_of(cluster), cluster, &method);
+        cluster->check = start_internal(target_of(cluster), cluster, &method);
     return cluster->check != NULL;
 }
 
-static void hear_address(struct synod_task *task, struct parcel *parcel)
+static void handle_address(struct synod_task *task, struct reply *reply)
 {
-    (void)learn(task->cluster, parcel->response, reach_bytes(&task->reach));
-    task_conclude(task, parcel);
+    (void)learn(task->cluster, reply->response, scope_bytes(&task->scope));
+    task_conclude(task, reply);
 }
 
 void route_refresh(struct synod_task *task)
 {
     static const struct task_method method = {LOCATE, &synod__v1__shard_response__descriptor,
-                                              SYNOD_CALL_READS, .hear = hear_address};
+                                              SYNOD_CALL_READS, .handle = handle_address};
     struct synod_cluster *cluster = task->cluster;
-    if (cluster->checked || cluster->connection.epoch == 0 || task->errand ||
+    if (cluster->checked || cluster->connection.epoch == 0 || task->internal ||
         task_now(task) < target_of(cluster)->refresh_ms)
         return;
     target_of(cluster)->refresh_ms = task_now(task) + REFRESH_MS;
-    (void)start_errand(target_of(cluster), target_of(cluster)->source, &method);
+    (void)start_internal(target_of(cluster), target_of(cluster)->source, &method);
 }

@@ -44,7 +44,7 @@ void *task_new(struct synod *client, size_t size)
 
 struct synod_task *task_start(struct synod_task *task)
 {
-    if (task->pile.failed)
+    if (task->pool.failed)
         task_end(task, SYNOD_NO_MEMORY, 0, "out of memory");
     client_leave(task->client);
     return task;
@@ -85,7 +85,7 @@ void task_notify(struct synod_task *task)
 static void announce(struct synod_task *task)
 {
     list_remove(&task->ready);
-    if (task->orphan || (list_empty(&task->replies) && (!task->over || task->told)))
+    if (task->orphan || (list_empty(&task->replies) && (!task->over || task->end_seen)))
         return;
     if (task->parent != NULL)
         task_schedule(task->parent);
@@ -125,21 +125,21 @@ static void leave_leases(struct synod_task *task)
 
 static void free_one(struct synod_task *task)
 {
-    task_hang_up(task);
+    task_cancel(task);
     grpc_call_release(&task->call);
     free(task->parked.data);
     task->cluster->tasks--;
     leave_leases(task);
     list_each (at, &task->replies)
-        parcel_free(container_of(at, struct parcel, link));
-    parcel_free(task->taken);
-    parcel_free(task->kept);
+        reply_free(container_of(at, struct reply, link));
+    reply_free(task->taken);
+    reply_free(task->kept);
     list_remove(&task->sibling);
     list_remove(&task->run);
     list_remove(&task->ready);
     list_remove(&task->notified);
     list_remove(&task->timer.link);
-    pile_release(&task->pile);
+    pool_release(&task->pool);
     free(task);
 }
 
@@ -167,11 +167,11 @@ static void end_one(struct synod_task *task, enum synod_status status, int code,
                                      .message = task->message,
                                      .bytes.data = ""};
     if (task->give_back != NULL && !list_empty(&task->replies)) /* hide an unread grant */
-        task_keep(task, container_of(task->replies.next, struct parcel, link));
+        task_keep(task, container_of(task->replies.next, struct reply, link));
     task->over = true;
     task->held_until_ms = 0;
     leave_leases(task);
-    task_hang_up(task);
+    task_cancel(task);
     announce(task);
 }
 
@@ -187,39 +187,39 @@ void task_end(struct synod_task *task, enum synod_status status, int grpc_code, 
         task_schedule(task);
 }
 
-void task_keep(struct synod_task *task, struct parcel *parcel)
+void task_keep(struct synod_task *task, struct reply *reply)
 {
-    parcel_free(task->kept);
-    task->kept = parcel;
-    if (parcel != NULL)
-        list_remove(&parcel->link);
+    reply_free(task->kept);
+    task->kept = reply;
+    if (reply != NULL)
+        list_remove(&reply->link);
 }
 
-void task_reply(struct synod_task *task, struct parcel *parcel)
+void task_reply(struct synod_task *task, struct reply *reply)
 {
-    if (parcel->pile.failed)
+    if (reply->pool.failed)
         task_end(task, SYNOD_NO_MEMORY, 0, "out of memory");
     if (task->over)
         return;
-    if (parcel == task->kept)
+    if (reply == task->kept)
         task->kept = NULL;
     task->in_doubt = false;
-    task->unread += parcel->pile.size;
-    list_move(&task->replies, &parcel->link);
+    task->unread += reply->pool.size;
+    list_move(&task->replies, &reply->link);
     if (list_empty(&task->ready))
         announce(task);
 }
 
-void task_conclude(struct synod_task *task, struct parcel *parcel)
+void task_conclude(struct synod_task *task, struct reply *reply)
 {
-    task_reply(task, parcel);
-    task->told = !task->over; /* SYNOD_DONE is not announced */
+    task_reply(task, reply);
+    task->end_seen = !task->over; /* SYNOD_DONE is not announced */
     task_end(task, SYNOD_DONE, 0, "there are no more replies");
 }
 
 void task_succeed(struct synod_task *task)
 {
-    task_keep(task, parcel_decode(NULL, BYTES_EMPTY));
+    task_keep(task, reply_decode(NULL, BYTES_EMPTY));
     if (task->kept != NULL)
         task_conclude(task, task->kept);
     else
@@ -229,13 +229,13 @@ void task_succeed(struct synod_task *task)
 const struct synod_reply *task_take(struct synod_task *task)
 {
     if (list_empty(&task->replies)) {
-        task->told = task->over;
+        task->end_seen = task->over;
         announce(task);
         return task->over ? &task->end : NULL;
     }
-    parcel_free(task->taken);
-    task->taken = container_of(task->replies.next, struct parcel, link);
-    task->unread -= task->taken->pile.size;
+    reply_free(task->taken);
+    task->taken = container_of(task->replies.next, struct reply, link);
+    task->unread -= task->taken->pool.size;
     list_remove(&task->taken->link);
     announce(task);
     if (task->state == REQUEST_UNSENT) /* backpressure may have paused it */

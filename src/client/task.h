@@ -17,24 +17,24 @@
 #define TASK_HOLD_MS_MAX (INT64_C(1) << 44) /* more than any lease has; sums do not overflow */
 
 /* Zeroed, and followed by one more zero byte; or NULL. */
-void *pile_array(struct pile *pile, size_t count, size_t size);
+void *pool_array(struct pool *pool, size_t count, size_t size);
 /* Concatenates `bytes` and `tail`; empty on failure. */
-ProtobufCBinaryData pile_join(struct pile *pile, struct synod_bytes bytes, const char *tail);
-void pile_release(struct pile *pile);
+ProtobufCBinaryData pool_join(struct pool *pool, struct synod_bytes bytes, const char *tail);
+void pool_release(struct pool *pool);
 
 /* One reply with everything that it points to, in a pool of its own. */
-struct parcel {
+struct reply {
     struct synod_reply view; /* what the user sees */
     const void *response;    /* the message, decoded */
-    struct pile pile;
+    struct pool pool;
     struct list link;
 };
 
 /* Decodes a response and its header. Without a type, the raw message becomes the reply's `bytes`.
  * Returns NULL if it is malformed or memory runs out. */
-struct parcel *parcel_decode(const ProtobufCMessageDescriptor *type, struct bytes message);
+struct reply *reply_decode(const ProtobufCMessageDescriptor *type, struct bytes message);
 /* Harmless with NULL. */
-void parcel_free(struct parcel *parcel);
+void reply_free(struct reply *reply);
 
 /* Besides enum synod_call_flags. */
 enum {
@@ -48,7 +48,7 @@ struct task_method {
     unsigned flags;
     /* Handles a response, which is freed unless it is queued or kept. NULL: it is the only
      * reply. */
-    void (*hear)(struct synod_task *task, struct parcel *parcel);
+    void (*handle)(struct synod_task *task, struct reply *reply);
     /* For a resumable stream: builds the request that continues where it broke. */
     void (*resume)(struct synod_task *task);
     /* May be NULL. True: it has dealt with this refusal. */
@@ -63,15 +63,15 @@ enum request_state {
 };
 
 /* The longest prefix that contains a set of keys, cut to the 256 bytes that a shard's may have. */
-struct reach {
+struct scope {
     bool known; /* false: the set is empty */
     size_t size;
     uint8_t prefix[256];
 };
 
-static inline struct bytes reach_bytes(const struct reach *reach)
+static inline struct bytes scope_bytes(const struct scope *scope)
 {
-    return bytes_of(reach->prefix, reach->size);
+    return bytes_of(scope->prefix, scope->size);
 }
 
 /* The first member of what each kind of task has. */
@@ -85,10 +85,10 @@ struct synod_task {
     struct list notified;
     int notify_fd; /* -1: no notification was asked for */
     struct grpc_timer timer;
-    struct pile pile; /* copies of its arguments */
+    struct pool pool; /* copies of its arguments */
     void *context;
     bool orphan;
-    bool errand; /* started by the client itself: a login or a route lookup */
+    bool internal; /* started by the client itself: a login or a route lookup */
 
     /* Set by the kind of task; all may stay zero. */
     void (*step)(struct synod_task *task);                    /* called after every event, */
@@ -103,8 +103,8 @@ struct synod_task {
     const struct task_method *method;
     enum request_state state;
     struct grpc_call call;
-    struct list heard; /* responses not yet handled */
-    uint64_t sent_ms;  /* at or before the start of the last attempt */
+    struct list received; /* responses not yet handled */
+    uint64_t sent_ms;     /* at or before the start of the last attempt */
     uint64_t retry_ms;
     uint64_t epoch;    /* of the connection, at the last try */
     uint64_t login;    /* cluster->logins at the last attempt */
@@ -117,18 +117,18 @@ struct synod_task {
 
     /* route.c */
     struct synod_cluster *cluster;
-    struct reach reach;        /* of its request; of a lease: of the keys attached to it */
+    struct scope scope;        /* of its request; of a lease: of the keys attached to it */
     struct grpc_buffer parked; /* the request, while the task asks where its keys went */
     const struct task_method *parked_method; /* NULL: nothing is parked */
     struct list lease_link;                  /* in the client's leases */
 
     /* task.c */
     struct list replies;
-    size_t unread;        /* bytes of them */
-    struct parcel *taken; /* the last that was handed out */
-    struct parcel *kept;  /* to be queued later */
+    size_t unread;       /* bytes of them */
+    struct reply *taken; /* the last that was handed out */
+    struct reply *kept;  /* to be queued later */
     bool over;
-    bool told;              /* the owner has seen its end */
+    bool end_seen;          /* the owner has seen its end */
     struct synod_reply end; /* what follows the replies once it is over */
     char message[256];
 };
@@ -160,9 +160,9 @@ void task_free(struct synod_task *task);
 void task_schedule(struct synod_task *task);
 void task_step(struct synod_task *task);
 /* Queue a reply for the owner; queue the last one and end; or keep one for later. */
-void task_reply(struct synod_task *task, struct parcel *parcel);
-void task_conclude(struct synod_task *task, struct parcel *parcel);
-void task_keep(struct synod_task *task, struct parcel *parcel);
+void task_reply(struct synod_task *task, struct reply *reply);
+void task_conclude(struct synod_task *task, struct reply *reply);
+void task_keep(struct synod_task *task, struct reply *reply);
 /* Ends the task with an empty SYNOD_OK reply. */
 void task_succeed(struct synod_task *task);
 /* Ends the task and its children. Only the first call sets the status. */
@@ -182,9 +182,9 @@ void task_request_init(struct synod_task *task);
 /* Replaces the task's request. A NULL message means that memory ran out while building it. */
 void task_ask(struct synod_task *task, const struct task_method *method,
               const ProtobufCMessage *request);
-void task_hang_up(struct synod_task *task);
+void task_cancel(struct synod_task *task);
 /* Sends the request again, or resumes the stream. */
-void task_again(struct synod_task *task);
+void task_retry(struct synod_task *task);
 /* As if the cluster had refused the request. */
 void task_refuse(struct synod_task *task, int code, const char *why);
 /* Treats an invalid response as a failure of the member. */
@@ -195,13 +195,13 @@ bool task_log_in_again(struct synod_task *task);
 void task_receive(struct synod_task *task);
 void task_send(struct synod_task *task);
 
-/* --- reach.c --------------------------------------------------------------------------------- */
+/* --- scope.c --------------------------------------------------------------------------------- */
 /* Adds the keys that begin with a prefix; or those of a lock. */
-void reach_add(struct reach *reach, struct bytes prefix);
-void reach_add_line(struct reach *reach, struct bytes name);
+void scope_add(struct scope *scope, struct bytes prefix);
+void scope_add_lock(struct scope *scope, struct bytes name);
 /* Not known if the method has no keys, or the request is malformed. `on_lease` may be NULL, and is
  * called for each lease that the request attaches a key to. */
-struct reach reach_of(const char *path, struct bytes request,
+struct scope scope_of(const char *path, struct bytes request,
                       void (*on_lease)(void *owner, int64_t id), void *owner);
 
 /* --- route.c --------------------------------------------------------------------------------- */
@@ -210,7 +210,7 @@ struct reach reach_of(const char *path, struct bytes request,
                            "cluster; send one request for each (see `synod shard list`)"
 
 /* Where the known routes lead from a cluster. */
-struct synod_cluster *route_owner(struct synod_cluster *from, const struct reach *reach);
+struct synod_cluster *route_owner(struct synod_cluster *from, const struct scope *scope);
 /* The task's next request goes to this cluster. */
 void route_move(struct synod_task *task, struct synod_cluster *to);
 /* Chooses the cluster for an unsent request. False: it waits for its lease, or was refused. */
@@ -241,15 +241,15 @@ extern const struct task_method task_range;
 /* Does the response have one result for each operation? The user relies on that. */
 bool txn_answers(const Etcdserverpb__TxnResponse *response, const struct txn_task *txn);
 /* These borrow from their arguments, and allocate from the pool. */
-Etcdserverpb__RangeRequest keys_to_wire(struct pile *pile, struct synod_keys keys,
+Etcdserverpb__RangeRequest keys_to_wire(struct pool *pool, struct synod_keys keys,
                                         const struct synod_get_options *options);
-Etcdserverpb__TxnRequest txn_to_wire(struct pile *pile, const struct synod_transaction *txn);
+Etcdserverpb__TxnRequest txn_to_wire(struct pool *pool, const struct synod_transaction *txn);
 /* NULL, or what is wrong with it. */
 const char *txn_problem(const struct synod_transaction *txn);
 struct synod_pair pair_from_wire(const Mvccpb__KeyValue *kv);
-void pairs_from_wire(struct pile *pile, Mvccpb__KeyValue *const *kvs, size_t count,
+void pairs_from_wire(struct pool *pool, Mvccpb__KeyValue *const *kvs, size_t count,
                      struct synod_reply *reply);
-void txn_from_wire(struct pile *pile, const Etcdserverpb__TxnResponse *response,
+void txn_from_wire(struct pool *pool, const Etcdserverpb__TxnResponse *response,
                    struct synod_reply *reply);
 
 #endif

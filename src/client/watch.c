@@ -18,16 +18,16 @@ struct watch {
     int64_t create_revision;
 };
 
-static void hear_existing(struct synod_task *task, struct parcel *parcel);
-static void hear_changes(struct synod_task *task, struct parcel *parcel);
+static void handle_existing(struct synod_task *task, struct reply *reply);
+static void handle_changes(struct synod_task *task, struct reply *reply);
 static void resume(struct synod_task *task);
 
 static const struct task_method existing = {"/etcdserverpb.KV/Range",
                                             &etcdserverpb__range_response__descriptor,
-                                            SYNOD_CALL_READS, .hear = hear_existing};
+                                            SYNOD_CALL_READS, .handle = handle_existing};
 static const struct task_method changes = {
     "/etcdserverpb.Watch/Watch", &etcdserverpb__watch_response__descriptor,
-    SYNOD_CALL_READS | SYNOD_CALL_STREAMS | METHOD_STAYS_OPEN, .hear = hear_changes,
+    SYNOD_CALL_READS | SYNOD_CALL_STREAMS | METHOD_STAYS_OPEN, .handle = handle_changes,
     .resume = resume};
 
 static void ask_from(struct watch *watch, int64_t revision)
@@ -61,31 +61,31 @@ static void resume(struct synod_task *task)
     ask_from(watch, watch->next - early);
 }
 
-static void hand_on(struct watch *watch, struct parcel *parcel)
+static void hand_on(struct watch *watch, struct reply *reply)
 {
     watch->begun = true;
     watch->task.deadline_ms = GRPC_NEVER;
-    parcel->view.revision = watch->next - 1;
+    reply->view.revision = watch->next - 1;
     if (!watch->awaits_deletion)
-        task_reply(&watch->task, parcel);
-    else if (parcel->pile.failed || parcel->view.count > 0)
-        task_conclude(&watch->task, parcel);
+        task_reply(&watch->task, reply);
+    else if (reply->pool.failed || reply->view.count > 0)
+        task_conclude(&watch->task, reply);
 }
 
-static void hear_existing(struct synod_task *task, struct parcel *parcel)
+static void handle_existing(struct synod_task *task, struct reply *reply)
 {
     struct watch *watch = (struct watch *)task;
-    const Etcdserverpb__RangeResponse *response = parcel->response;
-    watch->next = parcel->view.revision + 1;
+    const Etcdserverpb__RangeResponse *response = reply->response;
+    watch->next = reply->view.revision + 1;
     if (!watch->awaits_deletion) {
-        pairs_from_wire(&parcel->pile, response->kvs, response->n_kvs, &parcel->view);
+        pairs_from_wire(&reply->pool, response->kvs, response->n_kvs, &reply->view);
     } else if (response->n_kvs == 0 ||
                (watch->create_revision != 0 &&
                 response->kvs[0]->create_revision != watch->create_revision)) {
-        task_conclude(task, parcel);
+        task_conclude(task, reply);
         return;
     }
-    hand_on(watch, parcel);
+    hand_on(watch, reply);
     ask_from(watch, watch->next);
 }
 
@@ -110,12 +110,12 @@ static void cancelled(struct watch *watch, const Etcdserverpb__WatchResponse *re
 }
 
 /* Converts the events not yet reported. False: they are out of order, or memory ran out. */
-static bool read_events(struct watch *watch, struct parcel *parcel)
+static bool read_events(struct watch *watch, struct reply *reply)
 {
-    const Etcdserverpb__WatchResponse *response = parcel->response;
+    const Etcdserverpb__WatchResponse *response = reply->response;
     size_t count = response->n_events;
     struct synod_pair *pairs =
-        pile_array(&parcel->pile, watch->options.before ? 2 * count : count, sizeof *pairs);
+        pool_array(&reply->pool, watch->options.before ? 2 * count : count, sizeof *pairs);
     int64_t last = 0;
     for (size_t i = 0; pairs != NULL && i < count; i++) {
         const Mvccpb__Event *event = response->events[i];
@@ -125,7 +125,7 @@ static bool read_events(struct watch *watch, struct parcel *parcel)
         last = event->kv->mod_revision;
         if (last < watch->next)
             continue;
-        struct synod_pair *pair = &pairs[parcel->view.count++];
+        struct synod_pair *pair = &pairs[reply->view.count++];
         *pair = pair_from_wire(event->kv);
         pair->deleted = event->type == MVCCPB__EVENT__EVENT_TYPE__DELETE;
         if (watch->options.before && event->prev_kv != NULL) {
@@ -133,33 +133,33 @@ static bool read_events(struct watch *watch, struct parcel *parcel)
             pair->before = &pair[count];
         }
     }
-    parcel->view.pairs = pairs;
-    if (parcel->view.count > 0)
+    reply->view.pairs = pairs;
+    if (reply->view.count > 0)
         watch->next = last + 1;
     return pairs != NULL;
 }
 
-static void hear_changes(struct synod_task *task, struct parcel *parcel)
+static void handle_changes(struct synod_task *task, struct reply *reply)
 {
     struct watch *watch = (struct watch *)task;
-    const Etcdserverpb__WatchResponse *response = parcel->response;
+    const Etcdserverpb__WatchResponse *response = reply->response;
     int64_t before = watch->next;
     if (response->canceled) {
         cancelled(watch, response);
         return;
     }
     task->expired = 0;
-    if (!read_events(watch, parcel)) {
+    if (!read_events(watch, reply)) {
         task_malformed(task);
         return;
     }
     /* A progress notification, or the creation of a watch from "now", means that no events are
      * outstanding up to the header's revision. */
     bool caught_up = response->created ? watch->next == 0 : response->n_events == 0;
-    if (caught_up && parcel->view.revision >= watch->next)
-        watch->next = parcel->view.revision + 1;
+    if (caught_up && reply->view.revision >= watch->next)
+        watch->next = reply->view.revision + 1;
     if (!watch->begun || watch->next != before)
-        hand_on(watch, parcel);
+        hand_on(watch, reply);
 }
 
 static struct watch *watch_new(struct synod *client, struct synod_keys keys,
@@ -168,10 +168,10 @@ static struct watch *watch_new(struct synod *client, struct synod_keys keys,
     struct watch *watch = task_new(client, sizeof *watch);
     if (watch == NULL)
         return NULL;
-    struct pile *pile = &watch->task.pile;
-    keys.key = from_wire(pile_join(pile, keys.key, ""));
-    keys.end = from_wire(pile_join(pile, keys.end, ""));
-    watch->range = keys_to_wire(pile, keys, NULL);
+    struct pool *pool = &watch->task.pool;
+    keys.key = from_wire(pool_join(pool, keys.key, ""));
+    keys.end = from_wire(pool_join(pool, keys.end, ""));
+    watch->range = keys_to_wire(pool, keys, NULL);
     watch->options = options;
     watch->next = options.revision;
     if (options.existing)

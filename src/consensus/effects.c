@@ -8,7 +8,7 @@
 void effects_init(struct effects *fx, struct lsn lsn_last)
 {
     fx->count = 0;
-    fx->heads_used = 0;
+    fx->headers_used = 0;
     fx->lsn_last = lsn_last;
 }
 
@@ -17,55 +17,56 @@ void effects_clear(struct effects *fx)
     for (uint32_t i = 0; i < fx->count; i++)
         blob_drop(fx->items[i].entry);
     fx->count = 0;
-    fx->heads_used = 0;
+    fx->headers_used = 0;
 }
 
 /* Copies the header and takes a reference to the entry. */
 static void add(struct effects *fx, struct effect effect)
 {
     ensure(fx->count < EFFECTS_MAX);
-    ensure(effect.head.size <= EFFECTS_HEADS_MAX - fx->heads_used);
-    effect.head = bytes_copy(fx->heads + fx->heads_used, effect.head);
-    fx->heads_used += effect.head.size;
+    ensure(effect.header.size <= EFFECTS_HEADERS_MAX - fx->headers_used);
+    effect.header = bytes_copy(fx->headers + fx->headers_used, effect.header);
+    fx->headers_used += effect.header.size;
     blob_keep(effect.entry);
     fx->items[fx->count++] = effect;
 }
 
-struct bytes effects_head(struct effects *fx, const struct head_format *format, const void *head)
+struct bytes effects_header(struct effects *fx, const struct header_format *format,
+                            const void *header)
 {
-    return head_encode(format, head, fx->scratch);
+    return header_encode(format, header, fx->scratch);
 }
 
 struct lsn effects_persist(struct effects *fx, enum record_type type, uint64_t slot,
-                           struct bytes head, struct blob *entry)
+                           struct bytes header, struct blob *entry)
 {
     fx->lsn_last.value++;
     add(fx, (struct effect){EFFECT_PERSIST, .type = (uint8_t)type, .lsn = fx->lsn_last,
-                            .slot = slot, .head = head, .entry = entry});
+                            .slot = slot, .header = header, .entry = entry});
     return fx->lsn_last;
 }
 
-void effects_send(struct effects *fx, uint16_t to, struct bytes head, struct blob *entry)
+void effects_send(struct effects *fx, uint16_t to, struct bytes header, struct blob *entry)
 {
-    add(fx,
-        (struct effect){EFFECT_SEND, .to = to, .until = TIME_NEVER, .head = head, .entry = entry});
-}
-
-void effects_send_early(struct effects *fx, uint16_t to, struct bytes head, struct blob *entry)
-{
-    add(fx, (struct effect){EFFECT_SEND_EARLY, .to = to, .until = TIME_NEVER, .head = head,
+    add(fx, (struct effect){EFFECT_SEND, .to = to, .until = TIME_NEVER, .header = header,
                             .entry = entry});
 }
 
-void effects_send_until(struct effects *fx, uint16_t to, struct bytes head, uint64_t until)
+void effects_send_early(struct effects *fx, uint16_t to, struct bytes header, struct blob *entry)
 {
-    add(fx, (struct effect){EFFECT_SEND_EARLY, .to = to, .until = until, .head = head});
+    add(fx, (struct effect){EFFECT_SEND_EARLY, .to = to, .until = TIME_NEVER, .header = header,
+                            .entry = entry});
+}
+
+void effects_send_until(struct effects *fx, uint16_t to, struct bytes header, uint64_t until)
+{
+    add(fx, (struct effect){EFFECT_SEND_EARLY, .to = to, .until = until, .header = header});
 }
 
 void effects_deliver(struct effects *fx, uint64_t slot, struct bytes mark, struct blob *entry)
 {
     ensure(mark.size <= MARK_MAX);
-    add(fx, (struct effect){EFFECT_DELIVER, .slot = slot, .head = mark, .entry = entry});
+    add(fx, (struct effect){EFFECT_DELIVER, .slot = slot, .header = mark, .entry = entry});
 }
 
 void effects_read_ok(struct effects *fx, uint64_t token, uint64_t slot, uint64_t until)

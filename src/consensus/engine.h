@@ -20,8 +20,8 @@
  *  6. Every member delivers (passes to the state machine) the same entries at the same slots, from
  *     begin_slot + 1, without gaps. A no-op is a NULL entry.
  *  7. The replicated state machine drops duplicate proposals, under every algorithm.
- *  8. The effects of a step are bounded (EFFECTS_MAX, EFFECTS_HEADS_MAX). An engine with more work
- *     returns wake() == now.
+ *  8. The effects of a step are bounded (EFFECTS_MAX, EFFECTS_HEADERS_MAX). An engine with more
+ * work returns wake() == now.
  *  9. The engine's state begins with a struct local (local.h), which engine_step maintains.
  *
  * Entries are reference-counted blobs: an engine holds references to those in its window and never
@@ -30,7 +30,7 @@
 #ifndef SYNOD_CONSENSUS_ENGINE_H
 #define SYNOD_CONSENSUS_ENGINE_H
 
-#include "consensus/head.h"
+#include "consensus/header.h"
 #include "quorum/quorum.h"
 
 /* Types of log records that engines write; the host's own begin at RECORD_HOST. */
@@ -71,7 +71,7 @@ enum input_kind {
     /* Vote recovery is complete, and the member votes again. No lost promise was above `ballot`,
      * and it has delivered every lost accepted value that others could miss. `slot` is the last
      * slot in the log of any voter with intact state. */
-    INPUT_RECALL,
+    INPUT_RECOVER,
     INPUT_BACKLOG, /* from: earlier messages to this peer have not left yet. Repeated about every
                     * heartbeat while that lasts */
     INPUT_KINDS,
@@ -96,7 +96,7 @@ struct input {
     uint16_t from;
     uint16_t node;
     bool up;
-    bool anew;
+    bool lost_state;
     uint8_t type;
     struct slow_entry slow; /* on any input */
     member_set sick;        /* on any input: a hint that these members are too slow to wait for */
@@ -104,8 +104,8 @@ struct input {
     uint64_t slot;
     uint64_t token;
     struct ballot ballot;
-    struct bytes head;  /* borrowed for the call */
-    struct blob *entry; /* borrowed for the call; NULL: empty */
+    struct bytes header; /* borrowed for the call */
+    struct blob *entry;  /* borrowed for the call; NULL: empty */
 };
 
 enum effect_kind {
@@ -147,34 +147,35 @@ struct effect {
     uint64_t token;
     uint64_t until;
     struct ballot ballot;
-    struct bytes head;  /* stored in the effect list */
-    struct blob *entry; /* referenced by the list until effects_clear() */
+    struct bytes header; /* stored in the effect list */
+    struct blob *entry;  /* referenced by the list until effects_clear() */
 };
 
 #define MARK_MAX 16
 #define EFFECTS_MAX 1024
-#define EFFECTS_HEADS_MAX (128 * 1024)
+#define EFFECTS_HEADERS_MAX (128 * 1024)
 
 /* Owned by the host, which executes and clears it before the next step. */
 struct effects {
     uint32_t count;
     struct lsn lsn_last; /* of the last record persisted; recovery sets it before the first step */
-    size_t heads_used;
+    size_t headers_used;
     struct effect items[EFFECTS_MAX];
-    uint8_t heads[EFFECTS_HEADS_MAX];
-    uint8_t scratch[HEAD_SIZE_MAX];
+    uint8_t headers[EFFECTS_HEADERS_MAX];
+    uint8_t scratch[HEADER_SIZE_MAX];
 };
 
 void effects_init(struct effects *fx, struct lsn lsn_last);
 void effects_clear(struct effects *fx);
 /* Encodes a header for one of the functions below. Valid until the next call. */
-struct bytes effects_head(struct effects *fx, const struct head_format *format, const void *head);
+struct bytes effects_header(struct effects *fx, const struct header_format *format,
+                            const void *header);
 struct lsn effects_persist(struct effects *fx, enum record_type type, uint64_t slot,
-                           struct bytes head, struct blob *entry);
-void effects_send(struct effects *fx, uint16_t to, struct bytes head, struct blob *entry);
-void effects_send_early(struct effects *fx, uint16_t to, struct bytes head, struct blob *entry);
+                           struct bytes header, struct blob *entry);
+void effects_send(struct effects *fx, uint16_t to, struct bytes header, struct blob *entry);
+void effects_send_early(struct effects *fx, uint16_t to, struct bytes header, struct blob *entry);
 /* Like effects_send_early, but the message is dropped once the clock reaches `until`. */
-void effects_send_until(struct effects *fx, uint16_t to, struct bytes head, uint64_t until);
+void effects_send_until(struct effects *fx, uint16_t to, struct bytes header, uint64_t until);
 void effects_deliver(struct effects *fx, uint64_t slot, struct bytes mark, struct blob *entry);
 void effects_read_ok(struct effects *fx, uint64_t token, uint64_t slot, uint64_t until);
 void effects_read_fail(struct effects *fx, uint64_t token);
@@ -273,8 +274,8 @@ struct engine_ops {
      * with equal fingerprints react alike, apart from timing. Used by the model checker. */
     uint64_t (*fingerprint)(const void *engine);
     /* The header formats of its messages and records. */
-    const struct head_format *messages;
-    const struct head_format *records;
+    const struct header_format *messages;
+    const struct header_format *records;
 };
 
 /* Handles one input, then calls `settle`. */

@@ -42,14 +42,14 @@ struct paxos {
     struct lsn written;     /* the record that holds this state */
 
     /* Proposer state. In memory only, because a restarted proposer takes a new ballot. */
-    struct blob *wish;     /* the value that it wants chosen; NULL: it proposes nothing */
-    struct ballot ballot;  /* of its attempt; 0: none is under way */
-    bool accepting;        /* the attempt is in phase 2 */
-    member_set agreed;     /* the members that have promised, or accepted, in this phase */
-    struct ballot highest; /* the highest ballot in which any of them accepted a value */
-    struct blob *proposal; /* that value; in phase 2, the value proposed */
-    uint64_t round;        /* the highest round seen in a REFUSED */
-    uint64_t again_ns;     /* when to resend the request, or start a new ballot */
+    struct blob *own_value; /* the value that it wants chosen; NULL: it proposes nothing */
+    struct ballot ballot;   /* of its attempt; 0: none is under way */
+    bool accepting;         /* the attempt is in phase 2 */
+    member_set agreed;      /* the members that have promised, or accepted, in this phase */
+    struct ballot highest;  /* the highest ballot in which any of them accepted a value */
+    struct blob *proposal;  /* that value; in phase 2, the value proposed */
+    uint64_t round;         /* the highest round seen in a REFUSED */
+    uint64_t again_ns;      /* when to resend the request, or start a new ballot */
     uint32_t attempts;
     struct prng prng;
 
@@ -59,41 +59,41 @@ struct paxos {
 
 /* --- Messages and records --------------------------------------------------------------------- */
 
-static const struct head_field fields[] = {
-    {"ballot", HEAD_BALLOT, offsetof(struct paxos_message, ballot)},
-    {"vbal", HEAD_BALLOT, offsetof(struct paxos_message, vbal)},
+static const struct header_field fields[] = {
+    {"ballot", HEADER_BALLOT, offsetof(struct paxos_message, ballot)},
+    {"vbal", HEADER_BALLOT, offsetof(struct paxos_message, vbal)},
 };
 
-static const struct head_kind kinds[KINDS] = {
+static const struct header_kind kinds[KINDS] = {
     [PREPARE] = {"PREPARE", 1},   [PROMISE] = {"PROMISE", 1 | 2}, [ACCEPT] = {"ACCEPT", 1},
     [ACCEPTED] = {"ACCEPTED", 1}, [REFUSED] = {"REFUSED", 1},     [CHOSEN] = {"CHOSEN", 0},
 };
 
-static const struct head_format messages = {
+static const struct header_format messages = {
     .fields = fields, .kinds = kinds, .kinds_count = KINDS, .size = sizeof(struct paxos_message)};
 
 /* A record header is just a ballot. HARD: it was promised. ENTRY: it was promised, and the value
  * was accepted in it. */
-static const struct head_kind record_kind = {"", 1};
+static const struct header_kind record_kind = {"", 1};
 
-static const struct head_format records = {.fields = fields,
-                                           .kinds = &record_kind,
-                                           .kinds_count = 1,
-                                           .size = sizeof(struct paxos_message)};
+static const struct header_format records = {.fields = fields,
+                                             .kinds = &record_kind,
+                                             .kinds_count = 1,
+                                             .size = sizeof(struct paxos_message)};
 
-static void say(struct effects *fx, uint16_t to, struct paxos_message message, struct blob *value)
+static void send(struct effects *fx, uint16_t to, struct paxos_message message, struct blob *value)
 {
-    effects_send(fx, to, effects_head(fx, &messages, &message), value);
+    effects_send(fx, to, effects_header(fx, &messages, &message), value);
 }
 
 /* Sends to every peer that has not agreed yet. */
-static void say_to_all(struct paxos *p, enum paxos_kind kind, struct blob *value,
-                       struct effects *fx)
+static void send_to_all(struct paxos *p, enum paxos_kind kind, struct blob *value,
+                        struct effects *fx)
 {
     peers_each (peer, &p->my)
         if ((p->agreed & peer_bit(peer)) == 0)
-            say(fx, peer->node, (struct paxos_message){.kind = (uint8_t)kind, .ballot = p->ballot},
-                value);
+            send(fx, peer->node, (struct paxos_message){.kind = (uint8_t)kind, .ballot = p->ballot},
+                 value);
 }
 
 static uint64_t slot_of(const struct paxos *p)
@@ -110,12 +110,12 @@ static void hold(struct blob **at, struct blob *value)
 
 /* --- The acceptor ---------------------------------------------------------------------------- */
 
-static void write_down(struct paxos *p, enum record_type type, struct effects *fx)
+static void persist(struct paxos *p, enum record_type type, struct effects *fx)
 {
     const struct paxos_message record = {.ballot = p->promised};
     bool entry = type == RECORD_ENTRY;
     p->written = effects_persist(fx, type, entry ? slot_of(p) : 0,
-                                 effects_head(fx, &records, &record), entry ? p->value : NULL);
+                                 effects_header(fx, &records, &record), entry ? p->value : NULL);
 }
 
 static bool promise(struct paxos *p, struct ballot ballot, struct effects *fx)
@@ -123,7 +123,7 @@ static bool promise(struct paxos *p, struct ballot ballot, struct effects *fx)
     int order = ballot_compare(ballot, p->promised);
     if (order > 0) {
         p->promised = ballot;
-        write_down(p, RECORD_HARD, fx);
+        persist(p, RECORD_HARD, fx);
     }
     return order >= 0;
 }
@@ -135,7 +135,7 @@ static bool accept(struct paxos *p, struct ballot ballot, struct blob *value, st
     if (ballot_compare(ballot, p->accepted) > 0) { /* otherwise it is a duplicate */
         p->promised = p->accepted = ballot;
         hold(&p->value, value);
-        write_down(p, RECORD_ENTRY, fx);
+        persist(p, RECORD_ENTRY, fx);
     }
     return true;
 }
@@ -170,7 +170,7 @@ static void begin(struct paxos *p, struct effects *fx)
     p->highest = p->accepted;
     hold(&p->proposal, p->value);
     (void)promise(p, p->ballot, fx);
-    say_to_all(p, PREPARE, NULL, fx);
+    send_to_all(p, PREPARE, NULL, fx);
 }
 
 static void on_promise(struct paxos *p, const struct peer *peer,
@@ -188,10 +188,10 @@ static void on_promise(struct paxos *p, const struct peer *peer,
 static void propose(struct paxos *p, struct effects *fx)
 {
     if (p->proposal == NULL)
-        hold(&p->proposal, p->wish);
+        hold(&p->proposal, p->own_value);
     p->accepting = true;
     p->agreed = 0;
-    say_to_all(p, ACCEPT, p->proposal, fx);
+    send_to_all(p, ACCEPT, p->proposal, fx);
     (void)accept(p, p->ballot, p->proposal, fx);
 }
 
@@ -208,7 +208,7 @@ static void settle(void *engine, struct effects *fx)
         propose(p, fx);
     } else if (p->accepting && local_phase2(&p->my, p->agreed)) {
         p->agreed = 0;
-        say_to_all(p, CHOSEN, p->proposal, fx);
+        send_to_all(p, CHOSEN, p->proposal, fx);
         learn(p, p->proposal, fx);
     }
 }
@@ -221,14 +221,14 @@ static void answer(struct paxos *p, uint16_t from, const struct paxos_message *q
     bool prepares = question->kind == PREPARE;
     struct paxos_message yes = {.kind = prepares ? PROMISE : ACCEPTED, .ballot = question->ballot};
     if (p->chosen != NULL) {
-        say(fx, from, (struct paxos_message){.kind = CHOSEN}, p->chosen);
+        send(fx, from, (struct paxos_message){.kind = CHOSEN}, p->chosen);
     } else if (prepares ? promise(p, question->ballot, fx)
                         : accept(p, question->ballot, value, fx)) {
         yes.vbal = prepares ? p->accepted : (struct ballot){0};
-        say(fx, from, yes, prepares ? p->value : NULL);
+        send(fx, from, yes, prepares ? p->value : NULL);
         wait_a_while(p);
     } else {
-        say(fx, from, (struct paxos_message){.kind = REFUSED, .ballot = p->promised}, NULL);
+        send(fx, from, (struct paxos_message){.kind = REFUSED, .ballot = p->promised}, NULL);
     }
 }
 
@@ -237,7 +237,7 @@ static void on_message(void *engine, const struct input *input, struct effects *
     struct paxos *p = engine;
     struct paxos_message m;
     const struct peer *peer = local_peer(&p->my, input->from);
-    if (peer == NULL || !p->my.started || !head_decode(&messages, input->head, &m) ||
+    if (peer == NULL || !p->my.started || !header_decode(&messages, input->header, &m) ||
         (m.kind == ACCEPT && input->entry == NULL) ||
         (m.kind == PROMISE && ballot_is_zero(m.vbal) != (input->entry == NULL))) {
         p->my.counters.dropped++;
@@ -261,11 +261,11 @@ static void on_message(void *engine, const struct input *input, struct effects *
 static void on_propose(void *engine, const struct input *input, struct effects *fx)
 {
     struct paxos *p = engine;
-    if (p->wish != NULL || input->entry == NULL) {
+    if (p->own_value != NULL || input->entry == NULL) {
         effects_reject(fx, input->token, NODE_NONE);
         return;
     }
-    hold(&p->wish, input->entry);
+    hold(&p->own_value, input->entry);
     if (p->chosen != NULL)
         return;
     begin(p, fx);
@@ -275,7 +275,7 @@ static void on_propose(void *engine, const struct input *input, struct effects *
 static uint64_t wake(const void *engine)
 {
     const struct paxos *p = engine;
-    return p->wish != NULL && p->chosen == NULL ? p->again_ns : TIME_NEVER;
+    return p->own_value != NULL && p->chosen == NULL ? p->again_ns : TIME_NEVER;
 }
 
 /* Resends the request, in case messages were lost. If a higher ballot exists, the current one
@@ -290,7 +290,7 @@ static void on_time(void *engine, const struct input *input, struct effects *fx)
         p->attempts++;
         begin(p, fx);
     } else {
-        say_to_all(p, p->accepting ? ACCEPT : PREPARE, p->accepting ? p->proposal : NULL, fx);
+        send_to_all(p, p->accepting ? ACCEPT : PREPARE, p->accepting ? p->proposal : NULL, fx);
     }
     wait_a_while(p);
 }
@@ -300,7 +300,7 @@ static void on_record(void *engine, const struct input *input, struct effects *f
     struct paxos *p = engine;
     struct paxos_message record;
     (void)fx;
-    if (!head_decode(&records, input->head, &record))
+    if (!header_decode(&records, input->header, &record))
         return;
     p->promised = record.ballot;
     p->written = p->my.durable = input->lsn;
@@ -343,7 +343,7 @@ static void release(void *engine)
 {
     struct paxos *p = engine;
     hold(&p->value, NULL);
-    hold(&p->wish, NULL);
+    hold(&p->own_value, NULL);
     hold(&p->proposal, NULL);
     hold(&p->chosen, NULL);
 }
@@ -358,7 +358,7 @@ static uint16_t proposer(const void *engine)
 static uint32_t capacity(const void *engine)
 {
     const struct paxos *p = engine;
-    return p->my.started && p->wish == NULL && p->chosen == NULL;
+    return p->my.started && p->own_value == NULL && p->chosen == NULL;
 }
 
 static void status(const void *engine, struct engine_status *ret_status)
@@ -386,7 +386,7 @@ static uint64_t fingerprint(const void *engine)
     uint64_t hash = local_fold_lsn(&p->my, local_fold(&p->my, 0), p->written);
     hash = fold_ballot(fold_ballot(hash, p->promised), p->accepted);
     hash = fold_ballot(fold_ballot(hash, p->ballot), p->highest);
-    hash = fold_entry(fold_entry(hash, p->value), p->wish);
+    hash = fold_entry(fold_entry(hash, p->value), p->own_value);
     hash = fold_entry(fold_entry(hash, p->proposal), p->chosen);
     return FOLD(hash, p->round << 1 | p->accepting, p->agreed);
 }

@@ -107,33 +107,33 @@ void disk_start(struct world *world, struct disk_job *job, enum disk_op op,
 }
 
 /* A fire-and-forget job. */
-struct errand {
+struct detached {
     struct disk_job job;
     struct world *world;
     struct mem *mem;
 };
 
-static void on_errand_done(struct disk_job *job)
+static void on_detached_done(struct disk_job *job)
 {
-    struct errand *errand = container_of(job, struct errand, job);
+    struct detached *detached = container_of(job, struct detached, job);
     if (job->status != STATUS_OK && job->status != STATUS_NOT_FOUND)
-        disk_warn(errand->world, job->op == DISK_REMOVE ? "cannot remove" : "cannot close", job);
-    mem_free(errand->mem, errand, sizeof *errand);
+        disk_warn(detached->world, job->op == DISK_REMOVE ? "cannot remove" : "cannot close", job);
+    mem_free(detached->mem, detached, sizeof *detached);
 }
 
 void disk_close_later(struct world *world, struct mem *mem, int file)
 {
-    struct errand *errand = mem_alloc(mem, sizeof *errand);
-    *errand = (struct errand){.world = world, .mem = mem, .job.file = file};
-    disk_start(world, &errand->job, DISK_CLOSE, on_errand_done);
+    struct detached *detached = mem_alloc(mem, sizeof *detached);
+    *detached = (struct detached){.world = world, .mem = mem, .job.file = file};
+    disk_start(world, &detached->job, DISK_CLOSE, on_detached_done);
 }
 
 void disk_remove_later(struct world *world, struct mem *mem, const char *name)
 {
-    struct errand *errand = mem_alloc(mem, sizeof *errand);
-    *errand = (struct errand){.world = world, .mem = mem};
-    name_copy(errand->job.name, name);
-    disk_start(world, &errand->job, DISK_REMOVE, on_errand_done);
+    struct detached *detached = mem_alloc(mem, sizeof *detached);
+    *detached = (struct detached){.world = world, .mem = mem};
+    name_copy(detached->job.name, name);
+    disk_start(world, &detached->job, DISK_REMOVE, on_detached_done);
 }
 
 enum status disk_run(struct world *world, struct disk_job *job)
@@ -207,8 +207,8 @@ enum status damaged_set_aside(struct world *world, struct mem *mem, uint64_t num
 
 void damaged_discard(struct world *world, struct mem *mem)
 {
-    char unheard[256];
-    struct text error = text_of(unheard, sizeof unheard);
+    char ignored[256];
+    struct text error = text_of(ignored, sizeof ignored);
     struct listing files = {.mem = mem, .directory = DAMAGED_DIRECTORY};
     enum status status = listing_read(&files, world, &error);
     for (uint32_t i = 0; i < files.count && status == STATUS_OK; i++)

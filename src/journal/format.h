@@ -78,7 +78,7 @@ struct scan_record {
     struct record_header header;
     uint64_t segment;
     uint64_t offset;
-    struct bytes head;
+    struct bytes data;
     struct bytes entry;
 };
 

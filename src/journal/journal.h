@@ -25,7 +25,7 @@ struct journal_record {
     bool located; /* it holds the value of `slot`; journal_read finds the last such record */
     uint32_t era;
     uint64_t slot; /* 0: none */
-    struct bytes head;
+    struct bytes header;
     struct blob *entry; /* NULL: empty */
 };
 
@@ -80,9 +80,9 @@ bool journal_full(const struct journal *journal);
 /* True if the disk is full and less than half a segment is left. The caller reserves the rest for
  * records that matter more than entries, such as votes. Also true if a waiting batch exceeds the
  * rest, or the disk has refused it. */
-bool journal_starves(const struct journal *journal);
+bool journal_low_on_space(const struct journal *journal);
 /* Retries whatever failed for lack of disk space. */
-void journal_try_again(struct journal *journal);
+void journal_retry(struct journal *journal);
 
 /* Removes the oldest segments whose records all have a slot <= `slot` and an lsn < `lsn_keep`.
  * Keeps at least `keep_bytes` of log for peers that lag. */
@@ -94,7 +94,7 @@ uint64_t journal_first_slot(const struct journal *journal);
 
 /* One located record, read back. */
 struct journal_entry {
-    struct bytes head;
+    struct bytes header;
     struct blob *entry; /* NULL: empty */
 };
 
@@ -179,7 +179,7 @@ snapshot_write(const struct snapshot_config *config, const struct snapshot_heade
                void (*done)(void *owner, enum status status, uint64_t size));
 
 /* Pauses or resumes the calls of `produce`. May be called from `produce`. */
-void snapshot_write_hold(struct snapshot_writer *writer, bool hold);
+void snapshot_write_pause(struct snapshot_writer *writer, bool hold);
 /* Stops calling `produce`. `done` follows soon, with STOPPED and the file removed. If everything
  * was already written, the snapshot completes normally instead. */
 void snapshot_write_cancel(struct snapshot_writer *writer);
@@ -231,7 +231,7 @@ void snapshot_read(const struct snapshot_config *config, struct snapshot_read *r
  * "snap/<slot>.part". snapshot_receive_end reads the file back, verifies it again, passes its
  * content to `consume`, and publishes it. */
 struct snapshot_receiver;
-typedef enum status (*snapshot_verdict_fn)(void *owner, uint64_t slot);
+typedef enum status (*snapshot_accept_fn)(void *owner, uint64_t slot);
 struct snapshot_receiver *snapshot_receive(const struct snapshot_config *config, uint64_t slot,
                                            uint64_t size);
 uint64_t snapshot_receive_offset(const struct snapshot_receiver *receiver);
@@ -240,7 +240,7 @@ uint64_t snapshot_receive_unwritten(const struct snapshot_receiver *receiver);
 /* True if a write or a check has failed. Further chunks are pointless. */
 bool snapshot_receive_failed(const struct snapshot_receiver *receiver);
 /* All bytes have arrived, passed their checks, and are durable. */
-bool snapshot_receive_sound(const struct snapshot_receiver *receiver);
+bool snapshot_receive_complete(const struct snapshot_receiver *receiver);
 /* Optional, before the first chunk: `consume` gets the content as it arrives, and the file is not
  * read back at the end. */
 void snapshot_receive_consume(struct snapshot_receiver *receiver, void *owner,
@@ -255,7 +255,7 @@ void snapshot_receive_chunk(struct snapshot_receiver *receiver, struct bytes byt
  * `done` may be called before this returns if an error is known at once. Its `info` describes the
  * published file, is borrowed, and is meaningless after an error. */
 void snapshot_receive_end(struct snapshot_receiver *receiver, void *owner,
-                          snapshot_consume_fn consume, snapshot_verdict_fn verdict,
+                          snapshot_consume_fn consume, snapshot_accept_fn accept,
                           snapshot_received_fn done);
 void snapshot_receive_cancel(struct snapshot_receiver *receiver);
 

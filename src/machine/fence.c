@@ -3,7 +3,7 @@
  * lease IDs. */
 #include "machine/state.h"
 
-bool fence_stands(const struct machine *machine)
+bool fence_active(const struct machine *machine)
 {
     return machine->fence != NULL &&
            keyspace_rows(machine->keyspaces[machine->fence->keyspace]) > 0;
@@ -11,13 +11,13 @@ bool fence_stands(const struct machine *machine)
 
 uint64_t fence_digest(const struct machine *machine)
 {
-    return fence_stands(machine) ? keyspace_digest(machine->keyspaces[machine->fence->keyspace])
+    return fence_active(machine) ? keyspace_digest(machine->keyspaces[machine->fence->keyspace])
                                  : 0;
 }
 
 enum refusal fence_touch(const struct machine *machine, const struct touch *touch)
 {
-    return fence_stands(machine) ? machine->fence->fence(machine, touch) : REFUSAL_NONE;
+    return fence_active(machine) ? machine->fence->fence(machine, touch) : REFUSAL_NONE;
 }
 
 static enum refusal fence_range(const struct machine *machine, struct key_range range, bool writes)
@@ -50,7 +50,7 @@ static enum refusal fence_operation(const struct machine *machine, const struct 
 enum refusal fence_command(const struct machine *machine, const struct command *command,
                            struct arena *arena)
 {
-    if (!fence_stands(machine))
+    if (!fence_active(machine))
         return REFUSAL_NONE;
     const struct command_type *type = command_type(command->kind);
     struct command storage;

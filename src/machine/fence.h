@@ -49,7 +49,7 @@ struct footprint {
 };
 
 /* False: the fence refuses nothing. */
-bool fence_stands(const struct machine *machine);
+bool fence_active(const struct machine *machine);
 /* Changes when the fence does. */
 uint64_t fence_digest(const struct machine *machine);
 enum refusal fence_touch(const struct machine *machine, const struct touch *touch);

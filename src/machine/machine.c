@@ -222,7 +222,7 @@ static void batch_apply(struct machine *machine, const struct batch_header *head
     machine->incarnation = header->incarnation;
     machine->wall_ms = header->wall_ms;
     machine->batch_work = 0;
-    moments_open(machine, header);
+    timestamps_open(machine, header);
     for (uint32_t i = 0; i < header->count; i++) {
         struct result *result = &machine->result;
         result->refusal = apply_encoded(machine, read_bytes(&r, read_u32(&r)));
@@ -234,7 +234,7 @@ static void batch_apply(struct machine *machine, const struct batch_header *head
             events->on_result(events->owner, header->sequence, i, result);
         arena_reset(&machine->scratch);
     }
-    moments_note(machine, header, revision);
+    timestamps_note(machine, header, revision);
 }
 
 /* Digest reports count even in a batch that is out of sequence. Repeating one is harmless. A member
@@ -276,7 +276,7 @@ static enum batch_outcome machine_apply_batch(struct machine *machine, struct by
 struct monotonic {
     uint64_t era_slot;
     uint64_t term;
-    uint64_t moment_ms;
+    uint64_t timestamp_ms;
     uint32_t era;
     uint32_t lessor_era;
     uint16_t cluster_version;
@@ -285,7 +285,7 @@ struct monotonic {
 static struct monotonic monotonic_of(const struct machine *machine)
 {
     return (struct monotonic){machine->era.slot,           machine_term(machine),
-                              machine->moment_ms,          machine->era.number,
+                              machine->timestamp_ms,       machine->era.number,
                               machine->cluster.lessor.era, machine->era.cluster_version};
 }
 
@@ -296,7 +296,7 @@ static void ensure_monotonic(struct monotonic before, struct monotonic after)
     ensure(after.cluster_version >= before.cluster_version);
     ensure(after.term >= before.term);
     ensure(after.lessor_era >= before.lessor_era);
-    ensure(after.moment_ms >= before.moment_ms);
+    ensure(after.timestamp_ms >= before.timestamp_ms);
 }
 
 void machine_apply(struct machine *machine, uint64_t slot, struct bytes entry)

@@ -31,7 +31,7 @@ struct batch_header {
 /* Keyspaces hold rows without history, which etcd's clients never see. Snapshots contain their
  * numbers. The first is the machine's own. The others belong to services (struct service), and are
  * part of the digest and of backups. */
-#define KEYSPACE_MOMENTS 0u
+#define KEYSPACE_TIMESTAMPS 0u
 #define KEYSPACE_FIRST_SERVICE 1u
 #define KEYSPACES_MAX 16u
 

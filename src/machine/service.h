@@ -7,7 +7,7 @@
 #include "machine/auth/authorize.h"
 #include "machine/fence.h"
 #include "machine/machine.h"
-#include "machine/moments.h"
+#include "machine/timestamps.h"
 
 /* One kind of command. The machine calls code, check, authorize, footprint, cost and apply in this
  * order, and stops at the first refusal. */

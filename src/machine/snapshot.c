@@ -46,7 +46,7 @@ static void code_machine(struct codec *c, struct machine *machine, uint8_t kind,
     if (format < FORMAT_BEFORE_VERSIONS + CLOCK_CLUSTER_VERSION)
         return;
     if (kind == RECORD_MACHINE)
-        code_u64(c, &machine->moment_ms);
+        code_u64(c, &machine->timestamp_ms);
     code_u64(c, &clock->now);
     code_u64(c, &clock->owner);
     code_u64(c, &clock->epoch);

@@ -56,10 +56,10 @@ struct machine {
     void *caches[SERVICES_MAX];
     const struct service *fence; /* the service with that hook; or NULL */
     struct clock clock;
-    uint64_t incarnation; /* of the batch that is being applied */
-    uint64_t wall_ms;     /* of that batch; may decrease, so no timeout may use it */
-    uint64_t batch_work;  /* done in that batch so far, for services that bound it */
-    uint64_t moment_ms;   /* the greatest wall clock (moments.h) */
+    uint64_t incarnation;  /* of the batch that is being applied */
+    uint64_t wall_ms;      /* of that batch; may decrease, so no timeout may use it */
+    uint64_t batch_work;   /* done in that batch so far, for services that bound it */
+    uint64_t timestamp_ms; /* the greatest wall clock (timestamps.h) */
     /* The result of the command that is being applied. It is read only if this member `answers` the
      * client. The replicated state must not depend on `answers`. */
     struct result result;

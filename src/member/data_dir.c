@@ -107,7 +107,7 @@ static bool read_identity(struct local_member *m, struct identity *identity)
     if (status != STATUS_OK)
         return refuse_used(m);
     identity->era = 1;
-    identity->founders = identity->members_count;
+    identity->initial_members = identity->members_count;
     identity->engine = bootstrap_engine(&m->config.bootstrap);
     return true;
 }

@@ -155,7 +155,7 @@ static bool identity_from_list(const struct member_bootstrap *bootstrap, const c
     assign_ids(ret_identity, token);
     ret_identity->disk = disk;
     ret_identity->era = 1;
-    ret_identity->founders = ret_identity->members_count;
+    ret_identity->initial_members = ret_identity->members_count;
     ret_identity->engine = bootstrap_engine(bootstrap);
     for (uint32_t i = 0; i < ret_identity->members_count; i++) {
         if (strcmp(ret_identity->members[i].name, name) == 0) {
@@ -337,9 +337,9 @@ static bool confirm_directory(struct local_member *m, struct identity *wanted)
     struct text ignored = text_of(line, sizeof line);
     if (!identity_in_doubt(&m->identity, wanted))
         return true;
-    struct identity told = *wanted;
-    return ask_others(m, &told, self_of(wanted)->peer_urls[0], TRY_MS, &ignored) != ANSWER_KNOWN ||
-           identity_check_with_peer(&m->identity, &told, wanted, &m->error);
+    struct identity found = *wanted;
+    return ask_others(m, &found, self_of(wanted)->peer_urls[0], TRY_MS, &ignored) != ANSWER_KNOWN ||
+           identity_check_with_peer(&m->identity, &found, wanted, &m->error);
 }
 
 bool identity_is_standalone(const struct local_member *m)

@@ -195,7 +195,7 @@ static bool open_world(struct local_member *m)
         .events = &m->events,
         .log_level = c->log_level,
         .log_format = c->log_format,
-        .strangers_max = raise_descriptor_limit() / DESCRIPTORS_PER_UNKNOWN_PEER,
+        .unverified_max = raise_descriptor_limit() / DESCRIPTORS_PER_UNKNOWN_PEER,
     };
     bool forced = false;
     if (!check_setting(m, fronts_prepare(m, &world)) || !data_dir_prepare(m) ||

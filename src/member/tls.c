@@ -135,7 +135,7 @@ static bool self_sign(struct local_member *m, const struct flags *flags, struct 
         count++;
     }
     unsigned years = m->config.self_signed_years;
-    return net_tls_make(own->certificate, own->key, hosts, count, years * 365, &m->error) ==
+    return net_tls_self_sign(own->certificate, own->key, hosts, count, years * 365, &m->error) ==
            STATUS_OK;
 }
 

@@ -4,8 +4,8 @@
 #include "monitor/monitor.h"
 
 #include "monitor/compare.h"
+#include "monitor/health.h"
 #include "monitor/shards.h"
-#include "monitor/verdict.h"
 #include "quorum/releases.h"
 #include "service/consul/census.h"
 #include "service/consul/local/consul.h"
@@ -40,7 +40,7 @@ struct monitor {
     uint64_t progress_ns; /* when a slot was last applied, or no write waited */
     struct replica_status status;
     struct report own;
-    uint64_t gist; /* a hash of the key facts in the last report sent */
+    uint64_t summary_hash; /* a hash of the key facts in the last report sent */
     struct comparison comparison;
     uint64_t logged_ns;      /* when a differing state was last logged; 0: never */
     uint64_t log_dropped;    /* lines, at the last sample */
@@ -56,7 +56,7 @@ struct monitor {
     struct monitor_lines lines;
 
     struct view view;
-    struct cluster_verdict verdict;
+    struct cluster_health health;
 };
 
 static uint64_t ms_since(const struct monitor *m, uint64_t then_ns)
@@ -261,7 +261,7 @@ static void view_reports(struct monitor *m)
 }
 
 /* Refreshes the replica's status, the view and the health status. */
-static void monitor_judge(struct monitor *m, const struct monitor_question *question)
+static void monitor_refresh(struct monitor *m, const struct monitor_query *query)
 {
     struct machine *machine = replica_machine(m->config.replica);
     struct view *view = &m->view;
@@ -278,12 +278,12 @@ static void monitor_judge(struct monitor *m, const struct monitor_question *ques
         if (machine_alarmed(machine, ALARM_CORRUPT, view->configuration->members[i].id))
             view->corrupt |= MEMBER_BIT(i);
     }
-    view->running = question->era == machine_era(machine)->number ? question->running : 0;
+    view->running = query->era == machine_era(machine)->number ? query->running : 0;
     view->bootstrapping = m->status.bootstrapping;
     view->wall_ms = m->config.world->ops->wall_ms(m->config.world);
-    view->zoned = question->zoned;
-    view->zone_minutes = question->zone_minutes;
-    verdict_reach(view, &m->verdict);
+    view->zoned = query->zoned;
+    view->zone_minutes = query->zone_minutes;
+    health_compute(view, &m->health);
 }
 
 void monitor_set_lines(struct monitor *m, const struct monitor_lines *lines)
@@ -309,9 +309,9 @@ uint32_t monitor_voter_reports(struct monitor *m, const struct report *ret_repor
 
 struct monitor_health monitor_health(struct monitor *m)
 {
-    monitor_judge(m, &(struct monitor_question){0});
-    return (struct monitor_health){m->verdict.health, m->verdict.tolerated,
-                                   (uint32_t)__builtin_popcountll(m->verdict.differing)};
+    monitor_refresh(m, &(struct monitor_query){0});
+    return (struct monitor_health){m->health.health, m->health.tolerated,
+                                   (uint32_t)__builtin_popcountll(m->health.differing)};
 }
 
 uint64_t monitor_locks_without_expiry(const struct monitor *m)
@@ -336,16 +336,16 @@ uint64_t monitor_peer_lag(const struct monitor *m, const struct replica_peer *pe
  * characters. */
 static json_t *string(const char *given)
 {
-    char room[1024];
-    struct text text = text_of(room, sizeof room);
+    char buffer[1024];
+    struct text text = text_of(buffer, sizeof buffer);
     json_t *valid = json_string(given);
     text_add(&text, given);
     for (size_t i = 0; i < text.size; i++) {
-        if ((uint8_t)room[i] < ' ' || (valid == NULL && (uint8_t)room[i] > '~'))
-            room[i] = '?';
+        if ((uint8_t)buffer[i] < ' ' || (valid == NULL && (uint8_t)buffer[i] > '~'))
+            buffer[i] = '?';
     }
     json_decref(valid);
-    return json_string(room);
+    return json_string(buffer);
 }
 
 static json_t *number(uint64_t value)
@@ -385,13 +385,13 @@ static json_t *report_of(const struct view *view, uint32_t index)
 }
 
 /* A member's state in a word or two: the kind of the first warning about it. */
-static const char *state_of(const struct cluster_verdict *verdict, uint32_t index)
+static const char *state_of(const struct cluster_health *health, uint32_t index)
 {
-    for (uint32_t i = 0; i < verdict->findings_count; i++) {
-        if (verdict->findings[i].members & MEMBER_BIT(index))
-            return verdict->findings[i].kind;
+    for (uint32_t i = 0; i < health->warnings_count; i++) {
+        if (health->warnings[i].members & MEMBER_BIT(index))
+            return health->warnings[i].kind;
     }
-    return verdict->alive & MEMBER_BIT(index) ? "up" : "silent";
+    return health->alive & MEMBER_BIT(index) ? "up" : "silent";
 }
 
 static json_t *member_of(const struct monitor *m, uint32_t index)
@@ -403,12 +403,12 @@ static json_t *member_of(const struct monitor *m, uint32_t index)
     json_object_set_new(object, "name", string(member->name));
     json_object_set_new(object, "client_url", string(member->client_url));
     json_object_set_new(object, "metrics_url", string(member->report.metrics_url));
-    json_object_set_new(object, "alive", json_boolean(m->verdict.alive & MEMBER_BIT(index)));
-    json_object_set_new(object, "state", string(state_of(&m->verdict, index)));
-    if (m->verdict.silent_ms[index] < SILENT_EVER)
-        json_object_set_new(object, "silent_ms", number(m->verdict.silent_ms[index]));
+    json_object_set_new(object, "alive", json_boolean(m->health.alive & MEMBER_BIT(index)));
+    json_object_set_new(object, "state", string(state_of(&m->health, index)));
+    if (m->health.silent_ms[index] < SILENT_EVER)
+        json_object_set_new(object, "silent_ms", number(m->health.silent_ms[index]));
     if (member->reported) {
-        json_object_set_new(object, "hears", ids(view, m->verdict.hears[index]));
+        json_object_set_new(object, "hears", ids(view, m->health.hears[index]));
         json_object_set_new(object, "round_trip_us", number(member->round_trip_us));
         json_object_set_new(object, "lag_slots", number(member->lag_slots));
         json_object_set_new(object, "report", report_of(view, index));
@@ -424,26 +424,26 @@ static uint64_t weight(const struct monitor *m, uint32_t era)
     uint64_t reports = 0;
     for (uint32_t i = 0; i < m->view.configuration->count; i++)
         reports += m->view.members[i].reported;
-    return (uint64_t)(m->verdict.leader >= 0) << 40 | (uint64_t)era << 8 |
-           (uint64_t)(m->verdict.differing != 0) << 7 | reports << 1 |
-           (m->verdict.leader == (int)m->view.self);
+    return (uint64_t)(m->health.leader >= 0) << 40 | (uint64_t)era << 8 |
+           (uint64_t)(m->health.differing != 0) << 7 | reports << 1 |
+           (m->health.leader == (int)m->view.self);
 }
 
-static json_t *verdict_of(const struct monitor *m, uint32_t era)
+static json_t *health_of(const struct monitor *m, uint32_t era)
 {
     static const char *const healths[] = {"healthy", "degraded", "unavailable"};
-    const struct cluster_verdict *verdict = &m->verdict;
-    json_t *findings = json_array();
-    for (uint32_t i = 0; i < verdict->findings_count; i++) {
-        const struct finding *finding = &verdict->findings[i];
-        json_array_append_new(findings,
-                              json_pack("{ss so so so}", "kind", finding->kind, "members",
-                                        ids(&m->view, finding->members), "text",
-                                        string(finding->text), "advice", string(finding->advice)));
+    const struct cluster_health *health = &m->health;
+    json_t *warnings = json_array();
+    for (uint32_t i = 0; i < health->warnings_count; i++) {
+        const struct warning *warning = &health->warnings[i];
+        json_array_append_new(warnings,
+                              json_pack("{ss so so so}", "kind", warning->kind, "members",
+                                        ids(&m->view, warning->members), "text",
+                                        string(warning->text), "advice", string(warning->advice)));
     }
-    return json_pack("{ss so so so so}", "health", healths[verdict->health], "text",
-                     string(verdict->headline), "failures_tolerated", number(verdict->tolerated),
-                     "findings", findings, "weight", number(weight(m, era)));
+    return json_pack("{ss so so so so}", "health", healths[health->health], "text",
+                     string(health->headline), "failures_tolerated", number(health->tolerated),
+                     "findings", warnings, "weight", number(weight(m, era)));
 }
 
 static json_t *history_of(const struct monitor *m)
@@ -460,7 +460,7 @@ static json_t *history_of(const struct monitor *m)
 }
 
 /* These are about what clients do, so they do not change the cluster's health status. */
-static json_t *consul_findings(uint64_t locks)
+static json_t *consul_warnings(uint64_t locks)
 {
     if (locks == 0)
         return json_array();
@@ -498,7 +498,7 @@ static json_t *consul_of(const struct monitor *m)
     json_t *object = json_object();
     for (size_t i = 0; i < COUNT_OF(figures); i++)
         json_object_set_new(object, figures[i].name, number(figures[i].value));
-    json_object_set_new(object, "findings", consul_findings(counts->locks_without_expiry));
+    json_object_set_new(object, "findings", consul_warnings(counts->locks_without_expiry));
     return object;
 }
 
@@ -530,19 +530,18 @@ static int append(const char *data, size_t size, void *out)
     return 0;
 }
 
-void monitor_document(struct monitor *m, const struct monitor_question *question,
-                      struct buffer *out)
+void monitor_document(struct monitor *m, const struct monitor_query *query, struct buffer *out)
 {
     struct replica_agreement agreement;
     uint32_t alarms;
     json_t *document = json_object();
     json_t *members = json_array();
-    monitor_judge(m, question);
+    monitor_refresh(m, query);
     replica_agreement(m->config.replica, &agreement);
     (void)machine_alarms(replica_machine(m->config.replica), &alarms);
     for (uint32_t i = 0; i < m->view.configuration->count; i++)
         json_array_append_new(members, member_of(m, i));
-    json_object_set_new(document, "verdict", verdict_of(m, agreement.era));
+    json_object_set_new(document, "verdict", health_of(m, agreement.era));
     json_object_set_new(document, "cluster", id(m->status.cluster));
     json_object_set_new(document, "member", id(m->status.member));
     json_object_set_new(document, "version", string(SYNOD_VERSION));
@@ -560,7 +559,7 @@ void monitor_document(struct monitor *m, const struct monitor_question *question
     json_t *shards = shards_document(replica_machine(m->config.replica));
     if (shards != NULL)
         json_object_set_new(document, "shards", shards);
-    if (question->history)
+    if (query->history)
         json_object_set_new(document, "history", history_of(m));
     (void)json_dump_callback(document, append, out, JSON_COMPACT | JSON_ENSURE_ASCII);
     json_decref(document);
@@ -585,7 +584,7 @@ static void take_sample(struct monitor *m)
 }
 
 /* A hash of the facts that peers should learn at once. A change triggers an early report. */
-static uint64_t gist(const struct monitor *m)
+static uint64_t summary_hash(const struct monitor *m)
 {
     uint64_t sum = hash_fold(m->own.differing_peers, m->own.leader * 2 + m->own.votes);
     sum = hash_fold(sum, m->own.installing * 4 + m->own.catching_up * 2 + m->own.diverged);
@@ -633,7 +632,7 @@ static void on_tick(uv_timer_t *timer)
     if (elapsed_ms >= 1000) {
         measure(m, elapsed_ms);
         take_sample(m);
-    } else if (gist(m) == m->gist) {
+    } else if (summary_hash(m) == m->summary_hash) {
         return;
     }
     uint8_t raw[REPORT_SIZE_MAX];
@@ -641,7 +640,7 @@ static void on_tick(uv_timer_t *timer)
     report_encode(&w, &m->own);
     ensure(!w.failed);
     replica_report(m->config.replica, buffer_bytes(&w));
-    m->gist = gist(m);
+    m->summary_hash = summary_hash(m);
 }
 
 struct monitor *monitor_open(const struct monitor_config *config)

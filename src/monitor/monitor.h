@@ -23,7 +23,7 @@ struct monitor_config {
 };
 
 /* The parameters of a status request. All zero is valid. */
-struct monitor_question {
+struct monitor_query {
     uint32_t era;       /* the era that the member indexes in `running` refer to */
     member_set running; /* members that have answered the client */
     bool history;
@@ -35,7 +35,7 @@ struct monitor *monitor_open(const struct monitor_config *config);
 /* Stops using the replica at once. The monitor is freed in a later loop iteration. */
 void monitor_close(struct monitor *monitor);
 /* Appends the document /status.json. */
-void monitor_document(struct monitor *monitor, const struct monitor_question *question,
+void monitor_document(struct monitor *monitor, const struct monitor_query *query,
                       struct buffer *out);
 
 /* The server lines of this member's zoo.cfg. The numbers go into its reports. */

@@ -33,10 +33,10 @@ bool monitor_shard_state(const struct machine *machine, uint32_t index, const ch
 
 static json_t *escaped(struct bytes bytes)
 {
-    char room[4 * SHARD_ENDPOINTS_MAX + 1];
-    struct text text = text_of(room, sizeof room);
+    char buffer[4 * SHARD_ENDPOINTS_MAX + 1];
+    struct text text = text_of(buffer, sizeof buffer);
     text_escaped(&text, bytes);
-    return json_stringn(room, text.size);
+    return json_stringn(buffer, text.size);
 }
 
 static json_t *endpoints_of(struct bytes rest)
@@ -64,15 +64,15 @@ static json_t *record_of(const struct shard *shard, bool hidden)
 }
 
 /* These are steps of a planned operation, so they do not change the cluster's health status. */
-static void add_finding(json_t *findings, const char *kind, json_t *text, const char *advice)
+static void add_warning(json_t *warnings, const char *kind, json_t *text, const char *advice)
 {
-    json_array_append_new(findings,
+    json_array_append_new(warnings,
                           json_pack("{ss so ss}", "kind", kind, "text", text, "advice", advice));
 }
 
-static void add_receiving(json_t *findings, const struct shard *own)
+static void add_receiving(json_t *warnings, const struct shard *own)
 {
-    add_finding(findings, "receiving",
+    add_warning(warnings, "receiving",
                 json_sprintf("this cluster is receiving keys from %s %" PRIx64
                              ", and refuses clients until the move ends",
                              own->from_etcd ? "the etcd cluster" : "cluster", own->cluster),
@@ -85,26 +85,26 @@ json_t *shards_document(struct machine *machine)
 {
     struct shard shard;
     uint32_t undropped = 0;
-    if (!fence_stands(machine))
+    if (!fence_active(machine))
         return NULL;
     bool hidden = machine_users(machine)->enabled;
     json_t *own = json_null();
     json_t *moves = json_array();
-    json_t *findings = json_array();
+    json_t *warnings = json_array();
     if (shard_own(machine, &shard)) {
         own = record_of(&shard, hidden);
         if (shard.phase == SHARD_RECEIVING)
-            add_receiving(findings, &shard);
+            add_receiving(warnings, &shard);
     }
     for (uint32_t i = 0; shard_move_at(machine, i, &shard); i++) {
         json_array_append_new(moves, record_of(&shard, hidden));
         undropped += shard.phase == SHARD_MOVED;
     }
     if (undropped > 0)
-        add_finding(findings, "not dropped",
+        add_warning(warnings, "not dropped",
                     json_sprintf("the old keys of %" PRIu32 " moved %s still use space here",
                                  undropped, undropped == 1 ? "prefix" : "prefixes"),
                     "Once the target serves, delete them with `synod shard drop PREFIX`.");
     return json_pack("{so so sb so}", "own", own, "moves", moves, "hidden", hidden, "findings",
-                     findings);
+                     warnings);
 }

@@ -88,8 +88,8 @@ const char *net_address_parse(const char *url, struct net_address *ret_address)
 const char *net_address_parse_as(const char *url, const char *scheme,
                                  struct net_address *ret_address)
 {
-    char room[2 * NET_HOST_MAX];
-    struct text http = text_of(room, sizeof room);
+    char buffer[2 * NET_HOST_MAX];
+    struct text http = text_of(buffer, sizeof buffer);
     bool named = strncasecmp(url, scheme, strlen(scheme)) == 0;
     const char *rest = named ? url + strlen(scheme) : url;
     const char *slashes = strstr(rest, "://");
@@ -99,7 +99,7 @@ const char *net_address_parse_as(const char *url, const char *scheme,
         rest = slashes + 3;
     }
     text_add(&http, rest);
-    return net_address_parse(http.truncated ? url : room, ret_address);
+    return net_address_parse(http.truncated ? url : buffer, ret_address);
 }
 
 bool net_address_equal(const struct net_address *a, const struct net_address *b)

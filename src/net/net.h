@@ -16,10 +16,10 @@
 struct net_loop {
     uv_loop_t *loop;
     struct mem *mem;
-    uint8_t *cipher;     /* the read buffer for encrypted input */
-    uint64_t turn_ms;    /* the loop's time, which identifies the current iteration */
-    uint64_t greeted_ns; /* time spent on TLS handshakes in that iteration */
-    char reason[256];    /* the cause of the last TLS failure */
+    uint8_t *cipher;       /* the read buffer for encrypted input */
+    uint64_t iteration_ms; /* the loop's time, which identifies the current iteration */
+    uint64_t handshake_ns; /* time spent on TLS handshakes in that iteration */
+    char reason[256];      /* the cause of the last TLS failure */
 };
 
 union net_handle {
@@ -36,7 +36,7 @@ struct secure;
 /* The callbacks of a stream's owner. */
 struct net_events {
     /* Returns the buffer for the next input. Called before each `read`. */
-    uv_buf_t (*room)(struct net_stream *stream);
+    uv_buf_t (*buffer)(struct net_stream *stream);
     void (*read)(struct net_stream *stream, struct bytes bytes);
     /* An outgoing connection is ready for writing. NULL for accepted streams. */
     void (*connected)(struct net_stream *stream);
@@ -116,7 +116,7 @@ void net_stream_close(struct net_stream *stream);
 uint16_t net_stream_peer(const struct net_stream *stream, struct text *text);
 
 /* A connection on its way to another thread's loop. */
-struct net_passage {
+struct net_handoff {
     int descriptor;
     bool local;
     void *secure; /* OpenSSL's part of it; NULL: plain */
@@ -124,12 +124,12 @@ struct net_passage {
 
 /* Takes the connection out of a stream, which can then only be closed. False: it cannot move
  * now. */
-bool net_stream_leave(struct net_stream *stream, struct net_passage *ret_passage);
+bool net_stream_export(struct net_stream *stream, struct net_handoff *ret_handoff);
 /* On the other thread, as net_stream_accept. */
-int net_stream_enter(struct net_stream *stream, struct net_loop *net,
-                     const struct net_passage *passage, const struct net_events *events);
+int net_stream_adopt(struct net_stream *stream, struct net_loop *net,
+                     const struct net_handoff *handoff, const struct net_events *events);
 /* Closes a connection that no thread will adopt. */
-void net_passage_end(const struct net_passage *passage);
+void net_handoff_close(const struct net_handoff *handoff);
 
 /* Starts to listen. `on_connection` gets the handle, whose `data` is free for the owner. The handle
  * must be closed with uv_close even if this fails. */

@@ -12,11 +12,11 @@
 /* A handshake takes about 1 ms of CPU time, and a request only microseconds. Once handshakes have
  * used this much of a loop iteration, incoming ones wait for the next. So neither a reconnect storm
  * nor an attacker can delay elections and writes. */
-#define TURN_NS UINT64_C(4000000)
+#define HANDSHAKE_BUDGET_NS UINT64_C(4000000)
 #define HANDSHAKE_BYTE 0x16 /* the first byte of every TLS connection */
 /* OpenSSL replies to some TLS messages by itself. This bounds the unsent replies to a peer that
  * sends such messages and does not read. */
-#define ANSWERS_MAX ((size_t)64 * 1024)
+#define UNSENT_MAX ((size_t)64 * 1024)
 #define RECORD_SIZE ((size_t)SSL3_RT_MAX_PLAIN_LENGTH)
 #define RECORD_OVERHEAD ((size_t)32) /* header, nonce and tag of the AEAD cipher suites */
 
@@ -37,7 +37,7 @@ static int wire_write(BIO *wire, const char *from, int size)
 {
     struct secure *secure = BIO_get_data(wire);
     BIO_clear_retry_flags(wire);
-    buffer_append(&secure->owed, bytes_of(from, (size_t)size));
+    buffer_append(&secure->unsent, bytes_of(from, (size_t)size));
     return size;
 }
 
@@ -85,7 +85,7 @@ void secure_attach(struct net_stream *stream, SSL *ssl)
     struct secure *secure = mem_zero(stream->net->mem, sizeof *secure);
     secure->ssl = ssl;
     secure->established = SSL_is_init_finished(ssl);
-    buffer_init(&secure->owed, stream->net->mem, SIZE_MAX / 2);
+    buffer_init(&secure->unsent, stream->net->mem, SIZE_MAX / 2);
     BIO_set_data(SSL_get_rbio(ssl), secure);
     stream->secure = secure;
 }
@@ -102,14 +102,14 @@ void secure_release(struct net_stream *stream)
     if (secure == NULL)
         return;
     SSL_free(secure->ssl);
-    buffer_release(&secure->owed);
+    buffer_release(&secure->unsent);
     mem_free(stream->net->mem, secure, sizeof *secure);
     stream->secure = NULL;
 }
 
-bool secure_at_rest(const struct secure *secure)
+bool secure_is_idle(const struct secure *secure)
 {
-    return secure->established && !secure->sending && secure->owed.size == 0 &&
+    return secure->established && !secure->sending && secure->unsent.size == 0 &&
            secure->input.size == 0 && SSL_pending(secure->ssl) == 0;
 }
 
@@ -145,7 +145,7 @@ static int outcome(struct net_stream *stream)
 
 /* --- Sending ----------------------------------------------------------------------------------*/
 
-static int send_owed(struct net_stream *stream);
+static int send_output(struct net_stream *stream);
 
 static void on_sent(uv_write_t *write, int status)
 {
@@ -154,7 +154,7 @@ static void on_sent(uv_write_t *write, int status)
     buffer_release(&stream->rest);
     if (stream->closing)
         return;
-    int waits = status != 0 ? status : send_owed(stream);
+    int waits = status != 0 ? status : send_output(stream);
     if (waits < 0) {
         stream->events->lost(stream, waits);
     } else if (waits == 0 && stream->writing) {
@@ -165,22 +165,22 @@ static void on_sent(uv_write_t *write, int status)
 }
 
 /* Returns as net_stream_write does. */
-static int send_owed(struct net_stream *stream)
+static int send_output(struct net_stream *stream)
 {
     struct secure *secure = stream->secure;
-    if (secure->sending || secure->owed.size == 0)
+    if (secure->sending || secure->unsent.size == 0)
         return secure->sending;
-    uv_buf_t whole = net_vector(secure->owed.data, secure->owed.size);
+    uv_buf_t whole = net_vector(secure->unsent.data, secure->unsent.size);
     int taken = uv_try_write(&stream->handle.stream, &whole, 1);
     if (taken < 0 && taken != UV_EAGAIN)
         return taken;
-    if (taken == (int)secure->owed.size) {
-        buffer_release(&secure->owed);
+    if (taken == (int)secure->unsent.size) {
+        buffer_release(&secure->unsent);
         return 0;
     }
     struct buffer empty = stream->rest;
-    stream->rest = secure->owed;
-    secure->owed = empty;
+    stream->rest = secure->unsent;
+    secure->unsent = empty;
     if (taken > 0)
         whole = uv_buf_init(whole.base + taken, (unsigned)(whole.len - (size_t)taken));
     stream->request.write.data = stream;
@@ -227,44 +227,44 @@ int secure_write(struct net_stream *stream, const uv_buf_t *vectors, unsigned co
     size_t size = 0;
     for (unsigned i = 0; i < count; i++)
         size += vectors[i].len;
-    size_t owed = secure->owed.size;
+    size_t unsent = secure->unsent.size;
     /* Allocates once, where growing record by record would copy the earlier ones. */
     if (size > RECORD_SIZE)
-        (void)buffer_extend(&secure->owed, size + (size / RECORD_SIZE + 1) * RECORD_OVERHEAD);
-    secure->owed.size = owed;
+        (void)buffer_extend(&secure->unsent, size + (size / RECORD_SIZE + 1) * RECORD_OVERHEAD);
+    secure->unsent.size = unsent;
     if (!encrypt_vectors(secure->ssl, vectors, count))
         return outcome(stream);
-    int waits = send_owed(stream);
+    int waits = send_output(stream);
     stream->writing = waits > 0;
     return waits;
 }
 
-void secure_farewell(struct net_stream *stream)
+void secure_shutdown(struct net_stream *stream)
 {
     struct secure *secure = stream->secure;
     if (secure->ssl == NULL || !secure->established || secure->sending)
         return;
     (void)SSL_shutdown(secure->ssl);
-    uv_buf_t whole = net_vector(secure->owed.data, secure->owed.size);
+    uv_buf_t whole = net_vector(secure->unsent.data, secure->unsent.size);
     (void)uv_try_write(&stream->handle.stream, &whole, 1);
 }
 
 /* --- Receiving --------------------------------------------------------------------------------*/
 
-static bool is_our_turn(struct net_loop *net)
+static bool may_handshake(struct net_loop *net)
 {
     uint64_t now = uv_now(net->loop);
-    if (now != net->turn_ms) {
-        net->turn_ms = now;
-        net->greeted_ns = 0;
+    if (now != net->iteration_ms) {
+        net->iteration_ms = now;
+        net->handshake_ns = 0;
     }
-    return net->greeted_ns < TURN_NS;
+    return net->handshake_ns < HANDSHAKE_BUDGET_NS;
 }
 
-uv_buf_t secure_room(struct net_stream *stream)
+uv_buf_t secure_buffer(struct net_stream *stream)
 {
     struct net_loop *net = stream->net;
-    if (!stream->secure->established && SSL_is_server(stream->secure->ssl) && !is_our_turn(net))
+    if (!stream->secure->established && SSL_is_server(stream->secure->ssl) && !may_handshake(net))
         return uv_buf_init(NULL, 0);
     if (net->cipher == NULL)
         net->cipher = mem_alloc(net->mem, CIPHER_SIZE);
@@ -278,14 +278,14 @@ void net_loop_release(struct net_loop *net)
 }
 
 /* Continues the handshake. Returns true once it is complete. */
-static bool greet(struct net_stream *stream)
+static bool handshake(struct net_stream *stream)
 {
     struct secure *secure = stream->secure;
     uint64_t began = uv_hrtime();
     ERR_clear_error();
     int error = SSL_do_handshake(secure->ssl) == 1 ? 0 : outcome(stream);
-    stream->net->greeted_ns += uv_hrtime() - began;
-    int waits = send_owed(stream); /* after a failure, this sends the alert */
+    stream->net->handshake_ns += uv_hrtime() - began;
+    int waits = send_output(stream); /* after a failure, this sends the alert */
     if (error == UV_EAGAIN && waits >= 0)
         return false;
     if (error != 0 || waits < 0) {
@@ -298,28 +298,28 @@ static bool greet(struct net_stream *stream)
     return true;
 }
 
-void secure_greet(struct net_stream *stream)
+void secure_connect(struct net_stream *stream)
 {
     int error = net_stream_read(stream, true);
     if (error != 0)
         stream->events->lost(stream, error);
     else
-        (void)greet(stream);
+        (void)handshake(stream);
 }
 
 /* Decrypts into the buffer. Returns 0 if it is full, and otherwise the same as `outcome`. */
-static int fill(struct net_stream *stream, uv_buf_t room, size_t *ret_size)
+static int fill(struct net_stream *stream, uv_buf_t buffer, size_t *ret_size)
 {
     struct secure *secure = stream->secure;
     *ret_size = 0;
     do {
         size_t more;
-        if (SSL_read_ex(secure->ssl, room.base + *ret_size, room.len - *ret_size, &more) != 1)
+        if (SSL_read_ex(secure->ssl, buffer.base + *ret_size, buffer.len - *ret_size, &more) != 1)
             return outcome(stream);
         *ret_size += more;
         if (secure->input.size == 0 && !SSL_has_pending(secure->ssl))
             return UV_EAGAIN;
-    } while (*ret_size < room.len);
+    } while (*ret_size < buffer.len);
     return 0;
 }
 
@@ -328,12 +328,12 @@ static void take_plain(struct net_stream *stream, struct bytes bytes)
 {
     secure_release(stream);
     while (bytes.size > 0 && !stream->closing) {
-        uv_buf_t room = stream->events->room(stream);
-        stream->events->read(stream, bytes_copy(room.base, bytes_take(&bytes, room.len)));
+        uv_buf_t buffer = stream->events->buffer(stream);
+        stream->events->read(stream, bytes_copy(buffer.base, bytes_take(&bytes, buffer.len)));
     }
 }
 
-void secure_take(struct net_stream *stream, struct bytes bytes)
+void secure_input(struct net_stream *stream, struct bytes bytes)
 {
     struct secure *secure = stream->secure;
     if (secure->plain_too && !secure->established && SSL_in_before(secure->ssl) &&
@@ -342,22 +342,22 @@ void secure_take(struct net_stream *stream, struct bytes bytes)
         return;
     }
     secure->input = bytes;
-    if (!secure->established && !greet(stream))
+    if (!secure->established && !handshake(stream))
         return;
     int error = 0;
     if (secure->input.size == 0 && !SSL_has_pending(secure->ssl))
         error = UV_EAGAIN;
     while (error == 0 && !stream->closing) {
         size_t size;
-        uv_buf_t room = stream->events->room(stream);
-        error = fill(stream, room, &size);
+        uv_buf_t buffer = stream->events->buffer(stream);
+        error = fill(stream, buffer, &size);
         if (size > 0)
-            stream->events->read(stream, bytes_of(room.base, size));
+            stream->events->read(stream, bytes_of(buffer.base, size));
     }
     if (stream->closing)
         return;
-    int waits = send_owed(stream);
-    if (waits > 0 && !stream->writing && secure->owed.size > ANSWERS_MAX)
+    int waits = send_output(stream);
+    if (waits > 0 && !stream->writing && secure->unsent.size > UNSENT_MAX)
         waits = UV_ENOBUFS;
     if (waits < 0 || (error != 0 && error != UV_EAGAIN))
         stream->events->lost(stream, waits < 0 ? waits : error);

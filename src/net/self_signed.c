@@ -27,14 +27,14 @@ static bool add_extension(X509 *certificate, int kind, const char *value)
 /* Adds the subject alternative names, in OpenSSL's syntax: "IP:10.0.0.1,DNS:m1". */
 static bool add_hosts(X509 *certificate, const char *const *hosts, size_t count)
 {
-    char room[2048];
-    struct text names = text_of(room, sizeof room);
+    char buffer[2048];
+    struct text names = text_of(buffer, sizeof buffer);
     for (size_t i = 0; i < count; i++) {
         ASN1_OCTET_STRING *number = a2i_IPADDRESS(hosts[i]);
         text_print(&names, "%s%s%s", i > 0 ? "," : "", number != NULL ? "IP:" : "DNS:", hosts[i]);
         ASN1_OCTET_STRING_free(number);
     }
-    return !names.truncated && add_extension(certificate, NID_subject_alt_name, room);
+    return !names.truncated && add_extension(certificate, NID_subject_alt_name, buffer);
 }
 
 static bool fill_in(X509 *certificate, EVP_PKEY *key, const char *const *hosts, size_t count,
@@ -68,8 +68,8 @@ static bool write_file(const char *path, X509 *certificate, EVP_PKEY *key)
     return fclose(file) == 0 && good;
 }
 
-enum status net_tls_make(const char *certificate, const char *key, const char *const *hosts,
-                         size_t hosts_count, unsigned days, struct text *error)
+enum status net_tls_self_sign(const char *certificate, const char *key, const char *const *hosts,
+                              size_t hosts_count, unsigned days, struct text *error)
 {
     EVP_PKEY *pair = EVP_EC_gen("P-256");
     X509 *made = X509_new();

@@ -69,7 +69,7 @@ static void on_connected(uv_connect_t *request, int status)
     else if (stream->closing)
         return;
     else if (stream->secure != NULL)
-        secure_greet(stream);
+        secure_connect(stream);
     else
         stream->events->connected(stream);
 }
@@ -108,22 +108,22 @@ void net_stream_tune(struct net_stream *stream, unsigned keepalive_s)
 
 /* --- Reading and writing ---------------------------------------------------------------------- */
 
-static void on_room(uv_handle_t *handle, size_t suggested, uv_buf_t *ret_room)
+static void on_buffer(uv_handle_t *handle, size_t suggested, uv_buf_t *ret_buffer)
 {
     struct net_stream *stream = handle->data;
     (void)suggested;
-    *ret_room = stream->secure != NULL ? secure_room(stream) : stream->events->room(stream);
+    *ret_buffer = stream->secure != NULL ? secure_buffer(stream) : stream->events->buffer(stream);
 }
 
-static void on_read(uv_stream_t *handle, ssize_t size, const uv_buf_t *room)
+static void on_read(uv_stream_t *handle, ssize_t size, const uv_buf_t *buffer)
 {
     struct net_stream *stream = handle->data;
-    struct bytes bytes = bytes_of(room->base, size > 0 ? (size_t)size : 0);
+    struct bytes bytes = bytes_of(buffer->base, size > 0 ? (size_t)size : 0);
     if (size > 0 && stream->secure != NULL)
-        secure_take(stream, bytes);
+        secure_input(stream, bytes);
     else if (size > 0)
         stream->events->read(stream, bytes);
-    else if (size < 0 && size != UV_ENOBUFS) /* secure_room has postponed the read */
+    else if (size < 0 && size != UV_ENOBUFS) /* secure_buffer has postponed the read */
         stream_lost(stream, (int)size);
 }
 
@@ -131,7 +131,7 @@ int net_stream_read(struct net_stream *stream, bool on)
 {
     if (stream->closing || stream->detached)
         return 0;
-    int error = on ? uv_read_start(&stream->handle.stream, on_room, on_read)
+    int error = on ? uv_read_start(&stream->handle.stream, on_buffer, on_read)
                    : uv_read_stop(&stream->handle.stream);
     return error == UV_EALREADY ? 0 : error;
 }
@@ -228,7 +228,7 @@ void net_stream_close(struct net_stream *stream)
     if (stream->closing)
         return;
     if (stream->secure != NULL)
-        secure_farewell(stream);
+        secure_shutdown(stream);
     stream->closing = true;
     if (stream->detached)
         on_closed(&stream->handle.any);
@@ -260,36 +260,36 @@ uint16_t net_stream_peer(const struct net_stream *stream, struct text *text)
 /* --- Moving to another thread ----------------------------------------------------------------- */
 
 /* The descriptor is duplicated, so closing the stream does not end the connection. */
-bool net_stream_leave(struct net_stream *stream, struct net_passage *ret_passage)
+bool net_stream_export(struct net_stream *stream, struct net_handoff *ret_handoff)
 {
     uv_os_fd_t descriptor;
     if (stream->detached || stream->writing || uv_fileno(&stream->handle.any, &descriptor) != 0 ||
-        (stream->secure != NULL && !secure_at_rest(stream->secure)))
+        (stream->secure != NULL && !secure_is_idle(stream->secure)))
         return false;
-    *ret_passage = (struct net_passage){.descriptor = fcntl(descriptor, F_DUPFD_CLOEXEC, 0),
+    *ret_handoff = (struct net_handoff){.descriptor = fcntl(descriptor, F_DUPFD_CLOEXEC, 0),
                                         .local = stream->handle.any.type == UV_NAMED_PIPE};
-    if (ret_passage->descriptor >= 0 && stream->secure != NULL)
-        ret_passage->secure = secure_detach(stream->secure);
-    return ret_passage->descriptor >= 0;
+    if (ret_handoff->descriptor >= 0 && stream->secure != NULL)
+        ret_handoff->secure = secure_detach(stream->secure);
+    return ret_handoff->descriptor >= 0;
 }
 
-int net_stream_enter(struct net_stream *stream, struct net_loop *net,
-                     const struct net_passage *passage, const struct net_events *events)
+int net_stream_adopt(struct net_stream *stream, struct net_loop *net,
+                     const struct net_handoff *handoff, const struct net_events *events)
 {
-    stream_open(stream, net, passage->local, events);
-    int error = passage->local ? uv_pipe_open(&stream->handle.pipe, passage->descriptor)
-                               : uv_tcp_open(&stream->handle.tcp, passage->descriptor);
+    stream_open(stream, net, handoff->local, events);
+    int error = handoff->local ? uv_pipe_open(&stream->handle.pipe, handoff->descriptor)
+                               : uv_tcp_open(&stream->handle.tcp, handoff->descriptor);
     if (error != 0)
-        net_passage_end(passage);
-    else if (passage->secure != NULL)
-        secure_attach(stream, passage->secure);
+        net_handoff_close(handoff);
+    else if (handoff->secure != NULL)
+        secure_attach(stream, handoff->secure);
     return error;
 }
 
-void net_passage_end(const struct net_passage *passage)
+void net_handoff_close(const struct net_handoff *handoff)
 {
-    SSL_free(passage->secure);
-    (void)close(passage->descriptor);
+    SSL_free(handoff->secure);
+    (void)close(handoff->descriptor);
 }
 
 /* Listening. A Unix socket file that a dead process has left is removed. One that still accepts

@@ -33,7 +33,7 @@ struct net_tls {
 
 /* Reports a system error, or else `what`. It never quotes the file, which may hold a key. Returns
  * false. */
-static bool complain(struct text *error, const char *file, const char *what)
+static bool file_error(struct text *error, const char *file, const char *what)
 {
     unsigned long number = ERR_peek_error();
     text_print(error, "%s: ", file);
@@ -60,7 +60,7 @@ static bool use_own(const struct net_tls_config *config, SSL_CTX *context, STACK
 {
     /* OpenSSL keeps a slot for each key type, and would take an EC certificate with an RSA key. */
     if (X509_check_private_key(sk_X509_value(chain, 0), key) != 1)
-        return complain(error, config->key, "the private key does not match the certificate");
+        return file_error(error, config->key, "the private key does not match the certificate");
     bool good = SSL_CTX_use_certificate(context, sk_X509_value(chain, 0)) == 1 &&
                 SSL_CTX_use_PrivateKey(context, key) == 1;
     for (int i = 1; good && i < sk_X509_num(chain); i++)
@@ -104,7 +104,7 @@ static bool read_trusted(const struct net_tls_config *config, SSL_CTX *context, 
 {
     if (config->trusted == NULL)
         return SSL_CTX_set_default_verify_paths(context) == 1 ||
-               complain(error, "the system's CA certificates", "cannot be read");
+               file_error(error, "the system's CA certificates", "cannot be read");
     STACK_OF(X509) *all =
         pem_certificates(config->trusted, config->trusted_password, KEY_STORE_TRUSTED, error);
     if (all == NULL)
@@ -116,11 +116,11 @@ static bool read_trusted(const struct net_tls_config *config, SSL_CTX *context, 
                (!config->accepts || announce_ca(context, ca));
     }
     sk_X509_pop_free(all, X509_free);
-    return good || complain(error, config->trusted, "cannot load its certificates");
+    return good || file_error(error, config->trusted, "cannot load its certificates");
 }
 
 /* Reads all CRLs of a file, since each CA has its own. False: there is none, or one is damaged. */
-static bool read_lists(BIO *file, STACK_OF(X509_CRL) * lists)
+static bool read_crls(BIO *file, STACK_OF(X509_CRL) * lists)
 {
     X509_CRL *list;
     ERR_clear_error();
@@ -152,15 +152,15 @@ static bool read_revoked(struct net_tls *tls, struct text *error)
         return true;
     BIO *file = BIO_new_file(path, "rb");
     if (file == NULL)
-        return complain(error, path, "cannot be read");
+        return file_error(error, path, "cannot be read");
     STACK_OF(X509_CRL) *lists = sk_X509_CRL_new_null();
-    bool good = read_lists(file, lists);
+    bool good = read_crls(file, lists);
     (void)BIO_free(file);
     ERR_clear_error();
     sk_X509_CRL_pop_free(good ? tls->revoked : lists, X509_CRL_free);
     if (good)
         tls->revoked = lists;
-    return good || complain(error, path, "no CRL found, or the CRL is damaged");
+    return good || file_error(error, path, "no CRL found, or the CRL is damaged");
 }
 
 static int no_rules(STACK_OF(X509) * path, void *owner)
@@ -171,7 +171,7 @@ static int no_rules(STACK_OF(X509) * path, void *owner)
 }
 
 /* The earliest expiry time of our certificate and those of its issuers that are known here. */
-static int64_t chain_end(SSL_CTX *context)
+static int64_t chain_expiry(SSL_CTX *context)
 {
     int64_t first = INT64_MAX;
     STACK_OF(X509) *given = NULL;
@@ -256,9 +256,9 @@ static bool is_obsolete_suite(const char *name)
 /* OpenSSL configures the suites of TLS 1.3 separately. If the list names none, all stay enabled. */
 static bool set_suites(const struct net_tls_config *config, SSL_CTX *context, struct text *error)
 {
-    char rooms[2][2048];
-    struct text old = text_of(rooms[0], sizeof rooms[0]);
-    struct text new = text_of(rooms[1], sizeof rooms[1]);
+    char lists[2][2048];
+    struct text old = text_of(lists[0], sizeof lists[0]);
+    struct text new = text_of(lists[1], sizeof lists[1]);
     if (config->suites_count == 0)
         return SSL_CTX_set_cipher_list(context, "ECDHE+AESGCM:ECDHE+CHACHA20") == 1;
     (void)SSL_CTX_set_cipher_list(context, "ALL");
@@ -276,8 +276,8 @@ static bool set_suites(const struct net_tls_config *config, SSL_CTX *context, st
                                 "TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256, or allow TLS1.3");
     bool good = !old.truncated && !new.truncated;
     if (new.size > 0)
-        good = good && SSL_CTX_set_ciphersuites(context, rooms[1]) == 1;
-    return good && (old.size > 0 ? SSL_CTX_set_cipher_list(context, rooms[0]) == 1
+        good = good && SSL_CTX_set_ciphersuites(context, lists[1]) == 1;
+    return good && (old.size > 0 ? SSL_CTX_set_cipher_list(context, lists[0]) == 1
                                  : SSL_CTX_set_min_proto_version(context, TLS1_3_VERSION) == 1);
 }
 
@@ -295,7 +295,7 @@ static int choose_protocol(SSL *ssl, const unsigned char **chosen, unsigned char
 
 /* Session resumption is off, because it would skip the certificate checks. Renegotiation is off,
  * because it costs us more than the peer that requests it. */
-static void set_manners(const struct net_tls_config *config, SSL_CTX *context)
+static void set_options(const struct net_tls_config *config, SSL_CTX *context)
 {
     bool checks = config->accepts ? config->asks : !config->trusts_all;
     SSL_CTX_set_options(context,
@@ -331,14 +331,14 @@ static bool read_context(struct net_tls *tls, struct text *error)
     ERR_clear_error();
     if (context == NULL)
         return text_fail(error, "cannot set up TLS: out of memory");
-    set_manners(config, context);
+    set_options(config, context);
     bool good = SSL_CTX_set_app_data(context, tls) == 1 && set_versions(config, context, error) &&
                 set_suites(config, context, error) && read_own(config, context, error) &&
                 (!checks || read_trusted(config, context, error));
-    int64_t expires = good && config->certificate != NULL ? chain_end(context) : 0;
+    int64_t expires = good && config->certificate != NULL ? chain_expiry(context) : 0;
     int64_t now = time(NULL);
     if (good && expires < now && tls->expires >= now)
-        good = complain(error, config->certificate, "the certificate or its CA has expired");
+        good = file_error(error, config->certificate, "the certificate or its CA has expired");
     SSL_CTX_free(good ? tls->context : context);
     if (good) {
         tls->context = context;
@@ -348,7 +348,7 @@ static bool read_context(struct net_tls *tls, struct text *error)
 }
 
 /* A missing file gets a zero stamp. The error is reported when the file is read. */
-static void look(const struct net_tls_config *config, struct stamp stamps[FILES])
+static void stat_files(const struct net_tls_config *config, struct stamp stamps[FILES])
 {
     const char *const files[FILES] = {config->certificate, config->key, config->trusted,
                                       config->revoked};
@@ -367,15 +367,15 @@ static void look(const struct net_tls_config *config, struct stamp stamps[FILES]
 void net_tls_refresh(struct net_tls *tls)
 {
     struct stamp stamps[FILES];
-    char room[512];
-    struct text problem = text_of(room, sizeof room);
-    look(&tls->config, stamps);
+    char buffer[512];
+    struct text problem = text_of(buffer, sizeof buffer);
+    stat_files(&tls->config, stamps);
     if (memcmp(stamps, tls->stamps, sizeof stamps) == 0)
         return;
     memcpy(tls->stamps, stamps, sizeof stamps);
     bool good = read_revoked(tls, &problem) && read_context(tls, &problem);
     if (tls->config.on_renewed != NULL)
-        tls->config.on_renewed(tls->config.owner, tls->config.certificate, good ? NULL : room);
+        tls->config.on_renewed(tls->config.owner, tls->config.certificate, good ? NULL : buffer);
 }
 
 SSL_CTX *tls_context(struct net_tls *tls)
@@ -393,7 +393,7 @@ enum status net_tls_open(const struct net_tls_config *config, struct text *error
         return STATUS_INVALID;
     }
     tls->config = *config;
-    look(config, tls->stamps);
+    stat_files(config, tls->stamps);
     if (read_context(tls, error) && read_revoked(tls, error)) {
         *ret_tls = tls;
         return STATUS_OK;

@@ -53,7 +53,7 @@ int64_t net_tls_expires(const struct net_tls *tls);
 
 /* Creates a key and a self-signed certificate for these hosts, valid for `days`. Only the files'
  * owner can read them. */
-enum status net_tls_make(const char *certificate, const char *key, const char *const *hosts,
-                         size_t hosts_count, unsigned days, struct text *error) MUST_CHECK;
+enum status net_tls_self_sign(const char *certificate, const char *key, const char *const *hosts,
+                              size_t hosts_count, unsigned days, struct text *error) MUST_CHECK;
 
 #endif

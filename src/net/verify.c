@@ -114,11 +114,11 @@ static bool is_for_host(STACK_OF(X509) * path, const char *host, unsigned flags)
 
 static bool is_allowed(const struct net_tls_config *config, STACK_OF(X509) * path)
 {
-    char room[256];
-    struct text name = text_of(room, sizeof room);
+    char buffer[256];
+    struct text name = text_of(buffer, sizeof buffer);
     bool named = config->names_count > 0 && verify_common_name(sk_X509_value(path, 0), &name);
     for (size_t i = 0; named && i < config->names_count; i++) {
-        if (strcmp(room, config->names[i]) == 0)
+        if (strcmp(buffer, config->names[i]) == 0)
             return true;
     }
     for (size_t i = 0; i < config->hosts_count; i++) {
@@ -170,18 +170,18 @@ bool verify_expect(SSL *ssl, const struct net_address *to)
 
 /* --- Reasons ----------------------------------------------------------------------------------*/
 
-static void explain_certificate(long verdict, struct text *reason)
+static void explain_certificate(long result, struct text *reason)
 {
     text_add(reason, "certificate verification failed: ");
-    if (verdict == X509_V_ERR_CERT_REJECTED)
+    if (result == X509_V_ERR_CERT_REJECTED)
         text_add(reason, "the certificate has none of the allowed names");
-    else if (verdict == X509_V_ERR_HOSTNAME_MISMATCH || verdict == X509_V_ERR_IP_ADDRESS_MISMATCH)
+    else if (result == X509_V_ERR_HOSTNAME_MISMATCH || result == X509_V_ERR_IP_ADDRESS_MISMATCH)
         text_add(reason, "the certificate is not valid for the requested host");
-    else if (verdict == X509_V_ERR_INVALID_PURPOSE)
+    else if (result == X509_V_ERR_INVALID_PURPOSE)
         text_add(reason, "unsuitable certificate purpose: extendedKeyUsage needs clientAuth to "
                          "connect and serverAuth to accept connections");
     else
-        text_add(reason, X509_verify_cert_error_string(verdict));
+        text_add(reason, X509_verify_cert_error_string(result));
 }
 
 /* Describes the alert with which the peer rejected the handshake. */

@@ -83,7 +83,7 @@ static void may_fail(double *chances, member_set all, member_set with, double do
     }
 }
 
-double plan_standstill(const struct plan_world *world, const struct plan_layout *layout)
+double plan_downtime(const struct plan_world *world, const struct plan_layout *layout)
 {
     double chances[1 << PLAN_MEMBERS_MAX] = {0};
     member_set all = everybody(layout);

@@ -36,7 +36,8 @@ bool plan_possible(const struct plan_layout *layout)
 {
     if (layout->direct_acks && (!layout->engine->direct_acks || layout->reads == PLAN_LOCAL))
         return false;
-    return !layout->engine->electors_meet || quorum_phase1_meets(&layout->quorums, layout->count);
+    return !layout->engine->electors_meet ||
+           quorum_phase1_intersects(&layout->quorums, layout->count);
 }
 
 /* The member that clients at this site use: the nearest, preferring the leader in a tie. */
@@ -111,14 +112,14 @@ static double held_up(const struct model *m, const double *delays, double from)
 
 /* `time` plus the wait for one of `places` servers, where all waiting requests share the next free
  * one (based on Erlang's loss formula). */
-static double queued(double time, double per_second, uint32_t places)
+static double queued(double time, double per_second, uint32_t servers)
 {
     double offered = per_second * time / 1000;
     double blocked = 1;
-    for (uint32_t k = 1; k <= places; k++)
+    for (uint32_t k = 1; k <= servers; k++)
         blocked = offered * blocked / (k + offered * blocked);
-    double waiting = blocked * offered / places;
-    return time + (blocked + waiting) / (1 + waiting) * time / (places + 1);
+    double waiting = blocked * offered / servers;
+    return time + (blocked + waiting) / (1 + waiting) * time / (servers + 1);
 }
 
 static struct model model_of(const struct plan_world *world, const struct plan_layout *layout)
@@ -230,16 +231,16 @@ static double read_held_up(const struct model *m, uint32_t member, double from)
 
 /* The probability that members with this fraction of the reads have stopped renewing their follower
  * leases. */
-static double unshared(const struct model *m, double part)
+static double lease_lapsed(const struct model *m, double part)
 {
-    return exp(-part * m->world->reads * SHARE_IDLE_TIMEOUTS * timings_of(m).election / 1000);
+    return exp(-part * m->world->reads * LEASE_IDLE_TIMEOUTS * timings_of(m).election / 1000);
 }
 
 /* The time until the leader has the read index. Its lease expires if there are no reads. */
 static double read_at_leader(const struct model *m)
 {
     double round = model_when(m, CONFIRMS, m->leader, m->leader);
-    double unleased = m->layout->reads == PLAN_LOCAL ? unshared(m, 1) : 1;
+    double unleased = m->layout->reads == PLAN_LOCAL ? lease_lapsed(m, 1) : 1;
     if (m->layout->reads == PLAN_LEASE)
         unleased = exp(-m->world->reads * timings_of(m).lease / 1000);
     double asking = queued(round, m->world->reads, read_index_rounds((uint64_t)(round * 1e6)));
@@ -254,7 +255,7 @@ static double read_time(const struct model *m, uint32_t via, double at_leader)
     if (m->layout->reads != PLAN_LOCAL || via == m->leader)
         return asking;
     double holding = read_held_up(m, via, 0) - read_held_up(m, via, asking);
-    return holding + unshared(m, m->part[via]) * (asking - holding);
+    return holding + lease_lapsed(m, m->part[via]) * (asking - holding);
 }
 
 /* --- Totals ----------------------------------------------------------------------------------- */

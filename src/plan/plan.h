@@ -112,14 +112,14 @@ bool plan_survives_site(const struct plan_layout *layout, uint32_t site);
 uint32_t plan_zone(const struct plan_world *world, const struct plan_layout *layout,
                    uint32_t member);
 /* Minutes a year without writes. */
-double plan_standstill(const struct plan_world *world, const struct plan_layout *layout);
+double plan_downtime(const struct plan_world *world, const struct plan_layout *layout);
 
 /* search.c */
 /* The requirements on a layout, and the options to choose from. */
 struct plan_goals {
     enum plan_domain domain; /* must survive the loss of one such domain */
     int spare;               /* plus this many members */
-    double standstill;       /* minutes a year, at most */
+    double downtime;         /* minutes a year, at most */
     uint32_t engines;        /* a bit for each index in engines_all */
     uint32_t read_modes;     /* a bit for each enum plan_reads */
     uint32_t acks;           /* 1: to the leader, 2: direct */
@@ -140,7 +140,7 @@ struct plan_choice {
     enum plan_merit merit;
     struct plan_layout layout;
     struct plan_times times;
-    double standstill;
+    double downtime;
 };
 
 struct plan_choices {

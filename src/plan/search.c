@@ -64,29 +64,28 @@ static bool mencius_may_win(const struct search *s)
     plain.engine = &engine_multipaxos;
     return may_win(s, handicap(s) * plan_times(&idle, &s->layout).mean.write,
                    handicap(s) * plan_times(s->world, &plain).mean.read) &&
-           (wins(s, PLAN_SMALLEST, 0) ||
-            plan_standstill(s->world, &s->layout) <= s->goals->standstill);
+           (wins(s, PLAN_SMALLEST, 0) || plan_downtime(s->world, &s->layout) <= s->goals->downtime);
 }
 
-static void judge(struct search *s, uint32_t options)
+static void evaluate(struct search *s, uint32_t options)
 {
     if (s->layout.engine == &engine_mencius && s->goals->fixed.count == 0 && !mencius_may_win(s))
         return;
     struct plan_times times = plan_times(s->world, &s->layout);
-    double standstill = -1;
+    double downtime = -1;
     for (enum plan_merit merit = 0; merit < PLAN_MERITS; merit++) {
         double score =
             merit == PLAN_WRITES ? times.mean.write + times.request / 100 : times.request;
         score = score * handicap(s) + options * TIE_OPTION + times.mean.write * TIE_WRITE;
         if (times.writes_max < s->world->writes || !wins(s, merit, score))
             continue;
-        if (standstill < 0)
-            standstill = plan_standstill(s->world, &s->layout);
-        score += standstill * TIE_MINUTE;
-        if (!wins(s, merit, score) || (merit != PLAN_SMALLEST && standstill > s->goals->standstill))
+        if (downtime < 0)
+            downtime = plan_downtime(s->world, &s->layout);
+        score += downtime * TIE_MINUTE;
+        if (!wins(s, merit, score) || (merit != PLAN_SMALLEST && downtime > s->goals->downtime))
             continue;
         s->scores[merit][s->layout.count] = score;
-        s->best[merit][s->layout.count] = (struct plan_choice){merit, s->layout, times, standstill};
+        s->best[merit][s->layout.count] = (struct plan_choice){merit, s->layout, times, downtime};
         s->fewest = s->fewest != 0 ? s->fewest : s->layout.count;
     }
 }
@@ -109,7 +108,7 @@ static void try_modes(struct search *s, struct quorum_system quorums, uint32_t o
             layout->direct_acks = mode % 2;
             if ((goals->read_modes >> layout->reads & 1) &&
                 (goals->acks >> layout->direct_acks & 1) && plan_possible(layout))
-                judge(s, options + mode / 2 + mode % 2);
+                evaluate(s, options + mode / 2 + mode % 2);
         }
     }
 }

@@ -15,12 +15,12 @@ enum {
 bool txn_request_reads_only(struct bytes message)
 {
     struct reader txn = reader_of(message);
-    struct field_seen field;
+    struct wire_field field;
     while (field_next(&txn, &field)) {
         if (field.number != TXN_SUCCESS && field.number != TXN_FAILURE)
             continue;
         struct reader operation = reader_of(field.content);
-        struct field_seen choice;
+        struct wire_field choice;
         while (field_next(&operation, &choice)) {
             if (choice.number != OPERATION_RANGE)
                 return false;
@@ -38,7 +38,7 @@ void member_list_forward(struct call *call, struct bytes message)
     struct arena arena;
     arena_init(&arena, proxy->mem);
     Etcdserverpb__MemberListResponse *list =
-        message_unfold(&arena, &etcdserverpb__member_list_response__descriptor, message);
+        message_unpack(&arena, &etcdserverpb__member_list_response__descriptor, message);
     for (size_t i = 0; list != NULL && i < list->n_members; i++) {
         if (list->members[i]->n_clienturls == 0)
             continue; /* it has not started yet */

@@ -24,10 +24,10 @@ static void write_endpoints(const struct route *route, struct buffer *out, const
     for (size_t k = 0; k < COUNT_OF(upstreams) && upstreams[k] != NULL; k++) {
         for (size_t i = 0; i < upstreams[k]->listed_count; i++) {
             const struct listed_endpoint *listed = &upstreams[k]->listed[i];
-            char room[1024];
-            struct text labels = text_of(room, sizeof room);
+            char buffer[1024];
+            struct text labels = text_of(buffer, sizeof buffer);
             metric_label(&labels, "endpoint", bytes_text(listed->url));
-            metric_sample(out, name, room,
+            metric_sample(out, name, buffer,
                           (double)min_u64(upstream_count(upstreams[k], listed, test), most));
         }
     }
@@ -45,11 +45,11 @@ void proxy_metrics_write(struct front *front, struct buffer *out)
     metric_gauge(out, "synod_proxy_two_owners",
                  "1 if a cluster that the prefix has left serves it again.",
                  sources_serve(&proxy->route.sources));
-    metric_head(out, METRIC_GAUGE, active, "1 for the member in use.");
+    metric_header(out, METRIC_GAUGE, active, "1 for the member in use.");
     write_endpoints(&proxy->route, out, active, is_active, 1);
-    metric_head(out, METRIC_GAUGE, connected, "1 if the proxy has a connection to the member.");
+    metric_header(out, METRIC_GAUGE, connected, "1 if the proxy has a connection to the member.");
     write_endpoints(&proxy->route, out, connected, is_connected, 1);
-    metric_head(out, METRIC_GAUGE, addresses, "Connected addresses of the endpoint.");
+    metric_header(out, METRIC_GAUGE, addresses, "Connected addresses of the endpoint.");
     write_endpoints(&proxy->route, out, addresses, is_connected, BACKENDS_MAX);
     metric_counter(out, "synod_proxy_requests_total", "Calls accepted for forwarding.",
                    proxy->counts.requests);

@@ -83,13 +83,13 @@ static void on_readable(uv_poll_t *poll, int status, int events)
     struct proxy *proxy = poll->data;
     (void)status;
     (void)events;
-    grpc_client_turn(&proxy->client, 0);
+    grpc_client_poll(&proxy->client, 0);
 }
 
 static void on_tick(uv_timer_t *timer)
 {
     struct proxy *proxy = timer->data;
-    grpc_client_turn(&proxy->client, 0);
+    grpc_client_poll(&proxy->client, 0);
     proxy->changed = true;
     if (proxy_now(proxy) >= proxy->swept_ms + SWEEP_MS) {
         proxy->swept_ms = proxy_now(proxy);
@@ -232,7 +232,7 @@ enum status proxy_open(const struct proxy_config *config, struct text *error,
     }
     proxy->poll.data = proxy;
     proxy->handles++;
-    proxy->client.looks_up_aside = true;
+    proxy->client.async_lookup = true;
     /* libuv runs the newest prepare handle first, so this one follows the server's. */
     (void)uv_prepare_start(&proxy->prepare, on_prepare);
     enum status status = check_config(proxy, error) ? open_tls(proxy, error) : STATUS_INVALID;

@@ -168,7 +168,7 @@ void relay_woken(struct call *call)
     struct relay *relay = call->state;
     if (relay->unconsumed < CONSUME_MIN || call->finished)
         return;
-    if (!call_has_room(call)) {
+    if (!call_await_space(call)) {
         if (list_empty(&relay->blocked))
             list_push(&relay->proxy->blocked, &relay->blocked);
         return;
@@ -218,9 +218,9 @@ static bool may_repeat(const struct relay *relay, const struct grpc_status *stat
     return relay->repeatable || !status->sent;
 }
 
-static bool has_text(const struct grpc_status *status, const char *head)
+static bool has_text(const struct grpc_status *status, const char *prefix)
 {
-    return status->answered && strncmp(status->message, head, strlen(head)) == 0;
+    return status->answered && strncmp(status->message, prefix, strlen(prefix)) == 0;
 }
 
 /* A fence has refused the request, so it can be sent again. etcd's fence is its CORRUPT alarm. A
@@ -334,7 +334,7 @@ void relay_message(struct call *call, struct bytes message)
         return;
     }
     struct relay *relay = first ? relay_new(call, message) : call->state;
-    size_t size = message.size + FRAMING_HEAD_SIZE;
+    size_t size = message.size + FRAMING_HEADER_SIZE;
     relay->held += size;
     if (!call_hold_input(call, size, 0)) {
         call_log_limit(call, LIMIT_INPUT_SHARE);

@@ -70,8 +70,8 @@ static void follow(struct route *route, const Synod__V1__ShardRecord *move, stru
 {
     const char *names[PROXY_ENDPOINTS_MAX];
     struct proxy_urls endpoints = {names, 0};
-    char room[8];
-    struct text ignored = text_of(room, sizeof room);
+    char buffer[8];
+    struct text ignored = text_of(buffer, sizeof buffer);
     for (struct bytes rest = bytes_text(move->endpoints);
          rest.size > 0 && endpoints.count < PROXY_ENDPOINTS_MAX;) {
         struct bytes name = bytes_cut(&rest, ',');
@@ -147,7 +147,7 @@ static void handle_response(struct route *route)
 {
     struct arena arena;
     arena_init(&arena, route->proxy->mem);
-    const Synod__V1__ShardResponse *response = message_unfold(
+    const Synod__V1__ShardResponse *response = message_unpack(
         &arena, &synod__v1__shard_response__descriptor, buffer_bytes(&route->response));
     if (response == NULL) {
         route->retry_ms = proxy_now(route->proxy) + RETRY_MS;

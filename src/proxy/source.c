@@ -62,7 +62,7 @@ static void on_message(struct grpc_call *call, struct bytes message)
     struct arena arena;
     arena_init(&arena, source->proxy->mem);
     const Synod__V1__ShardResponse *response =
-        message_unfold(&arena, &synod__v1__shard_response__descriptor, message);
+        message_unpack(&arena, &synod__v1__shard_response__descriptor, message);
     if (response != NULL && response->header != NULL)
         note_answer(source, serves(source->proxy, response));
     arena_release(&arena);

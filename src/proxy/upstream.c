@@ -119,7 +119,7 @@ static void on_probe_message(struct grpc_call *probe, struct bytes message)
 {
     struct backend *backend = probe->owner;
     struct reader response = reader_of(message);
-    struct field_seen field;
+    struct wire_field field;
     if (backend->kind == SERVER_UNKNOWN || !field_next(&response, &field) || field.number != 1)
         return;
     struct reader header = reader_of(field.content);
@@ -413,8 +413,8 @@ bool upstream_is_proxy(const struct proxy *proxy, const char *endpoint)
 
 bool upstream_as_secure(const struct upstream *upstream, struct proxy_urls endpoints)
 {
-    char room[8];
-    struct text ignored = text_of(room, sizeof room);
+    char buffer[8];
+    struct text ignored = text_of(buffer, sizeof buffer);
     struct grpc_endpoint endpoint;
     bool secure = true;
     for (size_t i = 0; i < endpoints.count; i++)
@@ -484,8 +484,8 @@ void backend_remove(struct upstream *upstream, size_t index)
 
 static void add_endpoint(struct upstream *upstream, const char *url)
 {
-    char room[8];
-    struct text ignored = text_of(room, sizeof room);
+    char buffer[8];
+    struct text ignored = text_of(buffer, sizeof buffer);
     for (size_t i = 0; i < upstream->listed_count; i++) {
         if (strcmp(upstream->listed[i].url, url) == 0)
             return;

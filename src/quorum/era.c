@@ -42,11 +42,11 @@ static void code_configuration(struct codec *c, uint16_t format,
         code_u16(c, &member->node);
         code_u64(c, &member->id);
         code_bool(c, &member->awaits);
-        code_u64(c, &member->start);
+        code_u64(c, &member->incarnation);
         if (format > 1)
             code_u8(c, &member->rank);
         else
-            member->rank = RANK_USUAL;
+            member->rank = RANK_DEFAULT;
     }
     code_small(c, &quorums->count, QUORUM_NODES_MAX);
     code_small(c, &quorums->phase1, UINT8_MAX);

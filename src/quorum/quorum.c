@@ -118,7 +118,7 @@ static uint32_t quorum_weight(const struct quorum_node *node, uint64_t set)
     return weight;
 }
 
-struct quorum_system quorum_placed(const struct quorum_system *system, const uint8_t *indexes)
+struct quorum_system quorum_reindexed(const struct quorum_system *system, const uint8_t *indexes)
 {
     struct quorum_system moved = *system;
     for (uint32_t i = 0; i < system->count; i++) {
@@ -255,7 +255,7 @@ static bool quorum_overlaps(const struct quorum_system *system, uint64_t all)
     return true;
 }
 
-bool quorum_meets_in(const struct quorum_system *system, uint32_t members, uint64_t set)
+bool quorum_intersects_in(const struct quorum_system *system, uint32_t members, uint64_t set)
 {
     uint64_t outside = quorum_first_indexes(members) & ~set;
     if (quorum_set_size(set) > QUORUM_CHECKED_MEMBERS_MAX)
@@ -270,18 +270,18 @@ bool quorum_meets_in(const struct quorum_system *system, uint32_t members, uint6
 }
 
 /* True if no phase 1 quorum is disjoint from a phase 2 quorum. */
-static bool quorum_phases_meet(const struct quorum_system *system, uint32_t members)
+static bool quorum_phases_intersect(const struct quorum_system *system, uint32_t members)
 {
     uint64_t all = quorum_first_indexes(members);
     return members <= QUORUM_CHECKED_MEMBERS_MAX ? quorum_overlaps(system, all)
                                                  : quorum_overlaps_by_counting(system, all);
 }
 
-bool quorum_phase1_meets(const struct quorum_system *system, uint32_t members)
+bool quorum_phase1_intersects(const struct quorum_system *system, uint32_t members)
 {
     struct quorum_system electing = *system;
     electing.phase2 = electing.phase1;
-    return quorum_phases_meet(&electing, members);
+    return quorum_phases_intersect(&electing, members);
 }
 
 bool quorum_system_valid(const struct quorum_system *system, uint32_t members)
@@ -290,5 +290,5 @@ bool quorum_system_valid(const struct quorum_system *system, uint32_t members)
         return false;
     uint64_t all = quorum_first_indexes(members);
     return quorum_well_formed(system, all) && quorum_phase1(system, all) &&
-           quorum_phase2(system, all) && quorum_phases_meet(system, members);
+           quorum_phase2(system, all) && quorum_phases_intersect(system, members);
 }

@@ -52,7 +52,7 @@ struct quorum_system quorum_hierarchical(const uint64_t *groups, uint32_t groups
 /* Q1 = some full row, Q2 = one member of each row; row i is the set rows[i]. */
 struct quorum_system quorum_grid(const uint64_t *rows, uint32_t rows_count);
 /* The same system with renumbered members: index i becomes indexes[i]. */
-struct quorum_system quorum_placed(const struct quorum_system *system, const uint8_t *indexes);
+struct quorum_system quorum_reindexed(const struct quorum_system *system, const uint8_t *indexes);
 
 /* The members that count in some quorum. */
 uint64_t quorum_voters(const struct quorum_system *system);
@@ -66,10 +66,10 @@ bool quorum_survives(const struct quorum_system *system, uint32_t failures);
 /* Whether every Q1 intersects every Q2 within this set. If so, members outside it may lose their
  * state safely. Takes 2^n steps for a set of n, and returns false beyond
  * QUORUM_CHECKED_MEMBERS_MAX. */
-bool quorum_meets_in(const struct quorum_system *system, uint32_t members, uint64_t set);
+bool quorum_intersects_in(const struct quorum_system *system, uint32_t members, uint64_t set);
 /* Whether any two Q1 intersect. Raft needs this, or two members could lead in the same term. The
  * system must be valid. Beyond QUORUM_CHECKED_MEMBERS_MAX members, only flat systems can pass. */
-bool quorum_phase1_meets(const struct quorum_system *system, uint32_t members);
+bool quorum_phase1_intersects(const struct quorum_system *system, uint32_t members);
 /* Whether the tree is well formed, all members together are a quorum, and every Q1 intersects every
  * Q2. */
 bool quorum_system_valid(const struct quorum_system *system, uint32_t members);
@@ -105,17 +105,17 @@ void quorum_text_members(uint64_t set, const char *const *names, const char *sep
 #define NODE_NONE 0 /* no member has this node number */
 /* The default rank. A leader transfers leadership to an up-to-date member of higher rank. A member
  * of rank 0 is a witness: it leads only if no other member can. */
-#define RANK_USUAL 1
+#define RANK_DEFAULT 1
 
 /* A set of members of one configuration: bit i is the member at index i. */
 typedef uint64_t member_set;
 
 struct member {
-    uint64_t id;    /* the cluster-wide id that clients see */
-    uint16_t node;  /* short stable number, from 1, never used twice; names the member in ballots */
-    bool awaits;    /* a learner that is promoted as soon as it has caught up */
-    uint8_t rank;   /* leader priority; RANK_USUAL by default */
-    uint64_t start; /* the incarnation that was promoted; 0: an initial member or a learner */
+    uint64_t id;   /* the cluster-wide id that clients see */
+    uint16_t node; /* short stable number, from 1, never used twice; names the member in ballots */
+    bool awaits;   /* a learner that is promoted as soon as it has caught up */
+    uint8_t rank;  /* leader priority; RANK_DEFAULT by default */
+    uint64_t incarnation; /* the incarnation that was promoted; 0: an initial member or a learner */
 };
 
 struct configuration {

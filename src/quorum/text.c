@@ -12,7 +12,7 @@ struct parser {
     struct text *error;
 };
 
-static uint64_t everybody(uint32_t members)
+static uint64_t all_members(uint32_t members)
 {
     return ((uint64_t)1 << members) - 1;
 }
@@ -73,7 +73,7 @@ static bool parse_member(const struct parser *p, struct bytes word, struct bytes
         refuse(p, word, "unknown member \"");
         text_bytes(p->error, name);
         text_add(p->error, "\"; the members are ");
-        quorum_text_members(everybody(p->members), p->names, " ", p->error);
+        quorum_text_members(all_members(p->members), p->names, " ", p->error);
         return false;
     }
     if (*seen >> i & 1) {
@@ -88,11 +88,11 @@ static bool parse_member(const struct parser *p, struct bytes word, struct bytes
 /* Every member must be listed, so that none loses its vote by accident. */
 static bool all_seen(const struct parser *p, uint64_t seen, const char *remedy)
 {
-    uint64_t forgotten = everybody(p->members) & ~seen;
-    if (forgotten == 0)
+    uint64_t omitted = all_members(p->members) & ~seen;
+    if (omitted == 0)
         return true;
     text_add(p->error, "the quorum system omits ");
-    quorum_text_members(forgotten, p->names, " ", p->error);
+    quorum_text_members(omitted, p->names, " ", p->error);
     return text_fail(p->error, "%s", remedy);
 }
 
@@ -105,11 +105,11 @@ static bool parse_majority(struct parser *p, struct quorum_system *ret_system)
 
 static bool refuse_counts(const struct parser *p, uint32_t phase1, uint32_t phase2)
 {
-    uint64_t electors = everybody(phase1);
+    uint64_t electors = all_members(phase1);
     text_add(p->error, "not safe: ");
     quorum_text_members(electors, p->names, " ", p->error);
     text_add(p->error, " could elect a leader that does not know what ");
-    quorum_text_members(everybody(phase1 + phase2) & ~electors, p->names, " ", p->error);
+    quorum_text_members(all_members(phase1 + phase2) & ~electors, p->names, " ", p->error);
     return text_fail(p->error, " accepted; q1 and q2 must add up to more than the %u members",
                      p->members);
 }
@@ -222,7 +222,7 @@ static bool print_counts(const struct quorum_system *system, uint32_t members, s
 {
     const struct quorum_node *phase1 = &system->nodes[system->phase1];
     const struct quorum_node *phase2 = &system->nodes[system->phase2];
-    uint64_t all = everybody(members);
+    uint64_t all = all_members(members);
     if (phase1->kind != QUORUM_COUNT || phase2->kind != QUORUM_COUNT || phase1->set != all ||
         phase2->set != all)
         return false;
@@ -240,7 +240,7 @@ static bool print_weights(const struct quorum_node *root, const char *const *nam
     uint32_t total = 0;
     for (uint32_t i = 0; i < members; i++)
         total += root->weights[i];
-    if (root->kind != QUORUM_WEIGHT || root->set != everybody(members) ||
+    if (root->kind != QUORUM_WEIGHT || root->set != all_members(members) ||
         root->threshold != total / 2 + 1)
         return false;
     text_add(text, "weights");
@@ -264,7 +264,7 @@ static bool are_groups(const struct quorum_system *system, uint32_t members)
             return false;
         seen |= group->set;
     }
-    return seen == everybody(members);
+    return seen == all_members(members);
 }
 
 bool quorum_text_print(const struct quorum_system *system, const char *const *names,

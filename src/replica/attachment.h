@@ -94,7 +94,7 @@ bool replica_proposes(const struct replica *replica);
  * the members' versions are not known yet. */
 enum status replica_raise_version(struct replica *replica, uint16_t cluster_version);
 /* True if this incarnation bootstrapped the cluster, and has met no member below that version. */
-bool replica_born_with(const struct replica *replica, uint16_t cluster_version);
+bool replica_began_at(const struct replica *replica, uint16_t cluster_version);
 
 /* --- The lessor: the one member that the log names to run timers on its own clock --------------*/
 

@@ -79,12 +79,13 @@ static void code_identity(struct codec *c, uint32_t version, struct identity *id
     code_u32(c, &identity->era);
     code_u16(c, &identity->engine);
     code_u16(c, &identity->self);
-    code_u32(c, &identity->founders);
+    code_u32(c, &identity->initial_members);
     if (version > 2)
         code_u32(c, &identity->members_count);
     else
-        identity->members_count = identity->founders;
-    code_check(c, identity->founders > 0 && identity->founders <= identity->members_count &&
+        identity->members_count = identity->initial_members;
+    code_check(c, identity->initial_members > 0 &&
+                      identity->initial_members <= identity->members_count &&
                       identity->members_count <= MEMBERS_MAX);
     for (uint32_t i = 0; !c->in.failed && i < identity->members_count; i++) {
         code_member(c, &identity->members[i]);
@@ -119,9 +120,9 @@ enum status identity_decode(struct bytes file, struct identity *identity)
     return reader_done(&c.in) ? STATUS_OK : STATUS_INVALID;
 }
 
-static struct bytes file_of(const struct identity *identity, uint8_t room[IDENTITY_SIZE_MAX])
+static struct bytes file_of(const struct identity *identity, uint8_t buffer[IDENTITY_SIZE_MAX])
 {
-    struct buffer out = buffer_over(room, IDENTITY_SIZE_MAX);
+    struct buffer out = buffer_over(buffer, IDENTITY_SIZE_MAX);
     bool fits = identity_encode(&out, identity);
     ensure(fits);
     return buffer_bytes(&out);
@@ -129,8 +130,8 @@ static struct bytes file_of(const struct identity *identity, uint8_t room[IDENTI
 
 bool identity_equal(const struct identity *a, const struct identity *b)
 {
-    uint8_t room[2][IDENTITY_SIZE_MAX];
-    return bytes_equal(file_of(a, room[0]), file_of(b, room[1]));
+    uint8_t buffer[2][IDENTITY_SIZE_MAX];
+    return bytes_equal(file_of(a, buffer[0]), file_of(b, buffer[1]));
 }
 
 enum status identity_load(struct world *world, struct text *error, struct identity *ret_identity)
@@ -189,8 +190,8 @@ enum status identity_migrate(struct world *world, struct mem *mem, struct identi
     return STATUS_OK;
 }
 
-enum status identity_begin_anew(struct world *world, struct mem *mem, struct identity *identity,
-                                struct text *error)
+enum status identity_abandon_log(struct world *world, struct mem *mem, struct identity *identity,
+                                 struct text *error)
 {
     identity->log = world->ops->random(world) | 1;
     return identity_write(world, mem, identity, error);
@@ -286,30 +287,30 @@ static void name_owner(const struct identity *found, const struct identity *want
         self_of(found)->name, self_of(wanted)->name);
 }
 
-bool identity_check_with_peer(const struct identity *found, const struct identity *told,
+bool identity_check_with_peer(const struct identity *found, const struct identity *reported,
                               struct identity *wanted, struct text *error)
 {
-    if (told->cluster != found->cluster)
+    if (reported->cluster != found->cluster)
         return text_fail(error,
                          "the data directory belongs to the member \"%s\" of cluster %" PRIx64
                          ", but the members in --initial-cluster belong to cluster %" PRIx64
                          ": keep the directory, and either give this member its own --data-dir, or "
                          "correct --initial-cluster",
-                         self_of(found)->name, found->cluster, told->cluster);
-    if (told->self != found->self && is_renamed(found, wanted)) {
+                         self_of(found)->name, found->cluster, reported->cluster);
+    if (reported->self != found->self && is_renamed(found, wanted)) {
         name_owner(found, wanted, error);
         return false;
     }
     /* A name that another member has stays an error. */
-    if (told->self == found->self && !is_peer_in(found, self_of(wanted)))
+    if (reported->self == found->self && !is_peer_in(found, self_of(wanted)))
         *wanted = *found;
     return true;
 }
 
 /* A new name alone is a rename. With a new address or only unknown peers too, nothing in the flags
  * shows that they mean this directory. */
-static bool is_anothers(const struct identity *found, const struct identity *wanted,
-                        struct text *error)
+static bool is_foreign(const struct identity *found, const struct identity *wanted,
+                       struct text *error)
 {
     if (!is_renamed(found, wanted))
         return false;
@@ -339,8 +340,8 @@ enum status identity_rename(struct world *world, struct mem *mem, struct identit
 }
 
 /* Creates the log before the identity, so an identity without a log always means a lost log. */
-static enum status make(struct world *world, struct mem *mem, const struct identity *identity,
-                        uint64_t segment_bytes, struct text *error)
+static enum status create(struct world *world, struct mem *mem, const struct identity *identity,
+                          uint64_t segment_bytes, struct text *error)
 {
     enum status status = journal_create(world, mem, identity->cluster, identity_log_owner(identity),
                                         segment_bytes, error);
@@ -356,13 +357,13 @@ enum status identity_open(struct world *world, struct mem *mem, const struct ide
     enum status status = identity_load(world, &why, ret_identity);
     bool outdated = ret_identity->outdated;
     if (status == STATUS_OK) {
-        if (is_anothers(ret_identity, wanted, error))
+        if (is_foreign(ret_identity, wanted, error))
             return STATUS_MISMATCH;
         status = journal_expect(world, &why);
     } else {
         *ret_identity = *wanted;
         if (status == STATUS_NOT_FOUND && wanted->members_count > 0)
-            status = make(world, mem, wanted, segment_bytes, &why);
+            status = create(world, mem, wanted, segment_bytes, &why);
     }
     bool damaged =
         status == STATUS_CORRUPT || status == STATUS_INVALID || status == STATUS_MISMATCH;
@@ -372,7 +373,7 @@ enum status identity_open(struct world *world, struct mem *mem, const struct ide
             return status;
         }
         world->ops->log(world, LOG_ERROR, line, "");
-        return identity_begin_anew(world, mem, ret_identity, error);
+        return identity_abandon_log(world, mem, ret_identity, error);
     }
     if (status != STATUS_OK)
         text_add(error, line);
@@ -392,10 +393,10 @@ const struct identity_member *identity_member(const struct identity *identity, u
     return NULL;
 }
 
-int identity_founder(const struct identity *identity, uint16_t node)
+int identity_initial_index(const struct identity *identity, uint16_t node)
 {
     const struct identity_member *member = identity_member(identity, node);
-    return member != NULL && member < identity->members + identity->founders
+    return member != NULL && member < identity->members + identity->initial_members
                ? (int)(member - identity->members)
                : -1;
 }
@@ -416,13 +417,13 @@ struct era identity_era(const struct identity *identity)
 {
     struct era era = {.number = identity->era, .cluster_version = 1, .engine = identity->engine};
     struct configuration *configuration = &era.configuration;
-    configuration->count = identity->founders;
-    for (uint32_t i = 0; i < identity->founders; i++) {
+    configuration->count = identity->initial_members;
+    for (uint32_t i = 0; i < identity->initial_members; i++) {
         configuration->members[i] = (struct member){
-            .id = identity->members[i].id, .node = identity->members[i].node, .rank = RANK_USUAL};
+            .id = identity->members[i].id, .node = identity->members[i].node, .rank = RANK_DEFAULT};
         if (era.node_last < identity->members[i].node)
             era.node_last = identity->members[i].node;
     }
-    configuration->quorums = quorum_majority(identity->founders);
+    configuration->quorums = quorum_majority(identity->initial_members);
     return era;
 }

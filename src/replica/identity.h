@@ -40,7 +40,7 @@ struct identity {
     uint32_t era;        /* the first configuration */
     uint16_t engine;     /* of that configuration: engine_ops.id */
     uint16_t self;       /* node number */
-    uint32_t founders;   /* how many of `members`, from index 0, are initial members */
+    uint32_t initial_members; /* how many of `members`, from index 0, are initial members */
     uint32_t members_count;
     struct identity_member members[MEMBERS_MAX];
     bool outdated; /* it was read from a file of an older format */
@@ -66,7 +66,7 @@ bool identity_in_doubt(const struct identity *found, const struct identity *want
 /* Compares the directory's identity with the one that a peer has reported for this address.
  * False: the directory belongs to another member or cluster. If the peer confirms it, it
  * replaces `wanted`. */
-bool identity_check_with_peer(const struct identity *found, const struct identity *told,
+bool identity_check_with_peer(const struct identity *found, const struct identity *reported,
                               struct identity *wanted, struct text *error) MUST_CHECK;
 /* Returns the directory's identity. An empty directory gets `wanted` and a new log. If the log
  * or the identity is damaged, a member with peers starts a new log; a sole member fails.
@@ -91,15 +91,15 @@ enum status identity_migrate(struct world *world, struct mem *mem, struct identi
     " This directory is from an earlier release, and was not migrated. Upgrade the other "         \
     "members, move the directory away, and start this member with an empty one."
 /* Abandons the log: draws a new log ID, so that the existing files no longer count. */
-enum status identity_begin_anew(struct world *world, struct mem *mem, struct identity *identity,
-                                struct text *error) MUST_CHECK;
+enum status identity_abandon_log(struct world *world, struct mem *mem, struct identity *identity,
+                                 struct text *error) MUST_CHECK;
 /* Draws a new generation. Members that have the previous one can no longer connect. */
 enum status identity_separate(struct world *world, struct mem *mem, struct identity *identity,
                               struct text *error) MUST_CHECK;
 /* The member with this node number; never NULL for identity->self. */
 const struct identity_member *identity_member(const struct identity *identity, uint16_t node);
 /* The node's index among the initial members; -1 if it joined later. */
-int identity_founder(const struct identity *identity, uint16_t node);
+int identity_initial_index(const struct identity *identity, uint16_t node);
 /* The owner ID that the log's files carry. It changes when the log is abandoned. */
 uint64_t identity_log_owner(const struct identity *identity);
 /* The value that two members must share to connect: a hash of the cluster ID, the generation,

@@ -21,7 +21,7 @@
 #define BACKLOG_BYTES_MAX (UINT64_C(64) * 1024 * 1024)
 /* The clock drift that leases tolerate, in parts per million: 1000 times that of a quartz. */
 #define LEASE_DRIFT 10000U
-#define COMPLAINT_NS (5 * SECOND) /* between repeats of a warning */
+#define WARN_INTERVAL_NS (5 * SECOND) /* between repeats of a warning */
 
 #define RECORD_METADATA (RECORD_HOST + 1)
 #define RECORD_ERA (RECORD_HOST + 2)
@@ -59,7 +59,7 @@ struct replica {
     bool booting;
     bool started;
     bool engine_started;
-    bool ready_told;    /* on_ready was called */
+    bool ready;         /* on_ready was called */
     bool awaits_return; /* it was removed, and keeps running only to be added again */
     bool stopping;
     bool failed; /* or halted, or retired: the loop no longer runs */
@@ -123,7 +123,7 @@ void replica_log_with(const struct replica *r, enum log_level level, const char 
 /* Stops the loop for good, and calls on_fatal. */
 void replica_fail(struct replica *r, const char *what);
 /* Appends a record of the replica's own to the log, and returns its LSN. */
-uint64_t replica_record(struct replica *r, uint8_t type, struct bytes head, struct blob *entry);
+uint64_t replica_record(struct replica *r, uint8_t type, struct bytes header, struct blob *entry);
 /* The byte limit of each queue before the log. It is lower with a small quota, because everything
  * queued may end up in the store of a full member. */
 uint64_t replica_backlog_max(const struct replica *r);
@@ -158,9 +158,9 @@ struct command_member members_known(const struct replica *r, const struct member
 /* Empty if it is unknown. */
 struct bytes members_name(const struct replica *r, uint16_t node);
 /* Appends the names, separated by commas. */
-void members_names(const struct replica *r, member_set whom, struct text *names);
+void members_names(const struct replica *r, member_set set, struct text *names);
 /* Logs a message with these names in its "members" field. */
-void members_log(const struct replica *r, enum log_level level, const char *what, member_set whom);
+void members_log(const struct replica *r, enum log_level level, const char *what, member_set set);
 /* The member with this peer URL whose ID is not `but`, or NULL. */
 const struct member *members_at(const struct replica *r, struct bytes url, uint64_t but);
 /* The first member of the set with the highest rank; NODE_NONE if the set is empty. */
@@ -188,8 +188,9 @@ void gate_init(struct replica *r);
 bool replica_check_entry(struct replica *r, const struct blob *entry);
 /* Bypasses the gate. Fills in the configuration, incarnation and durable LSN. */
 void replica_send(struct replica *r, uint16_t to, struct message *message, struct blob *payload);
-/* Sends an engine's message once the log is durable. `kind`: MESSAGE_ENGINE or MESSAGE_FOUNDING. */
-void gate_send(struct replica *r, enum message_kind kind, uint16_t to, struct bytes head,
+/* Sends an engine's message once the log is durable. `kind`: MESSAGE_ENGINE or MESSAGE_BOOTSTRAP.
+ */
+void gate_send(struct replica *r, enum message_kind kind, uint16_t to, struct bytes header,
                struct blob *entry);
 void gate_open(struct replica *r, uint64_t lsn_durable);
 /* Drops all held messages. */

@@ -4,7 +4,7 @@
  * Invariant: a header has exactly one encoding, and any other bytes are rejected. */
 #include "replica/message.h"
 
-static void code_greeting(struct codec *c, struct message *m)
+static void code_handshake(struct codec *c, struct message *m)
 {
     code_bool(c, &m->ask);
     code_u8(c, &m->voter_status);
@@ -12,7 +12,7 @@ static void code_greeting(struct codec *c, struct message *m)
     code_u64(c, &m->disk);
     code_u64(c, &m->previous);
     code_u64(c, &m->records);
-    code_bool(c, &m->recall);
+    code_bool(c, &m->recovering);
     code_u64(c, &m->met);
     code_u64(c, &m->voted);
     code_u64(c, &m->met_log);
@@ -26,13 +26,13 @@ static void code_greeting(struct codec *c, struct message *m)
 static void code_message(struct codec *c, struct message *m)
 {
     code_u32(c, &m->era);
-    code_u64(c, &m->start);
+    code_u64(c, &m->incarnation);
     code_u64(c, &m->log);
     switch (m->kind) {
     case MESSAGE_ENGINE:
-    case MESSAGE_FOUNDING:
+    case MESSAGE_BOOTSTRAP:
     case MESSAGE_LEASE_ASK:
-    case MESSAGE_LEASE_TELL:
+    case MESSAGE_LEASE_REPLY:
         code_rest(c, &m->inner);
         break;
     case MESSAGE_FORWARD:
@@ -66,8 +66,8 @@ static void code_message(struct codec *c, struct message *m)
         code_u64(c, &m->slot);
         code_u64(c, &m->offset);
         break;
-    case MESSAGE_GREET:
-        code_greeting(c, m);
+    case MESSAGE_HANDSHAKE:
+        code_handshake(c, m);
         break;
     case MESSAGE_REPORT:
         code_u64(c, &m->id);
@@ -78,9 +78,9 @@ static void code_message(struct codec *c, struct message *m)
     }
 }
 
-struct bytes message_encode(const struct message *message, uint8_t *room, size_t size)
+struct bytes message_encode(const struct message *message, uint8_t *buffer, size_t size)
 {
-    struct buffer out = buffer_over(room, size);
+    struct buffer out = buffer_over(buffer, size);
     buffer_u8(&out, (uint8_t)message->kind);
     buffer_u16(&out, 0); /* reserved ("cell" in the format); always 0 */
     code_message(&(struct codec){.out = &out}, (struct message *)message);
@@ -88,9 +88,9 @@ struct bytes message_encode(const struct message *message, uint8_t *room, size_t
     return buffer_bytes(&out);
 }
 
-enum status message_decode(struct bytes head, struct message *ret_message)
+enum status message_decode(struct bytes header, struct message *ret_message)
 {
-    struct codec c = {.in = reader_of(head)};
+    struct codec c = {.in = reader_of(header)};
     uint8_t kind = read_u8(&c.in);
     if (!c.in.failed && (kind == 0 || kind > MESSAGE_KIND_LAST || read_u16(&c.in) != 0))
         return STATUS_UNSUPPORTED;

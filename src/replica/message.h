@@ -21,23 +21,23 @@ enum message_kind {
     MESSAGE_SNAPSHOT_READ = 8,  /* id, slot, offset */
     MESSAGE_SNAPSHOT_CHUNK = 9, /* id, slot, offset; payload: bytes of the file */
     MESSAGE_LEASE_ASK = 10,     /* inner: a question to the lessor */
-    MESSAGE_LEASE_TELL = 11,    /* inner: its answer */
+    MESSAGE_LEASE_REPLY = 11,   /* inner: its answer */
     /* The handshake: the sender's voter status, and what it has recorded about the receiver. It
      * uses `slot`, `ask` and all fields after that; inner: the disk IDs of the initial members, if
      * known; payload: a summary of the sender's history. */
-    MESSAGE_GREET = 12,
-    MESSAGE_FULL = 13,     /* the sender's disk is full: it takes no entries for some seconds */
-    MESSAGE_FOUNDING = 14, /* inner: a header of the bootstrap's Paxos; payload: disk IDs */
-    MESSAGE_REPORT = 15,   /* id: the sender's clock; echo, wall_ms; inner: the monitor's report.
-                              Without inner, the payload is a health probe */
+    MESSAGE_HANDSHAKE = 12,
+    MESSAGE_FULL = 13,      /* the sender's disk is full: it takes no entries for some seconds */
+    MESSAGE_BOOTSTRAP = 14, /* inner: a header of the bootstrap's Paxos; payload: disk IDs */
+    MESSAGE_REPORT = 15,    /* id: the sender's clock; echo, wall_ms; inner: the monitor's report.
+                               Without inner, the payload is a health probe */
     MESSAGE_KIND_LAST = MESSAGE_REPORT,
 };
 
 struct message {
     enum message_kind kind;
-    uint32_t era;   /* in every message: the sender's configuration, */
-    uint64_t start; /* its incarnation, */
-    uint64_t log;   /* and an LSN up to which its log is durable */
+    uint32_t era;         /* in every message: the sender's configuration, */
+    uint64_t incarnation; /* its incarnation, */
+    uint64_t log;         /* and an LSN up to which its log is durable */
     uint64_t id;
     uint64_t slot;
     uint64_t offset;
@@ -51,7 +51,7 @@ struct message {
     uint64_t disk;        /* the disk ID of the sender's data directory */
     uint64_t previous;    /* the sender's last voting incarnation that the receiver knows, */
     uint64_t records;     /* and the length of its log when that incarnation ended */
-    bool recall;          /* the sender is about to vote again, in this incarnation */
+    bool recovering;      /* the sender is about to vote again, in this incarnation */
     uint64_t met;         /* the receiver's newest incarnation that the sender knows; 0: none */
     uint64_t voted;       /* the receiver's last incarnation that may have voted, */
     uint64_t met_log;     /* and the durable LSN that this incarnation last reported */
@@ -62,11 +62,11 @@ struct message {
 };
 
 /* The maximum size of a header, without `inner`. */
-#define MESSAGE_HEAD_MAX 112
+#define MESSAGE_HEADER_MAX 112
 
 /* Encodes the header into the buffer, which must be large enough. */
-struct bytes message_encode(const struct message *message, uint8_t *room, size_t size);
+struct bytes message_encode(const struct message *message, uint8_t *buffer, size_t size);
 /* `inner` borrows from the header. Fails with INVALID, or with UNSUPPORTED for an unknown kind. */
-enum status message_decode(struct bytes head, struct message *ret_message) MUST_CHECK;
+enum status message_decode(struct bytes header, struct message *ret_message) MUST_CHECK;
 
 #endif

@@ -18,7 +18,7 @@
 struct replica_observer {
     void *owner;
     /* The log is damaged and was abandoned. Everything that was reported about it is void. */
-    void (*on_anew)(void *owner);
+    void (*on_log_abandoned)(void *owner);
     /* Replay has ended, and found every record up to lsn_last. */
     void (*on_recovered)(void *owner, uint64_t lsn_last);
     void (*on_input)(void *owner, const struct input *input);

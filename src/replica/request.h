@@ -116,10 +116,10 @@ bool replica_read_holds(struct replica *replica, const struct request *request);
 /* An estimate of the log's clock (machine/clock.h): the last applied time, plus the time since. Use
  * it only for scheduling and display, because it steps back after the log's clock has paused. */
 uint64_t replica_log_time(const struct replica *replica);
-/* Completes like a write once no revision can get a commit timestamp (machine/moments.h) at or
+/* Completes like a write once no revision can get a commit timestamp (machine/timestamps.h) at or
  * before `ms`, unless this member's clock was set back meanwhile. Returns false, without using the
  * request, if `ms` is in the future on every clock. */
-bool replica_close_moment(struct replica *replica, struct request *request, uint64_t ms);
+bool replica_close_timestamp(struct replica *replica, struct request *request, uint64_t ms);
 /* Completes with OK once every clock that is no more uncertain than this member's has passed `ms`.
  * Returns false, without using the request, if that is minutes away. */
 bool replica_commit_wait(struct replica *replica, struct request *request, uint64_t ms);

@@ -67,9 +67,9 @@ static void hash_add(struct store_hasher *h, const struct writer *w, struct byte
 
 static void hash_version(struct store_hasher *h, const struct version *v, struct kv kv)
 {
-    uint8_t room[48];
+    uint8_t scratch[48];
     uint8_t position[18] = {[8] = '_', [17] = 't'};
-    struct writer w = writer_of(room, sizeof room);
+    struct writer w = writer_of(scratch, sizeof scratch);
     store_be64(position, (uint64_t)v->mod);
     store_be64(position + 9, v->sub);
     write_bytes(&w, bytes_of(position, version_tombstone(v) ? 18 : 17));
@@ -77,13 +77,13 @@ static void hash_version(struct store_hasher *h, const struct version *v, struct
     hash_add(h, &w, kv.key);
     if (version_tombstone(v))
         return;
-    w = writer_of(room, sizeof room);
+    w = writer_of(scratch, sizeof scratch);
     write_field(&w, 2 << 3, (uint64_t)kv.create_revision);
     write_field(&w, 3 << 3, (uint64_t)kv.mod_revision);
     write_field(&w, 4 << 3, (uint64_t)kv.version);
     write_field(&w, 5 << 3 | 2, kv.value.size);
     hash_add(h, &w, kv.value);
-    w = writer_of(room, sizeof room);
+    w = writer_of(scratch, sizeof scratch);
     write_field(&w, 6 << 3, (uint64_t)kv.lease);
     hash_add(h, &w, BYTES_EMPTY);
 }

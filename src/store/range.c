@@ -14,7 +14,7 @@ bool key_range_contains(const struct key_range *range, struct bytes key)
 uint64_t store_count(const struct store *store, const struct key_range *range)
 {
     if (key_range_single(range))
-        return store_living(store, range->key) != NULL;
+        return store_live_version(store, range->key) != NULL;
     uint64_t before = tree_rank(&store->keys, range->key);
     uint64_t end =
         key_range_endless(range) ? store->keys.live : tree_rank(&store->keys, range->end);
@@ -175,8 +175,8 @@ static void walk_slice(const struct store *store, struct range_walk *walk, struc
     walk->done = walk_enough(walk);
     if (walk->done)
         return;
-    uint64_t room = range_filters(query) ? 0 : min_u64(walk_expects(walk), slice->keys_max);
-    slice->kvs = arena_alloc(slice->arena, room * sizeof *slice->kvs);
+    uint64_t reserved = range_filters(query) ? 0 : min_u64(walk_expects(walk), slice->keys_max);
+    slice->kvs = arena_alloc(slice->arena, reserved * sizeof *slice->kvs);
     for (struct tree_cursor at = walk_index(&store->keys, walk, backward); !walk_enough(walk);
          backward ? tree_prev(&at) : tree_next(&at)) {
         struct kv kv;
@@ -190,7 +190,7 @@ static void walk_slice(const struct store *store, struct range_walk *walk, struc
         slice->keys++;
         if (!walk_visit(store, walk, tree_key(&at), slice->arena, &kv))
             continue;
-        if (room == 0)
+        if (reserved == 0)
             slice->kvs = arena_more(slice->arena, slice->kvs, slice->count, sizeof kv);
         slice->kvs[slice->count++] = kv;
         slice->bytes += kv.key.size + kv.value.size;
@@ -370,8 +370,8 @@ static void order_collect(struct range_order *order, struct arena *arena, uint32
     }
 }
 
-enum refusal range_order_go_on(const struct store *store, struct range_order *order,
-                               struct arena *arena, uint32_t keys_max)
+enum refusal range_order_step(const struct store *store, struct range_order *order,
+                              struct arena *arena, uint32_t keys_max)
 {
     enum refusal refusal = order_check(store, order);
     if (refusal != REFUSAL_NONE)
@@ -450,7 +450,7 @@ static bool order_whole(const struct store *store, const struct range_query *que
     order.pairs = slice->kvs;
     for (uint32_t i = 0; i < slice->count; i++)
         order_add(&order, &slice->kvs[i]);
-    (void)range_order_go_on(store, &order, slice->arena, UINT32_MAX);
+    (void)range_order_step(store, &order, slice->arena, UINT32_MAX);
     (void)range_order_next(store, &order, &(uint32_t){0}, slice->arena, UINT32_MAX, UINT64_MAX,
                            &ret_result->kvs, &ret_result->kvs_count);
     ret_result->more = order.more;

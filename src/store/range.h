@@ -62,8 +62,8 @@ enum refusal range_order_begin(const struct store *store, const struct range_que
                                struct mem *mem, struct range_order *ret_order);
 void range_order_release(struct range_order *order);
 /* Collects or sorts up to `keys_max` more keys, and sets `ready` when done. COMPACTED or NONE. */
-enum refusal range_order_go_on(const struct store *store, struct range_order *order,
-                               struct arena *arena, uint32_t keys_max);
+enum refusal range_order_step(const struct store *store, struct range_order *order,
+                              struct arena *arena, uint32_t keys_max);
 /* Once `ready`: returns at most `keys_max` pairs and about `bytes_max` bytes in the arena, starting
  * at index `*at`, and advances `*at`. The end is at order->count. */
 enum refusal range_order_next(const struct store *store, const struct range_order *order,

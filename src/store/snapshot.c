@@ -521,8 +521,8 @@ static bool load_change(struct store_loader *loader, const struct store_change *
 {
     struct store *store = loader->store;
     int64_t mod = change->kv.mod_revision;
-    bool behind = mod > loader->mod || (mod == loader->mod && change->sub > loader->sub);
-    if (!change_valid(change) || mod > store->revision || !behind)
+    bool in_order = mod > loader->mod || (mod == loader->mod && change->sub > loader->sub);
+    if (!change_valid(change) || mod > store->revision || !in_order)
         return false;
     struct tree_path path;
     struct key *key = tree_find(&store->keys, change->kv.key, &path);
@@ -557,21 +557,21 @@ static bool load_attach(struct store *store)
 /* Records must be ordered by kind, with exactly one header and one end. */
 static bool load_record(struct store_loader *loader, const struct record *record)
 {
-    bool sound = !loader->failed && loader->last != RECORD_END && record->kind >= loader->last &&
+    bool valid = !loader->failed && loader->last != RECORD_END && record->kind >= loader->last &&
                  (record->kind == RECORD_HEADER) == (loader->last == 0);
     if (record->kind == RECORD_HEADER)
-        sound = sound && load_header(loader->store, &record->header.begin) &&
+        valid = valid && load_header(loader->store, &record->header.begin) &&
                 load_cursor(loader, &record->header);
     else if (record->kind == RECORD_LEASE)
-        sound = sound && load_lease(loader, &record->lease);
+        valid = valid && load_lease(loader, &record->lease);
     else if (record->kind == RECORD_VERSION)
-        sound = sound && load_change(loader, &record->change);
+        valid = valid && load_change(loader, &record->change);
     else
-        sound = sound && record->versions == loader->versions && loader->baseless == 0 &&
+        valid = valid && record->versions == loader->versions && loader->baseless == 0 &&
                 load_attach(loader->store);
     loader->last = record->kind;
-    loader->failed = !sound;
-    return sound;
+    loader->failed = !valid;
+    return valid;
 }
 
 bool store_next_record(struct buffer *partial, struct bytes *piece, struct reader *ret_record)
@@ -638,7 +638,7 @@ bool store_load_change(struct store_loader *loader, const struct store_change *c
     return true;
 }
 
-bool store_load_whole(struct store_loader *loader)
+bool store_load_complete(struct store_loader *loader)
 {
     return load_record(loader, &(struct record){RECORD_END, .versions = loader->versions});
 }

@@ -121,7 +121,7 @@ int64_t store_commit(struct store *store)
     return store->revision;
 }
 
-void store_leap(struct store *store, int64_t revision)
+void store_bump(struct store *store, int64_t revision)
 {
     ensure(!store->open);
     if (revision > store->revision)
@@ -180,7 +180,7 @@ const struct version *store_append(struct store *store, struct key *key, struct 
     return version;
 }
 
-const struct version *store_living(const struct store *store, struct bytes key)
+const struct version *store_live_version(const struct store *store, struct bytes key)
 {
     struct tree_path path;
     const struct key *found = tree_find(&store->keys, key, &path);
@@ -189,7 +189,7 @@ const struct version *store_living(const struct store *store, struct bytes key)
 
 bool store_get(const struct store *store, struct bytes key, struct arena *arena, struct kv *ret_kv)
 {
-    const struct version *v = store_living(store, key);
+    const struct version *v = store_live_version(store, key);
     if (v != NULL)
         *ret_kv = store_kv(store, v, arena);
     return v != NULL;
@@ -197,7 +197,7 @@ bool store_get(const struct store *store, struct bytes key, struct arena *arena,
 
 enum refusal store_put_check(const struct store *store, const struct put *put)
 {
-    if ((put->ignore_value || put->ignore_lease) && store_living(store, put->key) == NULL)
+    if ((put->ignore_value || put->ignore_lease) && store_live_version(store, put->key) == NULL)
         return REFUSAL_KEY_NOT_FOUND;
     if (!put->ignore_lease && put->lease != 0 && lease_find(store, put->lease) == NULL)
         return REFUSAL_LEASE_NOT_FOUND;

@@ -115,7 +115,7 @@ void store_begin(struct store *store);
  * revision. */
 int64_t store_commit(struct store *store);
 /* Raises the current revision to this one, if it is higher. No revision may be open. */
-void store_leap(struct store *store, int64_t revision);
+void store_bump(struct store *store, int64_t revision);
 
 struct put {
     struct bytes key;
@@ -253,7 +253,7 @@ void store_distrust_snapshot(struct store *store);
 enum status store_load_piece(struct store_loader *loader, struct bytes piece) MUST_CHECK;
 
 /* Loading from another format, such as etcd's: call store_load_begin, add the leases and the
- * changes in order, then call store_load_whole. Each returns false if no valid history could
+ * changes in order, then call store_load_complete. Each returns false if no valid history could
  * contain its argument, and the load has then failed for good.
  *
  * Compacted versions may still be present, in part or whole; store_work frees them before anything
@@ -270,7 +270,7 @@ bool store_load_lease(struct store_loader *loader, int64_t id, int64_t ttl);
 /* The checkpoint of a lease that was loaded. One that is not below the TTL is ignored. */
 void store_load_checkpoint(struct store_loader *loader, int64_t id, int64_t remaining);
 bool store_load_change(struct store_loader *loader, const struct store_change *change);
-bool store_load_whole(struct store_loader *loader);
+bool store_load_complete(struct store_loader *loader);
 
 /* INVALID if the content was not complete. Frees the loader in any case. */
 enum status store_load_end(struct store_loader *loader) MUST_CHECK;

@@ -70,7 +70,7 @@ struct store {
 };
 
 /* The key's current version; NULL if it is missing or deleted. */
-const struct version *store_living(const struct store *store, struct bytes key);
+const struct version *store_live_version(const struct store *store, struct bytes key);
 /* Makes the change the newest version of its key, and updates the links, the live counts and
  * `garbage`. `key` and `path` are from tree_find. */
 const struct version *store_append(struct store *store, struct key *key, struct tree_path *path,

@@ -195,14 +195,14 @@ static uint32_t node_search_near(const struct tree_node *node, struct bytes key,
                                  bool *ret_equal)
 {
     int order = guess < node->count ? bytes_compare(key_bytes(node->slots[guess].key), key) : 1;
-    bool behind_previous = order <= 0;
+    bool after_previous = order <= 0;
     if (order < 0)
         order = ++guess < node->count ? bytes_compare(key_bytes(node->slots[guess].key), key) : 1;
     else if (order > 0 && guess <= node->count)
-        behind_previous =
+        after_previous =
             guess == 0 || bytes_compare(key_bytes(node->slots[guess - 1].key), key) < 0;
     *ret_equal = order == 0;
-    return behind_previous && order >= 0 ? guess : node_search(node, key, ret_equal);
+    return after_previous && order >= 0 ? guess : node_search(node, key, ret_equal);
 }
 
 /* Prefetches what a search will read, so that the cache misses overlap. */
@@ -259,7 +259,7 @@ static void node_remove(struct tree_node *node, uint32_t index)
     node_copy_tail(node, index, node, index + 1);
 }
 
-static void node_renew_slot(struct tree_node *node, uint32_t index)
+static void node_update_slot(struct tree_node *node, uint32_t index)
 {
     struct key *key = node_children(node)[index]->slots[0].key;
     if (node->slots[index].key == key)
@@ -272,9 +272,9 @@ static void node_renew_slot(struct tree_node *node, uint32_t index)
 }
 
 /* Updates a child's slot and its count of live keys. */
-static void node_renew(struct tree_node *node, uint32_t index)
+static void node_update(struct tree_node *node, uint32_t index)
 {
-    node_renew_slot(node, index);
+    node_update_slot(node, index);
     node_lives(node)[index] = node_live(node_children(node)[index]);
 }
 
@@ -387,7 +387,7 @@ static void tree_grow_root(struct tree *tree, struct tree_path *path)
  * right node, or NULL. Keys that are inserted in order leave full nodes behind: at the right end of
  * the tree the new node starts empty, and elsewhere a leaf is split where the ascending run
  * continues. */
-static struct tree_node *tree_make_room(struct tree *tree, struct tree_step *at)
+static struct tree_node *tree_split_if_full(struct tree *tree, struct tree_step *at)
 {
     struct tree_node *node = at->node;
     if (node->count < node->capacity)
@@ -414,11 +414,11 @@ static struct tree_node *tree_make_room(struct tree *tree, struct tree_step *at)
 }
 
 /* Propagates a leaf's new first key to the slots of its ancestors. */
-static void tree_renew_first(struct tree *tree, const struct tree_path *path)
+static void tree_update_first(struct tree *tree, const struct tree_path *path)
 {
     for (uint32_t level = tree->depth - 1; level > 0; level--) {
         const struct tree_step *step = &path->steps[level - 1];
-        node_renew_slot(step->node, step->index);
+        node_update_slot(step->node, step->index);
         if (step->index != 0)
             return;
     }
@@ -439,8 +439,8 @@ static void tree_new_root(struct tree *tree, struct tree_node *right)
 static struct tree_node *tree_add_child(struct tree *tree, struct tree_step at,
                                         struct tree_node *right)
 {
-    node_renew(at.node, at.index++);
-    struct tree_node *split = tree_make_room(tree, &at);
+    node_update(at.node, at.index++);
+    struct tree_node *split = tree_split_if_full(tree, &at);
     node_insert_child(at.node, at.index, right);
     return split;
 }
@@ -460,12 +460,12 @@ void tree_insert(struct tree *tree, struct tree_path *path, struct key *key, boo
     if (last->node->count == last->node->capacity && last->node->capacity < TREE_FANOUT)
         tree_grow_root(tree, path);
     struct tree_step at = *last;
-    struct tree_node *right = tree_make_room(tree, &at);
+    struct tree_node *right = tree_split_if_full(tree, &at);
     node_insert(at.node, at.index, key);
     at.node->live = (at.node->live & ~((uint64_t)1 << at.index)) | (uint64_t)live << at.index;
     at.node->run_end = (uint8_t)(at.index + 1);
     if (last->index == 0)
-        tree_renew_first(tree, path);
+        tree_update_first(tree, path);
     for (uint32_t level = tree->depth - 1; level > 0; level--) {
         const struct tree_step *step = &path->steps[level - 1];
         if (right != NULL)
@@ -511,11 +511,11 @@ static void tree_merge(struct tree *tree, struct tree_node *parent, uint32_t ind
     node_append(left, right);
     tree_drop(tree, right);
     node_remove(parent, index + 1);
-    node_renew(parent, index);
+    node_update(parent, index);
 }
 
 /* After a removal below: the child at the step may be empty, small, or begin with another key. */
-static void tree_mend(struct tree *tree, const struct tree_step *step)
+static void tree_rebalance(struct tree *tree, const struct tree_step *step)
 {
     struct tree_node *parent = step->node;
     uint32_t index = step->index;
@@ -525,7 +525,7 @@ static void tree_mend(struct tree *tree, const struct tree_step *step)
         node_remove(parent, index);
         return;
     }
-    node_renew_slot(parent, index);
+    node_update_slot(parent, index);
     if (child->count >= MERGE_BELOW)
         return;
     if (index + 1u < parent->count)
@@ -547,7 +547,7 @@ void tree_replace(struct tree *tree, const struct tree_path *path, struct key *k
     const struct tree_step *last = &path->steps[tree->depth - 1];
     last->node->slots[last->index].key = key;
     if (last->index == 0)
-        tree_renew_first(tree, path);
+        tree_update_first(tree, path);
 }
 
 void tree_remove_at(struct tree *tree, const struct tree_path *path)
@@ -557,7 +557,7 @@ void tree_remove_at(struct tree *tree, const struct tree_path *path)
     node_remove(last->node, last->index);
     tree->count--;
     for (uint32_t level = tree->depth - 1; level > 0; level--)
-        tree_mend(tree, &path->steps[level - 1]);
+        tree_rebalance(tree, &path->steps[level - 1]);
     while (tree->depth > 1 && tree->root->count == 1) {
         struct tree_node *root = tree->root;
         tree->root = node_children(root)[0];

@@ -18,7 +18,7 @@
 
 #define OWNER_ALIGN ((size_t)16)
 
-static size_t owner_room(size_t size)
+static size_t owner_padded(size_t size)
 {
     return (size + OWNER_ALIGN - 1) & ~(OWNER_ALIGN - 1);
 }
@@ -43,7 +43,7 @@ struct watcher *watch_open(struct store *store, const struct watch_spec *spec)
         .next = spec->start_revision,
         .key_size = (uint32_t)key.size,
         .end_size = (uint32_t)end.size,
-        .owner_size = (uint16_t)owner_room(spec->owner_size),
+        .owner_size = (uint16_t)owner_padded(spec->owner_size),
         .no_put = spec->no_put,
         .no_delete = spec->no_delete,
         .previous = spec->previous,
@@ -73,7 +73,7 @@ void watch_close(struct store *store, struct watcher *watcher)
 
 struct watcher *watch_of_owner(void *owner, size_t owner_size)
 {
-    return (struct watcher *)(void *)((uint8_t *)owner + owner_room(owner_size));
+    return (struct watcher *)(void *)((uint8_t *)owner + owner_padded(owner_size));
 }
 
 /* An idle watcher has received everything in `from`, so it resumes after that store's revision. */

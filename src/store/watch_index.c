@@ -24,7 +24,7 @@ static bool is_single(const struct watcher *watcher)
 }
 
 /* The offset of the key from the start of the struct. */
-static size_t watcher_head(const struct watcher *watcher)
+static size_t watcher_key_offset(const struct watcher *watcher)
 {
     return is_single(watcher) ? offsetof(struct watcher, bucket) + sizeof watcher->bucket
                               : sizeof *watcher;
@@ -37,12 +37,13 @@ void *watch_owner(struct watcher *watcher)
 
 size_t watcher_size(const struct watcher *watcher)
 {
-    return watcher->owner_size + watcher_head(watcher) + watcher->key_size + watcher->end_size;
+    return watcher->owner_size + watcher_key_offset(watcher) + watcher->key_size +
+           watcher->end_size;
 }
 
 static struct bytes watcher_key(const struct watcher *watcher)
 {
-    return bytes_of((const uint8_t *)watcher + watcher_head(watcher), watcher->key_size);
+    return bytes_of((const uint8_t *)watcher + watcher_key_offset(watcher), watcher->key_size);
 }
 
 struct key_range watch_range(const struct watcher *watcher)
@@ -134,7 +135,7 @@ static void single_add(struct watch_index *index, struct watcher *watcher)
 /* --- Ranges -------------------------------------------------------------------------------------
  */
 
-static bool ends_behind(const struct watcher *watcher, struct bytes key)
+static bool ends_after(const struct watcher *watcher, struct bytes key)
 {
     struct key_range range = watch_range(watcher);
     return key_range_endless(&range) || bytes_compare(range.end, key) > 0;
@@ -143,7 +144,7 @@ static bool ends_behind(const struct watcher *watcher, struct bytes key)
 /* Whether the range of any idle watcher in the subtree ends after the key. */
 static bool reaches(const struct watcher *node, struct bytes key)
 {
-    return node != NULL && node->node.furthest != NULL && ends_behind(node->node.furthest, key);
+    return node != NULL && node->node.furthest != NULL && ends_after(node->node.furthest, key);
 }
 
 static uint32_t height_of(const struct watcher *node)
@@ -151,7 +152,7 @@ static uint32_t height_of(const struct watcher *node)
     return node == NULL ? 0 : node->weight;
 }
 
-static void node_renew(struct watcher *at)
+static void node_update(struct watcher *at)
 {
     at->weight = 1 + (uint32_t)max_u64(height_of(at->node.child[0]), height_of(at->node.child[1]));
     at->node.furthest = at->ready ? NULL : at;
@@ -164,17 +165,17 @@ static void node_renew(struct watcher *at)
     }
 }
 
-static void node_renew_above(struct watcher *at)
+static void node_update_above(struct watcher *at)
 {
     for (; at != NULL; at = at->node.parent)
-        node_renew(at);
+        node_update(at);
 }
 
 void watcher_make_ready(struct watch_index *index, struct watcher *watcher)
 {
     watcher->ready = true;
     if (!is_single(watcher))
-        node_renew_above(watcher);
+        node_update_above(watcher);
     index->on_ready[watcher->listener](watch_owner(watcher), watcher);
 }
 
@@ -182,7 +183,7 @@ void watcher_make_idle(struct watcher *watcher)
 {
     watcher->ready = false;
     if (!is_single(watcher))
-        node_renew_above(watcher);
+        node_update_above(watcher);
 }
 
 /* Replaces `at` in its parent with `other`, which may be NULL. */
@@ -206,15 +207,15 @@ static void node_lift(struct watch_index *index, struct watcher *at)
     at->node.child[!side] = parent;
     if (moved != NULL)
         moved->node.parent = parent;
-    node_renew(parent);
-    node_renew(at);
+    node_update(parent);
+    node_update(at);
 }
 
 /* Rebalances from a changed node up to the root (Adelson-Velsky and Landis 1962). */
 static void node_balance(struct watch_index *index, struct watcher *at)
 {
     for (; at != NULL; at = at->node.parent) {
-        node_renew(at);
+        node_update(at);
         bool side = height_of(at->node.child[1]) > height_of(at->node.child[0]);
         struct watcher *tall = at->node.child[side];
         if (height_of(tall) <= height_of(at->node.child[!side]) + 1)
@@ -245,18 +246,19 @@ static void range_add(struct watch_index *index, struct watcher *watcher)
 /* A node with two children is replaced by its in-order successor, which has at most one. */
 static void range_remove(struct watch_index *index, struct watcher *watcher)
 {
-    struct watcher *heir = watcher;
+    struct watcher *successor = watcher;
     if (watcher->node.child[0] != NULL && watcher->node.child[1] != NULL)
-        for (heir = watcher->node.child[1]; heir->node.child[0] != NULL;)
-            heir = heir->node.child[0];
-    struct watcher *changed = heir->node.parent == watcher ? heir : heir->node.parent;
-    node_replace(index, heir, heir->node.child[heir->node.child[0] == NULL]);
-    if (heir != watcher) {
-        heir->node = watcher->node;
-        node_replace(index, watcher, heir);
+        for (successor = watcher->node.child[1]; successor->node.child[0] != NULL;)
+            successor = successor->node.child[0];
+    struct watcher *changed =
+        successor->node.parent == watcher ? successor : successor->node.parent;
+    node_replace(index, successor, successor->node.child[successor->node.child[0] == NULL]);
+    if (successor != watcher) {
+        successor->node = watcher->node;
+        node_replace(index, watcher, successor);
         for (unsigned side = 0; side < 2; side++)
-            if (heir->node.child[side] != NULL)
-                heir->node.child[side]->node.parent = heir;
+            if (successor->node.child[side] != NULL)
+                successor->node.child[side]->node.parent = successor;
     }
     node_balance(index, changed);
     index->ranges--;
@@ -323,7 +325,7 @@ static void wake_ranges(struct watch_index *index, struct watcher *at,
         wake_ranges(index, at->node.child[0], version);
         if (bytes_compare(watcher_key(at), key) > 0)
             return;
-        if (ends_behind(at, key))
+        if (ends_after(at, key))
             wake(index, at, version);
     }
 }

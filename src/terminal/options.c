@@ -253,11 +253,11 @@ static enum options_result parse_flag(struct options *options, int argc, char **
             return options_complain(options->spec, "flag --%s needs a value", name);
         text = argv[++*at];
     }
-    char room[256];
-    struct text error = text_of(room, sizeof room);
+    char buffer[256];
+    struct text error = text_of(buffer, sizeof buffer);
     if (!value_set(value, text, OPTION_FROM_FLAG, &error))
         return options_complain(options->spec, "invalid value \"%s\" for --%s: %s", text, name,
-                                room);
+                                buffer);
     return OPTIONS_RUN;
 }
 
@@ -319,15 +319,16 @@ static enum options_result parse_env(struct options *options)
             }
             continue;
         }
-        char room[256];
-        struct text error = text_of(room, sizeof room);
+        char buffer[256];
+        struct text error = text_of(buffer, sizeof buffer);
         if (value_set(value, text, OPTION_FROM_ENV, &error) || overridden)
             continue;
         /* Another program's variable may be valid for that program. */
         if (value->option->env_other == NULL || strcmp(env, value->option->env_other) != 0)
             return options_complain(options->spec, "invalid value \"%s\" in %s: %s", text, env,
-                                    room);
-        fprintf(stderr, "synod %s: warning: ignoring %s: %s\n", options->spec->command, env, room);
+                                    buffer);
+        fprintf(stderr, "synod %s: warning: ignoring %s: %s\n", options->spec->command, env,
+                buffer);
     }
     return OPTIONS_RUN;
 }
@@ -498,9 +499,9 @@ bool options_set(struct options *options, const char *name, const char *text, ch
         return text_fail(&error, "unknown flag --%s", name);
     value_clear(value);
     char *copy = allocated(strdup(text));
-    bool suits = value_set(value, copy, OPTION_FROM_CALLER, &error);
+    bool valid = value_set(value, copy, OPTION_FROM_CALLER, &error);
     value->copy = copy;
-    return suits;
+    return valid;
 }
 
 void options_rewrite(struct options *options, const char *name, const char *text)
@@ -510,10 +511,10 @@ void options_rewrite(struct options *options, const char *name, const char *text
     struct option_value fresh = {.option = value->option};
     struct text unread = text_of((char[1]){0}, 1);
     char *copy = allocated(strdup(text));
-    bool suits = value_set(&fresh, copy, value->source, &unread);
+    bool valid = value_set(&fresh, copy, value->source, &unread);
     fresh.copy = copy;
-    value_clear(suits ? value : &fresh);
-    if (suits)
+    value_clear(valid ? value : &fresh);
+    if (valid)
         *value = fresh;
 }
 

@@ -58,8 +58,8 @@ static void option_label(const struct option *option, char *ret_label, size_t ca
 static void print_option(const struct option *option, FILE *out, size_t column, size_t width)
 {
     char label[160];
-    char room[1024];
-    struct text text = text_of(room, sizeof room);
+    char buffer[1024];
+    struct text text = text_of(buffer, sizeof buffer);
     option_label(option, label, sizeof label);
     text_add(&text, option->help);
     if (option->choice != NULL) {
@@ -75,7 +75,7 @@ static void print_option(const struct option *option, FILE *out, size_t column, 
         fprintf(out, "  %s\n%*s", label, (int)column, "");
     else
         fprintf(out, "  %-*s", (int)column - 2, label);
-    print_wrapped(out, room, column, width);
+    print_wrapped(out, buffer, column, width);
 }
 
 static size_t label_column(const struct options_spec *spec)

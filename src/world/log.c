@@ -20,7 +20,7 @@
 #include <unistd.h>
 
 /* How long a line may wait for a slow reader. After a drop, lines do not wait at all. */
-#define LOG_PATIENCE_MS 20
+#define LOG_WAIT_MS 20
 /* Longer messages are cut, so that the line fits even if every byte needs an escape. */
 #define LOG_MESSAGE_MAX 512
 
@@ -107,14 +107,14 @@ static bool journal_send(const char *level, const struct text *line)
 static bool log_put(struct log *log, const char *level, const char *caller, const char *message,
                     const char *fields)
 {
-    char room[LOG_LINE_MAX];
-    struct text line = text_of(room, sizeof room);
+    char buffer[LOG_LINE_MAX];
+    struct text line = text_of(buffer, sizeof buffer);
     log_render(&line, log->format, log_wall_us(), level, caller, message, fields);
     if (log->fd == journal_fd)
         return journal_send(level, &line);
     struct pollfd ready = {.fd = log->fd, .events = POLLOUT};
-    int patience = log->dropped > 0 ? 0 : LOG_PATIENCE_MS;
-    if (poll(&ready, 1, patience) != 1 || (ready.revents & POLLOUT) == 0)
+    int wait_ms = log->dropped > 0 ? 0 : LOG_WAIT_MS;
+    if (poll(&ready, 1, wait_ms) != 1 || (ready.revents & POLLOUT) == 0)
         return false;
     return RETRY_ON_EINTR(write(log->fd, line.data, line.size)) == (ssize_t)line.size;
 }
@@ -241,12 +241,12 @@ void log_field_u64(struct text *fields, const char *key, uint64_t value)
  * kept and a supervisor sees an abnormal exit. */
 static void panic_hook(const char *file, int line, const char *what)
 {
-    char caller_room[256];
-    struct text caller = text_of(caller_room, sizeof caller_room);
+    char caller_buffer[256];
+    struct text caller = text_of(caller_buffer, sizeof caller_buffer);
     text_print(&caller, "%s:%d", file, line);
 
-    char line_room[LOG_LINE_MAX];
-    struct text out = text_of(line_room, sizeof line_room);
+    char line_buffer[LOG_LINE_MAX];
+    struct text out = text_of(line_buffer, sizeof line_buffer);
     log_render(&out, panic_format, log_wall_us(), "fatal", caller.data, what, "");
     ssize_t written = write(STDERR_FILENO, out.data, out.size);
     (void)written; /* a failure cannot be reported anywhere */

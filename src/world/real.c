@@ -115,12 +115,12 @@ static void real_timer(uv_timer_t *timer)
         real_call_timer(real);
 }
 
-static void real_send(struct world *world, uint16_t to, struct bytes head, struct blob *entry)
+static void real_send(struct world *world, uint16_t to, struct bytes header, struct blob *entry)
 {
     struct real_world *real = real_of(world);
     struct peer *peer = peer_find(real, to);
     if (peer != NULL && !real->stopping)
-        send_add(peer, head, entry);
+        send_add(peer, header, entry);
 }
 
 static void real_flush(struct world *world)
@@ -186,7 +186,7 @@ static void real_disk_submit(struct world *world, enum disk_queue queue, struct 
 {
     struct real_world *real = real_of(world);
     ensure(!real->finishing);
-    if (queue == DISK_QUEUE_LOG && real->in_turn) {
+    if (queue == DISK_QUEUE_LOG && real->in_iteration) {
         list_each (link, &real->peers)
             send_write(container_of(link, struct peer, link));
     }
@@ -228,29 +228,29 @@ static const struct world_ops real_ops = {
 /* Lifecycle */
 
 /* Runs before and after each poll, so that no collected output waits while the loop sleeps. */
-static void real_turn(struct real_world *real)
+static void real_iteration(struct real_world *real)
 {
     const struct world_events *events = real->config.events;
     if (real->stopping)
         return;
-    real->in_turn = true;
-    if (events->on_turn != NULL)
-        events->on_turn(events->owner);
-    real->in_turn = false;
+    real->in_iteration = true;
+    if (events->on_iteration != NULL)
+        events->on_iteration(events->owner);
+    real->in_iteration = false;
     if (!real->started)
         return;
     list_each (link, &real->peers)
-        peer_turn(container_of(link, struct peer, link));
+        peer_end_iteration(container_of(link, struct peer, link));
 }
 
 static void real_before_poll(uv_prepare_t *handle)
 {
-    real_turn(handle->data);
+    real_iteration(handle->data);
 }
 
 static void real_after_poll(uv_check_t *handle)
 {
-    real_turn(handle->data);
+    real_iteration(handle->data);
 }
 
 static void real_free(struct real_world *real)

@@ -36,7 +36,7 @@ struct real_world_config {
     const struct world_events *events;
     uint32_t message_bytes_max; /* header and entry of one message; 0: the default above */
     uint32_t queue_bytes_max;   /* unsent bytes kept for one peer; 0: the default above */
-    uint64_t strangers_max;     /* unauthenticated peer connections; 0: the built-in limit */
+    uint64_t unverified_max;    /* unauthenticated peer connections; 0: the built-in limit */
 };
 
 struct real_world;

@@ -29,7 +29,7 @@ enum dial_state {
     DIAL_IDLE, /* waiting for the timer */
     DIAL_RESOLVING,
     DIAL_CONNECTING,
-    DIAL_GREETING, /* our hello is out, the answer is not in */
+    DIAL_HANDSHAKE, /* our hello is out, the answer is not in */
     DIAL_UP,
     DIAL_CLOSING,
 };
@@ -48,7 +48,7 @@ struct peer {
     unsigned callbacks_open; /* that must still come before it may be freed */
     uint64_t token;          /* sent only to its address; echoing it proves its identity */
     uint64_t echo;           /* a token received in its name; echoed in our hello */
-    uint64_t told;           /* tokens received since our last hello */
+    uint64_t tokens_offered; /* tokens received since our last hello */
 
     enum dial_state state;
     bool leaving;      /* removed: its links close at the end of the iteration */
@@ -62,8 +62,8 @@ struct peer {
     uint32_t addresses_count;
     uint32_t addresses_tried;
     struct net_stream stream;
-    uint8_t greeting[GREETING_SIZE + 1]; /* the answer, plus a byte to detect excess input */
-    size_t greeting_size;
+    uint8_t handshake[HANDSHAKE_SIZE + 1]; /* the answer, plus a byte to detect excess input */
+    size_t handshake_size;
     uint64_t largest;         /* message since the queue was last empty */
     uint32_t message_max;     /* that both of us accept */
     char reason[REASON_SIZE]; /* why the last attempt failed, as it was logged */
@@ -156,7 +156,7 @@ struct real_world {
     uint8_t *receive;      /* RECEIVE_SIZE bytes, valid within one read callback */
     uint64_t refused_at;   /* when a rejected connection was last logged */
     uint32_t handles_open; /* callbacks that must still come before the memory may go */
-    bool in_turn;          /* on_turn is running */
+    bool in_iteration;     /* on_iteration is running */
     bool started;
     bool stopping;
     bool closing;
@@ -180,7 +180,7 @@ struct peer *peer_find(const struct real_world *real, uint16_t node);
 void peer_set_all(struct real_world *real, const struct world_peer *peers, uint32_t count);
 /* At the end of a loop iteration: flushes the peer's output, dials it if it is new, and closes its
  * links if it was removed. */
-void peer_turn(struct peer *peer);
+void peer_end_iteration(struct peer *peer);
 /* Registers a handle or request of a peer, whose callback must come before it is freed. */
 void peer_hold(struct peer *peer);
 /* Called when that callback has come. May free the peer: the caller must not use it afterwards. */
@@ -192,8 +192,8 @@ void peer_log(const struct peer *peer, enum log_level level, const char *message
               const char *address, const char *reason);
 #define PEER_OTHER_CLUSTER "rejected by the peer: it belongs to another cluster"
 /* Encodes a handshake message from this member. */
-void peer_greeting(const struct real_world *real, enum greeting_kind kind, uint16_t to,
-                   uint8_t ret_raw[GREETING_SIZE]);
+void peer_handshake(const struct real_world *real, enum handshake_kind kind, uint16_t to,
+                    uint8_t ret_raw[HANDSHAKE_SIZE]);
 /* Options for a link's socket: no delay, and dead hosts noticed. */
 void peer_tune_socket(struct net_stream *stream);
 /* The system closes a link whose peer does not read. This allows the peer `ns` more. */
@@ -208,7 +208,7 @@ void dial_at_once(struct peer *peer);
 void dial_stop(struct peer *peer);
 
 /* send.c: what goes out on an established link */
-void send_add(struct peer *peer, struct bytes head, struct blob *entry);
+void send_add(struct peer *peer, struct bytes header, struct blob *entry);
 /* Offers what was added to the system; a link that fails is closed. */
 void send_flush(struct peer *peer);
 /* The same, but it calls no event, so the owner may be on the stack. The next send_flush reports a
@@ -234,6 +234,6 @@ void listen_stop(struct real_world *real);
 void incoming_accept(struct real_world *real, struct listener *listener);
 void incoming_close(struct incoming *incoming, const char *reason);
 /* Starts reading from a held link, now that replies can reach the peer. */
-void incoming_hear(struct incoming *incoming);
+void incoming_resume(struct incoming *incoming);
 
 #endif

@@ -144,7 +144,7 @@ struct world_ops {
      * iteration, after pending output was offered to the kernel, and on_peer then reports it down
      * if it was up. A peer whose address changed is removed and added. An invalid address is logged
      * and not dialled. May be called at any time on the core thread, also from on_message, on_peer
-     * and on_turn, and before the links start. */
+     * and on_iteration, and before the links start. */
     void (*set_peers)(struct world *world, const struct world_peer *peers, uint32_t count);
     /* The links with a peer; false if there is no such peer. NULL in a world that does
      * not count. */
@@ -192,7 +192,7 @@ struct world_events {
      * answer is empty if it had none; both are borrowed for the call. */
     void (*on_answer)(void *owner, const char *url, uint16_t node, struct bytes answer);
     /* Called once per loop iteration, after all its input: flush what was collected. */
-    void (*on_turn)(void *owner);
+    void (*on_iteration)(void *owner);
 };
 
 #endif

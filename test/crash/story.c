@@ -49,7 +49,7 @@ static uint64_t record_digest(const struct journal_record *record)
 {
     uint64_t digest = hash_fold(record->era, record->slot);
     digest = hash_fold(digest, (uint64_t)record->type << 8 | (record->located ? 1 : 0));
-    digest = hash_bytes(digest, record->head);
+    digest = hash_bytes(digest, record->header);
     return hash_bytes(digest, blob_bytes(record->entry));
 }
 
@@ -203,7 +203,7 @@ void story_append(struct story *story, uint64_t slot, uint32_t size)
         .era = 1,
         .slot = slot,
         .located = slot != 0 && prng_below(prng, 4) != 0,
-        .head = bytes_of(head, prng_below(prng, sizeof head)),
+        .header = bytes_of(head, prng_below(prng, sizeof head)),
     };
     for (size_t i = 0; i < sizeof head; i++)
         head[i] = (uint8_t)prng_next(prng);

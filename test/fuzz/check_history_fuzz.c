@@ -40,7 +40,7 @@ static void fuzz_check(const struct history *history)
            verdict.outcome == CHECK_UNDECIDED);
     char line[512];
     struct text text = text_of(line, sizeof line);
-    if (verdict.culprit != CHECK_NOBODY)
+    if (verdict.culprit != CHECK_NONE)
         check_describe(history, verdict.culprit, &text);
     check_verdict_release(&verdict);
     options.partial = true;

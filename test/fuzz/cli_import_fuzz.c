@@ -20,12 +20,12 @@ static void apply(struct machine *machine, enum command_kind kind, struct znode_
 
 static void on_node(void *machine, const struct znode_op *op)
 {
-    apply(machine, COMMAND_ZNODE_GRAFT, (struct znode_command){.ops = op, .ops_count = 1});
+    apply(machine, COMMAND_ZNODE_IMPORT, (struct znode_command){.ops = op, .ops_count = 1});
 }
 
 static void on_session(void *machine, const struct znode_session *session)
 {
-    apply(machine, COMMAND_ZNODE_GRAFT,
+    apply(machine, COMMAND_ZNODE_IMPORT,
           (struct znode_command){.sessions = session, .sessions_count = 1});
 }
 
@@ -120,7 +120,7 @@ static void take_apart(struct machine *machine)
     for (uint64_t i = 0; i < count; i++)
         on_node(machine, &(struct znode_op){.verb = ZNODE_PRUNE, .path = paths[i]});
     ensure(znode_totals(machine).nodes == 4 && znode_totals(machine).ephemerals == 0);
-    apply(machine, COMMAND_ZNODE_LEAP, (struct znode_command){0});
+    apply(machine, COMMAND_ZNODE_BUMP, (struct znode_command){0});
     ensure(machine_due(machine) == CLOCK_NEVER);
     ensure(keyspace_rows(machine->keyspaces[KEYSPACE_ZNODES]) <= ROWS_MAX);
 }

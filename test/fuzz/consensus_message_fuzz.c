@@ -43,8 +43,9 @@ static void feed(struct run *run, struct reader *r)
     else if ((what & 3) == 3 && run->ops->capacity(run->engine) > 0)
         step(run, (struct input){.kind = INPUT_PROPOSE, .entry = entry});
     else
-        step(run, (struct input){
-                      .kind = INPUT_MESSAGE, .from = 1 + (what & 3), .head = head, .entry = entry});
+        step(run,
+             (struct input){
+                 .kind = INPUT_MESSAGE, .from = 1 + (what & 3), .header = head, .entry = entry});
     blob_drop(entry);
 }
 

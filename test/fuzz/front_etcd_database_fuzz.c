@@ -81,14 +81,14 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct bolt_bucket buckets[3];
     for (unsigned i = 0; i < 3; i++)
         buckets[i] = (struct bolt_bucket){names[data[0] >= 192 ? 2 : data[0] % 2][i],
-                                          BOLT_HEAD_PAGES + (i + data[0]) % 3};
-    uint64_t pages = BOLT_HEAD_PAGES + 3 + size / BOLT_PAGE;
+                                          BOLT_HEADER_PAGES + (i + data[0]) % 3};
+    uint64_t pages = BOLT_HEADER_PAGES + 3 + size / BOLT_PAGE;
     buffer_init(&file, fake_mem(), SIZE_MAX / 2);
-    bolt_head(&file, fake_mem(), buckets, 3, pages);
+    bolt_header(&file, fake_mem(), buckets, 3, pages);
     buffer_append(&file, bytes_of(data + 1, size - 1));
     size_t given = file.size;
     memset(buffer_extend(&file, pages * BOLT_PAGE - given), 0, pages * BOLT_PAGE - given);
-    for (uint64_t i = BOLT_HEAD_PAGES; i < pages; i++) {
+    for (uint64_t i = BOLT_HEADER_PAGES; i < pages; i++) {
         store_u64(file.data + i * BOLT_PAGE, i);
         if (i * BOLT_PAGE >= given)
             file.data[i * BOLT_PAGE + 8] = 2; /* an empty leaf */

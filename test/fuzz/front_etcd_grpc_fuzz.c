@@ -61,7 +61,7 @@ static void rig_turn(struct rig *rig, struct front_socket *socket)
     buffer_init(&nowhere, fake_mem(), SIZE_MAX / 2);
     for (int i = 0; i < 8 && rig_alive(rig); i++) {
         (void)fake_replica_turn(rig->replica);
-        front_turn(rig->front);
+        front_end_iteration(rig->front);
         if (rig_alive(rig))
             front_socket_take(socket, &nowhere);
         fake_replica_release(rig->replica);

@@ -48,7 +48,7 @@ static void on_failure(void *owner, enum status status, const char *what)
 static void replay(void *owner, const struct journal_record *record)
 {
     (void)owner;
-    replayed_bytes += record->head.size + blob_bytes(record->entry).size;
+    replayed_bytes += record->header.size + blob_bytes(record->entry).size;
 }
 
 static struct journal_config config_of(struct fake_disk *on)
@@ -74,7 +74,7 @@ static uint64_t append_some(struct journal *journal, struct fake_disk *on, uint3
         struct blob *entry = blob_copy(&on->process.mem, bytes_of(bytes, i * 317 % sizeof bytes));
         struct journal_record record = {
             .type = 1, .located = true, .era = 1, .slot = i + 1, .entry = entry};
-        record.head = bytes_of(bytes, i % 20);
+        record.header = bytes_of(bytes, i % 20);
         (void)journal_append(journal, &record);
         blob_drop(entry);
         if (i % 3 == 0) {

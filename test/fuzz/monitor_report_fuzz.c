@@ -1,11 +1,11 @@
 /* Whatever members report, there is a verdict, and it promises no more than their quorums allow. */
 #include "base/status.h"
-#include "monitor/verdict.h"
+#include "monitor/health.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     static struct view view;
-    static struct cluster_verdict verdict;
+    static struct cluster_health verdict;
     struct reader r = reader_of(bytes_of(data, size));
     struct configuration configuration = {.count = 1 + read_u8(&r) % 7U};
     configuration.quorums = quorum_majority(configuration.count);
@@ -17,7 +17,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         member->reason = "";
         member->reported = report_decode(read_sized(&r), &member->report) || i == view.self;
     }
-    verdict_reach(&view, &verdict);
+    health_compute(&view, &verdict);
     ensure(verdict.headline[0] != '\0' && verdict.tolerated * 2 < configuration.count);
     return 0;
 }

@@ -20,7 +20,7 @@
 
 struct subject {
     struct net_stream stream;
-    uint8_t room[65536];
+    uint8_t buffer[65536];
     bool spoke;
     bool over;
 };
@@ -30,7 +30,7 @@ static struct mem memory = {.resize = libc_resize};
 static uv_buf_t on_room(struct net_stream *stream)
 {
     struct subject *subject = container_of(stream, struct subject, stream);
-    return uv_buf_init((char *)subject->room, sizeof subject->room);
+    return uv_buf_init((char *)subject->buffer, sizeof subject->buffer);
 }
 
 static void on_read(struct net_stream *stream, struct bytes bytes)
@@ -54,15 +54,15 @@ static struct net_tls *tls_of(bool asks)
 {
     static const char *const host = "127.0.0.1";
     struct net_tls *tls;
-    char room[256];
-    struct text error = text_of(room, sizeof room);
+    char buffer[256];
+    struct text error = text_of(buffer, sizeof buffer);
     char folder[] = "/tmp/synod-fuzz-XXXXXX";
     static char certificate[64]; /* borrowed by what is opened */
     static char key[64];
     ensure(mkdtemp(folder) != NULL);
     (void)snprintf(certificate, sizeof certificate, "%s/cert.pem", folder);
     (void)snprintf(key, sizeof key, "%s/key.pem", folder);
-    ensure(net_tls_make(certificate, key, &host, 1, 365, &error) == STATUS_OK);
+    ensure(net_tls_self_sign(certificate, key, &host, 1, 365, &error) == STATUS_OK);
     const struct net_tls_config config = {.accepts = true,
                                           .asks = asks,
                                           .certificate = certificate,
@@ -78,11 +78,11 @@ static struct net_tls *tls_of(bool asks)
 /* A name is whole, or it is none. */
 static void read_name(const uint8_t *data, size_t size)
 {
-    char room[16];
-    struct text name = text_of(room, sizeof room);
+    char buffer[16];
+    struct text name = text_of(buffer, sizeof buffer);
     X509 *certificate = d2i_X509(NULL, &data, (long)size);
     if (certificate != NULL && verify_common_name(certificate, &name))
-        ensure(name.size > 0 && strlen(room) == name.size && !name.truncated);
+        ensure(name.size > 0 && strlen(buffer) == name.size && !name.truncated);
     X509_free(certificate);
     ERR_clear_error();
 }
@@ -90,7 +90,7 @@ static void read_name(const uint8_t *data, size_t size)
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     static const struct net_events events = {
-        .room = on_room, .read = on_read, .lost = on_lost, .closed = on_closed};
+        .buffer = on_room, .read = on_read, .lost = on_lost, .closed = on_closed};
     static struct net_tls *tls;
     static uv_loop_t loop;
     static struct subject subject;
@@ -111,8 +111,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     net_loop_init(&net, &loop, &memory);
     subject.spoke = false;
     subject.over = false;
-    const struct net_passage passage = {.descriptor = ends[0], .local = true};
-    ensure(net_stream_enter(&subject.stream, &net, &passage, &events) == 0);
+    const struct net_handoff passage = {.descriptor = ends[0], .local = true};
+    ensure(net_stream_adopt(&subject.stream, &net, &passage, &events) == 0);
     net_stream_secure(&subject.stream, tls, true);
     ensure(net_stream_read(&subject.stream, true) == 0);
     for (size_t at = 0; at < size && !subject.over; at += piece) {

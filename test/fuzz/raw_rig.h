@@ -85,7 +85,7 @@ static void replica_turn(uint64_t ns)
     struct world_events events = replica_events(rig.replica);
     rig.now += ns;
     events.on_timer(events.owner);
-    events.on_turn(events.owner);
+    events.on_iteration(events.owner);
     fake_drain(&rig.disk);
 }
 
@@ -106,7 +106,7 @@ static void replica_boot(struct text *error)
                                      .era = 1,
                                      .engine = 1,
                                      .self = 1,
-                                     .founders = 1,
+                                     .initial_members = 1,
                                      .members_count = 1,
                                      .members = {{1, 1, "m1", 1, {"http://127.0.0.1:2380"}}}};
     struct replica_config config = {.world = &rig.disk.world,
@@ -147,7 +147,7 @@ static void turn(int times)
 {
     while (times-- > 0) {
         replica_turn(MS);
-        front_turn(rig.front);
+        front_end_iteration(rig.front);
         for (size_t i = 0; i < CLIENTS; i++)
             take_answers(i);
     }

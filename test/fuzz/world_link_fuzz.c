@@ -20,9 +20,9 @@ struct outcome {
 static void take_frame(struct outcome *outcome, const struct frame *frame)
 {
     struct bytes entry = blob_bytes(frame->entry);
-    ensure(frame->head.size <= FRAME_HEAD_MAX && frame->head.size + entry.size <= LIMIT);
+    ensure(frame->header.size <= MSG_HEADER_MAX && frame->header.size + entry.size <= LIMIT);
     outcome->frames++;
-    outcome->digest = hash_bytes(hash_bytes(outcome->digest, frame->head), entry);
+    outcome->digest = hash_bytes(hash_bytes(outcome->digest, frame->header), entry);
 }
 
 static struct outcome decode(struct bytes stream, size_t piece_max)
@@ -93,15 +93,15 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     uint8_t raw[HELLO_SIZE] = {0};
     uint8_t again[HELLO_SIZE];
     memcpy(raw, data, size < sizeof raw ? size : sizeof raw);
-    struct greeting greeting;
-    if (greeting_decode(raw, &greeting) == STATUS_OK) {
-        greeting_encode(&greeting, again);
-        ensure(memcmp(raw, again, GREETING_SIZE) == 0);
+    struct handshake greeting;
+    if (handshake_decode(raw, &greeting) == STATUS_OK) {
+        handshake_encode(&greeting, again);
+        ensure(memcmp(raw, again, HANDSHAKE_SIZE) == 0);
     }
     struct proof proof;
-    if (proof_decode(raw + GREETING_SIZE, &proof) == STATUS_OK) {
+    if (proof_decode(raw + HANDSHAKE_SIZE, &proof) == STATUS_OK) {
         proof_encode(&proof, again);
-        ensure(memcmp(raw + GREETING_SIZE, again, PROOF_SIZE) == 0);
+        ensure(memcmp(raw + HANDSHAKE_SIZE, again, PROOF_SIZE) == 0);
     }
     free(fixed);
     return 0;

@@ -233,7 +233,7 @@ static void member_down(void *part, uint32_t index)
     }
 }
 
-static void turn(void *part, uint32_t index)
+static void iteration(void *part, uint32_t index)
 {
     struct consul_clients *all = part;
     struct workload *w = all->w;
@@ -242,8 +242,8 @@ static void turn(void *part, uint32_t index)
         return;
     if (w->stopped) {
         heartbeat_free(consul_part_of(replica));
-    } else if (all->announced[index] != sim_life(w->sim, index) + 1) {
-        all->announced[index] = sim_life(w->sim, index) + 1;
+    } else if (all->announced[index] != sim_incarnation(w->sim, index) + 1) {
+        all->announced[index] = sim_incarnation(w->sim, index) + 1;
         consul_announce(replica, bytes_text(plain_nodes[PLAIN_FIRST_MEMBER + index]),
                         consul_machine_address(index), 8500);
     }
@@ -270,4 +270,4 @@ static void judge(void *part)
     }
 }
 
-const struct workload_part consul_workload = {start, member_down, turn, quiet, judge};
+const struct workload_part consul_workload = {start, member_down, iteration, quiet, judge};

@@ -54,9 +54,9 @@ static uint64_t index_of(const struct consul_model *m, const struct consul_versi
         return m->state.keys[view].modify;
     if (view < VIEW_PREFIX ||
         (view < VIEW_SERVICE && written_under(m, plain_prefixes[view - VIEW_PREFIX]) == 0))
-        return max_u64(written_under(m, ""), m->leap);
+        return max_u64(written_under(m, ""), m->bump);
     if (view >= VIEW_SERVICE && view < VIEW_NODE && !exists)
-        return max_u64(m->extinction, m->leap);
+        return max_u64(m->extinction, m->bump);
     if (view >= VIEW_NODE && view < VIEW_SESSIONS && !exists)
         return v->concerned[VIEW_NODES];
     return v->concerned[view];
@@ -65,7 +65,7 @@ static uint64_t index_of(const struct consul_model *m, const struct consul_versi
 /* A key that is created and deleted in one transaction concerns its readers too. */
 static bool concerns(const struct consul_model *m, const struct consul_version *next, uint32_t view)
 {
-    if (m->leap == m->index || (view == VIEW_CHECKS && m->relabelled == m->index))
+    if (m->bump == m->index || (view == VIEW_CHECKS && m->relabelled == m->index))
         return true;
     if (view < VIEW_PREFIX)
         return m->written[view] == m->index;
@@ -210,7 +210,7 @@ static uint64_t destroy(struct consul_model *m, const struct consul_command *c)
 static uint64_t raise_index(struct consul_model *m, const struct consul_command *c)
 {
     m->index = max_u64(m->index, c->index + 1);
-    m->leap = m->index;
+    m->bump = m->index;
     return REFUSAL_NONE;
 }
 

@@ -70,7 +70,7 @@ struct consul_model {
 
     uint64_t index; /* of the change in progress */
     uint64_t extinction;
-    uint64_t leap;
+    uint64_t bump;
     uint64_t relabelled; /* an instance got another name or tags, which its checks show */
 
     struct consul_version *versions; /* the first is the empty state */

@@ -5,7 +5,7 @@
 #include "sim/consul/oracle.h"
 
 /* A waiter is marked in the loop iteration that applies the change, and finished in the next. */
-#define TURNS_OVERDUE_MAX 2u
+#define ITERATIONS_OVERDUE_MAX 2u
 
 /* The first member that reaches a version is read; the digest shows that the others are the same.
  */
@@ -103,10 +103,10 @@ void consul_query_check(struct consul_model *m, struct replica *replica, struct 
 {
     if (replica_installing(replica))
         return; /* it waits until the snapshot is loaded */
-    query->turns_overdue +=
+    query->iterations_overdue +=
         member_version(m, replica)->contents.views[query->view] != query->content ||
         replica_now(replica) >= query->wait.until_ns;
-    demand(m, query->turns_overdue <= TURNS_OVERDUE_MAX, "blocking",
+    demand(m, query->iterations_overdue <= ITERATIONS_OVERDUE_MAX, "blocking",
            "a query of view %u keeps waiting after a change or its timeout", query->view);
 }
 

@@ -21,7 +21,7 @@ struct consul_query {
     uint32_t view;
     uint64_t content; /* the hash of what it has read */
     uint64_t base_slot;
-    uint32_t turns_overdue;
+    uint32_t iterations_overdue;
 };
 
 /* A member has applied a slot, or has `installed` a snapshot. */

@@ -33,7 +33,7 @@ static void poke_at(struct workload *w, uint32_t index, uint64_t ns)
 
 /* --- Requests that do not wait --------------------------------------------------------------- */
 
-struct errand {
+struct oneshot {
     struct request request;
     struct list link;
     struct lockers *all;
@@ -42,33 +42,33 @@ struct errand {
     int64_t token; /* of the lock that it releases */
 };
 
-static struct errand *errand_new(struct lockers *all, uint32_t index, request_done_fn done)
+static struct oneshot *oneshot_new(struct lockers *all, uint32_t index, request_done_fn done)
 {
-    struct errand *errand = arena_alloc(&all->w->arena, sizeof *errand);
-    *errand = (struct errand){.all = all, .index = index};
-    request_init(&errand->request, done);
-    list_push(&all->errands, &errand->link);
-    return errand;
+    struct oneshot *oneshot = arena_alloc(&all->w->arena, sizeof *oneshot);
+    *oneshot = (struct oneshot){.all = all, .index = index};
+    request_init(&oneshot->request, done);
+    list_push(&all->oneshots, &oneshot->link);
+    return oneshot;
 }
 
 static void on_done(struct request *request, enum status status, const struct result *result)
 {
-    struct errand *errand = container_of(request, struct errand, request);
-    list_remove(&errand->link);
+    struct oneshot *oneshot = container_of(request, struct oneshot, request);
+    list_remove(&oneshot->link);
     if (request->subject != 0)
-        lease_spoken_of(errand->all->w, request->subject);
-    if (status != STATUS_OK || errand->token == 0 || errand->token != errand->locker->token)
+        lease_note_use(oneshot->all->w, request->subject);
+    if (status != STATUS_OK || oneshot->token == 0 || oneshot->token != oneshot->locker->token)
         return;
-    oracle_complete(errand->all->w->oracle, result->revision);
-    errand->locker->token = 0;
+    oracle_complete(oneshot->all->w->oracle, result->revision);
+    oneshot->locker->token = 0;
 }
 
 static void send(struct locker *locker, uint32_t index, struct command command, int64_t releases)
 {
-    struct errand *errand = errand_new(locker->all, index, on_done);
-    errand->locker = locker;
-    errand->token = releases;
-    replica_submit(sim_replica(locker->all->w->sim, index), &errand->request, &command);
+    struct oneshot *oneshot = oneshot_new(locker->all, index, on_done);
+    oneshot->locker = locker;
+    oneshot->token = releases;
+    replica_submit(sim_replica(locker->all->w->sim, index), &oneshot->request, &command);
 }
 
 /* --- Calls that wait ------------------------------------------------------------------------- */
@@ -96,11 +96,12 @@ static void abandon(struct locker *locker)
     poke_at(w, attempt->index, attempt->end_ns);
 }
 
-static void hear(struct locker *locker, enum wait_event event, const struct wait_state *state)
+static void handle_event(struct locker *locker, enum wait_event event,
+                         const struct wait_state *state)
 {
     struct workload *w = locker->all->w;
     if (event == WAIT_PROBE && !w->stopped) {
-        lease_spoken_of(w, locker->lease);
+        lease_note_use(w, locker->lease);
         wait_renew(locker->attempt->wait);
     } else if (state->refusal == REFUSAL_LEASE_NOT_FOUND) {
         locker->lease = 0;
@@ -122,13 +123,13 @@ static void on_event(void *owner, enum wait_event event, const struct wait_state
     struct workload *w = attempt->locker->all->w;
     bool heard = attempt->locker->attempt == attempt;
     sim_trace(w->sim, attempt->index, "lock news", event, (uint64_t)state->token);
-    judge_news(attempt, event, state);
+    judge_event(attempt, event, state);
     w->counts.grants += event == WAIT_GRANTED;
     attempt->granted |= event == WAIT_GRANTED;
     if (event != WAIT_PROBE)
         attempt->state = state;
     if (heard)
-        hear(attempt->locker, event, state);
+        handle_event(attempt->locker, event, state);
     if (state->step == STEP_OVER)
         attempt_end(attempt, !heard || event != WAIT_GRANTED);
 }
@@ -178,7 +179,7 @@ static void attempt_begin(struct locker *locker, uint32_t index)
                                 .hold = spec.hold};
     list_push(&all->attempts, &attempt->link);
     locker->attempt = attempt;
-    lease_spoken_of(w, locker->lease);
+    lease_note_use(w, locker->lease);
     attempt->wait = wait_begin(locks_of(replica), &spec);
 }
 
@@ -224,8 +225,8 @@ static void locker_wake(void *owner, uint64_t unused)
     bool renewed = locker->attempt != NULL && locker->attempt->hold;
     if (locker->lease != 0 && now >= locker->renew_ns && !renewed) {
         locker->renew_ns = now + 400 * WORKLOAD_MS;
-        lease_spoken_of(w, locker->lease);
-        lease_renew(sim_replica(w->sim, index), &errand_new(locker->all, index, on_done)->request,
+        lease_note_use(w, locker->lease);
+        lease_renew(sim_replica(w->sim, index), &oneshot_new(locker->all, index, on_done)->request,
                     locker->lease);
     }
     if (what < (locker->all->subject == SUBJECT_BARRIER ? 40 : 5)) { /* crash and restart */
@@ -245,62 +246,65 @@ static void locker_wake(void *owner, uint64_t unused)
 
 static void on_ready(void *owner)
 {
-    struct onlooker *onlooker = owner;
-    onlooker->ready = true;
+    struct observer_client *observer_client = owner;
+    observer_client->ready = true;
 }
 
-static void onlooker_leave(struct onlooker *onlooker)
+static void observer_client_leave(struct observer_client *observer_client)
 {
-    if (onlooker->index != NOWHERE)
-        observer_close(&onlooker->observer, workload_store(onlooker->all->w, onlooker->index));
-    onlooker->index = NOWHERE;
+    if (observer_client->index != NOWHERE)
+        observer_close(&observer_client->observer,
+                       workload_store(observer_client->all->w, observer_client->index));
+    observer_client->index = NOWHERE;
 }
 
 static void on_fresh(struct request *request, enum status status, const struct result *result)
 {
-    struct errand *errand = container_of(request, struct errand, request);
-    struct onlooker *onlooker = &errand->all->onlooker;
+    struct oneshot *oneshot = container_of(request, struct oneshot, request);
+    struct observer_client *observer_client = &oneshot->all->observer_client;
     (void)result;
-    list_remove(&errand->link);
-    if (status != STATUS_OK || request != onlooker->asking ||
-        !replica_read_holds(sim_replica(errand->all->w->sim, errand->index), request))
+    list_remove(&oneshot->link);
+    if (status != STATUS_OK || request != observer_client->asking ||
+        !replica_read_holds(sim_replica(oneshot->all->w->sim, oneshot->index), request))
         return;
-    onlooker->observer = (struct observer){bytes_text(LOCK_NAME), .wakeup = {on_ready, onlooker}};
-    onlooker->index = errand->index;
-    onlooker->ready = onlooker->moved = true;
+    observer_client->observer =
+        (struct observer){bytes_text(LOCK_NAME), .wakeup = {on_ready, observer_client}};
+    observer_client->index = oneshot->index;
+    observer_client->ready = observer_client->moved = true;
 }
 
-static void onlooker_move(void *owner, uint64_t unused)
+static void observer_client_move(void *owner, uint64_t unused)
 {
-    struct onlooker *onlooker = owner;
-    struct workload *w = onlooker->all->w;
+    struct observer_client *observer_client = owner;
+    struct workload *w = observer_client->all->w;
     uint32_t index = some_member(w);
     if (w->stopped)
         return;
-    sim_at(w->sim, sim_now(w->sim) + draw_exponential(w->prng, 10 * THINK_NS), onlooker_move, owner,
-           unused);
+    sim_at(w->sim, sim_now(w->sim) + draw_exponential(w->prng, 10 * THINK_NS), observer_client_move,
+           owner, unused);
     if (index == NOWHERE)
         return;
-    onlooker_leave(onlooker);
-    onlooker->asking = &errand_new(onlooker->all, index, on_fresh)->request;
-    replica_read(sim_replica(w->sim, index), onlooker->asking);
+    observer_client_leave(observer_client);
+    observer_client->asking = &oneshot_new(observer_client->all, index, on_fresh)->request;
+    replica_read(sim_replica(w->sim, index), observer_client->asking);
 }
 
 /* The observer reads slowly: in about one loop iteration of five. */
-static void onlooker_turn(struct onlooker *onlooker)
+static void observer_client_iteration(struct observer_client *observer_client)
 {
-    struct workload *w = onlooker->all->w;
+    struct workload *w = observer_client->all->w;
     struct observation seen;
-    if (replica_installing(sim_replica(w->sim, onlooker->index)) || !draw_percent(w->prng, 20))
+    if (replica_installing(sim_replica(w->sim, observer_client->index)) ||
+        !draw_percent(w->prng, 20))
         return;
-    while (onlooker->ready) {
-        onlooker->ready = false;
-        if (observer_next(&onlooker->observer, workload_store(w, onlooker->index), &w->scratch,
-                          &seen) == REFUSAL_NONE)
-            judge_observation(onlooker, &seen);
+    while (observer_client->ready) {
+        observer_client->ready = false;
+        if (observer_next(&observer_client->observer, workload_store(w, observer_client->index),
+                          &w->scratch, &seen) == REFUSAL_NONE)
+            judge_observation(observer_client, &seen);
         arena_reset(&w->scratch);
     }
-    judge_observation(onlooker, NULL);
+    judge_observation(observer_client, NULL);
 }
 
 /* --- The part -------------------------------------------------------------------------------- */
@@ -330,9 +334,9 @@ static void *start(struct workload *w)
     all->w = w;
     all->subject = (enum subject)w->options->lock_subject;
     all->lockers = arena_alloc(&w->arena, w->options->lockers * sizeof *all->lockers);
-    all->onlooker = (struct onlooker){.all = all, .index = NOWHERE};
+    all->observer_client = (struct observer_client){.all = all, .index = NOWHERE};
     list_init(&all->attempts);
-    list_init(&all->errands);
+    list_init(&all->oneshots);
     list_init(&all->recorded);
     w->truth->on_command = judge_command;
     w->truth->command_owner = all;
@@ -341,7 +345,7 @@ static void *start(struct workload *w)
         sim_at(w->sim, sim_now(w->sim) + THINK_NS, locker_wake, &all->lockers[i], 0);
     }
     if (all->subject == SUBJECT_ELECTION)
-        sim_at(w->sim, sim_now(w->sim) + THINK_NS, onlooker_move, &all->onlooker, 0);
+        sim_at(w->sim, sim_now(w->sim) + THINK_NS, observer_client_move, &all->observer_client, 0);
     return all;
 }
 
@@ -358,26 +362,26 @@ static void member_down(void *part, uint32_t index)
 {
     struct lockers *all = part;
     end_attempts(all, index, WAIT_FOREVER);
-    list_each (at, &all->errands) {
-        struct errand *errand = container_of(at, struct errand, link);
-        if (errand->index != index)
+    list_each (at, &all->oneshots) {
+        struct oneshot *oneshot = container_of(at, struct oneshot, link);
+        if (oneshot->index != index)
             continue;
-        replica_cancel(&errand->request);
+        replica_cancel(&oneshot->request);
         list_remove(at);
     }
-    if (all->onlooker.index == index)
-        onlooker_leave(&all->onlooker);
+    if (all->observer_client.index == index)
+        observer_client_leave(&all->observer_client);
     all->fronts[index] = (struct lock_front){0};
 }
 
-static void turn(void *part, uint32_t index)
+static void iteration(void *part, uint32_t index)
 {
     struct lockers *all = part;
     struct workload *w = all->w;
     struct lock_front *front = &all->fronts[index];
     record_ends(all, w->oracle->complete);
-    if (all->onlooker.index == index)
-        onlooker_turn(&all->onlooker);
+    if (all->observer_client.index == index)
+        observer_client_iteration(&all->observer_client);
     if (!front->used)
         return;
     end_attempts(all, index, sim_now(w->sim));
@@ -418,5 +422,8 @@ static void judge(void *part)
     record_ends(part, UINT64_MAX);
 }
 
-const struct workload_part lock_part = {
-    .start = start, .member_down = member_down, .turn = turn, .quiet = quiet, .judge = judge};
+const struct workload_part lock_part = {.start = start,
+                                        .member_down = member_down,
+                                        .iteration = iteration,
+                                        .quiet = quiet,
+                                        .judge = judge};

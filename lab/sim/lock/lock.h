@@ -77,7 +77,7 @@ struct locker {
     bool releasing;
 };
 
-struct onlooker {
+struct observer_client {
     struct lockers *all;
     struct observer observer;
     uint32_t index;         /* NOWHERE: between two members */
@@ -98,16 +98,16 @@ struct lockers {
     struct workload *w;
     enum subject subject;
     struct locker *lockers;
-    struct onlooker onlooker;
+    struct observer_client observer_client;
     struct lock_front fronts[SIM_MEMBERS_MAX];
     struct list attempts;
-    struct list errands;
+    struct list oneshots;
     struct list recorded; /* operations in the history that have not returned yet */
     uint32_t followed;    /* events of the reference model seen so far */
 };
 
-void judge_news(const struct attempt *attempt, enum wait_event event,
-                const struct wait_state *state);
+void judge_event(const struct attempt *attempt, enum wait_event event,
+                 const struct wait_state *state);
 /* The attempt's member is idle at this revision: checks that no notification is overdue. */
 void judge_silence(const struct attempt *attempt, int64_t revision);
 /* Checks that a Hold call has not outlived its lease. */
@@ -115,7 +115,7 @@ void judge_hold(const struct attempt *attempt);
 /* Compares a member's barrier after a slot with the model: phase, its revision, and arrivals. */
 void judge_phase(struct oracle *oracle, uint64_t slot, const struct store *store);
 /* `seen` is NULL if the observer has nothing new. */
-void judge_observation(struct onlooker *onlooker, const struct observation *seen);
+void judge_observation(struct observer_client *observer_client, const struct observation *seen);
 /* Called after the reference model has applied a command; `owner` is the struct lockers. */
 void judge_command(void *owner, const struct command *command);
 /* Records in the history that these clients' writes up to that slot have returned. */

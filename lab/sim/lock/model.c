@@ -53,7 +53,7 @@ uint64_t model_phase(const struct truth_version *barrier)
 }
 
 /* A simulated client keeps its mode. */
-static void join_line(struct truth *t, const struct command_lock *lock)
+static void join_queue(struct truth *t, const struct command_lock *lock)
 {
     char key[64];
     int size = snprintf(key, sizeof key, "%.*s/%s%llx", (int)lock->name.size, lock->name.data,
@@ -105,7 +105,7 @@ static void arrive_in_phase(struct truth *t, const struct command_arrive *arrive
         truth_put(t, &(struct put){.key = arrive->name, .value = bytes_text(value)});
 }
 
-static void leave_line(struct truth *t, const struct command_withdraw *withdraw)
+static void leave_queue(struct truth *t, const struct command_withdraw *withdraw)
 {
     const struct truth_version *v = model_key(t, withdraw->key, t->revision);
     if (v != NULL && v->mod == withdraw->token)
@@ -115,9 +115,9 @@ static void leave_line(struct truth *t, const struct command_withdraw *withdraw)
 void model_lock(struct truth *t, const struct command *command)
 {
     if (command->kind == COMMAND_LOCK)
-        join_line(t, LOCK_COMMAND(command));
+        join_queue(t, LOCK_COMMAND(command));
     else if (command->kind == COMMAND_WITHDRAW)
-        leave_line(t, WITHDRAW_COMMAND(command));
+        leave_queue(t, WITHDRAW_COMMAND(command));
     else
         arrive_in_phase(t, ARRIVE_COMMAND(command));
 }

@@ -11,7 +11,8 @@ static int64_t revision_at(struct workload *w, uint32_t index)
     return store_revision(workload_store(w, index));
 }
 
-static void object(const struct attempt *attempt, const char *oracle, const char *what, int64_t a)
+static void violation(const struct attempt *attempt, const char *oracle, const char *what,
+                      int64_t a)
 {
     sim_violation(attempt->locker->all->w->sim, oracle, "%s (%lld), at member %u", what,
                   (long long)a, attempt->index + 1);
@@ -80,15 +81,15 @@ static void judge_grant(const struct attempt *attempt, const struct wait_state *
     bool early = !model_holds(older, lock->shared_by);
     int64_t known = revision_known(attempt);
     if (!has_key(t, state, revision))
-        object(attempt, oracle_of_keys(attempt), "\"yours\" without a key", state->token);
+        violation(attempt, oracle_of_keys(attempt), "\"yours\" without a key", state->token);
     else if (early && !key_holds(t, lock->name, older.last, revision))
-        object(attempt, "turn", "somebody overtakes one who waits", state->token);
+        violation(attempt, "turn", "somebody overtakes one who waits", state->token);
     else if (early || has_rival(locker, state->token, revision))
-        object(attempt, "holder", "more hold than their modes allow", state->token);
+        violation(attempt, "holder", "more hold than their modes allow", state->token);
     else if (known > revision && !has_key(t, state, known))
-        object(attempt, "holder", "\"yours\" of a key that is long gone", state->token);
+        violation(attempt, "holder", "\"yours\" of a key that is long gone", state->token);
     else if (locker->attempt == attempt && locker->taken == state->token)
-        object(attempt, "holder", "\"yours\" of a key that was taken back", state->token);
+        violation(attempt, "holder", "\"yours\" of a key that was taken back", state->token);
 }
 
 void judge_hold(const struct attempt *attempt)
@@ -96,7 +97,7 @@ void judge_hold(const struct attempt *attempt)
     const struct truth_lease *lease =
         truth_lease(attempt->locker->all->w->truth, LOCK_COMMAND(&attempt->state->command)->lease);
     if (lease != NULL && lease->expired)
-        object(attempt, "holder", "a hold goes on after its lease has run out", lease->id);
+        violation(attempt, "holder", "a hold goes on after its lease has run out", lease->id);
 }
 
 /* --- All waiters ----------------------------------------------------------------------------- */
@@ -132,18 +133,18 @@ static bool may_pass(const struct truth *t, const struct wait_state *state, int6
                        LOCK_COMMAND(command)->shared_by);
 }
 
-void judge_news(const struct attempt *attempt, enum wait_event event,
-                const struct wait_state *state)
+void judge_event(const struct attempt *attempt, enum wait_event event,
+                 const struct wait_state *state)
 {
     struct workload *w = attempt->locker->all->w;
     int64_t revision = revision_at(w, attempt->index);
     if (event == WAIT_GRANTED && state->command.kind == COMMAND_LOCK)
         judge_grant(attempt, state, revision);
     else if (event == WAIT_GRANTED && !was_open(w->truth, state, revision))
-        object(attempt, "phase", "\"open\" before all had arrived", revision);
+        violation(attempt, "phase", "\"open\" before all had arrived", revision);
     else if (event == WAIT_LOST && !attempt->hold &&
              (has_key(w->truth, state, revision) || may_pass(w->truth, state, revision)))
-        object(attempt, oracle_of_keys(attempt), "\"lost\" of what is not", revision);
+        violation(attempt, oracle_of_keys(attempt), "\"lost\" of what is not", revision);
     if (event == WAIT_GRANTED)
         oracle_complete(w->oracle, revision);
 }
@@ -155,9 +156,9 @@ void judge_silence(const struct attempt *attempt, int64_t revision)
     if (state->step == STEP_LEAVE)
         return;
     if (!has_key(t, state, revision))
-        object(attempt, oracle_of_keys(attempt), "a key is gone, and nobody is told", revision);
+        violation(attempt, oracle_of_keys(attempt), "a key is gone, and nobody is told", revision);
     else if (!attempt->granted && state->step != STEP_CONFIRM && may_pass(t, state, revision))
-        object(attempt, "turn", "a turn has come, and nobody is told", state->token);
+        violation(attempt, "turn", "a turn has come, and nobody is told", state->token);
 }
 
 void judge_phase(struct oracle *oracle, uint64_t slot, const struct store *store)
@@ -180,13 +181,13 @@ void judge_phase(struct oracle *oracle, uint64_t slot, const struct store *store
                       (unsigned long long)slot);
 }
 
-void judge_observation(struct onlooker *onlooker, const struct observation *seen)
+void judge_observation(struct observer_client *observer_client, const struct observation *seen)
 {
-    struct workload *w = onlooker->all->w;
-    int64_t revision = seen != NULL ? seen->revision : revision_at(w, onlooker->index);
-    const struct truth_version *last = onlooker->seen;
+    struct workload *w = observer_client->all->w;
+    int64_t revision = seen != NULL ? seen->revision : revision_at(w, observer_client->index);
+    const struct truth_version *last = observer_client->seen;
     const struct truth_version *v =
-        model_older(w->truth, onlooker->observer.name, INT64_MAX, revision).first;
+        model_older(w->truth, observer_client->observer.name, INT64_MAX, revision).first;
     const char *wrong = NULL;
     if (seen == NULL)
         wrong = v != NULL && v != last ? "an observer is not told who leads" : NULL;
@@ -195,15 +196,15 @@ void judge_observation(struct onlooker *onlooker, const struct observation *seen
     else if (last != NULL &&
              (v->create == last->create ? v->mod < last->mod : v->create < last->create))
         wrong = "an observer goes back";
-    else if (last != NULL && v->create == last->create && v->before != last && !onlooker->moved &&
-             w->truth->compacted <= last->mod)
+    else if (last != NULL && v->create == last->create && v->before != last &&
+             !observer_client->moved && w->truth->compacted <= last->mod)
         wrong = "an observer misses a value, or sees it twice";
     if (wrong != NULL)
-        workload_object(w, "leader", wrong, NULL, revision, last != NULL ? last->mod : 0);
+        workload_violation(w, "leader", wrong, NULL, revision, last != NULL ? last->mod : 0);
     if (seen == NULL)
         return;
-    onlooker->seen = v;
-    onlooker->moved = false;
+    observer_client->seen = v;
+    observer_client->moved = false;
     oracle_complete(w->oracle, revision);
 }
 
@@ -255,8 +256,8 @@ static void judge_release(struct lockers *all, const struct truth_version *gone)
         if (locker->lease == gone->lease)
             locker->taken = gone->create;
         if (locker->token == gone->create && !locker->releasing)
-            workload_object(all->w, "holder", "a lock is taken from its holder (client, token)",
-                            NULL, i, gone->create);
+            workload_violation(all->w, "holder", "a lock is taken from its holder (client, token)",
+                               NULL, i, gone->create);
     }
 }
 

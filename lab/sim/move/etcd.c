@@ -28,8 +28,8 @@ static enum refusal apply(struct move *move, const struct command *command)
     if (alarmed(&move->etcd, ALARM_CORRUPT) || (adds && alarmed(&move->etcd, ALARM_NO_SPACE)))
         return REFUSAL_PREFIX_MOVING; /* which is what a proxy makes of etcd's error */
     uint64_t slot = machine_slot(move->machines[SOURCE]) + 1;
-    uint8_t room[1024];
-    struct buffer entry = buffer_over(room, sizeof room);
+    uint8_t storage[1024];
+    struct buffer entry = buffer_over(storage, sizeof storage);
     log_entry(move->machines[SOURCE], command, &entry);
     return log_apply(move, SOURCE, slot, buffer_bytes(&entry));
 }

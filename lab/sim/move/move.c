@@ -20,7 +20,7 @@ void move_chosen(struct sim *sim, uint64_t slot, struct bytes entry)
     (void)log_apply(sim->move, side_of(sim), slot, entry);
 }
 
-void move_turn(struct sim *sim, uint32_t index)
+void move_iteration(struct sim *sim, uint32_t index)
 {
     calls_resume(sim->move, side_of(sim), index);
 }

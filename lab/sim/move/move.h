@@ -20,7 +20,7 @@ void move_start(struct sim *source, struct sim *target);
 /* The entry of a cluster's next slot, when its first member delivers it. */
 void move_chosen(struct sim *sim, uint64_t slot, struct bytes entry);
 /* Call after every loop iteration of a member. */
-void move_turn(struct sim *sim, uint32_t index);
+void move_iteration(struct sim *sim, uint32_t index);
 /* True once the move is complete and has been judged. */
 bool move_over(const struct move *move);
 

@@ -29,7 +29,7 @@ enum step {
 
 struct mover {
     struct move *move;
-    uint64_t life; /* answers to an earlier one are ignored */
+    uint64_t incarnation; /* answers to an earlier one are ignored */
     bool aborts;
     bool leases_in_doubt; /* a LEASES may still be applied, unless a new attempt voids it */
     enum step step;
@@ -45,13 +45,13 @@ static void mover_step(struct mover *mover, enum step step);
 
 /* --- Lifecycle ------------------------------------------------------------------------------- */
 
-static void mover_boot(void *owner, uint64_t life)
+static void mover_boot(void *owner, uint64_t incarnation)
 {
     struct mover *mover = owner;
     struct move *move = mover->move;
-    if (life != mover->life)
+    if (incarnation != mover->incarnation)
         return;
-    *mover = (struct mover){.move = move, .life = life, .aborts = mover->aborts};
+    *mover = (struct mover){.move = move, .incarnation = incarnation, .aborts = mover->aborts};
     if (move->stage == STAGE_FAULTS)
         mover->aborts = from_etcd(move) && move->target_known && draw_percent(&move->prng, 35);
     mover_step(mover, mover->aborts ? STEP_VOID : from_etcd(move) ? STEP_RECEIVE : STEP_LOCATE);
@@ -61,7 +61,7 @@ static void mover_restart(struct mover *mover)
 {
     struct move *move = mover->move;
     uint64_t delay = draw_logarithmic(&move->prng, 10 * MS, SECONDS);
-    sim_at(move->sim, move_now(move) + delay, mover_boot, mover, ++mover->life);
+    sim_at(move->sim, move_now(move) + delay, mover_boot, mover, ++mover->incarnation);
 }
 
 /* Begins another round after a failed call. */
@@ -89,7 +89,7 @@ void movers_start(struct move *move)
 void movers_kill(struct move *move)
 {
     for (uint32_t i = 0; i < MOVERS_MAX; i++)
-        move->movers[i].life++;
+        move->movers[i].incarnation++;
 }
 
 void mover_run(struct move *move, bool abort)
@@ -397,7 +397,7 @@ static void on_answer(struct call *call)
     struct mover *mover = call->owner;
     const struct answer *answer = &call->answer;
     bool copying = mover->step >= STEP_FETCH && mover->step <= STEP_LEASES;
-    if (call->token != mover->life)
+    if (call->token != mover->incarnation)
         return;
     mover->leases_in_doubt |= mover->step == STEP_LEASES && answer->outcome == OUTCOME_UNKNOWN;
     if (answer->outcome == OUTCOME_OK)
@@ -429,7 +429,7 @@ static void mover_step(struct mover *mover, enum step step)
     struct call call = call_for(mover);
     call.done = on_answer;
     call.owner = mover;
-    call.token = mover->life;
+    call.token = mover->incarnation;
     call.late = strikes(mover, move->options->mover_late);
     if (strikes(mover, move->options->mover_pause))
         call.pause_ns = draw_logarithmic(&move->prng, 50 * MS, 4 * SECONDS);
@@ -444,5 +444,5 @@ static void mover_step(struct mover *mover, enum step step)
     if (draw_percent(&move->prng, 75))
         mover_restart(mover);
     else
-        mover->life++;
+        mover->incarnation++;
 }

@@ -110,7 +110,7 @@ static void on_accepted(struct move *move, enum side side, const struct command 
         move->result->move.freezes++;
         calls_release(move, CUE_FREEZE);
     } else if (kind == COMMAND_SHARD_LEASES) {
-        if (fence_stands(move->machines[SOURCE]) || move->etcd.alarms_count > 0)
+        if (fence_active(move->machines[SOURCE]) || move->etcd.alarms_count > 0)
             calls_release(move, CUE_LEASES);
     } else if (kind == COMMAND_SHARD_COMMIT) {
         on_decided(move);
@@ -159,7 +159,7 @@ void judge_backup(struct move *move, enum side side)
     demand(move, loaded && (!serves || owns(move, side, INSIDE)), "owner", "a backup of the %s %s",
            side_names[side],
            loaded ? "would serve a prefix that it does not own" : "cannot be restored");
-    if (fence_stands(restored))
+    if (fence_active(restored))
         restore_keep(move, side, restored);
     else
         machine_free(restored);

@@ -31,8 +31,8 @@ static void judge_report(struct move *move, const struct machine *machine)
 
 static void apply_step(struct machine *machine, enum command_kind kind, struct shard shard)
 {
-    uint8_t room[1024];
-    struct buffer entry = buffer_over(room, sizeof room);
+    uint8_t storage[1024];
+    struct buffer entry = buffer_over(storage, sizeof storage);
     log_entry(machine, &(struct command){kind, .payload = SHARD_PAYLOAD(.shard = shard)}, &entry);
     machine_apply(machine, machine_slot(machine) + 1, buffer_bytes(&entry));
 }

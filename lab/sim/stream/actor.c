@@ -25,13 +25,13 @@ static void wake(void *owner, uint64_t alarm);
 
 static void wake_in(struct actor *a, uint64_t ns)
 {
-    struct sim *sim = a->cast->w->sim;
+    struct sim *sim = a->all->w->sim;
     sim_at(sim, sim_now(sim) + ns, wake, a, ++a->alarm);
 }
 
 static void think(struct actor *a)
 {
-    struct cast *c = a->cast;
+    struct stream_clients *c = a->all;
     uint64_t mean_ms = c->made_ns == 0 && a->index == 0 ? 10 : a->role == &worker_role ? 60 : 250;
     a->busy = false;
     wake_in(a, draw_exponential(&c->prng, mean_ms * WORKLOAD_MS));
@@ -40,19 +40,19 @@ static void think(struct actor *a)
 static void on_done(struct request *request, enum status status, const struct result *result)
 {
     struct actor *a = container_of(request, struct actor, subscription.request);
-    struct workload *w = a->cast->w;
-    struct stream_oracle *o = a->cast->oracle;
+    struct workload *w = a->all->w;
+    struct stream_oracle *o = a->all->oracle;
     enum refusal refusal = result == NULL ? REFUSAL_NONE : result->refusal;
     enum command_kind kind = a->command.kind;
-    sim_trace(w->sim, a->place, "stream answer", a->index, (uint64_t)status << 8 | refusal);
+    sim_trace(w->sim, a->member, "stream answer", a->index, (uint64_t)status << 8 | refusal);
     think(a);
     if (status != STATUS_OK || refusal == REFUSAL_OLD_MEMBERS ||
         refusal == REFUSAL_UNKNOWN_COMMAND || refusal == REFUSAL_NO_SPACE)
         return;
-    struct machine *machine = replica_machine(sim_replica(w->sim, a->place));
+    struct machine *machine = replica_machine(sim_replica(w->sim, a->member));
     w->counts.stream_answers++;
-    if (a->role->hear != NULL)
-        a->role->hear(a, machine, result);
+    if (a->role->on_answer != NULL)
+        a->role->on_answer(a, machine, result);
     if (kind == 0 || kind == COMMAND_STREAM_TAKE)
         return;
     ensure(result != NULL);
@@ -62,21 +62,21 @@ static void on_done(struct request *request, enum status status, const struct re
                refusal != REFUSAL_NONE ||
                    STREAM_RESULT(result)->ids_count + STREAM_RESULT(result)->count == 0,
                "model", "member %u reports an effect of command %x, which all members skipped",
-               a->place + 1, kind);
+               a->member + 1, kind);
     else
         demand(o, stream_model_answered(o->model, machine_slot(machine) + 1, &a->command, result),
-               "model", "member %u answers command %x wrongly (refusal %d)", a->place + 1, kind,
+               "model", "member %u answers command %x wrongly (refusal %d)", a->member + 1, kind,
                refusal);
 }
 
 struct request *actor_request(struct actor *a)
 {
-    struct workload *w = a->cast->w;
-    bool impatient = draw_percent(&a->cast->prng, 10);
-    sim_trace(w->sim, a->place, "stream ask", a->index, a->command.kind);
+    struct workload *w = a->all->w;
+    bool impatient = draw_percent(&a->all->prng, 10);
+    sim_trace(w->sim, a->member, "stream ask", a->index, a->command.kind);
     a->busy = true;
     a->asked_ns = sim_now(w->sim);
-    wake_in(a, impatient ? draw_logarithmic(&a->cast->prng, 100000, w->options->timeout_ns)
+    wake_in(a, impatient ? draw_logarithmic(&a->all->prng, 100000, w->options->timeout_ns)
                          : w->options->timeout_ns);
     request_init(&a->subscription.request, on_done);
     return &a->subscription.request;
@@ -97,16 +97,16 @@ static void give_up(struct actor *a)
     think(a);
 }
 
-static bool serves(struct workload *w, uint32_t place)
+static bool serves(struct workload *w, uint32_t member)
 {
-    return !sim_paused(w->sim, place) && (!w->stopped || sim_belongs(w->sim, place)) &&
-           workload_up(w, place);
+    return !sim_paused(w->sim, member) && (!w->stopped || sim_belongs(w->sim, member)) &&
+           workload_up(w, member);
 }
 
 /* Runs once the other clients have stopped. False if the actor has nothing to send now. */
 static bool drains(struct actor *a)
 {
-    struct cast *c = a->cast;
+    struct stream_clients *c = a->all;
     struct stream_oracle *o = c->oracle;
     uint64_t now = sim_now(o->sim);
     if (c->stopped_ns == 0)
@@ -119,8 +119,8 @@ static bool drains(struct actor *a)
     demand(o,
            stream_oracle_drained(o) || now - c->stopped_ns < DRAIN_NS ||
                now - o->changed_ns < DRAIN_NS,
-           "again", "a worker waits at member %u for jobs that do not come", a->place + 1);
-    if (!a->busy || a->asked_ns < c->stopped_ns || !sim_belongs(o->sim, a->place))
+           "again", "a worker waits at member %u for jobs that do not come", a->member + 1);
+    if (!a->busy || a->asked_ns < c->stopped_ns || !sim_belongs(o->sim, a->member))
         return true;
     wake_in(a, WORKLOAD_S);
     return false;
@@ -129,7 +129,7 @@ static bool drains(struct actor *a)
 static void wake(void *owner, uint64_t alarm)
 {
     struct actor *a = owner;
-    struct cast *c = a->cast;
+    struct stream_clients *c = a->all;
     struct workload *w = c->w;
     if (alarm != a->alarm || sim_violated(w->sim) || (w->stopped && !drains(a)))
         return;
@@ -138,12 +138,14 @@ static void wake(void *owner, uint64_t alarm)
     if (c->made_ns == 0 && a->role != &operator_role)
         return;
     /* Actors often gather at one member, where they share TAKEs. */
-    if (waited || a->role == &subscriber_role || !serves(w, a->place) || draw_percent(&c->prng, 15))
-        a->place = draw_percent(&c->prng, 40) ? c->actors[LAST_WORKER].place
-                                              : (uint32_t)prng_below(&c->prng, sim_members(w->sim));
-    if (!serves(w, a->place))
+    if (waited || a->role == &subscriber_role || !serves(w, a->member) ||
+        draw_percent(&c->prng, 15))
+        a->member = draw_percent(&c->prng, 40)
+                        ? c->actors[LAST_WORKER].member
+                        : (uint32_t)prng_below(&c->prng, sim_members(w->sim));
+    if (!serves(w, a->member))
         return;
-    a->replica = sim_replica(w->sim, a->place);
+    a->replica = sim_replica(w->sim, a->member);
     a->role->ask(a);
 }
 
@@ -152,9 +154,9 @@ static uint64_t perhaps(struct prng *prng, uint32_t percent, uint64_t least, uin
     return draw_percent(prng, percent) ? draw_logarithmic(prng, least, most) : 0;
 }
 
-static void draw_settings(struct cast *c)
+static void draw_settings(struct stream_clients *c)
 {
-    for (uint32_t i = JOBS; i <= NEWS; i++) {
+    for (uint32_t i = JOBS; i <= TOPIC; i++) {
         struct stream_settings *s = &c->settings[i];
         s->queue = i == JOBS;
         s->max_length = draw_between(&c->prng, 4, 16);
@@ -167,16 +169,16 @@ static void draw_settings(struct cast *c)
             c->groups[i][g].max_pending = (uint32_t)perhaps(&c->prng, 30, 1, 6);
         }
     }
-    c->settings[LETTERS] = (struct stream_settings){.queue = true, .max_length = 1};
-    c->groups[JOBS][0].dead = model_name(LETTERS);
-    c->groups[NEWS][1].hold_ms = 0;
+    c->settings[DEAD_LETTERS] = (struct stream_settings){.queue = true, .max_length = 1};
+    c->groups[JOBS][0].dead = model_name(DEAD_LETTERS);
+    c->groups[TOPIC][1].hold_ms = 0;
 }
 
 static void *start(struct workload *w)
 {
     if (w->options->stream_clients == 0)
         return NULL;
-    struct cast *c = mem_zero(w->mem, sizeof *c);
+    struct stream_clients *c = mem_zero(w->mem, sizeof *c);
     c->w = w;
     c->oracle = stream_oracle_new(w->oracle);
     c->prng = draw_stream(w->options->seed, DRAW_STREAM);
@@ -185,44 +187,44 @@ static void *start(struct workload *w)
     c->actors = mem_zero(w->mem, c->count * sizeof *c->actors);
     draw_settings(c);
     for (uint32_t i = 0; i < c->count; i++) {
-        c->actors[i] = (struct actor){.cast = c, .role = roles[i], .index = i};
+        c->actors[i] = (struct actor){.all = c, .role = roles[i], .index = i};
         think(&c->actors[i]);
     }
     return c;
 }
 
-static void member_down(void *part, uint32_t place)
+static void member_down(void *part, uint32_t member)
 {
-    struct cast *c = part;
+    struct stream_clients *c = part;
     for (struct actor *a = c->actors; a < c->actors + c->count; a++) {
-        if (a->place == place && (a->busy || a->subscribed))
+        if (a->member == member && (a->busy || a->subscribed))
             give_up(a);
     }
 }
 
-static void turn(void *part, uint32_t place)
+static void iteration(void *part, uint32_t member)
 {
-    struct cast *c = part;
+    struct stream_clients *c = part;
     for (struct actor *a = c->actors; a < c->actors + c->count; a++) {
-        if (a->place != place || !a->busy || a->role != &reader_role)
+        if (a->member != member || !a->busy || a->role != &reader_role)
             continue;
         bool behind =
             stream_oracle_next(c->oracle, machine_slot(replica_machine(a->replica)), a->id) != NULL;
         a->behind = behind ? a->behind + 1 : 0;
         demand(c->oracle, a->behind <= 3, "order",
-               "a reader waits at member %u, which has its entry", place + 1);
+               "a reader waits at member %u, which has its entry", member + 1);
     }
 }
 
 static bool quiet(const void *part)
 {
-    const struct cast *c = part;
+    const struct stream_clients *c = part;
     return stream_oracle_drained(c->oracle);
 }
 
 static void judge(void *part)
 {
-    struct cast *c = part;
+    struct stream_clients *c = part;
     struct stream_oracle *o = c->oracle;
     c->judged = true;
     for (uint64_t job = 1; job <= c->jobs && o->states[JOBS]->delayed == 0; job++)
@@ -231,22 +233,22 @@ static void judge(void *part)
                    fact_get(o->model, FACT(FACT_LETTER, job)) || /* came and died within a slot */
                    o->slot != o->model->slot,
                "job", "job %" PRIu64 " was acknowledged and never came", job);
-    for (uint32_t place = 0; place < sim_members(o->sim); place++) {
-        struct replica *replica = sim_replica(o->sim, place);
+    for (uint32_t member = 0; member < sim_members(o->sim); member++) {
+        struct replica *replica = sim_replica(o->sim, member);
         for (const struct as_of *at = c->answers;
              replica != NULL && !replica_installing(replica) && at < c->answers + c->answers_count;
              at++) {
             struct machine *machine = replica_machine(replica);
             int64_t revision;
-            bool known = moment_as_of(machine, at->ms, &revision);
+            bool known = timestamp_as_of(machine, at->ms, &revision);
             demand(o,
-                   at->ms >= moments_closed(machine) ||
+                   at->ms >= timestamps_closed(machine) ||
                        (known ? revision == at->revision
                               : at->revision < store_compacted(machine_store(machine))),
                    "moment", "at member %u, %" PRIu64 " has revision %" PRId64 " no more",
-                   place + 1, at->ms, at->revision);
+                   member + 1, at->ms, at->revision);
         }
     }
 }
 
-const struct workload_part stream_part = {start, member_down, turn, quiet, judge};
+const struct workload_part stream_part = {start, member_down, iteration, quiet, judge};

@@ -11,7 +11,7 @@
 #include "sim/stream/oracle.h"
 #include "sim/workload_internal.h"
 
-#define HANDFUL 3u /* entries that a client publishes or takes at once */
+#define ACTOR_BATCH 3u /* entries that a client publishes or takes at once */
 
 struct actor;
 
@@ -19,17 +19,17 @@ struct actor_role {
     /* Sends at most one request to a running member, using actor_request(). */
     void (*ask)(struct actor *a);
     /* Handles an OK answer. NULL: the answer is only compared with the model. */
-    void (*hear)(struct actor *a, struct machine *machine, const struct result *result);
+    void (*on_answer)(struct actor *a, struct machine *machine, const struct result *result);
 };
 
 extern const struct actor_role operator_role, publisher_role, worker_role, reader_role,
     subscriber_role, historian_role;
 
 struct actor {
-    struct cast *cast;
+    struct stream_clients *all;
     const struct actor_role *role;
     uint32_t index;
-    uint32_t place;
+    uint32_t member;
     struct replica *replica; /* its member's, while it is busy or subscribed */
     uint64_t alarm;          /* number of the current wake-up; earlier ones are ignored */
     bool busy;
@@ -37,10 +37,10 @@ struct actor {
     struct subscription subscription; /* its request serves all roles */
     bool subscribed;
     struct command command; /* the last one, or zeroed; points to the fields below */
-    struct stream_new_entry entries[HANDFUL];
+    struct stream_new_entry entries[ACTOR_BATCH];
     struct stream_source sources[2];
     struct stream_taker taker;
-    struct stream_settlement items[HANDFUL];
+    struct stream_settlement items[ACTOR_BATCH];
     struct compare guard;
     struct command put;
     struct txn txn;
@@ -63,7 +63,7 @@ struct as_of {
     int64_t revision;
 };
 
-struct cast {
+struct stream_clients {
     struct workload *w;
     struct stream_oracle *oracle;
     struct prng prng;

@@ -7,12 +7,12 @@
 
 static bool chance(struct actor *a, uint32_t percent)
 {
-    return draw_percent(&a->cast->prng, percent);
+    return draw_percent(&a->all->prng, percent);
 }
 
 static uint32_t between(struct actor *a, uint32_t first, uint32_t last)
 {
-    return (uint32_t)draw_between(&a->cast->prng, first, last);
+    return (uint32_t)draw_between(&a->all->prng, first, last);
 }
 
 static struct stream_command *begin(struct actor *a, enum command_kind kind)
@@ -31,14 +31,14 @@ static void submit(struct actor *a)
 /* Sets a->id to a random entry of its stream, as if it had learned the id elsewhere. */
 static void pick_entry(struct actor *a)
 {
-    const struct stream_state *s = a->cast->oracle->states[a->stream];
+    const struct stream_state *s = a->all->oracle->states[a->stream];
     a->id = s->count == 0 ? s->last : s->items[between(a, 0, (uint32_t)s->count - 1)].id;
 }
 
 /* Builds a put in a->put. The history records it as a write whose answer was lost. */
 static void draw_put(struct actor *a)
 {
-    struct workload *w = a->cast->w;
+    struct workload *w = a->all->w;
     a->put = (struct command){.kind = COMMAND_PUT, .put.key = workload_key(w, 0)};
     a->put.put.value = workload_value(w);
     struct ask ask = {.workload = w,
@@ -56,14 +56,14 @@ static void change_group(struct actor *a, enum group_verb verb)
     struct stream_group *change = &begin(a, COMMAND_STREAM_GROUP)->group_change;
     change->verb = verb;
     change->entries_read = -1;
-    change->settings = a->cast->groups[a->stream][a->group];
+    change->settings = a->all->groups[a->stream][a->group];
     change->consumer = model_name(between(a, 2, 3));
 }
 
 static void operate(struct actor *a)
 {
-    struct cast *c = a->cast;
-    a->stream = between(a, JOBS, NEWS);
+    struct stream_clients *c = a->all;
+    a->stream = between(a, JOBS, TOPIC);
     a->group = 1;
     pick_entry(a);
     if (c->made < STREAMS) {
@@ -80,7 +80,7 @@ static void operate(struct actor *a)
     } else if (chance(a, 30)) {
         begin(a, COMMAND_STREAM_CUT)->cut = (struct stream_cut){.ids = &a->id, .ids_count = 1};
         fact_set(c->oracle->model, FACT(FACT_CUT, a->stream, a->id.ms, a->id.seq), 1);
-    } else if (a->stream == NEWS && chance(a, 30)) {
+    } else if (a->stream == TOPIC && chance(a, 30)) {
         begin(a, COMMAND_STREAM_CUT)->cut =
             (struct stream_cut){.trim = {.by = TRIM_LEAST_ID, .least = a->id}};
     } else if (chance(a, 30)) {
@@ -96,8 +96,8 @@ static void operated(struct actor *a, struct machine *machine, const struct resu
 {
     (void)machine;
     (void)result;
-    if (a->cast->made++ == STREAMS)
-        a->cast->made_ns = sim_now(a->cast->w->sim);
+    if (a->all->made++ == STREAMS)
+        a->all->made_ns = sim_now(a->all->w->sim);
 }
 
 const struct actor_role operator_role = {operate, operated};
@@ -106,13 +106,13 @@ const struct actor_role operator_role = {operate, operated};
 
 static void draw_add(struct actor *a)
 {
-    struct cast *c = a->cast;
-    a->stream = chance(a, 65) ? JOBS : NEWS;
+    struct stream_clients *c = a->all;
+    a->stream = chance(a, 65) ? JOBS : TOPIC;
     a->unsure = chance(a, 70);
     struct stream_add *add = &begin(a, COMMAND_STREAM_ADD)->add;
     *add = (struct stream_add){
         .entries = a->entries, .producer = model_name(a->index), .guards = &a->guard};
-    add->entries_count = between(a, 1, HANDFUL);
+    add->entries_count = between(a, 1, ACTOR_BATCH);
     for (uint32_t i = 0; i < add->entries_count; i++) {
         a->entries[i].fields = job_fields(&c->w->arena, ++c->jobs);
         a->entries[i].repeat_id = a->unsure ? a->entries[i].fields.encoded : BYTES_EMPTY;
@@ -128,11 +128,11 @@ static void draw_add(struct actor *a)
 /* A publisher that uses repeat ids resends the same request until it is answered. */
 static void publish(struct actor *a)
 {
-    struct cast *c = a->cast;
-    if (c->sent + HANDFUL > ITEMS_MAX)
+    struct stream_clients *c = a->all;
+    if (c->sent + ACTOR_BATCH > ITEMS_MAX)
         return;
     if (!a->unsure && chance(a, 30)) {
-        a->stream = NEWS;
+        a->stream = TOPIC;
         begin(a, COMMAND_STREAM_BROADCAST)->payload =
             job_fields(&c->w->arena, ++c->broadcasts).encoded;
     } else {
@@ -148,7 +148,7 @@ static void published(struct actor *a, struct machine *machine, const struct res
     (void)machine;
     a->unsure = a->unsure && chance(a, 25); /* the answer is lost in transit */
     for (uint32_t i = 0; a->stream == JOBS && i < STREAM_RESULT(result)->ids_count; i++)
-        a->cast->acknowledged[job_of(&a->entries[i].fields)] = true;
+        a->all->acknowledged[job_of(&a->entries[i].fields)] = true;
 }
 
 const struct actor_role publisher_role = {publish, published};
@@ -160,7 +160,7 @@ static void settle(struct actor *a)
     static const enum stream_outcome outcomes[] = {OUTCOME_DONE,   OUTCOME_DONE,   OUTCOME_DONE,
                                                    OUTCOME_DONE,   OUTCOME_RETRY,  OUTCOME_RETRY,
                                                    OUTCOME_RETURN, OUTCOME_EXTEND, OUTCOME_DEAD};
-    bool last = a->cast->w->stopped;
+    bool last = a->all->w->stopped;
     uint32_t count = last ? a->holds : between(a, 1, a->holds);
     struct stream_settlement *items = a->items + a->holds - count;
     struct stream_settle *what = &begin(a, COMMAND_STREAM_SETTLE)->settle;
@@ -171,7 +171,7 @@ static void settle(struct actor *a)
         item->outcome =
             outcomes[item->token == 0 ? 0 : between(a, 0, sizeof outcomes / sizeof *outcomes - 1)];
         item->ms = UINT64_C(100) * between(a, item->outcome == OUTCOME_EXTEND, 2);
-        fact_set(a->cast->oracle->model,
+        fact_set(a->all->oracle->model,
                  FACT(FACT_DONE, a->stream, a->group, item->id.ms, item->id.seq),
                  item->outcome == OUTCOME_DONE);
     }
@@ -192,10 +192,10 @@ static void take(struct actor *a, bool plain)
     *what = (struct stream_take){
         .sources = a->sources, .sources_count = 1, .takers = &a->taker, .takers_count = 1};
     a->sources[0] = (struct stream_source){.name = model_name(a->stream)};
-    a->sources[1] = (struct stream_source){.name = model_name(JOBS + NEWS - a->stream)};
+    a->sources[1] = (struct stream_source){.name = model_name(JOBS + TOPIC - a->stream)};
     a->taker.consumer = model_name(a->index);
-    a->taker.count = between(a, 1, HANDFUL);
-    a->taker.total = between(a, 2, HANDFUL);
+    a->taker.count = between(a, 1, ACTOR_BATCH);
+    a->taker.total = between(a, 2, ACTOR_BATCH);
     if (!plain) {
         a->sources[0].history = chance(a, 15);
         what->sources_count += !a->sources[0].history && chance(a, 30);
@@ -204,21 +204,21 @@ static void take(struct actor *a, bool plain)
         what->idle_ms = 100;
     }
     uint64_t wait_ms =
-        a->cast->w->stopped ? STREAM_NEVER : UINT64_C(200) * between(a, 0, plain ? 4 : 1);
-    a->cast->oracle->takes++;
+        a->all->w->stopped ? STREAM_NEVER : UINT64_C(200) * between(a, 0, plain ? 4 : 1);
+    a->all->oracle->takes++;
     stream_take(a->replica, actor_request(a), &a->command, wait_ms);
 }
 
 static void work(struct actor *a)
 {
-    bool last = a->cast->w->stopped;
+    bool last = a->all->w->stopped;
     if (a->holds > 0 && (last || chance(a, 85))) {
         settle(a);
         return;
     }
     bool plain = last || chance(a, 40);
     a->holds = 0; /* if it held any, this simulates a crash and restart */
-    a->stream = plain ? JOBS : between(a, JOBS, NEWS);
+    a->stream = plain ? JOBS : between(a, JOBS, TOPIC);
     a->group = !plain && chance(a, 70);
     if (plain || chance(a, 85)) {
         take(a, plain);
@@ -234,16 +234,16 @@ static void work(struct actor *a)
 
 static void worked(struct actor *a, struct machine *machine, const struct result *result)
 {
-    struct stream_oracle *o = a->cast->oracle;
+    struct stream_oracle *o = a->all->oracle;
     if (a->command.kind == COMMAND_STREAM_SETTLE)
         stream_oracle_settled(o, machine, &STREAM_COMMAND(&a->command)->settle, result);
     for (uint32_t i = 0; i < STREAM_RESULT(result)->deliveries_count; i++) {
         const struct stream_delivery *d = &STREAM_RESULT(result)->deliveries[i];
-        uint32_t stream = d->source == 0 ? a->stream : JOBS + NEWS - a->stream;
+        uint32_t stream = d->source == 0 ? a->stream : JOBS + TOPIC - a->stream;
         stream_oracle_delivered(o, machine_slot(machine) + 1, stream, a->group,
                                 model_name(a->index).data[0], d);
-        a->cast->w->counts.stream_deliveries++;
-        if (d->source == 0 && a->holds < HANDFUL)
+        a->all->w->counts.stream_deliveries++;
+        if (d->source == 0 && a->holds < ACTOR_BATCH)
             a->items[a->holds++] = (struct stream_settlement){.id = d->entry.id, .token = d->token};
     }
 }
@@ -255,25 +255,25 @@ const struct actor_role worker_role = {work, worked};
 static void follow(struct actor *a)
 {
     a->behind = 0;
-    a->sources[0] = (struct stream_source){.name = model_name(NEWS), .after = a->id};
+    a->sources[0] = (struct stream_source){.name = model_name(TOPIC), .after = a->id};
     stream_await_entries(a->replica, actor_request(a), a->sources, 1, 1000);
 }
 
 static void followed(struct actor *a, struct machine *machine, const struct result *result)
 {
     const struct keyspace *keys = machine_keyspace(machine, KEYSPACE_STREAMS);
-    struct stream_oracle *o = a->cast->oracle;
+    struct stream_oracle *o = a->all->oracle;
     struct stream_info stream;
     struct stream_entry entry;
     (void)result;
-    for (uint32_t i = 0; i < HANDFUL && streams_find(keys, model_name(NEWS), &stream); i++) {
+    for (uint32_t i = 0; i < ACTOR_BATCH && streams_find(keys, model_name(TOPIC), &stream); i++) {
         const struct published *next = stream_oracle_next(o, machine_slot(machine), a->id);
         bool found = streams_entry_after(keys, &stream, a->id, &entry);
         demand(o,
                next == NULL ? !found
                             : found && stream_id_compare(entry.id, next->id) == 0 &&
                                   content_of(&entry.fields, 0).hash == next->hash,
-               "order", "a reader at member %u gets another entry than the next", a->place + 1);
+               "order", "a reader at member %u gets another entry than the next", a->member + 1);
         if (!found)
             return;
         a->id = entry.id;
@@ -286,11 +286,11 @@ static void on_message(struct subscription *subscription, struct bytes channel,
                        struct bytes payload)
 {
     struct actor *a = container_of(subscription, struct actor, subscription);
-    struct stream_oracle *o = a->cast->oracle;
+    struct stream_oracle *o = a->all->oracle;
     uint64_t number = fact_get(o->model, FACT(FACT_BROADCAST, hash_bytes(0, payload)));
     (void)channel;
     demand(o, number > a->heard, "order",
-           "a subscriber at member %u hears broadcast %" PRIu64 " after %" PRIu64, a->place + 1,
+           "a subscriber at member %u hears broadcast %" PRIu64 " after %" PRIu64, a->member + 1,
            number, a->heard);
     a->heard = number;
 }
@@ -298,7 +298,7 @@ static void on_message(struct subscription *subscription, struct bytes channel,
 /* A subscriber listens during its pause, and then moves to another member at once. */
 static void subscribe(struct actor *a)
 {
-    a->subscription = (struct subscription){.channel = model_name(NEWS), .on_message = on_message};
+    a->subscription = (struct subscription){.channel = model_name(TOPIC), .on_message = on_message};
     a->subscribed = true;
     actor_request(a);
     stream_subscribe(a->replica, &a->subscription);
@@ -317,36 +317,36 @@ enum {
 
 static void investigate(struct actor *a)
 {
-    struct stream_oracle *o = a->cast->oracle;
-    uint64_t error = a->cast->w->options->wall_error_ms;
-    struct moment moment;
+    struct stream_oracle *o = a->all->oracle;
+    uint64_t error = a->all->w->options->wall_error_ms;
+    struct timestamp timestamp;
     /* Members may disagree on commit timestamps from before the cluster version was raised. */
-    if (error == 0 || sim_wall_ms(sim_now(o->sim)) <= sim_wall_ms(a->cast->made_ns) + 2 * error)
+    if (error == 0 || sim_wall_ms(sim_now(o->sim)) <= sim_wall_ms(a->all->made_ns) + 2 * error)
         return;
     if (a->step == STEP_WRITE) {
         draw_put(a);
         replica_submit(a->replica, actor_request(a), &a->put);
     } else if (a->step == STEP_WAIT &&
-               moment_of(replica_machine(a->replica), a->revision, &moment)) {
+               timestamp_of(replica_machine(a->replica), a->revision, &timestamp)) {
         demand(o,
-               moment.ms + moment.uncertainty_ms >= sim_wall_ms(a->written_ns[0]) &&
-                   moment.ms - moment.uncertainty_ms <= sim_wall_ms(a->written_ns[1]),
+               timestamp.ms + timestamp.uncertainty_ms >= sim_wall_ms(a->written_ns[0]) &&
+                   timestamp.ms - timestamp.uncertainty_ms <= sim_wall_ms(a->written_ns[1]),
                "moment", "revision %" PRId64 " was not made within the uncertainty of its moment",
                a->revision);
-        a->ms = moment.ms;
+        a->ms = timestamp.ms;
         demand(o, replica_commit_wait(a->replica, actor_request(a), a->ms), "moment",
                "commit wait is refused");
     } else {
         a->step = STEP_AS_OF;
         a->ms = sim_wall_ms(sim_now(o->sim));
-        demand(o, replica_close_moment(a->replica, actor_request(a), a->ms), "moment",
+        demand(o, replica_close_timestamp(a->replica, actor_request(a), a->ms), "moment",
                "the present is refused");
     }
 }
 
 static void investigated(struct actor *a, struct machine *machine, const struct result *result)
 {
-    struct cast *c = a->cast;
+    struct stream_clients *c = a->all;
     uint64_t now = sim_now(c->w->sim);
     struct as_of answer = {.ms = a->ms};
     if (a->step == STEP_WRITE) {
@@ -356,8 +356,8 @@ static void investigated(struct actor *a, struct machine *machine, const struct 
     } else if (a->step == STEP_WAIT) {
         demand(c->oracle, sim_wall_ms(now) - c->w->options->wall_error_ms > a->ms, "moment",
                "after commit wait a clock may not have passed revision %" PRId64, a->revision);
-    } else if (a->ms < moments_closed(machine) && c->answers_count < ITEMS_MAX &&
-               moment_as_of(machine, a->ms, &answer.revision)) {
+    } else if (a->ms < timestamps_closed(machine) && c->answers_count < ITEMS_MAX &&
+               timestamp_as_of(machine, a->ms, &answer.revision)) {
         c->answers[c->answers_count++] = answer;
     }
     a->step = (a->step + 1) % STEPS;

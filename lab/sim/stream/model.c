@@ -23,9 +23,9 @@ static uint32_t index_of(struct bytes name)
 
 struct stream_fields job_fields(struct arena *arena, uint64_t job)
 {
-    char room[64];
-    snprintf(room, sizeof room, JOB_FORMAT, job);
-    return (struct stream_fields){1, arena_copy(arena, bytes_text(room))};
+    char storage[64];
+    snprintf(storage, sizeof storage, JOB_FORMAT, job);
+    return (struct stream_fields){1, arena_copy(arena, bytes_text(storage))};
 }
 
 uint64_t job_of(const struct stream_fields *fields)
@@ -86,8 +86,8 @@ struct item *item_find(struct stream_state *s, struct stream_id id)
 bool item_open(const struct stream_state *s, const struct item *item, uint32_t group)
 {
     return item != NULL && item->content.job != 0 && (s->groups >> group & 1) != 0 &&
-           (item->hands[group].state != HAND_NONE ||
-            stream_id_compare(item->id, s->places[group]) > 0);
+           (item->assignments[group].state != ASSIGNMENT_NONE ||
+            stream_id_compare(item->id, s->positions[group]) > 0);
 }
 
 static void answer(struct stream_model *m, uint64_t part)
@@ -155,8 +155,8 @@ static void sweep(struct stream_state *s, bool queue)
     for (struct item *item = s->items; item < s->items + s->count; item++) {
         if (queue && s->groups != 0 && !item_open(s, item, 0) && !item_open(s, item, 1))
             erase(s, item);
-        if (item->content.job != 0 || item->hands[0].state != HAND_NONE ||
-            item->hands[1].state != HAND_NONE)
+        if (item->content.job != 0 || item->assignments[0].state != ASSIGNMENT_NONE ||
+            item->assignments[1].state != ASSIGNMENT_NONE)
             s->items[kept++] = *item;
     }
     s->count = kept;
@@ -276,60 +276,63 @@ static bool exists(const struct group *g)
     return (g->s->groups >> g->index & 1) != 0;
 }
 
-static void let_go(struct hand *hand, enum hand_state state, uint64_t due)
+static void unassign(struct assignment *assignment, enum assignment_state state, uint64_t due)
 {
-    *hand = (struct hand){state, 0, 0, hand->given, due, hand->deliveries};
+    *assignment = (struct assignment){state, 0, 0, assignment->given, due, assignment->deliveries};
 }
 
-static void bury(const struct group *g, struct item *item)
+static void dead_letter(const struct group *g, struct item *item)
 {
-    struct hand *hand = &item->hands[g->index];
+    struct assignment *assignment = &item->assignments[g->index];
     if (item->content.job != 0 && g->settings->dead.size == 0) {
-        let_go(hand, HAND_DEAD, STREAM_NEVER);
+        unassign(assignment, ASSIGNMENT_DEAD, STREAM_NEVER);
         return;
     }
     char id[48];
     char count[24];
     char letter[256];
     snprintf(id, sizeof id, "%" PRIu64 "-%" PRIu64, item->id.ms, item->id.seq);
-    snprintf(count, sizeof count, "%" PRIu64, hand->deliveries);
+    snprintf(count, sizeof count, "%" PRIu64, assignment->deliveries);
     snprintf(letter, sizeof letter,
              JOB_FORMAT "$12\r\nsynod-stream\r\n$1\r\na\r\n$11\r\nsynod-group\r\n$1\r\na\r\n"
                         "$8\r\nsynod-id\r\n$%zu\r\n%s\r\n$16\r\nsynod-deliveries\r\n$%zu\r\n%s\r\n",
              item->content.job, strlen(id), id, strlen(count), count);
     if (item->content.job != 0)
-        append(g->m, LETTERS, (struct stream_fields){5, bytes_text(letter)});
-    *hand = (struct hand){0};
+        append(g->m, DEAD_LETTERS, (struct stream_fields){5, bytes_text(letter)});
+    *assignment = (struct assignment){0};
 }
 
-static uint64_t delivery_fact(struct stream_id id, uint64_t content, const struct hand *hand)
+static uint64_t delivery_fact(struct stream_id id, uint64_t content,
+                              const struct assignment *assignment)
 {
-    return FACT(FACT_DELIVERY, id.ms, id.seq, content, hand->owner, hand->token, hand->due,
-                hand->deliveries);
+    return FACT(FACT_DELIVERY, id.ms, id.seq, content, assignment->owner, assignment->token,
+                assignment->due, assignment->deliveries);
 }
 
-static bool tell(const struct group *g, const struct item *item)
+static bool note_delivery(const struct group *g, const struct item *item)
 {
-    const struct hand *hand = &item->hands[g->index];
-    fact_set(g->m, delivery_fact(item->id, item->content.hash, hand), 1);
-    answer(g->m, hand->token);
+    const struct assignment *assignment = &item->assignments[g->index];
+    fact_set(g->m, delivery_fact(item->id, item->content.hash, assignment), 1);
+    answer(g->m, assignment->token);
     g->m->idle_takes = 0;
     return true;
 }
 
 /* Delivers the entry. False if it is deleted, or has reached its delivery limit. */
-static bool give(const struct group *g, struct item *item, uint64_t owner)
+static bool deliver(const struct group *g, struct item *item, uint64_t owner)
 {
-    struct hand *hand = &item->hands[g->index];
+    struct assignment *assignment = &item->assignments[g->index];
     uint64_t due = g->settings->hold_ms == 0 ? STREAM_NEVER : g->now + g->settings->hold_ms;
-    if (item->content.job == 0 || exceeds(hand->deliveries + 1, g->settings->max_deliveries)) {
+    if (item->content.job == 0 ||
+        exceeds(assignment->deliveries + 1, g->settings->max_deliveries)) {
         fact_set(g->m, FACT(FACT_SPENT, g->m->slot, g->index, item->id.ms, item->id.seq),
-                 hand->owner == owner);
-        bury(g, item);
+                 assignment->owner == owner);
+        dead_letter(g, item);
         return false;
     }
-    *hand = (struct hand){HAND_PENDING, owner, ++g->m->tokens, g->now, due, hand->deliveries + 1};
-    return tell(g, item);
+    *assignment = (struct assignment){ASSIGNMENT_PENDING,        owner, ++g->m->tokens, g->now, due,
+                                      assignment->deliveries + 1};
+    return note_delivery(g, item);
 }
 
 /* The entry that a TAKE delivers next, or NULL. */
@@ -340,23 +343,26 @@ static struct item *next_of(const struct group *g, const struct stream_take *wha
     struct item *fresh = NULL;
     uint64_t pending = 0;
     for (struct item *item = g->s->items; item < g->s->items + g->s->count; item++) {
-        const struct hand *hand = &item->hands[g->index];
-        if (hand->state == HAND_NONE && fresh == NULL && item_open(g->s, item, g->index))
+        const struct assignment *assignment = &item->assignments[g->index];
+        if (assignment->state == ASSIGNMENT_NONE && fresh == NULL &&
+            item_open(g->s, item, g->index))
             fresh = item;
-        if (hand->state != HAND_PENDING)
+        if (assignment->state != ASSIGNMENT_PENDING)
             continue;
         pending++;
-        if (hand->due <= g->now && (due == NULL || hand->due < due->hands[g->index].due))
+        if (assignment->due <= g->now &&
+            (due == NULL || assignment->due < due->assignments[g->index].due))
             due = item;
-        if (what->claim && hand->due == STREAM_NEVER && g->now - hand->given >= what->idle_ms &&
-            (idle == NULL || hand->given < idle->hands[g->index].given))
+        if (what->claim && assignment->due == STREAM_NEVER &&
+            g->now - assignment->given >= what->idle_ms &&
+            (idle == NULL || assignment->given < idle->assignments[g->index].given))
             idle = item;
     }
     if (due != NULL || idle != NULL)
         return due != NULL ? due : idle;
     if (fresh == NULL || exceeds(pending + 1, g->settings->max_pending))
         return NULL;
-    g->s->places[g->index] = fresh->id;
+    g->s->positions[g->index] = fresh->id;
     return fresh;
 }
 
@@ -367,12 +373,12 @@ static uint32_t take_from(const struct group *g, const struct stream_take *what,
     struct item *item;
     if (!what->sources[0].history) {
         while (count < most && (item = next_of(g, what)) != NULL)
-            count += give(g, item, owner);
+            count += deliver(g, item, owner);
         return count;
     }
     for (item = g->s->items; item < g->s->items + g->s->count && count < most; item++) {
-        if (item->hands[g->index].owner == owner)
-            count += item->content.job == 0 ? tell(g, item) : give(g, item, owner);
+        if (item->assignments[g->index].owner == owner)
+            count += item->content.job == 0 ? note_delivery(g, item) : deliver(g, item, owner);
     }
     return count;
 }
@@ -399,14 +405,17 @@ static void take(struct stream_model *m, struct bytes name, const struct stream_
 static void claim(const struct group *g, const struct stream_claim *what)
 {
     struct item *item = item_find(g->s, what->ids[0]);
-    const struct hand *hand = item == NULL ? &(struct hand){0} : &item->hands[g->index];
+    const struct assignment *assignment =
+        item == NULL ? &(struct assignment){0} : &item->assignments[g->index];
     uint64_t owner = what->consumer.data[0];
-    bool others = hand->owner != owner && hand->due > g->now && hand->due != STREAM_NEVER;
-    bool gone = hand->state != HAND_NONE && item->content.job == 0;
+    bool others =
+        assignment->owner != owner && assignment->due > g->now && assignment->due != STREAM_NEVER;
+    bool gone = assignment->state != ASSIGNMENT_NONE && item->content.job == 0;
     if (gone)
         answer(g->m, hash_fold(item->id.ms, item->id.seq));
-    if (gone || (hand->state == HAND_PENDING && !others && g->now - hand->given >= what->idle_ms))
-        give(g, item, owner);
+    if (gone || (assignment->state == ASSIGNMENT_PENDING && !others &&
+                 g->now - assignment->given >= what->idle_ms))
+        deliver(g, item, owner);
     answer(g->m, 0);
 }
 
@@ -415,20 +424,21 @@ static bool settle_one(const struct group *g, const struct stream_settlement *wh
     struct item *item = item_find(g->s, what->id);
     if (item == NULL)
         return false;
-    struct hand *hand = &item->hands[g->index];
-    if (hand->state == HAND_NONE || (what->token != 0 && what->token != hand->token))
+    struct assignment *assignment = &item->assignments[g->index];
+    if (assignment->state == ASSIGNMENT_NONE ||
+        (what->token != 0 && what->token != assignment->token))
         return false;
     if (what->outcome == OUTCOME_DONE) {
-        *hand = (struct hand){0};
+        *assignment = (struct assignment){0};
     } else if (what->outcome == OUTCOME_DEAD) {
-        bury(g, item);
+        dead_letter(g, item);
     } else if (what->outcome != OUTCOME_EXTEND) {
-        hand->deliveries -= what->outcome == OUTCOME_RETURN;
-        let_go(hand, HAND_PENDING, g->now + what->ms);
+        assignment->deliveries -= what->outcome == OUTCOME_RETURN;
+        unassign(assignment, ASSIGNMENT_PENDING, g->now + what->ms);
     } else if (g->settings->hold_ms == 0) {
-        hand->given = g->now;
-    } else if (hand->due < g->now + what->ms) {
-        hand->due = g->now + what->ms;
+        assignment->given = g->now;
+    } else if (assignment->due < g->now + what->ms) {
+        assignment->due = g->now + what->ms;
     }
     return true;
 }
@@ -461,18 +471,20 @@ static enum refusal change_group(const struct group *g, const struct stream_grou
         *g->settings = what->settings; /* only the size of `dead` is used */
         g->s->groups ^= 1u << g->index;
         fact_set(g->m, FACT(FACT_DESTROYED, g->m->slot, g->index), count);
-        g->s->places[g->index] = STREAM_ID_ZERO;
+        g->s->positions[g->index] = STREAM_ID_ZERO;
     }
     for (struct item *item = g->s->items; item < g->s->items + g->s->count; item++) {
-        struct hand *hand = &item->hands[g->index];
-        bool dropped = what->verb == GROUP_DROP_CONSUMER && hand->owner == what->consumer.data[0];
-        bool revived = what->verb == GROUP_REVIVE && hand->state == HAND_DEAD;
+        struct assignment *assignment = &item->assignments[g->index];
+        bool dropped =
+            what->verb == GROUP_DROP_CONSUMER && assignment->owner == what->consumer.data[0];
+        bool revived = what->verb == GROUP_REVIVE && assignment->state == ASSIGNMENT_DEAD;
         if (what->verb == GROUP_DESTROY || (dropped && g->settings->hold_ms == 0))
-            *hand = (struct hand){0};
+            *assignment = (struct assignment){0};
         else if (dropped)
-            let_go(hand, HAND_PENDING, hand->due);
+            unassign(assignment, ASSIGNMENT_PENDING, assignment->due);
         else if (revived)
-            *hand = (struct hand){.state = HAND_PENDING, .given = g->now, .due = g->now};
+            *assignment =
+                (struct assignment){.state = ASSIGNMENT_PENDING, .given = g->now, .due = g->now};
         count += dropped || revived;
     }
     answer(g->m, count);
@@ -564,10 +576,11 @@ bool stream_model_answered(struct stream_model *m, uint64_t slot, const struct c
 bool stream_model_delivered(const struct stream_model *m, const struct stream_delivery *delivery,
                             uint64_t owner)
 {
-    const struct hand hand = {.owner = owner,
-                              .token = delivery->token,
-                              .due = delivery->due_ms,
-                              .deliveries = delivery->deliveries};
+    const struct assignment assignment = {.owner = owner,
+                                          .token = delivery->token,
+                                          .due = delivery->due_ms,
+                                          .deliveries = delivery->deliveries};
     return fact_get(m, delivery_fact(delivery->entry.id,
-                                     content_of(&delivery->entry.fields, 0).hash, &hand)) != 0;
+                                     content_of(&delivery->entry.fields, 0).hash, &assignment)) !=
+           0;
 }

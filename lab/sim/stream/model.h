@@ -12,9 +12,9 @@
 #include "sim/oracle_internal.h"
 
 enum {
-    JOBS,    /* a queue; its first group sends dead letters, the second marks them */
-    NEWS,    /* a trimmed topic; its second group has no visibility timeout */
-    LETTERS, /* for dead letters; its length limit is 1 */
+    JOBS,         /* a queue; its first group sends dead letters, the second marks them */
+    TOPIC,        /* a trimmed topic; its second group has no visibility timeout */
+    DEAD_LETTERS, /* for dead letters; its length limit is 1 */
     STREAMS,
 };
 
@@ -28,15 +28,15 @@ struct bytes model_name(uint64_t index);
 struct stream_fields job_fields(struct arena *arena, uint64_t job);
 uint64_t job_of(const struct stream_fields *fields);
 
-enum hand_state {
-    HAND_NONE, /* not pending; all other fields are 0 */
-    HAND_PENDING,
-    HAND_DEAD,
+enum assignment_state {
+    ASSIGNMENT_NONE, /* not pending; all other fields are 0 */
+    ASSIGNMENT_PENDING,
+    ASSIGNMENT_DEAD,
 };
 
 /* An entry's delivery state in one group. These structs hold only words, so they have no
  * padding. */
-struct hand {
+struct assignment {
     uint64_t state;
     uint64_t owner; /* the consumer's letter; 0: none */
     uint64_t token;
@@ -55,12 +55,12 @@ struct content {
 struct item {
     struct stream_id id;
     struct content content;
-    struct hand hands[GROUPS];
+    struct assignment assignments[GROUPS];
 };
 
 struct stream_state {
     struct stream_id last;
-    struct stream_id places[GROUPS];
+    struct stream_id positions[GROUPS];
     uint64_t groups; /* a bit for each that exists */
     uint64_t length;
     uint64_t delayed;

@@ -29,7 +29,8 @@ void stream_oracle_proposed(struct stream_oracle *o, uint32_t index, struct byte
         return;
     uint64_t hash = oracle_entry_hash(entry);
     fact_set(o->model, FACT(FACT_PROPOSED, hash), sim_now_at(o->sim, index));
-    fact_set(o->model, FACT(FACT_PROPOSER, hash), sim_life(o->sim, index) << 8 | (index + 1));
+    fact_set(o->model, FACT(FACT_PROPOSER, hash),
+             sim_incarnation(o->sim, index) << 8 | (index + 1));
 }
 
 /* How far the fastest (1) or the slowest (-1) clock advances in that true time. */
@@ -54,8 +55,8 @@ static void check_time(struct stream_oracle *o, uint64_t clock)
     demand(o, clock == o->clock || lag + ROUNDING_NS >= o->lag_ns, "held",
            "the clock gains %" PRId64 " ns on true time at slot %" PRIu64, o->lag_ns - lag,
            o->slot);
-    if (m->counted && o->pace_shift != m->clock.epoch) {
-        o->pace_shift = m->clock.epoch;
+    if (m->counted && o->pace_epoch != m->clock.epoch) {
+        o->pace_epoch = m->clock.epoch;
         o->pace_ns = ns;
         o->pace_clock = clock;
     }
@@ -88,17 +89,17 @@ static void read_group(const struct keyspace *keys, const struct group_info *gro
 {
     struct pending_info p = {0};
     s->groups |= 1u << index;
-    s->places[index] = group->place;
+    s->positions[index] = group->last_id;
     while (stream_id_next(&p.id) && streams_pending_from(keys, group, 0, p.id, &p)) {
         struct bytes owner = streams_consumer_name(keys, group, p.consumer);
         struct item *item = item_find(s, p.id);
-        (item != NULL ? item : item_make(s, p.id))->hands[index] =
-            (struct hand){p.dead ? HAND_DEAD : HAND_PENDING,
-                          owner.size > 0 ? owner.data[0] : 0,
-                          p.token,
-                          (uint64_t)p.given_ms,
-                          p.due_ms,
-                          p.deliveries};
+        (item != NULL ? item : item_make(s, p.id))->assignments[index] =
+            (struct assignment){p.dead ? ASSIGNMENT_DEAD : ASSIGNMENT_PENDING,
+                                owner.size > 0 ? owner.data[0] : 0,
+                                p.token,
+                                (uint64_t)p.given_ms,
+                                p.due_ms,
+                                p.deliveries};
     }
 }
 
@@ -140,7 +141,7 @@ static void check_new(struct stream_oracle *o, uint32_t stream, const struct ite
     if (stream == JOBS)
         fact_set(o->model, FACT(FACT_TWICE, job), fact_set(o->model, FACT(FACT_ENTERED, job), 1));
     bool twice = fact_get(o->model, FACT(FACT_TWICE, job));
-    if (stream == NEWS)
+    if (stream == TOPIC)
         o->published[o->published_count++] =
             (struct published){item->id, item->content.hash, o->slot, 0};
     else if (stream == JOBS)
@@ -150,8 +151,8 @@ static void check_new(struct stream_oracle *o, uint32_t stream, const struct ite
                "job %" PRIu64 " has two dead letters", job);
 }
 
-static void check_hand(struct stream_oracle *o, const struct group_settings *settings,
-                       const struct hand *was, const struct hand *is)
+static void check_assignment(struct stream_oracle *o, const struct group_settings *settings,
+                             const struct assignment *was, const struct assignment *is)
 {
     struct stream_model *m = o->model;
     if (is->token == 0)
@@ -172,7 +173,7 @@ static void check_hand(struct stream_oracle *o, const struct group_settings *set
 /* Returns the greatest token. */
 static uint64_t check_present(struct stream_oracle *o, uint32_t stream)
 {
-    static const struct hand none;
+    static const struct assignment none;
     const struct stream_state *s = o->states[stream];
     uint64_t token = 0;
     for (const struct item *item = s->items; item < s->items + s->count; item++) {
@@ -180,15 +181,16 @@ static uint64_t check_present(struct stream_oracle *o, uint32_t stream)
         if (was == NULL && item->content.job != 0)
             check_new(o, stream, item);
         for (uint32_t g = 0; g < GROUPS; g++) {
-            token = item->hands[g].token > token ? item->hands[g].token : token;
-            if (item->hands[g].token == (was != NULL ? was->hands[g].token : 0))
+            token = item->assignments[g].token > token ? item->assignments[g].token : token;
+            if (item->assignments[g].token == (was != NULL ? was->assignments[g].token : 0))
                 continue;
             /* Within one slot, a group may be destroyed and recreated, or a job die and be
              * revived. */
-            bool anew = was == NULL || fact_get(o->model, FACT(FACT_DESTROYED, o->slot, g)) ||
-                        fact_get(o->model, FACT(FACT_SPENT, o->slot, g, item->id.ms, item->id.seq));
-            check_hand(o, &o->model->group_settings[stream][g], anew ? &none : &was->hands[g],
-                       &item->hands[g]);
+            bool reset =
+                was == NULL || fact_get(o->model, FACT(FACT_DESTROYED, o->slot, g)) ||
+                fact_get(o->model, FACT(FACT_SPENT, o->slot, g, item->id.ms, item->id.seq));
+            check_assignment(o, &o->model->group_settings[stream][g],
+                             reset ? &none : &was->assignments[g], &item->assignments[g]);
         }
     }
     return token;
@@ -217,9 +219,9 @@ static void check_past(struct stream_oracle *o, uint32_t stream)
     for (const struct item *was = s->items; was < s->items + s->count; was++) {
         const struct item *is = item_find(o->states[stream], was->id);
         for (uint32_t g = 0; g < GROUPS; g++) {
-            if (was->hands[g].token != 0 &&
-                (is == NULL || is->hands[g].token != was->hands[g].token))
-                fact_set(o->model, FACT(FACT_VOID, was->hands[g].token), o->slot);
+            if (was->assignments[g].token != 0 &&
+                (is == NULL || is->assignments[g].token != was->assignments[g].token))
+                fact_set(o->model, FACT(FACT_VOID, was->assignments[g].token), o->slot);
             if (stream == JOBS && item_open(s, was, g))
                 check_job(o, was, is, g);
         }
@@ -228,11 +230,11 @@ static void check_past(struct stream_oracle *o, uint32_t stream)
         if (stream == JOBS || was->content.job == 0 || stays)
             continue;
         demand(o,
-               (stream == NEWS && oldest) ||
+               (stream == TOPIC && oldest) ||
                    fact_get(o->model, FACT(FACT_CUT, stream, was->id.ms, was->id.seq)),
                "job", "entry %" PRIu64 " is lost", was->content.job);
         for (struct published *p = o->published; p < o->published + o->published_count; p++) {
-            if (stream == NEWS && stream_id_compare(p->id, was->id) == 0)
+            if (stream == TOPIC && stream_id_compare(p->id, was->id) == 0)
                 p->gone = o->slot;
         }
     }
@@ -254,7 +256,7 @@ void stream_oracle_applied(struct stream_oracle *o, const struct machine *machin
         read_stream(machine_keyspace(machine, KEYSPACE_STREAMS), i, spare);
         if (same(o->before[i], spare) && !letters)
             continue;
-        letters |= i == LETTERS;
+        letters |= i == DEAD_LETTERS;
         uint64_t greatest = check_present(o, i);
         token = greatest > token ? greatest : token;
         check_past(o, i);
@@ -329,5 +331,5 @@ bool stream_oracle_drained(const struct stream_oracle *o)
         if (item_open(s, item, 0))
             return false;
     }
-    return s->delayed == 0 && o->states[NEWS]->delayed == 0;
+    return s->delayed == 0 && o->states[TOPIC]->delayed == 0;
 }

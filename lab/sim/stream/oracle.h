@@ -40,7 +40,7 @@ struct stream_oracle {
     uint64_t proposed_ns; /* of the last stamped batch, and by whom */
     uint64_t proposer;
     int64_t lag_ns;      /* the log clock's largest lag behind the fastest possible clock */
-    uint64_t pace_shift; /* last clock epoch with a counted stamp; its first time and clock */
+    uint64_t pace_epoch; /* last clock epoch with a counted stamp; its first time and clock */
     uint64_t pace_ns;
     uint64_t pace_clock;
     struct published published[ITEMS_MAX];

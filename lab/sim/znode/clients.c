@@ -50,23 +50,22 @@ static void draw_op(struct tree_clients *all, struct znode_op *op, struct znode_
     static const enum znode_verb verbs[] = {ZNODE_CREATE,   ZNODE_DELETE,   ZNODE_DELETE,
                                             ZNODE_SET_DATA, ZNODE_SET_DATA, ZNODE_CHECK};
     struct tree_model *m = all->oracle.model;
-    const struct tree_place *place =
-        tree_place(m, bytes_text(paths[below(all, COUNT_OF(paths) - 1)]));
-    if (tree_version(place->parent, m->zxid) == NULL && chance(all, 80))
-        place = place->parent;
-    const struct tree_version *v = tree_version(place, m->zxid);
+    const struct tree_node *node = tree_node(m, bytes_text(paths[below(all, COUNT_OF(paths) - 1)]));
+    if (tree_version(node->parent, m->zxid) == NULL && chance(all, 80))
+        node = node->parent;
+    const struct tree_version *v = tree_version(node, m->zxid);
     op->verb = v == NULL && chance(all, 85) ? ZNODE_CREATE : verbs[below(all, COUNT_OF(verbs))];
     op->version = v != NULL && chance(all, 30) ? v->stat.version : ZNODE_ANY_VERSION;
-    for (const struct tree_place *p = place->next; op->verb == ZNODE_DELETE && p != NULL;
+    for (const struct tree_node *p = node->next; op->verb == ZNODE_DELETE && p != NULL;
          p = p->next) {
-        if (p->parent == place && tree_version(p, m->zxid) != NULL && chance(all, 70))
-            place = p;
+        if (p->parent == node && tree_version(p, m->zxid) != NULL && chance(all, 70))
+            node = p;
     }
-    op->path = place->path;
+    op->path = node->path;
     op->null = chance(all, 10);
     op->data = bytes_of("0123456789", op->null ? 0 : below(all, 11));
     op->mode = below(all, ZNODE_TTL_SEQUENTIAL + 1);
-    if (place->depth == 1 && chance(all, 75))
+    if (node->depth == 1 && chance(all, 75))
         op->mode = chance(all, 50) ? ZNODE_PERSISTENT : ZNODE_CONTAINER;
     op->ttl_ms = 1 + below(all, 800);
     acl[0] = (struct znode_acl){ZNODE_MAY_ALL, {bytes_text("world"), bytes_text("anyone")}};
@@ -112,11 +111,11 @@ static void set_watches(struct tree_link *link, const struct tree_link *old)
         uint8_t lasting = w->kinds & (ZNODE_WATCH_PERSISTENT | ZNODE_WATCH_RECURSIVE);
         enum znode_read_verb data = w->missing ? ZNODE_REWATCH_EXISTS : ZNODE_REWATCH_DATA;
         if (w->kinds & ZNODE_WATCH_DATA)
-            reads[request.count++] = (struct znode_read){data, 0, w->place->path};
+            reads[request.count++] = (struct znode_read){data, 0, w->node->path};
         if (w->kinds & ZNODE_WATCH_CHILDREN)
-            reads[request.count++] = (struct znode_read){ZNODE_REWATCH_CHILDREN, 0, w->place->path};
+            reads[request.count++] = (struct znode_read){ZNODE_REWATCH_CHILDREN, 0, w->node->path};
         if (lasting != 0)
-            reads[request.count++] = (struct znode_read){ZNODE_ADD_WATCH, lasting, w->place->path};
+            reads[request.count++] = (struct znode_read){ZNODE_ADD_WATCH, lasting, w->node->path};
     }
     if (request.count > 0)
         tree_link_ask(link, &request);
@@ -141,7 +140,8 @@ static void burst(struct tree_client *c, struct tree_link *link)
     for (uint32_t left = 1 + below(all, 7); left > 0 && usable(all->w, link); left--) {
         if (!c->only_reads && link->ping_ns == 0 && chance(all, 15))
             tree_link_ask(link, &(struct znode_request){.kind = ZNODE_REQUEST_PING});
-        else if (link->asked - link->answered == TREE_LINE_MAX || all->requests++ >= REQUESTS_MAX)
+        else if (link->asked - link->answered == TREE_PIPELINE_MAX ||
+                 all->requests++ >= REQUESTS_MAX)
             return;
         else if (c->only_reads || chance(all, 55))
             ask_read(all, link);
@@ -276,7 +276,7 @@ static void member_down(void *part, uint32_t member)
     }
 }
 
-static void turn(void *part, uint32_t member)
+static void iteration(void *part, uint32_t member)
 {
     const struct tree_clients *all = part;
     for (uint32_t i = 0; i < 2 * all->w->options->znode_clients; i++) {
@@ -297,4 +297,4 @@ static void judge(void *part)
     tree_oracle_judge(&((struct tree_clients *)part)->oracle);
 }
 
-const struct workload_part znode_part = {start, member_down, turn, quiet, judge};
+const struct workload_part znode_part = {start, member_down, iteration, quiet, judge};

@@ -15,23 +15,23 @@ static bool may(const struct tree_link *link, uint32_t rights, uint32_t needed)
     return link->client.ids.count > 0 || (rights & needed) != 0;
 }
 
-static bool is_below(const struct tree_place *place, const struct tree_place *top)
+static bool is_below(const struct tree_node *node, const struct tree_node *top)
 {
-    while (place->depth > top->depth)
-        place = place->parent;
-    return place == top;
+    while (node->depth > top->depth)
+        node = node->parent;
+    return node == top;
 }
 
 /* --- Watches --------------------------------------------------------------------------------- */
 
-static struct tree_watch *watch_at(struct tree_link *link, const struct tree_place *place)
+static struct tree_watch *watch_at(struct tree_link *link, const struct tree_node *node)
 {
     struct tree_watch *watch = link->watches;
-    while (watch < link->watches + link->watches_count && watch->place != place)
+    while (watch < link->watches + link->watches_count && watch->node != node)
         watch++;
     if (watch == link->watches + link->watches_count) {
         ensure(link->watches_count++ < TREE_WATCHES_MAX);
-        watch->place = place;
+        watch->node = node;
     }
     return watch;
 }
@@ -41,8 +41,8 @@ static bool fires(struct tree_watch *watch, const struct tree_change *change)
     unsigned had = watch->kinds;
     bool of_node = change->event != ZNODE_CHILDREN_CHANGED;
     bool recursive =
-        of_node && (had & ZNODE_WATCH_RECURSIVE) && is_below(change->place, watch->place);
-    if (watch->place != change->place)
+        of_node && (had & ZNODE_WATCH_RECURSIVE) && is_below(change->node, watch->node);
+    if (watch->node != change->node)
         return recursive;
     if (of_node)
         watch->kinds &= ~(unsigned)ZNODE_WATCH_DATA;
@@ -79,7 +79,7 @@ static void on_event(struct znode_client *client, enum znode_event event, struct
     const struct tree_change *owed = next_event(link, zxid);
     require(link,
             owed != NULL && owed->zxid == zxid && owed->event == event &&
-                bytes_equal(owed->place->path, path),
+                bytes_equal(owed->node->path, path),
             "event", "an event is not the one that is owed");
 }
 
@@ -104,41 +104,41 @@ static unsigned rewatch(struct tree_watch *watch, enum znode_read_verb verb,
 
 /* Checks a listing of children or ephemeral nodes, or a count of descendants. */
 static bool listed_right(const struct tree_link *link, const struct znode_found *found,
-                         const struct tree_place *place, uint64_t zxid)
+                         const struct tree_node *node, uint64_t zxid)
 {
     enum znode_read_verb verb = found->read.verb;
     struct znode_names names = found->names;
     uint64_t descendants = 0;
     bool same = true;
-    for (const struct tree_place *p = place; p != NULL && bytes_begin(p->path, place->path);
+    for (const struct tree_node *p = node; p != NULL && bytes_begin(p->path, node->path);
          p = p->next) {
         const struct tree_version *v = tree_version(p, zxid);
         struct bytes name;
         if (v == NULL)
             continue;
-        if (verb == ZNODE_GET_CHILDREN && p->parent == place)
+        if (verb == ZNODE_GET_CHILDREN && p->parent == node)
             same &= znode_names_next(&names, &name) &&
-                    bytes_equal(name, bytes_from(p->path, place->path.size + (place->depth > 0)));
+                    bytes_equal(name, bytes_from(p->path, node->path.size + (node->depth > 0)));
         if (verb == ZNODE_GET_EPHEMERALS && v->stat.owner == link->client.session.id)
             same &= znode_names_next(&names, &name) && bytes_equal(name, p->path);
-        descendants += verb == ZNODE_GET_DESCENDANTS && p != place && is_below(p, place);
+        descendants += verb == ZNODE_GET_DESCENDANTS && p != node && is_below(p, node);
     }
     return same && names.count == 0 && descendants == found->number;
 }
 
 /* The error that the read must return. Also updates the watches that it sets or removes. */
 static enum znode_error expect(struct tree_link *link, const struct znode_read *read,
-                               const struct tree_place *place, const struct tree_version *v)
+                               const struct tree_node *node, const struct tree_version *v)
 {
     enum znode_read_verb verb = read->verb;
     if (link->client.read_only &&
         (verb == ZNODE_SYNC || (verb < ZNODE_SYNC && link->client.linearizable)))
         return ZNODE_NOT_READ_ONLY;
     if (verb == ZNODE_ADD_WATCH)
-        watch_at(link, place)->kinds |= read->watch;
+        watch_at(link, node)->kinds |= read->watch;
     if (verb == ZNODE_CHECK_WATCHES || verb == ZNODE_REMOVE_WATCHES) {
-        unsigned had = watch_at(link, place)->kinds & read->watch;
-        watch_at(link, place)->kinds -= verb == ZNODE_REMOVE_WATCHES ? had : 0;
+        unsigned had = watch_at(link, node)->kinds & read->watch;
+        watch_at(link, node)->kinds -= verb == ZNODE_REMOVE_WATCHES ? had : 0;
         return had != 0 ? ZNODE_OK : ZNODE_NO_WATCHER;
     }
     if (verb > ZNODE_GET_DESCENDANTS)
@@ -147,7 +147,7 @@ static enum znode_error expect(struct tree_link *link, const struct znode_read *
         (verb != ZNODE_GET_ACL || !may(link, v->rights, ZNODE_MAY_ADMIN)))
         return ZNODE_NO_AUTH;
     if (read->watch != 0 && (v != NULL || verb == ZNODE_EXISTS)) {
-        struct tree_watch *watch = watch_at(link, place);
+        struct tree_watch *watch = watch_at(link, node);
         watch->kinds |= verb == ZNODE_GET_CHILDREN ? ZNODE_WATCH_CHILDREN : ZNODE_WATCH_DATA;
         watch->missing = v == NULL;
     }
@@ -159,16 +159,16 @@ static void check_reads(struct tree_link *link, const struct tree_asked *asked,
 {
     uint64_t missed = 0;
     for (const struct znode_found *f = answer->found; f < answer->found + answer->count; f++) {
-        const struct tree_place *place = tree_place(link->oracle->model, f->read.path);
-        const struct tree_version *v = tree_version(place, answer->zxid);
-        bool right = f->error == expect(link, &f->read, place, v);
+        const struct tree_node *node = tree_node(link->oracle->model, f->read.path);
+        const struct tree_version *v = tree_version(node, answer->zxid);
+        bool right = f->error == expect(link, &f->read, node, v);
         if (right && f->error == ZNODE_OK)
             right = (f->read.verb > ZNODE_GET_ACL || tree_node_equal(&f->node, v)) &&
-                    listed_right(link, f, place, answer->zxid);
+                    listed_right(link, f, node, answer->zxid);
         require(link, right, "tree", "a read finds something else than there is");
         if (f->read.verb >= ZNODE_REWATCH_DATA) {
-            unsigned event = rewatch(watch_at(link, place), f->read.verb, v, asked->since);
-            missed = event != 0 ? hash_bytes(missed + event, place->path) : missed;
+            unsigned event = rewatch(watch_at(link, node), f->read.verb, v, asked->since);
+            missed = event != 0 ? hash_bytes(missed + event, node->path) : missed;
         }
     }
     require(link, missed == link->missed, "event", "setWatches does not tell what was missed");
@@ -228,7 +228,7 @@ static void on_answer(struct znode_client *client, const struct znode_answer *an
                 "a write overtakes an earlier request");
     }
     if (answer->kind == ZNODE_REQUEST_READ)
-        check_reads(link, &link->line[answer->tag % TREE_LINE_MAX], answer);
+        check_reads(link, &link->pipeline[answer->tag % TREE_PIPELINE_MAX], answer);
     else if (answer->kind == ZNODE_REQUEST_WRITE)
         check_write(link, answer);
 }
@@ -244,7 +244,7 @@ static void on_open(struct znode_client *client)
             "it is not the one that was asked for");
     require(link,
             client->read_only ? link->wanted == 0
-                              : s != NULL && client->session.seat <= s->as_seated.seat,
+                              : s != NULL && client->session.epoch <= s->connected.epoch,
             "session", "it is welcomed after its end, or with a wrong password");
     link->open = true;
     promise(link);
@@ -259,7 +259,7 @@ static void on_closed(struct znode_client *client, enum znode_closed why)
     require(link, why != ZNODE_CLOSED_AHEAD, "zxid", "it is turned away for what it has seen");
     require(link,
             (!link->expired && why != ZNODE_CLOSED_ENDED) || s == NULL || s->ended ||
-                memcmp(s->as_seated.password, client->session.password, ZNODE_PASSWORD_SIZE) != 0,
+                memcmp(s->connected.password, client->session.password, ZNODE_PASSWORD_SIZE) != 0,
             "session", "it is said to be gone, and lives on");
 }
 
@@ -286,9 +286,9 @@ void tree_link_ask(struct tree_link *link, struct znode_request *request)
         bool round = request->kind == ZNODE_REQUEST_READ && !link->client.read_only &&
                      (link->client.linearizable ? request->reads[0].verb <= ZNODE_SYNC
                                                 : request->reads[0].verb == ZNODE_SYNC);
-        ensure(link->asked - link->answered < TREE_LINE_MAX && link->asked <= UINT8_MAX);
+        ensure(link->asked - link->answered < TREE_PIPELINE_MAX && link->asked <= UINT8_MAX);
         request->tag = link->asked++;
-        link->line[request->tag % TREE_LINE_MAX] =
+        link->pipeline[request->tag % TREE_PIPELINE_MAX] =
             (struct tree_asked){request->kind, request->since, round, o->acknowledged};
     }
     znode_submit(&link->client, request);
@@ -298,7 +298,7 @@ void tree_link_check(struct tree_link *link, const struct machine *machine)
 {
     const struct znode_session *own = &link->client.session;
     const struct tree_session *s = tree_session(link->oracle->model, own->id);
-    const struct tree_asked *first = &link->line[link->answered % TREE_LINE_MAX];
+    const struct tree_asked *first = &link->pipeline[link->answered % TREE_PIPELINE_MAX];
     require(link, next_event(link, znode_zxid(machine)) == NULL, "event", "an event does not come");
     require(link,
             link->answered == link->asked || first->kind != ZNODE_REQUEST_READ || first->round ||
@@ -306,7 +306,8 @@ void tree_link_check(struct tree_link *link, const struct machine *machine)
             "line", "a read waits for nothing");
     if (s == NULL)
         return;
-    require(link, (!s->ended && s->as_seated.seat == own->seat) || s->slot > machine_slot(machine),
+    require(link,
+            (!s->ended && s->connected.epoch == own->epoch) || s->slot > machine_slot(machine),
             "session", "its old connection is kept");
     /* Two touches of a third of the timeout, and a sixth between them; unless members pause. */
     bool late =

@@ -8,24 +8,24 @@
 
 #include <stdio.h>
 
-struct tree_place *tree_place(struct tree_model *m, struct bytes path)
+struct tree_node *tree_node(struct tree_model *m, struct bytes path)
 {
-    struct tree_place *parent = path.size > 1 ? tree_place(m, znode_parent(path)) : NULL;
-    struct tree_place **at = parent != NULL ? &parent->next : &m->places;
+    struct tree_node *parent = path.size > 1 ? tree_node(m, znode_parent(path)) : NULL;
+    struct tree_node **at = parent != NULL ? &parent->next : &m->nodes;
     while (*at != NULL && bytes_compare((*at)->path, path) < 0)
         at = &(*at)->next;
     if (*at == NULL || !bytes_equal((*at)->path, path)) {
-        struct tree_place *place = arena_alloc(&m->truth->arena, sizeof *place);
-        *place = (struct tree_place){*at, parent, arena_copy(&m->truth->arena, path),
-                                     parent != NULL ? parent->depth + 1 : 0, NULL};
-        *at = place;
+        struct tree_node *node = arena_alloc(&m->truth->arena, sizeof *node);
+        *node = (struct tree_node){*at, parent, arena_copy(&m->truth->arena, path),
+                                   parent != NULL ? parent->depth + 1 : 0, NULL};
+        *at = node;
     }
     return *at;
 }
 
-const struct tree_version *tree_version(const struct tree_place *place, uint64_t zxid)
+const struct tree_version *tree_version(const struct tree_node *node, uint64_t zxid)
 {
-    const struct tree_version *v = place->newest;
+    const struct tree_version *v = node->newest;
     while (v != NULL && v->zxid > zxid)
         v = v->before;
     return v != NULL && v->exists ? v : NULL;
@@ -34,46 +34,46 @@ const struct tree_version *tree_version(const struct tree_place *place, uint64_t
 struct tree_session *tree_session(const struct tree_model *m, uint64_t id)
 {
     struct tree_session *s = m->sessions;
-    while (s != NULL && s->as_seated.id != id)
+    while (s != NULL && s->connected.id != id)
         s = s->next;
     return s;
 }
 
-static uint64_t write_key(const struct znode_session *seat, uint8_t label)
+static uint64_t write_key(const struct znode_session *from, uint8_t label)
 {
-    return hash_fold(hash_fold(seat->id, seat->seat), label);
+    return hash_fold(hash_fold(from->id, from->epoch), label);
 }
 
-const struct tree_write *tree_write(const struct tree_model *m, const struct znode_session *seat,
+const struct tree_write *tree_write(const struct tree_model *m, const struct znode_session *from,
                                     uint8_t label)
 {
-    return map_get(&m->writes, write_key(seat, label));
+    return map_get(&m->writes, write_key(from, label));
 }
 
 /* --- Nodes ----------------------------------------------------------------------------------- */
 
-static struct tree_version *revise(struct tree_model *m, struct tree_place *place)
+static struct tree_version *revise(struct tree_model *m, struct tree_node *node)
 {
     struct tree_version *v = arena_zero(&m->truth->arena, sizeof *v);
-    if (place->newest != NULL && place->newest->exists)
-        *v = *place->newest;
+    if (node->newest != NULL && node->newest->exists)
+        *v = *node->newest;
     else
         v->due = CLOCK_NEVER;
-    v->before = place->newest;
+    v->before = node->newest;
     v->zxid = m->zxid;
     v->exists = true;
-    return place->newest = v;
+    return node->newest = v;
 }
 
-static void happens(struct tree_model *m, enum znode_event event, const struct tree_place *place)
+static void happens(struct tree_model *m, enum znode_event event, const struct tree_node *node)
 {
     m->changes = sim_grow(m->truth->mem, m->changes, &m->changes_capacity, m->changes_count + 1,
                           sizeof *m->changes);
     m->changes[m->changes_count++] =
-        (struct tree_change){m->zxid, event, place, place->newest->rights};
+        (struct tree_change){m->zxid, event, node, node->newest->rights};
 }
 
-static struct tree_version *revise_parent(struct tree_model *m, const struct tree_place *child)
+static struct tree_version *revise_parent(struct tree_model *m, const struct tree_node *child)
 {
     struct tree_version *parent = revise(m, child->parent);
     parent->stat.cversion++;
@@ -82,12 +82,12 @@ static struct tree_version *revise_parent(struct tree_model *m, const struct tre
     return parent;
 }
 
-static void erase(struct tree_model *m, struct tree_place *place)
+static void erase(struct tree_model *m, struct tree_node *node)
 {
     uint64_t now = m->truth->clock.now;
-    revise(m, place)->exists = false;
-    happens(m, ZNODE_DELETED, place);
-    struct tree_version *parent = revise_parent(m, place);
+    revise(m, node)->exists = false;
+    happens(m, ZNODE_DELETED, node);
+    struct tree_version *parent = revise_parent(m, node);
     if (--parent->stat.children > 0)
         return;
     if (parent->mode == ZNODE_CONTAINER)
@@ -110,18 +110,18 @@ static void fill(struct tree_model *m, struct tree_version *v, const struct znod
 static enum znode_error create(struct tree_model *m, uint64_t session, const struct znode_op *op,
                                struct znode_outcome *outcome)
 {
-    struct tree_place *place = tree_place(m, op->path);
+    struct tree_node *node = tree_node(m, op->path);
     if (znode_sequential(op->mode)) {
         char path[128];
         snprintf(path, sizeof path, "%.*s%010u", (int)op->path.size, (const char *)op->path.data,
-                 place->parent->newest->creates);
-        place = tree_place(m, bytes_text(path));
+                 node->parent->newest->creates);
+        node = tree_node(m, bytes_text(path));
     }
-    if (tree_version(place, m->zxid) != NULL)
+    if (tree_version(node, m->zxid) != NULL)
         return ZNODE_NODE_EXISTS;
-    if (place->parent->newest->stat.owner != 0)
+    if (node->parent->newest->stat.owner != 0)
         return ZNODE_NO_CHILDREN_FOR_EPHEMERALS;
-    struct tree_version *v = revise(m, place);
+    struct tree_version *v = revise(m, node);
     v->mode = op->mode;
     v->ttl_ms = op->ttl_ms;
     v->rights = op->acl[0].rights;
@@ -130,11 +130,11 @@ static enum znode_error create(struct tree_model *m, uint64_t session, const str
     if (op->mode == ZNODE_EPHEMERAL || op->mode == ZNODE_EPHEMERAL_SEQUENTIAL)
         v->stat.owner = session;
     fill(m, v, op);
-    happens(m, ZNODE_CREATED, place);
-    struct tree_version *parent = revise_parent(m, place);
+    happens(m, ZNODE_CREATED, node);
+    struct tree_version *parent = revise_parent(m, node);
     parent->creates++;
     parent->stat.children++;
-    *outcome = (struct znode_outcome){.path = place->path, .stat = v->stat};
+    *outcome = (struct znode_outcome){.path = node->path, .stat = v->stat};
     return ZNODE_OK;
 }
 
@@ -143,10 +143,10 @@ static enum znode_error operate(struct tree_model *m, const struct znode_command
 {
     static const uint32_t needs[] = {ZNODE_MAY_CREATE, ZNODE_MAY_DELETE, ZNODE_MAY_WRITE,
                                      ZNODE_MAY_ADMIN, ZNODE_MAY_READ};
-    struct tree_place *place = tree_place(m, op->path);
-    const struct tree_version *old = tree_version(place, m->zxid);
+    struct tree_node *node = tree_node(m, op->path);
+    const struct tree_version *old = tree_version(node, m->zxid);
     const struct tree_version *guard =
-        op->verb <= ZNODE_DELETE ? tree_version(place->parent, m->zxid) : old;
+        op->verb <= ZNODE_DELETE ? tree_version(node->parent, m->zxid) : old;
     ensure(op->verb <= ZNODE_CHECK);
     if (guard == NULL)
         return ZNODE_NO_NODE;
@@ -162,16 +162,16 @@ static enum znode_error operate(struct tree_model *m, const struct znode_command
     if (op->verb == ZNODE_DELETE && old->stat.children > 0)
         return ZNODE_NOT_EMPTY;
     if (op->verb == ZNODE_DELETE) {
-        erase(m, place);
+        erase(m, node);
     } else if (op->verb == ZNODE_SET_DATA) {
-        fill(m, revise(m, place), op);
-        place->newest->stat.version++;
-        outcome->stat = place->newest->stat;
-        happens(m, ZNODE_DATA_CHANGED, place);
+        fill(m, revise(m, node), op);
+        node->newest->stat.version++;
+        outcome->stat = node->newest->stat;
+        happens(m, ZNODE_DATA_CHANGED, node);
     } else if (op->verb == ZNODE_SET_ACL) {
-        revise(m, place)->rights = op->acl[0].rights;
-        place->newest->stat.aversion++;
-        outcome->stat = place->newest->stat;
+        revise(m, node)->rights = op->acl[0].rights;
+        node->newest->stat.aversion++;
+        outcome->stat = node->newest->stat;
     }
     return ZNODE_OK;
 }
@@ -190,9 +190,9 @@ static void operate_all(struct tree_model *m, const struct znode_command *z)
     if (w->error == ZNODE_OK)
         return;
     m->changes_count = changes;
-    for (struct tree_place *place = m->places; place != NULL; place = place->next) {
-        while (place->newest != NULL && place->newest->zxid == m->zxid)
-            place->newest = place->newest->before;
+    for (struct tree_node *node = m->nodes; node != NULL; node = node->next) {
+        while (node->newest != NULL && node->newest->zxid == m->zxid)
+            node->newest = node->newest->before;
     }
 }
 
@@ -200,26 +200,26 @@ static void operate_all(struct tree_model *m, const struct znode_command *z)
 
 static void touch(struct tree_model *m, struct tree_session *s)
 {
-    s->due = m->truth->clock.now + s->as_seated.timeout_ms;
+    s->due = m->truth->clock.now + s->connected.timeout_ms;
     s->touched_ns = m->truth->now;
 }
 
-static void seat(struct tree_model *m, struct tree_session *s, const struct znode_session *asked)
+static void attach(struct tree_model *m, struct tree_session *s, const struct znode_session *asked)
 {
     if (asked->id == 0) {
         struct tree_session **end = &m->sessions;
         while (*end != NULL)
             end = &(*end)->next;
         s = *end = arena_zero(&m->truth->arena, sizeof *s);
-        s->as_seated = *asked;
-        s->as_seated.id = UINT64_C(1) << 56 | ++m->zxid;
-        s->as_seated.seat = 0;
+        s->connected = *asked;
+        s->connected.id = UINT64_C(1) << 56 | ++m->zxid;
+        s->connected.epoch = 0;
         m->sessions_live++;
     }
     if (s == NULL || s->ended ||
-        memcmp(s->as_seated.password, asked->password, ZNODE_PASSWORD_SIZE) != 0)
+        memcmp(s->connected.password, asked->password, ZNODE_PASSWORD_SIZE) != 0)
         return;
-    s->as_seated.seat++;
+    s->connected.epoch++;
     s->incarnation = m->truth->incarnation;
     s->slot = m->truth->slot + 1;
     touch(m, s);
@@ -232,9 +232,9 @@ static void end_session(struct tree_model *m, struct tree_session *s)
     s->slot = m->truth->slot + 1;
     m->sessions_live--;
     m->zxid++;
-    for (struct tree_place *place = m->places; place != NULL; place = place->next) {
-        if (tree_version(place, m->zxid) != NULL && place->newest->stat.owner == s->as_seated.id)
-            erase(m, place);
+    for (struct tree_node *node = m->nodes; node != NULL; node = node->next) {
+        if (tree_version(node, m->zxid) != NULL && node->newest->stat.owner == s->connected.id)
+            erase(m, node);
     }
 }
 
@@ -242,10 +242,10 @@ static void end_session(struct tree_model *m, struct tree_session *s)
 static bool run_timer(struct tree_model *m)
 {
     const struct clock *clock = &m->truth->clock;
-    struct tree_place *node = NULL;
+    struct tree_node *node = NULL;
     struct tree_session *session = NULL;
     uint64_t due = clock->now + 1;
-    for (struct tree_place *p = m->places; p != NULL; p = p->next) {
+    for (struct tree_node *p = m->nodes; p != NULL; p = p->next) {
         const struct tree_version *v = tree_version(p, m->zxid);
         if (v != NULL && (v->due < due || (v->due == due && node && p->depth < node->depth)))
             due = (node = p)->newest->due;
@@ -254,8 +254,8 @@ static bool run_timer(struct tree_model *m)
         if (s->due < due)
             due = (session = s)->due;
     }
-    if (session != NULL && clock->now < clock->base + session->as_seated.timeout_ms) {
-        session->due = clock->base + session->as_seated.timeout_ms;
+    if (session != NULL && clock->now < clock->base + session->connected.timeout_ms) {
+        session->due = clock->base + session->connected.timeout_ms;
     } else if (session != NULL) {
         session->expired_ns = m->truth->now;
         end_session(m, session);
@@ -280,9 +280,9 @@ void tree_model_apply(struct truth *truth, const struct command *command)
         return;
     }
     struct tree_session *s = tree_session(m, z->session.id);
-    if (command->kind == COMMAND_ZNODE_SEAT)
-        seat(m, s, &z->session);
-    else if (s == NULL || s->ended || s->as_seated.seat != z->session.seat ||
+    if (command->kind == COMMAND_ZNODE_CONNECT)
+        attach(m, s, &z->session);
+    else if (s == NULL || s->ended || s->connected.epoch != z->session.epoch ||
              s->incarnation != truth->incarnation)
         return;
     else if (command->kind == COMMAND_ZNODE_TOUCH)
@@ -309,7 +309,7 @@ struct tree_model *tree_model_new(struct truth *truth)
     *m = (struct tree_model){.truth = truth, .zxid = ZXID_FIRST};
     map_init(&m->writes, truth->mem);
     for (size_t i = 0; i < sizeof first / sizeof *first; i++) {
-        struct tree_version *v = revise(m, tree_place(m, bytes_text(first[i].path)));
+        struct tree_version *v = revise(m, tree_node(m, bytes_text(first[i].path)));
         v->rights = first[i].rights;
         v->stat = first[i].stat;
     }

@@ -27,9 +27,9 @@ struct tree_version {
 };
 
 /* A path that any request has named. All of them form a list in byte order. */
-struct tree_place {
-    struct tree_place *next;
-    struct tree_place *parent;
+struct tree_node {
+    struct tree_node *next;
+    struct tree_node *parent;
     struct bytes path;
     uint32_t depth;
     struct tree_version *newest;
@@ -38,13 +38,13 @@ struct tree_place {
 struct tree_change {
     uint64_t zxid;
     enum znode_event event;
-    const struct tree_place *place;
+    const struct tree_node *node;
     uint32_t rights;
 };
 
 struct tree_session {
     struct tree_session *next;
-    struct znode_session as_seated;
+    struct znode_session connected;
     uint64_t incarnation;
     uint64_t due;
     uint64_t slot;        /* of its last connect, or of its end */
@@ -65,7 +65,7 @@ struct tree_write {
 struct tree_model {
     struct truth *truth;
     uint64_t zxid;
-    struct tree_place *places;     /* the root is the first */
+    struct tree_node *nodes;       /* the root is the first */
     struct tree_session *sessions; /* by id */
     uint32_t sessions_live;
     struct tree_change *changes;
@@ -80,14 +80,14 @@ struct tree_model *tree_model_new(struct truth *truth);
 /* Called by the reference model with a command of the tree, or a TICK. */
 void tree_model_apply(struct truth *truth, const struct command *command);
 
-struct tree_place *tree_place(struct tree_model *m, struct bytes path);
+struct tree_node *tree_node(struct tree_model *m, struct bytes path);
 /* NULL if the node did not exist at that zxid. */
-const struct tree_version *tree_version(const struct tree_place *place, uint64_t zxid);
+const struct tree_version *tree_version(const struct tree_node *node, uint64_t zxid);
 /* NULL if there never was such a session. */
 struct tree_session *tree_session(const struct tree_model *m, uint64_t id);
 /* Finds a write by its session and connection epoch, and the label of its first operation. NULL if
  * it has not been applied. */
-const struct tree_write *tree_write(const struct tree_model *m, const struct znode_session *seat,
+const struct tree_write *tree_write(const struct tree_model *m, const struct znode_session *from,
                                     uint8_t label);
 
 #endif

@@ -19,14 +19,14 @@ void tree_check_promise(struct sim *sim, const struct tree_session *s)
 {
     if (s->expired_ns != 0 && s->expired_ns < s->promised_ns && sim_options(sim)->jump == 0)
         sim_violation(sim, "session", "session %" PRIx64 " expires %" PRIu64 " ns too early",
-                      s->as_seated.id, s->promised_ns - s->expired_ns);
+                      s->connected.id, s->promised_ns - s->expired_ns);
 }
 
 static void compare_nodes(struct oracle *o, const struct machine *machine)
 {
     uint64_t zxid = znode_zxid(machine);
     struct znode_totals left = znode_totals(machine);
-    for (const struct tree_place *p = o->truth->tree->places; p != NULL; p = p->next) {
+    for (const struct tree_node *p = o->truth->tree->nodes; p != NULL; p = p->next) {
         const struct tree_version *v = tree_version(p, zxid);
         struct znode node = {0};
         struct znode_acl first;
@@ -86,7 +86,7 @@ static void restore(struct tree_oracle *o)
     struct machine_loader *loader = machine_load_extras(machine);
     enum status status = machine_load_piece(loader, buffer_bytes(&o->backup));
     bool whole = machine_load_end(loader) == STATUS_OK && status == STATUS_OK;
-    for (const struct tree_place *p = o->model->places; p != NULL; p = p->next) {
+    for (const struct tree_node *p = o->model->nodes; p != NULL; p = p->next) {
         const struct tree_version *v = tree_version(p, o->backup_zxid);
         struct znode node;
         if (v != NULL && v->stat.owner == 0)

@@ -19,7 +19,7 @@
 #include "sim/workload_internal.h"
 #include "sim/znode/model.h"
 
-#define TREE_LINE_MAX 16u
+#define TREE_PIPELINE_MAX 16u
 #define TREE_WATCHES_MAX 32u
 
 struct tree_oracle {
@@ -32,7 +32,7 @@ struct tree_oracle {
 };
 
 struct tree_watch {
-    const struct tree_place *place;
+    const struct tree_node *node;
     unsigned kinds;
     bool missing; /* the node did not exist when its data watch was set */
 };
@@ -53,7 +53,7 @@ struct tree_link {
     bool open;
     bool expired;  /* it was told that its session is gone */
     uint64_t seen; /* the highest zxid that it has seen */
-    struct tree_asked line[TREE_LINE_MAX];
+    struct tree_asked pipeline[TREE_PIPELINE_MAX];
     uint32_t asked;
     uint32_t answered;
     uint64_t ping_ns;  /* start of the connect or the one pending ping; 0: none */

@@ -40,7 +40,7 @@ static void print_record(void *owner, const struct scan_record *record)
         printf("%10" PRIu64 "  %6" PRIu64 ":%-9" PRIu64 " type %-3u era %-4" PRIu32
                " slot %-10" PRIu64 " %s head %zu entry %zu%s\n",
                header->lsn, record->segment, record->offset, header->type, header->era,
-               header->slot, located ? "value" : "     ", record->head.size, record->entry.size,
+               header->slot, located ? "value" : "     ", record->data.size, record->entry.size,
                header->batch == 0 ? "  (batch)" : "");
         return;
     }
@@ -53,7 +53,7 @@ static void print_record(void *owner, const struct scan_record *record)
     json_u64(&json, "slot", header->slot);
     json_bool(&json, "located", located);
     json_u64(&json, "place_in_batch", header->batch);
-    json_u64(&json, "head_size", record->head.size);
+    json_u64(&json, "head_size", record->data.size);
     json_u64(&json, "entry_size", record->entry.size);
     json_end(&json);
 }
@@ -63,7 +63,7 @@ static const char *end_text(const struct scan *scan)
     return scan->ended && scan->end == SCAN_END_TORN ? "torn" : "clean";
 }
 
-static void print_verdict(const struct inspection *inspection, bool as_json)
+static void print_summary(const struct inspection *inspection, bool as_json)
 {
     const struct scan *scan = &inspection->scan;
     if (!as_json) {
@@ -108,7 +108,7 @@ static enum exit_code run_journal(struct options *options)
         return EXIT_CODE_NOTHING;
     }
     if (!output.dump)
-        print_verdict(&inspection, output.json);
+        print_summary(&inspection, output.json);
     if (inspection.failed)
         print_safely(stderr, "synod journal: %s\n", inspection.error);
     return inspection.failed ? EXIT_CODE_FAILED : EXIT_CODE_OK;

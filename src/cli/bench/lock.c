@@ -10,7 +10,7 @@
 #define AT_ONCE 256u
 
 static const struct option flags[] = {
-    {"waiters", OPTION_NUMBER, .preset = "2", .minimum = 1, .maximum = LOCK_LINE_MAX - 1,
+    {"waiters", OPTION_NUMBER, .preset = "2", .minimum = 1, .maximum = LOCK_QUEUE_MAX - 1,
      .help = "number of clients waiting for the lock, spread over the endpoints"},
     {"total", OPTION_NUMBER, .preset = "1000", .minimum = 1, .maximum = 1000000,
      .help = "handovers"},
@@ -89,7 +89,7 @@ static bool put(struct contest *c, const struct contender *one)
     return await(c, &c->rpc);
 }
 
-static void join_line(struct contest *c, struct contender *one)
+static void join_queue(struct contest *c, struct contender *one)
 {
     V3lockpb__LockRequest request = V3LOCKPB__LOCK_REQUEST__INIT;
     request.name = pb_text(c->name);
@@ -130,14 +130,14 @@ static bool hand_over(struct contest *c)
     if (!await(c, &c->rpc) || !await_holder(c))
         return false;
     histogram_record(&c->handovers, c->holder->rpc.ended_ns - c->rpc.started_ns);
-    join_line(c, one);
+    join_queue(c, one);
     return put(c, one) && put(c, c->holder);
 }
 
 static bool measure(struct contest *c, uint64_t total)
 {
     for (size_t i = 0; i < c->count; i++) {
-        join_line(c, &c->all[i]);
+        join_queue(c, &c->all[i]);
         /* Future holders join one by one, so that the lock goes from member to member. */
         bool settle = i <= total || i % AT_ONCE == 0 || i + c->session->endpoints_count >= c->count;
         if (settle && !put(c, &c->all[i]))

@@ -166,7 +166,7 @@ static bool open_lanes(struct bench *bench)
     }
     uint64_t limit = uv_hrtime() + CONNECT_LIMIT_NS;
     while (ready < count && hopeless < count && uv_hrtime() < limit && !bench->interrupted) {
-        cli_host_turn_transport(bench->client);
+        cli_host_poll_transport(bench->client);
         ready = hopeless = 0;
         for (size_t i = 0; i < count; i++) {
             ready += bench->lanes[i].connection.state == GRPC_READY;
@@ -190,7 +190,7 @@ static void run_phase(struct bench *bench, enum bench_phase phase, uint64_t limi
         return;
     on_pace(&bench->pace);
     for (double share = 0; share < 1 && !bench->interrupted && !bench->stalled;) {
-        cli_host_turn_transport(bench->client);
+        cli_host_poll_transport(bench->client);
         uint64_t now = bench->ended_ns = uv_hrtime();
         bench->stalled = now > bench->progress_ns + STALL_LIMIT_NS;
         share = phase_goal(bench) == UINT64_MAX
@@ -206,11 +206,10 @@ static void run_phase(struct bench *bench, enum bench_phase phase, uint64_t limi
 }
 
 /* False once the watchers have received nothing for that long. A server may be behind with them. */
-static bool await_watchers(struct bench *bench, uint64_t since, uint64_t patience_ns)
+static bool await_watchers(struct bench *bench, uint64_t since, uint64_t timeout_ns)
 {
-    cli_host_turn_transport(bench->client);
-    return uv_hrtime() <
-           (bench->event_last_ns > since ? bench->event_last_ns : since) + patience_ns;
+    cli_host_poll_transport(bench->client);
+    return uv_hrtime() < (bench->event_last_ns > since ? bench->event_last_ns : since) + timeout_ns;
 }
 
 static void run_phases(struct bench *bench)

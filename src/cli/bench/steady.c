@@ -10,7 +10,7 @@
  */
 #include "cli/bench/bench.h"
 
-#define UNDER_WAY_MAX 1024
+#define IN_FLIGHT_MAX 1024
 #define TIMEOUT_MS 10000
 
 struct timed {
@@ -22,7 +22,7 @@ static void wait_until(struct demo *demo, uint64_t ns)
 {
     for (uint64_t now = uv_hrtime(); now < ns; now = uv_hrtime()) {
         uv_run(&demo->client.loop, UV_RUN_NOWAIT); /* sends, and handles signals */
-        grpc_client_turn(demo->client.grpc, (int)((ns - now) / MILLISECOND) + 1);
+        grpc_client_poll(demo->client.grpc, (int)((ns - now) / MILLISECOND) + 1);
     }
 }
 
@@ -62,7 +62,7 @@ bool steady_measure(struct demo *demo, uint32_t puts, uint32_t gets, uint32_t pa
     uint64_t early = warmup_ms * 1000000 / gap_ns; /* warm-up gets; later ones overwrite them */
     uint64_t began = uv_hrtime();
     uint64_t done[2] = {0};
-    struct timed *all = allocated(calloc(UNDER_WAY_MAX, sizeof *all));
+    struct timed *all = allocated(calloc(IN_FLIGHT_MAX, sizeof *all));
     /* By member, then by request, then by pass. */
     double *times[2] = {allocated(calloc(members * each[0] * passes, sizeof(double))),
                         allocated(calloc(members * each[1] * passes, sizeof(double)))};
@@ -71,7 +71,7 @@ bool steady_measure(struct demo *demo, uint32_t puts, uint32_t gets, uint32_t pa
            demo->failure[0] == '\0') {
         const uint64_t due[2] = {done[0] * gap_ns, early * gap_ns + done[1] * 1000000000};
         bool writes = due[1] <= due[0];
-        struct timed *timed = &all[(done[0] + done[1]) % UNDER_WAY_MAX];
+        struct timed *timed = &all[(done[0] + done[1]) % IN_FLIGHT_MAX];
         uint64_t turn = done[writes] / members;
         size_t member = done[writes]++ % members;
         uint64_t request = member * each[writes] + turn % each[writes];
@@ -82,8 +82,8 @@ bool steady_measure(struct demo *demo, uint32_t puts, uint32_t gets, uint32_t pa
         (void)rpc_start(&timed->rpc, &demo->members[member].connection,
                         writes ? &rpc_put : &rpc_range, writes ? &put.base : &get.base, TIMEOUT_MS);
     }
-    for (size_t i = 0; i < UNDER_WAY_MAX; i++) /* the oldest first */
-        collect(demo, &all[(done[0] + done[1] + i) % UNDER_WAY_MAX]);
+    for (size_t i = 0; i < IN_FLIGHT_MAX; i++) /* the oldest first */
+        collect(demo, &all[(done[0] + done[1] + i) % IN_FLIGHT_MAX]);
     for (size_t i = 0; i < members; i++) {
         ret_steady->put[i] = median(&times[1][i * each[1] * passes], each[1] * passes);
         ret_steady->get[i] = 0;

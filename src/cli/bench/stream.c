@@ -131,7 +131,7 @@ static void command(struct connection *c, uint64_t more, const char *const *word
     size_t begin = c->out.bytes.size;
     for (; *words != NULL; words++, more++)
         resp_text(&c->out, *words);
-    resp_head_at(&c->out, begin, RESP_ARRAY, (int64_t)more);
+    resp_header_at(&c->out, begin, RESP_ARRAY, (int64_t)more);
     c->awaited++;
 }
 
@@ -301,7 +301,7 @@ static void connect_next(struct load *load)
 /* Runs until no command is in flight; PHASE_MEASURE runs for its duration. */
 static void run_phase(struct load *load, enum phase phase)
 {
-    uint64_t patience = (load->session->timeout_ms + 100) * 1000000;
+    uint64_t timeout_ns = (load->session->timeout_ms + 100) * 1000000;
     load->phase = phase;
     load->sent = 0;
     load->began_ns = load->heard_ns = uv_hrtime();
@@ -312,7 +312,7 @@ static void run_phase(struct load *load, enum phase phase)
             return;
         if (!busy)
             load->heard_ns = now;
-        if (now - load->heard_ns > patience)
+        if (now - load->heard_ns > timeout_ns)
             fail(load, EXIT_CODE_FAILED, bytes_text("no response within --timeout"));
         uv_run(&load->session->client.loop, UV_RUN_ONCE);
     }
@@ -380,20 +380,21 @@ static enum exit_code load_run(struct session *session, const struct load_config
 
 static bool parse_redis(const char *url, struct grpc_endpoint *endpoint, struct login *login)
 {
-    char room[sizeof *login];
+    char space[sizeof *login];
     bool tls = strncmp(url, "rediss://", strlen("rediss://")) == 0;
     if (!tls && strncmp(url, "redis://", strlen("redis://")) != 0)
         return false;
     const char *host = strchr(url, '/') + 2;
     const char *at = strrchr(host, '@');
     if (at != NULL) {
-        snprintf(room, sizeof room, "%s%.*s", *host == ':' ? "default" : "", (int)(at - host),
+        snprintf(space, sizeof space, "%s%.*s", *host == ':' ? "default" : "", (int)(at - host),
                  host);
-        if (!login_split(room, login))
+        if (!login_split(space, login))
             return false;
         host = at + 1;
     }
-    return strchr(host, ':') != NULL && grpc_endpoint_parse(host, tls, endpoint, room, sizeof room);
+    return strchr(host, ':') != NULL &&
+           grpc_endpoint_parse(host, tls, endpoint, space, sizeof space);
 }
 
 /* The headline rate: consumed entries, or published ones if there are no consumers. */

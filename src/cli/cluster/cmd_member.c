@@ -82,8 +82,8 @@ static void print_list(const struct membership *list, const char *const *states,
 {
     static const char *const titles[] = {"MEMBER", "ID",      "STATE", ">RANK",
                                          "PEERS",  "CLIENTS", NULL};
-    char room[256];
-    struct text text = text_of(room, sizeof room);
+    char buffer[256];
+    struct text text = text_of(buffer, sizeof buffer);
     struct table table;
     bool missing = false;
     table_init(&table, titles);
@@ -102,7 +102,7 @@ static void print_list(const struct membership *list, const char *const *states,
     table_release(&table);
     membership_describe(list, &text);
     print_safely(stdout, "\n%s\n",
-                 missing ? survey_text(json_object_get(status, "verdict"), "text") : room);
+                 missing ? survey_text(json_object_get(status, "verdict"), "text") : buffer);
 }
 
 static void show_list(const struct session *session, const json_t *status)
@@ -138,7 +138,7 @@ static enum exit_code member_list(struct session *session)
         return code;
     }
     survey_add(&survey, "", &session->rpc);
-    request.linearizable = strcmp(survey_verdict(&survey, "health"), "unavailable") != 0;
+    request.linearizable = strcmp(survey_health(&survey, "health"), "unavailable") != 0;
     code = session_call(session, &rpc_member_list, &request.base);
     if (code == EXIT_CODE_OK)
         show_list(session, survey.best);
@@ -169,8 +169,8 @@ static void print_quorums(const Synod__AgreementResponse *response)
     const char *const *names = (const char *const *)response->voters;
     uint32_t count = (uint32_t)response->n_voters;
     struct quorum_system system;
-    char room[1024];
-    struct text error = text_of(room, sizeof room);
+    char buffer[1024];
+    struct text error = text_of(buffer, sizeof buffer);
     if (count >= 1 && count <= QUORUM_CHECKED_MEMBERS_MAX &&
         quorum_text_parse(response->quorums, names, count, &system, &error))
         quorum_show(&system, names, count, false);

@@ -11,9 +11,9 @@
 #include <unistd.h>
 
 /* A change of users or roles: all of them answer with a header alone. */
-#define USERS_METHOD(name, find_out)                                                               \
+#define USERS_METHOD(name, how_to_check)                                                           \
     {                                                                                              \
-        "/etcdserverpb.Auth/" name, &etcdserverpb__auth_enable_response__descriptor, find_out      \
+        "/etcdserverpb.Auth/" name, &etcdserverpb__auth_enable_response__descriptor, how_to_check  \
     }
 
 /* Makes a change. With --json, it prints the response, which is only a header. */

@@ -59,15 +59,15 @@ static void print_json(uint64_t id, const struct membership *after,
 static void print_change(const char *label, const char *done, uint64_t id,
                          const struct membership *after)
 {
-    char room[256];
+    char buffer[256];
     char hex[20];
-    struct text text = text_of(room, sizeof room);
+    struct text text = text_of(buffer, sizeof buffer);
     membership_describe(after, &text);
     snprintf(hex, sizeof hex, "%" PRIx64, id);
     print_safely(stdout, "%s %s", label, done);
     if (strcmp(label, hex) != 0)
         printf(", id %s", hex);
-    print_safely(stdout, "\n%s\n", room);
+    print_safely(stdout, "\n%s\n", buffer);
 }
 
 /* Sends a change whose response is the member list, and prints the result. */
@@ -189,13 +189,13 @@ static bool others_suffice(struct change *change, struct text *ret_why, struct t
 
 static enum exit_code remove_member(struct change *change)
 {
-    char room[1024];
+    char buffer[1024];
     char names[1024];
-    struct text why = text_of(room, sizeof room);
+    struct text why = text_of(buffer, sizeof buffer);
     struct text down = text_of(names, sizeof names);
     if (!change->member->islearner && !options_bool(change->options, "force") &&
         !others_suffice(change, &why, &down)) {
-        print_safely(stderr, "synod member: cannot remove %s: %s.\n", change->label, room);
+        print_safely(stderr, "synod member: cannot remove %s: %s.\n", change->label, buffer);
         if (down.size > 0)
             print_safely(stderr, "Start %s, or remove it first.\n", names);
         fputs("Use --force to skip this check; the cluster may still reject the change.\n", stderr);
@@ -205,7 +205,7 @@ static enum exit_code remove_member(struct change *change)
     request.id = change->member->id;
     enum exit_code code = carry_out(change, &rpc_member_remove, &request.base, "removed");
     if (code == EXIT_CODE_OK && why.size > 0 && !change->session->json)
-        print_safely(stdout, "Note: %s\n", room);
+        print_safely(stdout, "Note: %s\n", buffer);
     return code;
 }
 
@@ -256,10 +256,10 @@ static bool urls_good(const struct options *options, const char *flag)
     const char *const *urls = options_list(options, flag, &count);
     for (size_t i = 0; i < count; i++) {
         struct net_address address;
-        char room[400];
-        struct text error = text_of(room, sizeof room);
+        char buffer[400];
+        struct text error = text_of(buffer, sizeof buffer);
         if (!address_parse(urls[i], &address, &error)) {
-            options_complain(options->spec, "--%s: %s", flag, room);
+            options_complain(options->spec, "--%s: %s", flag, buffer);
             return false;
         }
     }

@@ -24,7 +24,7 @@ const Etcdserverpb__Member *membership_find(const struct membership *list, const
 
 int32_t member_rank(const Etcdserverpb__Member *member)
 {
-    return member->synod_rank + RANK_USUAL;
+    return member->synod_rank + RANK_DEFAULT;
 }
 
 void member_label(const Etcdserverpb__Member *member, struct text *out)

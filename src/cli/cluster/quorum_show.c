@@ -55,7 +55,7 @@ static struct explanation explain(const struct quorum_system *system, const stru
     struct explanation explanation = {
         .writing = tolerance_of(system, voters->count, false),
         .electing = tolerance_of(system, voters->count, true),
-        .electors_meet = quorum_phase1_meets(system, voters->count),
+        .electors_meet = quorum_phase1_intersects(system, voters->count),
     };
     struct text text = text_of(explanation.text, sizeof explanation.text);
     quorum_text_print(system, voters->names, voters->count, &text);

@@ -68,7 +68,7 @@ static const char *cut(struct demo *demo, const struct demo_member *from, const 
 }
 
 /* Returns the reply. */
-static const char *obey(struct demo *demo, const char *line)
+static const char *run_command(struct demo *demo, const char *line)
 {
     char verb[8] = "";
     int size = 0;
@@ -110,7 +110,7 @@ static bool read_key(struct play *play)
         return false;
     play->reading = read(STDIN_FILENO, &key, 1) == 1;
     if (!play->reading || key == '\n') {
-        play->reply = obey(play->demo, play->line);
+        play->reply = run_command(play->demo, play->line);
         play->line_size = 0;
         if (!terminal_stdout() && play->reply[0] != '\0')
             demo_say(play->demo, "\n> %s\n%s", play->line, play->reply);

@@ -10,7 +10,7 @@
 
 #include <poll.h>
 
-#define WAY_BYTES_MAX (64u << 20) /* in flight; then its sender waits */
+#define FLOW_BYTES_MAX (64u << 20) /* in flight; then its sender waits */
 #define CUT_LOOK_NS (50 * MILLISECOND)
 
 struct chunk {
@@ -21,7 +21,7 @@ struct chunk {
 };
 
 /* One direction of a connection; owned by its thread. */
-struct way {
+struct flow {
     int from;
     int to;
     const struct relay_link *link;
@@ -30,51 +30,51 @@ struct way {
 };
 
 /* These return false when the connection has ended. */
-static bool way_read(struct way *way)
+static bool flow_read(struct flow *flow)
 {
     uint8_t bytes[64 * 1024];
-    ssize_t size = read(way->from, bytes, sizeof bytes);
+    ssize_t size = read(flow->from, bytes, sizeof bytes);
     struct chunk *chunk = size > 0 ? malloc(sizeof *chunk + (size_t)size) : NULL;
     if (chunk == NULL)
         return false;
-    chunk->due_ns = uv_hrtime() + way->link->round_trip_ms * MILLISECOND / 2;
+    chunk->due_ns = uv_hrtime() + flow->link->round_trip_ms * MILLISECOND / 2;
     chunk->size = (size_t)size;
     memcpy(chunk->bytes, bytes, chunk->size);
-    list_push(&way->chunks, &chunk->link);
-    way->bytes += chunk->size;
+    list_push(&flow->chunks, &chunk->link);
+    flow->bytes += chunk->size;
     return true;
 }
 
-static bool way_turn(struct way *way)
+static bool flow_step(struct flow *flow)
 {
     uint64_t wait_ns = SECOND;
-    list_each (at, &way->chunks) {
+    list_each (at, &flow->chunks) {
         struct chunk *chunk = container_of(at, struct chunk, link);
         uint64_t now = uv_hrtime();
-        if (chunk->due_ns > now || way->link->cut) {
+        if (chunk->due_ns > now || flow->link->cut) {
             wait_ns = chunk->due_ns > now ? chunk->due_ns - now : CUT_LOOK_NS;
             break;
         }
-        if (send(way->to, chunk->bytes, chunk->size, MSG_NOSIGNAL) != (ssize_t)chunk->size)
+        if (send(flow->to, chunk->bytes, chunk->size, MSG_NOSIGNAL) != (ssize_t)chunk->size)
             return false;
-        way->bytes -= chunk->size;
+        flow->bytes -= chunk->size;
         list_remove(at);
         free(chunk);
     }
-    struct pollfd input = {.fd = way->from, .events = way->bytes < WAY_BYTES_MAX ? POLLIN : 0};
+    struct pollfd input = {.fd = flow->from, .events = flow->bytes < FLOW_BYTES_MAX ? POLLIN : 0};
     struct timespec wait = {(time_t)(wait_ns / SECOND), (long)(wait_ns % SECOND)};
-    return ppoll(&input, 1, &wait, NULL) <= 0 || way_read(way);
+    return ppoll(&input, 1, &wait, NULL) <= 0 || flow_read(flow);
 }
 
-static void *way_run(void *argument)
+static void *flow_run(void *argument)
 {
-    struct way *way = argument;
-    list_init(&way->chunks);
-    setsockopt(way->to, IPPROTO_TCP, TCP_NODELAY, &(int){1}, sizeof(int));
-    while (way_turn(way))
+    struct flow *flow = argument;
+    list_init(&flow->chunks);
+    setsockopt(flow->to, IPPROTO_TCP, TCP_NODELAY, &(int){1}, sizeof(int));
+    while (flow_step(flow))
         continue;
-    shutdown(way->to, SHUT_RDWR); /* which ends the other direction */
-    list_each (at, &way->chunks)
+    shutdown(flow->to, SHUT_RDWR); /* which ends the other direction */
+    list_each (at, &flow->chunks)
         free(container_of(at, struct chunk, link));
     return NULL;
 }
@@ -82,23 +82,23 @@ static void *way_run(void *argument)
 static struct { /* of this process */
     const struct relay *relay;
     unsigned port;
-} door;
+} process;
 
 /* The hello names both ends of the link. A sender without a node number gets no delay. */
 static void *carry(void *descriptor)
 {
-    struct way there = {.from = (int)(intptr_t)descriptor, .to = local_connect(door.port)};
-    uint8_t first[GREETING_SIZE];
-    struct greeting ends;
+    struct flow there = {.from = (int)(intptr_t)descriptor, .to = local_connect(process.port)};
+    uint8_t first[HANDSHAKE_SIZE];
+    struct handshake ends;
     pthread_t thread;
     if (there.to >= 0 &&
         recv(there.from, first, sizeof first, MSG_PEEK | MSG_WAITALL) == sizeof first &&
-        greeting_decode(first, &ends) == STATUS_OK) {
+        handshake_decode(first, &ends) == STATUS_OK) {
         bool ours = ends.from <= DEMO_MEMBERS_MAX && ends.to <= DEMO_MEMBERS_MAX;
-        there.link = ours ? &door.relay->links[ends.from][ends.to] : &door.relay->links[0][0];
-        struct way back = {.from = there.to, .to = there.from, .link = there.link};
-        if (grpc_thread_start(&thread, way_run, &back)) {
-            way_run(&there);
+        there.link = ours ? &process.relay->links[ends.from][ends.to] : &process.relay->links[0][0];
+        struct flow back = {.from = there.to, .to = there.from, .link = there.link};
+        if (grpc_thread_start(&thread, flow_run, &back)) {
+            flow_run(&there);
             pthread_join(thread, NULL);
         }
     }
@@ -109,8 +109,8 @@ static void *carry(void *descriptor)
 
 void relay_run(const struct relay *relay, int listener, unsigned port)
 {
-    door.relay = relay;
-    door.port = port;
+    process.relay = relay;
+    process.port = port;
     for (pthread_t thread;; pthread_detach(thread)) {
         intptr_t descriptor = accept(listener, NULL, NULL);
         if (descriptor < 0 || !grpc_thread_start(&thread, carry, (void *)descriptor))

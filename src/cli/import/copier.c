@@ -133,7 +133,7 @@ void copier_flush(struct copier *c)
     copier_seek(c, request->upto);
     import_progress(import);
     if (c->moving && request->without_past) /* so that compaction does not overtake the watch */
-        client_turn(c->source->synod, 0);
+        client_run_once(c->source->synod, 0);
 }
 
 size_t change_size(const Mvccpb__KeyValue *kv)

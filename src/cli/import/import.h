@@ -1,5 +1,5 @@
 /* synod import: keys come from an etcd (etcd.c); a tree is read from a running ZooKeeper (live.c)
- * or from its files (files.c), and written to the cluster (graft.c). Consul's keys are copied by
+ * or from its files (files.c), and written to the cluster (tree.c). Consul's keys are copied by
  * consul/copy.c. */
 #ifndef SYNOD_CLI_IMPORT_IMPORT_H
 #define SYNOD_CLI_IMPORT_IMPORT_H
@@ -38,7 +38,7 @@ struct import {
     size_t sessions_count;
 };
 
-/* graft.c */
+/* tree.c */
 /* Records and prints the first failure. */
 void import_fail(struct import *import, enum exit_code code, const char *format, ...)
     __attribute__((format(printf, 3, 4)));

@@ -147,7 +147,7 @@ enum exit_code revision_as_of(struct session *session, const struct options *opt
     return code;
 }
 
-static enum exit_code ask_moment(struct session *session, int64_t revision, bool wait)
+static enum exit_code ask_timestamp(struct session *session, int64_t revision, bool wait)
 {
     Synod__V1__MomentRequest request = SYNOD__V1__MOMENT_REQUEST__INIT;
     request.revision = revision;
@@ -164,7 +164,7 @@ enum exit_code write_and_wait(struct session *session, const struct options *opt
     void *written = session_take_response(session);
     const Etcdserverpb__ResponseHeader *header =
         *(void **)((char *)written + method->response->fields[0].offset);
-    code = ask_moment(session, header != NULL ? header->revision : 0, true);
+    code = ask_timestamp(session, header != NULL ? header->revision : 0, true);
     if (code != EXIT_CODE_OK)
         fprintf(stderr,
                 "synod %s: the write succeeded, but the commit wait failed; retry it with: synod "
@@ -188,7 +188,7 @@ static const struct options_spec spec = {
     .tables = {as_of_flags, commit_wait_flags, session_flags},
 };
 
-static void print_moment(const struct session *session)
+static void print_timestamp(const struct session *session)
 {
     const Synod__V1__MomentResponse *response = session_response(session);
     time_t seconds = response->moment_ms / 1000;
@@ -221,9 +221,9 @@ static enum exit_code moment(struct session *session, const struct options *opti
         return usage_error(options, "specify either a revision (1 or higher) or --as-of TIME");
     enum exit_code code = as_of ? revision_as_of(session, options, &revision) : EXIT_CODE_OK;
     if (code == EXIT_CODE_OK && (wait || !as_of))
-        code = ask_moment(session, revision, wait);
+        code = ask_timestamp(session, revision, wait);
     if (code == EXIT_CODE_OK)
-        print_moment(session);
+        print_timestamp(session);
     return code;
 }
 

@@ -79,7 +79,7 @@ void pages_release(struct pages *pages)
     pages->taken = 0;
 }
 
-static void pages_turn(struct pages *pages)
+static void pages_fetch(struct pages *pages)
 {
     Etcdserverpb__RangeRequest *request = &pages->request;
     struct buffer next;
@@ -111,7 +111,7 @@ const Mvccpb__KeyValue *pages_next(struct pages *pages)
     if (*pages->code != EXIT_CODE_OK)
         return NULL;
     if (page == NULL || (page->more && page->n_kvs > 0 && pages->taken == page->n_kvs))
-        pages_turn(pages);
+        pages_fetch(pages);
     if (*pages->code != EXIT_CODE_OK || pages->taken == pages->page->n_kvs)
         return NULL;
     return pages->page->kvs[pages->taken++];

@@ -44,7 +44,7 @@ static void begin_waiting(struct claim *claim)
     claim->give_up_ms = ns == 0 ? 0 : now_ms() + ns / MILLISECOND;
 }
 
-static void judge(struct claim *claim, const struct synod_reply *reply)
+static void check_reply(struct claim *claim, const struct synod_reply *reply)
 {
     enum exit_code code = session_note(claim->session, reply);
     if (reply->grpc_code == GRPC_ABORTED || reply->grpc_code == GRPC_NOT_FOUND)
@@ -55,7 +55,7 @@ static void judge(struct claim *claim, const struct synod_reply *reply)
                                          : reply->message);
 }
 
-static void turn(struct claim *claim)
+static void run_once(struct claim *claim)
 {
     struct session *session = claim->session;
     struct synod_error outage;
@@ -69,7 +69,7 @@ static void turn(struct claim *claim)
             claim_end(claim, claim->holding ? claim->child.code : 128 + number, NULL);
     }
     if (claim->held != NULL)
-        judge(claim, synod_wait(claim->task, 0));
+        check_reply(claim, synod_wait(claim->task, 0));
     if (claim->holding && synod_held_ms(claim->task) == 0)
         claim_end(claim, EXIT_CODE_LOST, "lost: the lease could not be renewed in time");
     if (claim->give_up_ms != 0 && now_ms() >= claim->give_up_ms)
@@ -85,14 +85,14 @@ const struct synod_reply *claim_peek(struct claim *claim, struct synod_task *tas
     const struct synod_reply *reply;
     while ((reply = synod_wait(task, 0))->status == SYNOD_PENDING && !claim->over &&
            now_ms() < until)
-        turn(claim);
+        run_once(claim);
     return reply;
 }
 
 const struct synod_reply *claim_wait(struct claim *claim, struct synod_task *task, uint64_t ms)
 {
     const struct synod_reply *reply = claim_peek(claim, task, ms);
-    judge(claim, reply);
+    check_reply(claim, reply);
     return claim->over ? NULL : reply;
 }
 
@@ -123,7 +123,7 @@ bool claim_hold(struct claim *claim, char *const *argv)
     snprintf(numbers[1], sizeof numbers[1], "%" PRId64, held->token);
     claim->give_up_ms = 0;
     while (!claim->over && synod_held_ms(claim->task) < ttl_ms / 3)
-        turn(claim); /* the process may have paused since the reply */
+        run_once(claim); /* the process may have paused since the reply */
     /* If this process is stopped, the guard (child.c) kills the command: later than this process
      * would, but before the lease expires. */
     int64_t grace_ms = ttl_ms / 20;
@@ -133,7 +133,7 @@ bool claim_hold(struct claim *claim, char *const *argv)
     claim->holding = true;
     while (argv[0] != NULL ? child_running(&claim->child) : !claim->over) {
         child_limit(&claim->child, synod_held_ms(claim->task) + grace_ms);
-        turn(claim);
+        run_once(claim);
     }
     if (claim->child.code != 0)
         claim_end(claim, claim->child.code, NULL);

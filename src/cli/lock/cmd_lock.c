@@ -100,7 +100,7 @@ static enum exit_code run(struct session *session, const struct options *options
 static const struct option lock_flags[] = {
     {"shared", OPTION_BOOL,
      .help = "acquire a shared (read) lock, which excludes only exclusive holders"},
-    {"permits", OPTION_NUMBER, .minimum = 1, .maximum = LOCK_LINE_MAX,
+    {"permits", OPTION_NUMBER, .minimum = 1, .maximum = LOCK_QUEUE_MAX,
      .help = "act as a semaphore with at most this many holders"},
     {.name = NULL},
 };

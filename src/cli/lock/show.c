@@ -9,16 +9,16 @@
 #include <synod_lock.pb-c.h>
 #include <time.h>
 
-#define MOMENTS_MAX 100 /* each is a call */
+#define TIMESTAMPS_MAX 100 /* each is a call */
 
 /* All keys under NAME/ that were put at `since` or later, the oldest first. */
-static enum exit_code read_line(struct session *session, struct bytes name, int64_t since,
-                                int64_t revision)
+static enum exit_code read_queue(struct session *session, struct bytes name, int64_t since,
+                                 int64_t revision)
 {
     Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
     struct arena arena;
     arena_init(&arena, cli_mem());
-    struct key_range line = lock_line(&arena, name);
+    struct key_range line = lock_keys(&arena, name);
     request.key = pb_bytes(line.key);
     request.range_end = pb_bytes(line.end);
     request.revision = revision;
@@ -86,7 +86,7 @@ static enum exit_code show_all(struct session *session)
 }
 
 /* Milliseconds since 1970; 0: not known, or compacted. */
-static int64_t ask_moment(struct session *session, int64_t revision)
+static int64_t ask_timestamp(struct session *session, int64_t revision)
 {
     Synod__V1__MomentRequest request = SYNOD__V1__MOMENT_REQUEST__INIT;
     request.revision = revision;
@@ -95,8 +95,8 @@ static int64_t ask_moment(struct session *session, int64_t revision)
     return code == EXIT_CODE_OK ? response->moment_ms : 0;
 }
 
-static void add_place(struct table *table, const Mvccpb__KeyValue *kv, const char *state,
-                      uint32_t shared_by, time_t asked)
+static void add_waiter(struct table *table, const Mvccpb__KeyValue *kv, const char *state,
+                       uint32_t shared_by, time_t asked)
 {
     char date[32] = "-";
     struct tm parts;
@@ -120,7 +120,7 @@ enum exit_code show_lock(struct session *session, const char *name, bool electio
     bool exclusive = false;
     if (name == NULL)
         return show_all(session);
-    enum exit_code code = read_line(session, bytes_text(name), 0, 0);
+    enum exit_code code = read_queue(session, bytes_text(name), 0, 0);
     if (code != EXIT_CODE_OK)
         return code;
     Etcdserverpb__RangeResponse *line = session_take_response(session);
@@ -134,13 +134,13 @@ enum exit_code show_lock(struct session *session, const char *name, bool electio
         const Mvccpb__KeyValue *kv = line->kvs[i];
         uint32_t shared_by = lock_key_shared_by(bytes_text(name), bytes_pb(kv->key));
         bool holds = lock_holds(shared_by, i, exclusive);
-        int64_t asked_ms = i < MOMENTS_MAX ? ask_moment(session, kv->create_revision) : 0;
+        int64_t asked_ms = i < TIMESTAMPS_MAX ? ask_timestamp(session, kv->create_revision) : 0;
         exclusive |= shared_by == 0;
-        add_place(&table, kv,
-                  !holds     ? "waits"
-                  : election ? "leads"
-                             : "holds",
-                  shared_by, asked_ms / 1000);
+        add_waiter(&table, kv,
+                   !holds     ? "waits"
+                   : election ? "leads"
+                              : "holds",
+                   shared_by, asked_ms / 1000);
         if (!session->json)
             continue;
         json_object_begin(&json, NULL);
@@ -207,9 +207,9 @@ enum exit_code show_barrier(struct session *session, const char *name)
     uint64_t phase = read->n_kvs == 0 ? 1 : barrier_phase_of(bytes_pb(read->kvs[0]->value));
     arena_init(&arena, cli_mem());
     struct bytes prefix = barrier_arrivals(&arena, bytes_text(name), phase).key;
-    code = read_line(session, bytes_of(prefix.data, prefix.size - 1),
-                     read->n_kvs == 0 ? INT64_MAX : read->kvs[0]->mod_revision,
-                     read->header != NULL ? read->header->revision : 0);
+    code = read_queue(session, bytes_of(prefix.data, prefix.size - 1),
+                      read->n_kvs == 0 ? INT64_MAX : read->kvs[0]->mod_revision,
+                      read->header != NULL ? read->header->revision : 0);
     arena_release(&arena);
     if (code != EXIT_CODE_OK)
         return code;

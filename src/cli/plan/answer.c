@@ -140,7 +140,7 @@ static void print_table(const struct plan_world *world, const struct plan_choice
             cells(world, &choice->times, kind, text);
             table_cell(&table, "%s", text);
         }
-        table_cell(&table, "%.*f min", choice->standstill < 1, choice->standstill);
+        table_cell(&table, "%.*f min", choice->downtime < 1, choice->downtime);
         table_cell(&table, "%d", may_go(world, &choice->layout));
     }
     table_print(&table, stdout);
@@ -163,8 +163,8 @@ static void print_merit(const struct question *q, const struct plan_choices *cho
         printf("saves %u machines", choices->of[0].layout.count - layout->count);
     else
         printf("fewest members");
-    if (choice->standstill > q->goals.standstill)
-        printf(", but exceeds your downtime limit of %g minutes", q->goals.standstill);
+    if (choice->downtime > q->goals.downtime)
+        printf(", but exceeds your downtime limit of %g minutes", q->goals.downtime);
     printf(".\n");
     if (layout->engine->owner != NULL && !layout->ordered)
         printf("   Write latency depends on the order of the member IDs; set it with a layout "
@@ -285,7 +285,7 @@ static void json_choice(struct json *json, const struct plan_world *world,
         json_object_end(json);
     }
     json_object_end(json);
-    json_double(json, "still_minutes_a_year", choice->standstill);
+    json_double(json, "still_minutes_a_year", choice->downtime);
     json_i64(json, "members_that_may_go", may_go(world, &choice->layout));
     json_array_begin(json, "stops_without");
     for (uint32_t site = 0; site < world->count; site++)
@@ -307,7 +307,7 @@ void answer_print_json(const struct question *q, const struct plan_choices *choi
     for (uint32_t i = 0; i < choices->count; i++) {
         json_object_begin(&json, NULL);
         json_choice(&json, &q->world, &choices->of[i]);
-        json_bool(&json, "meets_goals", choices->of[i].standstill <= q->goals.standstill);
+        json_bool(&json, "meets_goals", choices->of[i].downtime <= q->goals.downtime);
         json_object_end(&json);
     }
     json_array_end(&json);

@@ -34,7 +34,7 @@ void question_init(struct question *q)
 {
     *q = (struct question){.world = plan_world_usual(),
                            .goals = {.spare = 1,
-                                     .standstill = INFINITY,
+                                     .downtime = INFINITY,
                                      .engines = UINT32_MAX,
                                      .read_modes = UINT32_MAX,
                                      .acks = UINT32_MAX}};
@@ -197,8 +197,8 @@ static bool read_survive(struct question *q, char **words)
 
 static bool read_still(struct question *q, char **words)
 {
-    bool good = milliseconds(words[0], INFINITY, &q->goals.standstill);
-    q->goals.standstill /= 60000;
+    bool good = milliseconds(words[0], INFINITY, &q->goals.downtime);
+    q->goals.downtime /= 60000;
     return good && words[1] == NULL;
 }
 

@@ -210,10 +210,10 @@ static void begin_serving(struct process *process, const struct proxy_config *co
 
 static enum exit_code run(struct options *options)
 {
-    char room[1024];
-    struct text error = text_of(room, sizeof room);
+    char buffer[1024];
+    struct text error = text_of(buffer, sizeof buffer);
     if (!proxy_etcd_flags_translate(options, &error))
-        return usage_error(options, "%s", room);
+        return usage_error(options, "%s", buffer);
     struct process process = {.log = {.fd = STDERR_FILENO,
                                       .level = (enum log_level)choice_of(options, "log-level"),
                                       .format = (enum log_format)choice_of(options, "log-format")}};
@@ -232,9 +232,9 @@ static enum exit_code run(struct options *options)
     (void)uv_run(&process.loop, UV_RUN_DEFAULT);
     (void)uv_loop_close(&process.loop);
     if (status == STATUS_INVALID)
-        return usage_error(options, "%s", room);
+        return usage_error(options, "%s", buffer);
     if (status != STATUS_OK)
-        print_safely(stderr, "synod proxy: %s\n", room);
+        print_safely(stderr, "synod proxy: %s\n", buffer);
     return status == STATUS_OK ? EXIT_CODE_OK : EXIT_CODE_FAILED;
 }
 

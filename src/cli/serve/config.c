@@ -93,49 +93,49 @@ static const char *boolean_of(const char *text)
 }
 
 /* YAML's numbers may be 1_000_000, or 1e+06 as Helm writes them. Whole ones become digits. */
-static void number_in_digits(struct text *value, char *room)
+static void number_in_digits(struct text *value, char *buffer)
 {
     char bare[64];
     char *end;
     size_t size = 0;
-    if (value->size >= sizeof bare || strpbrk(room, "_.eE") == NULL)
+    if (value->size >= sizeof bare || strpbrk(buffer, "_.eE") == NULL)
         return;
     for (size_t i = 0; i <= value->size; i++)
-        if (room[i] != '_')
-            bare[size++] = room[i];
+        if (buffer[i] != '_')
+            bare[size++] = buffer[i];
     double number = strtod(bare, &end);
     if (end == bare || *end != '\0' || !(fabs(number) < 0x1p63) ||
         fabs(number) > (double)(uint64_t)fabs(number))
         return;
-    *value = text_of(room, VALUE_MAX);
+    *value = text_of(buffer, VALUE_MAX);
     text_i64(value, (int64_t)number);
 }
 
 static bool read_setting(struct reading *r, const char *key, const struct option *flag,
                          const yaml_node_t *node)
 {
-    char room[VALUE_MAX];
+    char buffer[VALUE_MAX];
     char problem[256];
     int64_t number;
-    struct text value = text_of(room, sizeof room);
+    struct text value = text_of(buffer, sizeof buffer);
     /* etcd skips keys that it does not know, whatever their value. */
     bool matters = flag != NULL && flag->help != NULL;
-    if (!value_of(r, node, &value) || value.size + 1 >= sizeof room)
+    if (!value_of(r, node, &value) || value.size + 1 >= sizeof buffer)
         return matters ? complain(r, node->start_mark, key,
                                   "must be a value or a list of values, within 32 KiB")
                        : ignore(r, "", key);
     /* Programs that generate the file write unset values as empty, or as 0. */
-    if (value.size == 0 || (flag != NULL && flag->minimum > 0 && strcmp(room, "0") == 0))
+    if (value.size == 0 || (flag != NULL && flag->minimum > 0 && strcmp(buffer, "0") == 0))
         return true;
     if (flag == NULL)
         return ignore(r, "", key);
     if (flag->kind == OPTION_NUMBER || flag->kind == OPTION_DURATION)
-        number_in_digits(&value, room);
-    if (flag->kind == OPTION_DURATION && integer_parse(room, 0, &number)) {
+        number_in_digits(&value, buffer);
+    if (flag->kind == OPTION_DURATION && integer_parse(buffer, 0, &number)) {
         text_cut(&value, 0);
         text_print(&value, "%" PRId64 "ns", number);
     }
-    const char *text = flag->kind == OPTION_BOOL ? boolean_of(room) : room;
+    const char *text = flag->kind == OPTION_BOOL ? boolean_of(buffer) : buffer;
     return options_set(r->options, flag->name, text, problem, sizeof problem) ||
            (matters ? complain(r, node->start_mark, key, problem) : ignore(r, "", key));
 }
@@ -167,22 +167,22 @@ static bool read_section(struct reading *r, const char *section, const yaml_node
          good && at < node->data.mapping.pairs.top; at++) {
         const char *name = scalar_of(yaml_document_get_node(&r->document, at->key));
         const yaml_node_t *value = yaml_document_get_node(&r->document, at->value);
-        char room[KEY_MAX];
-        struct text key = text_of(room, sizeof room);
+        char buffer[KEY_MAX];
+        struct text key = text_of(buffer, sizeof buffer);
         if (name == NULL)
             return complain(r, value->start_mark, "expected", "a name before the colon");
         text_add(&key, section);
         text_add(&key, name);
         for (size_t i = 0; i < key.size; i++)
-            room[i] = (char)tolower((unsigned char)room[i]);
-        const struct option *flag = flag_of(r->options, room);
+            buffer[i] = (char)tolower((unsigned char)buffer[i]);
+        const struct option *flag = flag_of(r->options, buffer);
         if (strcmp(name, "<<") == 0) {
             good = read_merged(r, section, value, depth + 1);
         } else if (flag == NULL && value->type == YAML_MAPPING_NODE && depth < DEPTH_MAX) {
             text_add(&key, ".");
-            good = read_section(r, room, value, depth + 1);
+            good = read_section(r, buffer, value, depth + 1);
         } else {
-            good = read_setting(r, room, flag, value);
+            good = read_setting(r, buffer, flag, value);
         }
     }
     return good;

@@ -68,7 +68,7 @@ struct member_bootstrap serve_bootstrap_settings(const struct options *options)
         .peer_urls = list_of(options, "initial-advertise-peer-urls"),
         .absent = list_of(options, "initial-cluster-without"),
         .join = strcmp(options_text(options, "initial-cluster-state"), "existing") == 0,
-        .ranked = options_number(options, "initial-rank") != RANK_USUAL,
+        .ranked = options_number(options, "initial-rank") != RANK_DEFAULT,
         .rank = (uint8_t)options_number(options, "initial-rank"),
     };
 }

@@ -164,8 +164,8 @@ void serve_values_normalize(struct options *options)
 
 static void warn_if_adjusted(struct serve *s, const struct option *flag)
 {
-    char room[256];
-    struct text message = text_of(room, sizeof room);
+    char buffer[256];
+    struct text message = text_of(buffer, sizeof buffer);
     if (!options_adjusted(s->options, flag->name))
         return;
     text_print(&message, "--%s=%s is out of range; using ", flag->name,
@@ -174,7 +174,7 @@ static void warn_if_adjusted(struct serve *s, const struct option *flag)
         text_add(&message, format_ns((double)options_duration_ns(s->options, flag->name)).text);
     else
         text_i64(&message, options_number(s->options, flag->name));
-    serve_warn(s, "flag", flag->name, room);
+    serve_warn(s, "flag", flag->name, buffer);
 }
 
 void serve_values_warn(struct serve *s)

@@ -68,12 +68,12 @@ static bool read_file(struct zoo_cfg *z, const char *path, struct bytes *ret_con
     FILE *file = fopen(path, "re");
     if (file == NULL)
         return false;
-    uint8_t *room = mem_alloc(mem_system(), PROPERTIES_FILE_MAX + 1);
-    size_t size = fread(room, 1, PROPERTIES_FILE_MAX + 1, file);
+    uint8_t *buffer = mem_alloc(mem_system(), PROPERTIES_FILE_MAX + 1);
+    size_t size = fread(buffer, 1, PROPERTIES_FILE_MAX + 1, file);
     int error = ferror(file) ? errno : 0;
     (void)fclose(file);
-    *ret_contents = arena_copy(&z->settings.arena, bytes_of(room, size));
-    mem_free(mem_system(), room, PROPERTIES_FILE_MAX + 1);
+    *ret_contents = arena_copy(&z->settings.arena, bytes_of(buffer, size));
+    mem_free(mem_system(), buffer, PROPERTIES_FILE_MAX + 1);
     errno = error;
     return error == 0;
 }

@@ -26,7 +26,7 @@ static void on_readable(uv_poll_t *handle, int status, int events)
 {
     (void)status;
     (void)events;
-    client_turn(container_of(handle, struct cli_host, readable)->synod, 0);
+    client_run_once(container_of(handle, struct cli_host, readable)->synod, 0);
 }
 
 static void on_before_sleep(uv_prepare_t *handle)
@@ -35,7 +35,7 @@ static void on_before_sleep(uv_prepare_t *handle)
     grpc_client_flush(host->grpc);
     if (client_sleep_ms(host->synod, GRPC_NEVER) != 0)
         return;
-    client_turn(host->synod, 0);
+    client_run_once(host->synod, 0);
     uv_stop(&host->loop); /* the caller's wait may be over */
 }
 
@@ -60,7 +60,7 @@ void cli_host_init(struct cli_host *host, struct synod *client)
     uv_timer_start(&host->tick, on_tick, GRPC_TICK_MS, GRPC_TICK_MS);
 }
 
-void cli_host_turn_transport(struct cli_host *host)
+void cli_host_poll_transport(struct cli_host *host)
 {
     uv_poll_stop(&host->readable);
     grpc_client_flush(host->grpc);
@@ -68,7 +68,7 @@ void cli_host_turn_transport(struct cli_host *host)
     int timeout = uv_backend_timeout(&host->loop);
     if (timeout == 0)
         uv_run(&host->loop, UV_RUN_NOWAIT);
-    grpc_client_turn(host->grpc, timeout);
+    grpc_client_poll(host->grpc, timeout);
 }
 
 static void on_signal(uv_signal_t *handle, int number)

@@ -33,7 +33,7 @@ void cli_host_catch(struct cli_host *host, uv_signal_t *handle, int number, bool
 void cli_host_close_handles(struct cli_host *host);
 /* A loop iteration with fewer system calls, for a command that has only its own gRPC connections.
  * It sleeps in the transport, and runs the libuv loop only when a timer is due. */
-void cli_host_turn_transport(struct cli_host *host);
+void cli_host_poll_transport(struct cli_host *host);
 
 /* The allocator of the command line tool: malloc, counted. */
 struct mem *cli_mem(void);

@@ -34,9 +34,9 @@ const struct option session_flags[] = {
     {.name = NULL},
 };
 
-#define METHOD(name, service_path, type, find_out)                                                 \
+#define METHOD(name, service_path, type, how_to_check)                                             \
     const struct rpc_method rpc_##name = {"/etcdserverpb." service_path,                           \
-                                          &etcdserverpb__##type##__descriptor, find_out}
+                                          &etcdserverpb__##type##__descriptor, how_to_check}
 
 METHOD(range, "KV/Range", range_response, NULL);
 METHOD(put, "KV/Put", put_response, "read the key");
@@ -72,7 +72,7 @@ static void on_rpc_message(struct grpc_call *call, struct bytes message)
 {
     struct rpc *rpc = call->owner;
     rpc_forget(rpc);
-    if (parcel_is_shallow(rpc->method->response, message))
+    if (message_is_shallow(rpc->method->response, message))
         rpc->response =
             protobuf_c_message_unpack(rpc->method->response, NULL, message.size, message.data);
     if (rpc->response != NULL && rpc->on_response != NULL)
@@ -249,13 +249,13 @@ enum exit_code session_follow(struct session *session, struct synod_task *task, 
     bool interrupted = false;
     cli_host_catch(&session->client, &signals[0], SIGINT, &interrupted);
     cli_host_catch(&session->client, &signals[1], SIGTERM, &interrupted);
-    for (unsigned turn = 1; !interrupted && code == EXIT_CODE_OK; turn++) {
+    for (unsigned iteration = 1; !interrupted && code == EXIT_CODE_OK; iteration++) {
         const struct synod_reply *reply = synod_wait(task, 0);
         code = session_report(session, reply);
         if (code != EXIT_CODE_OK || reply->status == SYNOD_DONE || !on_reply(owner, reply))
             break;
         if (reply->status == SYNOD_OK) {
-            if (turn % 16 == 0) /* for the signals */
+            if (iteration % 16 == 0) /* for the signals */
                 uv_run(&session->client.loop, UV_RUN_NOWAIT);
         } else if (patient ||
                    synod_outage_ms(session->synod, &outage) <= (int64_t)session->timeout_ms) {
@@ -287,7 +287,7 @@ struct synod_task *session_start(struct session *session, const struct rpc_metho
     if (packed == NULL)
         return NULL;
     struct synod_bytes bytes = {(const char *)packed, protobuf_c_message_pack(request, packed)};
-    flags |= method->find_out == NULL ? SYNOD_CALL_READS : 0;
+    flags |= method->how_to_check == NULL ? SYNOD_CALL_READS : 0;
     struct synod_task *task = synod_call(session->synod, method->path, bytes, flags);
     free(packed);
     return client_send_to(task, session->cluster);
@@ -307,7 +307,7 @@ enum exit_code session_finish(struct session *session, const struct rpc_method *
         on_rpc_message(&rpc->call, bytes_synod(reply->bytes));
         on_rpc_end(&rpc->call, &rpc->status);
         if (rpc->response == NULL)
-            code = method->find_out != NULL ? EXIT_CODE_IN_DOUBT : EXIT_CODE_FAILED;
+            code = method->how_to_check != NULL ? EXIT_CODE_IN_DOUBT : EXIT_CODE_FAILED;
     }
     synod_end(task);
     return code;
@@ -348,9 +348,9 @@ void session_explain(const struct session *session, const struct rpc_method *met
         fprintf(stderr,
                 "The outcome is unknown: the request may have taken effect, or may still do so. To "
                 "check: %s.\n",
-                method->find_out);
+                method->how_to_check);
     else if (code == EXIT_CODE_UNREACHABLE)
-        fprintf(stderr, "Nothing was %s.\n", method->find_out == NULL ? "read" : "written");
+        fprintf(stderr, "Nothing was %s.\n", method->how_to_check == NULL ? "read" : "written");
 }
 
 /* --- Answers as JSON -------------------------------------------------------------------------- */

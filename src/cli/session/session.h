@@ -17,7 +17,7 @@ extern const struct option session_flags[];
 struct rpc_method {
     const char *path;
     const ProtobufCMessageDescriptor *response;
-    const char *find_out; /* how a user can check an unknown outcome; NULL: it only reads */
+    const char *how_to_check; /* how a user can check an unknown outcome; NULL: it only reads */
 };
 
 extern const struct rpc_method rpc_range, rpc_put, rpc_delete_range, rpc_txn, rpc_compact,

@@ -94,7 +94,7 @@ static void await_response(struct mover *m)
                 request_progress(feed);
             if (now >= ask_at)
                 ask_at = now + PROGRESS_MS;
-            client_turn(client, ask_at);
+            client_run_once(client, ask_at);
         }
     }
 }
@@ -110,7 +110,7 @@ static Etcdserverpb__WatchResponse *next_response(struct mover *m)
     struct reader reader =
         reader_of(bytes_of(feed->queue.data + feed->taken, feed->queue.size - feed->taken));
     struct bytes message = read_sized(&reader);
-    if (parcel_is_shallow(&etcdserverpb__watch_response__descriptor, message))
+    if (message_is_shallow(&etcdserverpb__watch_response__descriptor, message))
         response = etcdserverpb__watch_response__unpack(NULL, message.size, message.data);
     feed->taken = feed->queue.size - reader_left(&reader);
     if (feed->taken > feed->queue.size / 2) {

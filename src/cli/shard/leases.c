@@ -16,7 +16,7 @@ static struct synod_task *start_list(struct session *side, const struct rpc_meth
     Synod__V1__ShardListRequest request = SYNOD__V1__SHARD_LIST_REQUEST__INIT;
     request.prefix = pb_text(prefix);
     struct synod_task *task = session_start(side, method, &request.base, 0);
-    client_turn(side->synod, 0);
+    client_run_once(side->synod, 0);
     return task;
 }
 

@@ -5,13 +5,13 @@
 
 #include "base/unicode.h"
 
-#define PATIENCE_MS 2000U
+#define TIMEOUT_MS 2000U
 
 static struct target *locate_everywhere(struct session *session, ProtobufCBinaryData prefix)
 {
     Synod__V1__ShardRecord request = SYNOD__V1__SHARD_RECORD__INIT;
     request.prefix = prefix;
-    return targets_call(session, &rpc_shard_locate, &request.base, PATIENCE_MS, session->endpoints,
+    return targets_call(session, &rpc_shard_locate, &request.base, TIMEOUT_MS, session->endpoints,
                         session->endpoints_count);
 }
 
@@ -56,7 +56,7 @@ static void list_endpoints(struct text *text, const struct target *all, size_t c
     }
 }
 
-static json_t *finding_of(const struct target *all, size_t count, const Synod__V1__ShardRecord *own,
+static json_t *warning_of(const struct target *all, size_t count, const Synod__V1__ShardRecord *own,
                           uint64_t source_id, uint64_t target_id)
 {
     char source[SHARD_ENDPOINTS_MAX], target[SHARD_ENDPOINTS_MAX], prefix[4 * FENCE_PREFIX_MAX + 1];
@@ -83,7 +83,7 @@ static json_t *finding_of(const struct target *all, size_t count, const Synod__V
 }
 
 static void find_rivals(struct session *session, const Synod__V1__ShardRecord *own,
-                        uint64_t target_id, json_t *findings)
+                        uint64_t target_id, json_t *warnings)
 {
     size_t count = session->endpoints_count;
     struct bytes prefix = bytes_pb(own->prefix);
@@ -95,8 +95,8 @@ static void find_rivals(struct session *session, const Synod__V1__ShardRecord *o
     for (size_t i = 0; i < count && target_serves; i++) {
         if (first_of_its_cluster(all, i) && cluster_of(&all[i]) != target_id &&
             located_serves(response_of(&all[i]), prefix))
-            json_array_append_new(findings,
-                                  finding_of(all, count, own, cluster_of(&all[i]), target_id));
+            json_array_append_new(warnings,
+                                  warning_of(all, count, own, cluster_of(&all[i]), target_id));
     }
     targets_free(session, all, count);
 }
@@ -113,12 +113,12 @@ static struct target *locate_as_user(struct session *session, const struct grpc_
     request.name = session->login.name;
     request.password = session->login.password;
     session->synod->grpc.token = NULL;
-    struct target *login = targets_call(session, &authenticate, &request.base, PATIENCE_MS,
-                                        endpoint, request.name[0] != '\0');
+    struct target *login = targets_call(session, &authenticate, &request.base, TIMEOUT_MS, endpoint,
+                                        request.name[0] != '\0');
     const Etcdserverpb__AuthenticateResponse *granted = (const void *)login->rpc.response;
     session->synod->grpc.token = granted != NULL ? granted->token : NULL;
     struct target *asked =
-        targets_call(session, &rpc_shard_locate, &empty.base, PATIENCE_MS, endpoint, 1);
+        targets_call(session, &rpc_shard_locate, &empty.base, TIMEOUT_MS, endpoint, 1);
     session->synod->grpc.token = token;
     targets_free(session, login, request.name[0] != '\0');
     return asked;
@@ -144,10 +144,10 @@ static void warn_unchecked(const struct session *session, const struct grpc_endp
 
 json_t *shard_two_owners(struct session *session)
 {
-    json_t *findings = json_array();
+    json_t *warnings = json_array();
     size_t count = session->endpoints_count;
     if (count < 2)
-        return findings;
+        return warnings;
     struct target *all = locate_everywhere(session, pb_text(""));
     size_t clusters = 0;
     for (size_t i = 0; i < count; i++)
@@ -160,9 +160,9 @@ json_t *shard_two_owners(struct session *session)
         if (own != NULL && is_hidden(own))
             warn_unchecked(session, all[i].endpoint);
         else if (own != NULL && own->phase == PHASE(ACTIVE) && !own->from_etcd)
-            find_rivals(session, own, cluster_of(&all[i]), findings);
+            find_rivals(session, own, cluster_of(&all[i]), warnings);
         targets_free(session, asked, 1);
     }
     targets_free(session, all, count);
-    return findings;
+    return warnings;
 }

@@ -60,7 +60,7 @@ static enum exit_code print_health(struct survey *survey, bool json, struct live
         survey_print_live(survey, live, "");
     else
         survey_print(survey, stdout);
-    const char *health = survey_verdict(survey, "health");
+    const char *health = survey_health(survey, "health");
     return survey->best == NULL              ? EXIT_CODE_UNREACHABLE
            : strcmp(health, "healthy") == 0  ? EXIT_CODE_OK
            : strcmp(health, "degraded") == 0 ? EXIT_CODE_FAILED

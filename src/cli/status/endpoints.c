@@ -126,7 +126,7 @@ static void print_json(const struct rows *rows)
 /* A pipe gets a new table only when an endpoint's reachability, leader or error count changes. */
 static void print_live(const struct rows *rows, struct live *live)
 {
-    char summary[sizeof live->verdict];
+    char summary[sizeof live->health];
     struct text state = text_of(summary, sizeof summary);
     char *text = NULL;
     size_t size;

@@ -42,7 +42,7 @@ void shards_name(struct survey *survey, struct session *session)
     json_t *shards = json_object_get(survey->best, "shards");
     json_t *moves = json_object_get(shards, "moves");
     if (!json_is_true(json_object_get(shards, "hidden")) ||
-        strcmp(survey_verdict(survey, "health"), "unavailable") == 0 ||
+        strcmp(survey_health(survey, "health"), "unavailable") == 0 ||
         session_try(session, &list, &request.base) != EXIT_CODE_OK)
         return;
     const Synod__V1__ShardResponse *response = session_response(session);
@@ -66,20 +66,20 @@ static bool reached_other_cluster(const struct survey *survey)
 
 void shards_compare(struct survey *survey, struct session *session)
 {
-    json_t *verdict = json_object_get(survey->best, "verdict");
+    json_t *health = json_object_get(survey->best, "verdict");
     if (!reached_other_cluster(survey))
         return;
-    json_t *findings = shard_two_owners(session);
-    if (json_array_size(findings) > 0) {
-        json_array_extend(findings, json_object_get(verdict, "findings"));
-        json_object_set(verdict, "findings", findings);
+    json_t *warnings = shard_two_owners(session);
+    if (json_array_size(warnings) > 0) {
+        json_array_extend(warnings, json_object_get(health, "findings"));
+        json_object_set(health, "findings", warnings);
     }
-    if (json_array_size(findings) > 0 &&
-        strcmp(survey_text(verdict, "health"), "unavailable") != 0) {
-        json_object_set_new(verdict, "health", json_string("degraded"));
-        json_object_set_new(verdict, "text", json_string("Degraded: a prefix has two owners"));
+    if (json_array_size(warnings) > 0 &&
+        strcmp(survey_text(health, "health"), "unavailable") != 0) {
+        json_object_set_new(health, "health", json_string("degraded"));
+        json_object_set_new(health, "text", json_string("Degraded: a prefix has two owners"));
     }
-    json_decref(findings);
+    json_decref(warnings);
 }
 
 static void add_row(struct table *table, const json_t *record, const char *direction,

@@ -230,13 +230,13 @@ static void print_unanswered(const struct survey *survey, const json_t *members,
     }
 }
 
-static void print_findings(const json_t *findings, FILE *out)
+static void print_warnings(const json_t *warnings, FILE *out)
 {
-    for (size_t i = 0; i < json_array_size(findings); i++) {
-        const char *advice = survey_text(json_array_get(findings, i), "advice");
-        print_wrapped(out, "! ", survey_text(json_array_get(findings, i), "text"));
+    for (size_t i = 0; i < json_array_size(warnings); i++) {
+        const char *advice = survey_text(json_array_get(warnings, i), "advice");
+        print_wrapped(out, "! ", survey_text(json_array_get(warnings, i), "text"));
         /* Consecutive warnings with the same advice share one copy of it. */
-        if (strcmp(advice, survey_text(json_array_get(findings, i + 1), "advice")) == 0)
+        if (strcmp(advice, survey_text(json_array_get(warnings, i + 1), "advice")) == 0)
             continue;
         print_wrapped(out, "  ", advice);
         fputc('\n', out);
@@ -266,37 +266,37 @@ static void print_consul(const struct survey *survey, FILE *out)
             consul_figure(best, "nodes"), consul_figure(best, "services"),
             consul_figure(best, "passing"), consul_figure(best, "warning"),
             consul_figure(best, "critical"));
-    print_findings(json_object_get(json_object_get(best, "consul"), "findings"), out);
+    print_warnings(json_object_get(json_object_get(best, "consul"), "findings"), out);
 }
 
 static const char *headline(const struct survey *survey)
 {
-    return survey->best != NULL ? survey_verdict(survey, "text")
+    return survey->best != NULL ? survey_health(survey, "text")
                                 : "No answer: start the members, or check --endpoints";
 }
 
 void survey_print(struct survey *survey, FILE *out)
 {
     const json_t *members = json_object_get(survey_document(survey), "members");
-    const json_t *verdict = json_object_get(survey->best, "verdict");
-    const json_t *findings = json_object_get(verdict, "findings");
+    const json_t *health = json_object_get(survey->best, "verdict");
+    const json_t *warnings = json_object_get(health, "findings");
     const json_t *shards = json_object_get(survey->best, "shards");
-    const char *health = survey_text(verdict, "health");
+    const char *state = survey_text(health, "health");
     bool coloured = terminal_unicode() && getenv("NO_COLOR") == NULL;
     if (members != NULL)
         print_members(members, survey->answers, out);
     print_cluster_version(survey->best, out);
     print_compression(members, out);
     shards_print(shards, COLUMNS, out);
-    print_findings(json_object_get(shards, "findings"), out);
+    print_warnings(json_object_get(shards, "findings"), out);
     print_consul(survey, out);
     print_unanswered(survey, members, out);
-    print_findings(json_object_get(survey->best, "notices"), out);
-    print_findings(findings, out);
+    print_warnings(json_object_get(survey->best, "notices"), out);
+    print_warnings(warnings, out);
     if (coloured)
-        fputs(strcmp(health, "healthy") == 0    ? "\033[1;32m"
-              : strcmp(health, "degraded") == 0 ? "\033[1;33m"
-                                                : "\033[1;31m",
+        fputs(strcmp(state, "healthy") == 0    ? "\033[1;32m"
+              : strcmp(state, "degraded") == 0 ? "\033[1;33m"
+                                               : "\033[1;31m",
               out);
     print_wrapped(out, "", headline(survey));
     fputs(coloured ? "\033[0m" : "", out);
@@ -317,13 +317,13 @@ static void redraw(struct live *live, const char *text)
     printf("\r\033[J\033[?7l%s\033[?7h", text);
 }
 
-void live_print(struct live *live, const char *text, const char *verdict)
+void live_print(struct live *live, const char *text, const char *health)
 {
     if (terminal_stdout())
         redraw(live, text);
-    else if (strcmp(live->verdict, verdict) != 0)
+    else if (strcmp(live->health, health) != 0)
         fputs(text, stdout);
-    snprintf(live->verdict, sizeof live->verdict, "%s", verdict);
+    snprintf(live->health, sizeof live->health, "%s", health);
     fflush(stdout);
 }
 

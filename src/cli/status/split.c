@@ -66,7 +66,7 @@ static void describe_side(const json_t *document, struct text *text, json_t *ids
     }
 }
 
-void split_report(json_t *verdict, const json_t *document, const json_t *other)
+void split_report(json_t *health, const json_t *document, const json_t *other)
 {
     static const char advice[] =
         "Each side accepts writes that the other never sees. Run `synod snapshot save FILE` "
@@ -79,11 +79,11 @@ void split_report(json_t *verdict, const json_t *document, const json_t *other)
     describe_side(document, &text, ids);
     text_add(&text, "; the other is ");
     describe_side(other, &text, ids);
-    json_array_insert_new(json_object_get(verdict, "findings"), 0,
+    json_array_insert_new(json_object_get(health, "findings"), 0,
                           json_pack("{ss so ss ss}", "kind", "split", "members", ids, "text", line,
                                     "advice", advice));
-    json_object_set_new(verdict, "health", json_string("degraded"));
-    json_object_set_new(verdict, "failures_tolerated", json_integer(0));
-    json_object_set_new(verdict, "text",
+    json_object_set_new(health, "health", json_string("degraded"));
+    json_object_set_new(health, "failures_tolerated", json_integer(0));
+    json_object_set_new(health, "text",
                         json_string("Degraded: the cluster is split in two, and both sides serve"));
 }

@@ -11,9 +11,9 @@
 
 #include <time.h>
 
-#define PATIENCE_MS 2000 /* for discovered members; the others report on them */
-#define SETTLE_MS 250    /* for reports of recent events to arrive */
-#define REPORT_MS 1000   /* between two reports of a member; it is missed after three */
+#define TIMEOUT_MS 2000 /* for discovered members; the others report on them */
+#define SETTLE_MS 250   /* for reports of recent events to arrive */
+#define REPORT_MS 1000  /* between two reports of a member; it is missed after three */
 
 const struct rpc_method rpc_health = {"/synod.Cluster/Health", &synod__health_response__descriptor,
                                       NULL};
@@ -24,7 +24,7 @@ const char *survey_text(const json_t *object, const char *key)
     return text != NULL ? text : "";
 }
 
-const char *survey_verdict(const struct survey *survey, const char *key)
+const char *survey_health(const struct survey *survey, const char *key)
 {
     return survey_text(json_object_get(survey->best, "verdict"), key);
 }
@@ -132,7 +132,7 @@ void survey_add(struct survey *survey, const char *endpoint, const struct rpc *r
 /* Updates the last argument to the endpoint that gave the best answer. */
 static void ask(struct survey *survey, struct session *session,
                 const struct grpc_endpoint *endpoints, size_t count, uint64_t timeout_ms,
-                struct grpc_endpoint *judge)
+                struct grpc_endpoint *source)
 {
     Synod__HealthRequest request = survey_question(survey);
     struct target *targets =
@@ -141,7 +141,7 @@ static void ask(struct survey *survey, struct session *session,
         json_t *before = json_incref(survey->best);
         survey_add(survey, endpoints[i].text, &targets[i].rpc);
         if (survey->best != before)
-            *judge = endpoints[i];
+            *source = endpoints[i];
         json_decref(before);
     }
     targets_free(session, targets, count);
@@ -149,7 +149,7 @@ static void ask(struct survey *survey, struct session *session,
 
 static bool is_healthy(const struct survey *survey)
 {
-    return strcmp(survey_verdict(survey, "health"), "healthy") == 0;
+    return strcmp(survey_health(survey, "health"), "healthy") == 0;
 }
 
 /* A member has not answered us, and the others are about to miss it too. */
@@ -166,19 +166,19 @@ static bool is_fading(const struct survey *survey)
 
 /* Asks again with the list of members that answered, so that the server can tell a partition from a
  * crash. */
-static void ask_again(struct survey *survey, struct session *session, struct grpc_endpoint *judge)
+static void ask_again(struct survey *survey, struct session *session, struct grpc_endpoint *source)
 {
     uint64_t waited_ms = 0;
     do {
         uv_sleep(SETTLE_MS);
-        ask(survey, session, judge, 1, PATIENCE_MS, judge);
+        ask(survey, session, source, 1, TIMEOUT_MS, source);
     } while (is_healthy(survey) && is_fading(survey) && (waited_ms += SETTLE_MS) < 3 * REPORT_MS);
 }
 
 void survey_take(struct survey *survey, struct session *session)
 {
     struct grpc_endpoint others[MEMBERS_MAX];
-    struct grpc_endpoint judge;
+    struct grpc_endpoint source;
     size_t count = 0;
     char error[400];
     json_t *earlier = json_incref(survey->best != NULL ? survey->best : survey->earlier);
@@ -186,7 +186,7 @@ void survey_take(struct survey *survey, struct session *session)
     survey_release(survey);
     session_resolve(session);
     ask(survey, session, session->endpoints, session->endpoints_count,
-        earlier != NULL ? PATIENCE_MS : session->timeout_ms, &judge);
+        earlier != NULL ? TIMEOUT_MS : session->timeout_ms, &source);
     for (size_t i = 0;
          (member = member_at(survey->best != NULL ? survey->best : earlier, i)) != NULL; i++) {
         const char *url = survey_text(member, "client_url");
@@ -196,9 +196,9 @@ void survey_take(struct survey *survey, struct session *session)
             count++;
     }
     survey->earlier = earlier;
-    ask(survey, session, others, count, PATIENCE_MS, &judge);
+    ask(survey, session, others, count, TIMEOUT_MS, &source);
     if (survey->best != NULL && (!is_healthy(survey) || json_object_size(survey->unanswered) > 0))
-        ask_again(survey, session, &judge);
+        ask_again(survey, session, &source);
     if (survey->split[0] != NULL)
         split_report(json_object_get(survey->best, "verdict"), survey->split[0], survey->split[1]);
 }

@@ -42,13 +42,13 @@ json_t *survey_document(struct survey *survey);
 /* A string field; empty if it is missing or of another type. */
 const char *survey_text(const json_t *object, const char *key);
 /* The same for the best document's health status: its "health" or "text". */
-const char *survey_verdict(const struct survey *survey, const char *key);
+const char *survey_health(const struct survey *survey, const char *key);
 
 /* split.c */
 /* Do these documents, which have the same cluster ID, come from two clusters that both serve? */
 bool split_between(const json_t *document, const json_t *other);
 /* Makes the split between them the headline and the first warning of the health status. */
-void split_report(json_t *verdict, const json_t *document, const json_t *other);
+void split_report(json_t *health, const json_t *document, const json_t *other);
 
 /* shards.c */
 /* Adds the prefixes and endpoints that the best document hides, if the session may list them. */
@@ -66,14 +66,14 @@ void survey_print(struct survey *survey, FILE *out);
 /* A survey that is shown repeatedly. Starts zeroed. */
 struct live {
     size_t lines; /* on the terminal now */
-    char verdict[1024];
+    char health[1024];
 };
 
 /* On a terminal, redraws it over the last one, with `footer` below. Elsewhere, prints it whenever
  * the health status changes. */
 void survey_print_live(struct survey *survey, struct live *live, const char *footer);
 /* The same for any text. A pipe gets it only if its summary differs from the last one. */
-void live_print(struct live *live, const char *text, const char *verdict);
+void live_print(struct live *live, const char *text, const char *health);
 
 /* endpoints.c */
 /* Prints a row for each of the session's endpoints, or with `cluster` for each member. `live` is

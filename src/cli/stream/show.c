@@ -2,7 +2,7 @@
  * and adds rates and the recent trend of the backlog. */
 #include "cli/stream/stream.h"
 
-#define COURSE 12u /* samples that the live view keeps */
+#define SAMPLES 12u /* samples that the live view keeps */
 #define REFRESH_MS 1000u
 
 /* The earlier samples of one row. */
@@ -10,7 +10,7 @@ struct trend {
     uint64_t at_ns;
     uint64_t added;
     uint64_t open; /* waiting or held */
-    uint64_t waiting[COURSE];
+    uint64_t waiting[SAMPLES];
     size_t count;
 };
 
@@ -43,21 +43,21 @@ static void count_cell(struct table *table, bool known, uint64_t count)
     table_cell(table, "%s", known ? format_count(count).text : "-");
 }
 
-static void course_cell(struct table *table, const struct trend *trend)
+static void sparkline_cell(struct table *table, const struct trend *trend)
 {
     static const char *const bars[] = {"\u2581", "\u2582", "\u2583", "\u2584",
                                        "\u2585", "\u2586", "\u2587", "\u2588"};
     static const char *const marks[] = {"_", ".", ":", "-", "=", "+", "*", "#"};
-    char room[3 * COURSE + 1];
-    struct text text = text_of(room, sizeof room);
+    char buffer[3 * SAMPLES + 1];
+    struct text text = text_of(buffer, sizeof buffer);
     uint64_t top = 1;
-    for (size_t i = 0; i < COURSE; i++)
+    for (size_t i = 0; i < SAMPLES; i++)
         top = max_u64(top, trend->waiting[i]);
-    for (size_t i = trend->count > COURSE ? trend->count - COURSE : 0; i < trend->count; i++)
+    for (size_t i = trend->count > SAMPLES ? trend->count - SAMPLES : 0; i < trend->count; i++)
         text_add(
             &text,
-            (terminal_unicode() ? bars : marks)[(7 * trend->waiting[i % COURSE] + top - 1) / top]);
-    table_cell(table, "%s", room);
+            (terminal_unicode() ? bars : marks)[(7 * trend->waiting[i % SAMPLES] + top - 1) / top]);
+    table_cell(table, "%s", buffer);
 }
 
 static void trend_cells(struct view *v, const Synod__V1__StreamInfo *stream,
@@ -80,8 +80,8 @@ static void trend_cells(struct view *v, const Synod__V1__StreamInfo *stream,
     trend->at_ns = now;
     trend->added = stream->added;
     trend->open = open;
-    trend->waiting[trend->count++ % COURSE] = group->waiting;
-    course_cell(&v->table, trend);
+    trend->waiting[trend->count++ % SAMPLES] = group->waiting;
+    sparkline_cell(&v->table, trend);
 }
 
 static void add_rows(struct view *v, const Synod__V1__StreamInfo *stream)
@@ -192,7 +192,7 @@ static bool complete(const Synod__V1__StreamInfo *stream)
 }
 
 /* Page by page into the table, or as JSON with a line for each stream. */
-static enum exit_code look(struct view *v, Synod__V1__DescribeRequest request)
+static enum exit_code read_streams(struct view *v, Synod__V1__DescribeRequest request)
 {
     for (bool more = true; more;) {
         enum exit_code code = session_try(v->session, &rpc_describe, &request.base);
@@ -235,7 +235,7 @@ static enum exit_code show_once(struct view *v)
         *(options_bool(v->options, "prefix") ? &request.prefix : &request.stream) =
             pb_text(v->options->arguments[1]);
     table_init(&v->table, v->live ? live_titles : titles);
-    enum exit_code code = look(v, request);
+    enum exit_code code = read_streams(v, request);
     const Synod__V1__DescribeResponse *page = session_response(v->session);
     if (code == EXIT_CODE_OK && !v->session->json) {
         if (v->live)

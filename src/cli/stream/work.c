@@ -135,7 +135,7 @@ static void job_settle(const struct worker *w, struct slot *slot)
     slot->phase = PHASE_SETTLING;
 }
 
-static void hear(struct worker *w, struct slot *slot, const struct synod_reply *reply)
+static void handle_reply(struct worker *w, struct slot *slot, const struct synod_reply *reply)
 {
     static const char *const outcomes[] = {"done", "failed", "dead"};
     bool fatal = reply->status == SYNOD_REFUSED || reply->status >= SYNOD_INVALID;
@@ -170,7 +170,7 @@ static bool slot_step(struct worker *w, struct slot *slot)
         slot->phase = PHASE_TAKING;
     }
     if (slot->phase != PHASE_IDLE && slot->task == NULL)
-        hear(w, slot, synod_wait(NULL, 0));
+        handle_reply(w, slot, synod_wait(NULL, 0));
     synod_set_context(slot->task, slot);
     return slot->phase != PHASE_IDLE;
 }
@@ -226,7 +226,7 @@ static void worker_run(struct worker *w)
         bool idle = true;
         busy = false;
         for (struct synod_task *task; (task = synod_any(w->session->synod, 0)) != NULL;)
-            hear(w, synod_context(task), synod_wait(task, 0));
+            handle_reply(w, synod_context(task), synod_wait(task, 0));
         for (size_t i = 0; i < w->slots_count; i++) {
             busy |= slot_step(w, &w->slots[i]);
             idle &= w->slots[i].phase == PHASE_TAKING;

@@ -324,15 +324,15 @@ static int on_data(nghttp2_session *session, uint8_t flags, int32_t stream, cons
     call->status.oversized =
         !call->connection->client->any_size && call->in.size >= GRPC_PREFIX_SIZE &&
         message_size(bytes_of(call->in.data, call->in.size)) > GRPC_MESSAGE_MAX;
-    uint8_t *room = call->status.oversized ? NULL : extend(&call->in, bytes.size);
-    if (room == NULL) {
+    uint8_t *space = call->status.oversized ? NULL : extend(&call->in, bytes.size);
+    if (space == NULL) {
         grpc_call_cancel(call);
         call_end_with(call, GRPC_INTERNAL,
                       call->status.oversized ? "the response exceeds 64 MiB: request less data"
                                              : GRPC_NO_MEMORY);
         return 0;
     }
-    memcpy(room, bytes.data, bytes.size);
+    memcpy(space, bytes.data, bytes.size);
     size_t done = deliver_messages(call, bytes_of(call->in.data, call->in.size));
     if (call->connection != NULL && done > 0) {
         call->in.size -= done;
@@ -374,7 +374,7 @@ static int on_frame_recv(nghttp2_session *session, const nghttp2_frame *frame, v
     if (call != NULL && (!call->half_closed || call->out_done < call->out.size))
         reset_stream(call);
     if (frame->hd.type == NGHTTP2_SETTINGS)
-        connection->greeted = true;
+        connection->has_settings = true;
     if (frame->hd.type == NGHTTP2_GOAWAY && connection->relays)
         connection->draining = true;
     else if (frame->hd.type == NGHTTP2_GOAWAY)

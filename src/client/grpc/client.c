@@ -92,7 +92,7 @@ uint64_t grpc_client_clock(struct grpc_client *client)
     return client->now_ms;
 }
 
-void grpc_client_turn(struct grpc_client *client, int timeout_ms)
+void grpc_client_poll(struct grpc_client *client, int timeout_ms)
 {
     struct epoll_event events[EVENTS_MAX];
     int count = epoll_wait(client->epoll, events, EVENTS_MAX, timeout_ms);

@@ -98,7 +98,7 @@ bool connection_feed(struct grpc_connection *connection, struct bytes bytes)
     if (!session_leave(connection,
                        nghttp2_session_mem_recv(connection->session, bytes.data, bytes.size)))
         return false;
-    if (connection->state == GRPC_CONNECTING && connection->greeted) {
+    if (connection->state == GRPC_CONNECTING && connection->has_settings) {
         connection->state = GRPC_READY;
         connection->failures = connection->refusals = 0;
         wake_in(connection, probe_after_ms(connection));
@@ -121,7 +121,7 @@ static void connection_dial(struct grpc_connection *connection)
 {
     list_remove(&connection->timer.link);
     connection->state = GRPC_CONNECTING;
-    connection->greeted = connection->draining = false;
+    connection->has_settings = connection->draining = false;
     connection->out_size = connection->out_done = 0;
     if (!session_open(connection))
         grpc_connection_fail(connection, GRPC_NO_MEMORY);

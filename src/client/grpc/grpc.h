@@ -5,7 +5,7 @@
  * list of endpoints. When the socket fails, every call on it ends with UNAVAILABLE, and the
  * connection moves to the next address or endpoint by itself. The caller owns a call's memory and
  * can reuse it without allocation: begin it, add a message, start it. Its callbacks come from
- * grpc_client_turn.
+ * grpc_client_poll.
  *
  * Invariant: a started call ends exactly once, by on_end or by grpc_call_cancel. After that it may
  * be begun again, also from within on_end.
@@ -93,9 +93,9 @@ struct grpc_client {
     struct list connections;
     struct list dirty; /* connections with something to write */
     struct list timers;
-    bool any_size;       /* answers may exceed GRPC_MESSAGE_MAX */
-    char *token;         /* sent with each call, owned; NULL: none */
-    bool looks_up_aside; /* resolves names in a thread, without blocking */
+    bool any_size;     /* answers may exceed GRPC_MESSAGE_MAX */
+    char *token;       /* sent with each call, owned; NULL: none */
+    bool async_lookup; /* resolves names in a thread, without blocking */
     uint8_t read_buffer[64 * 1024];
 };
 
@@ -115,7 +115,7 @@ void grpc_client_release(struct grpc_client *client);
 /* Sets now_ms, and returns it. This clock goes on while the machine sleeps, as leases do. */
 uint64_t grpc_client_clock(struct grpc_client *client);
 /* Waits up to the timeout for input, reads it, and fires the timers that are due. */
-void grpc_client_turn(struct grpc_client *client, int timeout_ms);
+void grpc_client_poll(struct grpc_client *client, int timeout_ms);
 /* Writes the pending output of all calls, batched per connection. */
 void grpc_client_flush(struct grpc_client *client);
 /* NULL: the TLS files are unusable; client->tls_problem says why. */
@@ -173,7 +173,7 @@ struct grpc_connection {
     struct ssl_st *ssl; /* NULL: plain */
     bool looking_up;    /* `socket` leads to the resolver thread */
     bool accepted;      /* the TCP connection is established */
-    bool greeted;       /* the server's SETTINGS have arrived */
+    bool has_settings;  /* the server's SETTINGS have arrived */
     bool blocked;       /* it waits until the socket can be written to */
     bool in_session;    /* nghttp2 is calling us: the session must not be deleted */
     bool failing;       /* fail once nghttp2 has returned */

@@ -23,16 +23,16 @@
 
 static void fail_by_errno(struct grpc_connection *connection)
 {
-    char room[128];
-    struct text why = text_of(room, sizeof room);
+    char buffer[128];
+    struct text why = text_of(buffer, sizeof buffer);
     net_errno_text(errno, &why);
-    grpc_connection_fail(connection, room);
+    grpc_connection_fail(connection, buffer);
 }
 
 /* A TLS port closes or resets a plaintext connection, or sends an alert, before any HTTP/2. */
 static bool may_need_tls(const struct grpc_connection *connection)
 {
-    return connection->ssl == NULL && !connection->greeted;
+    return connection->ssl == NULL && !connection->has_settings;
 }
 
 static void fail_with_tls_hint(struct grpc_connection *connection)
@@ -53,10 +53,10 @@ static void clear_tls_errors(void)
 }
 
 /* Handles an unsuccessful OpenSSL call: fails the connection, unless it only needs more input. */
-static void judge_tls(struct grpc_connection *connection, int result)
+static void handle_tls_error(struct grpc_connection *connection, int result)
 {
-    char room[256];
-    struct text why = text_of(room, sizeof room);
+    char buffer[256];
+    struct text why = text_of(buffer, sizeof buffer);
     int error = SSL_get_error(connection->ssl, result);
     if (error == SSL_ERROR_WANT_READ)
         return;
@@ -65,7 +65,7 @@ static void judge_tls(struct grpc_connection *connection, int result)
     long size = BIO_get_mem_data(SSL_get_wbio(connection->ssl), &alert);
     if (size > 0 && connection->out_done == 0)
         (void)send(connection->socket, alert, (size_t)size, MSG_NOSIGNAL);
-    grpc_connection_fail(connection, error == SSL_ERROR_ZERO_RETURN ? HUNG_UP : room);
+    grpc_connection_fail(connection, error == SSL_ERROR_ZERO_RETURN ? HUNG_UP : buffer);
 }
 
 static void await(struct grpc_connection *connection, int operation, bool blocked)
@@ -157,7 +157,7 @@ void connection_socket_open(struct grpc_connection *connection)
         connect_to(connection, &endpoint->address.any);
     } else if (net_address_numeric(&endpoint->url, &numeric)) {
         connect_to(connection, (const struct sockaddr *)&numeric);
-    } else if (!connection->client->looks_up_aside) {
+    } else if (!connection->client->async_lookup) {
         grpc_resolve(&endpoint->url, &found);
         connect_to_name(connection, &found);
     } else {
@@ -218,7 +218,7 @@ static bool send_out(struct grpc_connection *connection)
         if (result > 0)
             connection->out_size = 0;
         else
-            judge_tls(connection, result);
+            handle_tls_error(connection, result);
         if (connection->ssl == NULL)
             return false;
     }
@@ -244,26 +244,26 @@ void connection_flush(struct grpc_connection *connection)
 
 static void decipher(struct grpc_connection *connection, int size)
 {
-    uint8_t *room = connection->client->read_buffer;
+    uint8_t *buffer = connection->client->read_buffer;
     SSL *ssl = connection->ssl;
     clear_tls_errors();
     if (BIO_pending(SSL_get_wbio(ssl)) > CIPHER_MAX ||
-        BIO_write(SSL_get_rbio(ssl), room, size) != size) {
+        BIO_write(SSL_get_rbio(ssl), buffer, size) != size) {
         grpc_connection_fail(connection, GRPC_NO_MEMORY);
         return;
     }
-    while ((size = SSL_read(ssl, room, sizeof connection->client->read_buffer)) > 0) {
-        if (!connection_feed(connection, bytes_of(room, (size_t)size)))
+    while ((size = SSL_read(ssl, buffer, sizeof connection->client->read_buffer)) > 0) {
+        if (!connection_feed(connection, bytes_of(buffer, (size_t)size)))
             return;
         if (!SSL_has_pending(ssl) && BIO_pending(SSL_get_rbio(ssl)) == 0)
             return; /* another read would only ask for more input */
     }
-    judge_tls(connection, size);
+    handle_tls_error(connection, size);
 }
 
 void connection_socket_events(struct grpc_connection *connection, uint32_t events)
 {
-    uint8_t *room = connection->client->read_buffer;
+    uint8_t *buffer = connection->client->read_buffer;
     if (connection->looking_up) {
         struct grpc_addresses found;
         if (grpc_lookup_read(connection->socket, &found)) {
@@ -280,15 +280,15 @@ void connection_socket_events(struct grpc_connection *connection, uint32_t event
     connection_touch(connection);
     if (events == EPOLLOUT)
         return;
-    ssize_t size = recv(connection->socket, room, sizeof connection->client->read_buffer, 0);
+    ssize_t size = recv(connection->socket, buffer, sizeof connection->client->read_buffer, 0);
     bool closed = size == 0 || (size < 0 && errno == ECONNRESET);
-    bool alert = size >= 2 && room[0] == SSL3_RT_ALERT && room[1] == SSL3_VERSION_MAJOR;
+    bool alert = size >= 2 && buffer[0] == SSL3_RT_ALERT && buffer[1] == SSL3_VERSION_MAJOR;
     if ((closed || alert) && may_need_tls(connection))
         fail_with_tls_hint(connection);
     else if (size > 0 && connection->ssl != NULL)
         decipher(connection, (int)size);
     else if (size > 0)
-        (void)connection_feed(connection, bytes_of(room, (size_t)size));
+        (void)connection_feed(connection, bytes_of(buffer, (size_t)size));
     else if (size == 0)
         grpc_connection_fail(connection, HUNG_UP);
     else if (errno != EAGAIN && errno != EINTR)

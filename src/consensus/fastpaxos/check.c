@@ -23,7 +23,7 @@ void fastpaxos_check(const void *engine)
     ensure(p->promised.kind == BALLOT_CLASSIC || ballot_is_zero(p->promised));
     ensure(!p->my.started || ballot_compare(f->ballot, p->promised) == 0);
     if (f->member.proposes)
-        ensure(multipaxos_may_vote(p) && !multipaxos_leads(p) && fastpaxos_room(f) > 0);
+        ensure(multipaxos_may_vote(p) && !multipaxos_leads(p) && fastpaxos_space(f) > 0);
     for (uint32_t i = 0; i < p->my.config.window_slots; i++)
         if (f->tallies[i].slot > p->log.delivered_upto)
             check_tally(f, &f->tallies[i]);

@@ -50,7 +50,7 @@ static bool should_be_fast(const struct fastpaxos *f)
     const struct fastpaxos_coordinator *c = &f->coordinator;
     if (c->fast ? c->penalty >= PENALTY_LIMIT : p->my.now < c->until)
         return false;
-    if (p->reads.local.shares.holders != 0)
+    if (p->reads.local.granted.holders != 0)
         return false; /* a proposer would not wait for follower lease holders */
     if (local_phase2(&p->my, p->my.self))
         return false; /* it decides alone: classic rounds take one round trip as well */
@@ -139,7 +139,7 @@ static void close_round(struct fastpaxos *f, struct tally *tally, const struct w
     }
 }
 
-static void judge_round(struct fastpaxos *f, struct tally *tally, struct effects *fx)
+static void check_round(struct fastpaxos *f, struct tally *tally, struct effects *fx)
 {
     struct fastpaxos_coordinator *c = &f->coordinator;
     struct window_cell *cell = window_find(&f->classic.log, tally->slot);
@@ -163,6 +163,6 @@ void fastpaxos_pump_rounds(struct fastpaxos *f, struct effects *fx)
     for (uint64_t slot = p->log.delivered_upto + 1; slot <= p->reads.exposed_upto; slot++) {
         struct tally *tally = fastpaxos_tally(f, slot);
         if (tally->open && local_may_add(&p->my, fx))
-            judge_round(f, tally, fx);
+            check_round(f, tally, fx);
     }
 }

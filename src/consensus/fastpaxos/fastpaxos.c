@@ -28,7 +28,7 @@ static void on_record(void *engine, const struct input *input, struct effects *f
 
 /* Draws a new id, so that messages to an earlier incarnation of this member, or about its values,
  * do not apply to this one. */
-static void begin_life(struct fastpaxos *f, const struct effects *fx)
+static void begin_incarnation(struct fastpaxos *f, const struct effects *fx)
 {
     const struct local *my = &f->classic.my;
     uint64_t who = hash_fold(my->config.seed, my->config.self);
@@ -39,13 +39,13 @@ static void begin_life(struct fastpaxos *f, const struct effects *fx)
 static void on_start(void *engine, const struct input *input, struct effects *fx)
 {
     multipaxos_on_start(engine, input, fx);
-    begin_life(engine, fx);
+    begin_incarnation(engine, fx);
 }
 
-static void on_recall(void *engine, const struct input *input, struct effects *fx)
+static void on_recover(void *engine, const struct input *input, struct effects *fx)
 {
-    multipaxos_on_recall(engine, input, fx);
-    begin_life(engine, fx);
+    multipaxos_on_recover(engine, input, fx);
+    begin_incarnation(engine, fx);
 }
 
 static void on_time(void *engine, const struct input *input, struct effects *fx)
@@ -60,8 +60,8 @@ static void on_peer(void *engine, const struct input *input, struct effects *fx)
 {
     struct fastpaxos *f = engine;
     const struct peer *peer = local_peer(&f->classic.my, input->from);
-    if (input->anew)
-        fastpaxos_peer_anew(f, peer);
+    if (input->lost_state)
+        fastpaxos_peer_lost(f, peer);
     multipaxos_on_peer(engine, input, fx);
 }
 
@@ -148,7 +148,7 @@ static uint16_t fastpaxos_proposer(const void *engine)
 static uint32_t fastpaxos_capacity(const void *engine)
 {
     const struct fastpaxos *f = engine;
-    return f->member.proposes ? fastpaxos_room(f) : multipaxos_capacity(engine);
+    return f->member.proposes ? fastpaxos_space(f) : multipaxos_capacity(engine);
 }
 
 const struct engine_ops engine_fastpaxos = {
@@ -165,7 +165,7 @@ const struct engine_ops engine_fastpaxos = {
            [INPUT_MESSAGE] = on_message,
            [INPUT_PROPOSE] = on_propose,
            [INPUT_PEER] = on_peer,
-           [INPUT_RECALL] = on_recall},
+           [INPUT_RECOVER] = on_recover},
     .settle = fastpaxos_settle,
     .wake = multipaxos_wake,
     .proposer = fastpaxos_proposer,

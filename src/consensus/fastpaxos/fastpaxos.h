@@ -35,8 +35,8 @@ enum {
     FLAG_FAST = 1, /* ANY: propose directly; without it, forward to the coordinator */
 };
 
-extern const struct head_format fastpaxos_messages; /* of struct multipaxos_message */
-extern const struct head_format fastpaxos_records;  /* of struct multipaxos_record */
+extern const struct header_format fastpaxos_messages; /* of struct multipaxos_message */
+extern const struct header_format fastpaxos_records;  /* of struct multipaxos_record */
 
 /* What a member knows of the fast votes in one undelivered slot. */
 struct tally {
@@ -97,14 +97,14 @@ void fastpaxos_on_vote(struct fastpaxos *f, const struct peer *peer,
 bool fastpaxos_chosen(const struct fastpaxos *f, const struct tally *tally,
                       const struct window_cell *cell);
 /* Discards the votes of a peer that has lost its state. */
-void fastpaxos_peer_anew(struct fastpaxos *f, const struct peer *peer);
+void fastpaxos_peer_lost(struct fastpaxos *f, const struct peer *peer);
 /* As multipaxos_variant.report. */
 void fastpaxos_report(struct multipaxos *p, struct window_cell *cell, member_set from,
                       struct ballot vbal, struct blob *entry);
 
 /* member.c */
 /* How many values this member could propose in fast rounds now. */
-uint32_t fastpaxos_room(const struct fastpaxos *f);
+uint32_t fastpaxos_space(const struct fastpaxos *f);
 /* Only while member.proposes. */
 void fastpaxos_propose(struct fastpaxos *f, struct blob *entry, struct effects *fx);
 void fastpaxos_on_any(struct fastpaxos *f, const struct multipaxos_message *any);

@@ -25,9 +25,9 @@ static void vote(struct fastpaxos *f, uint64_t slot, uint64_t id, struct blob *e
     struct multipaxos *p = &f->classic;
     struct multipaxos_record record = {
         .ballot = fastpaxos_fast_ballot(f), .delivered_upto = p->log.delivered_upto, .id = id};
-    struct bytes head = effects_head(fx, &fastpaxos_records, &record);
+    struct bytes header = effects_header(fx, &fastpaxos_records, &record);
     struct window_cell *cell = window_claim(&p->log, slot);
-    cell->lsn = effects_persist(fx, RECORD_ENTRY, slot, head, entry);
+    cell->lsn = effects_persist(fx, RECORD_ENTRY, slot, header, entry);
     cell->vbal = record.ballot;
     window_store(&p->log, cell, entry);
     p->recorded = p->promised;
@@ -73,7 +73,7 @@ static uint64_t free_slot(const struct fastpaxos *f)
     return last < f->member.any_from ? f->member.any_from : last + 1;
 }
 
-uint32_t fastpaxos_room(const struct fastpaxos *f)
+uint32_t fastpaxos_space(const struct fastpaxos *f)
 {
     return f->member.any_from == 0 ? 0 : window_left(&f->classic.log, free_slot(f));
 }
@@ -99,7 +99,7 @@ static bool could_propose(const struct fastpaxos *f)
     member_set heard = p->my.self;
     peers_each (peer, &p->my)
         heard |= peer_up(&p->my, peer) ? peer_bit(peer) : 0;
-    return p->log.delivered_upto >= p->known_upto && fastpaxos_room(f) > 0 &&
+    return p->log.delivered_upto >= p->known_upto && fastpaxos_space(f) > 0 &&
            fastpaxos_quorum(f, heard);
 }
 

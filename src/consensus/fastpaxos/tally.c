@@ -82,7 +82,7 @@ bool fastpaxos_chosen(const struct fastpaxos *f, const struct tally *tally,
     return fastpaxos_quorum(f, tally->votes | (durable ? my->self : 0));
 }
 
-void fastpaxos_peer_anew(struct fastpaxos *f, const struct peer *peer)
+void fastpaxos_peer_lost(struct fastpaxos *f, const struct peer *peer)
 {
     for (uint32_t i = 0; i < f->classic.my.config.window_slots; i++)
         f->tallies[i].votes &= ~peer_bit(peer);

@@ -5,7 +5,7 @@
 
 /* --- Messages and records -------------------------------------------------------------------- */
 
-static const struct head_kind kinds[MENCIUS_KINDS] = {
+static const struct header_kind kinds[MENCIUS_KINDS] = {
     [MENCIUS_SUGGEST] = {"SUGGEST", FIELD_ALL | FIELD_SLOT},
     [MENCIUS_SKIP] = {"SKIP", FIELD_ALL | FIELD_FROM | FIELD_SLOT},
     [MENCIUS_LEARN] = {"LEARN", FIELD_ALL | FIELD_SLOT},
@@ -14,20 +14,20 @@ static const struct head_kind kinds[MENCIUS_KINDS] = {
     [MENCIUS_TURN] = {"TURN", FIELD_ALL | FIELD_SLOT},
 };
 
-static const struct head_format messages = {
+static const struct header_format messages = {
     .extends = &multipaxos_messages,
     .fields = multipaxos_fields,
     .kinds = kinds,
     .kinds_count = MENCIUS_KINDS,
-    .common = &share_messages,
+    .common = &lease_messages,
     .heartbeat = MESSAGE_HEARTBEAT,
     .size = sizeof(struct multipaxos_message),
 };
 
-static const struct head_format records = {
+static const struct header_format records = {
     .flags = {"forgotten", [5] = "chosen"},
     .fields = multipaxos_record_fields,
-    .kinds = &(const struct head_kind){"", FIELD_ALL},
+    .kinds = &(const struct header_kind){"", FIELD_ALL},
     .kinds_count = 1,
     .size = sizeof(struct multipaxos_record),
 };
@@ -44,12 +44,12 @@ struct multipaxos_message mencius_compose(const struct mencius *m, uint8_t kind,
 void mencius_send(const struct mencius *m, struct effects *fx, uint16_t to,
                   const struct multipaxos_message *message, struct blob *entry)
 {
-    struct bytes head = effects_head(fx, &messages, message);
+    struct bytes header = effects_header(fx, &messages, message);
     ensure(!election_undeclared(&m->paxos.election, &m->paxos.my));
     if (message->kind == MENCIUS_SUGGEST)
-        effects_send(fx, to, head, entry);
+        effects_send(fx, to, header, entry);
     else
-        effects_send_early(fx, to, head, entry);
+        effects_send_early(fx, to, header, entry);
 }
 
 void mencius_enter_ballot(struct mencius *m)
@@ -158,7 +158,7 @@ static void persist_forgotten(const struct mencius *m, struct effects *fx)
 {
     struct multipaxos_record record = {.flags = MENCIUS_FLAG_FORGOTTEN};
     if (m->paxos.my.started && m->forgotten_upto != 0)
-        effects_persist(fx, RECORD_HARD, m->forgotten_upto, effects_head(fx, &records, &record),
+        effects_persist(fx, RECORD_HARD, m->forgotten_upto, effects_header(fx, &records, &record),
                         NULL);
 }
 
@@ -173,20 +173,20 @@ static void mencius_on_forget(void *engine, const struct input *input, struct ef
  * a member that recovery did not ask. It had delivered less than a rotation beyond the logs of the
  * members that were asked, because one slot of that rotation is theirs. And it used no slot more
  * than a window beyond that. */
-static void mencius_on_recall(void *engine, const struct input *input, struct effects *fx)
+static void mencius_on_recover(void *engine, const struct input *input, struct effects *fx)
 {
     struct mencius *m = engine;
     uint64_t upto = input->slot + mencius_rotation(m) + m->paxos.my.config.window_slots;
     m->forgotten_upto = max_u64(m->forgotten_upto, upto);
     persist_forgotten(m, fx);
-    multipaxos_on_recall(engine, input, fx);
+    multipaxos_on_recover(engine, input, fx);
 }
 
 static void mencius_on_record(void *engine, const struct input *input, struct effects *fx)
 {
     struct mencius *m = engine;
     struct multipaxos_record record;
-    if (input->type == RECORD_HARD && head_decode(&records, input->head, &record) &&
+    if (input->type == RECORD_HARD && header_decode(&records, input->header, &record) &&
         record.flags == MENCIUS_FLAG_FORGOTTEN)
         m->forgotten_upto = input->slot;
     else
@@ -292,7 +292,7 @@ static void mencius_settle(void *engine, struct effects *fx)
     pump_fetch(m, fx);
     p->my.again |= p->reads.count > 0 && read_index_unsettled(&p->reads, p->log.delivered_upto);
     if (!mencius_revoking(m)) /* to clients, even a brief loss of the leader is an outage */
-        election_tell_role(&p->election, &p->my, multipaxos_ready(p), p->promised, fx);
+        election_emit_role(&p->election, &p->my, multipaxos_ready(p), p->promised, fx);
 }
 
 static uint16_t mencius_proposer(const void *engine)
@@ -367,7 +367,7 @@ const struct engine_ops engine_mencius = {
            [INPUT_PEER] = mencius_on_peer,
            [INPUT_TRANSFER] = mencius_on_transfer,
            [INPUT_FORGET] = mencius_on_forget,
-           [INPUT_RECALL] = mencius_on_recall},
+           [INPUT_RECOVER] = mencius_on_recover},
     .settle = mencius_settle,
     .wake = multipaxos_wake,
     .proposer = mencius_proposer,

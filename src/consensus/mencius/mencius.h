@@ -54,7 +54,7 @@ struct mencius {
     uint64_t index;        /* the paper's I: it has handled all its slots below; 0: no turn */
     uint64_t durable_upto; /* those slots are durable up to here */
     member_set lost;       /* leader: owners that lost their disks during their turn */
-    bool laboured;         /* leader: its phase 1 took longer than electing another would */
+    bool slow_phase1;      /* leader: its phase 1 took longer than electing another would */
     bool followed;         /* it has heard the leader */
     bool claimed;          /* it has asked for its turn since the last heartbeat */
     struct mencius_member members[MEMBERS_MAX]; /* by member index, including this member */

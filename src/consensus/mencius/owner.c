@@ -158,7 +158,7 @@ void mencius_pump_index(struct mencius *m, struct effects *fx)
 
 /* --- What is chosen -------------------------------------------------------------------------- */
 
-static void tell_chosen(const struct mencius *m, const struct peer *peer,
+static void send_chosen(const struct mencius *m, const struct peer *peer,
                         const struct window_cell *cell, bool with_entry, struct effects *fx)
 {
     uint8_t no_op = cell->skipped ? MENCIUS_SKIP : MENCIUS_REVOKED;
@@ -172,7 +172,7 @@ static void tell_chosen(const struct mencius *m, const struct peer *peer,
 static void announce(const struct mencius *m, const struct window_cell *cell, struct effects *fx)
 {
     peers_each (peer, &m->paxos.my)
-        tell_chosen(m, peer, cell, !votes(m, peer) || !peer->hears_us, fx);
+        send_chosen(m, peer, cell, !votes(m, peer) || !peer->hears_us, fx);
 }
 
 /* The other members wait for the slot's proposer to announce the outcome, however it learned it. */
@@ -292,7 +292,7 @@ static void resend(const struct mencius *m, const struct peer *peer, const struc
     uint8_t kind = mencius_in_turn(m, cell->slot) ? MENCIUS_SUGGEST : MESSAGE_ACCEPT;
     struct multipaxos_message message = mencius_compose(m, kind, cell->slot);
     if (cell->chosen)
-        tell_chosen(m, peer, cell, lacks, fx);
+        send_chosen(m, peer, cell, lacks, fx);
     else if (lacks && votes(m, peer) && (kind == MESSAGE_ACCEPT || cell->slot <= m->durable_upto))
         mencius_send(m, fx, peer->node, &message, cell->entry);
 }

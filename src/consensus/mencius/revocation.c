@@ -31,7 +31,7 @@ void mencius_pump_barrier(struct mencius *m)
     p->barrier = mencius_slot_of(m, p->my.index, last + 1) - 1;
     mencius_take_turn(m, p->barrier + 1);
     m->index = p->takeover_next;
-    m->laboured = local_passed(&p->my, m->entered_ns, 2 * p->my.config.election_ns);
+    m->slow_phase1 = local_passed(&p->my, m->entered_ns, 2 * p->my.config.election_ns);
 }
 
 /* --- Getting a turn -------------------------------------------------------------------------- */
@@ -103,7 +103,7 @@ void mencius_on_peer(void *engine, const struct input *input, struct effects *fx
     struct mencius *m = engine;
     const struct peer *peer = local_peer(&m->paxos.my, input->from);
     multipaxos_on_peer(engine, input, fx);
-    if (input->anew && m->members[peer->index].turn_from != 0)
+    if (input->lost_state && m->members[peer->index].turn_from != 0)
         m->lost |= peer_bit(peer);
     if (input->up && mencius_has_turn(m))
         m->members[peer->index].resend_next = peer->delivered_upto + 1;
@@ -136,7 +136,7 @@ static void revoke_if_held_up(struct mencius *m, struct effects *fx)
     bool gone = sick || ((connected & ~m->lost) >> owner & 1) == 0 ||
                 m->members[owner].unfit_ticks >= patience(&p->my);
     bool overdue = own->stuck_upto + 1 == slot && own->stuck_ticks > patience(&p->my);
-    bool slow = m->laboured || (p->my.sick & p->my.self) != 0;
+    bool slow = m->slow_phase1 || (p->my.sick & p->my.self) != 0;
     if ((gone || (overdue && !slow)) && local_suffice(&p->my, connected)) {
         /* If the owner has delivered the slot, it is this member that lags. */
         bool waited = own->stuck_upto + 1 == slot && own->stuck_ticks > patience(&p->my) / 2;
@@ -154,10 +154,10 @@ bool mencius_revoking(const struct mencius *m)
 {
     const struct multipaxos *p = &m->paxos;
     const struct election *e = &p->election;
-    if (e->told_leader != m->ballot.node || ballot_compare(e->told_ballot, m->ballot) >= 0 ||
+    if (e->host_leader != m->ballot.node || ballot_compare(e->host_ballot, m->ballot) >= 0 ||
         local_passed(&p->my, m->entered_ns, p->my.config.election_ns))
         return false;
-    if (e->told_role == ROLE_LEADER)
+    if (e->host_role == ROLE_LEADER)
         return e->phase >= PHASE_CANDIDATE && !multipaxos_ready(p);
     return e->leader == NODE_NONE;
 }
@@ -179,7 +179,7 @@ static void hand_over(struct mencius *m, struct effects *fx)
     const struct peer *successor = election_successor(&p->election, &p->my);
     if (successor == NULL || successor->delivered_upto + mencius_rotation(m) < m->transfer_upto)
         return;
-    election_told_successor(&p->election, &p->my);
+    election_transfer_sent(&p->election, &p->my);
     struct multipaxos_message order = mencius_compose(m, MESSAGE_TRANSFER_NOW, 0);
     mencius_send(m, fx, successor->node, &order, NULL);
 }

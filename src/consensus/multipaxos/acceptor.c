@@ -18,8 +18,8 @@ void multipaxos_persist_hard(struct multipaxos *p, struct effects *fx)
 {
     struct multipaxos_record record = {.ballot = p->promised,
                                        .delivered_upto = p->log.delivered_upto};
-    struct bytes head = effects_head(fx, p->variant->records, &record);
-    p->election.ballot_lsn = effects_persist(fx, RECORD_HARD, p->jumped_upto, head, NULL);
+    struct bytes header = effects_header(fx, p->variant->records, &record);
+    p->election.ballot_lsn = effects_persist(fx, RECORD_HARD, p->jumped_upto, header, NULL);
     acceptor_note_recorded(p, p->promised);
 }
 
@@ -108,8 +108,8 @@ void multipaxos_pump_pages(struct multipaxos *p, struct effects *fx)
         }
         struct blob *entry;
         struct multipaxos_message page = acceptor_next_page(p, &entry);
-        struct bytes head = effects_head(fx, &multipaxos_messages, &page);
-        effects_send(fx, p->page_ballot.node, head, entry);
+        struct bytes header = effects_header(fx, &multipaxos_messages, &page);
+        effects_send(fx, p->page_ballot.node, header, entry);
         bytes += blob_bytes(entry).size;
         p->page_next = page.slot + 1;
         if (page.flags & FLAG_LAST)
@@ -124,11 +124,11 @@ void multipaxos_accept(struct multipaxos *p, struct window_cell *cell, struct ba
     ensure(ballot_compare(ballot, cell->vbal) > 0);
     ensure(ballot_compare(ballot, p->promised) == 0);
     struct multipaxos_record record = {.ballot = ballot, .delivered_upto = p->log.delivered_upto};
-    struct bytes head = effects_head(fx, p->variant->records, &record);
+    struct bytes header = effects_header(fx, p->variant->records, &record);
     if (cell->accepted && multipaxos_entries_equal(cell->entry, entry)) {
-        cell->lsn = effects_persist(fx, RECORD_ACCEPT, cell->slot, head, NULL);
+        cell->lsn = effects_persist(fx, RECORD_ACCEPT, cell->slot, header, NULL);
     } else {
-        cell->lsn = effects_persist(fx, RECORD_ENTRY, cell->slot, head, entry);
+        cell->lsn = effects_persist(fx, RECORD_ENTRY, cell->slot, header, entry);
         window_store(&p->log, cell, entry);
     }
     cell->vbal = ballot;
@@ -143,8 +143,8 @@ void multipaxos_send_accepted(const struct multipaxos *p, uint16_t to, uint64_t 
 {
     struct multipaxos_message accepted = multipaxos_compose(p, MESSAGE_ACCEPTED);
     accepted.slot = slot;
-    struct bytes head = effects_head(fx, &multipaxos_messages, &accepted);
-    effects_send(fx, to, head, NULL);
+    struct bytes header = effects_header(fx, &multipaxos_messages, &accepted);
+    effects_send(fx, to, header, NULL);
 }
 
 static void acceptor_reply(struct multipaxos *p, uint16_t to, uint64_t slot, struct effects *fx)
@@ -152,7 +152,7 @@ static void acceptor_reply(struct multipaxos *p, uint16_t to, uint64_t slot, str
     if (!multipaxos_may_vote(p))
         return;
     if (p->my.config.direct_acks)
-        multipaxos_direct_tell(p, slot, fx);
+        multipaxos_direct_send(p, slot, fx);
     else
         multipaxos_send_accepted(p, to, slot, fx);
 }
@@ -210,7 +210,7 @@ void multipaxos_on_forget(void *engine, const struct input *input, struct effect
 }
 
 /* Vote recovery. The member may also have granted a lease that it has forgotten. */
-void multipaxos_on_recall(void *engine, const struct input *input, struct effects *fx)
+void multipaxos_on_recover(void *engine, const struct input *input, struct effects *fx)
 {
     struct multipaxos *p = engine;
     ensure(p->my.started);

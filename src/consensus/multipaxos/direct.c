@@ -12,7 +12,7 @@
  * in its log. Learners are not asked, so they do not count votes. */
 #include "consensus/multipaxos/multipaxos.h"
 
-void multipaxos_direct_tell(const struct multipaxos *p, uint64_t slot, struct effects *fx)
+void multipaxos_direct_send(const struct multipaxos *p, uint64_t slot, struct effects *fx)
 {
     peers_each (peer, &p->my)
         if ((p->my.voters & peer_bit(peer)) != 0)
@@ -21,7 +21,7 @@ void multipaxos_direct_tell(const struct multipaxos *p, uint64_t slot, struct ef
 
 /* A vote may arrive before the ACCEPT that it answers, so it is stored per voter, not per slot.
  * Only the latest run of consecutive slots is kept; a gap starts a new run. */
-void multipaxos_direct_hear(struct multipaxos_votes *votes, const struct multipaxos_message *vote)
+void multipaxos_direct_note(struct multipaxos_votes *votes, const struct multipaxos_message *vote)
 {
     bool same = ballot_compare(vote->ballot, votes->ballot) == 0;
     if (same && vote->slot == votes->last + 1)

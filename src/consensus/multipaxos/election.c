@@ -93,7 +93,7 @@ void multipaxos_on_heartbeat(struct multipaxos *p, struct peer *peer,
                              const struct multipaxos_message *message, struct effects *fx)
 {
     peer_measure(&p->my, peer, message->stamp, message->echo);
-    if (election_meet(&p->election, &p->my, peer, (message->flags & FLAG_HEARS_YOU) != 0))
+    if (election_on_beat(&p->election, &p->my, peer, (message->flags & FLAG_HEARS_YOU) != 0))
         send_heartbeat(p, peer, fx);
     if (message->flags & FLAG_LEADING) {
         if (multipaxos_follow(p, peer->node, message->ballot, fx))
@@ -178,8 +178,8 @@ void multipaxos_on_peer(void *engine, const struct input *input, struct effects 
 {
     struct multipaxos *p = engine;
     struct peer *peer = local_peer(&p->my, input->from);
-    if (input->anew)
-        multipaxos_peer_anew(p, peer->index);
+    if (input->lost_state)
+        multipaxos_peer_lost(p, peer->index);
     if (input->up) {
         send_heartbeat(p, peer, fx);
         if (multipaxos_leads(p))

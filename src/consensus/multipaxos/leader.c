@@ -43,7 +43,7 @@ void multipaxos_propose(struct multipaxos *p, uint64_t slot, struct blob *entry,
         multipaxos_accept(p, cell, p->ballot, entry, fx);
     if (p->my.config.direct_acks) {
         read_index_expose(&p->reads, slot);
-        multipaxos_direct_tell(p, slot, fx);
+        multipaxos_direct_send(p, slot, fx);
     }
 }
 
@@ -70,7 +70,7 @@ void multipaxos_on_accepted(struct multipaxos *p, struct peer *peer,
                             const struct multipaxos_message *message)
 {
     if (p->my.config.direct_acks)
-        multipaxos_direct_hear(&p->acceptors[peer->index].votes, message);
+        multipaxos_direct_note(&p->acceptors[peer->index].votes, message);
     bool other = ballot_compare(message->ballot, p->ballot) != 0;
     if (!multipaxos_leads(p) || other)
         return; /* a reply to another leader, or to an earlier ballot */
@@ -165,7 +165,7 @@ void multipaxos_resend_if_stalled(struct multipaxos *p, const struct peer *peer)
         acceptor->resend_pause *= 2;
 }
 
-void multipaxos_peer_anew(struct multipaxos *p, uint32_t index)
+void multipaxos_peer_lost(struct multipaxos *p, uint32_t index)
 {
     member_set bit = (member_set)1 << index;
     p->promises &= ~bit;
@@ -209,7 +209,7 @@ static void leader_pump_transfer(struct multipaxos *p, struct effects *fx)
                    leader_progress_of(p, successor) >= p->log.delivered_upto;
     if (!settled)
         return;
-    election_told_successor(&p->election, &p->my);
+    election_transfer_sent(&p->election, &p->my);
     struct multipaxos_message message = multipaxos_compose(p, MESSAGE_TRANSFER_NOW);
     multipaxos_send(p, fx, successor->node, &message, NULL);
 }

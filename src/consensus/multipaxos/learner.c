@@ -25,7 +25,7 @@ static void learner_replay_value(struct multipaxos *p, const struct input *input
 {
     if (input->slot <= p->log.delivered_upto)
         return; /* in the snapshot, or delivered: it cannot have changed since */
-    if (input->slot > HEAD_NUMBER_MAX || !window_reach(&p->log, input->slot)) {
+    if (input->slot > HEADER_NUMBER_MAX || !window_reach(&p->log, input->slot)) {
         learner_nonvoting(p);
         return;
     }
@@ -46,7 +46,7 @@ void multipaxos_on_record(void *engine, const struct input *input, struct effect
 {
     struct multipaxos *p = engine;
     struct multipaxos_record record;
-    if (p->my.started || !head_decode(p->variant->records, input->head, &record)) {
+    if (p->my.started || !header_decode(p->variant->records, input->header, &record)) {
         learner_nonvoting(p);
         return;
     }
@@ -137,8 +137,8 @@ bool multipaxos_learn(struct multipaxos *p, uint64_t slot, struct blob *entry, s
     if (!same) {
         struct multipaxos_record record = {.flags = FLAG_CHOSEN,
                                            .delivered_upto = p->log.delivered_upto};
-        struct bytes head = effects_head(fx, p->variant->records, &record);
-        cell->lsn = effects_persist(fx, RECORD_ENTRY, slot, head, entry);
+        struct bytes header = effects_header(fx, p->variant->records, &record);
+        cell->lsn = effects_persist(fx, RECORD_ENTRY, slot, header, entry);
         cell->vbal = (struct ballot){0};
         window_store(&p->log, cell, entry);
     }

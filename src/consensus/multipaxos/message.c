@@ -1,20 +1,20 @@
-/* Header formats of Multi-Paxos messages and log records, as tables (consensus/head.h). */
+/* Header formats of Multi-Paxos messages and log records, as tables (consensus/header.h). */
 #include "consensus/multipaxos/multipaxos.h"
 
-const struct head_field multipaxos_fields[] = {
-    {"ballot", HEAD_BALLOT, offsetof(struct multipaxos_message, ballot)},
-    {"chosen", HEAD_NUMBER, offsetof(struct multipaxos_message, delivered_upto)},
-    {"from", HEAD_NUMBER, offsetof(struct multipaxos_message, from)},
-    {"slot", HEAD_NUMBER, offsetof(struct multipaxos_message, slot)},
-    {"id", HEAD_ANY, offsetof(struct multipaxos_message, id)},
-    {"lease", HEAD_CLOCK, offsetof(struct multipaxos_message, lease)},
-    {"stamp", HEAD_CLOCK, offsetof(struct multipaxos_message, stamp)},
-    {"echo", HEAD_CLOCK, offsetof(struct multipaxos_message, echo)},
-    {"vbal", HEAD_BALLOT, offsetof(struct multipaxos_message, vbal)},
-    {"connected", HEAD_ANY, offsetof(struct multipaxos_message, id)},
+const struct header_field multipaxos_fields[] = {
+    {"ballot", HEADER_BALLOT, offsetof(struct multipaxos_message, ballot)},
+    {"chosen", HEADER_NUMBER, offsetof(struct multipaxos_message, delivered_upto)},
+    {"from", HEADER_NUMBER, offsetof(struct multipaxos_message, from)},
+    {"slot", HEADER_NUMBER, offsetof(struct multipaxos_message, slot)},
+    {"id", HEADER_ANY, offsetof(struct multipaxos_message, id)},
+    {"lease", HEADER_CLOCK, offsetof(struct multipaxos_message, lease)},
+    {"stamp", HEADER_CLOCK, offsetof(struct multipaxos_message, stamp)},
+    {"echo", HEADER_CLOCK, offsetof(struct multipaxos_message, echo)},
+    {"vbal", HEADER_BALLOT, offsetof(struct multipaxos_message, vbal)},
+    {"connected", HEADER_ANY, offsetof(struct multipaxos_message, id)},
 };
 
-static const struct head_kind kinds[MESSAGE_KINDS] = {
+static const struct header_kind kinds[MESSAGE_KINDS] = {
     [MESSAGE_HEARTBEAT] = {"HEARTBEAT", FIELD_ALL | FIELD_TIMES},
     [MESSAGE_PRE_PREPARE] = {"PRE_PREPARE", FIELD_ALL | FIELD_ID},
     [MESSAGE_PRE_PROMISE] = {"PRE_PROMISE", FIELD_ALL | FIELD_ID | FIELD_FROM},
@@ -31,26 +31,26 @@ static const struct head_kind kinds[MESSAGE_KINDS] = {
     [MESSAGE_TRANSFER_NOW] = {"TRANSFER_NOW", FIELD_ALL},
 };
 
-const struct head_format multipaxos_messages = {
+const struct header_format multipaxos_messages = {
     .flags = {"leading", "hears-you", NULL, "willing", "report", "chosen", "floor", "last"},
     .fields = multipaxos_fields,
     .kinds = kinds,
     .kinds_count = MESSAGE_KINDS,
-    .common = &share_messages,
+    .common = &lease_messages,
     .heartbeat = MESSAGE_HEARTBEAT,
     .size = sizeof(struct multipaxos_message),
 };
 
-const struct head_field multipaxos_record_fields[] = {
-    {"ballot", HEAD_BALLOT, offsetof(struct multipaxos_record, ballot)},
-    {"chosen", HEAD_NUMBER, offsetof(struct multipaxos_record, delivered_upto)},
-    {"id", HEAD_ANY, offsetof(struct multipaxos_record, id)},
+const struct header_field multipaxos_record_fields[] = {
+    {"ballot", HEADER_BALLOT, offsetof(struct multipaxos_record, ballot)},
+    {"chosen", HEADER_NUMBER, offsetof(struct multipaxos_record, delivered_upto)},
+    {"id", HEADER_ANY, offsetof(struct multipaxos_record, id)},
 };
 
-const struct head_format multipaxos_records = {
+const struct header_format multipaxos_records = {
     .flags = {[5] = "chosen"},
     .fields = multipaxos_record_fields,
-    .kinds = &(const struct head_kind){"", 1 | 2},
+    .kinds = &(const struct header_kind){"", 1 | 2},
     .kinds_count = 1,
     .size = sizeof(struct multipaxos_record),
 };

@@ -35,7 +35,7 @@ void multipaxos_send(const struct multipaxos *p, struct effects *fx, uint16_t to
 {
     if (election_undeclared(&p->election, &p->my))
         return;
-    effects_send_early(fx, to, effects_head(fx, &multipaxos_messages, message), entry);
+    effects_send_early(fx, to, effects_header(fx, &multipaxos_messages, message), entry);
 }
 
 void multipaxos_broadcast(const struct multipaxos *p, struct effects *fx,
@@ -59,11 +59,11 @@ static void read_send(const struct local *my, uint16_t to, const struct read_ind
                       struct effects *fx)
 {
     const struct multipaxos *p = (const void *)my;
-    struct multipaxos_message message = multipaxos_compose(p, MESSAGE_READ_ROUND + read->word);
+    struct multipaxos_message message = multipaxos_compose(p, MESSAGE_READ_ROUND + read->kind);
     message.id = read->id;
     message.slot = read->slot;
     message.lease = read->lease;
-    effects_send_until(fx, to, effects_head(fx, &multipaxos_messages, &message), read->until);
+    effects_send_until(fx, to, effects_header(fx, &multipaxos_messages, &message), read->until);
 }
 
 struct read_index_view multipaxos_reads(const struct multipaxos *p)
@@ -82,14 +82,14 @@ static void multipaxos_on_read(void *engine, const struct input *input, struct e
 static void read_receive(struct multipaxos *p, struct peer *peer,
                          const struct multipaxos_message *message, struct effects *fx)
 {
-    enum read_word word = (enum read_word)(message->kind - MESSAGE_READ_ROUND);
-    if (word == READ_ROUND && !multipaxos_follow(p, peer->node, message->ballot, fx))
+    enum read_kind kind = (enum read_kind)(message->kind - MESSAGE_READ_ROUND);
+    if (kind == READ_ROUND && !multipaxos_follow(p, peer->node, message->ballot, fx))
         return;
     bool other = ballot_compare(message->ballot, p->ballot) != 0;
-    if (word == READ_ACK && other)
+    if (kind == READ_ACK && other)
         return;
     struct read_index_message read = {
-        .word = word, .id = message->id, .slot = message->slot, .lease = message->lease};
+        .kind = kind, .id = message->id, .slot = message->slot, .lease = message->lease};
     read_index_on_message(&p->reads, multipaxos_reads(p), peer, &read, fx);
 }
 
@@ -227,7 +227,7 @@ struct peer *multipaxos_receive(struct multipaxos *p, const struct input *input,
     if (local_reads_on_message(&p->reads, multipaxos_reads(p), input, fx))
         return NULL;
     if (peer == NULL || !p->my.started ||
-        !head_decode(p->variant->messages, input->head, ret_message) ||
+        !header_decode(p->variant->messages, input->header, ret_message) ||
         (multipaxos_is_owners(ret_message) && ret_message->ballot.node != input->from) ||
         (!ballot_is_zero(ret_message->ballot) &&
          configuration_index(p->my.config.configuration, ret_message->ballot.node) < 0)) {
@@ -259,7 +259,7 @@ void multipaxos_settle(void *engine, struct effects *fx)
     multipaxos_pump_pages(p, fx);
     read_index_pump(&p->reads, multipaxos_reads(p), fx);
     multipaxos_pump_fetch(p, fx);
-    election_tell_role(&p->election, &p->my, multipaxos_ready(p), p->promised, fx);
+    election_emit_role(&p->election, &p->my, multipaxos_ready(p), p->promised, fx);
     if (read_index_unsettled(&p->reads, p->log.delivered_upto))
         p->my.again = true;
 }
@@ -314,7 +314,7 @@ const struct engine_ops engine_multipaxos = {
            [INPUT_HEARD] = on_heard,
            [INPUT_TRANSFER] = multipaxos_on_transfer,
            [INPUT_FORGET] = multipaxos_on_forget,
-           [INPUT_RECALL] = multipaxos_on_recall},
+           [INPUT_RECOVER] = multipaxos_on_recover},
     .settle = multipaxos_settle,
     .wake = multipaxos_wake,
     .proposer = multipaxos_proposer,

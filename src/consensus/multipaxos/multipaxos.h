@@ -71,10 +71,10 @@ struct multipaxos_record {
     uint64_t id;             /* not written, unless a variant has a use for it */
 };
 
-extern const struct head_format multipaxos_messages; /* of struct multipaxos_message */
-extern const struct head_format multipaxos_records;  /* of struct multipaxos_record */
+extern const struct header_format multipaxos_messages; /* of struct multipaxos_message */
+extern const struct header_format multipaxos_records;  /* of struct multipaxos_record */
 /* Exported for the engines that extend Multi-Paxos with their own message kinds. */
-extern const struct head_field multipaxos_fields[], multipaxos_record_fields[];
+extern const struct header_field multipaxos_fields[], multipaxos_record_fields[];
 
 /* Bit masks, by index in multipaxos_fields. */
 enum {
@@ -113,8 +113,8 @@ struct multipaxos;
 
 /* What an engine that extends this one (Fast Paxos, Mencius) can override. */
 struct multipaxos_variant {
-    const struct head_format *messages; /* multipaxos_messages, or a format that extends it */
-    const struct head_format *records;
+    const struct header_format *messages; /* multipaxos_messages, or a format that extends it */
+    const struct header_format *records;
     /* Phase 1: `from` reports that it accepted `entry` in `vbal`. The cell keeps the report that
      * counts. */
     void (*report)(struct multipaxos *p, struct window_cell *cell, member_set from,
@@ -218,7 +218,7 @@ void multipaxos_send_accepted(const struct multipaxos *p, uint16_t to, uint64_t 
 void multipaxos_nack(struct multipaxos *p, uint16_t to, struct effects *fx);
 void multipaxos_pump_pages(struct multipaxos *p, struct effects *fx);
 void multipaxos_on_forget(void *engine, const struct input *input, struct effects *fx);
-void multipaxos_on_recall(void *engine, const struct input *input, struct effects *fx);
+void multipaxos_on_recover(void *engine, const struct input *input, struct effects *fx);
 
 /* election.c */
 void multipaxos_election_start(struct multipaxos *p, struct effects *fx);
@@ -267,7 +267,7 @@ void multipaxos_on_transfer(void *engine, const struct input *input, struct effe
 void multipaxos_resend(struct multipaxos *p, const struct peer *peer);
 void multipaxos_resend_if_stalled(struct multipaxos *p, const struct peer *peer);
 /* Discards the replies of a peer that has lost its state. */
-void multipaxos_peer_anew(struct multipaxos *p, uint32_t index);
+void multipaxos_peer_lost(struct multipaxos *p, uint32_t index);
 void multipaxos_pump_votes(struct multipaxos *p);
 void multipaxos_pump_leader(struct multipaxos *p, struct effects *fx);
 uint32_t multipaxos_capacity(const void *engine);
@@ -288,9 +288,9 @@ void multipaxos_pump_fetch(struct multipaxos *p, struct effects *fx);
 
 /* direct.c: only with engine_config.direct_acks */
 /* Sends this member's vote to all other voters. */
-void multipaxos_direct_tell(const struct multipaxos *p, uint64_t slot, struct effects *fx);
+void multipaxos_direct_send(const struct multipaxos *p, uint64_t slot, struct effects *fx);
 /* Adds an ACCEPTED to the votes of its sender. */
-void multipaxos_direct_hear(struct multipaxos_votes *votes, const struct multipaxos_message *vote);
+void multipaxos_direct_note(struct multipaxos_votes *votes, const struct multipaxos_message *vote);
 /* Has a phase 2 quorum accepted what this member has in that cell? */
 bool multipaxos_direct_chosen(const struct multipaxos *p, const struct window_cell *cell);
 

@@ -13,17 +13,17 @@ static void takeover_send_prepare(struct multipaxos *p, const struct peer *peer,
 {
     struct multipaxos_message message = multipaxos_compose(p, MESSAGE_PREPARE);
     message.slot = p->acceptors[peer->index].pages_upto + 1;
-    effects_send(fx, peer->node, effects_head(fx, &multipaxos_messages, &message), NULL);
+    effects_send(fx, peer->node, effects_header(fx, &multipaxos_messages, &message), NULL);
 }
 
 void multipaxos_prepare(struct multipaxos *p, struct effects *fx)
 {
-    if (p->round_max >= HEAD_NUMBER_MAX)
+    if (p->round_max >= HEADER_NUMBER_MAX)
         return; /* a peer claims the highest possible round */
     p->round_max++;
     p->ballot = (struct ballot){p->round_max, p->my.config.self, BALLOT_CLASSIC};
     p->promises = 0;
-    election_stand(&p->election, &p->my);
+    election_campaign(&p->election, &p->my);
     /* The record precedes the PREPARE in the effect list, so a ballot that was sent is never reused
      * after a restart. */
     multipaxos_promise(p, p->ballot, fx);
@@ -36,7 +36,7 @@ void multipaxos_prepare(struct multipaxos *p, struct effects *fx)
 
 void multipaxos_prepare_again(struct multipaxos *p, struct effects *fx)
 {
-    if (!election_stand_on(&p->election, &p->my))
+    if (!election_repeat(&p->election, &p->my))
         return;
     peers_each (peer, &p->my)
         if ((p->promises & peer_bit(peer)) == 0)

@@ -49,7 +49,7 @@ struct lsn raft_persist_hard(struct raft *p, uint8_t flags, struct effects *fx)
         .flags = flags, .term = p->term, .vote = p->vote, .delivered_upto = p->log.delivered_upto};
     bool jump = (flags & RAFT_FLAG_JUMP) != 0;
     return effects_persist(fx, RECORD_HARD, jump ? p->log.delivered_upto : 0,
-                           effects_head(fx, &raft_records, &record), NULL);
+                           effects_header(fx, &raft_records, &record), NULL);
 }
 
 static void enter_term(struct raft *p, uint64_t term)
@@ -103,7 +103,7 @@ void raft_election_start(struct raft *p, struct effects *fx)
 /* True for a request whose term must not be adopted, because only the sender may be in it: a
  * PreVote, or a RequestVote while a leader is live. A transfer that the leader ordered is
  * exempt. */
-static bool is_mere_question(const struct raft *p, const struct raft_message *message)
+static bool ignores_term(const struct raft *p, const struct raft_message *message)
 {
     if (message->kind == RAFT_PRE_VOTE)
         return true;
@@ -119,7 +119,7 @@ void raft_heard(struct raft *p, struct peer *peer, const struct raft_message *me
     peer_heard(&p->my, peer, message->delivered_upto, state);
     if (state || message->term > progress->term)
         progress->term = message->term;
-    if (message->term > p->term && !is_mere_question(p, message))
+    if (message->term > p->term && !ignores_term(p, message))
         raft_adopt_term(p, message->term, fx);
 }
 
@@ -146,14 +146,14 @@ void raft_on_beat(struct raft *p, struct peer *peer, const struct raft_message *
 {
     struct election *e = &p->election;
     peer_measure(&p->my, peer, message->stamp, message->echo);
-    if (election_meet(e, &p->my, peer, (message->flags & RAFT_FLAG_HEARS_YOU) != 0))
+    if (election_on_beat(e, &p->my, peer, (message->flags & RAFT_FLAG_HEARS_YOU) != 0))
         send_beat(p, peer, fx);
     if (message->flags & RAFT_FLAG_LEADING) {
         raft_on_probe(p, peer, message, (message->flags & RAFT_FLAG_ANSWER) != 0, fx);
     } else if (e->leader == peer->node && !e->suspected && message->term >= p->term) {
         election_suspect(e, &p->my); /* it has stepped down, or restarted */
-    } else if (message->term < p->term && peer->greeted_ns != p->my.now) {
-        peer->greeted_ns = p->my.now; /* it missed a term, and cannot win until it knows */
+    } else if (message->term < p->term && peer->pinged_ns != p->my.now) {
+        peer->pinged_ns = p->my.now; /* it missed a term, and cannot win until it knows */
         send_beat(p, peer, fx);
     }
 }
@@ -219,7 +219,7 @@ void raft_on_pre_vote(struct raft *p, struct peer *peer, const struct raft_messa
     }
     raft_send(p, fx, peer->node, &reply, NULL);
     if (!covers(p, message) && !keeps_log(p))
-        raft_lend(p, peer->node, message, fx);
+        raft_repair(p, peer->node, message, fx);
 }
 
 static void count(struct raft *p, struct peer *peer, bool granted)
@@ -291,9 +291,9 @@ static void ask(struct raft *p, member_set whom, struct effects *fx)
 
 /* Starts a new term and votes for itself. Both are durable before any peer hears of them, and
  * before the own vote counts. */
-static void stand(struct raft *p, struct effects *fx)
+static void start_election(struct raft *p, struct effects *fx)
 {
-    election_stand(&p->election, &p->my);
+    election_campaign(&p->election, &p->my);
     p->election.attempt++; /* a pre-vote is no vote */
     p->granted = p->refused = 0;
     enter_term(p, p->term + 1);
@@ -302,20 +302,20 @@ static void stand(struct raft *p, struct effects *fx)
     ask(p, p->my.everybody, fx);
 }
 
-static bool can_stand(const struct raft *p)
+static bool can_campaign(const struct raft *p)
 {
-    return term_log_may_vote(&p->history) && p->term < HEAD_NUMBER_MAX &&
-           p->log.last < HEAD_NUMBER_MAX && p->log.last - p->log.delivered_upto < p->log.capacity;
+    return term_log_may_vote(&p->history) && p->term < HEADER_NUMBER_MAX &&
+           p->log.last < HEADER_NUMBER_MAX && p->log.last - p->log.delivered_upto < p->log.capacity;
 }
 
 static void campaign(struct raft *p, struct effects *fx)
 {
     bool undisputed = p->election.undisputed;
     raft_step_down(p);
-    if (!can_stand(p)) {
+    if (!can_campaign(p)) {
         election_wait_for_leader(&p->election, &p->my);
     } else if (undisputed) {
-        stand(p, fx);
+        start_election(p, fx);
         p->election.undisputed = true;
     } else if (election_ask(&p->election, &p->my)) {
         p->granted = p->refused = 0;
@@ -327,12 +327,12 @@ void raft_on_transfer_now(struct raft *p, uint16_t from, const struct raft_messa
                           struct effects *fx)
 {
     if (p->election.phase != PHASE_FOLLOWING || p->election.leader != from ||
-        message->term != p->term || !can_stand(p) ||
+        message->term != p->term || !can_campaign(p) ||
         !read_lease_lets(&p->reads.lease, p->my.now, p->my.config.self))
         return; /* the leader will repeat it */
     raft_step_down(p);
     p->ordered = true;
-    stand(p, fx);
+    start_election(p, fx);
 }
 
 /* The members that granted the pre-vote or vote. Empty until the own vote is durable, because no
@@ -343,7 +343,7 @@ static member_set supporters(const struct raft *p)
 }
 
 /* The members that have granted the request, or still could. */
-static member_set hopes(const struct raft *p)
+static member_set possible_votes(const struct raft *p)
 {
     member_set set = p->my.self | p->granted;
     peers_each (peer, &p->my)
@@ -369,8 +369,8 @@ void raft_pump_election(struct raft *p, struct effects *fx)
         if (phase == PHASE_CANDIDATE)
             raft_lead(p, fx);
         else if (read_lease_lets(&p->reads.lease, p->my.now, p->my.config.self))
-            stand(p, fx); /* otherwise it wakes when the lease has run out */
-    } else if (!enough(p, hopes(p))) {
+            start_election(p, fx); /* otherwise it wakes when the lease has run out */
+    } else if (!enough(p, possible_votes(p))) {
         fail(p); /* lost: no need to wait for it */
     }
 }
@@ -387,7 +387,7 @@ void raft_on_forget(void *engine, const struct input *input, struct effects *fx)
 
 /* Vote recovery. The member may have voted for any candidate in that term, so it does not vote in
  * it again. It may also have granted a lease. */
-void raft_on_recall(void *engine, const struct input *input, struct effects *fx)
+void raft_on_recover(void *engine, const struct input *input, struct effects *fx)
 {
     struct raft *p = engine;
     uint64_t term = input->ballot.round;
@@ -408,8 +408,8 @@ void raft_on_peer(void *engine, const struct input *input, struct effects *fx)
 {
     struct raft *p = engine;
     struct peer *peer = local_peer(&p->my, input->from);
-    if (input->anew)
-        raft_peer_anew(p, peer->index);
+    if (input->lost_state)
+        raft_peer_lost(p, peer->index);
     if (input->up)
         send_beat(p, peer, fx);
     else
@@ -423,7 +423,7 @@ static void election_time(struct raft *p, struct effects *fx)
         campaign(p, fx);
         break;
     case ELECTION_REPEAT:
-        if (election_stand_on(&p->election, &p->my))
+        if (election_repeat(&p->election, &p->my))
             ask(p, p->my.everybody & ~p->granted, fx);
         break;
     case ELECTION_GIVE_UP:

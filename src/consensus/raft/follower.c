@@ -8,9 +8,9 @@
 void raft_append(struct raft *p, uint64_t term, struct blob *entry, struct effects *fx)
 {
     struct raft_record record = {.term = term, .delivered_upto = p->log.delivered_upto};
-    struct bytes head = effects_head(fx, &raft_records, &record);
+    struct bytes header = effects_header(fx, &raft_records, &record);
     struct window_cell *cell = term_log_append(&p->history, term, entry);
-    cell->lsn = effects_persist(fx, RECORD_ENTRY, cell->slot, head, entry);
+    cell->lsn = effects_persist(fx, RECORD_ENTRY, cell->slot, header, entry);
 }
 
 /* Verified entries were persisted earlier, so the durability gate holds this reply until they are
@@ -71,7 +71,7 @@ static bool follower_take(struct raft *p, const struct raft_message *message, st
 {
     if (message->slot <= p->log.last && term_log_refuses(&p->history, message->slot, fx))
         return false;
-    if (!term_log_make_room(&p->history, message->slot))
+    if (!term_log_make_space(&p->history, message->slot))
         return false; /* the leader will resend it */
     raft_append(p, message->log_term, entry, fx);
     return true;

@@ -22,7 +22,7 @@ void raft_lead(struct raft *p, struct effects *fx)
     p->announced_upto = p->log.delivered_upto;
     p->behind_upto = 0;
     bool reach = window_reach(&p->log, p->log.last + 1);
-    ensure(reach); /* can_stand() checked that it fits */
+    ensure(reach); /* can_campaign() checked that it fits */
     raft_append(p, p->term, NULL, fx);
     p->barrier = p->log.last;
     for (uint32_t i = 0; i < p->my.config.configuration->count; i++) {
@@ -136,7 +136,7 @@ void raft_fill_probe(const struct raft *p, const struct raft_progress *progress,
     message->prev_term = term_log_term(&p->history, message->slot);
 }
 
-void raft_peer_anew(struct raft *p, uint32_t index)
+void raft_peer_lost(struct raft *p, uint32_t index)
 {
     struct raft_progress *progress = &p->progress[index];
     p->granted &= ~((member_set)1 << index);
@@ -176,7 +176,7 @@ static void leader_pump_transfer(struct raft *p, struct effects *fx)
     const struct peer *successor = election_successor(&p->election, &p->my);
     if (successor == NULL || !raft_ready(p) || p->progress[successor->index].match < p->log.last)
         return;
-    election_told_successor(&p->election, &p->my);
+    election_transfer_sent(&p->election, &p->my);
     struct raft_message message = raft_compose(p, RAFT_TRANSFER_NOW);
     raft_send(p, fx, successor->node, &message, NULL);
 }

@@ -8,7 +8,7 @@ void raft_on_record(void *engine, const struct input *input, struct effects *fx)
     struct raft *p = engine;
     struct raft_record record;
     bool known = input->type == RECORD_ENTRY || input->type == RECORD_HARD;
-    if (p->my.started || !known || !head_decode(&raft_records, input->head, &record)) {
+    if (p->my.started || !known || !header_decode(&raft_records, input->header, &record)) {
         term_log_damaged(&p->history);
         return;
     }
@@ -43,7 +43,7 @@ static void learner_take_chosen(struct raft *p, uint64_t slot, uint64_t term, st
     if (!term_log_chosen(&p->history, slot, term, entry))
         return;
     raft_give_way(p);
-    if (!term_log_make_room(&p->history, slot))
+    if (!term_log_make_space(&p->history, slot))
         return; /* delivery lags; the entry is fetched again later */
     raft_append(p, term, entry, fx);
     p->history.commit = slot;
@@ -54,8 +54,8 @@ void raft_on_chosen(void *engine, const struct input *input, struct effects *fx)
     struct raft *p = engine;
     struct raft_record record;
     p->missing.arriving = true;
-    if (!p->my.started || input->slot == 0 || input->slot > HEAD_NUMBER_MAX ||
-        !head_decode(&raft_records, input->head, &record) || record.term == 0) {
+    if (!p->my.started || input->slot == 0 || input->slot > HEADER_NUMBER_MAX ||
+        !header_decode(&raft_records, input->header, &record) || record.term == 0) {
         p->my.counters.dropped++;
         return;
     }
@@ -69,7 +69,7 @@ void raft_on_snapshot(void *engine, const struct input *input, struct effects *f
     uint64_t term;
     if (input->slot > p->history.commit)
         raft_give_way(p);
-    if (input->slot > p->log.delivered_upto && term_mark_decode(input->head, &term) &&
+    if (input->slot > p->log.delivered_upto && term_mark_decode(input->header, &term) &&
         term > p->term) {
         if (p->my.started)
             raft_adopt_term(p, term, fx);

@@ -1,4 +1,4 @@
-/* Header formats of Raft messages and log records, as tables (consensus/head.h). */
+/* Header formats of Raft messages and log records, as tables (consensus/header.h). */
 #include "consensus/raft/raft.h"
 
 /* Bit masks, by index in the field table. */
@@ -15,23 +15,23 @@ enum {
     FIELD_LAST = 2048 | 4096,
 };
 
-static const struct head_field fields[] = {
-    {"term", HEAD_NUMBER, offsetof(struct raft_message, term)},
-    {"chosen", HEAD_NUMBER, offsetof(struct raft_message, delivered_upto)},
-    {"slot", HEAD_NUMBER, offsetof(struct raft_message, slot)},
-    {"prev-term", HEAD_NUMBER, offsetof(struct raft_message, prev_term)},
-    {"log-term", HEAD_NUMBER, offsetof(struct raft_message, log_term)},
-    {"first", HEAD_NUMBER, offsetof(struct raft_message, first)},
-    {"asked", HEAD_NUMBER, offsetof(struct raft_message, asked)},
-    {"id", HEAD_ANY, offsetof(struct raft_message, id)},
-    {"lease", HEAD_CLOCK, offsetof(struct raft_message, lease)},
-    {"stamp", HEAD_CLOCK, offsetof(struct raft_message, stamp)},
-    {"echo", HEAD_CLOCK, offsetof(struct raft_message, echo)},
-    {"last", HEAD_NUMBER, offsetof(struct raft_message, last)},
-    {"last-term", HEAD_NUMBER, offsetof(struct raft_message, last_term)},
+static const struct header_field fields[] = {
+    {"term", HEADER_NUMBER, offsetof(struct raft_message, term)},
+    {"chosen", HEADER_NUMBER, offsetof(struct raft_message, delivered_upto)},
+    {"slot", HEADER_NUMBER, offsetof(struct raft_message, slot)},
+    {"prev-term", HEADER_NUMBER, offsetof(struct raft_message, prev_term)},
+    {"log-term", HEADER_NUMBER, offsetof(struct raft_message, log_term)},
+    {"first", HEADER_NUMBER, offsetof(struct raft_message, first)},
+    {"asked", HEADER_NUMBER, offsetof(struct raft_message, asked)},
+    {"id", HEADER_ANY, offsetof(struct raft_message, id)},
+    {"lease", HEADER_CLOCK, offsetof(struct raft_message, lease)},
+    {"stamp", HEADER_CLOCK, offsetof(struct raft_message, stamp)},
+    {"echo", HEADER_CLOCK, offsetof(struct raft_message, echo)},
+    {"last", HEADER_NUMBER, offsetof(struct raft_message, last)},
+    {"last-term", HEADER_NUMBER, offsetof(struct raft_message, last_term)},
 };
 
-static const struct head_kind kinds[RAFT_KINDS] = {
+static const struct header_kind kinds[RAFT_KINDS] = {
     [RAFT_BEAT] = {"BEAT", FIELD_ALL | FIELD_SLOT | FIELD_PREV_TERM | FIELD_TIMES},
     [RAFT_PRE_VOTE] = {"PRE_VOTE", FIELD_ALL | FIELD_SLOT | FIELD_LOG_TERM | FIELD_ID},
     [RAFT_PRE_VOTE_REPLY] = {"PRE_VOTE_REPLY", FIELD_ALL | FIELD_ASKED | FIELD_ID},
@@ -79,27 +79,27 @@ static bool plausible(const void *message)
     }
 }
 
-const struct head_format raft_messages = {
+const struct header_format raft_messages = {
     .flags = {"leading", "hears-you", "answer", "transfer", "granted"},
     .fields = fields,
     .kinds = kinds,
     .kinds_count = RAFT_KINDS,
-    .common = &share_messages,
+    .common = &lease_messages,
     .heartbeat = RAFT_BEAT,
     .size = sizeof(struct raft_message),
     .plausible = plausible,
 };
 
-static const struct head_field record_fields[] = {
-    {"term", HEAD_NUMBER, offsetof(struct raft_record, term)},
-    {"vote", HEAD_NODE, offsetof(struct raft_record, vote)},
-    {"chosen", HEAD_NUMBER, offsetof(struct raft_record, delivered_upto)},
+static const struct header_field record_fields[] = {
+    {"term", HEADER_NUMBER, offsetof(struct raft_record, term)},
+    {"vote", HEADER_NODE, offsetof(struct raft_record, vote)},
+    {"chosen", HEADER_NUMBER, offsetof(struct raft_record, delivered_upto)},
 };
 
-const struct head_format raft_records = {
+const struct header_format raft_records = {
     .flags = {[5] = "jump"},
     .fields = record_fields,
-    .kinds = &(const struct head_kind){"", 1 | 2 | 4},
+    .kinds = &(const struct header_kind){"", 1 | 2 | 4},
     .kinds_count = 1,
     .size = sizeof(struct raft_record),
 };

@@ -29,12 +29,12 @@ void raft_send(const struct raft *p, struct effects *fx, uint16_t to,
 {
     if (election_undeclared(&p->election, &p->my))
         return;
-    effects_send_early(fx, to, effects_head(fx, &raft_messages, message), entry);
+    effects_send_early(fx, to, effects_header(fx, &raft_messages, message), entry);
 }
 
 void raft_send_durable(struct effects *fx, uint16_t to, const struct raft_message *message)
 {
-    effects_send(fx, to, effects_head(fx, &raft_messages, message), NULL);
+    effects_send(fx, to, effects_header(fx, &raft_messages, message), NULL);
 }
 
 /* --- Reads ----------------------------------------------------------------------------------- */
@@ -45,11 +45,11 @@ static void read_send(const struct local *my, uint16_t to, const struct read_ind
                       struct effects *fx)
 {
     const struct raft *p = (const void *)my;
-    struct raft_message message = raft_compose(p, RAFT_READ_ROUND + read->word);
+    struct raft_message message = raft_compose(p, RAFT_READ_ROUND + read->kind);
     message.id = read->id;
     message.slot = read->slot;
     message.lease = read->lease;
-    effects_send_until(fx, to, effects_head(fx, &raft_messages, &message), read->until);
+    effects_send_until(fx, to, effects_header(fx, &raft_messages, &message), read->until);
 }
 
 struct read_index_view raft_reads(const struct raft *p)
@@ -67,14 +67,14 @@ static void raft_on_read(void *engine, const struct input *input, struct effects
 static void read_receive(struct raft *p, struct peer *peer, const struct raft_message *message,
                          struct effects *fx)
 {
-    enum read_word word = (enum read_word)(message->kind - RAFT_READ_ROUND);
-    if (word == READ_ROUND &&
+    enum read_kind kind = (enum read_kind)(message->kind - RAFT_READ_ROUND);
+    if (kind == READ_ROUND &&
         (!raft_follow(p, peer->node, message->term, fx) || !term_log_may_vote(&p->history)))
         return;
-    if (word == READ_ACK && message->term != p->term)
+    if (kind == READ_ACK && message->term != p->term)
         return;
     struct read_index_message read = {
-        .word = word, .id = message->id, .slot = message->slot, .lease = message->lease};
+        .kind = kind, .id = message->id, .slot = message->slot, .lease = message->lease};
     read_index_on_message(&p->reads, raft_reads(p), peer, &read, fx);
 }
 
@@ -171,7 +171,7 @@ static void raft_dispatch(struct raft *p, struct peer *peer, const struct raft_m
         raft_on_transfer_now(p, from, message, fx);
         break;
     case RAFT_LEND:
-        raft_on_lend(p, message, entry, fx);
+        raft_on_repair(p, message, entry, fx);
         break;
     case RAFT_KINDS:
         break;
@@ -185,7 +185,7 @@ static void raft_on_message(void *engine, const struct input *input, struct effe
     struct peer *peer = local_peer(&p->my, input->from);
     if (local_reads_on_message(&p->reads, raft_reads(p), input, fx))
         return;
-    if (peer == NULL || !p->my.started || !head_decode(&raft_messages, input->head, &message)) {
+    if (peer == NULL || !p->my.started || !header_decode(&raft_messages, input->header, &message)) {
         p->my.counters.dropped++;
         return;
     }
@@ -212,7 +212,7 @@ static void raft_settle(void *engine, struct effects *fx)
     raft_pump_leader(p, fx);
     read_index_pump(&p->reads, raft_reads(p), fx);
     raft_pump_fetch(p, fx);
-    election_tell_role(&p->election, &p->my, raft_ready(p), raft_ballot(p), fx);
+    election_emit_role(&p->election, &p->my, raft_ready(p), raft_ballot(p), fx);
 }
 
 static uint16_t raft_proposer(const void *engine)
@@ -264,7 +264,7 @@ const struct engine_ops engine_raft = {
            [INPUT_HEARD] = on_heard,
            [INPUT_TRANSFER] = raft_on_transfer,
            [INPUT_FORGET] = raft_on_forget,
-           [INPUT_RECALL] = raft_on_recall},
+           [INPUT_RECOVER] = raft_on_recover},
     .settle = raft_settle,
     .wake = raft_wake,
     .proposer = raft_proposer,

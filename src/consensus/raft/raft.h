@@ -4,7 +4,7 @@
  *     message.c     header formats of messages and records
  *     follower.c    AppendEntries at a follower: matching, truncation, acknowledgement
  *     election.c    heartbeats, PreVote, RequestVote, stepping down
- *     loan.c        log repair: a member that cannot lead updates a lagging candidate
+ *     repair.c      log repair: a member that cannot lead updates a lagging candidate
  *     leader.c      proposing, replication, commit, leadership transfer
  *     learner.c     replay, delivery, catch-up, snapshots
  *     check.c       local invariants and the fingerprint
@@ -79,8 +79,8 @@ struct raft_record {
     uint64_t delivered_upto; /* delivered when this was written */
 };
 
-extern const struct head_format raft_messages; /* of struct raft_message */
-extern const struct head_format raft_records;  /* of struct raft_record */
+extern const struct header_format raft_messages; /* of struct raft_message */
+extern const struct header_format raft_records;  /* of struct raft_record */
 
 enum raft_stream {
     RAFT_PROBING, /* the match point is unknown: one probe at a time */
@@ -184,16 +184,15 @@ void raft_on_transfer_now(struct raft *p, uint16_t from, const struct raft_messa
                           struct effects *fx);
 void raft_on_peer(void *engine, const struct input *input, struct effects *fx);
 void raft_on_forget(void *engine, const struct input *input, struct effects *fx);
-void raft_on_recall(void *engine, const struct input *input, struct effects *fx);
+void raft_on_recover(void *engine, const struct input *input, struct effects *fx);
 void raft_on_time(void *engine, const struct input *input, struct effects *fx);
 void raft_pump_election(struct raft *p, struct effects *fx);
 
-/* loan.c */
+/* repair.c */
 /* Log repair: sends a candidate whose log is behind the entries that it lacks. */
-void raft_lend(struct raft *p, uint16_t to, const struct raft_message *question,
-               struct effects *fx);
-void raft_on_lend(struct raft *p, const struct raft_message *message, struct blob *entry,
-                  struct effects *fx);
+void raft_repair(struct raft *p, uint16_t to, const struct raft_message *query, struct effects *fx);
+void raft_on_repair(struct raft *p, const struct raft_message *message, struct blob *entry,
+                    struct effects *fx);
 
 /* leader.c */
 void raft_lead(struct raft *p, struct effects *fx);
@@ -203,7 +202,7 @@ void raft_on_appended(struct raft *p, struct peer *peer, const struct raft_messa
 void raft_on_reject(struct raft *p, struct peer *peer, const struct raft_message *message);
 void raft_on_transfer(void *engine, const struct input *input, struct effects *fx);
 /* Discards the replies of a peer that has lost its state. */
-void raft_peer_anew(struct raft *p, uint32_t index);
+void raft_peer_lost(struct raft *p, uint32_t index);
 /* The previous slot and its term, for an empty append to this peer. */
 void raft_fill_probe(const struct raft *p, const struct raft_progress *progress,
                      struct raft_message *message);

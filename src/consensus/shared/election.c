@@ -214,7 +214,7 @@ void election_step_down(struct election *e, struct local *my)
     e->leader = NODE_NONE;
     e->watching = false;
     e->suspected = false;
-    e->deserted = false;
+    e->quorum_lost = false;
     e->transfer_to = NODE_NONE;
     e->undisputed = false;
 }
@@ -246,7 +246,7 @@ static uint64_t repeat_pause(const struct local *my)
     return (quarter > 0 && quarter < pause ? quarter : pause) + peers_round_trip(my);
 }
 
-void election_stand(struct election *e, struct local *my)
+void election_campaign(struct election *e, struct local *my)
 {
     e->phase = PHASE_CANDIDATE;
     e->deadline = my->now + my->config.election_ns;
@@ -259,7 +259,7 @@ bool election_undeclared(const struct election *e, const struct local *my)
     return e->phase == PHASE_CANDIDATE && e->ballot_lsn.value > my->durable.value;
 }
 
-bool election_stand_on(struct election *e, const struct local *my)
+bool election_repeat(struct election *e, const struct local *my)
 {
     e->repeat_at = my->now + repeat_pause(my);
     if (!election_undeclared(e, my))
@@ -268,12 +268,12 @@ bool election_stand_on(struct election *e, const struct local *my)
     return false;
 }
 
-bool election_meet(struct election *e, struct local *my, struct peer *peer, bool hears_us)
+bool election_on_beat(struct election *e, struct local *my, struct peer *peer, bool hears_us)
 {
     if (e->undisputed && e->phase == PHASE_CANDIDATE)
         e->repeat_at = my->now;
     peer->hears_us = hears_us;
-    return !hears_us && peer_greet(my, peer);
+    return !hears_us && peer_may_ping(my, peer);
 }
 
 void election_lead(struct election *e, const struct local *my)
@@ -296,8 +296,8 @@ bool election_leader_tick(struct election *e, const struct local *my, member_set
 {
     bool followed =
         my->now - e->led_since_ns < my->config.election_ns || local_phase2(my, followers);
-    bool again = e->deserted;
-    e->deserted = !followed;
+    bool again = e->quorum_lost;
+    e->quorum_lost = !followed;
     if (e->transfer_to != NODE_NONE && my->now >= e->transfer_deadline)
         e->transfer_to = NODE_NONE;
     return followed || !again;
@@ -386,7 +386,7 @@ const struct peer *election_successor(const struct election *e, const struct loc
     return &my->peers[index];
 }
 
-void election_told_successor(struct election *e, const struct local *my)
+void election_transfer_sent(struct election *e, const struct local *my)
 {
     e->transfer_at = my->now + my->config.heartbeat_ns;
     /* Any other leader would have to ask those who support the successor, and be refused. */
@@ -408,14 +408,14 @@ uint16_t election_leader(const struct election *e, const struct local *my, bool 
     return ready ? my->config.self : e->leader;
 }
 
-void election_tell_role(struct election *e, struct local *my, bool ready, struct ballot ballot,
+void election_emit_role(struct election *e, struct local *my, bool ready, struct ballot ballot,
                         struct effects *fx)
 {
     enum role role = role_of(e, ready);
     uint16_t leader = election_leader(e, my, ready);
     bool ballot_matters = leader != NODE_NONE || role == ROLE_CANDIDATE;
-    if (role == e->told_role && leader == e->told_leader &&
-        (!ballot_matters || ballot_compare(ballot, e->told_ballot) == 0))
+    if (role == e->host_role && leader == e->host_leader &&
+        (!ballot_matters || ballot_compare(ballot, e->host_ballot) == 0))
         return;
     /* Hearing a suspected leader again is no change. */
     if (leader != NODE_NONE &&
@@ -424,9 +424,9 @@ void election_tell_role(struct election *e, struct local *my, bool ready, struct
         e->counted_leader = leader;
         e->counted_ballot = ballot;
     }
-    e->told_role = role;
-    e->told_leader = leader;
-    e->told_ballot = ballot;
+    e->host_role = role;
+    e->host_leader = leader;
+    e->host_ballot = ballot;
     effects_role(fx, role, leader, ballot);
 }
 
@@ -446,8 +446,8 @@ uint64_t election_fold(const struct election *e, const struct local *my, uint64_
                 e->repeat_at <= e->tick_at, my->now - e->leader_heard_ns < my->config.election_ns,
                 local_passed(my, e->promised_ns, candidacy(my)));
     if (e->phase >= PHASE_TAKING_OVER)
-        hash = FOLD(hash, local_passed(my, e->led_since_ns, my->config.election_ns), e->deserted,
+        hash = FOLD(hash, local_passed(my, e->led_since_ns, my->config.election_ns), e->quorum_lost,
                     e->transfer_to, my->now >= e->transfer_at, my->now >= e->transfer_deadline);
-    return FOLD(hash, e->phase, e->leader, e->suspected, e->told_role, e->told_leader, e->attempt,
+    return FOLD(hash, e->phase, e->leader, e->suspected, e->host_role, e->host_leader, e->attempt,
                 my->now < e->yields_until);
 }

@@ -50,15 +50,15 @@ struct election {
     bool undisputed;
     /* Leading. */
     uint64_t led_since_ns;
-    bool deserted;        /* no quorum followed at the last tick */
+    bool quorum_lost;     /* no quorum followed at the last tick */
     uint16_t transfer_to; /* the successor in a transfer; NODE_NONE: none */
     uint64_t transfer_at; /* when to send it the next TRANSFER_NOW */
     uint64_t transfer_deadline;
     uint64_t yields_until; /* do not campaign against the successor before this time */
     /* The last EFFECT_ROLE. */
-    enum role told_role;
-    uint16_t told_leader;
-    struct ballot told_ballot;
+    enum role host_role;
+    uint16_t host_leader;
+    struct ballot host_ballot;
     uint16_t counted_leader; /* of the last leader change that was counted */
     struct ballot counted_ballot;
 };
@@ -116,17 +116,17 @@ void election_step_down(struct election *e, struct local *my);
  * if this member has just transferred leadership. */
 bool election_ask(struct election *e, const struct local *my);
 /* Becomes a candidate with its own ballot. The candidacy times out after `election_ns`. */
-void election_stand(struct election *e, struct local *my);
+void election_campaign(struct election *e, struct local *my);
 /* True while this candidate's ballot is not durable. It must send nothing then: a peer that saw the
  * ballot would abandon its leader long before it is asked for a promise or vote. */
 bool election_undeclared(const struct election *e, const struct local *my);
 /* Schedules the next repeat of the candidate's request. True if the request should be resent now;
  * false if it cannot have left yet. */
-bool election_stand_on(struct election *e, const struct local *my);
+bool election_repeat(struct election *e, const struct local *my);
 /* Handles a peer's heartbeat. If this candidate requested votes at the start of the era, a peer
  * that entered the era later missed the request, so it is repeated. Returns true if the peer has
  * just appeared and should get a heartbeat before the next tick. */
-bool election_meet(struct election *e, struct local *my, struct peer *peer, bool hears_us);
+bool election_on_beat(struct election *e, struct local *my, struct peer *peer, bool hears_us);
 /* Notes that this member has won the election. */
 void election_lead(struct election *e, const struct local *my);
 /* Is it time for heartbeats? */
@@ -155,11 +155,11 @@ bool election_leaving(const struct election *e, const struct local *my,
  * up. */
 const struct peer *election_successor(const struct election *e, const struct local *my);
 /* Notes that TRANSFER_NOW was sent. It is not repeated for a heartbeat interval. */
-void election_told_successor(struct election *e, const struct local *my);
+void election_transfer_sent(struct election *e, const struct local *my);
 
 /* Emits EFFECT_ROLE if anything changed. `ready`: this member leads, and has delivered all that was
  * chosen earlier. A new ballot alone is reported only with a leader or a candidacy. */
-void election_tell_role(struct election *e, struct local *my, bool ready, struct ballot ballot,
+void election_emit_role(struct election *e, struct local *my, bool ready, struct ballot ballot,
                         struct effects *fx);
 /* The leader, this member included; NODE_NONE: none is known. */
 uint16_t election_leader(const struct election *e, const struct local *my, bool ready);

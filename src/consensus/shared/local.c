@@ -73,7 +73,7 @@ void local_told(struct local *my, uint64_t upto)
 bool local_may_add(struct local *my, const struct effects *fx)
 {
     if (EFFECTS_MAX - fx->count > EFFECTS_RESERVE &&
-        EFFECTS_HEADS_MAX - fx->heads_used > (size_t)EFFECTS_RESERVE * HEAD_SIZE_MAX)
+        EFFECTS_HEADERS_MAX - fx->headers_used > (size_t)EFFECTS_RESERVE * HEADER_SIZE_MAX)
         return true;
     my->again = true;
     return false;
@@ -220,11 +220,11 @@ member_set peers_connected(const struct local *my)
     return set;
 }
 
-bool peer_greet(struct local *my, struct peer *peer)
+bool peer_may_ping(struct local *my, struct peer *peer)
 {
-    if (my->now - peer->greeted_ns < my->config.heartbeat_ns / 4)
+    if (my->now - peer->pinged_ns < my->config.heartbeat_ns / 4)
         return false;
-    peer->greeted_ns = my->now;
+    peer->pinged_ns = my->now;
     return true;
 }
 
@@ -298,8 +298,8 @@ uint64_t local_fold(const struct local *my, uint64_t hash)
         const struct peer *peer = &my->peers[i];
         uint64_t flags = (uint64_t)peer->down | (uint64_t)peer->hears_us << 1;
         flags |= (uint64_t)local_passed(my, peer->heard_ns, my->config.election_ns) << 2;
-        flags |= (uint64_t)local_passed(my, peer->greeted_ns, my->config.heartbeat_ns / 4) << 3;
-        flags |= (uint64_t)(peer->greeted_ns == my->now) << 4;
+        flags |= (uint64_t)local_passed(my, peer->pinged_ns, my->config.heartbeat_ns / 4) << 3;
+        flags |= (uint64_t)(peer->pinged_ns == my->now) << 4;
         hash = FOLD(hash, flags, peer->delivered_upto);
     }
     return hash;

@@ -27,7 +27,7 @@ struct peer {
     uint64_t heard_ns;     /* 0: never */
     uint64_t applied_upto; /* the slot reported by its last heartbeat */
     uint64_t excused_ns;   /* its silence counts only from then on; 0: it is not excused */
-    uint64_t greeted_ns;
+    uint64_t pinged_ns;
     uint64_t arriving_ns; /* when bulk data last came from it; 0: never */
     uint64_t backlog_began_ns;
     uint64_t backlog_ns;       /* when the link to it was last seen busy; 0: never */
@@ -118,7 +118,7 @@ bool peer_arriving(const struct local *my, const struct peer *peer);
 /* The members that are reachable in both directions, including this one. */
 member_set peers_connected(const struct local *my);
 /* True if the peer may be sent an extra heartbeat now. At most one per quarter interval. */
-bool peer_greet(struct local *my, struct peer *peer);
+bool peer_may_ping(struct local *my, struct peer *peer);
 /* Round-trip measurement. A heartbeat carries the sender's clock (`stamp`), and the receiver's last
  * stamp plus the time since it arrived (`echo`). The receiver's clock minus the echo is the round
  * trip. */

@@ -22,20 +22,20 @@
 #include "consensus/shared/read_lease.h"
 
 /* One follower lease. Initially zero. */
-struct share {
+struct follower_lease {
     uint64_t until;
     uint64_t slot; /* the last slot that the holder has heard of */
 };
 
 /* The follower leases that a leader has granted. Initially zero. They outlive the ballot, because
  * the leader may be re-elected without the holders noticing. */
-struct shares {
+struct follower_leases {
     member_set holders;
-    struct share of[MEMBERS_MAX]; /* by member index */
+    struct follower_lease of[MEMBERS_MAX]; /* by member index */
 };
 
 /* The last slot that may be delivered now; UINT64_MAX while no follower lease is valid. */
-uint64_t shares_limit(const struct shares *shares, uint64_t now);
+uint64_t follower_leases_limit(const struct follower_leases *granted, uint64_t now);
 
 /* The messages that request, renew and honour follower leases. They are the same for every engine,
  * carry no ballot and wait for no disk, so a learner can hold a lease too. A release that does not
@@ -46,40 +46,40 @@ uint64_t shares_limit(const struct shares *shares, uint64_t now);
 
 /* A holder stops renewing, and so stops delaying writes, this many election timeouts after its last
  * read. */
-#define SHARE_IDLE_TIMEOUTS 10
+#define LEASE_IDLE_TIMEOUTS 10
 
 /* A reply echoes the incarnation and `stamp` of its request. */
-enum share_kind {
-    SHARE_ASK = HEAD_KIND_COMMON, /* incarnation, stamp, lease: 0 to only probe the link */
-    SHARE_GRANT,                  /* incarnation, stamp, slot, lease: 0 for none */
-    SHARE_ANNOUNCE,               /* incarnation, slot */
-    SHARE_NOTED,                  /* incarnation, slot */
-    SHARE_MODE,                   /* periodically, to all: the sender uses local reads */
+enum lease_kind {
+    SHARE_ASK = HEADER_KIND_COMMON, /* incarnation, stamp, lease: 0 to only probe the link */
+    SHARE_GRANT,                    /* incarnation, stamp, slot, lease: 0 for none */
+    SHARE_ANNOUNCE,                 /* incarnation, slot */
+    SHARE_NOTED,                    /* incarnation, slot */
+    SHARE_MODE,                     /* periodically, to all: the sender uses local reads */
     SHARE_KINDS,
 };
 
-struct share_message {
+struct lease_message {
     uint8_t kind;
     uint8_t flags;
-    uint64_t life;  /* of the member that asks or announces */
-    uint64_t stamp; /* its clock */
-    uint64_t lease; /* nanoseconds */
+    uint64_t incarnation; /* of the member that asks or announces */
+    uint64_t stamp;       /* its clock */
+    uint64_t lease;       /* nanoseconds */
     uint64_t slot;
 };
 
-extern const struct head_format share_messages; /* of struct share_message */
+extern const struct header_format lease_messages; /* of struct lease_message */
 
 struct local_reads {
-    uint64_t life; /* differs from that of every earlier run of this member */
-    uint64_t wake; /* of local_reads_pump() */
+    uint64_t incarnation; /* differs from that of every earlier run of this member */
+    uint64_t wake;        /* of local_reads_pump() */
     /* Holder. */
-    struct share share;
+    struct follower_lease grant;
     uint64_t wanted_until; /* it renews its lease until then */
     uint64_t ask_at;
     uint64_t answered_ns; /* when it sent the last request that was answered */
-    uint64_t told_ns;     /* when it sent its last SHARE_MODE */
+    uint64_t mode_ns;     /* when it sent its last SHARE_MODE */
     /* Leader. */
-    struct shares shares;
+    struct follower_leases granted;
     uint64_t announced_upto;
 };
 

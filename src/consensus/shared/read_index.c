@@ -12,7 +12,7 @@ void read_index_init(struct read_index *reads, const struct engine_config *confi
 void read_index_start(struct read_index *reads, const struct local *my, uint64_t unique)
 {
     reads->read_id = hash_fold(hash_fold(my->config.seed, my->now), unique);
-    reads->local.life = reads->read_id;
+    reads->local.incarnation = reads->read_id;
 }
 
 static struct pending_read *read_add(struct read_index *reads, const struct local *my)
@@ -72,18 +72,18 @@ static bool renewal_due(const struct read_index *reads, struct read_index_view v
 
 uint64_t read_index_limit(const struct read_index *reads, const struct local *my)
 {
-    return shares_limit(&reads->local.shares, my->now);
+    return follower_leases_limit(&reads->local.granted, my->now);
 }
 
 /* Answers reads under a follower lease whose slot has been delivered. Such reads also asked the
  * leader, and the first answer wins. */
-static void answer_by_share(struct read_index *reads, uint64_t upto, struct effects *fx)
+static void answer_by_follower_lease(struct read_index *reads, uint64_t upto, struct effects *fx)
 {
     for (uint32_t i = 0; i < READS_MAX && reads->count > 0; i++) {
         struct pending_read *read = &reads->reads[i];
-        if (read->state == READ_FREE || read->shared_slot == 0 || read->shared_slot > upto)
+        if (read->state == READ_FREE || read->lease_slot == 0 || read->lease_slot > upto)
             continue;
-        effects_read_ok(fx, read->token, read->shared_slot, TIME_NEVER);
+        effects_read_ok(fx, read->token, read->lease_slot, TIME_NEVER);
         read_remove(reads, read);
     }
 }
@@ -93,9 +93,9 @@ static void answer_by_share(struct read_index *reads, uint64_t upto, struct effe
 void read_index_ask(struct read_index *reads, struct read_index_view view, uint64_t token,
                     struct effects *fx)
 {
-    const struct share *share = &reads->local.share;
-    bool shared = local_reads_use(&reads->local, view.my);
-    uint64_t until = shared && share->slot <= view.slot ? share->until : read_until(reads, view);
+    const struct follower_lease *grant = &reads->local.grant;
+    bool leased = local_reads_use(&reads->local, view.my);
+    uint64_t until = leased && grant->slot <= view.slot ? grant->until : read_until(reads, view);
     if (until != 0) {
         effects_read_ok(fx, token, view.slot, until);
         return;
@@ -107,7 +107,7 @@ void read_index_ask(struct read_index *reads, struct read_index_view view, uint6
     }
     read->token = token;
     read->id = reads->read_id++;
-    read->shared_slot = shared ? share->slot : 0;
+    read->lease_slot = leased ? grant->slot : 0;
     confirm_by_lease(reads, view, read);
 }
 
@@ -122,7 +122,7 @@ static void read_answer(struct read_index *reads, struct read_index_view view,
         effects_read_ok(fx, read->token, read->slot, TIME_NEVER);
     } else {
         struct read_index_message answer = {
-            .word = READ_INDEX_OK, .id = read->id, .slot = read->slot, .until = TIME_NEVER};
+            .kind = READ_INDEX_OK, .id = read->id, .slot = read->slot, .until = TIME_NEVER};
         view.send(view.my, read->from, &answer, fx);
     }
     read_remove(reads, read);
@@ -172,7 +172,7 @@ static void round_send(struct read_index_view view, struct read_index_round *rou
 {
     const struct local *my = view.my;
     struct read_index_message ask = {
-        .word = READ_ROUND, .id = round->id, .lease = round->lease, .until = TIME_NEVER};
+        .kind = READ_ROUND, .id = round->id, .lease = round->lease, .until = TIME_NEVER};
     round->sent_ns = my->now;
     peers_each (peer, my)
         view.send(my, peer->node, &ask, fx);
@@ -233,7 +233,7 @@ static void on_index(struct read_index *reads, struct read_index_view view, uint
     uint64_t until = read_until(reads, view);
     if (until != 0) {
         struct read_index_message answer = {
-            .word = READ_INDEX_OK, .id = id, .slot = view.slot, .until = until};
+            .kind = READ_INDEX_OK, .id = id, .slot = view.slot, .until = until};
         view.send(view.my, from, &answer, fx);
         return;
     }
@@ -256,7 +256,7 @@ static void on_index(struct read_index *reads, struct read_index_view view, uint
 static void on_round(struct read_index *reads, struct read_index_view view, uint16_t from,
                      const struct read_index_message *message, struct effects *fx)
 {
-    struct read_index_message ack = {.word = READ_ACK, .id = message->id, .until = TIME_NEVER};
+    struct read_index_message ack = {.kind = READ_ACK, .id = message->id, .until = TIME_NEVER};
     ack.lease = read_lease_grant(&reads->lease, view.my->now, from, message->lease);
     view.send(view.my, from, &ack, fx);
 }
@@ -276,7 +276,7 @@ static void on_index_ok(struct read_index *reads, const struct read_index_messag
 
 static void ask_leader(struct read_index_view view, struct pending_read *read, struct effects *fx)
 {
-    struct read_index_message ask = {.word = READ_INDEX, .id = read->id, .until = TIME_NEVER};
+    struct read_index_message ask = {.kind = READ_INDEX, .id = read->id, .until = TIME_NEVER};
     read->state = READ_FORWARDED;
     view.send(view.my, view.election->leader, &ask, fx);
 }
@@ -286,7 +286,7 @@ static void ask_leader(struct read_index_view view, struct pending_read *read, s
 void read_index_on_message(struct read_index *reads, struct read_index_view view, struct peer *from,
                            const struct read_index_message *message, struct effects *fx)
 {
-    switch (message->word) {
+    switch (message->kind) {
     case READ_ROUND:
         on_round(reads, view, from->node, message, fx);
         break;
@@ -358,7 +358,7 @@ void read_index_pump(struct read_index *reads, struct read_index_view view, stru
 {
     local_reads_pump(reads, view, fx);
     if (view.my->config.local_reads)
-        answer_by_share(reads, view.slot, fx);
+        answer_by_follower_lease(reads, view.slot, fx);
     if (reads->count == 0 && !renewal_due(reads, view))
         return;
     if (view.ready) {

@@ -24,7 +24,7 @@
 #define READ_INDEX_ROUNDS_MAX 16
 
 /* The kinds of read message. Every engine has a message for each, in this order. */
-enum read_word {
+enum read_kind {
     READ_ROUND,    /* id, lease: do you still follow me? */
     READ_ACK,      /* id, lease: I do */
     READ_INDEX,    /* id: a follower asks for a safe slot */
@@ -32,7 +32,7 @@ enum read_word {
 };
 
 struct read_index_message {
-    enum read_word word;
+    enum read_kind kind;
     uint64_t id;
     uint64_t slot;
     uint64_t lease;
@@ -53,7 +53,7 @@ struct pending_read {
     uint64_t token; /* the host's */
     uint64_t id;    /* identifies the read in messages; chosen by the asker */
     uint64_t slot;
-    uint64_t shared_slot; /* the slot at which a follower lease makes it safe; 0: none */
+    uint64_t lease_slot; /* the slot at which a follower lease makes it safe; 0: none */
     uint64_t round;
     uint64_t deadline;
 };

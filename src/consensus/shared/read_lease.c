@@ -5,7 +5,7 @@
 
 /* A follower lease covers only the remainder of the leader's lease. So while there are any, the
  * leader renews this many times per lease period. */
-#define SHARED_RENEWALS 8
+#define FOLLOWER_RENEWALS 8
 
 uint64_t read_lease_margin(const struct read_lease *lease, uint64_t length_ns)
 {
@@ -48,9 +48,9 @@ uint64_t read_lease_grant(struct read_lease *lease, uint64_t now, uint16_t node,
 
 uint64_t read_lease_ask(struct read_lease *lease, uint64_t now, uint16_t self)
 {
-    if (!lease->reads && !lease->shared)
+    if (!lease->reads && !lease->delegated)
         return 0;
-    lease->asked = lease->shared = false;
+    lease->asked = lease->delegated = false;
     lease->renewed_ns = now;
     return read_lease_grant(lease, now, self, lease->length_ns);
 }
@@ -70,14 +70,14 @@ uint64_t read_lease_use(struct read_lease *lease, uint64_t now)
     return now < lease->held_until ? lease->held_until : 0;
 }
 
-void read_lease_share(struct read_lease *lease)
+void read_lease_delegate(struct read_lease *lease)
 {
-    lease->shared = lease->length_ns != 0;
+    lease->delegated = lease->length_ns != 0;
 }
 
 bool read_lease_ends(const struct read_lease *lease, uint64_t now)
 {
-    if (lease->shared && now - lease->renewed_ns >= lease->length_ns / SHARED_RENEWALS)
+    if (lease->delegated && now - lease->renewed_ns >= lease->length_ns / FOLLOWER_RENEWALS)
         return true;
     return lease->asked && now + lease->length_ns / 2 >= lease->held_until;
 }
@@ -85,5 +85,5 @@ bool read_lease_ends(const struct read_lease *lease, uint64_t now)
 void read_lease_drop(struct read_lease *lease)
 {
     lease->held_until = 0;
-    lease->asked = lease->shared = false;
+    lease->asked = lease->delegated = false;
 }

@@ -30,7 +30,7 @@ struct read_lease {
     /* Leader. */
     uint64_t held_until;
     bool asked;          /* a read arrived since the last round, so renew the lease */
-    bool shared;         /* a follower lease (quorum_lease.h) was requested since the last round */
+    bool delegated;      /* a follower lease (quorum_lease.h) was requested since the last round */
     uint64_t renewed_ns; /* when it last asked for one */
 };
 
@@ -56,7 +56,7 @@ void read_lease_hold(struct read_lease *lease, uint64_t sent);
 uint64_t read_lease_use(struct read_lease *lease, uint64_t now);
 /* Notes a request for a follower lease. The next round asks for a lease, whatever this member's own
  * read mode. */
-void read_lease_share(struct read_lease *lease);
+void read_lease_delegate(struct read_lease *lease);
 /* True if the lease should be renewed now, even though no read is waiting. */
 bool read_lease_ends(const struct read_lease *lease, uint64_t now);
 /* Drops the lease when this member stops leading. */

@@ -68,7 +68,7 @@ void term_log_truncate(struct term_log *t, uint64_t slot)
     t->verified = min_u64(t->verified, t->log->last);
 }
 
-bool term_log_make_room(struct term_log *t, uint64_t slot)
+bool term_log_make_space(struct term_log *t, uint64_t slot)
 {
     ensure(slot <= t->log->last + 1);
     term_log_truncate(t, slot);
@@ -162,19 +162,19 @@ static bool jump(struct term_log *t, uint64_t slot, uint64_t term)
 
 bool term_log_snapshot(struct term_log *t, const struct input *input)
 {
-    bool anew = false;
+    bool restarted = false;
     if (input->slot > t->log->delivered_upto) {
         uint64_t term = 0;
-        if (!term_mark_decode(input->head, &term) && input->slot > t->commit)
+        if (!term_mark_decode(input->header, &term) && input->slot > t->commit)
             term_log_damaged(t); /* without the term, later entries cannot be matched */
-        anew = !jump(t, input->slot, term);
+        restarted = !jump(t, input->slot, term);
     }
     if (!t->my->started) {
         t->restate = true; /* the vote has not been replayed yet */
         /* Or replay is complete, and new records continue the snapshot, not the log. */
-        t->detached |= anew && t->my->durable.value != 0;
+        t->detached |= restarted && t->my->durable.value != 0;
     }
-    return anew;
+    return restarted;
 }
 
 /* --- Replay ----------------------------------------------------------------------------------- */
@@ -209,7 +209,7 @@ void term_log_replay_upto(struct term_log *t, uint64_t upto, struct effects *fx)
 
 void term_log_replay_entry(struct term_log *t, const struct input *input, uint64_t term)
 {
-    if (input->slot == 0 || input->slot > HEAD_NUMBER_MAX || term == 0) {
+    if (input->slot == 0 || input->slot > HEADER_NUMBER_MAX || term == 0) {
         term_log_damaged(t);
         return;
     }
@@ -252,9 +252,9 @@ void term_log_replay_jump(struct term_log *t, uint64_t slot)
 
 bool term_log_start(struct term_log *t)
 {
-    bool anew = t->detached;
+    bool restarted = t->detached;
     t->detached = t->hole = false;
-    return anew;
+    return restarted;
 }
 
 /* --- Marks, check and fingerprint ------------------------------------------------------------- */
@@ -268,7 +268,7 @@ struct bytes term_mark_encode(uint64_t term, uint8_t buffer[TERM_MARK_SIZE])
 bool term_mark_decode(struct bytes mark, uint64_t *ret_term)
 {
     uint64_t term = mark.size == TERM_MARK_SIZE ? load_u64(mark.data) : 0;
-    *ret_term = term <= HEAD_NUMBER_MAX ? term : 0;
+    *ret_term = term <= HEADER_NUMBER_MAX ? term : 0;
     return *ret_term != 0;
 }
 

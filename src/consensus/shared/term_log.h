@@ -51,7 +51,7 @@ bool term_log_follows(const struct term_log *t);
 void term_log_truncate(struct term_log *t, uint64_t slot);
 /* Truncates in order to append at `slot`. False if delivery lags so far that the slot does not fit
  * yet. */
-bool term_log_make_room(struct term_log *t, uint64_t slot);
+bool term_log_make_space(struct term_log *t, uint64_t slot);
 /* Appends at last + 1, which must fit. The caller persists the record and stores its lsn. */
 struct window_cell *term_log_append(struct term_log *t, uint64_t term, struct blob *entry);
 /* Delivers committed entries, within the step's bound on effects. */

@@ -79,8 +79,8 @@ bool window_reach(struct window *w, uint64_t slot)
 
 struct window_cell *window_claim(struct window *w, uint64_t slot)
 {
-    bool has_place = window_reach(w, slot);
-    ensure(has_place);
+    bool fits = window_reach(w, slot);
+    ensure(fits);
     struct window_cell *cell = cell_of(w, slot);
     ensure(cell->slot == 0 || cell->slot == slot);
     cell->slot = slot;

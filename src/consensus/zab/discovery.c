@@ -36,15 +36,15 @@ void zab_step_down(struct zab *z)
 
 static void ask(const struct zab *z, uint16_t whom, struct effects *fx)
 {
-    struct zab_head head = {.slot = z->log.last, .session = z->election.attempt};
-    head.kind = z->election.phase == PHASE_CANDIDATE ? ZAB_NEWEPOCH : ZAB_LOOKING;
-    zab_send(z, whom, head, fx);
+    struct zab_header header = {.slot = z->log.last, .session = z->election.attempt};
+    header.kind = z->election.phase == PHASE_CANDIDATE ? ZAB_NEWEPOCH : ZAB_LOOKING;
+    zab_send(z, whom, header, fx);
 }
 
 static void pull(const struct zab *z, struct effects *fx)
 {
     uint64_t upto = z->pulled_upto > z->history.commit ? z->pulled_upto : z->history.commit;
-    zab_send(z, z->source, (struct zab_head){.kind = ZAB_PULL, .slot = upto + 1}, fx);
+    zab_send(z, z->source, (struct zab_header){.kind = ZAB_PULL, .slot = upto + 1}, fx);
 }
 
 void zab_ask(struct zab *z, struct effects *fx)
@@ -63,11 +63,11 @@ void zab_campaign(struct zab *z, bool unasked, struct effects *fx)
         highest = z->epochs[peer->index] > highest ? z->epochs[peer->index] : highest;
     if (z->election.phase != PHASE_PRE_CANDIDATE)
         zab_step_down(z);
-    if (!term_log_may_vote(&z->history) || highest >= HEAD_NUMBER_MAX) {
+    if (!term_log_may_vote(&z->history) || highest >= HEADER_NUMBER_MAX) {
         election_wait_for_leader(&z->election, &z->my);
     } else if (unasked) {
         zab_accept_epoch(z, highest + 1, fx);
-        election_stand(&z->election, &z->my);
+        election_campaign(&z->election, &z->my);
         zab_ask(z, fx);
     } else if (election_ask(&z->election, &z->my)) {
         zab_ask(z, fx);
@@ -85,7 +85,7 @@ static void on_looking(struct zab *z, const struct zab_message *m, struct effect
     if (bound && e->leader != node)
         return;
     bool asks = e->phase == PHASE_PRE_CANDIDATE;
-    struct zab_summary theirs = zab_summary_of(&m->head);
+    struct zab_summary theirs = zab_summary_of(&m->header);
     bool better = more_recent(own_summary(z), theirs) ||
                   (asks && z->my.config.self > node && !more_recent(theirs, own_summary(z)));
     if (better && local_suffice(&z->my, peers_connected(&z->my))) {
@@ -96,21 +96,21 @@ static void on_looking(struct zab *z, const struct zab_message *m, struct effect
     if (asks)
         zab_step_down(z);
     election_yield(e, &z->my);
-    zab_send(z, node, (struct zab_head){.kind = ZAB_CEPOCH, .session = m->head.session}, fx);
+    zab_send(z, node, (struct zab_header){.kind = ZAB_CEPOCH, .session = m->header.session}, fx);
 }
 
 /* f.1.2: an epoch is acknowledged to one member alone, so it has one leader at most. */
 static void on_new_epoch(struct zab *z, const struct zab_message *m, struct effects *fx)
 {
-    if (m->head.epoch > z->accepted_epoch) {
-        zab_accept_epoch(z, m->head.epoch, fx);
+    if (m->header.epoch > z->accepted_epoch) {
+        zab_accept_epoch(z, m->header.epoch, fx);
         z->promised_to = m->from->node;
     }
-    if (m->head.epoch != z->accepted_epoch)
+    if (m->header.epoch != z->accepted_epoch)
         return;
     if (z->promised_to == m->from->node) {
         election_support(&z->election, &z->my);
-        zab_send(z, m->from->node, (struct zab_head){.kind = ZAB_ACKEPOCH, .slot = z->log.last},
+        zab_send(z, m->from->node, (struct zab_header){.kind = ZAB_ACKEPOCH, .slot = z->log.last},
                  fx);
     } else if (z->election.phase == PHASE_CANDIDATE && z->my.config.self > m->from->node) {
         zab_campaign(z, true, fx); /* both chose this epoch, so neither may get a quorum */
@@ -119,32 +119,33 @@ static void on_new_epoch(struct zab *z, const struct zab_message *m, struct effe
 
 static void on_pull(struct zab *z, const struct zab_message *m, struct effects *fx)
 {
-    struct zab_head head = {.kind = ZAB_HISTORY, .slot = m->head.slot};
+    struct zab_header header = {.kind = ZAB_HISTORY, .slot = m->header.slot};
     uint64_t bytes = 0;
     if (peer_backlogged(&z->my, m->from))
         return; /* the last page may still be on its way; the candidate asks again */
-    for (; head.flags == 0 && head.slot > z->log.base && head.slot <= z->log.last; head.slot++) {
-        bytes += blob_bytes(window_find(&z->log, head.slot)->entry).size;
-        if (bytes >= PAGE_BYTES || head.slot - m->head.slot == z->my.config.window_slots / 8 ||
+    for (; header.flags == 0 && header.slot > z->log.base && header.slot <= z->log.last;
+         header.slot++) {
+        bytes += blob_bytes(window_find(&z->log, header.slot)->entry).size;
+        if (bytes >= PAGE_BYTES || header.slot - m->header.slot == z->my.config.window_slots / 8 ||
             !local_may_add(&z->my, fx))
-            head.flags = ZAB_FLAG_ANSWER;
-        zab_send(z, m->from->node, head, fx);
+            header.flags = ZAB_FLAG_ANSWER;
+        zab_send(z, m->from->node, header, fx);
     }
 }
 
 static void on_history(struct zab *z, const struct zab_message *m, struct effects *fx)
 {
-    if (m->head.slot <= z->pulled_upto || m->head.slot <= z->history.commit)
+    if (m->header.slot <= z->pulled_upto || m->header.slot <= z->history.commit)
         return;
-    if (!term_log_holds(&z->history, m->head.slot - 1, m->head.prev_epoch)) {
+    if (!term_log_holds(&z->history, m->header.slot - 1, m->header.prev_epoch)) {
         /* The transaction follows a gap. Or the history contradicts what is committed, and so has
          * nothing to add to it. */
-        if (m->head.slot - 1 == z->history.commit)
+        if (m->header.slot - 1 == z->history.commit)
             zab_lead(z, z->history.commit, fx);
     } else if (zab_take(z, m, fx)) {
-        z->pulled_upto = m->head.slot;
+        z->pulled_upto = m->header.slot;
         z->election.deadline = z->my.now + z->my.config.election_ns;
-        if (m->head.flags & ZAB_FLAG_ANSWER)
+        if (m->header.flags & ZAB_FLAG_ANSWER)
             pull(z, fx);
     }
 }
@@ -152,18 +153,18 @@ static void on_history(struct zab *z, const struct zab_message *m, struct effect
 void zab_on_discovery(struct zab *z, const struct zab_message *m, struct effects *fx)
 {
     enum phase phase = z->election.phase;
-    uint8_t kind = m->head.kind;
-    bool same = m->head.epoch == z->accepted_epoch;
+    uint8_t kind = m->header.kind;
+    bool same = m->header.epoch == z->accepted_epoch;
     if (kind == ZAB_LOOKING) {
         on_looking(z, m, fx);
     } else if (kind == ZAB_CEPOCH && phase == PHASE_PRE_CANDIDATE) {
-        z->answered |= m->head.session == z->election.attempt ? peer_bit(m->from) : 0;
+        z->answered |= m->header.session == z->election.attempt ? peer_bit(m->from) : 0;
     } else if (kind == ZAB_NEWEPOCH) {
         on_new_epoch(z, m, fx);
     } else if (kind == ZAB_ACKEPOCH && same && phase == PHASE_CANDIDATE) {
         z->answered |= peer_bit(m->from);
         m->from->hears_us = true;
-        z->followers[m->from->index].summary = zab_summary_of(&m->head);
+        z->followers[m->from->index].summary = zab_summary_of(&m->header);
     } else if (kind == ZAB_PULL && same) {
         on_pull(z, m, fx);
     } else if (kind == ZAB_HISTORY && same && m->from->node == z->source) {

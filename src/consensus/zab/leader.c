@@ -46,32 +46,33 @@ void zab_lead(struct zab *z, uint64_t upto, struct effects *fx)
 void zab_ping(const struct zab *z, const struct peer *peer, struct effects *fx)
 {
     const struct zab_follower *f = &z->followers[peer->index];
-    struct zab_head head = {.kind = ZAB_PING, .stamp = z->my.now, .echo = peer_echo(&z->my, peer)};
+    struct zab_header header = {
+        .kind = ZAB_PING, .stamp = z->my.now, .echo = peer_echo(&z->my, peer)};
     if (peer_hears(&z->my, peer) && term_log_may_vote(&z->history))
-        head.flags |= ZAB_FLAG_HEARS_YOU;
+        header.flags |= ZAB_FLAG_HEARS_YOU;
     if (zab_leads(z) && f->session != 0) {
-        head.session = f->session;
-        head.slot = f->sent_upto;
+        header.session = f->session;
+        header.slot = f->sent_upto;
         if ((z->answered & peer_bit(peer)) == 0 || z->acked[peer->index] < f->sent_upto)
-            head.flags |= ZAB_FLAG_ANSWER;
+            header.flags |= ZAB_FLAG_ANSWER;
     }
-    zab_send(z, peer->node, head, fx);
+    zab_send(z, peer->node, header, fx);
 }
 
 void zab_on_follower(struct zab *z, const struct zab_message *m)
 {
     uint32_t index = m->from->index;
     struct zab_follower *f = &z->followers[index];
-    if (m->head.epoch != z->accepted_epoch)
+    if (m->header.epoch != z->accepted_epoch)
         return;
     /* Every message in flight after a gap is refused. Only the first refusal names the current
      * session, so only it starts a new one. */
-    if (m->head.kind == ZAB_ACKEPOCH && (f->session == 0 || f->session == m->head.session))
-        synchronise(z, f, zab_summary_of(&m->head));
-    if (m->head.kind == ZAB_ACK && m->head.slot <= z->log.last) {
+    if (m->header.kind == ZAB_ACKEPOCH && (f->session == 0 || f->session == m->header.session))
+        synchronise(z, f, zab_summary_of(&m->header));
+    if (m->header.kind == ZAB_ACK && m->header.slot <= z->log.last) {
         m->from->hears_us = true;
         z->answered |= peer_bit(m->from);
-        z->acked[index] = max_u64(z->acked[index], m->head.slot);
+        z->acked[index] = max_u64(z->acked[index], m->header.slot);
     }
 }
 
@@ -127,18 +128,19 @@ static void commit(struct zab *z, struct effects *fx)
 static void stream(struct zab *z, uint16_t to, struct zab_follower *f, struct effects *fx)
 {
     if (f->session != 0 && f->sent_upto < z->log.base) {
-        zab_send(z, to, (struct zab_head){.kind = ZAB_SNAP, .slot = z->log.base}, fx);
+        zab_send(z, to, (struct zab_header){.kind = ZAB_SNAP, .slot = z->log.base}, fx);
         f->session = 0;
     }
     while (f->session != 0 && (!f->told || f->sent_upto < z->log.last) &&
            local_may_add(&z->my, fx)) {
-        struct zab_head head = {.kind = ZAB_NEWLEADER, .slot = f->sent_upto, .session = f->session};
+        struct zab_header header = {
+            .kind = ZAB_NEWLEADER, .slot = f->sent_upto, .session = f->session};
         if (f->told || f->sent_upto < z->initial_upto) {
-            head.kind = f->told ? ZAB_PROPOSE : ZAB_DIFF;
-            head.slot = ++f->sent_upto;
+            header.kind = f->told ? ZAB_PROPOSE : ZAB_DIFF;
+            header.slot = ++f->sent_upto;
         }
-        f->told |= head.kind == ZAB_NEWLEADER;
-        zab_send(z, to, head, fx);
+        f->told |= header.kind == ZAB_NEWLEADER;
+        zab_send(z, to, header, fx);
     }
 }
 
@@ -149,12 +151,12 @@ void zab_pump_leader(struct zab *z, struct effects *fx)
         uint32_t before = fx->count; /* every message carries the commit point */
         stream(z, peer->node, &z->followers[peer->index], fx);
         if (fx->count == before && z->announced_upto < z->log.delivered_upto)
-            zab_send(z, peer->node, (struct zab_head){.kind = ZAB_COMMIT}, fx);
+            zab_send(z, peer->node, (struct zab_header){.kind = ZAB_COMMIT}, fx);
     }
     z->announced_upto = z->log.delivered_upto;
     const struct peer *next = election_successor(&z->election, &z->my);
     if (next != NULL && zab_established(z) && z->acked[next->index] == z->log.last) {
-        election_told_successor(&z->election, &z->my);
-        zab_send(z, next->node, (struct zab_head){.kind = ZAB_TRANSFER_NOW}, fx);
+        election_transfer_sent(&z->election, &z->my);
+        zab_send(z, next->node, (struct zab_header){.kind = ZAB_TRANSFER_NOW}, fx);
     }
 }

@@ -45,8 +45,8 @@ static void on_start(void *engine, const struct input *input, struct effects *fx
 static void send_read(const struct local *my, uint16_t to, const struct read_index_message *read,
                       struct effects *fx)
 {
-    struct zab_head head = {.kind = (uint8_t)(ZAB_READ + read->word), .read = *read};
-    zab_send((const struct zab *)my, to, head, fx);
+    struct zab_header header = {.kind = (uint8_t)(ZAB_READ + read->kind), .read = *read};
+    zab_send((const struct zab *)my, to, header, fx);
 }
 
 static struct read_index_view view_of(const struct zab *z)
@@ -61,19 +61,20 @@ static void on_read(void *engine, const struct input *input, struct effects *fx)
 }
 
 /* Updates what is known of the sender of any message, and handles a PING. */
-static void heard(struct zab *z, struct peer *peer, const struct zab_head *head, struct effects *fx)
+static void heard(struct zab *z, struct peer *peer, const struct zab_header *header,
+                  struct effects *fx)
 {
-    peer_heard(&z->my, peer, head->delivered_upto, head->kind == ZAB_PING);
-    z->epochs[peer->index] = max_u64(z->epochs[peer->index], head->epoch);
-    if (head->epoch > z->accepted_epoch && z->election.phase >= PHASE_CANDIDATE)
+    peer_heard(&z->my, peer, header->delivered_upto, header->kind == ZAB_PING);
+    z->epochs[peer->index] = max_u64(z->epochs[peer->index], header->epoch);
+    if (header->epoch > z->accepted_epoch && z->election.phase >= PHASE_CANDIDATE)
         zab_step_down(z); /* the sender can never follow in this epoch */
-    if (head->kind != ZAB_PING)
+    if (header->kind != ZAB_PING)
         return;
-    peer_measure(&z->my, peer, head->stamp, head->echo);
-    if (election_meet(&z->election, &z->my, peer, (head->flags & ZAB_FLAG_HEARS_YOU) != 0))
+    peer_measure(&z->my, peer, header->stamp, header->echo);
+    if (election_on_beat(&z->election, &z->my, peer, (header->flags & ZAB_FLAG_HEARS_YOU) != 0))
         zab_ping(z, peer, fx);
     if (z->election.leader == peer->node && !z->election.suspected &&
-        (head->flags & ZAB_FLAG_LEADING) == 0 && head->epoch >= z->accepted_epoch)
+        (header->flags & ZAB_FLAG_LEADING) == 0 && header->epoch >= z->accepted_epoch)
         election_suspect(&z->election, &z->my); /* it has stepped down, or restarted */
 }
 
@@ -83,20 +84,21 @@ static void on_message(void *engine, const struct input *input, struct effects *
     struct zab_message m = {.from = local_peer(&z->my, input->from), .entry = input->entry};
     if (local_reads_on_message(&z->reads, view_of(z), input, fx))
         return;
-    if (m.from == NULL || !z->my.started || !head_decode(&zab_messages, input->head, &m.head)) {
+    if (m.from == NULL || !z->my.started ||
+        !header_decode(&zab_messages, input->header, &m.header)) {
         z->my.counters.dropped++;
         return;
     }
-    if (m.head.kind == ZAB_NEWEPOCH && !read_lease_lets(&z->reads.lease, z->my.now, input->from))
+    if (m.header.kind == ZAB_NEWEPOCH && !read_lease_lets(&z->reads.lease, z->my.now, input->from))
         return; /* the candidate will retry */
-    heard(z, m.from, &m.head, fx);
-    bool followed = (m.head.flags & ZAB_FLAG_LEADING) != 0 && zab_on_leader(z, &m, fx);
+    heard(z, m.from, &m.header, fx);
+    bool followed = (m.header.flags & ZAB_FLAG_LEADING) != 0 && zab_on_leader(z, &m, fx);
     bool votes = term_log_may_vote(&z->history);
-    if (m.head.kind >= ZAB_READ) {
-        enum read_word word = m.head.read.word = (enum read_word)(m.head.kind - ZAB_READ);
-        if ((word != READ_ROUND || (followed && votes)) &&
-            (word != READ_ACK || m.head.epoch == z->accepted_epoch))
-            read_index_on_message(&z->reads, view_of(z), m.from, &m.head.read, fx);
+    if (m.header.kind >= ZAB_READ) {
+        enum read_kind kind = m.header.read.kind = (enum read_kind)(m.header.kind - ZAB_READ);
+        if ((kind != READ_ROUND || (followed && votes)) &&
+            (kind != READ_ACK || m.header.epoch == z->accepted_epoch))
+            read_index_on_message(&z->reads, view_of(z), m.from, &m.header.read, fx);
     } else if (zab_leads(z)) {
         zab_on_follower(z, &m);
     } else if (votes) {
@@ -114,7 +116,7 @@ static void on_time(void *engine, const struct input *input, struct effects *fx)
         bool undisputed = e->undisputed;
         zab_campaign(z, undisputed, fx);
         e->undisputed = undisputed && e->phase == PHASE_CANDIDATE;
-    } else if (due == ELECTION_REPEAT && election_stand_on(e, &z->my)) {
+    } else if (due == ELECTION_REPEAT && election_repeat(e, &z->my)) {
         zab_ask(z, fx);
     } else if (due == ELECTION_GIVE_UP) {
         zab_step_down(z);
@@ -134,7 +136,7 @@ static void on_peer(void *engine, const struct input *input, struct effects *fx)
 {
     struct zab *z = engine;
     struct peer *peer = local_peer(&z->my, input->from);
-    if (input->anew) {
+    if (input->lost_state) {
         z->answered &= ~peer_bit(peer);
         z->acked[peer->index] = z->followers[peer->index].session = 0;
     }
@@ -154,13 +156,13 @@ static void on_transfer(void *engine, const struct input *input, struct effects 
 
 /* Handles a lost disk and vote recovery. A recovering member may have acknowledged that epoch, and
  * granted a lease. */
-static void on_memory(void *engine, const struct input *input, struct effects *fx)
+static void on_forget_or_recover(void *engine, const struct input *input, struct effects *fx)
 {
     struct zab *z = engine;
     z->my.nonvoting = input->kind == INPUT_FORGET;
     if (z->election.phase != PHASE_FOLLOWING)
         zab_step_down(z);
-    if (input->kind == INPUT_RECALL) {
+    if (input->kind == INPUT_RECOVER) {
         zab_accept_epoch(z, input->ballot.round, fx);
         zab_persist(z, 0, fx); /* its delivered slot stands in for the state that it lost */
         read_lease_start(&z->reads.lease, z->my.now);
@@ -183,7 +185,7 @@ static void zab_settle(void *engine, struct effects *fx)
     else
         zab_pump_fetch(z, fx);
     read_index_pump(&z->reads, view_of(z), fx);
-    election_tell_role(&z->election, &z->my, zab_established(z), ballot_of(z), fx);
+    election_emit_role(&z->election, &z->my, zab_established(z), ballot_of(z), fx);
 }
 
 static uint64_t zab_wake(const void *engine)
@@ -269,8 +271,8 @@ const struct engine_ops engine_zab = {
            [INPUT_PEER] = on_peer,
            [INPUT_HEARD] = on_heard,
            [INPUT_TRANSFER] = on_transfer,
-           [INPUT_FORGET] = on_memory,
-           [INPUT_RECALL] = on_memory},
+           [INPUT_FORGET] = on_forget_or_recover,
+           [INPUT_RECOVER] = on_forget_or_recover},
     .settle = zab_settle,
     .wake = zab_wake,
     .proposer = zab_proposer,

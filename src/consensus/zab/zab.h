@@ -45,7 +45,7 @@ enum {
 };
 
 /* The header of a message or record. */
-struct zab_head {
+struct zab_header {
     uint8_t kind;
     uint8_t flags;
     uint64_t epoch; /* the writer's acceptedEpoch; record ENTRY: that of the zxid */
@@ -59,7 +59,7 @@ struct zab_head {
     struct read_index_message read;
 };
 
-extern const struct head_format zab_messages, zab_records;
+extern const struct header_format zab_messages, zab_records;
 
 /* How recent a history is, as an ACKEPOCH tells it. */
 struct zab_summary {
@@ -111,7 +111,7 @@ struct zab {
 /* A received message. */
 struct zab_message {
     struct peer *from;
-    struct zab_head head;
+    struct zab_header header;
     struct blob *entry;
 };
 
@@ -128,7 +128,7 @@ static inline bool zab_established(const struct zab *z)
 /* message.c */
 /* The caller sets kind, flags, slot and session; the rest is filled in from the state. A message
  * that reports durable state waits for the disk. */
-void zab_send(const struct zab *z, uint16_t to, struct zab_head head, struct effects *fx);
+void zab_send(const struct zab *z, uint16_t to, struct zab_header header, struct effects *fx);
 
 /* history.c */
 /* Writes both epochs. */
@@ -175,9 +175,10 @@ void zab_pump_leader(struct zab *z, struct effects *fx);
 bool zab_on_leader(struct zab *z, const struct zab_message *m, struct effects *fx);
 void zab_pump_fetch(struct zab *z, struct effects *fx);
 
-static inline struct zab_summary zab_summary_of(const struct zab_head *head)
+static inline struct zab_summary zab_summary_of(const struct zab_header *header)
 {
-    return (struct zab_summary){head->current, head->slot_epoch, head->slot, head->delivered_upto};
+    return (struct zab_summary){header->current, header->slot_epoch, header->slot,
+                                header->delivered_upto};
 }
 
 #endif

@@ -10,7 +10,7 @@ static void write_requests(const struct consul_front *api, struct buffer *out)
     static const char *const areas[AREAS] = {"kv",      "txn",    "session", "agent",
                                              "catalog", "health", "status"};
     const char *name = "synod_consul_requests_total";
-    metric_head(out, METRIC_COUNTER, name, "Requests to Consul's HTTP API.");
+    metric_header(out, METRIC_COUNTER, name, "Requests to Consul's HTTP API.");
     for (unsigned area = 0; area < AREAS; area++) {
         for (unsigned write = 0; write < 2; write++)
             metric_labelled(out, name, (double)api->requests[area][write], "api=\"%s\",kind=\"%s\"",
@@ -25,7 +25,7 @@ static void write_checks(const struct machine *machine, struct buffer *out)
     struct consul_cursor cursor = consul_checks(machine, BYTES_EMPTY);
     for (struct consul_check check; consul_checks_next(&cursor, &check);)
         counts[check.status]++;
-    metric_head(out, METRIC_GAUGE, name, "Consul health checks, by status.");
+    metric_header(out, METRIC_GAUGE, name, "Consul health checks, by status.");
     for (unsigned status = 0; status < COUNT_OF(counts); status++)
         metric_labelled(out, name, (double)counts[status], "status=\"%s\"",
                         consul_health_names[status]);

@@ -115,7 +115,7 @@ struct buffer query_buffer(const struct query *query)
     struct front *front = query->call->front;
     struct buffer buffer;
     buffer_init(&buffer, front->mem,
-                (size_t)max_u64(front->config.output_bytes_max, answer_bytes_max(front)));
+                (size_t)max_u64(front->config.output_bytes_max, response_bytes_max(front)));
     return buffer;
 }
 
@@ -203,7 +203,7 @@ static void render(struct query *query, uint64_t index)
 static bool should_block(const struct query *query, uint64_t index)
 {
     uint64_t seen = query->wait.index;
-    bool lost = index < seen && seen < consul_indexes(query_machine(query))->leap;
+    bool lost = index < seen && seen < consul_indexes(query_machine(query))->bump;
     return index <= seen && !lost &&
            replica_now(query->call->front->replica) < query->wait.until_ns;
 }
@@ -271,7 +271,7 @@ void query_read(struct query *query)
         answer(query);
     else if (!query->stale)
         call_when_fresh(call, on_fresh);
-    else if (!call_passes(call, call_standing(call)))
+    else if (!call_passes(call, call_check_corrupt(call)))
         return;
     else if (call_recent(call))
         on_recent(call);

@@ -131,7 +131,7 @@ static void on_hashed(struct call *call, const char *hash)
 static void change_password(struct call *call, enum users_verb verb, const char *name,
                             const char *password)
 {
-    if (!call_demands(call, strlen(password) <= PASSWORD_MAX,
+    if (!call_require(call, strlen(password) <= PASSWORD_MAX,
                       "synod: the password is longer than 72 bytes: use a shorter one"))
         return;
     struct password_call *state = password_keep(call, name, password);
@@ -160,7 +160,7 @@ static void change_password_hash(struct call *call, const char *name, const char
     bool bcrypt = strlen(encoded) == (size_t)size &&
                   EVP_DecodeBlock((uint8_t *)hash, (const uint8_t *)encoded, size) > 0 &&
                   strlen(hash) == PASSWORD_HASH_SIZE && hash[0] == '$' && hash[1] == '2';
-    if (call_demands(call, bcrypt, "synod: hashedPassword must be a bcrypt hash in base64"))
+    if (call_require(call, bcrypt, "synod: hashedPassword must be a bcrypt hash in base64"))
         change_names(call, USERS_PASSWORD, name, hash);
 }
 
@@ -258,8 +258,8 @@ static void on_users_fresh(struct call *call)
 static void call_authenticate(struct call *call, const void *message)
 {
     const Etcdserverpb__AuthenticateRequest *request = message;
-    char room[400];
-    struct text fields = text_of(room, sizeof room);
+    char buffer[400];
+    struct text fields = text_of(buffer, sizeof buffer);
     text_add(&fields, ",\"name\":");
     text_json(&fields, bytes_text(request->name));
     audit_fields(call, &fields);

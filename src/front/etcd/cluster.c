@@ -34,7 +34,7 @@ static Etcdserverpb__Member *member_message(struct front *front,
     message->n_clienturls = member->client_urls_count;
     message->clienturls = message_texts(arena, member->client_urls, member->client_urls_count);
     message->islearner = replica_learns(front->replica, member->id);
-    message->synod_rank = replica_rank(front->replica, member->id) - RANK_USUAL;
+    message->synod_rank = replica_rank(front->replica, member->id) - RANK_DEFAULT;
     return message;
 }
 
@@ -182,8 +182,8 @@ static void on_change_chosen(struct request *request, enum status status,
 static void change_members(struct call *call, const struct member_change *change)
 {
     struct membership *state = call_state(call, sizeof *state);
-    char room[400];
-    struct text fields = text_of(room, sizeof room);
+    char buffer[400];
+    struct text fields = text_of(buffer, sizeof buffer);
     if (change->id != 0)
         text_print(&fields, ",\"member\":\"%" PRIx64 "\"", change->id);
     if (change->peer_urls_count > 0) {

@@ -27,7 +27,7 @@ static enum status fields_read(struct bytes message, const struct field *fields,
                                void *into)
 {
     struct reader r = reader_of(message);
-    struct field_seen seen;
+    struct wire_field seen;
     while (field_next(&r, &seen)) {
         if (seen.number >= count || fields[seen.number].kind == KIND_UNKNOWN)
             continue;
@@ -178,7 +178,7 @@ static enum status operation_read(struct unfolding *u, struct bytes message, uin
                                   struct command *ret)
 {
     struct reader r = reader_of(message);
-    struct field_seen seen;
+    struct wire_field seen;
     enum status status = STATUS_OK;
     *ret = (struct command){.kind = 0};
     while (status == STATUS_OK && field_next(&r, &seen)) {
@@ -201,7 +201,7 @@ static enum status txn_count(const struct unfolding *u, struct bytes message,
                              uint32_t counts[TXN_FIELDS])
 {
     struct reader r = reader_of(message);
-    struct field_seen seen;
+    struct wire_field seen;
     while (field_next(&r, &seen)) {
         if (seen.number < TXN_COMPARE || seen.number >= TXN_FIELDS)
             continue;
@@ -234,7 +234,7 @@ static enum status txn_read(struct unfolding *u, struct bytes message, uint32_t 
                             .txn = {compares, counts[TXN_COMPARE], lists[TXN_SUCCESS],
                                     counts[TXN_SUCCESS], lists[TXN_FAILURE], counts[TXN_FAILURE]}};
     struct reader r = reader_of(message);
-    struct field_seen seen;
+    struct wire_field seen;
     while (status == STATUS_OK && field_next(&r, &seen)) {
         if (seen.number == TXN_COMPARE)
             status = compare_read(seen.content, compares++);

@@ -9,7 +9,7 @@
 
 /* Added to the auth revision by a restore. It exceeds the number of changes to users that a cluster
  * makes after its backup. */
-#define REVISION_LEAP UINT64_C(1000000000)
+#define REVISION_BUMP UINT64_C(1000000000)
 #define COMPACTION_SLICE 65536u
 
 /* A backup is a whole number of pages, followed by their 32-byte SHA-256. */
@@ -254,7 +254,7 @@ enum status database_restore(const struct database *database, const struct datab
     struct store_loader *loader = store_load(store);
     bool sound = store_load_begin(loader, &begin) &&
                  each_lease(database, change, loader, &leases) && each_change(database, loader) &&
-                 store_load_whole(loader);
+                 store_load_complete(loader);
     return finish_restore(store, loader, sound, error);
 }
 
@@ -305,7 +305,7 @@ static uint32_t combined_kind(const struct user_role *role, const struct permiss
 
 static bool read_role(struct users *users, struct arena *arena, struct bytes value)
 {
-    const Authpb__Role *role = message_unfold(arena, &authpb__role__descriptor, value);
+    const Authpb__Role *role = message_unpack(arena, &authpb__role__descriptor, value);
     if (role == NULL ||
         !apply(users, (struct users_change){.verb = ROLES_ADD, .name = message_bytes(role->name)}))
         return false;
@@ -324,7 +324,7 @@ static bool read_role(struct users *users, struct arena *arena, struct bytes val
 
 static bool read_user(struct users *users, struct arena *arena, struct bytes value)
 {
-    const Authpb__User *user = message_unfold(arena, &authpb__user__descriptor, value);
+    const Authpb__User *user = message_unpack(arena, &authpb__user__descriptor, value);
     if (user == NULL)
         return false;
     struct users_change add = {.verb = USERS_ADD,
@@ -381,7 +381,7 @@ static bool read_auth(const struct database *database, struct users *users)
     /* The file does not record when each user last changed. So the revision is raised to invalidate
      * every token that was issued for another state of the users, earlier or later. */
     if (users->users_count > 0)
-        good &= !__builtin_add_overflow(users->revision, REVISION_LEAP, &users->revision);
+        good &= !__builtin_add_overflow(users->revision, REVISION_BUMP, &users->revision);
     for (uint32_t i = 0; i < users->users_count; i++)
         users->users[i].since = users->revision;
     return good && !pairs.failed;

@@ -1,7 +1,7 @@
 /* The state that the handlers of etcd's API keep between calls, and its metrics. */
 #include "front/etcd/handler.h"
 
-static double under_way(const struct front *front, const struct method *method)
+static double in_flight(const struct front *front, const struct method *method)
 {
     struct histogram ended = {0};
     front_add_durations(front, method, &ended);
@@ -41,9 +41,9 @@ static void write_single_methods(const struct front *front, struct buffer *out)
                    "Learners promoted through this member.",
                    front_counted(front, named(front, "MemberPromote"), METHOD_HANDLED));
     metric_real(out, METRIC_GAUGE, "etcd_disk_defrag_inflight", "Defragment calls in progress.",
-                under_way(front, named(front, "Defragment")));
+                in_flight(front, named(front, "Defragment")));
     metric_real(out, METRIC_GAUGE, "etcd_debugging_mvcc_watch_stream_total", "Open watch streams.",
-                under_way(front, named(front, "Watch")));
+                in_flight(front, named(front, "Watch")));
 }
 
 void etcd_metrics(struct front *front, struct buffer *out)
@@ -52,7 +52,7 @@ void etcd_metrics(struct front *front, struct buffer *out)
     static const char *const kinds[READ_KINDS] = {"quorum", "lease", "bounded", "serializable"};
     uint64_t all = 0;
     write_single_methods(front, out);
-    metric_head(out, METRIC_COUNTER, name, "Range requests, by consistency mechanism.");
+    metric_header(out, METRIC_COUNTER, name, "Range requests, by consistency mechanism.");
     for (unsigned i = 0; i < READ_KINDS; i++) {
         metric_labelled(out, name, (double)etcd_of(front)->reads[i], "kind=\"%s\"", kinds[i]);
         all += etcd_of(front)->reads[i];

@@ -76,9 +76,9 @@ static const struct failure refusals[] = {
     [REFUSAL_LOCK_MODE] =
         {GRPC_FAILED_PRECONDITION,
          "synod: this lease already holds or waits for the lock in another mode: release it first"},
-    [REFUSAL_LINE_TOO_LONG] = {GRPC_RESOURCE_EXHAUSTED,
-                               "synod: a wait queue is limited to 20000 keys: retry later, or use "
-                               "a name that is not the prefix of other keys"},
+    [REFUSAL_QUEUE_TOO_LONG] = {GRPC_RESOURCE_EXHAUSTED,
+                                "synod: a wait queue is limited to 20000 keys: retry later, or use "
+                                "a name that is not the prefix of other keys"},
     [REFUSAL_ARRIVAL_INVALID] = {GRPC_INVALID_ARGUMENT,
                                  "synod: an arrival needs a party name, a phase (from 1) and the "
                                  "number of parties (1 to 10000)"},

@@ -13,7 +13,7 @@ typedef Grpc__Health__V1__HealthCheckResponse__ServingStatus serving;
 struct health_watch {
     struct call *call;
     struct timer timer;
-    serving told;
+    serving sent;
 };
 
 static serving health_now(struct front *front)
@@ -48,11 +48,11 @@ static void call_health_list(struct call *call, struct bytes message)
     call_reply(call, &reply.base);
 }
 
-static void health_tell(struct health_watch *watch, serving status)
+static void health_send(struct health_watch *watch, serving status)
 {
     Grpc__Health__V1__HealthCheckResponse reply = GRPC__HEALTH__V1__HEALTH_CHECK_RESPONSE__INIT;
     reply.status = status;
-    watch->told = status;
+    watch->sent = status;
     call_send(watch->call, &reply.base, BYTES_EMPTY);
 }
 
@@ -61,8 +61,8 @@ static void on_check(struct timer *timer)
     struct health_watch *watch = container_of(timer, struct health_watch, timer);
     struct front *front = watch->call->front;
     serving status = health_now(front);
-    if (status != watch->told && call_output_waiting(watch->call) == 0)
-        health_tell(watch, status);
+    if (status != watch->sent && call_output_waiting(watch->call) == 0)
+        health_send(watch, status);
     timer_set(front_timers(front), &watch->timer, WATCH_CHECK_MS);
 }
 
@@ -73,7 +73,7 @@ static void call_health_watch(struct call *call, const void *message)
     watch->call = call;
     timer_init(&watch->timer, on_check);
     if (request->service[0] != '\0')
-        health_tell(watch, SERVICE_UNKNOWN);
+        health_send(watch, SERVICE_UNKNOWN);
     else
         on_check(&watch->timer);
 }

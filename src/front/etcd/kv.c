@@ -64,7 +64,7 @@ static void txn_read(struct call *call, const struct command *command)
         result.refusal = call_fence_command(call, command);
     if (result.refusal == REFUSAL_NONE)
         machine_txn_read(front_machine(front), &command->txn, &front->arena,
-                         answer_bytes_max(front), &result);
+                         response_bytes_max(front), &result);
     if (read_stands(call, command_txn_serializable(&command->txn)) &&
         call_passes(call, result.refusal))
         reply_result(call, &result);
@@ -100,7 +100,7 @@ static void call_txn(struct call *call, struct bytes message)
         return;
     }
     if (!call_passes(call, command_check(&command, call->front->config.txn_ops_max)) ||
-        !call_passes(call, call_standing(call)))
+        !call_passes(call, call_check_corrupt(call)))
         return;
     struct txn_wait *wait = call_state(call, sizeof *wait + message.size);
     wait->size = bytes_copy(wait->message, message).size;

@@ -29,15 +29,15 @@ static void call_wait_fenced(struct call *call)
 {
     const struct waiter *waiter = call->state;
     struct front *front = call->front;
-    if (!fence_stands(front_machine(front)))
+    if (!fence_active(front_machine(front)))
         return;
     struct arena arena;
     arena_init(&arena, front->mem);
-    struct key_range line = lock_line(&arena, bytes_of(waiter->name, waiter->name_size));
+    struct key_range queue = lock_keys(&arena, bytes_of(waiter->name, waiter->name_size));
     if (fence_mark(front_machine(front), call->stream.foreign_lease, true) != REFUSAL_NONE)
         call_fail_text(call, GRPC_UNAVAILABLE,
                        "synod: the lease has moved, or is moving, to another cluster: call again");
-    else if (call_fence_range(call, &line) == REFUSAL_PREFIX_MOVED)
+    else if (call_fence_range(call, &queue) == REFUSAL_PREFIX_MOVED)
         call_fail_text(call, GRPC_UNAVAILABLE,
                        "synod: the key has moved to another cluster during this call: call again");
     arena_release(&arena);
@@ -52,8 +52,8 @@ static void on_event(void *owner, enum wait_event event, const struct wait_state
         call_wait_fenced(call);
     if (call->finished)
         return;
-    if (call_standing(call) != REFUSAL_NONE) {
-        call_refuse(call, call_standing(call));
+    if (call_check_corrupt(call) != REFUSAL_NONE) {
+        call_refuse(call, call_check_corrupt(call));
     } else if (event == WAIT_FAILED && state->status == STATUS_NO_SPACE) {
         call_refuse(call, REFUSAL_NO_SPACE);
     } else if (event == WAIT_FAILED && state->status != STATUS_OK) {
@@ -138,7 +138,7 @@ void election_reword(const struct call *call, enum status status, enum refusal r
         failure->code = GRPC_UNKNOWN;
 }
 
-static void join_line(struct call *call, struct command_lock lock, const struct wording *wording)
+static void join_queue(struct call *call, struct command_lock lock, const struct wording *wording)
 {
     struct command command = {.kind = COMMAND_LOCK,
                               .payload = PAYLOAD_OF(struct command_lock, lock)};
@@ -168,7 +168,7 @@ static void call_lock(struct call *call, const void *message)
                                            {GRPC_UNKNOWN, "mutex: session is expired"}};
     const V3lockpb__LockRequest *request = message;
     struct command_lock lock = {.name = message_bytes(request->name), .lease = request->lease};
-    join_line(call, lock, &wording);
+    join_queue(call, lock, &wording);
 }
 
 static void call_unlock(struct call *call, const void *message)
@@ -203,7 +203,7 @@ static void call_campaign(struct call *call, const void *message)
                                 .lease = request->lease,
                                 .has_value = true,
                                 .value = message_bytes(request->value)};
-    join_line(call, lock, &wording);
+    join_queue(call, lock, &wording);
 }
 
 static bool names_leader(struct call *call, const V3electionpb__LeaderKey *leader)
@@ -263,12 +263,12 @@ static void call_observe(struct call *call, const void *message)
 {
     const V3electionpb__LeaderRequest *request = message;
     struct bytes name = message_bytes(request->name);
-    struct key_range line = lock_line(&call->front->arena, name);
+    struct key_range queue = lock_keys(&call->front->arena, name);
     if (!call_passes(call,
-                     name.size > LOCK_NAME_MAX ? REFUSAL_LOCK_NAME : access_range(call, &line)))
+                     name.size > LOCK_NAME_MAX ? REFUSAL_LOCK_NAME : access_range(call, &queue)))
         return;
     struct observing *observing = call_state(call, sizeof *observing + name.size);
-    name.data = memcpy(observing->name, line.key.data, name.size);
+    name.data = memcpy(observing->name, queue.key.data, name.size);
     observing->observer = (struct observer){.name = name, .wakeup = {wake, call}};
     call_wake(call);
 }
@@ -287,14 +287,14 @@ static void call_observe_woken(struct call *call)
     struct front *front = call->front;
     struct observing *observing = call->state;
     struct observation seen;
-    if (call_method(call)->stream && !call_has_room(call))
+    if (call_method(call)->stream && !call_await_space(call))
         return;
-    struct key_range line = lock_line(&front->arena, observing->observer.name);
-    enum refusal refusal = call_standing(call);
+    struct key_range queue = lock_keys(&front->arena, observing->observer.name);
+    enum refusal refusal = call_check_corrupt(call);
     if (refusal == REFUSAL_NONE)
-        refusal = access_range_still(call, &line);
+        refusal = access_range_still(call, &queue);
     if (refusal == REFUSAL_NONE)
-        refusal = call_fence_range(call, &line);
+        refusal = call_fence_range(call, &queue);
     if (refusal == REFUSAL_NONE)
         refusal = observer_next(&observing->observer, front_store(front), &front->arena, &seen);
     if (refusal == REFUSAL_NONE)
@@ -310,8 +310,8 @@ static void call_observe_fenced(struct call *call)
     const struct observing *observing = call->state;
     struct arena arena;
     arena_init(&arena, call->front->mem);
-    struct key_range line = lock_line(&arena, observing->observer.name);
-    (void)call_passes(call, call_fence_range(call, &line));
+    struct key_range queue = lock_keys(&arena, observing->observer.name);
+    (void)call_passes(call, call_fence_range(call, &queue));
     arena_release(&arena);
 }
 
@@ -355,11 +355,11 @@ static void call_acquire(struct call *call, const void *message)
          "lease expired; stop the work that it protects, then acquire it again"}};
     bool hold = call_method(call)->stream;
     const Synod__V1__AcquireRequest *request = message;
-    if (!call_demands(call, request->name.len > 0, "synod: the lock needs a name") ||
-        !call_demands(call, request->wait_ms >= -1, WAIT_MS_RULE) ||
-        !call_demands(call, hold || request->lease != 0,
+    if (!call_require(call, request->name.len > 0, "synod: the lock needs a name") ||
+        !call_require(call, request->wait_ms >= -1, WAIT_MS_RULE) ||
+        !call_require(call, hold || request->lease != 0,
                       "synod: Acquire needs a lease: grant one and renew it, or use Hold") ||
-        !call_demands(call, request->ttl >= 0 && request->ttl <= LEASE_TTL_MAX,
+        !call_require(call, request->ttl >= 0 && request->ttl <= LEASE_TTL_MAX,
                       "synod: ttl must be a number of seconds, at most 9000000000"))
         return;
     struct command command = {
@@ -385,7 +385,7 @@ static void on_released(struct call *call, const struct result *result)
 static void call_release(struct call *call, const void *message)
 {
     const Synod__V1__ReleaseRequest *request = message;
-    if (!call_demands(
+    if (!call_require(
             call, request->key.len > 0 && request->token > 0,
             "synod: the request needs the key and the token that were returned with the lock"))
         return;
@@ -410,7 +410,7 @@ static void call_arrive(struct call *call, const void *message)
         {GRPC_ABORTED, "synod: the arrival is no longer valid: its key was deleted or its lease "
                        "has ended; arrive again as the same party"}};
     const Synod__V1__ArriveRequest *request = message;
-    if (!call_demands(call, request->wait_ms >= -1, WAIT_MS_RULE))
+    if (!call_require(call, request->wait_ms >= -1, WAIT_MS_RULE))
         return;
     struct command command = {
         .kind = COMMAND_ARRIVE,
@@ -421,17 +421,17 @@ static void call_arrive(struct call *call, const void *message)
               &wording);
 }
 
-#define IN_LINE                                                                                    \
+#define WAITING                                                                                    \
     .waits = true, .over = call_wait_over, .gone = call_wait_gone, .fenced = call_wait_fenced
 
 const struct method etcd_lock_methods[] = {
-    {"Lock", "/v3/lock/lock", ACCESS_ASKED, .request = call_lock, IN_LINE},
+    {"Lock", "/v3/lock/lock", ACCESS_ASKED, .request = call_lock, WAITING},
     {"Unlock", "/v3/lock/unlock", ACCESS_ASKED, .request = call_unlock},
     {0},
 };
 
 const struct method election_methods[] = {
-    {"Campaign", "/v3/election/campaign", ACCESS_ASKED, .request = call_campaign, IN_LINE},
+    {"Campaign", "/v3/election/campaign", ACCESS_ASKED, .request = call_campaign, WAITING},
     {"Proclaim", "/v3/election/proclaim", ACCESS_ASKED, .request = call_proclaim},
     {"Resign", "/v3/election/resign", ACCESS_ASKED, .request = call_resign},
     {"Leader", "/v3/election/leader", ACCESS_ASKED, .fresh = true, .request = call_observe,
@@ -443,14 +443,14 @@ const struct method election_methods[] = {
 };
 
 const struct method lock_methods[] = {
-    {"Acquire", "/synod/v1/lock/acquire", ACCESS_ASKED, .request = call_acquire, IN_LINE},
+    {"Acquire", "/synod/v1/lock/acquire", ACCESS_ASKED, .request = call_acquire, WAITING},
     {"Hold", "/synod/v1/lock/hold", ACCESS_ASKED, .stream = true, .request = call_acquire,
-     .alive = call_wait_alive, IN_LINE},
+     .alive = call_wait_alive, WAITING},
     {"Release", "/synod/v1/lock/release", ACCESS_ASKED, .request = call_release},
     {0},
 };
 
 const struct method barrier_methods[] = {
-    {"Arrive", "/synod/v1/barrier/arrive", ACCESS_ASKED, .request = call_arrive, IN_LINE},
+    {"Arrive", "/synod/v1/barrier/arrive", ACCESS_ASKED, .request = call_arrive, WAITING},
     {0},
 };

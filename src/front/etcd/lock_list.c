@@ -18,9 +18,9 @@ struct census {
 
 static bool may_see(struct call *call, struct bytes name)
 {
-    struct key_range line = lock_line(&call->front->arena, name);
-    return access_range_still(call, &line) == REFUSAL_NONE &&
-           call_fence_range(call, &line) == REFUSAL_NONE;
+    struct key_range queue = lock_keys(&call->front->arena, name);
+    return access_range_still(call, &queue) == REFUSAL_NONE &&
+           call_fence_range(call, &queue) == REFUSAL_NONE;
 }
 
 static void count_key(void *owner, struct bytes key, int64_t lease)
@@ -44,10 +44,10 @@ static void count_key(void *owner, struct bytes key, int64_t lease)
     census->count += !census->more;
 }
 
-static uint64_t line_length(const struct store *store, struct bytes name, struct arena *arena)
+static uint64_t queue_length(const struct store *store, struct bytes name, struct arena *arena)
 {
-    struct key_range line = lock_line(arena, name);
-    return store_count(store, &line);
+    struct key_range queue = lock_keys(arena, name);
+    return store_count(store, &queue);
 }
 
 static void call_lock_list_woken(struct call *call)
@@ -70,9 +70,9 @@ static void call_lock_list_woken(struct call *call)
         struct kv first;
         locks[i] = message_new(&front->arena, &synod__v1__lock_info__descriptor);
         locks[i]->name = message_data(census.names[i]);
-        locks[i]->length = line_length(store, census.names[i], &front->arena);
+        locks[i]->length = queue_length(store, census.names[i], &front->arena);
         keys += locks[i]->length;
-        if (keys > LOCK_LINE_MAX ||
+        if (keys > LOCK_QUEUE_MAX ||
             lock_leader(store, census.names[i], &front->arena, &first) != REFUSAL_NONE)
             continue;
         first.value.size = first.value.size < NOTE_MAX ? first.value.size : NOTE_MAX;
@@ -90,29 +90,29 @@ static void call_lock_list(struct call *call, struct bytes message)
     call_wake(call);
 }
 
-static void write_lines(struct front *front, struct buffer *out)
+static void write_queues(struct front *front, struct buffer *out)
 {
     static const char metric[] = "synod_lock_line_length";
     struct census census = {.limit = NAMES_MAX};
-    metric_head(out, METRIC_GAUGE, metric, "Holders and waiters of a lock, by lock name.");
+    metric_header(out, METRIC_GAUGE, metric, "Holders and waiters of a lock, by lock name.");
     /* Metrics need no authentication, and lock names are keys. */
     if (!front_users(front)->enabled)
         (void)store_visit_leased(front_store(front), VISITS_MAX, count_key, &census);
     for (uint32_t i = 0; i < census.count; i++) {
-        char room[256];
-        struct text labels = text_of(room, sizeof room);
+        char buffer[256];
+        struct text labels = text_of(buffer, sizeof buffer);
         metric_label(&labels, "name", census.names[i]);
         arena_reset(&front->slice);
         if (!labels.truncated)
-            metric_sample(out, metric, room,
-                          (double)line_length(front_store(front), census.names[i], &front->slice));
+            metric_sample(out, metric, buffer,
+                          (double)queue_length(front_store(front), census.names[i], &front->slice));
     }
 }
 
 void lock_metrics_write(struct front *front, struct buffer *out)
 {
     const struct locks_counts *counts = locks_counts(locks_of(front->replica));
-    write_lines(front, out);
+    write_queues(front, out);
     metric_gauge(out, "synod_lock_waits", "Open calls for locks, elections and barriers.",
                  counts->waits);
     metric_counter(out, "synod_lock_grants_total",

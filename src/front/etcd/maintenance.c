@@ -56,7 +56,7 @@ static void reply_status(struct call *call)
     reply.raftterm = status->term;
     reply.islearner = !status->votes;
     status_errors(front, &reply);
-    call_tell_age(call);
+    call_report_age(call);
     reply_now(call, &reply.base);
 }
 
@@ -144,7 +144,7 @@ static void call_alarm(struct call *call, const void *message)
     const Etcdserverpb__AlarmRequest *request = message;
     bool known = (unsigned)request->alarm <= ALARM_CORRUPT &&
                  (unsigned)request->action <= ETCDSERVERPB__ALARM_REQUEST__ALARM_ACTION__DEACTIVATE;
-    if (!call_demands(call, known, "etcdserver: invalid alarm"))
+    if (!call_require(call, known, "etcdserver: invalid alarm"))
         return;
     uint32_t count;
     const struct alarm *alarms = machine_alarms(front_machine(call->front), &count);

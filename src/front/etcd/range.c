@@ -14,7 +14,7 @@
 /* The budget of a response that is built at once (store_range_within): a few hundred keys. */
 #define AT_ONCE ((uint64_t)FRONT_OUTPUT_HIGH)
 #define SLICE_KEYS 1024U /* looked at in one slice */
-#define SLICES_PER_TURN 4U
+#define SLICES_PER_WAKE 4U
 #define KVS_TAG ((2U << 3) | 2U)      /* RangeResponse.kvs, length-delimited */
 #define RESPONSE_TAG ((1U << 3) | 2U) /* RangeStreamResponse.range_response */
 
@@ -160,13 +160,13 @@ static void range_stream_slice(struct call *call, struct range *range, const str
     if (slice->size == 0 && !range->walk.done)
         return; /* no key in this slice passes the filters */
     struct bytes end = range->walk.done ? range_edge(call, range, true, true) : BYTES_EMPTY;
-    uint8_t room[1 + VARINT_SIZE_MAX];
-    struct writer head = writer_of(room, sizeof room);
-    write_varint(&head, RESPONSE_TAG);
-    write_varint(&head, slice->size + end.size);
-    if (!call_begin_message(call, writer_size(&head) + slice->size + end.size))
+    uint8_t buffer[1 + VARINT_SIZE_MAX];
+    struct writer header = writer_of(buffer, sizeof buffer);
+    write_varint(&header, RESPONSE_TAG);
+    write_varint(&header, slice->size + end.size);
+    if (!call_begin_message(call, writer_size(&header) + slice->size + end.size))
         return;
-    call_write(call, writer_bytes(&head));
+    call_write(call, writer_bytes(&header));
     slice_write(call, slice);
     call_write(call, end);
     if (range->walk.done)
@@ -185,7 +185,7 @@ static void range_sort_slice(struct call *call, struct range *range)
     struct range_order *order = range->order;
     size_t size = range_order_size(order);
     arena_reset(&front->slice);
-    enum refusal refusal = range_order_go_on(front_store(front), order, &front->slice, SLICE_KEYS);
+    enum refusal refusal = range_order_step(front_store(front), order, &front->slice, SLICE_KEYS);
     call_hold(call, range_order_size(order), size);
     if (call_passes(call, refusal) && order->ready) {
         range->walk.query.revision = order->query.revision;
@@ -195,7 +195,7 @@ static void range_sort_slice(struct call *call, struct range *range)
     }
 }
 
-static void range_go_on(struct call *call, struct range *range)
+static void range_step(struct call *call, struct range *range)
 {
     struct slice slice;
     bool measuring = range->phase == RANGE_MEASURING;
@@ -204,7 +204,7 @@ static void range_go_on(struct call *call, struct range *range)
         return;
     }
     if (!call_passes(call,
-                     slice_take(call->front, range, measuring ? UINT64_MAX : ANSWER_PIECE, &slice)))
+                     slice_take(call->front, range, measuring ? UINT64_MAX : OUTPUT_PIECE, &slice)))
         return;
     /* The walk's position is borrowed from the store only until the loop iteration ends. */
     buffer_clear(&range->from);
@@ -225,10 +225,10 @@ static void call_range_woken(struct call *call)
     struct range *range = call->state;
     if (range->phase == RANGE_WAITING)
         return;
-    for (unsigned i = 0; i < SLICES_PER_TURN; i++) {
-        if (call->finished || !call_has_room(call))
+    for (unsigned i = 0; i < SLICES_PER_WAKE; i++) {
+        if (call->finished || !call_await_space(call))
             return; /* continues when the output has drained */
-        range_go_on(call, range);
+        range_step(call, range);
     }
     call_wake(call);
 }
@@ -280,7 +280,7 @@ bool read_stands(struct call *call, bool serializable)
     if (!call_read_holds(call))
         return false;
     if (serializable)
-        reads[call_tell_age(call) ? READ_BOUNDED : READ_SERIALIZABLE]++;
+        reads[call_report_age(call) ? READ_BOUNDED : READ_SERIALIZABLE]++;
     else
         reads[call->request.until == UINT64_MAX ? READ_BY_QUORUM : READ_BY_LEASE]++;
     return true;
@@ -294,7 +294,7 @@ static void range_answer(struct call *call, const struct range_query *query)
     enum refusal refusal = access_range(call, &query->range);
     if (refusal == REFUSAL_NONE)
         refusal = call_fence_range(call, &query->range);
-    if (refusal == REFUSAL_NONE && (call_method(call)->stream || !call_room(call)))
+    if (refusal == REFUSAL_NONE && (call_method(call)->stream || !call_can_write(call)))
         refusal = REFUSAL_READS_TOO_MUCH;
     if (refusal == REFUSAL_NONE)
         refusal =
@@ -319,7 +319,7 @@ static enum refusal query_check(struct call *call, const struct range_query *que
     enum refusal refusal = range_query_check(query);
     if (refusal != REFUSAL_NONE)
         return refusal;
-    return call_standing(call);
+    return call_check_corrupt(call);
 }
 
 static void call_range(struct call *call, struct bytes message)

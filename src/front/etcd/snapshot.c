@@ -18,7 +18,7 @@
 #define SNAPSHOTS_MAX 4U
 #define STALL_MS 60000
 #define BLOB_SIZE ((size_t)32 * 1024)
-#define PIECES_PER_TURN 4U
+#define PIECES_PER_WAKE 4U
 #define PIECE_BYTES ((size_t)128 * 1024)
 #define PIECE_CHANGES 4096u
 #define EXTRAS_PIECE (16 * BOLT_PAGE - 64) /* with its headers and key, fills 16 pages */
@@ -31,9 +31,9 @@ enum phase {
 };
 
 enum backup_state {
-    BACKUP_GOES_ON, /* a piece was appended, or none yet */
-    BACKUP_WHOLE,   /* that was the last */
-    BACKUP_LOST,    /* an installed snapshot replaced the state, or memory ran out */
+    BACKUP_MORE,  /* a piece was appended, or none yet */
+    BACKUP_WHOLE, /* that was the last */
+    BACKUP_LOST,  /* an installed snapshot replaced the state, or memory ran out */
 };
 
 struct backup {
@@ -106,8 +106,8 @@ static void lease_pairs(struct backup *backup, struct pairs *pairs)
     const struct lease_info *leases = store_save_leases(backup->saver, &count);
     for (uint64_t i = 0; i < count; i++) {
         uint8_t id[8];
-        uint8_t room[3 * (1 + VARINT_SIZE_MAX)];
-        struct writer w = writer_of(room, sizeof room);
+        uint8_t buffer[3 * (1 + VARINT_SIZE_MAX)];
+        struct writer w = writer_of(buffer, sizeof buffer);
         store_be64(id, (uint64_t)leases[i].id);
         write_u8(&w, 1 << 3);
         write_varint(&w, (uint64_t)leases[i].id);
@@ -246,7 +246,7 @@ static uint64_t write_small(struct backup *backup, const struct pairs *pairs)
 
 static void write_buckets(struct backup *backup)
 {
-    backup->next = BOLT_HEAD_PAGES;
+    backup->next = BOLT_HEADER_PAGES;
     backup->buckets_count = COUNT_OF(buckets);
     for (uint32_t i = 0; i < backup->buckets_count; i++) {
         struct pairs pairs = {.arena = &backup->front->slice};
@@ -313,7 +313,7 @@ static void counted(struct backup *backup, struct buffer *out)
             backup->buckets[i].root = backup->next + bolt_root(&backup->keys, REVISION_SIZE);
     }
     backup->left = pages * BOLT_PAGE;
-    bolt_head(out, backup->front->mem, backup->buckets, backup->buckets_count, pages);
+    bolt_header(out, backup->front->mem, backup->buckets, backup->buckets_count, pages);
     buffer_append(out, buffer_bytes(&backup->small));
     buffer_release(&backup->small);
     backup->phase = PHASE_EXTRAS;
@@ -372,13 +372,13 @@ static enum backup_state write_extras(struct backup *backup, struct buffer *out)
     }
     buffer_consume(unwritten, used);
     if (more)
-        return BACKUP_GOES_ON;
+        return BACKUP_MORE;
     if (!bolt_tree_end(&backup->tree, &root))
         return BACKUP_LOST;
     ensure(size == 0 && unwritten->size == 0 && backup->tree.next == backup->next);
     bolt_tree_release(&backup->tree);
     begin_keys(backup, out);
-    return BACKUP_GOES_ON;
+    return BACKUP_MORE;
 }
 
 /* --- The whole file --------------------------------------------------------------------------- */
@@ -391,7 +391,7 @@ static enum backup_state backup_next(struct backup *backup, struct buffer *out)
     if (store_save_lost(backup->saver) || backup->small.failed || out->failed)
         return BACKUP_LOST;
     if (!store_save_ready(backup->saver))
-        return BACKUP_GOES_ON;
+        return BACKUP_MORE;
     for (uint32_t i = 0; i < PIECE_CHANGES && out->size - size < PIECE_BYTES; i++) {
         if (backup->phase == PHASE_EXTRAS)
             return write_extras(backup, out);
@@ -402,7 +402,7 @@ static enum backup_state backup_next(struct backup *backup, struct buffer *out)
         else
             return written(backup);
     }
-    return BACKUP_GOES_ON;
+    return BACKUP_MORE;
 }
 
 static void send_blob(struct call *call, struct bytes blob, uint64_t left)
@@ -437,7 +437,7 @@ static void send_piece(struct backup *backup, bool last)
 static void call_snapshot_woken(struct call *call)
 {
     struct backup *backup = call->state;
-    for (unsigned i = 0; i < PIECES_PER_TURN && !call->finished && call_has_room(call); i++) {
+    for (unsigned i = 0; i < PIECES_PER_WAKE && !call->finished && call_await_space(call); i++) {
         enum backup_state state = backup_next(backup, &backup->piece);
         if (store_save_cancelled(backup->saver))
             call_fail_text(call, GRPC_RESOURCE_EXHAUSTED,
@@ -451,7 +451,7 @@ static void call_snapshot_woken(struct call *call)
             send_piece(backup, state == BACKUP_WHOLE);
     }
     timer_set(front_timers(call->front), &backup->stall, STALL_MS);
-    if (!call->finished && call_has_room(call))
+    if (!call->finished && call_await_space(call))
         call_wake(call);
 }
 

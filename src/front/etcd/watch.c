@@ -11,8 +11,8 @@
 #define BATCH_REVISIONS 1000U
 /* Including its last revision, a batch stays below gRPC clients' default limit of 4 MiB. */
 #define BATCH_BYTES ((uint64_t)1024 * 1024)
-#define PULLS_PER_TURN 64U
-#define PARTS_PER_TURN 4U
+#define PULLS_PER_WAKE 64U
+#define PARTS_PER_WAKE 4U
 #define WATCHES_MAX 1000000U
 #define ID_NONE (-1) /* the whole stream, or a watch that was refused */
 #define REASON_MAX 160
@@ -78,7 +78,7 @@ struct notice {
     int64_t compacted;   /* or the compacted revision that overtook it */
 };
 
-static void say(struct call *call, struct notice notice)
+static void notify(struct call *call, struct notice notice)
 {
     char reason[REASON_MAX];
     Etcdserverpb__WatchResponse response = ETCDSERVERPB__WATCH_RESPONSE__INIT;
@@ -98,7 +98,7 @@ static void say(struct call *call, struct notice notice)
     send_at(call, &response.base, notice.compacted != 0 ? 0 : revision_now(call));
 }
 
-static void say_encoded(struct watch *watch, int64_t revision, struct bytes events, bool more)
+static void send_encoded(struct watch *watch, int64_t revision, struct bytes events, bool more)
 {
     struct call *call = watch->stream->call;
     Etcdserverpb__WatchResponse response = ETCDSERVERPB__WATCH_RESPONSE__INIT;
@@ -119,7 +119,7 @@ static const struct watch_events *encode_events(struct call *call, const struct 
     return &etcd->watch_events;
 }
 
-static void say_events(struct watch *watch, const struct watch_batch *batch)
+static void send_events(struct watch *watch, const struct watch_batch *batch)
 {
     struct call *call = watch->stream->call;
     const struct watch_events *events = encode_events(call, batch);
@@ -128,8 +128,8 @@ static void say_events(struct watch *watch, const struct watch_batch *batch)
         to = watch->fragment ? from + 1 : events->count;
         while (to < events->count && watch_events_encoded(events, from, to).size < fragment_max)
             to++;
-        say_encoded(watch, batch->revision, watch_events_encoded(events, from, to),
-                    to < events->count);
+        send_encoded(watch, batch->revision, watch_events_encoded(events, from, to),
+                     to < events->count);
     }
     watch->quiet = false;
 }
@@ -141,12 +141,12 @@ static void large_begin_message(struct call *call, struct watch_large *large)
 {
     Etcdserverpb__WatchResponse response = ETCDSERVERPB__WATCH_RESPONSE__INIT;
     response.watch_id = large->watch->id.id;
-    struct bytes head = message_pack(&call->front->slice,
-                                     with_header(call, &response.base, large->position.revision));
+    struct bytes header = message_pack(&call->front->slice,
+                                       with_header(call, &response.base, large->position.revision));
     large->measured = true;
-    if (large->size == 0 || !call_begin_message(call, head.size + large->size))
+    if (large->size == 0 || !call_begin_message(call, header.size + large->size))
         return;
-    call_write(call, head);
+    call_write(call, header);
     large->position = (struct watch_position){.revision = large->position.revision};
 }
 
@@ -160,7 +160,7 @@ static void large_write(struct call *call, struct watch_large *large,
     if (large->watch->fragment) {
         large->size += encoded.size;
         if (encoded.size > 0 || (large->position.done && large->size > 0))
-            say_encoded(large->watch, large->position.revision, encoded, !large->position.done);
+            send_encoded(large->watch, large->position.revision, encoded, !large->position.done);
     } else if (encoded.size > large->size || (large->position.done && encoded.size < large->size)) {
         call_fail(call, failure_not_taken); /* impossible: the revision is the same */
     } else {
@@ -171,11 +171,11 @@ static void large_write(struct call *call, struct watch_large *large,
 
 /* Measures or sends the next events. After the last, `large->watch` is NULL. The call may have
  * failed. */
-static void large_go_on(struct call *call, struct watch_large *large)
+static void large_step(struct call *call, struct watch_large *large)
 {
     struct front *front = call->front;
     struct watch_batch batch;
-    uint64_t bytes_max = large->measured ? ANSWER_PIECE : UINT64_MAX;
+    uint64_t bytes_max = large->measured ? OUTPUT_PIECE : UINT64_MAX;
     arena_reset(&front->slice);
     large->position.sizes_only = !large->measured;
     if (watch_part(front_store(front), watcher_of(large->watch), &large->position, &front->slice,
@@ -241,7 +241,7 @@ static void on_ready(void *owner, struct watcher *watcher)
  * pieces instead, built only when their output has drained. So no client is cut off for lagging. */
 static uint64_t batch_bytes(const struct front *front)
 {
-    return front->held_bytes < front->config.output_bytes_max / 8 ? BATCH_BYTES : ANSWER_PIECE;
+    return front->held_bytes < front->config.output_bytes_max / 8 ? BATCH_BYTES : OUTPUT_PIECE;
 }
 
 /* Once its keys have moved, this cluster's events and revisions mean nothing to a watch. */
@@ -272,7 +272,7 @@ static uint32_t watch_pull(struct watch *watch)
     if (refusal == REFUSAL_NONE)
         refusal = watch_fence(watch);
     if (refusal != REFUSAL_NONE) {
-        say(stream->call, (struct notice){watch->id.id, .cancelled = true, .denied = refusal});
+        notify(stream->call, (struct notice){watch->id.id, .cancelled = true, .denied = refusal});
         watch_drop(watch);
         return 1;
     }
@@ -280,7 +280,7 @@ static uint32_t watch_pull(struct watch *watch)
     switch (watch_next(stream_store(stream), watcher_of(watch), arena,
                        batch_bytes(stream->call->front), BATCH_REVISIONS, &batch)) {
     case WATCH_EVENTS:
-        say_events(watch, &batch);
+        send_events(watch, &batch);
         watch_enqueue(watch);
         break;
     case WATCH_AGAIN:
@@ -293,8 +293,8 @@ static uint32_t watch_pull(struct watch *watch)
         watch_enqueue(watch);
         break;
     case WATCH_COMPACTED:
-        say(stream->call,
-            (struct notice){watch->id.id, .cancelled = true, .compacted = batch.compacted});
+        notify(stream->call,
+               (struct notice){watch->id.id, .cancelled = true, .compacted = batch.compacted});
         watch_drop(watch);
         break;
     case WATCH_IDLE:
@@ -314,7 +314,7 @@ static void stream_answer_progress(struct watch_stream *stream)
         if (!watch_current(watch_of(at)))
             return;
     }
-    say(stream->call, (struct notice){.id = ID_NONE});
+    notify(stream->call, (struct notice){.id = ID_NONE});
 }
 
 /* Handles the request that arrived while a large revision was being sent. */
@@ -331,13 +331,13 @@ static void stream_catch_up(struct watch_stream *stream)
 }
 
 /* Sends a few parts of a large revision. Returns true when it is complete. */
-static bool stream_go_on_large(struct watch_stream *stream)
+static bool stream_send_large(struct watch_stream *stream)
 {
     struct call *call = stream->call;
-    for (unsigned i = 0; i < PARTS_PER_TURN && stream->large.watch != NULL; i++) {
-        if (call->finished || !call_has_room(call))
+    for (unsigned i = 0; i < PARTS_PER_WAKE && stream->large.watch != NULL; i++) {
+        if (call->finished || !call_await_space(call))
             return false; /* continues when the output has drained */
-        large_go_on(call, &stream->large);
+        large_step(call, &stream->large);
     }
     if (stream->large.watch == NULL)
         stream_catch_up(stream);
@@ -349,10 +349,10 @@ static bool stream_go_on_large(struct watch_stream *stream)
 static void call_watch_woken(struct call *call)
 {
     struct watch_stream *stream = call->state;
-    if (stream->large.watch != NULL && !stream_go_on_large(stream))
+    if (stream->large.watch != NULL && !stream_send_large(stream))
         return;
-    for (unsigned i = 0; i < PULLS_PER_TURN && !list_empty(&stream->ready);) {
-        if (call->finished || !call_has_room(call))
+    for (unsigned i = 0; i < PULLS_PER_WAKE && !list_empty(&stream->ready);) {
+        if (call->finished || !call_await_space(call))
             return; /* continues when the output has drained */
         i += watch_pull(container_of(stream->ready.next, struct watch, ready));
         if (stream->large.watch != NULL) {
@@ -384,8 +384,8 @@ static void on_tick(struct timer *timer)
         struct watch *watch = watch_of(at);
         if (!watch->progress_notify)
             continue;
-        if (watch->quiet && call_room(stream->call) && watch_current(watch))
-            say(stream->call, (struct notice){.id = at->id});
+        if (watch->quiet && call_can_write(stream->call) && watch_current(watch))
+            notify(stream->call, (struct notice){.id = at->id});
         watch->quiet = true;
     }
     stream_set_tick(stream);
@@ -453,8 +453,8 @@ static void watch_create(struct watch_stream *stream,
     }
     const char *reason = create_refusal(stream, request, &spec.range);
     if (denied != REFUSAL_NONE || reason != NULL) {
-        say(stream->call, (struct notice){ID_NONE, .created = true, .cancelled = true,
-                                          .reason = reason, .denied = denied});
+        notify(stream->call, (struct notice){ID_NONE, .created = true, .cancelled = true,
+                                             .reason = reason, .denied = denied});
         return;
     }
     const struct watch watch = {
@@ -466,7 +466,7 @@ static void watch_create(struct watch_stream *stream,
     };
     spec.owner = &watch;
     spec.owner_size = sizeof watch;
-    say(stream->call, (struct notice){watch.id.id, .created = true});
+    notify(stream->call, (struct notice){watch.id.id, .created = true});
     struct watch *opened = watch_owner(watch_open(front_store(front), &spec));
     watch_settle(opened);
     id_tree_add(&stream->watches, &opened->id);
@@ -481,7 +481,7 @@ static void watch_cancel(struct watch_stream *stream, int64_t id)
     if (watch == NULL)
         return; /* no answer, as etcd does */
     watch_drop(watch_of(watch));
-    say(stream->call, (struct notice){id, .cancelled = true});
+    notify(stream->call, (struct notice){id, .cancelled = true});
 }
 
 static struct watch_stream *stream_of(struct call *call)
@@ -499,7 +499,7 @@ static struct watch_stream *stream_of(struct call *call)
 static void call_watch(struct call *call, struct bytes message)
 {
     const Etcdserverpb__WatchRequest *request = call_decode(call, message);
-    if (request == NULL || !call_passes(call, call_standing(call)))
+    if (request == NULL || !call_passes(call, call_check_corrupt(call)))
         return;
     struct watch_stream *stream = stream_of(call);
     if (stream->large.watch != NULL) {

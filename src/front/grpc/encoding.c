@@ -9,7 +9,7 @@
 
 void framing_init(struct framing *framing, struct mem *mem, size_t size_max)
 {
-    *framing = (struct framing){.head_size = 0};
+    *framing = (struct framing){.header_size = 0};
     buffer_init(&framing->message, mem, size_max);
 }
 
@@ -20,17 +20,18 @@ void framing_release(struct framing *framing)
 
 bool framing_partial(const struct framing *framing)
 {
-    return framing->head_size > 0 && !framing->delivered;
+    return framing->header_size > 0 && !framing->delivered;
 }
 
 /* Reads the rest of the 5-byte header. Returns false if the input ends first. */
-static bool framing_read_head(struct framing *framing, struct bytes *input)
+static bool framing_read_header(struct framing *framing, struct bytes *input)
 {
-    size_t missing = FRAMING_HEAD_SIZE - framing->head_size;
-    struct bytes part = bytes_copy(framing->head + framing->head_size, bytes_take(input, missing));
-    framing->head_size = (uint8_t)(framing->head_size + part.size);
-    framing->size = __builtin_bswap32(load_u32(framing->head + 1));
-    return framing->head_size == FRAMING_HEAD_SIZE;
+    size_t missing = FRAMING_HEADER_SIZE - framing->header_size;
+    struct bytes part =
+        bytes_copy(framing->header + framing->header_size, bytes_take(input, missing));
+    framing->header_size = (uint8_t)(framing->header_size + part.size);
+    framing->size = __builtin_bswap32(load_u32(framing->header + 1));
+    return framing->header_size == FRAMING_HEADER_SIZE;
 }
 
 enum framing_event framing_next(struct framing *framing, struct bytes *input,
@@ -39,12 +40,12 @@ enum framing_event framing_next(struct framing *framing, struct bytes *input,
     if (framing->delivered) {
         if (framing->message.size > 0)
             buffer_release(&framing->message);
-        framing->head_size = 0;
+        framing->header_size = 0;
         framing->delivered = false;
     }
-    if (framing->head_size < FRAMING_HEAD_SIZE && !framing_read_head(framing, input))
+    if (framing->header_size < FRAMING_HEADER_SIZE && !framing_read_header(framing, input))
         return FRAMING_MORE;
-    if (framing->head[0] > (framing->gzip ? 1 : 0))
+    if (framing->header[0] > (framing->gzip ? 1 : 0))
         return FRAMING_COMPRESSED;
     if (framing->size > framing->message.limit)
         return FRAMING_TOO_LARGE;
@@ -83,7 +84,7 @@ enum status gzip_decompress(struct bytes input, struct buffer *out)
     return result == Z_STREAM_END ? STATUS_OK : STATUS_INVALID;
 }
 
-void framing_head_store(uint8_t at[FRAMING_HEAD_SIZE], uint32_t size)
+void framing_header_store(uint8_t at[FRAMING_HEADER_SIZE], uint32_t size)
 {
     at[0] = 0;
     store_u32(at + 1, __builtin_bswap32(size));
@@ -127,12 +128,12 @@ bool grpc_timeout_parse(struct bytes text, uint64_t *ret_ns)
 
 /* --- Protobuf ----------------------------------------------------------------------------------*/
 
-bool field_next(struct reader *r, struct field_seen *ret)
+bool field_next(struct reader *r, struct wire_field *ret)
 {
     if (r->failed || reader_left(r) == 0)
         return false;
     uint64_t tag = read_varint(r);
-    *ret = (struct field_seen){.number = tag >> 3, .wire = (enum wire)(tag & 7)};
+    *ret = (struct wire_field){.number = tag >> 3, .wire = (enum wire)(tag & 7)};
     r->failed |= ret->number == 0;
     switch (ret->wire) {
     case WIRE_VARINT:
@@ -155,33 +156,33 @@ bool field_next(struct reader *r, struct field_seen *ret)
 
 /* Decoding has a memory limit, because a few bytes can expand to a large structure, and a hostile
  * message can consist entirely of such bytes. */
-#define UNFOLDED_BYTES_MAX ((size_t)32 * 1024 * 1024)
+#define UNPACKED_BYTES_MAX ((size_t)32 * 1024 * 1024)
 
-struct unfolding {
+struct budget {
     struct arena *arena;
     size_t left;
 };
 
-static void *unfold_alloc(void *owner, size_t size)
+static void *budget_alloc(void *owner, size_t size)
 {
-    struct unfolding *unfolding = owner;
-    if (size > unfolding->left)
+    struct budget *budget = owner;
+    if (size > budget->left)
         return NULL;
-    unfolding->left -= size;
-    return arena_alloc(unfolding->arena, size);
+    budget->left -= size;
+    return arena_alloc(budget->arena, size);
 }
 
-static void unfold_free(void *owner, void *at)
+static void budget_free(void *owner, void *at)
 {
     (void)owner;
     (void)at;
 }
 
-void *message_unfold(struct arena *arena, const ProtobufCMessageDescriptor *descriptor,
+void *message_unpack(struct arena *arena, const ProtobufCMessageDescriptor *descriptor,
                      struct bytes message)
 {
-    struct unfolding unfolding = {.arena = arena, .left = UNFOLDED_BYTES_MAX};
-    ProtobufCAllocator allocator = {unfold_alloc, unfold_free, &unfolding};
+    struct budget budget = {.arena = arena, .left = UNPACKED_BYTES_MAX};
+    ProtobufCAllocator allocator = {budget_alloc, budget_free, &budget};
     static const uint8_t nothing[1];
     const uint8_t *data = message.size > 0 ? message.data : nothing;
     return protobuf_c_message_unpack(descriptor, &allocator, message.size, data);

@@ -15,11 +15,11 @@
  * The buffer never grows beyond the bytes that have arrived, whatever the length says, nor beyond
  * its limit. */
 
-#define FRAMING_HEAD_SIZE 5
+#define FRAMING_HEADER_SIZE 5
 
 struct framing {
-    uint8_t head[FRAMING_HEAD_SIZE];
-    uint8_t head_size;
+    uint8_t header[FRAMING_HEADER_SIZE];
+    uint8_t header_size;
     bool delivered;        /* the message in the buffer was handed out */
     bool gzip;             /* compressed messages are delivered, to be given to gzip_decompress */
     uint32_t size;         /* of the message, once its header is complete */
@@ -44,13 +44,13 @@ bool framing_partial(const struct framing *framing);
 /* Is the message that was delivered last compressed? */
 static inline bool framing_compressed(const struct framing *framing)
 {
-    return framing->head[0] != 0;
+    return framing->header[0] != 0;
 }
 /* Appends the content of one or more gzip members. TOO_LARGE: it exceeds the buffer's limit.
  * INVALID: the input is damaged or truncated. */
 enum status gzip_decompress(struct bytes input, struct buffer *out) MUST_CHECK;
 /* Writes the header of an uncompressed message. */
-void framing_head_store(uint8_t at[FRAMING_HEAD_SIZE], uint32_t size);
+void framing_header_store(uint8_t at[FRAMING_HEADER_SIZE], uint32_t size);
 
 /* Writes `text` for the grpc-message trailer: bytes outside of printable ASCII, and '%', as %XX.
  * Returns its length; cuts the text where `size` is too small. */
@@ -69,7 +69,7 @@ enum wire {
     WIRE_FIXED32 = 5,
 };
 
-struct field_seen {
+struct wire_field {
     uint64_t number;
     enum wire wire;
     uint64_t value;
@@ -77,9 +77,9 @@ struct field_seen {
 };
 
 /* False at the end, and for malformed input, which sets r->failed. */
-bool field_next(struct reader *r, struct field_seen *ret);
+bool field_next(struct reader *r, struct wire_field *ret);
 /* Decodes a message. NULL: it is malformed, or would need more than 32 MiB. */
-void *message_unfold(struct arena *arena, const ProtobufCMessageDescriptor *descriptor,
+void *message_unpack(struct arena *arena, const ProtobufCMessageDescriptor *descriptor,
                      struct bytes message);
 
 /* --- JSON --------------------------------------------------------------------------------------*/

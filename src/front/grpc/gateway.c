@@ -60,7 +60,7 @@ static bool origin_allowed(const struct front_socket *socket, const struct http_
     struct text text = text_of(url, sizeof url);
     struct net_address address;
     struct sockaddr_storage numeric;
-    if (!request->from_page)
+    if (!request->has_origin)
         return true;
     text_bytes(&text, request->origin);
     const char *host = strstr(url, "://");

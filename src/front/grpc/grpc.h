@@ -56,6 +56,6 @@ void call_reply(struct call *call, const ProtobufCMessage *message);
 /* Begins a message of `size` bytes, which the handler writes itself. False: the call has failed. */
 bool call_begin_message(struct call *call, uint64_t size);
 /* Adds a trailer with the age of the local state. False: this member has no staleness bound. */
-bool call_tell_age(struct call *call);
+bool call_report_age(struct call *call);
 
 #endif

@@ -21,7 +21,7 @@
 
 /* --- Abuse ------------------------------------------------------------------------------------*/
 
-static uint32_t allowance_refill(uint32_t left, uint64_t ms, uint32_t rate, uint32_t most)
+static uint32_t bucket_refill(uint32_t left, uint64_t ms, uint32_t rate, uint32_t most)
 {
     uint64_t more = left + ms * rate / 1000;
     return more > most ? most : (uint32_t)more;
@@ -34,8 +34,8 @@ static void charge(struct http2 *http2, uint32_t *left)
     if (now - http2->bucket_ms >= 100) {
         uint64_t ms = now - http2->bucket_ms;
         http2->bucket_ms = now;
-        http2->resets = allowance_refill(http2->resets, ms, RESETS_PER_SECOND, RESETS_BURST);
-        http2->pings = allowance_refill(http2->pings, ms, PINGS_PER_SECOND, PINGS_BURST);
+        http2->resets = bucket_refill(http2->resets, ms, RESETS_PER_SECOND, RESETS_BURST);
+        http2->pings = bucket_refill(http2->pings, ms, PINGS_PER_SECOND, PINGS_BURST);
     }
     if (*left > 0) {
         --*left;
@@ -159,7 +159,7 @@ static void on_alive(struct http2 *http2)
 {
     list_each (at, &http2->pinged) {
         list_remove(at);
-        io_tell(http2->socket->io, NEWS_ALIVE, &container_of(at, struct rpc, pinged)->call,
+        io_emit(http2->socket->io, EVENT_ALIVE, &container_of(at, struct rpc, pinged)->call,
                 BYTES_EMPTY);
     }
 }
@@ -235,7 +235,7 @@ static int on_stream_close(nghttp2_session *nghttp2, int32_t id, uint32_t error,
 /* --- Callbacks: what goes out -----------------------------------------------------------------*/
 
 /* A whole DATA frame, straight from the stream's output. */
-static int on_send_data(nghttp2_session *nghttp2, nghttp2_frame *frame, const uint8_t *head,
+static int on_send_data(nghttp2_session *nghttp2, nghttp2_frame *frame, const uint8_t *header,
                         size_t size, nghttp2_data_source *source, void *user)
 {
     (void)nghttp2;
@@ -245,7 +245,7 @@ static int on_send_data(nghttp2_session *nghttp2, nghttp2_frame *frame, const ui
     if (gather->size >= FRONT_GATHER_SIZE)
         return NGHTTP2_ERR_WOULDBLOCK;
     ensure(frame->data.padlen == 0); /* padding is never requested */
-    buffer_append(gather, bytes_of(head, 9));
+    buffer_append(gather, bytes_of(header, 9));
     buffer_append(gather, bytes_of(stream_unsent(&rpc->call.stream).data, size));
     stream_output_taken(&rpc->call.stream, size);
     http2->pings = PINGS_BURST; /* gRPC clients ping to measure bandwidth while they receive data */
@@ -322,7 +322,7 @@ void http2_route(struct rpc *rpc)
     }
     struct route_match match = http_route_find(socket, &request);
     bool api = socket->protocol == front->clients || socket->protocol == front->monitoring;
-    rpc->headless = bytes_is(request.method, "HEAD");
+    rpc->head_only = bytes_is(request.method, "HEAD");
     ensure(match.route->streaming == NULL || match.route->streaming == &gateway_streaming);
     if (match.route->streaming != NULL)
         gateway_http2_begin(rpc, &request);
@@ -478,7 +478,7 @@ void http2_ping(struct stream *stream)
 {
     struct http2 *http2 = rpc_of(stream)->http2;
     if (http2 == NULL) {
-        stream_tell(stream, NEWS_ALIVE, BYTES_EMPTY); /* HTTP/1.1 has no pings */
+        stream_emit(stream, EVENT_ALIVE, BYTES_EMPTY); /* HTTP/1.1 has no pings */
         return;
     }
     if (list_empty(&http2->pinged)) {

@@ -80,7 +80,7 @@ struct rpc {
 
     struct json_call *json; /* of a JSON call; or NULL */
     bool routed;            /* it is a request for a route */
-    bool headless;          /* the method is HEAD, so the response has no body */
+    bool head_only;         /* the method is HEAD, so the response has no body */
     bool failed;            /* its response is that of http_render_failure */
     size_t body_left;       /* bytes that the route's body limit still allows */
 
@@ -89,7 +89,7 @@ struct rpc {
     struct buffer backlog; /* not yet consumed, so the flow-control window stays closed */
     uint8_t silent_checks; /* by the socket's stall_timer, since the last byte arrived */
     bool half_closed;      /* the client sends no more */
-    bool half_closed_told;
+    bool half_close_seen;
 
     /* Output. */
     bool responding; /* the response headers are submitted */

@@ -226,7 +226,7 @@ static bool add_object(struct json *out, struct bytes message,
                        const ProtobufCMessageDescriptor *type, unsigned depth);
 
 static bool add_value(struct json *out, const ProtobufCFieldDescriptor *field,
-                      const struct field_seen *seen, unsigned depth)
+                      const struct wire_field *seen, unsigned depth)
 {
     bool sized = field->type == PROTOBUF_C_TYPE_MESSAGE || field->type == PROTOBUF_C_TYPE_STRING ||
                  field->type == PROTOBUF_C_TYPE_BYTES;
@@ -250,7 +250,7 @@ static bool add_object(struct json *out, struct bytes message,
                        const ProtobufCMessageDescriptor *type, unsigned depth)
 {
     struct reader r = reader_of(message);
-    struct field_seen seen;
+    struct wire_field seen;
     const ProtobufCFieldDescriptor *list = NULL;
     bool good = depth <= DEPTH_MAX + 1; /* the answer to the deepest request has a header */
     json_object_begin(out, NULL);

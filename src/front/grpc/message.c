@@ -32,7 +32,7 @@ bool call_understands(struct call *call, enum status decoded)
 static bool has_text_with_nul(const ProtobufCMessageDescriptor *descriptor, struct bytes message)
 {
     struct reader r = reader_of(message);
-    struct field_seen seen;
+    struct wire_field seen;
     while (field_next(&r, &seen)) {
         const ProtobufCFieldDescriptor *field =
             protobuf_c_message_descriptor_get_field(descriptor, (unsigned)seen.number);
@@ -51,7 +51,7 @@ void *call_decode(struct call *call, struct bytes message)
                        "synod: a name or password contains a NUL byte");
         return NULL;
     }
-    void *decoded = message_unfold(&call->front->arena, descriptor, message);
+    void *decoded = message_unpack(&call->front->arena, descriptor, message);
     (void)call_understands(call, decoded != NULL ? STATUS_OK : STATUS_INVALID);
     return decoded;
 }
@@ -63,13 +63,13 @@ static void call_pack(struct call *call, const ProtobufCMessage *message, size_t
                       struct bytes fields)
 {
     size_t size = packed + fields.size;
-    uint8_t *at = call_extend(call, FRAMING_HEAD_SIZE + size);
+    uint8_t *at = call_extend(call, FRAMING_HEADER_SIZE + size);
     if (at == NULL)
         return;
-    framing_head_store(at, (uint32_t)size);
+    framing_header_store(at, (uint32_t)size);
     io_count(&call->front->core, call_method(call), METHOD_SENT, 1);
-    (void)protobuf_c_message_pack(message, at + FRAMING_HEAD_SIZE);
-    (void)bytes_copy(at + FRAMING_HEAD_SIZE + packed, fields);
+    (void)protobuf_c_message_pack(message, at + FRAMING_HEADER_SIZE);
+    (void)bytes_copy(at + FRAMING_HEADER_SIZE + packed, fields);
     call_push(call);
 }
 
@@ -77,10 +77,10 @@ bool call_begin_message(struct call *call, uint64_t size)
 {
     if (size > INT32_MAX)
         call_refuse(call, REFUSAL_READS_TOO_MUCH);
-    uint8_t *at = call_extend(call, FRAMING_HEAD_SIZE);
+    uint8_t *at = call_extend(call, FRAMING_HEADER_SIZE);
     if (at == NULL)
         return false;
-    framing_head_store(at, (uint32_t)size);
+    framing_header_store(at, (uint32_t)size);
     io_count(&call->front->core, call_method(call), METHOD_SENT, 1);
     call_push(call);
     return true;
@@ -98,21 +98,21 @@ void call_reply(struct call *call, const ProtobufCMessage *message)
         return;
     size_t size = protobuf_c_message_get_packed_size(message);
     /* The size of a read was bounded while it was read. */
-    if (call->written && size > answer_bytes_max(call->front))
-        call_fail(call, failure_answer_lost);
+    if (call->written && size > response_bytes_max(call->front))
+        call_fail(call, failure_response_lost);
     else
         call_pack(call, message, size, BYTES_EMPTY);
     call_finish(call);
 }
 
-bool call_tell_age(struct call *call)
+bool call_report_age(struct call *call)
 {
     uint64_t age;
-    char room[24];
-    struct text text = text_of(room, sizeof room);
+    char buffer[24];
+    struct text text = text_of(buffer, sizeof buffer);
     if (call->finished || !replica_age(call->front->replica, &age))
         return false;
     text_u64(&text, (age + MILLISECOND - 1) / MILLISECOND);
-    call_metadata(call, bytes_of(room, text.size));
+    call_metadata(call, bytes_of(buffer, text.size));
     return true;
 }

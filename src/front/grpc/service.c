@@ -77,7 +77,7 @@ static void write_by_method(const struct front *front, struct buffer *out, const
                             const char *help, enum io_stat stat)
 {
     char labels[LABELS_MAX];
-    metric_head(out, METRIC_COUNTER, name, help);
+    metric_header(out, METRIC_COUNTER, name, help);
     for (size_t i = 0; i < front->methods_count; i++)
         metric_sample(out, name, method_labels(&front->methods[i], labels),
                       (double)front_counted(front, &front->methods[i], stat));
@@ -89,7 +89,7 @@ static void write_handled(const struct front *front, struct buffer *out)
 {
     static const char name[] = "grpc_server_handled_total";
     char labels[LABELS_MAX];
-    metric_head(out, METRIC_COUNTER, name, "Completed calls, by method and status code.");
+    metric_header(out, METRIC_COUNTER, name, "Completed calls, by method and status code.");
     for (size_t i = 0; i < front->methods_count; i++) {
         unsigned codes =
             front_counted(front, &front->methods[i], METHOD_STARTED) > 0 ? GRPC_CODES : 1;
@@ -106,7 +106,7 @@ static void write_durations(const struct front *front, struct buffer *out)
     static const char name[] = "grpc_server_handling_seconds";
     char labels[LABELS_MAX];
     struct histogram unary = {0};
-    metric_head(out, METRIC_HISTOGRAM, name, "Duration of calls, by method.");
+    metric_header(out, METRIC_HISTOGRAM, name, "Duration of calls, by method.");
     for (size_t i = 0; i < front->methods_count; i++) {
         struct histogram took = {0};
         front_add_durations(front, &front->methods[i], &took);
@@ -127,7 +127,7 @@ void grpc_metrics_write(const struct front *front, struct buffer *out)
     for (size_t i = 0; i < front->methods_count; i++)
         started[front->methods[i].stream] +=
             front_counted(front, &front->methods[i], METHOD_STARTED);
-    metric_head(out, METRIC_COUNTER, name, "Started calls, by type.");
+    metric_header(out, METRIC_COUNTER, name, "Started calls, by type.");
     metric_sample(out, name, "type=\"unary\"", (double)started[0]);
     metric_sample(out, name, "type=\"stream\"", (double)started[1]);
     write_by_method(front, out, "grpc_server_started_total", "Started calls, by method.",

@@ -25,7 +25,7 @@ static bool in_pages(const struct session_memory *memory, const void *at)
 }
 
 /* Aligns the size, and returns whether the block can go into the pages. */
-static bool has_room(const struct session_memory *memory, size_t *size)
+static bool has_space(const struct session_memory *memory, size_t *size)
 {
     *size = (*size + ALIGN - 1) & ~(ALIGN - 1);
     return memory->opening && *size <= memory->back - memory->front;
@@ -34,7 +34,7 @@ static bool has_room(const struct session_memory *memory, size_t *size)
 /* Returns NULL if the block cannot go into the pages. */
 static void *take_front(struct session_memory *memory, size_t size)
 {
-    if (!has_room(memory, &size))
+    if (!has_space(memory, &size))
         return NULL;
     memory->front += size;
     return memory->pages + memory->front - size;
@@ -43,7 +43,7 @@ static void *take_front(struct session_memory *memory, size_t size)
 /* The result is zeroed, because fresh pages are, and no part of them is reused. */
 static void *take_back(struct session_memory *memory, size_t size)
 {
-    if (size < TABLE_SIZE || !has_room(memory, &size))
+    if (size < TABLE_SIZE || !has_space(memory, &size))
         return NULL;
     memory->back -= size;
     return memory->pages + memory->back;

@@ -218,7 +218,7 @@ void rpc_begin_call(struct rpc *rpc, const struct method *method)
     if (rpc->timed)
         set_deadline(rpc);
     if (rpc->requires_leader)
-        stream_tell(stream, NEWS_LEADER, BYTES_EMPTY);
+        stream_emit(stream, EVENT_NEEDS_LEADER, BYTES_EMPTY);
 }
 
 /* --- Messages ---------------------------------------------------------------------------------*/
@@ -229,14 +229,14 @@ static void fail_compressed(struct rpc *rpc)
         fail_as(rpc, GRPC_INTERNAL, "grpc: compressed flag set with identity or empty encoding");
     else if (rpc->framing.gzip)
         fail_as(rpc, GRPC_INTERNAL, "grpc: received unexpected payload format %u",
-                rpc->framing.head[0]);
+                rpc->framing.header[0]);
     else
         fail_as(rpc, GRPC_UNIMPLEMENTED,
                 "grpc: Decompressor is not installed for grpc-encoding \"%s\"", rpc->encoding);
 }
 
 /* Gives a message to the core. The next message of a stream waits until the core asks for it. */
-static void hand_over(struct rpc *rpc, struct bytes message)
+static void deliver(struct rpc *rpc, struct bytes message)
 {
     struct stream *stream = &rpc->call.stream;
     if (method_takes_several(stream->method))
@@ -244,7 +244,7 @@ static void hand_over(struct rpc *rpc, struct bytes message)
     else
         stream->taken = true;
     io_count(io_of(rpc), stream->method, METHOD_RECEIVED, 1);
-    stream_tell(stream, framing_compressed(&rpc->framing) ? NEWS_COMPRESSED : NEWS_MESSAGE,
+    stream_emit(stream, framing_compressed(&rpc->framing) ? EVENT_COMPRESSED : EVENT_MESSAGE,
                 message);
     if (stream->taken)
         input_release(rpc);
@@ -268,7 +268,7 @@ static struct bytes feed_json(struct rpc *rpc, struct bytes input)
         bool complete = json_call_next(rpc->json, &input, &message);
         input_count(rpc, rpc->framing.message.size, held);
         if (complete) {
-            hand_over(rpc, message);
+            deliver(rpc, message);
             json_call_request_taken(rpc->json);
         }
     }
@@ -313,7 +313,7 @@ static struct bytes feed(struct rpc *rpc, struct bytes input)
                     "grpc: received message larger than max (%u vs. %zu)", rpc->framing.size,
                     rpc->framing.message.limit);
         else
-            hand_over(rpc, message);
+            deliver(rpc, message);
     }
     return input;
 }
@@ -364,7 +364,7 @@ void rpc_begin_route(struct rpc *rpc, struct route_match match, const struct htt
         return;
     input_count(rpc, rpc->framing.message.size, 0);
     if (match.route->body_max == 0)
-        hand_over(rpc, buffer_bytes(&rpc->framing.message));
+        deliver(rpc, buffer_bytes(&rpc->framing.message));
     check_held(rpc);
 }
 
@@ -392,21 +392,21 @@ void rpc_data(struct rpc *rpc, struct bytes bytes)
 static void input_check_end(struct rpc *rpc)
 {
     struct stream *stream = &rpc->call.stream;
-    if (!rpc->half_closed || rpc->half_closed_told || stream->held || rpc->backlog.size > 0)
+    if (!rpc->half_closed || rpc->half_close_seen || stream->held || rpc->backlog.size > 0)
         return;
-    rpc->half_closed_told = true;
+    rpc->half_close_seen = true;
     if (stream->method == NULL || stream->finished || stream->taken)
         return;
     if (rpc->routed)
-        hand_over(rpc, buffer_bytes(&rpc->framing.message));
+        deliver(rpc, buffer_bytes(&rpc->framing.message));
     else if (rpc->json != NULL && rpc->framing.message.size > 0)
         json_call_reject(rpc->json, "the request ends inside a JSON object");
     else if (rpc->json != NULL && !method_takes_several(stream->method))
-        hand_over(rpc, BYTES_EMPTY); /* an empty body stands for {} */
+        deliver(rpc, BYTES_EMPTY); /* an empty body stands for {} */
     else if (!method_takes_several(stream->method) || framing_partial(&rpc->framing))
         fail_as(rpc, GRPC_INTERNAL, "the request ended before its message");
     else
-        stream_tell(stream, NEWS_HALF_CLOSED, BYTES_EMPTY);
+        stream_emit(stream, EVENT_HALF_CLOSED, BYTES_EMPTY);
 }
 
 void rpc_half_close(struct rpc *rpc)
@@ -420,7 +420,7 @@ void rpc_half_close(struct rpc *rpc)
 static void on_next(struct stream *stream)
 {
     const struct rpc *rpc = rpc_of(stream);
-    if (rpc->backlog.size > 0 || (rpc->half_closed && !rpc->half_closed_told))
+    if (rpc->backlog.size > 0 || (rpc->half_closed && !rpc->half_close_seen))
         stream_wake(stream);
 }
 

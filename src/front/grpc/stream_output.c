@@ -86,7 +86,7 @@ void rpc_submit_header(struct rpc *rpc, struct bytes header, bool with_length,
     }
     rpc->responding = true;
     (void)nghttp2_submit_response(rpc->http2->nghttp2, rpc->id, (void *)fields.data,
-                                  fields.size / sizeof *first, rpc->headless ? NULL : provider);
+                                  fields.size / sizeof *first, rpc->head_only ? NULL : provider);
     buffer_release(&fields);
 }
 

@@ -19,7 +19,7 @@ struct route_match http_route_find(const struct front_socket *socket,
                                    const struct http_request *request);
 /* Binds a new stream to a route, and begins the message for its call. `headers` alternates names
  * and values, each written by buffer_sized. The transport appends the body, and sends the message
- * as NEWS_MESSAGE. False: the stream has failed. */
+ * as EVENT_MESSAGE. False: the stream has failed. */
 bool http_route_begin(struct stream *stream, struct route_match match,
                       const struct http_request *request, struct bytes headers,
                       struct buffer *message);

@@ -213,7 +213,7 @@ void http_health(struct call *call, const struct route_request *request)
 static void write_checks(const struct http_pages *pages, struct buffer *out, enum metric_type type,
                          const char *name, const char *help)
 {
-    metric_head(out, type, name, help);
+    metric_header(out, type, name, help);
     for (unsigned i = 0; i < 2 * CHECKS; i++) {
         const struct health_count *count = &pages->checks[i / CHECKS][i % CHECKS];
         const char *check = check_names[i % CHECKS];

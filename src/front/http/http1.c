@@ -8,7 +8,7 @@
 #define OUTPUT_MAX ((size_t)2 * 1024 * 1024)
 /* Limits on pipelining. Beyond them the connection closes after the response in progress, and HTTP
  * requires the client to send the other requests again. */
-#define AHEAD_INPUT_MAX ((size_t)HTTP_HEAD_MAX)
+#define AHEAD_INPUT_MAX ((size_t)HTTP_HEADER_MAX)
 #define AHEAD_OUTPUT_MAX ((size_t)256 * 1024)
 
 struct http1 {
@@ -29,7 +29,7 @@ struct http1 {
 
     /* The current request. */
     const struct http_streaming *streaming; /* of its route; or NULL */
-    bool headless;                          /* its method is HEAD */
+    bool head_only;                         /* its method is HEAD */
     bool http_1_0;   /* the client knows no chunks, and no keep-alive by default */
     bool responding; /* the header of the response is written */
     bool failed;     /* the response is that of http_render_failure */
@@ -52,7 +52,7 @@ static void end_by(struct http1 *http, enum limit limit)
 static bool hold_input(struct http1 *http, size_t size)
 {
     size_t before = http->input_held;
-    http->input_held = size > HTTP_HEAD_MAX ? size : 0;
+    http->input_held = size > HTTP_HEADER_MAX ? size : 0;
     return http->input_held == before ||
            input_hold(http->socket->session, http->input_held, before);
 }
@@ -110,7 +110,7 @@ static void write_response(struct http1 *http, const struct http_response *respo
     http_encode_header(&header, response);
     ensure(!header.failed);
     write_header(http, buffer_bytes(&header));
-    if (!http->headless)
+    if (!http->head_only)
         buffer_append(&http->output, response->body);
 }
 
@@ -214,7 +214,7 @@ static bool produce_route(struct http1 *http, struct stream *stream)
     struct bytes body = stream_unsent(stream);
     if (http->socket->aborted || (body.size == 0 && !stream->finished))
         return false;
-    if (!http->headless)
+    if (!http->head_only)
         buffer_append(&http->output, body);
     stream_output_taken(stream, body.size);
     if (stream->finished && stream->output.size == 0) {
@@ -235,7 +235,7 @@ static void begin_route(struct http1 *http, struct route_match match,
     http_request_headers(request, &headers);
     if (http_route_begin(stream, match, request, buffer_bytes(&headers), &message)) {
         buffer_append(&message, body);
-        stream_tell(stream, NEWS_MESSAGE, buffer_bytes(&message));
+        stream_emit(stream, EVENT_MESSAGE, buffer_bytes(&message));
     }
     buffer_release(&headers);
     buffer_release(&message);
@@ -275,7 +275,7 @@ static enum http_parsed read_body(struct http1 *http, const struct http_request 
         http_parse_body(input, request, &http->chunks, ret_body, &http->body_used);
     /* The second bound is for the framing of chunks, and for a chunk that is still arriving. */
     if (http->chunks.size > body_max ||
-        (parsed == HTTP_PARSED_MORE && input.size > body_max + (size_t)2 * HTTP_HEAD_MAX))
+        (parsed == HTTP_PARSED_MORE && input.size > body_max + (size_t)2 * HTTP_HEADER_MAX))
         return HTTP_PARSED_TOO_LARGE;
     if (parsed == HTTP_PARSED_MORE && request->waits && !http->continued) {
         http->continued = true;
@@ -333,9 +333,9 @@ static bool parse_request(struct http1 *http)
     struct bytes body = BYTES_EMPTY;
     size_t size;
     enum http_parsed parsed = http_parse(buffer_bytes(&http->input), &request, &size);
-    http->headless = parsed == HTTP_PARSED_REQUEST && bytes_is(request.method, "HEAD");
-    if (parsed == HTTP_PARSED_TOO_LARGE && memchr(http->input.data, ' ', HTTP_HEAD_MAX) != NULL &&
-        memchr(http->input.data + 2, '\n', HTTP_HEAD_MAX - 2) == NULL) /* in the request line */
+    http->head_only = parsed == HTTP_PARSED_REQUEST && bytes_is(request.method, "HEAD");
+    if (parsed == HTTP_PARSED_TOO_LARGE && memchr(http->input.data, ' ', HTTP_HEADER_MAX) != NULL &&
+        memchr(http->input.data + 2, '\n', HTTP_HEADER_MAX - 2) == NULL) /* in the request line */
         reject(http, LIMIT_REQUEST_SIZE, 414, "URI Too Long\n");
     else if (parsed == HTTP_PARSED_TOO_LARGE)
         reject(http, LIMIT_REQUEST_SIZE, 431, "Request Header Fields Too Large\n");

@@ -55,7 +55,7 @@ static void write_versions(const char *api, struct buffer *out)
 static void write_id(struct buffer *out, const char *name, const char *help, const char *label,
                      uint64_t id)
 {
-    metric_head(out, METRIC_GAUGE, name, help);
+    metric_header(out, METRIC_GAUGE, name, help);
     if (id != 0)
         metric_labelled(out, name, 1, "%s=\"%" PRIx64 "\"", label, id);
 }
@@ -80,10 +80,10 @@ static void write_members(const struct replica_status *status, struct machine *m
                  era->cluster_version);
     metric_info(out, "synod_oldest_release", "The oldest release that can run in this cluster.",
                 "release", oldest_release(era->cluster_version));
-    metric_head(out, METRIC_GAUGE, "synod_members", "Members of the cluster.");
+    metric_header(out, METRIC_GAUGE, "synod_members", "Members of the cluster.");
     metric_sample(out, "synod_members", "role=\"voter\"", voters);
     metric_sample(out, "synod_members", "role=\"learner\"", members->count - voters);
-    metric_head(out, METRIC_GAUGE, "etcd_network_known_peers", "The members, one sample each.");
+    metric_header(out, METRIC_GAUGE, "etcd_network_known_peers", "The members, one sample each.");
     for (uint32_t i = 0; i < members->count; i++)
         metric_labelled(out, "etcd_network_known_peers", 1,
                         "Local=\"%" PRIx64 "\",Remote=\"%" PRIx64 "\"", status->member,
@@ -94,7 +94,7 @@ static void write_alarms(struct machine *machine, struct buffer *out)
 {
     bool full = machine_alarmed(machine, ALARM_NO_SPACE, 0);
     bool corrupt = machine_alarmed(machine, ALARM_CORRUPT, 0);
-    metric_head(out, METRIC_GAUGE, "synod_alarm", "Whether an alarm is raised in the cluster.");
+    metric_header(out, METRIC_GAUGE, "synod_alarm", "Whether an alarm is raised in the cluster.");
     metric_sample(out, "synod_alarm", "alarm=\"NOSPACE\"", full);
     metric_sample(out, "synod_alarm", "alarm=\"CORRUPT\"", corrupt);
 }
@@ -141,7 +141,7 @@ static void write_leases(const struct lease_counts *counts, struct buffer *out)
                    "Expired leases, counted by the leader.", counts->expired);
 }
 
-static void write_upkeep(const struct replica_status *status, struct buffer *out)
+static void write_maintenance(const struct replica_status *status, struct buffer *out)
 {
     const struct replica_counts *counts = &status->counts;
     metric_real(out, METRIC_GAUGE, "etcd_debugging_mvcc_db_compaction_last",
@@ -336,7 +336,7 @@ static void write_peers(const struct replica_status *status, const struct monito
         char local[32] = "";
         if (strcmp(m.label, "Remote") == 0)
             (void)snprintf(local, sizeof local, "Local=\"%" PRIx64 "\",", status->member);
-        metric_head(out, m.type, m.name, m.help);
+        metric_header(out, m.type, m.name, m.help);
         for (uint32_t i = 0; i < status->peers_count; i++) {
             const struct replica_peer *peer = &status->peers[i];
             if (peer_metric(status, monitor, peer, now, index, &m) && !isnan(m.value))
@@ -350,7 +350,7 @@ static void write_round_trips(const struct replica_status *status, struct buffer
 {
     static const char name[] = "etcd_network_peer_round_trip_time_seconds";
     static const struct histogram none;
-    metric_head(out, METRIC_HISTOGRAM, name, "Round-trip time to the peer.");
+    metric_header(out, METRIC_HISTOGRAM, name, "Round-trip time to the peer.");
     for (uint32_t i = 0; i < status->peers_count; i++) {
         const struct replica_peer *peer = &status->peers[i];
         char labels[32];
@@ -361,7 +361,7 @@ static void write_round_trips(const struct replica_status *status, struct buffer
     }
 }
 
-static void write_verdict(struct monitor *monitor, struct buffer *out)
+static void write_health(struct monitor *monitor, struct buffer *out)
 {
     if (monitor == NULL)
         return;
@@ -381,8 +381,8 @@ static void write_shards(const struct machine *machine, struct buffer *out)
 {
     const char *state;
     uint32_t count;
-    metric_head(out, METRIC_GAUGE, "synod_shard_prefixes",
-                "Prefixes that this cluster has received or has moved away, by state.");
+    metric_header(out, METRIC_GAUGE, "synod_shard_prefixes",
+                  "Prefixes that this cluster has received or has moved away, by state.");
     for (uint32_t i = 0; monitor_shard_state(machine, i, &state, &count); i++)
         metric_labelled(out, "synod_shard_prefixes", count, "state=\"%s\"", state);
 }
@@ -444,27 +444,27 @@ static void write_groups(struct replica *replica, struct buffer *out)
     struct stream_info stream;
     struct group_info group;
     uint32_t count = 0;
-    uint32_t looks = 0;
+    uint32_t visited = 0;
     uint64_t groups = 0;
     for (uint32_t i = 0;
          i < STREAMS_MAX && streams_next(keys, i > 0 ? &stream.name : NULL, &stream); i++) {
         /* A queue that never had a worker has no group yet, but its backlog must be reported. */
-        bool unworked = stream.settings.queue && stream.groups == 0;
+        bool groupless = stream.settings.queue && stream.groups == 0;
         group = (struct group_info){.stream = stream.number, .number = UINT64_MAX};
-        if (unworked && looks++ < GROUPS_MAX)
+        if (groupless && visited++ < GROUPS_MAX)
             count += sample_group(replica, &stream, &group, &samples[count]);
-        groups += stream.groups + unworked;
-        for (uint32_t j = 0; looks < GROUPS_MAX &&
+        groups += stream.groups + groupless;
+        for (uint32_t j = 0; visited < GROUPS_MAX &&
                              streams_group_next(keys, &stream, j > 0 ? &group.name : NULL, &group);
-             j++, looks++)
+             j++, visited++)
             count += sample_group(replica, &stream, &group, &samples[count]);
     }
     metric_gauge(out, "synod_groups_omitted",
                  "Consumer groups omitted from the synod_group_* metrics.", groups - count);
     for (int m = 0; m < GROUP_METRICS; m++) {
         double all = 0;
-        metric_head(out, m == REDELIVERIES ? METRIC_COUNTER : METRIC_GAUGE, group_metrics[m].name,
-                    group_metrics[m].help);
+        metric_header(out, m == REDELIVERIES ? METRIC_COUNTER : METRIC_GAUGE, group_metrics[m].name,
+                      group_metrics[m].help);
         for (const struct sample *sample = samples; sample < samples + count; sample++) {
             if (named)
                 metric_sample(out, group_metrics[m].name, sample->labels, sample->values[m]);
@@ -483,7 +483,7 @@ static void write_groups(struct replica *replica, struct buffer *out)
 #define POLLED_AT_ONCE 64
 
 /* The number after `name` in /proc/self/status; 0 if there is none. */
-static uint64_t figure(const char *name)
+static uint64_t proc_status_value(const char *name)
 {
     char status[4096] = "";
     FILE *file = fopen("/proc/self/status", "re");
@@ -503,7 +503,7 @@ static uint64_t open_descriptors(void)
     struct stat directory;
     if (stat("/proc/self/fd", &directory) == 0 && directory.st_size > 0)
         return (uint64_t)directory.st_size;
-    int slots = (int)figure("FDSize:");
+    int slots = (int)proc_status_value("FDSize:");
     unsigned count = 0;
     for (int first = 0; first < slots; first += POLLED_AT_ONCE) {
         struct pollfd some[POLLED_AT_ONCE];
@@ -540,9 +540,10 @@ void http_process_metrics(const struct http_pages *pages, struct buffer *out)
                  "Unix time at which the member started listening.", pages->started_s);
     metric_real(out, METRIC_COUNTER, "process_cpu_seconds_total", "CPU time used, in seconds.",
                 seconds(usage.ru_utime) + seconds(usage.ru_stime));
-    metric_gauge(out, "process_resident_memory_bytes", "Resident memory.", 1024 * figure("VmRSS:"));
+    metric_gauge(out, "process_resident_memory_bytes", "Resident memory.",
+                 1024 * proc_status_value("VmRSS:"));
     metric_gauge(out, "process_virtual_memory_bytes", "Virtual memory size, in bytes.",
-                 1024 * figure("VmSize:"));
+                 1024 * proc_status_value("VmSize:"));
     metric_gauge(out, "process_virtual_memory_max_bytes", "Maximum virtual memory size, in bytes.",
                  addresses.rlim_cur);
     metric_gauge(out, "synod_memory_used_bytes", "Memory allocated by Synod's modules, in bytes.",
@@ -567,7 +568,7 @@ void http_metrics_write(struct http_pages *pages, struct buffer *out)
     write_alarms(replica_machine(replica), out);
     write_proposals(&status.counts, out);
     write_leases(lease_counts(replica), out);
-    write_upkeep(&status, out);
+    write_maintenance(&status, out);
     write_state(replica_machine(replica), out);
     if (!status.installing) {
         write_contents(replica_machine(replica), out);
@@ -581,6 +582,6 @@ void http_metrics_write(struct http_pages *pages, struct buffer *out)
     write_round_trips(&status, out);
     http_health_metrics(pages, out);
     http_process_metrics(pages, out);
-    write_verdict(pages->front->config.monitor, out);
+    write_health(pages->front->config.monitor, out);
     front_metrics_write(pages->front, out);
 }

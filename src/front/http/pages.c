@@ -26,7 +26,7 @@ void http_respond_page(struct call *call, struct http_response response, struct 
 
 void http_status_write(const struct front *front, struct bytes query, struct buffer *out)
 {
-    struct monitor_question question = {.history = http_query_has(query, "history", NULL)};
+    struct monitor_query question = {.history = http_query_has(query, "history", NULL)};
     int64_t number;
     if (http_query_number(query, "era", &number))
         question.era = (uint32_t)number;

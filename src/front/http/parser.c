@@ -104,7 +104,7 @@ void http_request_field(struct http_request *request, struct bytes name, struct 
     if (http_token_is(name, "host") && request->host.size == 0) { /* a whole URL overrides it */
         request->host = value;
     } else if (http_token_is(name, "origin")) {
-        request->from_page = true;
+        request->has_origin = true;
         request->origin = value;
     } else if (http_token_is(name, "authorization") ||
                http_token_is(name, "grpc-metadata-authorization")) {
@@ -181,22 +181,22 @@ static bool parse_field(struct bytes line, struct http_request *request,
     return !http_token_is(name, "host") || all(value, is_host);
 }
 
-static enum http_parsed parse_head(struct bytes head, struct http_request *request)
+static enum http_parsed parse_header(struct bytes header, struct http_request *request)
 {
     struct bytes line;
     struct field_counts counts = {0};
     /* Some clients send an empty line after the previous request's body. */
-    if (!take_line(&head, &line) || (line.size == 0 && !take_line(&head, &line)))
+    if (!take_line(&header, &line) || (line.size == 0 && !take_line(&header, &line)))
         return HTTP_PARSED_BAD;
     enum http_parsed parsed = parse_request_line(line, request);
     if (parsed != HTTP_PARSED_REQUEST)
         return parsed;
-    request->fields = head;
-    while (take_line(&head, &line) && line.size > 0) {
+    request->fields = header;
+    while (take_line(&header, &line) && line.size > 0) {
         if (!parse_field(line, request, &counts))
             return HTTP_PARSED_BAD;
     }
-    if (line.size > 0 || head.size > 0) /* a line ends in a bare LF */
+    if (line.size > 0 || header.size > 0) /* a line ends in a bare LF */
         return HTTP_PARSED_BAD;
     /* An HTTP/1.0 proxy knows no chunks, so it may see the next request begin elsewhere. */
     request->keep_alive =
@@ -209,13 +209,13 @@ static enum http_parsed parse_head(struct bytes head, struct http_request *reque
 
 enum http_parsed http_parse(struct bytes input, struct http_request *ret_request, size_t *ret_used)
 {
-    size_t searched = input.size < HTTP_HEAD_MAX ? input.size : HTTP_HEAD_MAX;
+    size_t searched = input.size < HTTP_HEADER_MAX ? input.size : HTTP_HEADER_MAX;
     const uint8_t *end = searched > 0 ? memmem(input.data, searched, "\r\n\r\n", 4) : NULL;
     if (end == NULL)
-        return input.size >= HTTP_HEAD_MAX ? HTTP_PARSED_TOO_LARGE : HTTP_PARSED_MORE;
+        return input.size >= HTTP_HEADER_MAX ? HTTP_PARSED_TOO_LARGE : HTTP_PARSED_MORE;
     *ret_used = (size_t)(end - input.data) + 4;
     *ret_request = (struct http_request){.has_body = false};
-    return parse_head(bytes_of(input.data, *ret_used), ret_request);
+    return parse_header(bytes_of(input.data, *ret_used), ret_request);
 }
 
 /* Does the line end in CR, and have no other control character that a proxy may take for its end?
@@ -232,7 +232,7 @@ static enum http_parsed parse_chunk(struct bytes *input, struct bytes *ret_chunk
     uint64_t size;
     struct bytes rest = *input;
     if (!take_until(&rest, '\n', &line))
-        return input->size > HTTP_HEAD_MAX ? HTTP_PARSED_BAD : HTTP_PARSED_MORE;
+        return input->size > HTTP_HEADER_MAX ? HTTP_PARSED_BAD : HTTP_PARSED_MORE;
     if (!is_clean_line(line) ||
         !http_parse_size(http_trim(bytes_cut(&(struct bytes){line.data, line.size - 1}, ';')), 16,
                          &size))
@@ -242,14 +242,14 @@ static enum http_parsed parse_chunk(struct bytes *input, struct bytes *ret_chunk
     *ret_chunk = bytes_take(&rest, (size_t)size);
     do { /* an empty line ends a chunk, or the trailers after the last one */
         if (!take_until(&rest, '\n', &line))
-            return input->size - size > HTTP_HEAD_MAX ? HTTP_PARSED_BAD : HTTP_PARSED_MORE;
+            return input->size - size > HTTP_HEADER_MAX ? HTTP_PARSED_BAD : HTTP_PARSED_MORE;
     } while (size == 0 && line.size > 1 && is_clean_line(line));
     *input = rest;
     return bytes_is(line, "\r") ? HTTP_PARSED_REQUEST : HTTP_PARSED_BAD;
 }
 
 enum http_parsed http_parse_body(struct bytes input, const struct http_request *request,
-                                 struct buffer *room, struct bytes *ret_body, size_t *used)
+                                 struct buffer *buffer, struct bytes *ret_body, size_t *used)
 {
     struct bytes rest = bytes_of(input.data + *used, input.size - *used);
     struct bytes chunk;
@@ -265,9 +265,9 @@ enum http_parsed http_parse_body(struct bytes input, const struct http_request *
         *used = input.size - rest.size;
         if (parsed != HTTP_PARSED_REQUEST)
             return parsed;
-        buffer_append(room, chunk);
+        buffer_append(buffer, chunk);
     } while (chunk.size > 0);
-    *ret_body = buffer_bytes(room);
+    *ret_body = buffer_bytes(buffer);
     return HTTP_PARSED_REQUEST;
 }
 

@@ -5,7 +5,7 @@
 
 #include "base/base.h"
 
-#define HTTP_HEAD_MAX 8192
+#define HTTP_HEADER_MAX 8192
 #define HTTP_WEBSOCKET_KEY_SIZE 24 /* 16 bytes in base64 */
 
 /* Borrows from the input. */
@@ -20,7 +20,7 @@ struct http_request {
     bool chunked;       /* the body is chunked */
     uint64_t body_size; /* otherwise its size */
     bool waits;         /* Expect: 100-continue */
-    bool from_page;     /* it has an Origin header, so a browser sent it */
+    bool has_origin;    /* it has an Origin header, so a browser sent it */
     struct bytes origin;
     struct bytes host;
     bool http_1_0;
@@ -57,7 +57,7 @@ struct bytes http_request_token(const struct http_request *request);
  * counts the input that was consumed. Both start empty, and parsing resumes from them when more
  * input has arrived. So nothing is parsed twice, however small the pieces are. */
 enum http_parsed http_parse_body(struct bytes input, const struct http_request *request,
-                                 struct buffer *room, struct bytes *ret_body, size_t *used);
+                                 struct buffer *buffer, struct bytes *ret_body, size_t *used);
 
 /* Appends the names and values of an HTTP/1.1 request's headers, each by buffer_sized. */
 void http_request_headers(const struct http_request *request, struct buffer *out);

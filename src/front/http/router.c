@@ -67,7 +67,7 @@ static void on_request(struct call *call, struct bytes message)
     ensure(!r.failed);
     if (front_readable(call->front) == STATUS_CATCHING_UP && route_of(call)->needs_data != NULL &&
         route_of(call)->needs_data(request.raw_path))
-        call_put_off(call, message);
+        call_postpone(call, message);
     else if (!route_of(call)->decodes_path ||
              percent_decode(&call->front->arena, request.raw_path, false, &request.path))
         route_of(call)->handle(call, &request);

@@ -1,5 +1,5 @@
 /* The connections of Redis clients: parses their requests, and starts and answers them in order
- * (internal.h). Requests start only in client_go_on, never inside a callback of the replica. */
+ * (internal.h). Requests start only in client_process, never inside a callback of the replica. */
 #include "front/redis/internal.h"
 
 #include <openssl/crypto.h>
@@ -48,7 +48,7 @@ void redis_request_free(struct redis_request *request)
     unblock(request);
     list_remove(&request->link);
     mem_free(client->front->mem, request->sources, sources_size);
-    if (request->command != NULL && (request->command->flags & REDIS_ANYBODY) != 0)
+    if (request->command != NULL && (request->command->flags & REDIS_NO_AUTH) != 0)
         OPENSSL_cleanse(request, size); /* it may hold a password */
     mem_free(client->front->mem, request, size);
     (void)call_hold_input(client->call, 0, size + sources_size);
@@ -67,8 +67,8 @@ static struct redis_request *request_new(struct redis_client *client, const uint
     (void)call_hold_input(client->call, size, 0);
     uint8_t *copy = memcpy(request->words + scan->words, bytes, scan->size);
     if (!resp_words(copy, scan, request->words, &request->count))
-        client->farewell = "ERR Protocol error: unbalanced quotes in request";
-    if (client->farewell != NULL || request->count == 0) {
+        client->closing = "ERR Protocol error: unbalanced quotes in request";
+    if (client->closing != NULL || request->count == 0) {
         redis_request_free(request);
         return NULL;
     }
@@ -81,15 +81,15 @@ static struct redis_request *request_new(struct redis_client *client, const uint
 static bool parse_next(struct redis_client *client)
 {
     size_t most = client->front->carrier->config.request_bytes_max + FRONT_MESSAGE_SLACK;
-    while (client->next == NULL && client->farewell == NULL &&
+    while (client->next == NULL && client->closing == NULL &&
            client->input_taken < client->input.size) {
         struct bytes rest = bytes_of(client->input.data + client->input_taken,
                                      client->input.size - client->input_taken);
         enum resp_parsed parsed = resp_scan(&client->scan, rest, most);
         if (parsed == RESP_BAD) {
             call_log_limit(client->call, LIMIT_REQUEST_SIZE);
-            client->farewell = "ERR Protocol error: a request is an array of bulk strings, and no "
-                               "larger than --max-request-bytes";
+            client->closing = "ERR Protocol error: a request is an array of bulk strings, and no "
+                              "larger than --max-request-bytes";
         }
         if (parsed != RESP_WHOLE)
             break;
@@ -228,7 +228,7 @@ bool redis_fresh(struct redis_request *request)
         return redis_succeeded(request, readable, false);
     if (readable == STATUS_CORRUPT ||
         (readable == STATUS_OK && client->confirmed >= request->arrival))
-        return redis_allowed(request, call_standing(client->call));
+        return redis_allowed(request, call_check_corrupt(client->call));
     if (front_leaderless(client->front->carrier))
         return redis_succeeded(request, STATUS_NO_LEADER, false);
     replica_read(client->front->carrier->replica, redis_begin(request, on_fresh));
@@ -262,13 +262,13 @@ bool redis_plan(struct redis_request *request, struct command *ret_command)
            redis_allowed(request, front_admit(front->carrier, ret_command, request->size));
 }
 
-void redis_tell(struct redis_request *request, enum status status, const struct result *result)
+void redis_emit(struct redis_request *request, enum status status, const struct result *result)
 {
     struct resp *out = redis_out(request->client);
     request->unsure = false;
     if (redis_succeeded(request, status, true)) {
         request->total += result->refusal == REFUSAL_NONE ? STREAM_RESULT(result)->count : 0;
-        request->command->tell(request, result, out);
+        request->command->emit(request, result, out);
     }
     if (status != STATUS_OK)
         audit(request, call_failure(request->client->call, status, REFUSAL_NONE).code);
@@ -287,7 +287,7 @@ static void on_written(struct request *write, enum status status, const struct r
     bool takes = request->sources != NULL;
     if (applied && !takes)
         client->confirmed = request->confirms;
-    redis_tell(request, status, result);
+    redis_emit(request, status, result);
     if (applied && !takes && STREAM_RESULT(result)->more && has_flag(request, REDIS_LARGE)) {
         redis_again(request);
     } else if (request == redis_oldest(client)) {
@@ -325,7 +325,7 @@ static bool is_plain_write(const struct redis_request *request)
 }
 
 /* Returns whether another write may join those in flight. */
-static bool has_room_beside(const struct redis_client *client)
+static bool can_pipeline(const struct redis_client *client)
 {
     return is_plain_write(redis_oldest(client)) && client->begun_count < BEGUN_MAX &&
            client->call->input_held < BEGUN_BYTES_MAX && !input_full(client->call->stream.session);
@@ -334,7 +334,7 @@ static bool has_room_beside(const struct redis_client *client)
 static bool is_admitted(struct redis_request *request)
 {
     struct redis_client *client = request->client;
-    if (!has_flag(request, REDIS_ANYBODY))
+    if (!has_flag(request, REDIS_NO_AUTH))
         (void)redis_allowed(request, access_any_user(client->call));
     if (client->subscribed > 0 && !client->version3 && !has_flag(request, REDIS_SUBSCRIBED))
         redis_fail(request, "ERR Can't execute '%n': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING "
@@ -352,7 +352,7 @@ static bool start_next(struct redis_client *client)
     client->last_command = request->command;
     client->active_ns = replica_now(client->front->carrier->replica);
     if (!is_admitted(request))
-        client->multi.spoiled = client->multi.open;
+        client->multi.aborted = client->multi.open;
     else if (client->multi.open && !has_flag(request, REDIS_UNQUEUED))
         multi_queue(request);
     else if (request->command->plan != NULL)
@@ -381,11 +381,11 @@ static bool start_requests(struct redis_client *client)
             client->begun_count = 0;
             client->resumes = false;
         }
-        if (client->begun_count > 0 && !has_room_beside(client))
+        if (client->begun_count > 0 && !can_pipeline(client))
             break;
         if (!parse_next(client))
             return true;
-        if (!call_has_room(client->call) || !start_next(client))
+        if (!call_await_space(client->call) || !start_next(client))
             break;
         if (uv_hrtime() > end) {
             call_wake(client->call);
@@ -397,7 +397,7 @@ static bool start_requests(struct redis_client *client)
 
 static void drop_taken_input(struct redis_client *client)
 {
-    size_t taken = client->farewell != NULL ? client->input.size : client->input_taken;
+    size_t taken = client->closing != NULL ? client->input.size : client->input_taken;
     if (taken == 0 || taken < client->input.size / 2)
         return;
     (void)call_hold_input(client->call, 0, taken);
@@ -410,18 +410,18 @@ static void drop_taken_input(struct redis_client *client)
 }
 
 /* Processes the buffered input. Returns whether to keep reading from the socket. */
-static bool client_go_on(struct redis_client *client)
+static bool client_process(struct redis_client *client)
 {
     bool starved = start_requests(client);
     drop_taken_input(client);
     call_await_input(client->call, starved ? client->input.size - client->input_taken : 0);
     bool idle = client->begun_count == 0 ? starved : redis_oldest(client)->blocked;
-    if (idle && client->farewell != NULL && client->farewell[0] != '\0') {
+    if (idle && client->closing != NULL && client->closing[0] != '\0') {
         struct resp *out = redis_out(client);
-        resp_line(out, RESP_ERROR, bytes_text(client->farewell));
+        resp_line(out, RESP_ERROR, bytes_text(client->closing));
         call_write(client->call, buffer_bytes(&out->bytes));
     }
-    if (idle && (client->ending || client->farewell != NULL))
+    if (idle && (client->ending || client->closing != NULL))
         call_finish(client->call);
     return starved || client->input.size - client->input_taken < FRONT_READ_SIZE;
 }
@@ -466,14 +466,14 @@ static void on_bytes(struct call *call, struct bytes bytes)
     buffer_append(&client->input, bytes);
     if (!call_hold_input(client->call, bytes.size, 0)) {
         call_log_limit(call, LIMIT_INPUT_SHARE);
-        client->farewell = redis_busy;
+        client->closing = redis_busy;
     }
-    call->busy = !client_go_on(client);
+    call->busy = !client_process(client);
 }
 
 static void on_woken(struct call *call)
 {
-    if (client_go_on(client_of(call)) && call->busy)
+    if (client_process(client_of(call)) && call->busy)
         call_resume(call);
 }
 
@@ -514,7 +514,7 @@ struct front_protocol *redis_front_new(struct mem *mem)
         "redis",           RAW_METHOD,     .message = on_bytes, .half_closed = on_half_closed,
         .woken = on_woken, .over = on_over};
     front->mem = mem;
-    buffer_init(&front->out.bytes, mem, ANSWER_BYTES_MAX);
+    buffer_init(&front->out.bytes, mem, WHOLE_RESPONSE_MAX);
     arena_init(&front->arena, mem);
     list_init(&front->connections);
     map_init(&front->client_by_id, mem);

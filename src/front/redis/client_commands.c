@@ -110,14 +110,14 @@ void redis_client_tracking(struct redis_request *request, struct resp *out)
 void redis_client_trackinginfo(struct redis_request *request, struct resp *out)
 {
     (void)request;
-    resp_head(out, RESP_MAP, 3);
+    resp_header(out, RESP_MAP, 3);
     resp_text(out, "flags");
-    resp_head(out, RESP_ARRAY, 1);
+    resp_header(out, RESP_ARRAY, 1);
     resp_text(out, "off");
     resp_text(out, "redirect");
-    resp_head(out, RESP_INTEGER, -1);
+    resp_header(out, RESP_INTEGER, -1);
     resp_text(out, "prefixes");
-    resp_head(out, RESP_ARRAY, 0);
+    resp_header(out, RESP_ARRAY, 0);
 }
 
 /* --- Selecting connections --------------------------------------------------------------------*/
@@ -264,7 +264,7 @@ static void write_line(const struct redis_client *client, struct resp *out)
 /* Turns the lines that were written into one bulk string. */
 static void end_lines(struct resp *out)
 {
-    resp_head_at(out, 0, RESP_BULK, (int64_t)out->bytes.size);
+    resp_header_at(out, 0, RESP_BULK, (int64_t)out->bytes.size);
     buffer_text(&out->bytes, "\r\n");
 }
 
@@ -349,7 +349,7 @@ void redis_client_kill(struct redis_request *request, struct resp *out)
             continue;
         killed++;
         if (client == request->client)
-            client->farewell = "";
+            client->closing = "";
         else
             call_fail_text(client->call, GRPC_CANCELED, "closed by CLIENT KILL");
     }

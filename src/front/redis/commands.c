@@ -4,7 +4,7 @@
 
 #define OK "+OK\r\n"
 #define SUBSCRIBING (REDIS_SUBSCRIBED | REDIS_PUSHED | REDIS_NO_MULTI)
-#define ALWAYS (REDIS_ANYBODY | REDIS_SUBSCRIBED | REDIS_UNQUEUED)
+#define ALWAYS (REDIS_NO_AUTH | REDIS_SUBSCRIBED | REDIS_UNQUEUED)
 
 static redis_run_fn help;
 
@@ -18,31 +18,31 @@ static const char no_tracking[] = "-ERR CLIENT CACHING can be called only when t
 static const char no_cluster[] = "-ERR This instance has cluster support disabled\r\n";
 
 static const struct redis_command commands[] = {
-    {"xadd", -5, .plan = redis_xadd, .tell = redis_tell_added},
-    {"xack", -4, .plan = redis_xack, .tell = redis_tell_count},
-    {"xreadgroup", -7, REDIS_LARGE, .plan = redis_xreadgroup, .tell = redis_tell_taken},
+    {"xadd", -5, .plan = redis_xadd, .emit = redis_emit_added},
+    {"xack", -4, .plan = redis_xack, .emit = redis_emit_count},
+    {"xreadgroup", -7, REDIS_LARGE, .plan = redis_xreadgroup, .emit = redis_emit_taken},
     {"xread", -4, REDIS_READ, .run = redis_xread},
-    {"publish", 3, REDIS_BEFORE_PUSHES, .plan = redis_publish, .tell = redis_tell_count},
-    {"spublish", 3, REDIS_BEFORE_PUSHES, .plan = redis_publish, .tell = redis_tell_count},
-    {"xackdel", -6, .plan = redis_xackdel, .tell = redis_tell_fates},
-    {"xnack", -7, .plan = redis_xnack, .tell = redis_tell_nacked},
-    {"xdel", -3, .plan = redis_xdel, .tell = redis_tell_count},
-    {"xdelex", -5, .plan = redis_xdelex, .tell = redis_tell_fates},
-    {"xtrim", -4, REDIS_LARGE, .plan = redis_xtrim, .tell = redis_tell_count},
-    {"xclaim", -6, REDIS_LARGE, .plan = redis_xclaim, .tell = redis_tell_claimed},
-    {"xautoclaim", -6, REDIS_LARGE, .plan = redis_xautoclaim, .tell = redis_tell_autoclaimed},
-    {"xsetid", -3, .plan = redis_xsetid, .tell = redis_tell_changed},
-    {"xcfgset", -4, .plan = redis_xcfgset, .tell = redis_tell_changed},
+    {"publish", 3, REDIS_BEFORE_PUSHES, .plan = redis_publish, .emit = redis_emit_count},
+    {"spublish", 3, REDIS_BEFORE_PUSHES, .plan = redis_publish, .emit = redis_emit_count},
+    {"xackdel", -6, .plan = redis_xackdel, .emit = redis_emit_fates},
+    {"xnack", -7, .plan = redis_xnack, .emit = redis_emit_nacked},
+    {"xdel", -3, .plan = redis_xdel, .emit = redis_emit_count},
+    {"xdelex", -5, .plan = redis_xdelex, .emit = redis_emit_fates},
+    {"xtrim", -4, REDIS_LARGE, .plan = redis_xtrim, .emit = redis_emit_count},
+    {"xclaim", -6, REDIS_LARGE, .plan = redis_xclaim, .emit = redis_emit_claimed},
+    {"xautoclaim", -6, REDIS_LARGE, .plan = redis_xautoclaim, .emit = redis_emit_autoclaimed},
+    {"xsetid", -3, .plan = redis_xsetid, .emit = redis_emit_changed},
+    {"xcfgset", -4, .plan = redis_xcfgset, .emit = redis_emit_changed},
     {"xlen", 2, REDIS_READ, .run = redis_xlen},
     {"xrange", -4, REDIS_READ, .run = redis_xrange},
     {"xrevrange", -4, REDIS_READ, .run = redis_xrange},
     {"xpending", -3, REDIS_READ, .run = redis_xpending},
     {"xgroup", -2, .flags = REDIS_FAMILY},
-    {"xgroup|create", -5, .plan = redis_xgroup_create, .tell = redis_tell_group},
-    {"xgroup|setid", -5, .plan = redis_xgroup_setid, .tell = redis_tell_group},
-    {"xgroup|destroy", 4, .plan = redis_xgroup_destroy, .tell = redis_tell_group},
-    {"xgroup|createconsumer", 5, .plan = redis_xgroup_consumer, .tell = redis_tell_group},
-    {"xgroup|delconsumer", 5, REDIS_LARGE, .plan = redis_xgroup_consumer, .tell = redis_tell_group},
+    {"xgroup|create", -5, .plan = redis_xgroup_create, .emit = redis_emit_group},
+    {"xgroup|setid", -5, .plan = redis_xgroup_setid, .emit = redis_emit_group},
+    {"xgroup|destroy", 4, .plan = redis_xgroup_destroy, .emit = redis_emit_group},
+    {"xgroup|createconsumer", 5, .plan = redis_xgroup_consumer, .emit = redis_emit_group},
+    {"xgroup|delconsumer", 5, REDIS_LARGE, .plan = redis_xgroup_consumer, .emit = redis_emit_group},
     {"xgroup|help", 2, .run = help},
     {"xinfo", -2, .flags = REDIS_FAMILY},
     {"xinfo|stream", -3, REDIS_READ, .run = redis_xinfo_stream},
@@ -54,10 +54,10 @@ static const struct redis_command commands[] = {
     {"exec", 1, REDIS_UNQUEUED | REDIS_BEFORE_PUSHES, .run = redis_exec},
     {"discard", 1, REDIS_UNQUEUED, .run = redis_discard},
 
-    {"del", -2, .plan = redis_del, .tell = redis_tell_count},
-    {"unlink", -2, .plan = redis_del, .tell = redis_tell_count},
-    {"flushall", -1, REDIS_LARGE, .plan = redis_flush, .tell = redis_tell_changed},
-    {"flushdb", -1, REDIS_LARGE, .plan = redis_flush, .tell = redis_tell_changed},
+    {"del", -2, .plan = redis_del, .emit = redis_emit_count},
+    {"unlink", -2, .plan = redis_del, .emit = redis_emit_count},
+    {"flushall", -1, REDIS_LARGE, .plan = redis_flush, .emit = redis_emit_changed},
+    {"flushdb", -1, REDIS_LARGE, .plan = redis_flush, .emit = redis_emit_changed},
     {"exists", -2, REDIS_READ, .run = redis_exists},
     {"dbsize", 1, REDIS_READ, .run = redis_dbsize},
     {"type", 2, REDIS_READ, .run = redis_type},
@@ -88,8 +88,8 @@ static const struct redis_command commands[] = {
     {"sentinel|help", 2, .run = help},
 
     {"ping", -1, REDIS_SUBSCRIBED, .run = redis_ping},
-    {"hello", -1, REDIS_ANYBODY | REDIS_NO_MULTI, .run = redis_hello},
-    {"auth", -2, REDIS_ANYBODY | REDIS_NO_MULTI, .run = redis_auth},
+    {"hello", -1, REDIS_NO_AUTH | REDIS_NO_MULTI, .run = redis_hello},
+    {"auth", -2, REDIS_NO_AUTH | REDIS_NO_MULTI, .run = redis_auth},
     {"quit", -1, ALWAYS, .run = redis_quit},
     {"reset", 1, ALWAYS, .run = redis_reset},
     {"echo", 2, .run = redis_echo},
@@ -169,7 +169,7 @@ static void help(struct redis_request *request, struct resp *out)
     const struct redis_command *at = request->command;
     while (subcommand_of(at) != NULL)
         at--;
-    resp_head(out, RESP_ARRAY, request->command - at + 1);
+    resp_header(out, RESP_ARRAY, request->command - at + 1);
     resp_status(out, "Subcommands, with the arguments that they have in Redis:");
     while (at < request->command)
         resp_status(out, subcommand_of(++at));

@@ -79,7 +79,7 @@ void redis_hello(struct redis_request *request, struct resp *out)
         (name != NULL && !redis_set_name(request, *name)))
         return;
     out->version3 = client->version3 = version == 3;
-    resp_head(out, RESP_MAP, 7);
+    resp_header(out, RESP_MAP, 7);
     resp_named_text(out, "server", "redis");
     resp_named_text(out, "version", REDIS_VERSION);
     resp_named_count(out, "proto", (uint64_t)version);
@@ -87,7 +87,7 @@ void redis_hello(struct redis_request *request, struct resp *out)
     resp_named_text(out, "mode", "standalone");
     resp_named_text(out, "role", "master");
     resp_text(out, "modules");
-    resp_head(out, RESP_ARRAY, 0);
+    resp_header(out, RESP_ARRAY, 0);
 }
 
 /* --- The connection ---------------------------------------------------------------------------*/
@@ -102,7 +102,7 @@ void redis_ping(struct redis_request *request, struct resp *out)
     if (request->count > 2) {
         redis_fail(request, redis_arity);
     } else if (request->client->subscribed > 0 && !out->version3) {
-        resp_head(out, RESP_ARRAY, 2);
+        resp_header(out, RESP_ARRAY, 2);
         resp_text(out, "pong");
         resp_bulk(out, request->count == 2 ? word_next(request) : BYTES_EMPTY);
     } else if (request->count == 2) {
@@ -155,7 +155,7 @@ void redis_time(struct redis_request *request, struct resp *out)
 {
     uint64_t now = redis_wall_us();
     (void)request;
-    resp_head(out, RESP_ARRAY, 2);
+    resp_header(out, RESP_ARRAY, 2);
     resp_decimal(out, now / MILLION);
     resp_decimal(out, now % MILLION);
 }
@@ -177,8 +177,8 @@ static bool section(const struct redis_request *request, const char *name, struc
 
 void redis_info(struct redis_request *request, struct resp *out)
 {
-    char room[512];
-    struct text text = text_of(room, sizeof room);
+    char buffer[512];
+    struct text text = text_of(buffer, sizeof buffer);
     section(request, "server", &text,
             "# Server\r\nredis_version:" REDIS_VERSION "\r\nsynod_version:" SYNOD_VERSION
             "\r\nredis_mode:standalone\r\narch_bits:64\r\n");
@@ -189,7 +189,7 @@ void redis_info(struct redis_request *request, struct resp *out)
             "# Persistence\r\nloading:0\r\naof_rewrite_in_progress:0\r\n");
     section(request, "replication", &text, "# Replication\r\nrole:master\r\n");
     section(request, "cluster", &text, "# Cluster\r\ncluster_enabled:0\r\n");
-    resp_text(out, room);
+    resp_text(out, buffer);
 }
 
 /* Every acknowledged write is already on a quorum, so WAIT returns at once. */
@@ -209,13 +209,13 @@ void redis_command(struct redis_request *request, struct resp *out)
 {
     if (request->count > 1)
         redis_fail(request, "ERR unknown subcommand '%1'");
-    resp_head(out, RESP_ARRAY, 0);
+    resp_header(out, RESP_ARRAY, 0);
 }
 
 void redis_config_get(struct redis_request *request, struct resp *out)
 {
     (void)request;
-    resp_head(out, RESP_MAP, 0);
+    resp_header(out, RESP_MAP, 0);
 }
 
 /* Tuning parameters have no meaning here and are ignored. Those that a client would rely on are

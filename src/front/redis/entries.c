@@ -121,22 +121,22 @@ bool redis_missing(const struct result *result)
     return result->refusal == REFUSAL_NO_STREAM || result->refusal == REFUSAL_NO_GROUP;
 }
 
-void redis_tell_count(struct redis_request *request, const struct result *result, struct resp *out)
+void redis_emit_count(struct redis_request *request, const struct result *result, struct resp *out)
 {
     if (redis_missing(result) || redis_allowed(request, result->refusal))
         resp_count(out, request->total);
 }
 
-void redis_tell_fates(struct redis_request *request, const struct result *result, struct resp *out)
+void redis_emit_fates(struct redis_request *request, const struct result *result, struct resp *out)
 {
     static const int codes[] = {[FATE_MISSING] = -1, [FATE_DONE] = 1, [FATE_REFERENCED] = 2};
     bool missing = redis_missing(result);
     if (!missing && !redis_allowed(request, result->refusal))
         return;
-    resp_head(out, RESP_ARRAY, request->ids_count);
+    resp_header(out, RESP_ARRAY, request->ids_count);
     for (uint32_t i = 0; i < request->ids_count; i++)
-        resp_head(out, RESP_INTEGER,
-                  codes[missing ? FATE_MISSING : STREAM_RESULT(result)->fates[i]]);
+        resp_header(out, RESP_INTEGER,
+                    codes[missing ? FATE_MISSING : STREAM_RESULT(result)->fates[i]]);
 }
 
 /* --- Adding -----------------------------------------------------------------------------------*/
@@ -221,7 +221,7 @@ void redis_xadd(struct redis_request *request, struct command *command)
         entry->repeat_id = content_id(arena, &entry->fields);
 }
 
-void redis_tell_added(struct redis_request *request, const struct result *result, struct resp *out)
+void redis_emit_added(struct redis_request *request, const struct result *result, struct resp *out)
 {
     if (result->refusal == REFUSAL_NO_STREAM)
         resp_null(out, RESP_BULK);
@@ -297,7 +297,7 @@ void redis_flush(struct redis_request *request, struct command *command)
         redis_fail(request, redis_syntax);
 }
 
-void redis_tell_changed(struct redis_request *request, const struct result *result,
+void redis_emit_changed(struct redis_request *request, const struct result *result,
                         struct resp *out)
 {
     if (result->refusal == REFUSAL_ID_NOT_GREATER)

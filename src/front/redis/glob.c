@@ -35,24 +35,24 @@ bool glob_matches(struct bytes pattern, struct bytes name)
 {
     size_t at = 0;
     size_t matched = 0;
-    size_t behind_star = 0; /* 0: there was none */
+    size_t after_star = 0; /* 0: there was none */
     size_t star_matched = 0;
     for (size_t steps = pattern.size; steps < GLOB_STEPS_MAX;) {
         size_t before = at;
         if (at < pattern.size && pattern.data[at] == '*') {
-            behind_star = ++at;
+            after_star = ++at;
             star_matched = matched;
             continue;
         }
-        if (matched == name.size || (behind_star > 0 && behind_star == pattern.size))
+        if (matched == name.size || (after_star > 0 && after_star == pattern.size))
             return at == pattern.size;
         bool fits = at < pattern.size && element_matches(pattern, &at, name.data[matched++]);
         steps += at - before;
         if (fits)
             continue;
-        if (behind_star == 0)
+        if (after_star == 0)
             return false;
-        at = behind_star;
+        at = after_star;
         matched = ++star_matched;
     }
     return false;

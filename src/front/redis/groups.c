@@ -15,11 +15,11 @@ static void word_stream_and_group(struct redis_request *request, struct command 
 
 /* --- XGROUP -----------------------------------------------------------------------------------*/
 
-static void plan_place(struct redis_request *request, struct command *command, enum group_verb verb)
+static void plan_id(struct redis_request *request, struct command *command, enum group_verb verb)
 {
     struct stream_group *change = &STREAM_COMMAND(command)->group_change;
     word_stream_and_group(request, command, COMMAND_STREAM_GROUP);
-    struct bytes place = word_next(request);
+    struct bytes last_id = word_next(request);
     change->verb = verb;
     change->entries_read = -1;
     while (words_left(request) > 0) {
@@ -32,22 +32,22 @@ static void plan_place(struct redis_request *request, struct command *command, e
         if (change->entries_read < -1)
             redis_fail(request, "ERR value for ENTRIESREAD must be positive or -1");
     }
-    if (word_is(place, "$"))
+    if (word_is(last_id, "$"))
         change->at_end = true;
-    else if (verb == GROUP_SET_PLACE && place.size == 1)
-        change->place = word_as_bound(request, place, false);
+    else if (verb == GROUP_SET_ID && last_id.size == 1)
+        change->last_id = word_as_bound(request, last_id, false);
     else
-        change->place = word_as_id(request, place, 0);
+        change->last_id = word_as_id(request, last_id, 0);
 }
 
 void redis_xgroup_create(struct redis_request *request, struct command *command)
 {
-    plan_place(request, command, GROUP_CREATE);
+    plan_id(request, command, GROUP_CREATE);
 }
 
 void redis_xgroup_setid(struct redis_request *request, struct command *command)
 {
-    plan_place(request, command, GROUP_SET_PLACE);
+    plan_id(request, command, GROUP_SET_ID);
 }
 
 void redis_xgroup_destroy(struct redis_request *request, struct command *command)
@@ -65,7 +65,7 @@ void redis_xgroup_consumer(struct redis_request *request, struct command *comman
     change->consumer = word_next(request);
 }
 
-void redis_tell_group(struct redis_request *request, const struct result *result, struct resp *out)
+void redis_emit_group(struct redis_request *request, const struct result *result, struct resp *out)
 {
     bool destroys = request->command->plan == redis_xgroup_destroy;
     if (result->refusal == REFUSAL_NO_STREAM)
@@ -152,7 +152,7 @@ static bool group_answered(struct redis_request *request, const struct result *r
                                  : redis_allowed(request, result->refusal);
 }
 
-void redis_tell_nacked(struct redis_request *request, const struct result *result, struct resp *out)
+void redis_emit_nacked(struct redis_request *request, const struct result *result, struct resp *out)
 {
     if (group_answered(request, result))
         resp_count(out, STREAM_RESULT(result)->count);
@@ -187,7 +187,7 @@ static void word_claim_option(struct redis_request *request, struct stream_claim
         claim->set_deliveries = count >= 0;
         claim->deliveries = count >= 0 ? (uint64_t)count : 0;
     } else if (word_option(request, "lastid", 1)) {
-        claim->place = word_id(request);
+        claim->last_id = word_id(request);
     } else {
         redis_fail_for(request, "ERR Unrecognized XCLAIM option '%w'", word_next(request));
     }
@@ -225,12 +225,12 @@ void redis_xautoclaim(struct redis_request *request, struct command *command)
     claim->count = (uint32_t)min_u64(count, multi_share(request));
 }
 
-void redis_tell_claimed(struct redis_request *request, const struct result *result,
+void redis_emit_claimed(struct redis_request *request, const struct result *result,
                         struct resp *out)
 {
     if (!group_answered(request, result))
         return;
-    resp_head(out, RESP_ARRAY, STREAM_RESULT(result)->deliveries_count);
+    resp_header(out, RESP_ARRAY, STREAM_RESULT(result)->deliveries_count);
     for (uint32_t i = 0; i < STREAM_RESULT(result)->deliveries_count; i++) {
         const struct stream_entry *entry = &STREAM_RESULT(result)->deliveries[i].entry;
         if (request->variant)
@@ -240,15 +240,15 @@ void redis_tell_claimed(struct redis_request *request, const struct result *resu
     }
 }
 
-void redis_tell_autoclaimed(struct redis_request *request, const struct result *result,
+void redis_emit_autoclaimed(struct redis_request *request, const struct result *result,
                             struct resp *out)
 {
     if (!group_answered(request, result))
         return;
-    resp_head(out, RESP_ARRAY, 3);
+    resp_header(out, RESP_ARRAY, 3);
     resp_id(out, STREAM_RESULT(result)->next);
-    redis_tell_claimed(request, result, out);
-    resp_head(out, RESP_ARRAY, STREAM_RESULT(result)->ids_count);
+    redis_emit_claimed(request, result, out);
+    resp_header(out, RESP_ARRAY, STREAM_RESULT(result)->ids_count);
     for (uint32_t i = 0; i < STREAM_RESULT(result)->ids_count; i++)
         resp_id(out, STREAM_RESULT(result)->ids[i]);
 }

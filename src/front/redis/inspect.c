@@ -33,7 +33,7 @@ static void named_id(struct resp *out, const char *name, struct stream_id id)
 /* Begins a map whose first field is a name. */
 static void begin_named(struct resp *out, int members, struct bytes name)
 {
-    resp_head(out, RESP_MAP, members);
+    resp_header(out, RESP_MAP, members);
     resp_text(out, "name");
     resp_bulk(out, name);
 }
@@ -76,11 +76,11 @@ static void write_pending(struct redis_request *request, const struct group_info
         if (idle >= query.idle_ms) {
             int64_t time = query.full ? time_of_day(idle) : (int64_t)idle;
             int64_t never = query.full ? 0 : -1; /* for an entry without an owner */
-            resp_head(out, RESP_ARRAY, with_owner ? 4 : 3);
+            resp_header(out, RESP_ARRAY, with_owner ? 4 : 3);
             resp_id(out, pending.id);
             if (with_owner)
                 resp_bulk(out, streams_consumer_name(streams, group, pending.consumer));
-            resp_head(out, RESP_INTEGER, pending.consumer == 0 ? never : time);
+            resp_header(out, RESP_INTEGER, pending.consumer == 0 ? never : time);
             resp_count(out, pending.dead ? INT64_MAX : pending.deliveries);
             count++;
         }
@@ -88,7 +88,7 @@ static void write_pending(struct redis_request *request, const struct group_info
         if (!stream_id_next(&query.range.least))
             break;
     }
-    resp_head_at(out, begin, RESP_ARRAY, (int64_t)count);
+    resp_header_at(out, begin, RESP_ARRAY, (int64_t)count);
 }
 
 static void write_summary(struct redis_request *request, const struct group_info *group,
@@ -96,7 +96,7 @@ static void write_summary(struct redis_request *request, const struct group_info
 {
     struct pending_info first;
     struct pending_info last;
-    resp_head(out, RESP_ARRAY, 4);
+    resp_header(out, RESP_ARRAY, 4);
     resp_count(out, group->pending);
     if (!streams_pending_from(redis_streams(request), group, 0, STREAM_ID_ZERO, &first) ||
         !streams_pending_last(redis_streams(request), group, &last)) {
@@ -113,12 +113,12 @@ static void write_summary(struct redis_request *request, const struct group_info
     for (uint64_t pending; next_consumer(request, group, &consumer, &pending);) {
         if (pending == 0)
             continue;
-        resp_head(out, RESP_ARRAY, 2);
+        resp_header(out, RESP_ARRAY, 2);
         resp_bulk(out, consumer.name);
         resp_decimal(out, pending);
         count++;
     }
-    resp_head_at(out, begin, RESP_ARRAY, count);
+    resp_header_at(out, begin, RESP_ARRAY, count);
 }
 
 void redis_xpending(struct redis_request *request, struct resp *out)
@@ -147,7 +147,7 @@ void redis_xpending(struct redis_request *request, struct resp *out)
         write_summary(request, &group, out);
     } else if (words_left(request) > 0 &&
                !streams_consumer(streams, &group, word_next(request), &consumer)) {
-        resp_head(out, RESP_ARRAY, 0);
+        resp_header(out, RESP_ARRAY, 0);
     } else {
         query.consumer = consumer.number;
         write_pending(request, &group, query, out);
@@ -162,13 +162,13 @@ static void write_progress(const struct keyspace *streams, const struct stream_i
 {
     const int64_t values[] = {streams_entries_read(streams, stream, group),
                               streams_lag(streams, stream, group)};
-    named_id(out, "last-delivered-id", group->place);
+    named_id(out, "last-delivered-id", group->last_id);
     for (size_t i = 0; i < 2; i++) {
         resp_text(out, i == 0 ? "entries-read" : "lag");
         if (values[i] == (i == 0 ? -1 : STREAM_LAG_UNKNOWN))
             resp_null(out, RESP_BULK);
         else
-            resp_head(out, RESP_INTEGER, values[i]);
+            resp_header(out, RESP_INTEGER, values[i]);
     }
 }
 
@@ -182,16 +182,16 @@ static void write_group_fully(struct redis_request *request, const struct stream
     resp_text(out, "pending");
     write_pending(request, group, query, out);
     resp_text(out, "consumers");
-    resp_head(out, RESP_ARRAY, (int64_t)group->consumers);
+    resp_header(out, RESP_ARRAY, (int64_t)group->consumers);
     for (uint64_t pending; next_consumer(request, group, &consumer, &pending);) {
         bool active = consumer.active_ms != STREAM_NEVER;
         uint64_t seen_ms = redis_seen_ms(request, stream->name, group->name, &consumer);
         begin_named(out, 5, consumer.name);
         resp_text(out, "seen-time");
-        resp_head(out, RESP_INTEGER, time_of_day(age_of(request, seen_ms)));
+        resp_header(out, RESP_INTEGER, time_of_day(age_of(request, seen_ms)));
         resp_text(out, "active-time");
-        resp_head(out, RESP_INTEGER,
-                  active ? time_of_day(age_of(request, consumer.active_ms)) : -1);
+        resp_header(out, RESP_INTEGER,
+                    active ? time_of_day(age_of(request, consumer.active_ms)) : -1);
         resp_named_count(out, "pel-count", pending);
         resp_text(out, "pending");
         query.consumer = consumer.number;
@@ -205,7 +205,7 @@ static void write_groups(struct redis_request *request, const struct stream_info
                          const struct redis_range *full, struct resp *out)
 {
     struct group_info group;
-    resp_head(out, RESP_ARRAY, (int64_t)stream->groups);
+    resp_header(out, RESP_ARRAY, (int64_t)stream->groups);
     for (const struct bytes *after = NULL;
          redis_spend(request, REDIS_WORK_SEARCH) &&
          streams_group_next(redis_streams(request), stream, after, &group);
@@ -243,7 +243,7 @@ void redis_xinfo_stream(struct redis_request *request, struct resp *out)
     if (words_left(request) > 0)
         redis_fail(request, redis_subcommand_syntax);
     uint64_t blocks = (stream.length + REDIS_BLOCK - 1) / REDIS_BLOCK;
-    resp_head(out, RESP_MAP, full ? 9 : 10);
+    resp_header(out, RESP_MAP, full ? 9 : 10);
     resp_named_count(out, "length", stream.length);
     resp_named_count(out, "radix-tree-keys", blocks); /* there is no such tree; clients expect it */
     resp_named_count(out, "radix-tree-nodes", blocks + 1);
@@ -287,7 +287,7 @@ void redis_xinfo_consumers(struct redis_request *request, struct resp *out)
         redis_fail(request, redis_no_group_for_key);
         return;
     }
-    resp_head(out, RESP_ARRAY, (int64_t)group.consumers);
+    resp_header(out, RESP_ARRAY, (int64_t)group.consumers);
     for (uint64_t pending; next_consumer(request, &group, &consumer, &pending);) {
         bool active = consumer.active_ms != STREAM_NEVER;
         uint64_t seen_ms = redis_seen_ms(request, stream.name, group.name, &consumer);
@@ -295,7 +295,7 @@ void redis_xinfo_consumers(struct redis_request *request, struct resp *out)
         resp_named_count(out, "pending", pending);
         resp_named_count(out, "idle", age_of(request, seen_ms));
         resp_text(out, "inactive");
-        resp_head(out, RESP_INTEGER, active ? (int64_t)age_of(request, consumer.active_ms) : -1);
+        resp_header(out, RESP_INTEGER, active ? (int64_t)age_of(request, consumer.active_ms) : -1);
     }
 }
 
@@ -353,7 +353,7 @@ static bool write_names(struct redis_request *request, struct bytes pattern,
         count += redis_list_name(request, pattern, stream.name, out);
         *ret_last = stream.name;
     }
-    resp_head_at(out, begin, RESP_ARRAY, count);
+    resp_header_at(out, begin, RESP_ARRAY, count);
     return most == 0;
 }
 
@@ -394,7 +394,7 @@ void redis_scan(struct redis_request *request, struct resp *out)
     }
     struct bytes names = arena_copy(&front->arena, buffer_bytes(&out->bytes));
     buffer_clear(&out->bytes);
-    resp_head(out, RESP_ARRAY, 2);
+    resp_header(out, RESP_ARRAY, 2);
     resp_decimal(out, number);
     buffer_append(&out->bytes, names);
 }

@@ -76,11 +76,11 @@ enum channel_kind {
 struct redis_multi {
     struct list steps;
     bool open;      /* requests are queued */
-    bool spoiled;   /* one of them was refused */
+    bool aborted;   /* one of them was refused */
     bool answering; /* the header of EXEC's reply was written */
     uint32_t count;
     uint32_t large;     /* steps with REDIS_LARGE */
-    uint32_t under_way; /* commands without a result */
+    uint32_t in_flight; /* commands without a result */
     size_t bytes;
     size_t words;
 };
@@ -95,7 +95,7 @@ struct redis_client {
     bool silent;     /* CLIENT REPLY OFF */
     uint8_t skipped; /* CLIENT REPLY SKIP: replies to omit */
     /* Sent as an error before closing; "": close silently; NULL: stay open. */
-    const char *farewell;
+    const char *closing;
 
     /* For CLIENT LIST. */
     struct buffer name;
@@ -172,7 +172,7 @@ struct redis_request {
 enum redis_flag {
     REDIS_READ = 1 << 0,    /* needs a state that is up to date */
     REDIS_LARGE = 1 << 1,   /* a write that may block, repeat or have a long reply; it runs alone */
-    REDIS_ANYBODY = 1 << 2, /* allowed before AUTH */
+    REDIS_NO_AUTH = 1 << 2, /* allowed before AUTH */
     REDIS_SUBSCRIBED = 1 << 3,    /* also allowed for subscribers in RESP2 */
     REDIS_UNQUEUED = 1 << 4,      /* runs at once after MULTI */
     REDIS_NO_MULTI = 1 << 5,      /* refused after MULTI */
@@ -189,7 +189,7 @@ typedef void redis_run_fn(struct redis_request *request, struct resp *out);
 /* Builds the replicated command of a write in the front's arena, or sets `error`. */
 typedef void redis_plan_fn(struct redis_request *request, struct command *command);
 /* Writes the reply to a write from its result, which may be a refusal. */
-typedef void redis_tell_fn(struct redis_request *request, const struct result *result,
+typedef void redis_emit_fn(struct redis_request *request, const struct result *result,
                            struct resp *out);
 
 struct redis_command {
@@ -198,7 +198,7 @@ struct redis_command {
     unsigned flags;
     redis_run_fn *run;
     redis_plan_fn *plan;
-    redis_tell_fn *tell;
+    redis_emit_fn *emit;
     const char *reply; /* instead of `run`: a constant reply */
     const char *error; /* instead of `run`: it is unsupported, and aborts a transaction */
 };
@@ -227,7 +227,7 @@ struct resp *redis_out(struct redis_client *client);
 /* The first writes the reply to a command that is not a write. The second writes the reply to a
  * write, from its outcome. */
 void redis_run(struct redis_request *request);
-void redis_tell(struct redis_request *request, enum status status, const struct result *result);
+void redis_emit(struct redis_request *request, enum status status, const struct result *result);
 /* Sends what was written, or the error instead. */
 void redis_send(struct redis_request *request);
 /* Sends the reply and frees the request. All earlier requests must have been answered. */
@@ -256,7 +256,7 @@ bool word_is(struct bytes word, const char *lower);
 uint32_t words_left(const struct redis_request *request);
 struct bytes word_next(struct redis_request *request);
 /* Consumes the next word if it matches and at least `behind` words follow it. */
-bool word_option(struct redis_request *request, const char *lower, uint32_t behind);
+bool word_option(struct redis_request *request, const char *lower, uint32_t after);
 /* Sets `error` if the word is not an integer; NULL: Redis's usual error. */
 int64_t word_integer(struct redis_request *request, const char *error);
 /* The same, but a negative number becomes 0. */
@@ -318,7 +318,7 @@ void sentinel_announce(struct redis_client *client, uint64_t from, uint64_t to);
 /* entries.c: writes to streams */
 redis_plan_fn redis_xadd, redis_xtrim, redis_xdel, redis_xdelex, redis_xsetid, redis_xcfgset,
     redis_del, redis_flush;
-redis_tell_fn redis_tell_added, redis_tell_count, redis_tell_fates, redis_tell_changed;
+redis_emit_fn redis_emit_added, redis_emit_count, redis_emit_fates, redis_emit_changed;
 /* `IDS n id ...`, if that comes next. */
 bool word_id_list(struct redis_request *request, const struct stream_id **ids, uint32_t *count);
 /* An id list and optionally KEEPREF, DELREF or ACKED, in any order, and nothing else. */
@@ -329,12 +329,12 @@ bool redis_missing(const struct result *result);
 /* groups.c: writes to groups */
 redis_plan_fn redis_xgroup_create, redis_xgroup_setid, redis_xgroup_destroy, redis_xgroup_consumer,
     redis_xack, redis_xackdel, redis_xnack, redis_xclaim, redis_xautoclaim;
-redis_tell_fn redis_tell_group, redis_tell_nacked, redis_tell_claimed, redis_tell_autoclaimed;
+redis_emit_fn redis_emit_group, redis_emit_nacked, redis_emit_claimed, redis_emit_autoclaimed;
 
 /* read.c: reading entries */
 redis_run_fn redis_xlen, redis_xrange, redis_xread;
 redis_plan_fn redis_xreadgroup;
-redis_tell_fn redis_tell_taken;
+redis_emit_fn redis_emit_taken;
 const struct keyspace *redis_streams(const struct redis_request *request);
 /* Checks that the client may read the stream or channel of this name. */
 enum refusal redis_readable(const struct redis_request *request, struct bytes name);

@@ -4,7 +4,7 @@
  * have a preceding command too. */
 #include "front/redis/internal.h"
 
-#define BYTES_PER_WORK (ANSWER_BYTES_MAX / REDIS_WORK_MAX)
+#define BYTES_PER_WORK (WHOLE_RESPONSE_MAX / REDIS_WORK_MAX)
 
 void multi_clear(struct redis_client *client)
 {
@@ -47,7 +47,7 @@ void multi_queue(struct redis_request *request)
     if (!call_hold_input(client->call, 0, 0))
         redis_fail(request, redis_busy);
     if (request->error != NULL) {
-        multi->spoiled = true;
+        multi->aborted = true;
         return;
     }
     resp_status(redis_out(client), "QUEUED");
@@ -80,7 +80,7 @@ static void run_steps(struct redis_request *exec)
 {
     struct redis_client *client = exec->client;
     if (!client->multi.answering) {
-        resp_head(redis_out(client), RESP_ARRAY, client->multi.count);
+        resp_header(redis_out(client), RESP_ARRAY, client->multi.count);
         redis_send(exec);
         client->multi.answering = true;
     }
@@ -103,7 +103,7 @@ static void on_result(struct request *write, enum status status, const struct re
     struct redis_client *client = step->client;
     struct redis_request *exec = redis_oldest(client);
     if (step != exec)
-        redis_tell(step, status, result);
+        redis_emit(step, status, result);
     else if (redis_succeeded(exec, status, true))
         (void)redis_allowed(exec, result->refusal);
     if (exec->error == NULL) {
@@ -111,7 +111,7 @@ static void on_result(struct request *write, enum status status, const struct re
             step_finish(step);
         run_steps(exec);
     }
-    if (--client->multi.under_way > 0)
+    if (--client->multi.in_flight > 0)
         return;
     multi_clear(client);
     redis_finish(exec);
@@ -148,7 +148,7 @@ void redis_exec(struct redis_request *request, struct resp *out)
     (void)out;
     if (!multi->open)
         redis_fail(request, "ERR EXEC without MULTI");
-    if (multi->spoiled)
+    if (multi->aborted)
         redis_fail(request, "EXECABORT Transaction discarded because of previous errors.");
     if (front_leaderless(client->front->carrier))
         (void)redis_succeeded(request, STATUS_NO_LEADER, false);
@@ -166,6 +166,6 @@ void redis_exec(struct redis_request *request, struct resp *out)
         container_of(requests[i], struct redis_request, request)->unsure = true;
     requests[0] = redis_begin(request, on_result);
     requests[0]->who = NULL; /* the TICK is this member's own */
-    multi->under_way = count;
+    multi->in_flight = count;
     replica_submit_together(client->front->carrier->replica, requests, commands, count);
 }

@@ -176,7 +176,7 @@ static void on_message(struct subscription *subscription, struct bytes channel,
     if (!subscriber->confirmed || subscriber->client->call->finished)
         return;
     struct resp *out = redis_out(subscriber->client);
-    resp_head(out, RESP_PUSH, pattern ? 4 : 3);
+    resp_header(out, RESP_PUSH, pattern ? 4 : 3);
     resp_text(out, names[subscriber->channel->kind]);
     if (pattern)
         resp_bulk(out, subscription->channel);
@@ -189,7 +189,7 @@ static void on_message(struct subscription *subscription, struct bytes channel,
 static void confirm(const struct redis_request *request, const struct bytes *name, uint32_t count,
                     struct resp *out)
 {
-    resp_head(out, RESP_PUSH, 3);
+    resp_header(out, RESP_PUSH, 3);
     resp_text(out, request->command->name);
     if (name == NULL)
         resp_null(out, RESP_BULK);
@@ -327,12 +327,12 @@ void redis_pubsub_channels(struct redis_request *request, struct resp *out)
         count += channel->kind == kind_of(request) &&
                  redis_list_name(request, pattern, channel->name, out);
     }
-    resp_head_at(out, 0, RESP_ARRAY, count);
+    resp_header_at(out, 0, RESP_ARRAY, count);
 }
 
 void redis_pubsub_numsub(struct redis_request *request, struct resp *out)
 {
-    resp_head(out, RESP_ARRAY, 2 * (int64_t)words_left(request));
+    resp_header(out, RESP_ARRAY, 2 * (int64_t)words_left(request));
     while (words_left(request) > 0 && redis_spend(request, REDIS_WORK_SEARCH)) {
         struct bytes name = word_next(request);
         const struct channel *channel =

@@ -25,21 +25,21 @@ bool redis_find(struct redis_request *request, struct bytes name, struct stream_
 
 void resp_id(struct resp *out, struct stream_id id)
 {
-    char room[STREAM_ID_TEXT_SIZE];
-    struct text text = text_of(room, sizeof room);
+    char buffer[STREAM_ID_TEXT_SIZE];
+    struct text text = text_of(buffer, sizeof buffer);
     stream_id_text(&text, id);
-    resp_bulk(out, bytes_of(room, text.size));
+    resp_bulk(out, bytes_of(buffer, text.size));
 }
 
 /* Writes its id and fields as the first two elements of an array of `parts`. */
 static void write_entry(struct resp *out, const struct stream_entry *entry, int parts)
 {
-    resp_head(out, RESP_ARRAY, parts);
+    resp_header(out, RESP_ARRAY, parts);
     resp_id(out, entry->id);
     if (entry->fields.pairs == 0)
         resp_null(out, RESP_ARRAY);
     else
-        resp_head(out, RESP_ARRAY, 2 * (int64_t)entry->fields.pairs);
+        resp_header(out, RESP_ARRAY, 2 * (int64_t)entry->fields.pairs);
     buffer_append(&out->bytes, entry->fields.encoded);
 }
 
@@ -69,7 +69,7 @@ uint64_t redis_write_range(struct redis_request *request, const struct stream_in
         more = more && found == wanted &&
                (range.reverse ? stream_id_previous(edge) : stream_id_next(edge));
     }
-    resp_head_at(out, begin, RESP_ARRAY, (int64_t)count);
+    resp_header_at(out, begin, RESP_ARRAY, (int64_t)count);
     return count;
 }
 
@@ -93,7 +93,7 @@ void redis_xrange(struct redis_request *request, struct resp *out)
             redis_fail(request, redis_syntax);
     }
     if (!redis_find(request, request->words[1], &stream))
-        resp_head(out, RESP_ARRAY, 0);
+        resp_header(out, RESP_ARRAY, 0);
     else if (range.count == 0)
         resp_null(out, RESP_ARRAY);
     else
@@ -171,7 +171,7 @@ static void word_read_options(struct redis_request *request, struct stream_take 
 /* Parses the names of the streams, and with the callback the id to read each from. Does so only
  * when the request first runs. */
 static void word_sources(struct redis_request *request,
-                         void (*word_place)(struct redis_request *, struct stream_source *))
+                         void (*word_start)(struct redis_request *, struct stream_source *))
 {
     if (request->sources != NULL || request->error != NULL)
         return;
@@ -182,13 +182,13 @@ static void word_sources(struct redis_request *request,
     for (uint32_t i = 0; i < request->sources_count; i++)
         request->sources[i].name = word_next(request);
     for (uint32_t i = 0; i < request->sources_count; i++)
-        word_place(request, &request->sources[i]);
+        word_start(request, &request->sources[i]);
 }
 
 static void begin_source(struct resp *out, const struct stream_source *source)
 {
     if (!out->version3)
-        resp_head(out, RESP_ARRAY, 2);
+        resp_header(out, RESP_ARRAY, 2);
     resp_bulk(out, source->name);
 }
 
@@ -199,12 +199,12 @@ static void end_sources(struct redis_request *request, struct resp *out, uint32_
     else if (count == 0)
         resp_null(out, RESP_ARRAY);
     else
-        resp_head_at(out, 0, out->version3 ? RESP_MAP : RESP_ARRAY, count);
+        resp_header_at(out, 0, out->version3 ? RESP_MAP : RESP_ARRAY, count);
 }
 
 /* --- XREAD ------------------------------------------------------------------------------------*/
 
-static void word_reader_place(struct redis_request *request, struct stream_source *source)
+static void word_reader_start(struct redis_request *request, struct stream_source *source)
 {
     struct stream_info stream;
     struct stream_entry last;
@@ -225,8 +225,8 @@ static void word_reader_place(struct redis_request *request, struct stream_sourc
 }
 
 /* Returns the number of streams that had new entries. */
-static uint32_t write_news(struct redis_request *request, const struct stream_taker *limits,
-                           struct resp *out)
+static uint32_t write_new_entries(struct redis_request *request, const struct stream_taker *limits,
+                                  struct resp *out)
 {
     uint64_t left = min_u64(or_unlimited(limits->total), XREAD_ENTRIES_MAX);
     uint32_t count = 0;
@@ -262,8 +262,8 @@ void redis_xread(struct redis_request *request, struct resp *out)
     if (request->sources == NULL)
         request->began_ns = replica_now(replica);
     word_read_options(request, &unused, &limits);
-    word_sources(request, word_reader_place);
-    uint32_t count = write_news(request, &limits, out);
+    word_sources(request, word_reader_start);
+    uint32_t count = write_new_entries(request, &limits, out);
     uint64_t waited_ms = (replica_now(replica) - request->began_ns) / 1000000;
     if (count > 0 || request->error != NULL || request->queued || request->unblocked ||
         waited_ms >= request->wait_ms) {
@@ -278,7 +278,7 @@ void redis_xread(struct redis_request *request, struct resp *out)
 
 /* --- XREADGROUP -------------------------------------------------------------------------------*/
 
-static void word_consumer_place(struct redis_request *request, struct stream_source *source)
+static void word_consumer_start(struct redis_request *request, struct stream_source *source)
 {
     struct bytes word = word_next(request);
     if (word_is(word, "$") || word_is(word, "+"))
@@ -301,7 +301,7 @@ void redis_xreadgroup(struct redis_request *request, struct command *command)
     word_read_options(request, take, taker);
     if (request->group.data == NULL)
         redis_fail(request, "ERR Missing GROUP option for XREADGROUP");
-    word_sources(request, word_consumer_place);
+    word_sources(request, word_consumer_start);
     taker->total = (uint32_t)min_u64(or_unlimited(taker->total), multi_share(request));
     request->consumer = taker->consumer;
     request->polled_ms = replica_log_time(request->client->front->carrier->replica);
@@ -335,7 +335,7 @@ uint64_t redis_seen_ms(const struct redis_request *request, struct bytes stream,
                                                                      : consumer->seen_ms;
 }
 
-void redis_tell_taken(struct redis_request *request, const struct result *result, struct resp *out)
+void redis_emit_taken(struct redis_request *request, const struct result *result, struct resp *out)
 {
     const struct stream_result *taken = STREAM_RESULT(result);
     uint32_t count = 0;
@@ -357,7 +357,7 @@ void redis_tell_taken(struct redis_request *request, const struct result *result
         }
         count++;
         begin_source(out, source);
-        resp_head(out, RESP_ARRAY, end - at);
+        resp_header(out, RESP_ARRAY, end - at);
         for (; at < end; at++) {
             write_entry(out, &taken->deliveries[at].entry, claims ? 4 : 2);
             if (claims) {

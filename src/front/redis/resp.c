@@ -2,7 +2,7 @@
  * words, as typed into telnet. */
 #include "front/redis/resp.h"
 
-#define HEAD_MAX 24u /* a type, a number, the end of the line, a terminator */
+#define HEADER_MAX 24u /* a type, a number, the end of the line, a terminator */
 
 static const struct bytes line_end = {(const uint8_t *)"\r\n", 2};
 
@@ -32,7 +32,7 @@ enum resp_parsed resp_token(struct bytes *input, struct resp_token *ret_token)
         return RESP_MORE;
     const uint8_t *data = input->data;
     bool is_line = data[0] == RESP_STATUS || data[0] == RESP_ERROR;
-    size_t most = is_line ? RESP_LINE_MAX : HEAD_MAX;
+    size_t most = is_line ? RESP_LINE_MAX : HEADER_MAX;
     const uint8_t *end = memchr(data, '\n', input->size < most ? input->size : most);
     if (end == NULL)
         return input->size < most ? RESP_MORE : RESP_BAD;
@@ -55,7 +55,7 @@ enum resp_parsed resp_token(struct bytes *input, struct resp_token *ret_token)
     return RESP_WHOLE;
 }
 
-static enum resp_parsed scan_typed(struct resp_scan *scan, struct bytes input)
+static enum resp_parsed scan_inline(struct resp_scan *scan, struct bytes input)
 {
     const uint8_t *end = memchr(input.data + scan->size, '\n', input.size - scan->size);
     scan->size = end == NULL ? input.size : (size_t)(end - input.data) + 1;
@@ -70,20 +70,20 @@ enum resp_parsed resp_scan(struct resp_scan *scan, struct bytes input, size_t si
     if (input.size == 0)
         return RESP_MORE;
     if (input.data[0] != RESP_ARRAY)
-        return scan_typed(scan, input);
+        return scan_inline(scan, input);
     struct bytes rest = bytes_of(input.data + scan->size, input.size - scan->size);
     while (scan->size == 0 || scan->seen < scan->words) {
         struct resp_token token;
-        bool head = scan->size == 0;
-        if (!head && rest.size > 0 && rest.data[0] != RESP_BULK)
+        bool header = scan->size == 0;
+        if (!header && rest.size > 0 && rest.data[0] != RESP_BULK)
             return RESP_BAD;
         enum resp_parsed parsed = resp_token(&rest, &token);
-        if (head ? token.number > RESP_WORDS_MAX
-                 : token.number < 0 || (uint64_t)token.number + scan->size > size_max)
+        if (header ? token.number > RESP_WORDS_MAX
+                   : token.number < 0 || (uint64_t)token.number + scan->size > size_max)
             return RESP_BAD;
         if (parsed != RESP_WHOLE)
             return parsed;
-        if (head)
+        if (header)
             scan->words = token.number < 0 ? 0 : (uint32_t)token.number;
         else
             scan->seen++;
@@ -103,7 +103,7 @@ static uint8_t unescaped(uint8_t c)
 }
 
 /* The line ends with its only '\n'. */
-static bool typed_words(uint8_t *at, struct bytes *ret_words, uint32_t *ret_count)
+static bool inline_words(uint8_t *at, struct bytes *ret_words, uint32_t *ret_count)
 {
     while (*at != '\n') {
         if (is_space(*at)) {
@@ -131,7 +131,7 @@ bool resp_words(uint8_t *request, const struct resp_scan *scan, struct bytes *re
     struct resp_token token;
     *ret_count = 0;
     if (request[0] != RESP_ARRAY)
-        return typed_words(request, ret_words, ret_count);
+        return inline_words(request, ret_words, ret_count);
     (void)resp_token(&rest, &token);
     while (resp_token(&rest, &token) == RESP_WHOLE)
         ret_words[(*ret_count)++] = token.text;
@@ -140,30 +140,30 @@ bool resp_words(uint8_t *request, const struct resp_scan *scan, struct bytes *re
 
 /* --- Writing ----------------------------------------------------------------------------------*/
 
-void resp_head_at(struct resp *out, size_t offset, enum resp_type type, int64_t number)
+void resp_header_at(struct resp *out, size_t offset, enum resp_type type, int64_t number)
 {
-    char room[HEAD_MAX];
-    struct text head = text_of(room + 1, sizeof room - 1);
+    char buffer[HEADER_MAX];
+    struct text header = text_of(buffer + 1, sizeof buffer - 1);
     bool flat = !out->version3 && (type == RESP_MAP || type == RESP_PUSH);
-    room[0] = (char)(flat ? RESP_ARRAY : type);
-    text_i64(&head, flat && type == RESP_MAP ? 2 * number : number);
-    text_bytes(&head, line_end);
-    size_t behind = out->bytes.size - offset;
-    if (buffer_extend(&out->bytes, head.size + 1) == NULL)
+    buffer[0] = (char)(flat ? RESP_ARRAY : type);
+    text_i64(&header, flat && type == RESP_MAP ? 2 * number : number);
+    text_bytes(&header, line_end);
+    size_t after = out->bytes.size - offset;
+    if (buffer_extend(&out->bytes, header.size + 1) == NULL)
         return;
     uint8_t *at = out->bytes.data + offset;
-    memmove(at + head.size + 1, at, behind);
-    memcpy(at, room, head.size + 1);
+    memmove(at + header.size + 1, at, after);
+    memcpy(at, buffer, header.size + 1);
 }
 
-void resp_head(struct resp *out, enum resp_type type, int64_t number)
+void resp_header(struct resp *out, enum resp_type type, int64_t number)
 {
-    resp_head_at(out, out->bytes.size, type, number);
+    resp_header_at(out, out->bytes.size, type, number);
 }
 
 void resp_count(struct resp *out, uint64_t count)
 {
-    resp_head(out, RESP_INTEGER, count < INT64_MAX ? (int64_t)count : INT64_MAX);
+    resp_header(out, RESP_INTEGER, count < INT64_MAX ? (int64_t)count : INT64_MAX);
 }
 
 void resp_line(struct resp *out, enum resp_type type, struct bytes line)
@@ -181,7 +181,7 @@ void resp_status(struct resp *out, const char *status)
 
 void resp_bulk(struct resp *out, struct bytes bytes)
 {
-    resp_head(out, RESP_BULK, (int64_t)bytes.size);
+    resp_header(out, RESP_BULK, (int64_t)bytes.size);
     buffer_append(&out->bytes, bytes);
     buffer_append(&out->bytes, line_end);
 }
@@ -193,10 +193,10 @@ void resp_text(struct resp *out, const char *text)
 
 void resp_decimal(struct resp *out, uint64_t number)
 {
-    char room[HEAD_MAX];
-    struct text text = text_of(room, sizeof room);
+    char buffer[HEADER_MAX];
+    struct text text = text_of(buffer, sizeof buffer);
     text_u64(&text, number);
-    resp_text(out, room);
+    resp_text(out, buffer);
 }
 
 void resp_null(struct resp *out, enum resp_type type)
@@ -204,7 +204,7 @@ void resp_null(struct resp *out, enum resp_type type)
     if (out->version3)
         buffer_text(&out->bytes, "_\r\n");
     else
-        resp_head(out, type, -1);
+        resp_header(out, type, -1);
 }
 
 void resp_named_count(struct resp *out, const char *name, uint64_t count)

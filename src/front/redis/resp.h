@@ -58,9 +58,9 @@ struct resp {
 };
 
 /* An integer, or the header of an array, a map or a push. */
-void resp_head(struct resp *out, enum resp_type type, int64_t number);
+void resp_header(struct resp *out, enum resp_type type, int64_t number);
 /* The same, inserted at `offset`, for callers that count elements while writing them. */
-void resp_head_at(struct resp *out, size_t offset, enum resp_type type, int64_t number);
+void resp_header_at(struct resp *out, size_t offset, enum resp_type type, int64_t number);
 /* An integer that is not negative. */
 void resp_count(struct resp *out, uint64_t count);
 /* A status or an error; ends of lines in it become spaces. */

@@ -21,11 +21,11 @@ static bool address_of(const struct command_member *member, bool tls, struct net
 {
     bool found = false;
     for (uint32_t i = 0; i < member->client_urls_count; i++) {
-        char room[2 * NET_HOST_MAX];
-        struct text url = text_of(room, sizeof room);
+        char buffer[2 * NET_HOST_MAX];
+        struct text url = text_of(buffer, sizeof buffer);
         struct net_address address;
         text_bytes(&url, member->client_urls[i]);
-        if (net_address_parse(room, &address) != NULL || address.local)
+        if (net_address_parse(buffer, &address) != NULL || address.local)
             continue;
         if (!found || (address.tls == tls && ret->tls != tls))
             *ret = address;
@@ -94,7 +94,7 @@ static void write_node(struct resp *out, struct bytes name, const struct net_add
 static void write_master(struct resp *out, struct bytes name, const struct net_address *address,
                          uint32_t members)
 {
-    resp_head(out, RESP_MAP, 7);
+    resp_header(out, RESP_MAP, 7);
     write_node(out, name, address, "master");
     resp_text(out, "num-slaves");
     resp_decimal(out, members - 1);
@@ -112,7 +112,7 @@ void redis_sentinel_address(struct redis_request *request, struct resp *out)
         resp_null(out, RESP_ARRAY);
         return;
     }
-    resp_head(out, RESP_ARRAY, 2);
+    resp_header(out, RESP_ARRAY, 2);
     resp_text(out, master->host);
     resp_decimal(out, master->port);
 }
@@ -132,7 +132,7 @@ void redis_sentinel_masters(struct redis_request *request, struct resp *out)
     struct nodes nodes;
     const struct net_address *master = find_master(request->client, &nodes);
     size_t count = master == NULL ? 0 : MASTER_NAMES;
-    resp_head(out, RESP_ARRAY, (int64_t)count);
+    resp_header(out, RESP_ARRAY, (int64_t)count);
     for (size_t i = 0; i < count; i++)
         write_master(out, bytes_text(master_names[i]), master, nodes.count);
 }
@@ -147,16 +147,16 @@ static void write_others(const struct redis_client *client, bool replicas, struc
     int64_t count = 0;
     for (uint32_t i = 0; i < nodes.count; i++) {
         const struct net_address *address = &nodes.addresses[i];
-        char room[2 * NET_HOST_MAX];
-        struct text name = text_of(room, sizeof room);
+        char buffer[2 * NET_HOST_MAX];
+        struct text name = text_of(buffer, sizeof buffer);
         if (replicas ? address == master : nodes.ids[i] == status->member)
             continue;
         net_address_text(address, &name);
-        resp_head(out, RESP_MAP, 4);
-        write_node(out, bytes_text(room), address, flags[replicas][is_up(status, nodes.ids[i])]);
+        resp_header(out, RESP_MAP, 4);
+        write_node(out, bytes_text(buffer), address, flags[replicas][is_up(status, nodes.ids[i])]);
         count++;
     }
-    resp_head_at(out, 0, RESP_ARRAY, count);
+    resp_header_at(out, 0, RESP_ARRAY, count);
 }
 
 void redis_sentinel_sentinels(struct redis_request *request, struct resp *out)
@@ -177,14 +177,14 @@ void sentinel_announce(struct redis_client *client, uint64_t from, uint64_t to)
     const struct net_address *now = nodes_find(&nodes, to);
     before = before != NULL ? before : now;
     for (size_t i = 0; i < MASTER_NAMES && now != NULL && client->subscribed > 0; i++) {
-        char room[3 * NET_HOST_MAX];
-        struct text text = text_of(room, sizeof room);
+        char buffer[3 * NET_HOST_MAX];
+        struct text text = text_of(buffer, sizeof buffer);
         struct resp *out = redis_out(client);
         text_print(&text, "%s %s %u %s %u", master_names[i], before->host, before->port, now->host,
                    now->port);
-        resp_head(out, RESP_PUSH, 3);
+        resp_header(out, RESP_PUSH, 3);
         resp_text(out, "message");
-        resp_named_text(out, SENTINEL_CHANNEL, room);
+        resp_named_text(out, SENTINEL_CHANNEL, buffer);
         redis_push(client);
     }
 }

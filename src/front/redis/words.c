@@ -111,15 +111,15 @@ static void add_placeholder(const struct redis_request *request, char which, str
 
 void redis_write_error(const struct redis_request *request, struct resp *out)
 {
-    char room[3 * STREAM_NAME_MAX];
-    struct text text = text_of(room, sizeof room);
+    char buffer[3 * STREAM_NAME_MAX];
+    struct text text = text_of(buffer, sizeof buffer);
     for (const char *at = request->error; *at != '\0'; at++) {
         if (*at == '%')
             add_placeholder(request, *++at, &text);
         else
             text_bytes(&text, bytes_of(at, 1));
     }
-    resp_line(out, RESP_ERROR, bytes_of(room, text.size));
+    resp_line(out, RESP_ERROR, bytes_of(buffer, text.size));
 }
 
 bool redis_spend(struct redis_request *request, uint64_t work)
@@ -156,9 +156,9 @@ struct bytes word_next(struct redis_request *request)
     return BYTES_EMPTY;
 }
 
-bool word_option(struct redis_request *request, const char *lower, uint32_t behind)
+bool word_option(struct redis_request *request, const char *lower, uint32_t after)
 {
-    bool is = words_left(request) > behind && word_is(request->words[request->at], lower);
+    bool is = words_left(request) > after && word_is(request->words[request->at], lower);
     request->at += is;
     return is;
 }

@@ -7,7 +7,7 @@
 
 void call_init(struct call *call, struct front *front)
 {
-    memset(call, 0, offsetof(struct call, room));
+    memset(call, 0, offsetof(struct call, buffer));
     call->front = front;
     list_init(&call->woken);
     list_init(&call->listening);
@@ -25,9 +25,9 @@ static void *call_keep(struct call *call, size_t size)
     return mem_alloc(call->front->mem, size);
 }
 
-static void call_let_go(struct call *call, void *kept, size_t size)
+static void call_free_kept(struct call *call, void *kept, size_t size)
 {
-    if (kept == NULL || kept == call->room)
+    if (kept == NULL || kept == call->buffer)
         return;
     (void)input_hold(call->stream.session, 0, size);
     mem_free(call->front->mem, kept, size);
@@ -71,10 +71,10 @@ static void call_close(struct call *call, enum grpc_code code)
         call_wake(call);
 }
 
-void call_order(struct call *call, struct mail order, struct bytes bytes)
+void call_send_action(struct call *call, struct mail action, struct bytes bytes)
 {
-    order.about = call;
-    io_order(call->stream.session->io, &order, bytes);
+    action.about = call;
+    io_send_action(call->stream.session->io, &action, bytes);
 }
 
 /* The stream is closed. No further event for the call will arrive. */
@@ -89,20 +89,20 @@ static void call_gone(struct call *call)
     access_log_out(call);
     decompress_cancel(call);
     ensure(call->input_held == 0);
-    answer_drop(call);
+    output_drop_held(call);
     list_remove(&call->woken);
     list_remove(&call->lasting);
-    call_let_go(call, call->state, call->state_size);
-    call_let_go(call, call->message, call->message_size + 1);
+    call_free_kept(call, call->state, call->state_size);
+    call_free_kept(call, call->message, call->message_size + 1);
     if (call->login != NULL)
         login_drop(&call->front->logins, call->login);
-    call_order(call, (struct mail){.kind = ORDER_RELEASED}, BYTES_EMPTY);
+    call_send_action(call, (struct mail){.kind = ACTION_RELEASED}, BYTES_EMPTY);
 }
 
 void *call_state(struct call *call, size_t size)
 {
     ensure(call->state == NULL);
-    call->state = size <= sizeof call->room ? call->room : call_keep(call, size);
+    call->state = size <= sizeof call->buffer ? call->buffer : call_keep(call, size);
     call->state_size = size;
     return memset(call->state, 0, size);
 }
@@ -141,17 +141,17 @@ void call_listen(struct call *call, bool needs_leader)
 /* Requests the next message, unless the client has too much unread output. */
 static void call_next(struct call *call)
 {
-    call->unheard = call->answer != NULL || call_output_waiting(call) >= ANSWERS_HIGH;
-    if (!call->unheard)
-        call_order(call, (struct mail){.kind = ORDER_NEXT}, BYTES_EMPTY);
+    call->backlogged = call->pending != NULL || call_output_waiting(call) >= UNREAD_HIGH;
+    if (!call->backlogged)
+        call_send_action(call, (struct mail){.kind = ACTION_NEXT}, BYTES_EMPTY);
 }
 
 /* The transport has taken all of the call's output. */
 static void call_drained(struct call *call)
 {
-    if (call->unheard)
+    if (call->backlogged)
         call_next(call);
-    if (call->answer != NULL || (!call->finished && call_method(call)->woken != NULL))
+    if (call->pending != NULL || (!call->finished && call_method(call)->woken != NULL))
         call_wake(call);
 }
 
@@ -188,13 +188,13 @@ static void on_fresh(struct call *call)
     call_handle(call, bytes_of(call->message, call->message_size));
     if (!several)
         return;
-    call_let_go(call, call->message, call->message_size + 1);
+    call_free_kept(call, call->message, call->message_size + 1);
     call->message = NULL;
     if (!call->busy)
         call_resume(call);
 }
 
-void call_put_off(struct call *call, struct bytes message)
+void call_postpone(struct call *call, struct bytes message)
 {
     call->busy = true;
     call->message = call_keep(call, message.size + 1);
@@ -233,7 +233,7 @@ void call_message(struct call *call, struct bytes message)
         call_log_limit(call, LIMIT_INPUT_SHARE);
         call_fault(call, FAULT_OVERLOADED);
     } else if (early || call_method(call)->fresh) {
-        call_put_off(call, message);
+        call_postpone(call, message);
     } else {
         call_handle(call, message);
     }
@@ -241,42 +241,42 @@ void call_message(struct call *call, struct bytes message)
         call_next(call);
 }
 
-void call_hear(struct call *call, enum news news, struct bytes bytes)
+void call_on_event(struct call *call, enum io_event event, struct bytes bytes)
 {
-    switch (news) {
-    case NEWS_LEADER:
+    switch (event) {
+    case EVENT_NEEDS_LEADER:
         call_needs_leader(call);
         break;
-    case NEWS_MESSAGE:
+    case EVENT_MESSAGE:
         call_message(call, bytes);
         break;
-    case NEWS_COMPRESSED:
+    case EVENT_COMPRESSED:
         decompress_message(call, bytes);
         break;
-    case NEWS_HALF_CLOSED:
+    case EVENT_HALF_CLOSED:
         if (!call->finished && call_method(call)->half_closed != NULL)
             call_method(call)->half_closed(call);
         else
             call_finish(call);
         break;
-    case NEWS_DRAINED:
+    case EVENT_DRAINED:
         call_drained(call);
-        answer_make_way(call);
+        output_wake_blocked(call);
         break;
-    case NEWS_ALIVE:
+    case EVENT_ALIVE:
         if (!call->finished)
             call_method(call)->alive(call);
         break;
-    case NEWS_CANCELLED:
-        answer_drop(call);
+    case EVENT_CANCELLED:
+        output_drop_held(call);
         if (!call->finished)
             call_close(call, GRPC_CANCELED);
         break;
-    case NEWS_GONE:
+    case EVENT_GONE:
         /* Subtract the output that is still on its way to the I/O thread. */
         atomic_fetch_sub_explicit(&call->stream.session->output_bytes, call_output_waiting(call),
                                   memory_order_relaxed);
-        answer_make_way(call);
+        output_wake_blocked(call);
         call_gone(call);
         break;
     default:
@@ -302,13 +302,13 @@ void call_wake(struct call *call)
 
 void call_ping(struct call *call)
 {
-    call_order(call, (struct mail){.kind = ORDER_PING}, BYTES_EMPTY);
+    call_send_action(call, (struct mail){.kind = ACTION_PING}, BYTES_EMPTY);
 }
 
 void call_metadata(struct call *call, struct bytes bytes)
 {
     if (!call->finished)
-        call_order(call, (struct mail){.kind = ORDER_METADATA}, bytes);
+        call_send_action(call, (struct mail){.kind = ACTION_METADATA}, bytes);
 }
 
 static void call_run_or_park(struct call *call)
@@ -329,11 +329,11 @@ void call_run_woken(struct call *call)
     struct front *front = handler_enter(call);
     if (call->finished)
         call_end(call);
-    if (call->answer != NULL)
-        answer_go_on(call);
+    if (call->pending != NULL)
+        output_send_held(call);
     else if (!call->finished && call->state != NULL && call_method(call)->woken != NULL)
         call_run_or_park(call);
-    answer_make_way(call);
+    output_wake_blocked(call);
     handler_leave(front);
 }
 
@@ -341,23 +341,23 @@ void call_run_woken(struct call *call)
 
 static void call_end_with(struct call *call, enum grpc_code code, struct bytes text)
 {
-    answer_drop(call);
+    output_drop_held(call);
     if (!call->finished)
         call_close(call, code);
-    call_order(call, (struct mail){.kind = ORDER_FINISH, .code = (uint8_t)code}, text);
+    call_send_action(call, (struct mail){.kind = ACTION_FINISH, .code = (uint8_t)code}, text);
 }
 
 void call_finish(struct call *call)
 {
     if (call->finished)
         return;
-    if (call->answer == NULL)
+    if (call->pending == NULL)
         call_end_with(call, GRPC_OK, BYTES_EMPTY);
     else
         call_close(call, GRPC_OK); /* the end follows the held output */
 }
 
-void call_gave_all(struct call *call)
+void call_held_sent(struct call *call)
 {
     if (call->finished)
         call_end_with(call, GRPC_OK, BYTES_EMPTY);
@@ -412,7 +412,7 @@ bool call_passes(struct call *call, enum refusal refusal)
     return refusal == REFUSAL_NONE;
 }
 
-bool call_demands(struct call *call, bool holds, const char *rule)
+bool call_require(struct call *call, bool holds, const char *rule)
 {
     if (!holds)
         call_fail_text(call, GRPC_INVALID_ARGUMENT, rule);
@@ -421,7 +421,7 @@ bool call_demands(struct call *call, bool holds, const char *rule)
 
 /* --- The replica ------------------------------------------------------------------------------*/
 
-enum refusal call_standing(struct call *call)
+enum refusal call_check_corrupt(struct call *call)
 {
     return front_corrupt(call->front) ? REFUSAL_CORRUPT : REFUSAL_NONE;
 }
@@ -455,7 +455,7 @@ static enum refusal call_admit(struct call *call, const struct command *command)
         refusal == REFUSAL_NONE ? call_fence_command(call, command) : REFUSAL_NONE;
     if (fenced != REFUSAL_NONE)
         return fenced;
-    if (refusal == REFUSAL_NONE && answer_too_large(front, command))
+    if (refusal == REFUSAL_NONE && response_too_large(front, command))
         return REFUSAL_READS_TOO_MUCH;
     /* An unauthenticated request never enters the log. */
     return refusal == REFUSAL_TOKEN_INVALID || refusal == REFUSAL_USER_EMPTY ? refusal
@@ -489,7 +489,7 @@ static void on_done(struct request *request, enum status status, const struct re
     else if (applied_behind_fence(call, result))
         call_fail(call, call_failure(call, STATUS_TIMEOUT, REFUSAL_NONE));
     else if (result->incomplete)
-        call_fail(call, failure_answer_lost);
+        call_fail(call, failure_response_lost);
     else if (call_passes(call, result->refusal))
         call->applied(call, result);
     handler_leave(front);

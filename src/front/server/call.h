@@ -8,7 +8,7 @@
 
 #include "front/server/connection.h"
 
-#define CALL_ROOM 128
+#define CALL_STATE_INLINE 128
 
 /* Continuations of a replica request. If the request fails or is refused, the call fails instead.
  */
@@ -21,13 +21,13 @@ struct call {
     struct list woken;    /* in front->woken, session->crowded or front->parked */
     bool set_aside;       /* it is in one of the latter two */
     bool busy;            /* further messages wait for call_resume */
-    bool unheard;         /* further messages wait until the client reads its output */
+    bool backlogged;      /* further messages wait until the client reads its output */
     bool finished;        /* for the handlers; the I/O thread may still be sending */
     bool over;            /* method->over has run */
     bool written;         /* it has submitted a write */
     struct login *login;  /* of its token; NULL: none, or not checked yet */
     struct principal who; /* the user that access.c has identified */
-    bool proved;          /* a raw connection logged in with a password; it owns who.name */
+    bool logged_in;       /* a raw connection logged in with a password; it owns who.name */
     struct password_job *password; /* the job that it waits for */
     size_t input_held;             /* of the input budget, by its handler */
     char *audit;                   /* the fields of its audit log line; or NULL */
@@ -35,7 +35,7 @@ struct call {
     bool needs_leader;             /* while it is in that list, or in a proxy */
     struct list lasting;           /* in front->lasting */
     bool scope_logged;             /* its command names its scope */
-    struct answer *answer;         /* output that waits for capacity */
+    struct held_output *pending;   /* output that waits for capacity */
     struct list holding;           /* in front->holders */
     size_t held;                   /* of the output budget */
     size_t message_size;           /* of the current message */
@@ -47,7 +47,7 @@ struct call {
     call_applied_fn applied;       /* used if `then` is NULL */
     void *state;                   /* the handler's; freed with the call */
     size_t state_size;
-    _Alignas(16) uint8_t room[CALL_ROOM]; /* holds a small state */
+    _Alignas(16) uint8_t buffer[CALL_STATE_INLINE]; /* holds a small state */
 };
 
 static inline const struct method *call_method(const struct call *call)
@@ -59,12 +59,12 @@ static inline const struct method *call_method(const struct call *call)
 
 void call_init(struct call *call, struct front *front);
 /* Handles an event from the call's I/O thread. */
-void call_hear(struct call *call, enum news news, struct bytes bytes);
+void call_on_event(struct call *call, enum io_event event, struct bytes bytes);
 void call_run_woken(struct call *call);
 /* Sends an action to the call's I/O thread. */
-void call_order(struct call *call, struct mail order, struct bytes bytes);
+void call_send_action(struct call *call, struct mail action, struct bytes bytes);
 /* All of call->answer has gone to the I/O thread. */
-void call_gave_all(struct call *call);
+void call_held_sent(struct call *call);
 /* Fails a call whose handler is not on the stack, and releases its memory at once. */
 void call_cut(struct call *call, enum fault fault);
 
@@ -76,12 +76,12 @@ void decompress_cancel(struct call *call);
 void decompress_resume(struct front *front);
 
 /* For a write that was applied, but whose response is too large. */
-extern const struct failure failure_answer_lost;
+extern const struct failure failure_response_lost;
 /* Wakes calls that wait for capacity on this call's connection. */
-void answer_make_way(struct call *call);
+void output_wake_blocked(struct call *call);
 /* Sends as much of call->answer as there is capacity for, and then the end of a finished call. */
-void answer_go_on(struct call *call);
-void answer_drop(struct call *call);
+void output_send_held(struct call *call);
+void output_drop_held(struct call *call);
 
 /* --- Input and state ---------------------------------------------------------------------------*/
 
@@ -119,7 +119,7 @@ void call_refuse(struct call *call, enum refusal refusal);
 /* True for REFUSAL_NONE. Otherwise the call has failed with the refusal. */
 bool call_passes(struct call *call, enum refusal refusal);
 /* Returns `holds`. If that is false, the call has failed as invalid, with `rule` as its text. */
-bool call_demands(struct call *call, bool holds, const char *rule);
+bool call_require(struct call *call, bool holds, const char *rule);
 /* The API's code and text for a status, or for the refusal if the status is STATUS_OK. */
 struct failure call_failure(const struct call *call, enum status status, enum refusal refusal);
 
@@ -145,11 +145,11 @@ void call_ask(struct call *call, request_done_fn done);
 void call_read(struct call *call, request_done_fn done);
 struct call *call_done(struct request *request, enum status status);
 /* REFUSAL_CORRUPT if this member must not serve, otherwise REFUSAL_NONE. */
-enum refusal call_standing(struct call *call);
+enum refusal call_check_corrupt(struct call *call);
 /* False, and the call has failed, while the local state is not readable (front_readable). */
 bool call_require_store(struct call *call);
 /* Copies the current message, and handles it after a linearizable read. */
-void call_put_off(struct call *call, struct bytes message);
+void call_postpone(struct call *call, struct bytes message);
 
 /* --- Moved prefixes (fence.c) ------------------------------------------------------------------*/
 
@@ -160,7 +160,7 @@ enum refusal call_fence_scope(const struct call *call, bool writes);
 enum refusal call_fence_range(const struct call *call, const struct key_range *range);
 enum refusal call_fence_command(struct call *call, const struct command *command);
 
-/* --- Output (answer.c) -------------------------------------------------------------------------*/
+/* --- Output (output.c) -------------------------------------------------------------------------*/
 
 /* Output waits in two places. The I/O thread has up to the connection's share of the output budget,
  * plus one piece. A handler that can produce its output in pieces asks for capacity first, and uses
@@ -171,19 +171,19 @@ enum refusal call_fence_command(struct call *call, const struct command *command
  * So backpressure is per connection: a slow reader never delays other clients. */
 
 /* A response that is produced at once may have this size, */
-#define ANSWER_BYTES_MAX ((size_t)8 * 1024 * 1024)
+#define WHOLE_RESPONSE_MAX ((size_t)8 * 1024 * 1024)
 /* or that of two of the largest values, if that is more. */
-uint64_t answer_bytes_max(const struct front *front);
+uint64_t response_bytes_max(const struct front *front);
 /* A call gets no further message while this much of its output is unread. A client that opens its
  * watches or renews its leases causes thousands of responses at once. */
-#define ANSWERS_HIGH ((size_t)32 * 1024)
+#define UNREAD_HIGH ((size_t)32 * 1024)
 /* The preferred size of a piece of output. */
-#define ANSWER_PIECE ((size_t)64 * 1024)
+#define OUTPUT_PIECE ((size_t)64 * 1024)
 
 /* Would the command's response be too large, or take too long to read? This is checked on the local
  * state before the command enters the log. If the response grows afterwards, the command is still
  * applied and only its response is lost. */
-bool answer_too_large(struct front *front, const struct command *command);
+bool response_too_large(struct front *front, const struct command *command);
 
 void call_write(struct call *call, struct bytes bytes);
 /* Writes without a copy: call_extend returns space, or NULL if the call has ended. Fill the space,
@@ -197,9 +197,9 @@ size_t call_output_waiting(const struct call *call);
 /* The same, with the output that the core holds. */
 size_t call_output_unread(const struct call *call);
 /* Is there capacity for another piece? */
-bool call_room(const struct call *call);
+bool call_can_write(const struct call *call);
 /* The same. If there is none, the call is woken when there is. */
-bool call_has_room(struct call *call);
+bool call_await_space(struct call *call);
 /* The call holds `more` bytes more and `less` bytes less until its client reads. If both are 0, it
  * records that the client has read something. */
 void call_hold(struct call *call, size_t more, size_t less);

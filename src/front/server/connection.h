@@ -89,7 +89,7 @@ void front_socket_accept(const struct front_listener *listener, uv_stream_t *que
 struct front_socket *front_socket_detached(struct io_thread *io);
 void front_socket_take(struct front_socket *socket, struct buffer *into);
 /* Takes over a connection whose first `bytes` another I/O thread has read. */
-void front_socket_adopt(struct io_thread *io, const struct net_passage *passage,
+void front_socket_adopt(struct io_thread *io, const struct net_handoff *handoff,
                         struct front_protocol *protocol, struct bytes bytes);
 /* Starts or pauses reading. */
 void front_socket_read(struct front_socket *socket, bool on);
@@ -120,7 +120,7 @@ struct front_session {
     bool secure; /* TLS */
 
     struct list streams;
-    struct list crowded;          /* core only: calls that wait for the client to read */
+    struct list blocked;          /* core only: calls that wait for the client to read */
     uint32_t holds;               /* one for the socket, and one for each unreleased call */
     _Atomic size_t output_bytes;  /* of all calls, not yet taken by the transport */
     _Atomic uint64_t input_bytes; /* held of the input budget, by both threads */
@@ -150,9 +150,9 @@ struct stream_ops {
     void (*next)(struct stream *stream);
     /* Follows stream_wake, outside of any handler. */
     void (*woken)(struct stream *stream);
-    /* Checks that the client is alive, and reports NEWS_ALIVE. */
+    /* Checks that the client is alive, and reports EVENT_ALIVE. */
     void (*ping)(struct stream *stream);
-    /* On the core thread: expands a NEWS_COMPRESSED message, or fails the call and returns false.
+    /* On the core thread: expands a EVENT_COMPRESSED message, or fails the call and returns false.
      */
     bool (*decompress)(struct call *call, struct bytes compressed, struct buffer *message);
 };
@@ -206,7 +206,7 @@ static inline struct bytes stream_unsent(const struct stream *stream)
 /* For transports. The transport's part of a new stream is zeroed. */
 struct stream *stream_new(struct front_session *session, const struct stream_ops *ops);
 /* Sends an event to the stream's call. */
-void stream_tell(struct stream *stream, enum news news, struct bytes bytes);
+void stream_emit(struct stream *stream, enum io_event event, struct bytes bytes);
 /* Schedules ops->woken. */
 void stream_wake(struct stream *stream);
 /* Sets the token, before the first event. */
@@ -225,7 +225,7 @@ void stream_gone(struct stream *stream);
 
 /* For the core. Returns space for output that is already accounted for, or NULL. */
 uint8_t *stream_extend(struct stream *stream, size_t size);
-void stream_obey(struct stream *stream, const struct mail *order, struct bytes bytes);
+void stream_run_action(struct stream *stream, const struct mail *action, struct bytes bytes);
 
 /* --- The input budget (input.c) ----------------------------------------------------------------*/
 

@@ -9,13 +9,13 @@
 
 void buffer_print(struct buffer *out, const char *format, ...)
 {
-    char room[512];
+    char buffer[512];
     va_list values;
     va_start(values, format);
-    int size = vsnprintf(room, sizeof room, format, values);
+    int size = vsnprintf(buffer, sizeof buffer, format, values);
     va_end(values);
-    if (size > 0 && (size_t)size < sizeof room)
-        buffer_append(out, bytes_of(room, (size_t)size));
+    if (size > 0 && (size_t)size < sizeof buffer)
+        buffer_append(out, bytes_of(buffer, (size_t)size));
 }
 
 void json_quoted(struct buffer *out, struct bytes text)
@@ -35,7 +35,7 @@ void metric_label(struct text *labels, const char *name, struct bytes value)
     text_add(labels, "\"");
 }
 
-void metric_head(struct buffer *out, enum metric_type type, const char *name, const char *help)
+void metric_header(struct buffer *out, enum metric_type type, const char *name, const char *help)
 {
     static const char *const types[] = {"counter", "gauge", "histogram"};
     buffer_print(out, "# HELP %s %s\n# TYPE %s %s\n", name, help, name, types[type]);
@@ -52,7 +52,7 @@ void metric_sample(struct buffer *out, const char *name, const char *labels, dou
 void metric_real(struct buffer *out, enum metric_type type, const char *name, const char *help,
                  double value)
 {
-    metric_head(out, type, name, help);
+    metric_header(out, type, name, help);
     metric_sample(out, name, NULL, value);
 }
 
@@ -80,7 +80,7 @@ void metric_labelled(struct buffer *out, const char *name, double value, const c
 void metric_info(struct buffer *out, const char *name, const char *help, const char *label,
                  const char *text)
 {
-    metric_head(out, METRIC_GAUGE, name, help);
+    metric_header(out, METRIC_GAUGE, name, help);
     metric_labelled(out, name, 1, "%s=\"%s\"", label, text);
 }
 
@@ -108,7 +108,7 @@ void metric_buckets(struct buffer *out, const char *name, const char *labels,
 void metric_histogram(struct buffer *out, const char *name, const char *help,
                       const struct histogram *histogram, double first, double unit)
 {
-    metric_head(out, METRIC_HISTOGRAM, name, help);
+    metric_header(out, METRIC_HISTOGRAM, name, help);
     metric_buckets(out, name, NULL, histogram, first, unit);
 }
 

@@ -17,7 +17,7 @@ void json_quoted(struct buffer *out, struct bytes text);
 /* Adds name="value" for a value that a client chose. Bytes other than plain ASCII become %XX. */
 void metric_label(struct text *labels, const char *name, struct bytes value);
 /* The HELP and TYPE lines of a metric. */
-void metric_head(struct buffer *out, enum metric_type type, const char *name, const char *help);
+void metric_header(struct buffer *out, enum metric_type type, const char *name, const char *help);
 /* One sample; `labels` is the text between the braces, or NULL. */
 void metric_sample(struct buffer *out, const char *name, const char *labels, double value);
 /* The same, with formatted labels. */

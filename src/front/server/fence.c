@@ -30,7 +30,7 @@ enum refusal call_fence_command(struct call *call, const struct command *command
     struct front *front = call->front;
     call->stream.foreign_lease =
         fence_foreign_lease(command, buffer_bytes(&call->stream.scope), &front->arena);
-    if (!fence_stands(front_machine(front)))
+    if (!fence_active(front_machine(front)))
         return REFUSAL_NONE;
     bool writes = command->kind != COMMAND_TXN || !command_txn_read_only(&command->txn);
     enum refusal refusal = call_fence_scope(call, writes);

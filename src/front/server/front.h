@@ -77,7 +77,7 @@ struct front {
     void *closed_owner;
 };
 
-/* Keeps the loop from sleeping before it has run front_turn. */
+/* Keeps the loop from sleeping before it has run front_end_iteration. */
 static inline void front_wake(struct front *front)
 {
     io_wake(&front->core);
@@ -137,7 +137,7 @@ enum refusal front_admit(struct front *front, const struct command *command, siz
 void front_check_fence(struct front *front);
 void front_log(struct front *front, enum log_level level, const char *message, const char *fields);
 /* Ends a loop iteration: resumes woken calls, writes touched sockets, signals the I/O threads. */
-void front_turn(struct front *front);
+void front_end_iteration(struct front *front);
 /* A handle of the loop was closed, or an I/O thread has ended. */
 void front_handle_closed(struct front *front);
 /* The sum of an io_count statistic over all I/O threads. */

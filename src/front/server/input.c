@@ -42,7 +42,7 @@ bool input_admits(const struct front_session *session, size_t size)
 {
     const struct front *front = session->io->front;
     uint64_t budget = front->config.input_bytes_max;
-    return size <= CALL_ROOM || !input_full(session) ||
+    return size <= CALL_STATE_INLINE || !input_full(session) ||
            (size <= FRONT_INPUT_SMALL &&
             session_held(session) + total_held(front) <= budget + budget / 2);
 }

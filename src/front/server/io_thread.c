@@ -115,7 +115,7 @@ static size_t mailbox_post(struct mailbox *box, const struct mail *mail, struct 
 }
 
 /* Returns the number of bytes read. Messages that are posted meanwhile wait for the next call. */
-static size_t mailbox_empty(struct mailbox *box,
+static size_t mailbox_drain(struct mailbox *box,
                             void (*read)(void *owner, const struct mail *mail, struct bytes bytes),
                             void *owner)
 {
@@ -144,7 +144,7 @@ static size_t mailbox_empty(struct mailbox *box,
  * receiver is signalled once, at the end of the loop iteration. */
 
 /* An I/O thread stops reading while this many bytes of its events wait for the core. */
-#define NEWS_BYTES_MAX ((size_t)16 * 1024 * 1024)
+#define EVENTS_BYTES_MAX ((size_t)16 * 1024 * 1024)
 
 static void io_read(struct io_thread *io, bool on)
 {
@@ -153,100 +153,100 @@ static void io_read(struct io_thread *io, bool on)
         front_socket_read(container_of(at, struct front_socket, link), on);
 }
 
-void io_tell(struct io_thread *io, enum news news, struct call *call, struct bytes bytes)
+void io_emit(struct io_thread *io, enum io_event events, struct call *call, struct bytes bytes)
 {
     if (io->posts)
-        io_post(io, &(struct mail){.about = call, .kind = (uint8_t)news}, bytes);
+        io_post(io, &(struct mail){.about = call, .kind = (uint8_t)events}, bytes);
     else
-        call_hear(call, news, bytes);
+        call_on_event(call, events, bytes);
 }
 
 void io_post(struct io_thread *io, const struct mail *mail, struct bytes bytes)
 {
-    size_t waiting = mailbox_post(&io->news, mail, bytes);
-    if (!io->news_posted) {
-        io->news_posted = true;
+    size_t waiting = mailbox_post(&io->events, mail, bytes);
+    if (!io->events_posted) {
+        io->events_posted = true;
         io_wake(io);
     }
-    if (waiting > NEWS_BYTES_MAX && !io->waiting)
+    if (waiting > EVENTS_BYTES_MAX && !io->waiting)
         io_read(io, false);
 }
 
 static void io_adopt(struct io_thread *io, struct front_protocol *protocol, struct bytes bytes)
 {
-    struct net_passage passage;
-    memcpy(&passage, bytes.data, sizeof passage);
-    struct bytes read = bytes_of(bytes.data + sizeof passage, bytes.size - sizeof passage);
+    struct net_handoff handoff;
+    memcpy(&handoff, bytes.data, sizeof handoff);
+    struct bytes read = bytes_of(bytes.data + sizeof handoff, bytes.size - sizeof handoff);
     if (io->closing)
-        net_passage_end(&passage);
+        net_handoff_close(&handoff);
     else
-        front_socket_adopt(io, &passage, protocol, read);
+        front_socket_adopt(io, &handoff, protocol, read);
 }
 
-static void read_order(void *owner, const struct mail *order, struct bytes bytes)
+static void read_action(void *owner, const struct mail *action, struct bytes bytes)
 {
     struct io_thread *io = owner;
-    switch ((enum order)order->kind) {
-    case ORDER_ADOPT:
-        io_adopt(io, order->about, bytes);
+    switch ((enum io_action)action->kind) {
+    case ACTION_ADOPT:
+        io_adopt(io, action->about, bytes);
         break;
-    case ORDER_STOP:
+    case ACTION_STOP:
         io_stop(io);
         break;
-    case ORDER_CLOSE:
+    case ACTION_CLOSE:
         io_flush(io); /* send the responses that are ready */
         io_close(io);
         break;
-    case ORDER_READ_ON:
+    case ACTION_RESUME_READS:
         io_read(io, true);
         break;
     default:
-        stream_obey(&((struct call *)order->about)->stream, order, bytes);
+        stream_run_action(&((struct call *)action->about)->stream, action, bytes);
         break;
     }
 }
 
-void io_read_orders(struct io_thread *io)
+void io_read_actions(struct io_thread *io)
 {
-    (void)mailbox_empty(&io->orders, read_order, io);
+    (void)mailbox_drain(&io->actions, read_action, io);
 }
 
 /* --- On the core ------------------------------------------------------------------------------*/
 
-void io_order(struct io_thread *io, const struct mail *order, struct bytes bytes)
+void io_send_action(struct io_thread *io, const struct mail *action, struct bytes bytes)
 {
     if (!io->posts) {
-        stream_obey(&((struct call *)order->about)->stream, order, bytes);
+        stream_run_action(&((struct call *)action->about)->stream, action, bytes);
         return;
     }
-    (void)mailbox_post(&io->orders, order, bytes);
-    io->orders_posted = true;
+    (void)mailbox_post(&io->actions, action, bytes);
+    io->actions_posted = true;
     front_wake(io->front);
 }
 
 void io_signal(struct io_thread *io)
 {
-    if (!io->orders_posted)
+    if (!io->actions_posted)
         return;
-    io->orders_posted = false;
+    io->actions_posted = false;
     (void)uv_async_send(&io->wake);
 }
 
-static void read_news(void *owner, const struct mail *mail, struct bytes bytes)
+static void read_event(void *owner, const struct mail *mail, struct bytes bytes)
 {
     struct io_thread *io = owner;
-    if (mail->kind == NEWS_IO_THREAD_ENDED)
+    if (mail->kind == EVENT_THREAD_ENDED)
         front_io_ended(io->front, io);
-    else if (mail->kind == NEWS_LIMIT)
+    else if (mail->kind == EVENT_LIMIT)
         limit_log_write(io->front, (enum limit)mail->code, (const char *)bytes.data);
     else
-        call_hear(mail->about, (enum news)mail->kind, bytes);
+        call_on_event(mail->about, (enum io_event)mail->kind, bytes);
 }
 
-void io_read_news(struct io_thread *io)
+void io_read_events(struct io_thread *io)
 {
-    if (mailbox_empty(&io->news, read_news, io) > NEWS_BYTES_MAX && !io->ended)
-        io_order(io, &(struct mail){.kind = ORDER_READ_ON}, BYTES_EMPTY);
+    if (mailbox_drain(&io->events, read_event, io) > EVENTS_BYTES_MAX && !io->ended)
+        io_send_action(io, &(struct mail){.kind = ACTION_RESUME_READS}, BYTES_EMPTY);
 }
 
 /* --- The end of a loop iteration -------------------------------------------------------------- */
@@ -263,7 +263,7 @@ void io_wake(struct io_thread *io)
         (void)uv_idle_start(&io->idle, on_idle);
 }
 
-void io_go_on(struct io_thread *io)
+void io_run_woken(struct io_thread *io)
 {
     struct list woken;
     io->iteration++;
@@ -286,8 +286,8 @@ void io_flush(struct io_thread *io)
         list_remove(&socket->dirty);
         front_socket_flush(socket);
     }
-    if (io->news_posted) {
-        io->news_posted = false;
+    if (io->events_posted) {
+        io->events_posted = false;
         (void)uv_async_send(&io->front->wake);
     }
 }
@@ -301,10 +301,10 @@ static void on_prepare(uv_prepare_t *prepare)
 {
     struct io_thread *io = prepare->data;
     if (is_first(io)) {
-        front_turn(io->front);
+        front_end_iteration(io->front);
         return;
     }
-    io_go_on(io);
+    io_run_woken(io);
     io_flush(io);
     if (!io_busy(io))
         (void)uv_idle_stop(&io->idle);
@@ -337,15 +337,15 @@ void io_open(struct io_thread *io, struct front *front, uv_loop_t *loop, struct 
 
 static void on_wake(uv_async_t *wake)
 {
-    io_read_orders(wake->data);
+    io_read_actions(wake->data);
 }
 
-enum status io_open_boxes(struct io_thread *io, const struct mem *mem)
+enum status io_open_mailboxes(struct io_thread *io, const struct mem *mem)
 {
     if (uv_async_init(io->loop, &io->wake, on_wake) != 0)
         return STATUS_NO_MEMORY;
-    mailbox_init(&io->orders, mem);
-    mailbox_init(&io->news, mem);
+    mailbox_init(&io->actions, mem);
+    mailbox_init(&io->events, mem);
     io->wake.data = io;
     io->posts = true;
     io->handles++;
@@ -357,7 +357,7 @@ static void io_main(void *argument)
     struct io_thread *io = argument;
     (void)pthread_setname_np(pthread_self(), "synod-front");
     (void)uv_run(io->loop, UV_RUN_DEFAULT);
-    io_tell(io, NEWS_IO_THREAD_ENDED, NULL, BYTES_EMPTY);
+    io_emit(io, EVENT_THREAD_ENDED, NULL, BYTES_EMPTY);
     (void)uv_async_send(&io->front->wake);
 }
 
@@ -367,7 +367,8 @@ enum status io_start(struct io_thread *io, struct front *front, const struct mem
     if (uv_loop_init(&io->own_loop) != 0)
         return STATUS_NO_MEMORY;
     io_open(io, front, &io->own_loop, &io->own_mem);
-    if (io_open_boxes(io, mem) == STATUS_OK && uv_thread_create(&io->thread, io_main, io) == 0) {
+    if (io_open_mailboxes(io, mem) == STATUS_OK &&
+        uv_thread_create(&io->thread, io_main, io) == 0) {
         io->running = true;
         return STATUS_OK;
     }
@@ -444,8 +445,8 @@ void io_release(struct io_thread *io)
     net_loop_release(&io->net);
     mem_free(io->mem, io->read_buffer, FRONT_READ_SIZE);
     if (io->posts) {
-        mailbox_release(&io->orders);
-        mailbox_release(&io->news);
+        mailbox_release(&io->actions);
+        mailbox_release(&io->events);
     }
     /* Not earlier: the core may have signalled an I/O thread that had just ended. */
     if (io->loop == &io->own_loop)

@@ -6,8 +6,8 @@
  * An I/O thread sends events to the core, and the core sends actions back. Both are function calls
  * on the first I/O thread, and messages in mailboxes on the others.
  *
- * An I/O thread never refers to a call after NEWS_GONE, and the core never refers to it after
- * ORDER_RELEASED. So the I/O thread can free the call when that action arrives. */
+ * An I/O thread never refers to a call after EVENT_GONE, and the core never refers to it after
+ * ACTION_RELEASED. So the I/O thread can free the call when that action arrives. */
 #ifndef SYNOD_FRONT_SERVER_IO_THREAD_H
 #define SYNOD_FRONT_SERVER_IO_THREAD_H
 
@@ -63,31 +63,31 @@ struct mailbox {
 /* --- I/O threads -------------------------------------------------------------------------------*/
 
 /* The events that an I/O thread reports to the core about a call. */
-enum news {
-    NEWS_LEADER,          /* the call requires a leader */
-    NEWS_MESSAGE,         /* a message from the client */
-    NEWS_COMPRESSED,      /* the same, compressed */
-    NEWS_HALF_CLOSED,     /* the client sends no more */
-    NEWS_DRAINED,         /* all output was taken */
-    NEWS_ALIVE,           /* the client has answered a ping */
-    NEWS_CANCELLED,       /* the transport failed the call: a deadline or a bad message */
-    NEWS_GONE,            /* the stream is closed */
-    NEWS_LIMIT,           /* not about a call: a limit to log, and the fields of the line */
-    NEWS_IO_THREAD_ENDED, /* not about a call: the thread has ended */
+enum io_event {
+    EVENT_NEEDS_LEADER, /* the call requires a leader */
+    EVENT_MESSAGE,      /* a message from the client */
+    EVENT_COMPRESSED,   /* the same, compressed */
+    EVENT_HALF_CLOSED,  /* the client sends no more */
+    EVENT_DRAINED,      /* all output was taken */
+    EVENT_ALIVE,        /* the client has answered a ping */
+    EVENT_CANCELLED,    /* the transport failed the call: a deadline or a bad message */
+    EVENT_GONE,         /* the stream is closed */
+    EVENT_LIMIT,        /* not about a call: a limit to log, and the fields of the line */
+    EVENT_THREAD_ENDED, /* not about a call: the thread has ended */
 };
 
 /* The actions that the core requests of an I/O thread, for one call or for the whole thread. */
-enum order {
-    ORDER_OUTPUT,   /* bytes for the client */
-    ORDER_METADATA, /* bytes for the transport itself */
-    ORDER_FINISH,   /* the end: code and text */
-    ORDER_NEXT,     /* the message was handled, and the next may come */
-    ORDER_PING,     /* check that the client is alive */
-    ORDER_RELEASED, /* the core has forgotten the call */
-    ORDER_ADOPT,    /* a connection: its descriptor, and what was read of it */
-    ORDER_STOP,     /* no new calls; streams end */
-    ORDER_CLOSE,    /* everything ends now */
-    ORDER_READ_ON,  /* the core has caught up */
+enum io_action {
+    ACTION_OUTPUT,       /* bytes for the client */
+    ACTION_METADATA,     /* bytes for the transport itself */
+    ACTION_FINISH,       /* the end: code and text */
+    ACTION_NEXT,         /* the message was handled, and the next may come */
+    ACTION_PING,         /* check that the client is alive */
+    ACTION_RELEASED,     /* the core has forgotten the call */
+    ACTION_ADOPT,        /* a connection: its descriptor, and what was read of it */
+    ACTION_STOP,         /* no new calls; streams end */
+    ACTION_CLOSE,        /* everything ends now */
+    ACTION_RESUME_READS, /* the core has caught up */
 };
 
 /* Limits that are logged when they close a connection or reject a request (limit_log.c). */
@@ -158,11 +158,11 @@ struct io_thread {
     } limit_logs[LIMITS];
 
     /* Only if it uses mailboxes. */
-    struct mailbox orders; /* to the I/O thread */
-    struct mailbox news;   /* from it */
-    bool orders_posted;    /* since the last signal; used by the core only */
-    bool news_posted;      /* since the last signal; used by the I/O thread only */
-    uv_async_t wake;       /* signals waiting actions */
+    struct mailbox actions; /* to the I/O thread */
+    struct mailbox events;  /* from it */
+    bool actions_posted;    /* since the last signal; used by the core only */
+    bool events_posted;     /* since the last signal; used by the I/O thread only */
+    uv_async_t wake;        /* signals waiting actions */
 
     /* Only if it has a thread of its own. */
     uv_loop_t own_loop;
@@ -185,7 +185,7 @@ void io_open(struct io_thread *io, struct front *front, uv_loop_t *loop, struct 
 /* Starts an I/O thread of its own. `mem` is a template of a thread-safe allocator. */
 enum status io_start(struct io_thread *io, struct front *front, const struct mem *mem) MUST_CHECK;
 /* Makes the I/O thread communicate through mailboxes. */
-enum status io_open_boxes(struct io_thread *io, const struct mem *mem) MUST_CHECK;
+enum status io_open_mailboxes(struct io_thread *io, const struct mem *mem) MUST_CHECK;
 /* After it has ended. */
 void io_release(struct io_thread *io);
 /* Closes every connection. The I/O thread ends when its last call is released. */
@@ -195,7 +195,7 @@ void io_stop(struct io_thread *io);
 void io_wake(struct io_thread *io);
 /* These two end a loop iteration. The first resumes woken streams. The second writes touched
  * sockets, and signals the core if events were posted. */
-void io_go_on(struct io_thread *io);
+void io_run_woken(struct io_thread *io);
 void io_flush(struct io_thread *io);
 bool io_busy(const struct io_thread *io);
 /* A handle of the loop was closed. */
@@ -204,14 +204,14 @@ void io_handle_closed(struct io_thread *io);
 void io_check_end(struct io_thread *io);
 
 /* On the I/O thread: sends an event to the core. */
-void io_tell(struct io_thread *io, enum news news, struct call *call, struct bytes bytes);
+void io_emit(struct io_thread *io, enum io_event events, struct call *call, struct bytes bytes);
 /* The same for any message, on an I/O thread that uses mailboxes. */
 void io_post(struct io_thread *io, const struct mail *mail, struct bytes bytes);
 /* On the core: sends an action to an I/O thread. */
-void io_order(struct io_thread *io, const struct mail *order, struct bytes bytes);
+void io_send_action(struct io_thread *io, const struct mail *action, struct bytes bytes);
 /* Handle what the other side has posted. */
-void io_read_orders(struct io_thread *io);
-void io_read_news(struct io_thread *io);
+void io_read_actions(struct io_thread *io);
+void io_read_events(struct io_thread *io);
 /* On the core, at the end of a loop iteration: wakes the I/O thread if actions were posted. */
 void io_signal(struct io_thread *io);
 

@@ -63,7 +63,7 @@ static void report(struct io_thread *io, enum limit limit, const char *host, uin
     io->limit_logs[limit].next_ms = uv_now(io->loop) + PAUSE_MS;
     io->limit_logs[limit].suppressed = 0;
     if (io->posts) /* only the core thread may write to the log */
-        io_post(io, &(struct mail){.kind = NEWS_LIMIT, .code = (uint8_t)limit},
+        io_post(io, &(struct mail){.kind = EVENT_LIMIT, .code = (uint8_t)limit},
                 bytes_of(line, fields.size + 1));
     else
         limit_log_write(io->front, limit, line);

@@ -11,7 +11,7 @@ static void on_connection(uv_stream_t *stream, int status)
 }
 
 /* The listener of an earlier URL with the same socket address, or NULL. */
-static struct front_listener *listener_there(const struct front_listener *listener)
+static struct front_listener *earlier_listener(const struct front_listener *listener)
 {
     for (struct front_listener *at = listener->front->listeners; at < listener; at++) {
         if (at->open && net_address_same_socket(&listener->address, &at->address))
@@ -50,7 +50,7 @@ static const char *listener_open(struct front_listener *listener, uint32_t index
         return "the host must be an address or localhost";
     if (listener->address.tls && listener->front->config.tls == NULL)
         return "TLS needs --cert-file and --key-file, or --auto-tls";
-    struct front_listener *there = listener_there(listener);
+    struct front_listener *there = earlier_listener(listener);
     if (there != NULL && there->protocol == listener->front->clients &&
         listener->protocol == listener->front->monitoring)
         return "it is already a client address, which also serves metrics";

@@ -30,8 +30,8 @@ static void write_certificates(const struct front *front, struct buffer *out)
     static const char *const labels[] = {"for=\"clients\"", "for=\"members\""};
     if (used[0] == NULL && used[1] == NULL)
         return;
-    metric_head(out, METRIC_GAUGE, name,
-                "Unix time at which this member's certificate or its CA expires.");
+    metric_header(out, METRIC_GAUGE, name,
+                  "Unix time at which this member's certificate or its CA expires.");
     for (size_t i = 0; i < 2; i++) {
         if (used[i] != NULL)
             metric_sample(out, name, labels[i], (double)net_tls_expires(used[i]));

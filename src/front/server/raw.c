@@ -44,17 +44,17 @@ static void on_probe(struct timer *timer)
     (void)net_stream_read(&socket->stream, !socket->ending);
 }
 
-static void hand_over(struct raw *raw, enum news news, struct bytes bytes)
+static void deliver(struct raw *raw, enum io_event event, struct bytes bytes)
 {
     raw->call.stream.held = true;
-    stream_tell(&raw->call.stream, news, bytes);
+    stream_emit(&raw->call.stream, event, bytes);
 }
 
-static void hand_over_backlog(struct raw *raw)
+static void deliver_backlog(struct raw *raw)
 {
     struct buffer *backlog = &raw->backlog;
     size_t size = (size_t)min_u64(backlog_left(raw), FRONT_READ_SIZE);
-    hand_over(raw, NEWS_MESSAGE, bytes_of(backlog->data + raw->backlog_taken, size));
+    deliver(raw, EVENT_MESSAGE, bytes_of(backlog->data + raw->backlog_taken, size));
     raw->backlog_taken += size;
     if (raw->backlog_taken < backlog->size / 2)
         return;
@@ -94,7 +94,7 @@ static void raw_input(struct front_socket *socket, struct bytes bytes)
         return;
     input_watch(socket);
     if (!stream->held && backlog_left(raw) == 0) {
-        hand_over(raw, NEWS_MESSAGE, bytes);
+        deliver(raw, EVENT_MESSAGE, bytes);
         return;
     }
     buffer_append(&raw->backlog, bytes);
@@ -114,9 +114,9 @@ static bool raw_output(struct front_socket *socket)
     struct stream *stream = &raw->call.stream;
     if (!stream->held && !stream->finished) {
         if (backlog_left(raw) > 0)
-            hand_over_backlog(raw);
+            deliver_backlog(raw);
         else if (socket->ending)
-            hand_over(raw, NEWS_HALF_CLOSED, BYTES_EMPTY);
+            deliver(raw, EVENT_HALF_CLOSED, BYTES_EMPTY);
     }
     if (stream->output.size > 0) {
         buffer_append(&socket->io->gather, buffer_bytes(&stream->output));

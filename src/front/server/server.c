@@ -3,7 +3,7 @@
 #include "front/server/call.h"
 
 #define MIB (UINT64_C(1024) * 1024)
-#define TURN_NS UINT64_C(4000000) /* the time for woken calls in one loop iteration */
+#define WOKEN_BUDGET_NS UINT64_C(4000000) /* the time for woken calls in one loop iteration */
 
 const struct replica_status *front_status(struct front *front)
 {
@@ -60,7 +60,7 @@ void front_log(struct front *front, enum log_level level, const char *message, c
 static void run_calls(struct front *front)
 {
     struct list woken;
-    uint64_t end = uv_hrtime() + TURN_NS;
+    uint64_t end = uv_hrtime() + WOKEN_BUDGET_NS;
     list_init(&woken);
     list_splice(&woken, &front->woken);
     while (!list_empty(&woken) && uv_hrtime() < end) {
@@ -83,11 +83,11 @@ static void end_lasting_calls(struct front *front)
     }
 }
 
-void front_turn(struct front *front)
+void front_end_iteration(struct front *front)
 {
     front->status_fresh = false;
     decompress_resume(front);
-    io_go_on(&front->core);
+    io_run_woken(&front->core);
     enum status readable = front_readable(front);
     if (readable == STATUS_CORRUPT)
         end_lasting_calls(front);
@@ -97,7 +97,7 @@ void front_turn(struct front *front)
             call_wake(container_of(at, struct call, woken));
     }
     run_calls(front);
-    passwords_go_on(front);
+    passwords_start_jobs(front);
     io_flush(&front->core);
     for (uint32_t i = 0; i < front->threads_count; i++)
         io_signal(&front->threads[i]);
@@ -133,7 +133,7 @@ static void on_wake(uv_async_t *wake)
 {
     struct front *front = wake->data;
     for (uint32_t i = 0; i < front->threads_count; i++)
-        io_read_news(&front->threads[i]);
+        io_read_events(&front->threads[i]);
 }
 
 static void on_wake_closed(uv_handle_t *handle)
@@ -144,7 +144,7 @@ static void on_wake_closed(uv_handle_t *handle)
 void front_io_ended(struct front *front, struct io_thread *io)
 {
     io->ended = true;
-    io->orders_posted = false;
+    io->actions_posted = false;
     if (--front->threads_left > 0)
         return;
     uv_close((uv_handle_t *)&front->wake, on_wake_closed);
@@ -251,17 +251,17 @@ enum status front_open(const struct front_config *config, struct text *error,
 /* --- Shutdown --------------------------------------------------------------------------------- */
 
 /* Sends an action to every I/O thread except the core's. */
-static void front_order(struct front *front, enum order order)
+static void front_broadcast(struct front *front, enum io_action action)
 {
     for (uint32_t i = 0; i < front->threads_count; i++)
-        io_order(&front->threads[i], &(struct mail){.kind = (uint8_t)order}, BYTES_EMPTY);
+        io_send_action(&front->threads[i], &(struct mail){.kind = (uint8_t)action}, BYTES_EMPTY);
 }
 
 void front_stop(struct front *front)
 {
     front_listeners_close(front);
     io_stop(&front->core);
-    front_order(front, ORDER_STOP);
+    front_broadcast(front, ACTION_STOP);
 }
 
 static void front_free(struct front *front)
@@ -299,7 +299,7 @@ void front_close(struct front *front, void (*closed)(void *owner), void *owner)
     front->closed_owner = owner;
     timer_clear(front_timers(front), &front->leader_timer);
     front_listeners_close(front);
-    front_order(front, ORDER_CLOSE);
+    front_broadcast(front, ACTION_CLOSE);
     if (front->threads != NULL && front->threads_left == 0)
         uv_close((uv_handle_t *)&front->wake, on_wake_closed);
     io_close(&front->core);

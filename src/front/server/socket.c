@@ -101,16 +101,16 @@ static void pass_input(struct front_socket *socket, struct bytes bytes)
 static bool socket_move(struct front_socket *socket, struct bytes bytes)
 {
     struct io_thread *io = front_io_for(socket->io->front);
-    struct net_passage passage;
-    if (io == socket->io || !net_stream_leave(&socket->stream, &passage))
+    struct net_handoff handoff;
+    if (io == socket->io || !net_stream_export(&socket->stream, &handoff))
         return false;
     struct buffer *mail = &socket->io->gather;
     buffer_clear(mail);
-    buffer_append(mail, bytes_of(&passage, sizeof passage));
+    buffer_append(mail, bytes_of(&handoff, sizeof handoff));
     buffer_append(mail, bytes_of(socket->sniffed, socket->sniffed_size));
     buffer_append(mail, bytes);
-    io_order(io, &(struct mail){.kind = ORDER_ADOPT, .about = socket->protocol},
-             buffer_bytes(mail));
+    io_send_action(io, &(struct mail){.kind = ACTION_ADOPT, .about = socket->protocol},
+                   buffer_bytes(mail));
     socket->uncounted = true;
     front_socket_close(socket);
     return true;
@@ -166,7 +166,7 @@ void front_socket_receive(struct front_socket *socket, struct bytes bytes)
         pass_input(socket, bytes);
 }
 
-static uv_buf_t on_room(struct net_stream *stream)
+static uv_buf_t on_buffer(struct net_stream *stream)
 {
     struct front_socket *socket = container_of(stream, struct front_socket, stream);
     return uv_buf_init((char *)socket->io->read_buffer, FRONT_READ_SIZE);
@@ -301,8 +301,11 @@ void front_socket_flush(struct front_socket *socket)
 
 /* --- Opening and stopping ---------------------------------------------------------------------*/
 
-static const struct net_events events = {
-    .room = on_room, .read = on_read, .written = on_written, .lost = on_lost, .closed = on_closed};
+static const struct net_events events = {.buffer = on_buffer,
+                                         .read = on_read,
+                                         .written = on_written,
+                                         .lost = on_lost,
+                                         .closed = on_closed};
 
 /* A connection over the limit is accepted and closed, so that its client can try another member at
  * once. */
@@ -340,12 +343,12 @@ void front_socket_accept(const struct front_listener *listener, uv_stream_t *que
     }
 }
 
-void front_socket_adopt(struct io_thread *io, const struct net_passage *passage,
+void front_socket_adopt(struct io_thread *io, const struct net_handoff *handoff,
                         struct front_protocol *protocol, struct bytes bytes)
 {
     struct front_socket *socket = socket_new(io, protocol);
     io->handles++;
-    if (net_stream_enter(&socket->stream, &io->net, passage, &events) != 0) {
+    if (net_stream_adopt(&socket->stream, &io->net, handoff, &events) != 0) {
         front_socket_close(socket);
         return;
     }

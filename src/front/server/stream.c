@@ -13,11 +13,11 @@
 /* The common name, or the whole subject, of a verified client certificate. Empty: there is none. */
 static struct bytes certified_name(const struct front_socket *socket, bool whole)
 {
-    char room[SUBJECT_MAX];
-    struct text name = text_of(room, whole ? SUBJECT_MAX : CERTIFIED_MAX);
+    char buffer[SUBJECT_MAX];
+    struct text name = text_of(buffer, whole ? SUBJECT_MAX : CERTIFIED_MAX);
     if (!(whole ? net_stream_subject : net_stream_name)(&socket->stream, &name))
         return BYTES_EMPTY;
-    return bytes_of(memcpy(mem_alloc(socket->io->mem, name.size), room, name.size), name.size);
+    return bytes_of(memcpy(mem_alloc(socket->io->mem, name.size), buffer, name.size), name.size);
 }
 
 struct front_session *front_session_open(struct front_socket *socket, bool with_subject)
@@ -35,7 +35,7 @@ struct front_session *front_session_open(struct front_socket *socket, bool with_
     session->secure = socket->stream.secure != NULL;
     session->holds = 1;
     list_init(&session->streams);
-    list_init(&session->crowded);
+    list_init(&session->blocked);
     struct text remote = text_of(session->remote, sizeof session->remote);
     session->remote_port = net_stream_peer(&socket->stream, &remote);
     return session;
@@ -75,7 +75,7 @@ static struct call *block_take(struct io_thread *io, const struct stream_ops *op
     return container_of(stream, struct call, stream);
 }
 
-static void block_give_back(struct io_thread *io, struct call *call)
+static void block_release(struct io_thread *io, struct call *call)
 {
     io->blocks--;
     if (!call->stream.ops->recycled || io->closing || io->calls_free_count >= CALLS_FREE_MAX) {
@@ -107,10 +107,10 @@ struct stream *stream_new(struct front_session *session, const struct stream_ops
     return stream;
 }
 
-void stream_tell(struct stream *stream, enum news news, struct bytes bytes)
+void stream_emit(struct stream *stream, enum io_event event, struct bytes bytes)
 {
     stream->known = true;
-    io_tell(stream->session->io, news, container_of(stream, struct call, stream), bytes);
+    io_emit(stream->session->io, event, container_of(stream, struct call, stream), bytes);
 }
 
 void stream_wake(struct stream *stream)
@@ -182,7 +182,7 @@ void stream_output_taken(struct stream *stream, size_t size)
     stream->output_sent = 0;
     buffer_release(&stream->output); /* thousands of streams may be idle */
     if (!stream->finished)
-        stream_tell(stream, NEWS_DRAINED, BYTES_EMPTY);
+        stream_emit(stream, EVENT_DRAINED, BYTES_EMPTY);
 }
 
 uint8_t *stream_extend(struct stream *stream, size_t size)
@@ -205,7 +205,7 @@ void stream_output_add(struct stream *stream, struct bytes bytes)
 static void receive_output(struct stream *stream, struct bytes bytes)
 {
     if (stream->gone)
-        return; /* the core subtracts it on NEWS_GONE */
+        return; /* the core subtracts it on EVENT_GONE */
     if (stream->finished) {
         output_less(stream, bytes.size);
         return;
@@ -252,7 +252,7 @@ void stream_fail(struct stream *stream, struct failure failure)
         return;
     stream_finish(stream, failure.code, bytes_text(failure.text));
     if (stream->known)
-        stream_tell(stream, NEWS_CANCELLED, BYTES_EMPTY);
+        stream_emit(stream, EVENT_CANCELLED, BYTES_EMPTY);
 }
 
 void stream_fault(struct stream *stream, enum fault fault)
@@ -268,7 +268,7 @@ static void stream_release(struct stream *stream)
     token_release(stream);
     buffer_release(&stream->scope);
     blob_drop(stream->text);
-    block_give_back(io, container_of(stream, struct call, stream));
+    block_release(io, container_of(stream, struct call, stream));
     session_drop(session);
     io_check_end(io);
 }
@@ -289,36 +289,36 @@ void stream_gone(struct stream *stream)
     stream->gone = true;
     stream->finished = true;
     if (stream->known)
-        stream_tell(stream, NEWS_GONE, BYTES_EMPTY);
+        stream_emit(stream, EVENT_GONE, BYTES_EMPTY);
     else
         stream_release(stream);
 }
 
-void stream_obey(struct stream *stream, const struct mail *order, struct bytes bytes)
+void stream_run_action(struct stream *stream, const struct mail *action, struct bytes bytes)
 {
-    switch ((enum order)order->kind) {
-    case ORDER_OUTPUT:
+    switch ((enum io_action)action->kind) {
+    case ACTION_OUTPUT:
         receive_output(stream, bytes);
         break;
-    case ORDER_METADATA:
+    case ACTION_METADATA:
         if (!stream->finished)
             stream->ops->metadata(stream, bytes);
         break;
-    case ORDER_FINISH:
-        stream_finish(stream, (enum grpc_code)order->code, bytes);
+    case ACTION_FINISH:
+        stream_finish(stream, (enum grpc_code)action->code, bytes);
         break;
-    case ORDER_NEXT:
+    case ACTION_NEXT:
         stream->held = false;
         if (!stream->finished)
             stream->ops->next(stream);
         break;
-    case ORDER_PING:
+    case ACTION_PING:
         if (!stream->finished && stream->ops->ping != NULL)
             stream->ops->ping(stream);
         else if (!stream->finished)
-            stream_tell(stream, NEWS_ALIVE, BYTES_EMPTY);
+            stream_emit(stream, EVENT_ALIVE, BYTES_EMPTY);
         break;
-    case ORDER_RELEASED:
+    case ACTION_RELEASED:
         stream_release(stream);
         break;
     default:

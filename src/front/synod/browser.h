@@ -45,7 +45,7 @@ static inline bool page_begin(struct call *call, const Synod__V1__PageRequest *r
 {
     *ret_page = page_of(call, request->prefix, request->limit, PAGE_VISITS_MAX);
     ret_page->from = message_bytes(request->from);
-    return call_passes(call, call_standing(call));
+    return call_passes(call, call_check_corrupt(call));
 }
 
 /* Counts a visit to a record. Returns false if that record belongs to the next page. */

@@ -87,7 +87,7 @@ static void call_znodes(struct call *call, const void *message)
     struct page page;
     struct znode node;
     if (!page_begin(call, message, &page) ||
-        !call_demands(call, bytes_begin(page.prefix, bytes_text("/")),
+        !call_require(call, bytes_begin(page.prefix, bytes_text("/")),
                       "synod: the path of a znode begins with /"))
         return;
     struct bytes parent = znode_parent(page.prefix);

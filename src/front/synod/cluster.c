@@ -8,9 +8,9 @@ static void call_cluster_health(struct call *call, const void *message)
     const Synod__HealthRequest *request = message;
     Synod__HealthResponse reply = SYNOD__HEALTH_RESPONSE__INIT;
     struct buffer document;
-    buffer_init(&document, call->front->mem, ANSWER_BYTES_MAX);
-    http_status_write(call->front, bytes_of(request->query, strnlen(request->query, HTTP_HEAD_MAX)),
-                      &document);
+    buffer_init(&document, call->front->mem, WHOLE_RESPONSE_MAX);
+    http_status_write(
+        call->front, bytes_of(request->query, strnlen(request->query, HTTP_HEADER_MAX)), &document);
     reply.json = (ProtobufCBinaryData){document.size, document.data};
     call_reply(call, &reply.base);
     buffer_release(&document);
@@ -51,11 +51,11 @@ static void on_changed(struct call *call, const struct result *result)
 
 static void submit(struct call *call, const struct replica_change *change)
 {
-    char room[1024];
-    struct text why = text_of(room, sizeof room);
+    char buffer[1024];
+    struct text why = text_of(buffer, sizeof buffer);
     text_add(&why, "synod: ");
     if (!replica_change(call->front->replica, call_when_applied(call, on_changed), change, &why))
-        call_fail_text(call, GRPC_INVALID_ARGUMENT, room);
+        call_fail_text(call, GRPC_INVALID_ARGUMENT, buffer);
 }
 
 /* The first reconfiguration may only have raised the cluster version. */
@@ -72,8 +72,8 @@ static void on_working(struct call *call)
 
 static void audit_change(struct call *call, const struct replica_change *change)
 {
-    char room[1024];
-    struct text fields = text_of(room, sizeof room);
+    char buffer[1024];
+    struct text fields = text_of(buffer, sizeof buffer);
     text_add(&fields, ",\"engine\":");
     text_json(&fields, bytes_text(change->engine));
     text_add(&fields, ",\"quorums\":");
@@ -99,8 +99,8 @@ static void call_change(struct call *call, const void *message)
     *wants_direct = strcmp(request->acks, "direct") == 0;
     if (*wants_direct || strcmp(request->acks, "leader") == 0)
         change.acks = *wants_direct ? ACKS_DIRECT : ACKS_LEADER;
-    if (!call_demands(call, request->rank <= UINT8_MAX, "synod: the highest rank is 255") ||
-        !call_demands(call, change.acks != ACKS_UNCHANGED || request->acks[0] == '\0',
+    if (!call_require(call, request->rank <= UINT8_MAX, "synod: the highest rank is 255") ||
+        !call_require(call, change.acks != ACKS_UNCHANGED || request->acks[0] == '\0',
                       "synod: acks must be leader or direct"))
         return;
     audit_change(call, &change);

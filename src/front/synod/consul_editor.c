@@ -51,10 +51,10 @@ static void call_write_key(struct call *call, const void *message)
     const Synod__V1__WriteConsulKeyRequest *request = message;
     uint64_t size_max = call->front->config.editing.consul_bytes_max;
     if (!consul_in_use(call) ||
-        !call_demands(call, (size_t)request->verb < COUNT_OF(verbs),
+        !call_require(call, (size_t)request->verb < COUNT_OF(verbs),
                       "synod: the verb must be SET, DELETE or DELETE_TREE") ||
-        !call_demands(call, request->key.len > 0, "synod: the key must not be empty") ||
-        !call_demands(call, size_max == 0 || request->value.len <= size_max,
+        !call_require(call, request->key.len > 0, "synod: the key must not be empty") ||
+        !call_require(call, size_max == 0 || request->value.len <= size_max,
                       "synod: the value is larger than --consul-max-value-bytes"))
         return;
     const struct consul_op op = {.verb = verbs[request->verb],
@@ -71,7 +71,7 @@ static void call_destroy_session(struct call *call, const void *message)
 {
     const Synod__V1__DestroyConsulSessionRequest *request = message;
     uint8_t id[CONSUL_UUID_SIZE];
-    if (!consul_in_use(call) || !call_demands(call, consul_uuid_parse(bytes_text(request->id), id),
+    if (!consul_in_use(call) || !call_require(call, consul_uuid_parse(bytes_text(request->id), id),
                                               "synod: the ID of a session is a UUID"))
         return;
     const struct command command = {.kind = COMMAND_CONSUL_SESSION_DESTROY,

@@ -19,7 +19,7 @@ static void call_write_keys(struct call *call, const void *message)
 {
     const Synod__V1__WriteKeysRequest *request = message;
     struct consul_op ops[CONSUL_OPS_MAX];
-    if (!call_demands(call, request->n_keys > 0 && request->n_keys <= CONSUL_OPS_MAX,
+    if (!call_require(call, request->n_keys > 0 && request->n_keys <= CONSUL_OPS_MAX,
                       "synod: a WriteKeys request must have from 1 to 128 keys"))
         return;
     for (size_t i = 0; i < request->n_keys; i++) {

@@ -3,7 +3,7 @@
 #include "front/synod/internal.h"
 #include "service/znode/read.h"
 
-#define GRAFT_MAX 1000u
+#define IMPORT_MAX 1000u
 #define LEAVES_MAX 256u
 
 static struct znode_op op_of(struct arena *arena, const Synod__V1__TreeNode *node)
@@ -37,7 +37,7 @@ static struct znode_op op_of(struct arena *arena, const Synod__V1__TreeNode *nod
                              .stat = stat};
 }
 
-static void on_grafted(struct call *call, const struct result *result)
+static void on_imported(struct call *call, const struct result *result)
 {
     Synod__V1__GraftResponse response = SYNOD__V1__GRAFT_RESPONSE__INIT;
     char text[256];
@@ -53,10 +53,10 @@ static void on_grafted(struct call *call, const struct result *result)
     call_reply(call, &response.base);
 }
 
-static void call_graft(struct call *call, const void *message)
+static void call_import(struct call *call, const void *message)
 {
     const Synod__V1__GraftRequest *request = message;
-    if (request->n_nodes > GRAFT_MAX || request->n_sessions > GRAFT_MAX) {
+    if (request->n_nodes > IMPORT_MAX || request->n_sessions > IMPORT_MAX) {
         call_refuse(call, REFUSAL_ZNODE_INVALID);
         return;
     }
@@ -73,11 +73,11 @@ static void call_graft(struct call *call, const void *message)
         memcpy(sessions[i].password, session->password.data, ZNODE_PASSWORD_SIZE);
     }
     const struct command command = {
-        .kind = COMMAND_ZNODE_GRAFT,
+        .kind = COMMAND_ZNODE_IMPORT,
         .payload = ZNODE_PAYLOAD(.zxid = request->zxid, .ops = ops,
                                  .ops_count = (uint32_t)request->n_nodes, .sessions = sessions,
                                  .sessions_count = (uint32_t)request->n_sessions)};
-    call_submit(call, &command, on_grafted);
+    call_submit(call, &command, on_imported);
 }
 
 static void call_leaves(struct call *call, const void *message)
@@ -127,7 +127,7 @@ const struct method import_methods[] = {
 };
 
 const struct method tree_methods[] = {
-    {"Graft", NULL, ACCESS_ROOT, .fresh = true, .request = call_graft},
+    {"Graft", NULL, ACCESS_ROOT, .fresh = true, .request = call_import},
     {"Leaves", NULL, ACCESS_ROOT, .fresh = true, .request = call_leaves},
     {0},
 };

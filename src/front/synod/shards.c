@@ -32,8 +32,8 @@ static Synod__V1__ShardRecord *record_of(struct call *call, const struct shard *
 {
     struct arena *arena = &call->front->arena;
     Synod__V1__ShardRecord *record = message_new(arena, &synod__v1__shard_record__descriptor);
-    uint8_t room[FENCE_PREFIX_MAX];
-    struct key_range range = shard_range(shard->prefix, room);
+    uint8_t buffer[FENCE_PREFIX_MAX];
+    struct key_range range = shard_range(shard->prefix, buffer);
     record->phase = (Synod__V1__ShardRecord__Phase)shard->phase;
     record->prefix = message_data(shard->prefix);
     record->cluster = shard->cluster;
@@ -113,7 +113,7 @@ static void call_locate(struct call *call, const void *message)
 {
     const Synod__V1__ShardRecord *request = message;
     struct view view = {.anonymous = access_any_user(call) != REFUSAL_NONE};
-    if (call_passes(call, call_standing(call)) &&
+    if (call_passes(call, call_check_corrupt(call)) &&
         view_prefix(call, &view, message_bytes(request->prefix)))
         reply_view(call, &view);
 }
@@ -144,7 +144,7 @@ static void call_leases(struct call *call, const void *message)
     struct bytes prefix = message_bytes(request->prefix);
     Synod__V1__ShardLeases response = SYNOD__V1__SHARD_LEASES__INIT;
     uint32_t count;
-    if (!call_passes(call, call_standing(call)))
+    if (!call_passes(call, call_check_corrupt(call)))
         return;
     const struct lease_info *leases = store_lease_list(front_store(call->front), arena, &count);
     response.prefix = request->prefix;
@@ -188,8 +188,8 @@ static void call_receive(struct call *call, const void *message)
 {
     const Synod__V1__ShardRecord *request = message;
     uint8_t ticket[SHARD_TICKET_SIZE];
-    uint8_t room[SHARD_LOCAL_KEYS_MAX * (FENCE_PREFIX_MAX + 2)];
-    struct buffer keys = buffer_over(room, sizeof room);
+    uint8_t buffer[SHARD_LOCAL_KEYS_MAX * (FENCE_PREFIX_MAX + 2)];
+    struct buffer keys = buffer_over(buffer, sizeof buffer);
     for (size_t i = 0; i < request->n_local_keys; i++)
         buffer_sized(&keys, message_bytes(request->local_keys[i]));
     if (!call_passes(call, keys.failed ? REFUSAL_SHARD_INVALID : REFUSAL_NONE))

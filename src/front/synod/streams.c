@@ -16,7 +16,7 @@ static const struct keyspace *call_streams(const struct call *call)
 
 static bool call_stream_name(struct call *call, ProtobufCBinaryData name)
 {
-    return call_demands(call, name.len > 0 && name.len <= STREAM_NAME_MAX,
+    return call_require(call, name.len > 0 && name.len <= STREAM_NAME_MAX,
                         "synod: streams and groups need names, of at most 1024 bytes");
 }
 
@@ -24,7 +24,7 @@ static bool call_stream_name(struct call *call, ProtobufCBinaryData name)
 static bool call_stream_id(struct call *call, const char *text, struct stream_id *ret_id)
 {
     *ret_id = STREAM_ID_ZERO;
-    return call_demands(call, text[0] == '\0' || stream_id_parse(bytes_text(text), 0, ret_id),
+    return call_require(call, text[0] == '\0' || stream_id_parse(bytes_text(text), 0, ret_id),
                         "synod: an entry ID must be two numbers, like 1700000000000-0");
 }
 
@@ -76,7 +76,7 @@ static void *decode_with_txn(struct call *call, struct bytes message, uint64_t n
     struct writer rest = writer_of(arena_alloc(&front->arena, message.size), message.size);
     struct writer txn = writer_of(arena_alloc(&front->arena, message.size), message.size);
     struct reader r = reader_of(message);
-    struct field_seen seen;
+    struct wire_field seen;
     bool found = false;
     *ret_txn = (struct command){.txn = {0}};
     for (const uint8_t *at = r.at; field_next(&r, &seen); at = r.at) {
@@ -101,7 +101,7 @@ static void *decode_with_txn(struct call *call, struct bytes message, uint64_t n
 
 static bool few_enough(struct call *call, size_t count)
 {
-    return call_demands(call, count <= STREAM_ITEMS_MAX, "synod: at most 4096 entries at once");
+    return call_require(call, count <= STREAM_ITEMS_MAX, "synod: at most 4096 entries at once");
 }
 
 /* --- Publish --------------------------------------------------------------------------------- */
@@ -141,7 +141,7 @@ static void call_stream_publish(struct call *call, struct bytes message)
         decode_with_txn(call, message, PUBLISH_GUARDS, &guards);
     if (request == NULL || !call_stream_name(call, request->stream) ||
         !few_enough(call, request->n_entries) ||
-        !call_demands(call,
+        !call_require(call,
                       request->n_repeat_ids == 0 || request->n_repeat_ids == request->n_entries,
                       "synod: give one repeat id for each entry, or none"))
         return;
@@ -192,7 +192,7 @@ static void call_stream_take(struct call *call, const void *message)
 {
     const Synod__V1__TakeRequest *request = message;
     if (!call_stream_name(call, request->group) ||
-        !call_demands(call, request->n_streams > 0 && request->n_streams <= STREAM_SOURCES_MAX,
+        !call_require(call, request->n_streams > 0 && request->n_streams <= STREAM_SOURCES_MAX,
                       "synod: the request must name 1 to 256 streams"))
         return;
     struct stream_source *sources =
@@ -250,7 +250,7 @@ static void call_stream_settle(struct call *call, struct bytes message)
                                               .outcome = (enum stream_outcome)item->outcome,
                                               .ms = (uint64_t)item->ms};
         if (!call_stream_id(call, item->id, &items[i].id) ||
-            !call_demands(call, (unsigned)item->outcome <= OUTCOME_DEAD,
+            !call_require(call, (unsigned)item->outcome <= OUTCOME_DEAD,
                           "synod: the outcome must be DONE, RETRY, EXTEND or DEAD"))
             return;
     }
@@ -304,7 +304,7 @@ static bool read_piece(struct call *call, struct reading *reading)
         reply.lost = true;
         *after = stream.trimmed;
     }
-    for (size_t bytes = 0; reply.n_entries < count && bytes < ANSWER_PIECE && reading->left > 0;
+    for (size_t bytes = 0; reply.n_entries < count && bytes < OUTPUT_PIECE && reading->left > 0;
          reading->left--) {
         const struct stream_entry *entry = &entries[reply.n_entries];
         messages[reply.n_entries++] = message_entry(arena, entry);
@@ -322,7 +322,7 @@ static bool read_piece(struct call *call, struct reading *reading)
 static void call_stream_read_woken(struct call *call)
 {
     struct reading *reading = call->state;
-    if (reading->waits || !call_has_room(call))
+    if (reading->waits || !call_await_space(call))
         return;
     if (!call_passes(call,
                      access_range_still(call, &(struct key_range){.key = reading->place.name})))
@@ -451,7 +451,7 @@ static void call_stream_configure(struct call *call, const void *message)
     uint32_t changes = request->partial || request->n_changes > 0 ? 0 : SETTING_ALL;
     for (size_t i = 0; i < request->n_changes; i++) {
         uint32_t setting = setting_named(request->changes[i]);
-        if (!call_demands(call, setting != 0,
+        if (!call_require(call, setting != 0,
                           "synod: `changes` must name fields of Settings or GroupSettings"))
             return;
         changes |= setting;
@@ -475,7 +475,7 @@ static void call_stream_configure(struct call *call, const void *message)
         change->at_end = strcmp(request->group_from, "$") == 0;
         exists = exists &&
                  streams_group(call_streams(call), &stream, STREAM_COMMAND(&step)->group, &group);
-        if (change->at_end || call_stream_id(call, request->group_from, &change->place))
+        if (change->at_end || call_stream_id(call, request->group_from, &change->last_id))
             configure_plan(call, &step, !exists || change->changes != 0);
     }
     if (!call->finished)
@@ -498,7 +498,7 @@ static Synod__V1__GroupInfo *message_group(struct call *call, const struct strea
     into->dead = backlog.dead;
     into->oldest_ms = (int64_t)backlog.oldest_ms;
     into->redeliveries = group->redeliveries;
-    into->place = message_stream_id(&front->arena, group->place);
+    into->place = message_stream_id(&front->arena, group->last_id);
     into->settings = message_new(&front->arena, &synod__v1__group_settings__descriptor);
     into->settings->hold_ms = (int64_t)group->settings.hold_ms;
     into->settings->max_deliveries = group->settings.max_deliveries;
@@ -620,10 +620,10 @@ static void call_stream_retry(struct call *call, const void *message)
                                   .group_change = {.verb = GROUP_REVIVE,
                                                    .ids = ids,
                                                    .ids_count = (uint32_t)request->n_ids})};
-    bool good = call_stream_id(call, request->after, &STREAM_COMMAND(&command)->group_change.place);
-    for (size_t i = 0; good && i < request->n_ids; i++)
-        good = call_stream_id(call, request->ids[i], &ids[i]);
-    if (good)
+    bool ok = call_stream_id(call, request->after, &STREAM_COMMAND(&command)->group_change.last_id);
+    for (size_t i = 0; ok && i < request->n_ids; i++)
+        ok = call_stream_id(call, request->ids[i], &ids[i]);
+    if (ok)
         call_submit(call, &command, on_retried);
 }
 
@@ -640,7 +640,7 @@ static void call_stream_purge(struct call *call, const void *message)
     const Synod__V1__PurgeRequest *request = message;
     struct stream_trim trim = {.by = TRIM_LEAST_ID, .references = REFERENCES_DROP};
     if (!call_stream_name(call, request->stream) ||
-        !call_demands(call, request->upto[0] != '\0',
+        !call_require(call, request->upto[0] != '\0',
                       "synod: `upto` must name the last entry to remove") ||
         !call_stream_id(call, request->upto, &trim.least))
         return;

@@ -28,8 +28,8 @@
  * rules out.
  */
 enum guard_step {
-    STEP_SEAT,
-    STEP_RESEAT,
+    STEP_OPEN,
+    STEP_RESUME,
     STEP_WRITE,
     STEP_CLOSE,
     STEPS
@@ -37,7 +37,7 @@ enum guard_step {
 
 struct znode_edit {
     struct call *call;
-    struct request steps[STEPS]; /* STEP_SEAT uses the call's request instead */
+    struct request steps[STEPS]; /* STEP_OPEN uses the call's request instead */
     uint64_t give_up_ns;
     uint64_t bytes_logged;
     uint64_t resumes_ahead; /* at the previous attempt, so all of those have been decided */
@@ -192,11 +192,11 @@ static void on_written(struct call *call, const struct result *result)
     close_session(call, &edit->session, on_closed);
 }
 
-static void on_seated(struct call *call, const struct result *result)
+static void on_opened(struct call *call, const struct result *result)
 {
     struct znode_edit *edit = call->state;
     edit->session.id = ZNODE_RESULT(result)->session;
-    edit->session.seat = ZNODE_RESULT(result)->seat;
+    edit->session.epoch = ZNODE_RESULT(result)->epoch;
     const struct command command = write_command(call);
     call_submit(call, &command, on_written);
 }
@@ -231,11 +231,11 @@ static void on_abandoned(struct request *request, enum status status, const stru
     call_wake(container_of(request, struct call, request));
 }
 
-static void on_guarded_seated(struct call *call, const struct result *result)
+static void on_guarded_opened(struct call *call, const struct result *result)
 {
     struct znode_edit *edit = call->state;
     const struct znode_session opened = {.id = ZNODE_RESULT(result)->session,
-                                         .seat = ZNODE_RESULT(result)->seat};
+                                         .epoch = ZNODE_RESULT(result)->epoch};
     edit->unchanged = opened.id == edit->session.id;
     if (!edit->unchanged)
         close_session(call, &opened, on_abandoned);
@@ -256,12 +256,12 @@ static void submit_guarded(struct call *call)
     struct znode_edit *edit = call->state;
     struct request *requests[STEPS];
     struct znode_session fresh = edit->session;
-    fresh.id = fresh.seat = 0;
+    fresh.id = fresh.epoch = 0;
     edit->session.id = znode_session_predict(front_machine(call->front));
-    edit->session.seat = 2;
+    edit->session.epoch = 2;
     const struct command commands[STEPS] = {
-        [STEP_SEAT] = {.kind = COMMAND_ZNODE_SEAT, .payload = ZNODE_PAYLOAD(.session = fresh)},
-        [STEP_RESEAT] = {.kind = COMMAND_ZNODE_SEAT,
+        [STEP_OPEN] = {.kind = COMMAND_ZNODE_CONNECT, .payload = ZNODE_PAYLOAD(.session = fresh)},
+        [STEP_RESUME] = {.kind = COMMAND_ZNODE_CONNECT,
                          .payload = ZNODE_PAYLOAD(.session = edit->session)},
         [STEP_WRITE] = write_command(call),
         [STEP_CLOSE] = {.kind = COMMAND_ZNODE_CLOSE,
@@ -273,20 +273,20 @@ static void submit_guarded(struct call *call)
     }
     /* If it may collide, only open a session. That attempt fails, but the next one sees the effects
      * of everything that this member submitted before. */
-    bool seat_only = may_collide(call);
+    bool open_only = may_collide(call);
     edit->resumes_ahead = znode_resumes_ahead(call->front->replica);
-    if (seat_only)
+    if (open_only)
         edit->session.id = 0;
-    for (uint32_t i = 0; !seat_only && i < write->ops_count; i++)
+    for (uint32_t i = 0; !open_only && i < write->ops_count; i++)
         edit->bytes_logged += write->ops[i].path.size + write->ops[i].data.size;
     call->written = true;
-    requests[STEP_SEAT] = call_when_applied(call, on_guarded_seated);
-    for (size_t step = STEP_RESEAT; step < STEPS; step++) {
+    requests[STEP_OPEN] = call_when_applied(call, on_guarded_opened);
+    for (size_t step = STEP_RESUME; step < STEPS; step++) {
         requests[step] = &edit->steps[step];
         request_init(requests[step], step == STEP_WRITE ? on_guarded_written : on_ignored);
         requests[step]->who = access_who(call);
     }
-    replica_submit_together(call->front->replica, requests, commands, seat_only ? 1 : STEPS);
+    replica_submit_together(call->front->replica, requests, commands, open_only ? 1 : STEPS);
 }
 
 static void cancel_steps(struct call *call)
@@ -326,9 +326,9 @@ static bool request_valid(struct call *call, const Synod__V1__WriteZnodeRequest 
     else if (!znode_path_valid(path) || (request->verb == VERB(DELETE) && znode_permanent(path)))
         call_fail(call, failure_of_znode(ZNODE_BAD_ARGUMENTS));
     return !call->finished &&
-           call_demands(call, (unsigned)request->verb <= VERB(DELETE),
+           call_require(call, (unsigned)request->verb <= VERB(DELETE),
                         "synod: the verb must be SET, CREATE or DELETE") &&
-           call_demands(call,
+           call_require(call,
                         request->data.len <= ZNODE_DATA_MAX && (size_max == 0 || size <= size_max),
                         "synod: the data is larger than --zookeeper-max-packet-bytes");
 }
@@ -352,7 +352,7 @@ static void call_write_znode(struct call *call, const void *message)
     if (RAND_bytes(edit->session.password, ZNODE_PASSWORD_SIZE) != 1)
         panic("cannot get random bytes for the session password");
     const struct command write = write_command(call);
-    const struct command seat = {.kind = COMMAND_ZNODE_SEAT,
+    const struct command join = {.kind = COMMAND_ZNODE_CONNECT,
                                  .payload = ZNODE_PAYLOAD(.session = edit->session)};
     /* A request that is going to be refused opens no session. */
     if (!call_may_submit(call, &write) || !call_passes(call, access_command(call, &write)))
@@ -360,7 +360,7 @@ static void call_write_znode(struct call *call, const void *message)
     if (edit->czxid != 0)
         submit_guarded(call);
     else
-        replica_submit(call->front->replica, call_when_applied(call, on_seated), &seat);
+        replica_submit(call->front->replica, call_when_applied(call, on_opened), &join);
 }
 
 const struct method znode_editor_methods[] = {

@@ -53,8 +53,8 @@ static bool add_digest(struct zk_client *client, struct bytes secret)
 {
     uint8_t hash[SHA_DIGEST_LENGTH];
     uint8_t base64[SHA_BASE64_SIZE + 1];
-    uint8_t room[USER_MAX + 1 + SHA_BASE64_SIZE];
-    struct writer id = writer_of(room, sizeof room);
+    uint8_t buffer[USER_MAX + 1 + SHA_BASE64_SIZE];
+    struct writer id = writer_of(buffer, sizeof buffer);
     if (EVP_Digest(secret.data, secret.size, hash, NULL, EVP_sha1(), NULL) != 1)
         return false;
     write_bytes(&id, zk_user_of(secret));

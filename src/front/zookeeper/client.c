@@ -1,7 +1,7 @@
 /* The connections of ZooKeeper clients: framing, the session handshake, and backpressure.
  *
- * Packets are processed only in go_on, never inside a callback of the replica, and only while there
- * is capacity for them and their replies. A client that sends faster than it reads therefore
+ * Packets are processed only in process, never inside a callback of the replica, and only while
+ * there is capacity for them and their replies. A client that sends faster than it reads therefore
  * waits. */
 #include "front/zookeeper/internal.h"
 
@@ -26,18 +26,18 @@ void zk_warn(struct zk_client *client, const char *message, const char *reason)
 {
     struct zk_front *front = client->front;
     uint64_t now = uv_now(front->carrier->loop);
-    char room[512];
-    struct text fields = text_of(room, sizeof room);
+    char buffer[512];
+    struct text fields = text_of(buffer, sizeof buffer);
     if (now < front->warn_ms)
         return;
     front->warn_ms = now + WARN_PAUSE_MS;
     describe_text(&fields, "remote-addr", bytes_text(zk_remote(client)));
     describe_text(&fields, "reason", bytes_text(reason));
-    front_log(front->carrier, LOG_WARN, message, room);
+    front_log(front->carrier, LOG_WARN, message, buffer);
 }
 
 /* Closes the connection. The protocol cannot tell the client why, so the reason is logged. */
-static void turn_away(struct zk_client *client, const char *why)
+static void reject(struct zk_client *client, const char *why)
 {
     call_finish(client->call);
     zk_warn(client, "closed the connection of a ZooKeeper client", why);
@@ -52,12 +52,12 @@ void zk_send(struct zk_client *client)
     if (call->held > BEHIND_MAX && !call->finished) {
         client->front->carrier->calls_cut++;
         call_fault(call, FAULT_UNREAD);
-        turn_away(client, "it does not read its events and responses");
+        reject(client, "it does not read its events and responses");
     }
     call_write(call, buffer_bytes(out));
     client->traffic.sent++;
     client->front->traffic.sent++;
-    client->znode.congested |= !call_room(call);
+    client->znode.congested |= !call_can_write(call);
     if (out->capacity > FRONT_OUTPUT_HIGH)
         buffer_release(out);
 }
@@ -80,7 +80,7 @@ static void take_connect(struct zk_client *client, struct reader *r)
     session->timeout_ms =
         timeout > config->timeout_ms_max ? config->timeout_ms_max : (uint32_t)timeout;
     if (r->failed) {
-        turn_away(client, "its first packet is not a connect request");
+        reject(client, "its first packet is not a connect request");
         return;
     }
     /* A password of the wrong size is replaced by a random one, which cannot match. */
@@ -117,9 +117,9 @@ static void on_closed(struct znode_client *znode, enum znode_closed why)
     if (why == ZNODE_CLOSED_UNKNOWN)
         send_session(client, &(struct znode_session){0});
     else if (why == ZNODE_CLOSED_AHEAD)
-        turn_away(client, "it has seen a zxid that this cluster never had: restart the client");
+        reject(client, "it has seen a zxid that this cluster never had: restart the client");
     else if (why == ZNODE_CLOSED_WATCHES)
-        turn_away(client, "watches take too much memory, or their ACLs too much time");
+        reject(client, "watches take too much memory, or their ACLs too much time");
     call_finish(client->call);
 }
 
@@ -271,9 +271,9 @@ static bool take_packet(struct zk_client *client, struct bytes *input)
     if (client->state == ZK_NEW && zk_take_word(client, *input))
         return false;
     if (packet.size > client->front->config.packet_bytes_max) {
-        turn_away(client, client->state == ZK_NEW
-                              ? "it does not speak ZooKeeper's protocol"
-                              : "a packet is larger than --zookeeper-max-packet-bytes");
+        reject(client, client->state == ZK_NEW
+                           ? "it does not speak ZooKeeper's protocol"
+                           : "a packet is larger than --zookeeper-max-packet-bytes");
         return false;
     }
     packet.body = reader_of(read_bytes(&r, packet.size));
@@ -281,7 +281,7 @@ static bool take_packet(struct zk_client *client, struct bytes *input)
         return false;
     bool done = true;
     if (front_corrupt(client->front->carrier)) {
-        turn_away(client, "this member's state is corrupt");
+        reject(client, "this member's state is corrupt");
     } else if (client->state == ZK_NEW) {
         take_connect(client, &packet.body);
     } else {
@@ -289,7 +289,7 @@ static bool take_packet(struct zk_client *client, struct bytes *input)
         packet.xid = jute_read_int(&packet.body);
         packet.opcode = (enum jute_opcode)jute_read_int(&packet.body);
         if (packet.body.failed)
-            turn_away(client, "a packet has no header");
+            reject(client, "a packet has no header");
         else
             done = zk_take(&packet);
         arena_reset(&client->front->arena);
@@ -322,11 +322,11 @@ static bool take_packets(struct zk_client *client, struct bytes *input)
 
 /* Processes the buffered input and then `arrived`, which is copied only if it has to wait too.
  * Returns whether to keep reading from the socket. */
-static bool go_on(struct zk_client *client, struct bytes arrived)
+static bool process(struct zk_client *client, struct bytes arrived)
 {
     struct buffer before = client->input;
     size_t held = before.size;
-    if (client->znode.congested && call_room(client->call)) {
+    if (client->znode.congested && call_can_write(client->call)) {
         client->znode.congested = false;
         znode_resume(&client->znode);
     }
@@ -367,8 +367,8 @@ static uintptr_t count_host(const struct zk_client *client, bool comes)
 
 static void on_timer(struct timer *timer)
 {
-    turn_away(container_of(timer, struct zk_client, timer),
-              "it did not send a connect request in time");
+    reject(container_of(timer, struct zk_client, timer),
+           "it did not send a connect request in time");
 }
 
 static struct zk_client *client_of(struct call *call)
@@ -394,7 +394,7 @@ static struct zk_client *client_of(struct call *call)
     zk_auth_init(client);
     uint32_t most = front->config.host_connections_max;
     if (count_host(client, true) > most && most > 0)
-        turn_away(client, "its address has reached --zookeeper-max-client-connections");
+        reject(client, "its address has reached --zookeeper-max-client-connections");
     return client;
 }
 
@@ -402,12 +402,12 @@ static void on_bytes(struct call *call, struct bytes bytes)
 {
     struct zk_client *client = client_of(call);
     znode_keep_alive(&client->znode);
-    call->busy = !go_on(client, bytes);
+    call->busy = !process(client, bytes);
 }
 
 static void on_woken(struct call *call)
 {
-    if (go_on(client_of(call), BYTES_EMPTY) && call->busy)
+    if (process(client_of(call), BYTES_EMPTY) && call->busy)
         call_resume(call);
 }
 

@@ -17,19 +17,19 @@ bool zk_peer_address(struct zk_front *front, uint64_t id, struct net_address *re
     return net_address_parse(url, ret_address) == NULL && !ret_address->local;
 }
 
-static bool leaves(const struct wish *wish, uint64_t number)
+static bool leaves(const struct goal *goal, uint64_t number)
 {
-    bool named = wish->whole;
-    for (uint32_t i = 0; i < wish->numbers_count; i++)
-        named |= wish->numbers[i] == number;
-    for (uint32_t i = 0; i < wish->lines_count; i++)
-        named &= wish->lines[i].server.number != number;
+    bool named = goal->whole;
+    for (uint32_t i = 0; i < goal->numbers_count; i++)
+        named |= goal->numbers[i] == number;
+    for (uint32_t i = 0; i < goal->lines_count; i++)
+        named &= goal->lines[i].server.number != number;
     return named;
 }
 
 /* Finds what the goal means for one member, which is identified by its server number or, before
  * it has one, by its address. Returns false if the change is impossible. */
-static bool match_member(struct zk_front *front, struct wish *wish, uint64_t id, bool votes)
+static bool match_member(struct zk_front *front, struct goal *goal, uint64_t id, bool votes)
 {
     struct znode_server known;
     struct net_address peer;
@@ -38,7 +38,7 @@ static bool match_member(struct zk_front *front, struct wish *wish, uint64_t id,
     bool numbered = znode_server(zk_machine(front), id, &known);
     if (zk_peer_address(front, id, &peer))
         net_address_text(&peer, &address);
-    for (struct line *line = wish->lines; line < wish->lines + wish->lines_count; line++) {
+    for (struct line *line = goal->lines; line < goal->lines + goal->lines_count; line++) {
         bool there = bytes_is(line->peer, buffer);
         bool meant = numbered ? known.number == line->server.number : there;
         if (!meant && !there)
@@ -49,18 +49,18 @@ static bool match_member(struct zk_front *front, struct wish *wish, uint64_t id,
         line->server.member = id;
         line->moves = !there;
     }
-    if (!numbered || !leaves(wish, known.number))
-        wish->staying += votes;
+    if (!numbered || !leaves(goal, known.number))
+        goal->staying += votes;
     else
-        wish->leaving[wish->leaving_count++] = id;
+        goal->leaving[goal->leaving_count++] = id;
     return true;
 }
 
-bool zk_wish_match(struct zk_front *front, struct wish *wish)
+bool zk_goal_match(struct zk_front *front, struct goal *goal)
 {
     const struct configuration *configuration = &machine_era(zk_machine(front))->configuration;
     for (uint32_t i = 0; i < configuration->count; i++) {
-        if (!match_member(front, wish, configuration->members[i].id,
+        if (!match_member(front, goal, configuration->members[i].id,
                           configuration_voters(configuration) >> i & 1))
             return false;
     }
@@ -78,11 +78,11 @@ static bool is_shared(struct zk_front *front, uint64_t number)
     return members > 1;
 }
 
-bool zk_wish_ambiguous(struct zk_front *front, const struct wish *wish, uint64_t *ret_number)
+bool zk_goal_ambiguous(struct zk_front *front, const struct goal *goal, uint64_t *ret_number)
 {
-    for (uint32_t i = 0; i < wish->numbers_count + wish->lines_count; i++) {
-        *ret_number = i < wish->numbers_count ? wish->numbers[i]
-                                              : wish->lines[i - wish->numbers_count].server.number;
+    for (uint32_t i = 0; i < goal->numbers_count + goal->lines_count; i++) {
+        *ret_number = i < goal->numbers_count ? goal->numbers[i]
+                                              : goal->lines[i - goal->numbers_count].server.number;
         if (is_shared(front, *ret_number))
             return true;
     }
@@ -90,7 +90,7 @@ bool zk_wish_ambiguous(struct zk_front *front, const struct wish *wish, uint64_t
 }
 
 /* False: the line needs no change. */
-static bool step_for(struct zk_front *front, const struct wish *wish, const struct line *line,
+static bool step_for(struct zk_front *front, const struct goal *goal, const struct line *line,
                      struct zk_step *ret_step)
 {
     uint64_t id = line->server.member;
@@ -98,7 +98,7 @@ static bool step_for(struct zk_front *front, const struct wish *wish, const stru
     *ret_step = (struct zk_step){.member = id, .line = line};
     if (id == 0 || line->moves) {
         struct text url = text_of(arena_alloc(&front->arena, ADDRESS_MAX), ADDRESS_MAX);
-        text_add(&url, wish->tls ? "https://" : "http://");
+        text_add(&url, goal->tls ? "https://" : "http://");
         text_bytes(&url, line->peer);
         ret_step->url = bytes_of(url.data, url.size);
         ret_step->verb = id != 0 ? MEMBER_UPDATE : line->observer ? MEMBER_ADD_LEARNER : MEMBER_ADD;
@@ -110,27 +110,27 @@ static bool step_for(struct zk_front *front, const struct wish *wish, const stru
     }
     ret_step->announces = true;
     return !znode_server(zk_machine(front), id, &known) ||
-           (wish->addresses && (!bytes_equal(known.address, line->server.address) ||
+           (goal->addresses && (!bytes_equal(known.address, line->server.address) ||
                                 !bytes_equal(known.client_address, line->server.client_address)));
 }
 
 /* Addresses change first, because a new member is told them. This member leaves last. */
-uint32_t zk_wish_steps(struct zk_front *front, const struct wish *wish,
+uint32_t zk_goal_steps(struct zk_front *front, const struct goal *goal,
                        struct zk_step ret_steps[ZK_STEPS_MAX])
 {
     uint64_t self = front_status(front->carrier)->member;
     uint32_t count = 0;
     for (int moves = 1; moves >= 0; moves--) {
-        for (uint32_t i = 0; i < wish->lines_count; i++) {
-            if (wish->lines[i].moves == moves)
-                count += step_for(front, wish, &wish->lines[i], &ret_steps[count]);
+        for (uint32_t i = 0; i < goal->lines_count; i++) {
+            if (goal->lines[i].moves == moves)
+                count += step_for(front, goal, &goal->lines[i], &ret_steps[count]);
         }
     }
     for (int own = 0; own <= 1; own++) {
-        for (uint32_t i = 0; i < wish->leaving_count; i++) {
-            if ((wish->leaving[i] == self) == own)
+        for (uint32_t i = 0; i < goal->leaving_count; i++) {
+            if ((goal->leaving[i] == self) == own)
                 ret_steps[count++] =
-                    (struct zk_step){.verb = MEMBER_REMOVE, .member = wish->leaving[i]};
+                    (struct zk_step){.verb = MEMBER_REMOVE, .member = goal->leaving[i]};
         }
     }
     return count;

@@ -17,7 +17,7 @@ struct line {
     bool moves; /* its member currently has another peer address */
 };
 
-struct wish {
+struct goal {
     struct line lines[MEMBERS_MAX];
     uint32_t lines_count;
     bool whole; /* members without a line leave; otherwise those with one of these numbers */
@@ -26,7 +26,7 @@ struct wish {
     bool tls;         /* new peer URLs use it */
     bool addresses;   /* the lines also set the election and client addresses of existing members */
     uint64_t version; /* of the config node; UINT64_MAX: any */
-    /* From zk_wish_match: */
+    /* From zk_goal_match: */
     uint64_t leaving[MEMBERS_MAX]; /* member IDs */
     uint32_t leaving_count;
     uint32_t staying; /* voters */
@@ -42,12 +42,12 @@ struct zk_step {
 };
 
 /* Returns whether the goal names a server number that two members share. */
-bool zk_wish_ambiguous(struct zk_front *front, const struct wish *wish, uint64_t *ret_number);
+bool zk_goal_ambiguous(struct zk_front *front, const struct goal *goal, uint64_t *ret_number);
 /* Finds each line's member. False if a line has the address of another member, or would turn a
  * voter into an observer. */
-bool zk_wish_match(struct zk_front *front, struct wish *wish);
+bool zk_goal_match(struct zk_front *front, struct goal *goal);
 /* The next step for each server of a matched goal, in the order in which to take them. */
-uint32_t zk_wish_steps(struct zk_front *front, const struct wish *wish,
+uint32_t zk_goal_steps(struct zk_front *front, const struct goal *goal,
                        struct zk_step ret_steps[ZK_STEPS_MAX]);
 void zk_step_begin(struct zk_front *front, const struct zk_step *step, struct request *request);
 

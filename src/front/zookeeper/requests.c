@@ -8,7 +8,7 @@
 
 /* While authentication is enabled, an anonymous client's write is refused before it can use space
  * in the log. */
-static bool refuse_nobody(const struct zk_packet *packet, struct bytes path)
+static bool refuse_anonymous(const struct zk_packet *packet, struct bytes path)
 {
     struct call *call = packet->client->call;
     bool taken = zk_refuse(packet, ZNODE_NO_AUTH);
@@ -23,7 +23,7 @@ static bool ask(const struct zk_packet *packet, struct znode_request request)
         return zk_refuse(packet, ZNODE_MARSHALLING_ERROR);
     if (request.kind == ZNODE_REQUEST_WRITE && packet->client->znode.who == NULL &&
         machine_users(zk_machine(packet->client->front))->enabled)
-        return refuse_nobody(packet, request.count > 0 ? request.ops->path : BYTES_EMPTY);
+        return refuse_anonymous(packet, request.count > 0 ? request.ops->path : BYTES_EMPTY);
     zk_ask(packet, &request);
     return true;
 }

@@ -12,7 +12,7 @@ static struct zk_front *attach(struct front_protocol *protocol, struct front *ca
     return front;
 }
 
-static bool wish_of_lines(struct zk_front *front, struct wish *wish)
+static bool goal_of_lines(struct zk_front *front, struct goal *goal)
 {
     for (uint32_t i = 0; i < front->config.lines_count; i++) {
         const struct zookeeper_line *given = &front->config.lines[i];
@@ -23,8 +23,8 @@ static bool wish_of_lines(struct zk_front *front, struct wish *wish)
         net_address_text(&address, &text);
         struct bytes peer = bytes_of(text.data, text.size);
         text_add(&text, ":0");
-        wish->tls = address.tls;
-        wish->lines[wish->lines_count++] =
+        goal->tls = address.tls;
+        goal->lines[goal->lines_count++] =
             (struct line){.server = {.number = given->number, .address = bytes_text(text.data)},
                           .peer = peer,
                           .observer = given->observer};
@@ -73,7 +73,7 @@ static enum zookeeper_comparison compare(struct zk_front *front, const char *end
                                          struct text *commands, struct request *request,
                                          uint32_t failures)
 {
-    struct wish wish = {.whole = true};
+    struct goal goal = {.whole = true};
     struct zk_step steps[ZK_STEPS_MAX];
     struct znode_server own;
     uint64_t number;
@@ -82,10 +82,10 @@ static enum zookeeper_comparison compare(struct zk_front *front, const char *end
     if (!znode_server(zk_machine(front), front_status(front->carrier)->member, &own) ||
         own.number != front->config.id)
         return ZOOKEEPER_LINES_UNKNOWN;
-    if (!wish_of_lines(front, &wish) || zk_wish_ambiguous(front, &wish, &number) ||
-        !zk_wish_match(front, &wish))
+    if (!goal_of_lines(front, &goal) || zk_goal_ambiguous(front, &goal, &number) ||
+        !zk_goal_match(front, &goal))
         return ZOOKEEPER_LINES_CONFLICT;
-    uint32_t count = zk_wish_steps(front, &wish, steps);
+    uint32_t count = zk_goal_steps(front, &goal, steps);
     for (uint32_t i = 0; i < count; i++) {
         if (!steps[i].announces && changes++ < COMMANDS_SHOWN)
             write_command(front, &steps[i], endpoint, commands);

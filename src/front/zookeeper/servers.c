@@ -27,13 +27,13 @@ static void announce(struct timer *timer)
                                .client_address = front->config.advertised};
     struct znode_server known;
     struct net_address peer;
-    char room[ADDRESS_MAX];
-    struct text address = text_of(room, sizeof room);
+    char buffer[ADDRESS_MAX];
+    struct text address = text_of(buffer, sizeof buffer);
     if (!zk_peer_address(front, own.member, &peer))
         return;
     net_address_text(&peer, &address);
     text_add(&address, ":0"); /* there is no election port, and clients reject a repeated port */
-    own.address = bytes_text(room);
+    own.address = bytes_text(buffer);
     if (own.number == ZNODE_SERVER_ANY && znode_server(zk_machine(front), own.member, &known))
         own.number = known.number;
     arena_reset(&front->arena);
@@ -135,25 +135,25 @@ static struct line read_line(struct reader *r, struct arena *arena)
     return line;
 }
 
-static bool read_wish(struct reader *body, struct arena *arena, struct wish *wish)
+static bool read_goal(struct reader *body, struct arena *arena, struct goal *goal)
 {
     struct bytes joining = jute_read_bytes(body, NULL);
     struct reader leaving = reader_of(jute_read_bytes(body, NULL));
     struct bytes whole = jute_read_bytes(body, NULL);
-    wish->version = jute_read_long(body);
-    wish->whole = whole.size > 0;
-    struct reader lines = reader_of(wish->whole ? whole : joining);
-    while (next_item(&lines, wish->lines_count)) {
+    goal->version = jute_read_long(body);
+    goal->whole = whole.size > 0;
+    struct reader lines = reader_of(goal->whole ? whole : joining);
+    while (next_item(&lines, goal->lines_count)) {
         struct line line = read_line(&lines, arena);
-        for (uint32_t i = 0; i < wish->lines_count; i++)
-            lines.failed |= wish->lines[i].server.number == line.server.number ||
-                            bytes_equal(wish->lines[i].peer, line.peer);
-        wish->lines[wish->lines_count++] = line;
+        for (uint32_t i = 0; i < goal->lines_count; i++)
+            lines.failed |= goal->lines[i].server.number == line.server.number ||
+                            bytes_equal(goal->lines[i].peer, line.peer);
+        goal->lines[goal->lines_count++] = line;
     }
-    while (next_item(&leaving, wish->numbers_count))
-        wish->numbers[wish->numbers_count++] = read_digits(&leaving, 10, INT64_MAX);
+    while (next_item(&leaving, goal->numbers_count))
+        goal->numbers[goal->numbers_count++] = read_digits(&leaving, 10, INT64_MAX);
     return !body->failed && !lines.failed && !leaving.failed &&
-           (!wish->whole || wish->lines_count > 0);
+           (!goal->whole || goal->lines_count > 0);
 }
 
 /* --- Carrying it out ------------------------------------------------------------------------- */
@@ -198,10 +198,10 @@ static struct request *begin_change(struct zk_client *client)
     return &client->call->request;
 }
 
-static bool change_next(struct zk_client *client, const struct wish *wish)
+static bool change_next(struct zk_client *client, const struct goal *goal)
 {
     struct zk_step steps[ZK_STEPS_MAX];
-    if (zk_wish_steps(client->front, wish, steps) == 0)
+    if (zk_goal_steps(client->front, goal, steps) == 0)
         return false;
     zk_step_begin(client->front, &steps[0], begin_change(client));
     return true;
@@ -220,26 +220,26 @@ static enum znode_error refuse_ambiguous(struct zk_front *front, uint64_t number
     return ZNODE_BAD_ARGUMENTS;
 }
 
-static enum znode_error match_members(struct zk_front *front, struct wish *wish)
+static enum znode_error match_members(struct zk_front *front, struct goal *goal)
 {
     struct net_address own;
     uint64_t number;
     uint32_t coming = 0;
-    if (zk_wish_ambiguous(front, wish, &number))
+    if (zk_goal_ambiguous(front, goal, &number))
         return refuse_ambiguous(front, number);
-    if (!zk_wish_match(front, wish))
+    if (!zk_goal_match(front, goal))
         return ZNODE_BAD_ARGUMENTS;
-    wish->tls = zk_peer_address(front, front_status(front->carrier)->member, &own) && own.tls;
-    for (uint32_t i = 0; i < wish->lines_count; i++)
-        coming += wish->lines[i].server.member == 0 && !wish->lines[i].observer;
+    goal->tls = zk_peer_address(front, front_status(front->carrier)->member, &own) && own.tls;
+    for (uint32_t i = 0; i < goal->lines_count; i++)
+        coming += goal->lines[i].server.member == 0 && !goal->lines[i].observer;
     /* New members may be started later, so they cannot replace a leaving voter in the quorum. */
-    return wish->leaving_count > 0 && wish->staying <= coming ? ZNODE_NEW_CONFIG_NO_QUORUM
+    return goal->leaving_count > 0 && goal->staying <= coming ? ZNODE_NEW_CONFIG_NO_QUORUM
                                                               : ZNODE_OK;
 }
 
 /* Validates the reconfig before each step. Step 1 is the first that sees an up-to-date state. */
-static enum znode_error judge(struct zk_packet *packet, const struct znode *config,
-                              struct wish *wish)
+static enum znode_error validate(struct zk_packet *packet, const struct znode *config,
+                                 struct goal *goal)
 {
     const struct zk_client *client = packet->client;
     const struct machine *machine = zk_machine(client->front);
@@ -250,23 +250,23 @@ static enum znode_error judge(struct zk_packet *packet, const struct znode *conf
                       &(struct znode_effort){0}) ||
         authorize_root(&authority, client->znode.who) != REFUSAL_NONE)
         return ZNODE_NO_AUTH;
-    if (!read_wish(&packet->body, &client->front->arena, wish))
+    if (!read_goal(&packet->body, &client->front->arena, goal))
         return ZNODE_BAD_ARGUMENTS;
-    wish->addresses = true;
+    goal->addresses = true;
     /* If only the new member had a client address, Curator would leave all others for it. */
-    for (uint32_t i = 0; client->front->config.advertised.size == 0 && i < wish->lines_count; i++)
-        wish->lines[i].server.client_address = BYTES_EMPTY;
-    if (client->progress.step == 1 && wish->version != UINT64_MAX &&
-        wish->version != config->stat.mzxid)
+    for (uint32_t i = 0; client->front->config.advertised.size == 0 && i < goal->lines_count; i++)
+        goal->lines[i].server.client_address = BYTES_EMPTY;
+    if (client->progress.step == 1 && goal->version != UINT64_MAX &&
+        goal->version != config->stat.mzxid)
         return ZNODE_BAD_VERSION;
     return client->progress.step > STEPS_MAX ? ZNODE_RECONFIG_IN_PROGRESS
-                                             : match_members(client->front, wish);
+                                             : match_members(client->front, goal);
 }
 
-static void audit_wish(struct call *call, struct reader body)
+static void audit_goal(struct call *call, struct reader body)
 {
-    char room[2048];
-    struct text fields = text_of(room, sizeof room);
+    char buffer[2048];
+    struct text fields = text_of(buffer, sizeof buffer);
     describe_text(&fields, "command", bytes_text("reconfig"));
     describe_text(&fields, "joining", jute_read_bytes(&body, NULL));
     describe_text(&fields, "leaving", jute_read_bytes(&body, NULL));
@@ -278,22 +278,22 @@ bool zk_take_reconfig(struct zk_packet *packet)
 {
     struct zk_client *client = packet->client;
     const struct machine *machine = zk_machine(client->front);
-    struct wish wish = {0};
+    struct goal goal = {0};
     struct znode config;
     if (client->znode.read_only || !znode_get(machine, bytes_text(ZNODE_CONFIG_PATH), &config))
         return zk_refuse(packet, ZNODE_NOT_READ_ONLY);
     if (!client->front->config.reconfig)
         return zk_refuse(packet, ZNODE_RECONFIG_DISABLED);
     if (client->progress.step == 0) {
-        audit_wish(client->call, packet->body);
+        audit_goal(client->call, packet->body);
         client->progress.step = 1;
         client->state = ZK_WAITING;
         call_read(client->call, on_round);
         return false;
     }
-    enum znode_error error = judge(packet, &config, &wish);
+    enum znode_error error = validate(packet, &config, &goal);
     client->progress.step++;
-    if (error == ZNODE_OK && change_next(client, &wish))
+    if (error == ZNODE_OK && change_next(client, &goal))
         return false;
     audit_end(client->call, zk_audit_code(error));
     if (error != ZNODE_OK)

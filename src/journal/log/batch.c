@@ -71,9 +71,9 @@ uint64_t batch_add(struct batch *batch, const struct journal_record *record)
     *item = (struct batch_item){
         .at = batch->buffer.size,
         .offset = before,
-        .header = {.body_check = crc32c(crc32c(0, record->head), entry),
-                   .length = (uint32_t)(RECORD_HEADER_SIZE + record->head.size + entry.size),
-                   .head_size = (uint32_t)record->head.size,
+        .header = {.body_check = crc32c(crc32c(0, record->header), entry),
+                   .length = (uint32_t)(RECORD_HEADER_SIZE + record->header.size + entry.size),
+                   .head_size = (uint32_t)record->header.size,
                    .era = record->era,
                    .lsn = record->lsn,
                    .slot = record->slot,
@@ -82,7 +82,7 @@ uint64_t batch_add(struct batch *batch, const struct journal_record *record)
                    .flags = record->located ? RECORD_LOCATED : 0},
     };
     buffer_extend(&batch->buffer, RECORD_HEADER_SIZE);
-    buffer_append(&batch->buffer, record->head);
+    buffer_append(&batch->buffer, record->header);
     if (copied) {
         buffer_append(&batch->buffer, entry);
     } else {

@@ -5,11 +5,11 @@
 static void check_segments(const struct journal *journal)
 {
     /* The files have consecutive numbers: those being removed, those in use, then the spare. */
-    const struct segment *leaving = (const void *)journal->leaving.data;
-    size_t leaving_count = journal->leaving.size / sizeof *leaving;
+    const struct segment *removals = (const void *)journal->removals.data;
+    size_t removals_count = journal->removals.size / sizeof *removals;
     uint64_t first = journal->segments[0].number;
-    for (size_t i = 0; i < leaving_count; i++)
-        ensure(leaving[i].number + (leaving_count - i) == first);
+    for (size_t i = 0; i < removals_count; i++)
+        ensure(removals[i].number + (removals_count - i) == first);
     uint64_t lsn = 0;
     uint64_t bytes = 0;
     for (uint32_t i = 0; i < journal->segments_count; i++) {
@@ -42,9 +42,9 @@ void journal_check(const struct journal *journal)
     if (journal->failed)
         return;
     /* A sealed batch is either being written or waiting for disk space. */
-    ensure((journal->flying != NULL) == (journal->writing || journal->refused));
+    ensure((journal->in_flight != NULL) == (journal->writing || journal->refused));
     /* Every record that is not durable is in exactly one batch, in order. */
-    uint64_t lsn = check_batch(journal->flying, journal->lsn_durable);
+    uint64_t lsn = check_batch(journal->in_flight, journal->lsn_durable);
     for (const struct batch *batch = journal->batch_first; batch != NULL; batch = batch->next)
         lsn = check_batch(batch, lsn);
     ensure(lsn == journal->lsn_last);

@@ -41,8 +41,8 @@ void journal_segment_drop(struct journal *journal, struct segment *segment)
     journal->segments_count--;
 }
 
-void journal_note(struct journal *journal, struct segment *segment,
-                  const struct record_header *header, uint64_t offset)
+void journal_index(struct journal *journal, struct segment *segment,
+                   const struct record_header *header, uint64_t offset)
 {
     if (header->flags & RECORD_LOCATED) {
         positions_put(&journal->positions, header->slot,
@@ -71,8 +71,8 @@ void journal_close(struct journal *journal)
         batch_free(batch);
     }
     batch_free(journal->batch_idle);
-    batch_free(journal->flying);
-    buffer_release(&journal->leaving);
+    batch_free(journal->in_flight);
+    buffer_release(&journal->removals);
     positions_release(&journal->positions);
     mem_free(mem, journal->segments, journal->segments_capacity * sizeof journal->segments[0]);
     mem_free(mem, journal, sizeof *journal);
@@ -108,7 +108,7 @@ static void batch_put(struct journal *journal, struct batch *batch)
 
 uint64_t journal_append(struct journal *journal, const struct journal_record *record)
 {
-    uint64_t size = record->head.size + blob_bytes(record->entry).size;
+    uint64_t size = record->header.size + blob_bytes(record->entry).size;
     ensure(size <= journal->config.record_size_max);
     ensure(!record->located || record->slot > 0);
     ensure(journal->batch_last != NULL && journal->batch_last->next == NULL);
@@ -117,8 +117,8 @@ uint64_t journal_append(struct journal *journal, const struct journal_record *re
     if (journal->failed)
         return numbered.lsn;
     uint64_t padded = record_align(RECORD_HEADER_SIZE + size, SECTOR_SIZE);
-    uint64_t room = journal->config.segment_size - SEGMENT_RECORDS_AT;
-    if (batch_full(journal->batch_last, padded, min_u64(room, BATCH_SIZE_MAX))) {
+    uint64_t capacity = journal->config.segment_size - SEGMENT_RECORDS_AT;
+    if (batch_full(journal->batch_last, padded, min_u64(capacity, BATCH_SIZE_MAX))) {
         struct batch *batch = batch_get(journal);
         journal->batch_last->next = batch;
         journal->batch_last = batch;
@@ -150,7 +150,7 @@ static void note_batch(struct journal *journal, const struct batch *batch)
         const struct batch_item *item = &batch->items[i];
         const struct record_header *header = &item->header;
         ensure(header->lsn == journal->lsn_durable + i + 1); /* batches complete in order */
-        journal_note(journal, segment, header, segment->used + item->offset);
+        journal_index(journal, segment, header, segment->used + item->offset);
         uint64_t bytes = record_align(header->length, RECORD_ALIGNMENT);
         ensure(bytes <= journal->pending_bytes);
         journal->pending_bytes -= bytes;
@@ -168,7 +168,7 @@ static void note_batch(struct journal *journal, const struct batch *batch)
 static void on_written(struct disk_job *job)
 {
     struct journal *journal = job->owner;
-    struct batch *batch = journal->flying;
+    struct batch *batch = journal->in_flight;
     ensure(batch != NULL && batch->count > 0);
     journal->writing = false;
     /* A copy-on-write file system needs new blocks to overwrite zeros. No sync has failed, and the
@@ -178,7 +178,7 @@ static void on_written(struct disk_job *job)
         spare_give_up(journal);
         return;
     }
-    journal->flying = NULL;
+    journal->in_flight = NULL;
     if (job->status != STATUS_OK || journal->failed) {
         batch_free(batch);
         /* Never retry: after a failed sync the kernel forgets which pages were not written, so a
@@ -198,9 +198,9 @@ static void on_written(struct disk_job *job)
 void journal_flush(struct journal *journal)
 {
     struct batch *batch = journal->batch_first;
-    if (journal->failed || journal->flying != NULL || batch->count == 0)
+    if (journal->failed || journal->in_flight != NULL || batch->count == 0)
         return;
-    if (!spare_room_for(journal, record_align(batch->size, SECTOR_SIZE)))
+    if (!spare_ensure_space(journal, record_align(batch->size, SECTOR_SIZE)))
         return;
     journal->batch_first = batch->next;
     if (journal->batch_first == NULL)
@@ -212,7 +212,7 @@ void journal_flush(struct journal *journal)
     /* Recovery relies on every earlier batch being durable before this one is written. */
     ensure(!journal->writing && batch->items[0].header.lsn == journal->lsn_durable + 1);
     journal->chain = batch_seal(batch, segment->seed, journal->chain);
-    journal->flying = batch;
+    journal->in_flight = batch;
     journal_write(journal);
 }
 
@@ -221,14 +221,14 @@ void journal_write(struct journal *journal)
     if (journal->writing || journal->failed)
         return;
     const struct segment *segment = journal_active(journal);
-    ensure(segment->used + journal->flying->size <= segment->size);
+    ensure(segment->used + journal->in_flight->size <= segment->size);
     journal->writing = true;
     journal->write_job = (struct disk_job){
         .op = DISK_WRITE,
         .file = segment->file,
         .offset = segment->used,
         .parts = journal->write_parts,
-        .parts_count = batch_parts(journal->flying, journal->write_parts),
+        .parts_count = batch_parts(journal->in_flight, journal->write_parts),
         .sync = true,
         .allocate = segment->allocated,
         .done = on_written,

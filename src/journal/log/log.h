@@ -109,7 +109,7 @@ struct journal {
     struct batch *batch_first; /* the next to be written */
     struct batch *batch_last;  /* the one that records are appended to */
     struct batch *batch_idle;  /* an empty one, kept for reuse */
-    struct batch *flying;      /* being written; NULL: none */
+    struct batch *in_flight;   /* being written; NULL: none */
     bool waiting;              /* for the spare, because the next batch does not fit */
     bool refused;              /* the disk had no space for `flying`, which is not written yet */
     bool writing;              /* `write_job` is under way */
@@ -118,7 +118,7 @@ struct journal {
     struct bytes write_parts[DISK_PARTS_MAX];
 
     struct spare spare;
-    struct buffer leaving; /* struct segment items to be removed; the first is in progress */
+    struct buffer removals; /* struct segment items to be removed; the first is in progress */
     struct disk_job trim_job;
     bool trim_stuck;
     bool trim_waits; /* the first removal found the disk full */
@@ -137,8 +137,8 @@ void journal_segment_add(struct journal *journal, const struct segment *segment)
 /* Takes the first or the last segment off the list. The caller closes its file. */
 void journal_segment_drop(struct journal *journal, struct segment *segment);
 /* Indexes a record that is durable at this offset of the segment. */
-void journal_note(struct journal *journal, struct segment *segment,
-                  const struct record_header *header, uint64_t offset);
+void journal_index(struct journal *journal, struct segment *segment,
+                   const struct record_header *header, uint64_t offset);
 /* Submits the write of `flying`, unless it is under way. */
 void journal_write(struct journal *journal);
 /* Stops the log for good, and reports the first such failure: `job` failed while `doing`. */
@@ -152,7 +152,7 @@ void spare_prepare(struct journal *journal);
 void spare_give_up(struct journal *journal);
 /* Switches to the spare if a batch of this size does not fit in the active segment. Returns false
  * if the batch must wait for the spare. */
-bool spare_room_for(struct journal *journal, uint64_t size);
+bool spare_ensure_space(struct journal *journal, uint64_t size);
 
 /* batch.c */
 struct batch *batch_new(struct mem *mem);

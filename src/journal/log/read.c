@@ -6,12 +6,12 @@
  * positions, and the read ends before them. */
 #include "journal/log/log.h"
 
-#define STRETCH_MIN (64u << 10)
-#define STRETCH_MAX (1u << 20)
+#define CHUNK_MIN (64u << 10)
+#define CHUNK_MAX (1u << 20)
 #define LOOK_BACK (256U << 10) /* once a slot has been found before its predecessor */
 
 /* A part of a segment, in memory. */
-struct stretch {
+struct chunk {
     struct disk_job job;
     uint64_t segment;
     uint64_t wanted;   /* the offset of the record for which it was read */
@@ -23,9 +23,9 @@ struct reading {
     struct journal_read *read;
     /* With several proposers, slots are not written in order, and alternate between two segments.
      */
-    struct stretch stretches[2];
+    struct chunk chunks[2];
     struct journal_entry *entries; /* only the sizes of their headers are set until the end */
-    struct buffer heads;           /* those headers, concatenated */
+    struct buffer headers;         /* those headers, concatenated */
     uint32_t count;
     uint64_t bytes;
 };
@@ -38,22 +38,22 @@ static void reading_end(struct reading *reading, enum status status)
     if (reading->count > 0 && status == STATUS_NOT_FOUND)
         status = STATUS_OK;
     uint32_t count = status == STATUS_OK ? reading->count : 0;
-    struct bytes heads = buffer_bytes(&reading->heads);
+    struct bytes headers = buffer_bytes(&reading->headers);
     for (uint32_t i = 0; i < count; i++)
-        reading->entries[i].head = bytes_take(&heads, reading->entries[i].head.size);
+        reading->entries[i].header = bytes_take(&headers, reading->entries[i].header.size);
     read->done(read, status, reading->entries, count); /* which may reuse `read` */
     for (uint32_t i = 0; i < reading->count; i++)
         blob_drop(reading->entries[i].entry);
-    buffer_release(&reading->heads);
+    buffer_release(&reading->headers);
     mem_free(mem, reading->entries, entries_size);
-    for (size_t i = 0; i < COUNT_OF(reading->stretches); i++)
-        mem_free(mem, reading->stretches[i].job.into, reading->stretches[i].capacity);
+    for (size_t i = 0; i < COUNT_OF(reading->chunks); i++)
+        mem_free(mem, reading->chunks[i].job.into, reading->chunks[i].capacity);
     mem_free(mem, reading, sizeof *reading);
 }
 
 static void reading_step(struct reading *reading);
 
-static void on_stretch(struct disk_job *job)
+static void on_chunk(struct disk_job *job)
 {
     struct reading *reading = job->owner;
     if (job->status != STATUS_OK)
@@ -64,31 +64,31 @@ static void on_stretch(struct disk_job *job)
         reading_step(reading);
 }
 
-static struct stretch *stretch_of(struct reading *reading, const struct segment *segment)
+static struct chunk *chunk_of(struct reading *reading, const struct segment *segment)
 {
-    return &reading->stretches[segment->number % COUNT_OF(reading->stretches)];
+    return &reading->chunks[segment->number % COUNT_OF(reading->chunks)];
 }
 
-static void stretch_fetch(struct reading *reading, const struct segment *segment, uint64_t offset,
-                          uint64_t size)
+static void chunk_fetch(struct reading *reading, const struct segment *segment, uint64_t offset,
+                        uint64_t size)
 {
     struct journal *journal = reading->journal;
-    struct stretch *stretch = stretch_of(reading, segment);
-    bool backward = stretch->segment == segment->number && offset < stretch->job.offset;
+    struct chunk *chunk = chunk_of(reading, segment);
+    bool backward = chunk->segment == segment->number && offset < chunk->job.offset;
     uint64_t before = backward ? min_u64(offset - SEGMENT_RECORDS_AT, LOOK_BACK) : 0;
     size = before + min_u64(size, segment->size - offset);
-    if (size > stretch->capacity) {
-        mem_free(journal->config.mem, stretch->job.into, stretch->capacity);
-        stretch->job.into = mem_alloc(journal->config.mem, size);
-        stretch->capacity = size;
+    if (size > chunk->capacity) {
+        mem_free(journal->config.mem, chunk->job.into, chunk->capacity);
+        chunk->job.into = mem_alloc(journal->config.mem, size);
+        chunk->capacity = size;
     }
-    stretch->segment = segment->number;
-    stretch->wanted = offset;
-    stretch->job.owner = reading;
-    stretch->job.file = segment->file;
-    stretch->job.offset = offset - before;
-    stretch->job.size = size;
-    disk_start(journal->config.world, &stretch->job, DISK_READ, on_stretch);
+    chunk->segment = segment->number;
+    chunk->wanted = offset;
+    chunk->job.owner = reading;
+    chunk->job.file = segment->file;
+    chunk->job.offset = offset - before;
+    chunk->job.size = size;
+    disk_start(journal->config.world, &chunk->job, DISK_READ, on_chunk);
 }
 
 /* Verifies the record at `at`, of which `left` bytes are in memory. TRUNCATED: ret_size bytes are
@@ -109,10 +109,10 @@ static enum status take_entry(struct reading *reading, const struct segment *seg
     if (crc32c(0, body) != header.body_check)
         return STATUS_CORRUPT;
     struct bytes entry = bytes_of(body.data + header.head_size, body.size - header.head_size);
-    buffer_append(&reading->heads, bytes_of(body.data, header.head_size));
+    buffer_append(&reading->headers, bytes_of(body.data, header.head_size));
     ensure(reading->count < reading->read->count_max);
     struct journal_entry *taken = &reading->entries[reading->count++];
-    taken->head.size = header.head_size;
+    taken->header.size = header.head_size;
     taken->entry = entry.size > 0 ? blob_copy(reading->journal->config.mem, entry) : NULL;
     reading->bytes += entry.size;
     return STATUS_OK;
@@ -132,21 +132,20 @@ static void reading_step(struct reading *reading)
             break;
         }
         /* Read as much as the request may need: one large read is cheaper than many small ones. */
-        uint64_t size =
-            min_u64(max_u64(read->bytes_max - reading->bytes, STRETCH_MIN), STRETCH_MAX);
-        const struct stretch *stretch = stretch_of(reading, segment);
-        uint64_t skip = position.offset - stretch->job.offset;
-        bool inside = segment->number == stretch->segment &&
-                      position.offset >= stretch->job.offset && skip < stretch->job.moved;
+        uint64_t size = min_u64(max_u64(read->bytes_max - reading->bytes, CHUNK_MIN), CHUNK_MAX);
+        const struct chunk *chunk = chunk_of(reading, segment);
+        uint64_t skip = position.offset - chunk->job.offset;
+        bool inside = segment->number == chunk->segment && position.offset >= chunk->job.offset &&
+                      skip < chunk->job.moved;
         uint64_t needed = 0;
         status = STATUS_TRUNCATED;
         if (inside)
-            status = take_entry(reading, segment, (uint8_t *)stretch->job.into + skip,
-                                stretch->job.moved - skip, slot, &needed);
+            status = take_entry(reading, segment, (uint8_t *)chunk->job.into + skip,
+                                chunk->job.moved - skip, slot, &needed);
         /* A chunk that was fetched for an earlier slot may be older than this record. */
-        bool stale = status == STATUS_CORRUPT && position.offset != stretch->wanted;
+        bool stale = status == STATUS_CORRUPT && position.offset != chunk->wanted;
         if (stale || (status == STATUS_TRUNCATED && needed <= segment->size - position.offset)) {
-            stretch_fetch(reading, segment, position.offset, max_u64(needed, size));
+            chunk_fetch(reading, segment, position.offset, max_u64(needed, size));
             return;
         }
         if (status != STATUS_OK) {
@@ -166,6 +165,6 @@ void journal_read(struct journal *journal, struct journal_read *read)
     struct reading *reading = mem_alloc(journal->config.mem, sizeof *reading);
     *reading = (struct reading){.journal = journal, .read = read};
     reading->entries = mem_zero(journal->config.mem, read->count_max * sizeof reading->entries[0]);
-    buffer_init(&reading->heads, journal->config.mem, SIZE_MAX);
+    buffer_init(&reading->headers, journal->config.mem, SIZE_MAX);
     reading_step(reading);
 }

@@ -48,13 +48,13 @@ static void on_record(void *owner, const struct scan_record *found)
         .located = (header->flags & RECORD_LOCATED) != 0,
         .era = header->era,
         .slot = header->slot,
-        .head = found->head,
+        .header = found->data,
     };
     /* Replay has no gaps. Only the first segment of a trimmed log may begin above lsn 1. */
     ensure(header->lsn == journal->lsn_last + 1 ||
            (journal->lsn_last == 0 && journal->segments_count == 0));
     journal->lsn_last = header->lsn;
-    journal_note(journal, &recovery->current, header, found->offset);
+    journal_index(journal, &recovery->current, header, found->offset);
     if (found->entry.size > 0)
         record.entry = blob_copy(journal->config.mem, found->entry);
     recovery->replay(journal->config.owner, &record);
@@ -284,7 +284,7 @@ static enum status journal_recover(const struct journal_config *config, journal_
     struct journal *journal = mem_zero(config->mem, sizeof *journal);
     journal->config = *config;
     positions_init(&journal->positions, config->mem);
-    buffer_init(&journal->leaving, config->mem, SIZE_MAX);
+    buffer_init(&journal->removals, config->mem, SIZE_MAX);
     struct recovery recovery = {.journal = journal, .replay = replay, .error = error};
     recovery.files = (struct listing){.mem = config->mem, .directory = LOG_DIRECTORY};
     scan_init(&recovery.scan, &recovery, on_record, error);

@@ -13,7 +13,7 @@ void scan_init(struct scan *scan, void *owner,
     *scan = (struct scan){.owner = owner, .on_record = on_record, .error = error, .lsn_next = 1};
 }
 
-static void explain_place(struct scan *scan, uint64_t segment, uint64_t offset)
+static void explain_position(struct scan *scan, uint64_t segment, uint64_t offset)
 {
     char name[DISK_NAME_MAX];
     name_format(name, LOG_DIRECTORY, segment, LOG_SUFFIX);
@@ -22,7 +22,7 @@ static void explain_place(struct scan *scan, uint64_t segment, uint64_t offset)
 
 static enum status refuse(struct scan *scan, enum status status, uint64_t segment, const char *why)
 {
-    explain_place(scan, segment, 0);
+    explain_position(scan, segment, 0);
     text_print(scan->error, ": %s%s", why, status == STATUS_CORRUPT ? SCAN_REMEDY : "");
     return status;
 }
@@ -37,12 +37,12 @@ static bool is_zero(const uint8_t *at, uint64_t size)
 struct found {
     struct record_header header;
     uint64_t end;
-    bool header_whole; /* the header is valid, though the body may not be */
+    bool header_valid; /* the header is valid, though the body may not be */
 };
 
-static bool record_whole(struct bytes image, uint32_t seed, uint64_t offset, struct found *found)
+static bool record_valid(struct bytes image, uint32_t seed, uint64_t offset, struct found *found)
 {
-    found->header_whole = false;
+    found->header_valid = false;
     if (offset > image.size || image.size - offset < RECORD_HEADER_SIZE)
         return false;
     const uint8_t *at = image.data + offset;
@@ -51,7 +51,7 @@ static bool record_whole(struct bytes image, uint32_t seed, uint64_t offset, str
     found->end = record_end(&found->header, offset);
     if (found->end > image.size)
         return false;
-    found->header_whole = true;
+    found->header_valid = true;
     uint32_t length = found->header.length;
     struct bytes body = bytes_of(at + RECORD_HEADER_SIZE, length - RECORD_HEADER_SIZE);
     return crc32c(0, body) == found->header.body_check &&
@@ -72,7 +72,7 @@ static bool record_continues(const struct scan *scan, const struct record_header
 }
 
 /* Verifies one batch. On failure, `*ret_bad` is the offset of its first invalid record. */
-static bool batch_whole(const struct scan *scan, struct bytes image, uint32_t seed, uint64_t offset,
+static bool batch_valid(const struct scan *scan, struct bytes image, uint32_t seed, uint64_t offset,
                         uint64_t *ret_end, uint64_t *ret_bad)
 {
     uint64_t lsn = scan->lsn_next;
@@ -80,7 +80,7 @@ static bool batch_whole(const struct scan *scan, struct bytes image, uint32_t se
     struct found found;
     for (uint32_t batch = 0;; batch++) {
         *ret_bad = offset;
-        if (!record_whole(image, seed, offset, &found) ||
+        if (!record_valid(image, seed, offset, &found) ||
             !record_continues(scan, &found.header, lsn, chain, batch))
             return false;
         lsn = found.header.lsn + 1;
@@ -103,7 +103,7 @@ static void batch_deliver(struct scan *scan, struct bytes image, uint32_t seed, 
             return; /* unreachable: the batch was verified */
         uint32_t head_size = record.header.head_size;
         uint32_t body_size = record.header.length - RECORD_HEADER_SIZE;
-        record.head = bytes_of(at + RECORD_HEADER_SIZE, head_size);
+        record.data = bytes_of(at + RECORD_HEADER_SIZE, head_size);
         record.entry = bytes_of(at + RECORD_HEADER_SIZE + head_size, body_size - head_size);
         scan->started = true;
         scan->lsn_next = record.header.lsn + 1;
@@ -160,14 +160,14 @@ static void find_later(struct scan *scan, struct bytes image, uint32_t seed, uin
 
 /* Classifies the end of the log by its first invalid record. A torn record has a sector that was
  * not written, and is therefore still zero. */
-static enum scan_end judge_end(struct bytes image, uint32_t seed, uint64_t offset, uint64_t bad)
+static enum scan_end classify_end(struct bytes image, uint32_t seed, uint64_t offset, uint64_t bad)
 {
     uint64_t used = nonzero_end(image, offset);
     if (used <= offset)
         return SCAN_END_CLEAN;
     struct found found;
-    (void)record_whole(image, seed, bad, &found);
-    uint64_t end = min_u64(found.header_whole ? found.end : bad + RECORD_HEADER_SIZE, image.size);
+    (void)record_valid(image, seed, bad, &found);
+    uint64_t end = min_u64(found.header_valid ? found.end : bad + RECORD_HEADER_SIZE, image.size);
     for (uint64_t at = bad / SECTOR_SIZE * SECTOR_SIZE; at < end; at += SECTOR_SIZE) {
         if (sector_is_zero(image, at))
             return SCAN_END_TORN;
@@ -180,7 +180,7 @@ static enum scan_end judge_end(struct bytes image, uint32_t seed, uint64_t offse
 static void note_end(struct scan *scan, struct bytes image, uint32_t seed, uint64_t offset,
                      uint64_t bad)
 {
-    enum scan_end end = judge_end(image, seed, offset, bad);
+    enum scan_end end = classify_end(image, seed, offset, bad);
     /* Blame this offset for the expected batch only if no other batch begins here. */
     struct record_header header;
     bool other = image.size - offset >= RECORD_HEADER_SIZE &&
@@ -249,7 +249,7 @@ enum status scan_segment(struct scan *scan, uint64_t number, struct bytes image,
     uint64_t last = offset;
     uint64_t end;
     uint64_t bad;
-    while (batch_whole(scan, image, seed, offset, &end, &bad)) {
+    while (batch_valid(scan, image, seed, offset, &end, &bad)) {
         /* This batch continues the chain, so no record was lost at the end of the previous
          * segment. */
         scan->ended = false;
@@ -273,7 +273,7 @@ enum status scan_finish(struct scan *scan)
     bool all_lost = !scan->started && scan->first > 1;
     if (scan->later_segment == 0 && scan->end != SCAN_END_DAMAGED && !all_lost)
         return STATUS_OK;
-    explain_place(scan, scan->bad_segment, scan->bad_offset);
+    explain_position(scan, scan->bad_segment, scan->bad_offset);
     text_add(scan->error, all_lost ? ": the first remaining record" : ": record ");
     if (!all_lost)
         text_u64(scan->error, scan->lsn_next);
@@ -282,7 +282,7 @@ enum status scan_finish(struct scan *scan)
                               : " or one written together with it is damaged");
     if (scan->later_segment != 0) {
         text_print(scan->error, ", but the later record %" PRIu64 " is intact (", scan->later_lsn);
-        explain_place(scan, scan->later_segment, scan->later_offset);
+        explain_position(scan, scan->later_segment, scan->later_offset);
         text_add(scan->error, ")");
     } else {
         text_add(scan->error, ", and a power failure cannot explain it");

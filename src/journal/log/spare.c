@@ -129,7 +129,7 @@ static void choose_filling(struct journal *journal)
     spare->batches = spare->bytes = 0;
 }
 
-bool spare_room_for(struct journal *journal, uint64_t size)
+bool spare_ensure_space(struct journal *journal, uint64_t size)
 {
     struct spare *spare = &journal->spare;
     const struct segment *active = journal_active(journal);
@@ -159,7 +159,7 @@ bool journal_full(const struct journal *journal)
     return journal->stats.full || journal->refused;
 }
 
-bool journal_starves(const struct journal *journal)
+bool journal_low_on_space(const struct journal *journal)
 {
     const struct segment *active = journal_active(journal);
     bool low = journal->waiting || active->size - active->used < journal->config.segment_size / 2;

@@ -11,18 +11,18 @@
 
 static void on_step(struct disk_job *job);
 
-static const struct segment *first_leaving(const struct journal *journal)
+static const struct segment *first_to_remove(const struct journal *journal)
 {
-    ensure(journal->leaving.size > 0);
-    return (const void *)journal->leaving.data;
+    ensure(journal->removals.size > 0);
+    return (const void *)journal->removals.data;
 }
 
 /* Removes the first queued segment if the durable floor covers it. Otherwise raises the floor. */
 static void removal_start(struct journal *journal)
 {
-    if (journal->leaving.size == 0 || journal->trim_stuck)
+    if (journal->removals.size == 0 || journal->trim_stuck)
         return;
-    const struct segment *segment = first_leaving(journal);
+    const struct segment *segment = first_to_remove(journal);
     struct disk_job *job = &journal->trim_job;
     *job = (struct disk_job){.owner = journal};
     journal->trim_waits = false;
@@ -65,12 +65,12 @@ static void on_step(struct disk_job *job)
         name_format(job->name, LOG_DIRECTORY, journal->floor, LOG_SUFFIX_FLOOR);
         if (journal->floor > 0)
             disk_remove_later(config->world, config->mem, job->name);
-        ensure(first_leaving(journal)->slot_max > journal->floor);
-        journal->floor = first_leaving(journal)->slot_max;
+        ensure(first_to_remove(journal)->slot_max > journal->floor);
+        journal->floor = first_to_remove(journal)->slot_max;
         removal_start(journal);
     } else {
-        ensure(first_leaving(journal)->slot_max <= journal->floor);
-        buffer_consume(&journal->leaving, sizeof(struct segment));
+        ensure(first_to_remove(journal)->slot_max <= journal->floor);
+        buffer_consume(&journal->removals, sizeof(struct segment));
         removal_start(journal);
     }
 }
@@ -83,8 +83,8 @@ static void remove_first(struct journal *journal)
     positions_forget(&journal->positions, segment->number);
     /* Closes it after any read that is in progress, because they share a queue. */
     disk_close_later(journal->config.world, journal->config.mem, segment->file);
-    bool idle = journal->leaving.size == 0;
-    buffer_append(&journal->leaving, bytes_of(segment, sizeof *segment));
+    bool idle = journal->removals.size == 0;
+    buffer_append(&journal->removals, bytes_of(segment, sizeof *segment));
     journal_segment_drop(journal, segment);
     if (idle)
         removal_start(journal);
@@ -92,8 +92,8 @@ static void remove_first(struct journal *journal)
 
 /* A later segment must hold a durable record, because recovery treats a trimmed log without records
  * as data loss. */
-static bool first_may_go(const struct journal *journal, uint64_t slot, uint64_t lsn_keep,
-                         uint64_t keep_bytes)
+static bool first_removable(const struct journal *journal, uint64_t slot, uint64_t lsn_keep,
+                            uint64_t keep_bytes)
 {
     if (journal->failed || journal->trim_stuck || journal->segments_count < 2)
         return false;
@@ -103,7 +103,7 @@ static bool first_may_go(const struct journal *journal, uint64_t slot, uint64_t 
            segment->lsn_last < journal->lsn_durable && left >= keep_bytes;
 }
 
-void journal_try_again(struct journal *journal)
+void journal_retry(struct journal *journal)
 {
     if (journal->trim_waits)
         removal_start(journal);
@@ -122,7 +122,7 @@ void journal_trim(struct journal *journal, uint64_t slot, uint64_t lsn_keep, uin
 {
     if (journal->trim_waits)
         removal_start(journal);
-    while (first_may_go(journal, slot, lsn_keep, keep_bytes)) {
+    while (first_removable(journal, slot, lsn_keep, keep_bytes)) {
         remove_first(journal);
         spare_prepare(journal); /* there may be space for it now */
     }

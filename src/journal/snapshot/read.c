@@ -7,13 +7,13 @@
 
 #define STREAM_PIECE (1u << 20) /* bytes per read */
 #define STREAM_LEAD (SNAPSHOT_BLOCK_MAX + DISK_PAGE)
-#define STREAM_PLACE (STREAM_LEAD + STREAM_PIECE)
-#define STREAM_SIZE (2 * STREAM_PLACE)
+#define STREAM_BUFFER (STREAM_LEAD + STREAM_PIECE)
+#define STREAM_SIZE (2 * STREAM_BUFFER)
 
 /* Where the next piece goes in memory. */
 static uint8_t *stream_piece(const struct snapshot_stream *stream)
 {
-    return stream->data + stream->arrived % 2 * STREAM_PLACE + STREAM_LEAD;
+    return stream->data + stream->arrived % 2 * STREAM_BUFFER + STREAM_LEAD;
 }
 
 void snapshot_stream_next(struct snapshot_stream *stream, struct disk_job *job)

@@ -16,8 +16,8 @@ struct draft {
     struct snapshot_config config;
     uint64_t slot;
     const char *suffix;
-    void (*advance)(struct draft *draft); /* called after the creation and each later job */
-    void (*over)(struct draft *draft);    /* called when draft_end has finished */
+    void (*advance)(struct draft *draft);  /* called after the creation and each later job */
+    void (*finished)(struct draft *draft); /* called when draft_end has finished */
     enum status status;
     bool opened;
     bool durable; /* the last write was followed by a sync */
@@ -82,11 +82,11 @@ static void draft_append(struct draft *draft, struct bytes *parts, uint32_t coun
     draft_submit(draft, DISK_WRITE, on_done);
 }
 
-static void on_over(struct disk_job *job)
+static void on_finished(struct disk_job *job)
 {
     struct draft *draft = job->owner;
     draft_note(draft, job->status);
-    draft->over(draft);
+    draft->finished(draft);
 }
 
 static void on_closed(struct disk_job *job)
@@ -94,7 +94,7 @@ static void on_closed(struct disk_job *job)
     struct draft *draft = job->owner;
     ensure(draft->status != STATUS_OK || draft->durable); /* synced before it is renamed */
     name_format(job->to, SNAPSHOT_DIRECTORY, draft->slot, SNAPSHOT_SUFFIX);
-    draft_submit(draft, draft->status == STATUS_OK ? DISK_RENAME : DISK_REMOVE, on_over);
+    draft_submit(draft, draft->status == STATUS_OK ? DISK_RENAME : DISK_REMOVE, on_finished);
 }
 
 /* Publishes the draft, which must be synced, if nothing has failed. Otherwise removes it. */
@@ -104,7 +104,7 @@ static void draft_end(struct draft *draft, enum status status)
     if (draft->opened)
         draft_submit(draft, DISK_CLOSE, on_closed);
     else
-        draft->over(draft);
+        draft->finished(draft);
 }
 
 /* --- Writing: slices come one at a time, and go out as checked blocks ------------------------- */
@@ -126,14 +126,14 @@ struct snapshot_writer {
     bool waiting; /* paused, with no job in progress */
     struct bytes parts[DISK_PARTS_MAX];
     uint8_t edge[SNAPSHOT_HEADER_SIZE]; /* header or footer */
-    uint8_t heads[BLOCKS_MAX][SNAPSHOT_BLOCK_HEADER_SIZE];
+    uint8_t block_headers[BLOCKS_MAX][SNAPSHOT_BLOCK_HEADER_SIZE];
 };
 
-static void writer_over(struct draft *draft)
+static void writer_finished(struct draft *draft)
 {
     struct snapshot_writer *writer = container_of(draft, struct snapshot_writer, draft);
     if (draft->status != STATUS_OK && draft->job.op != DISK_REMOVE) {
-        draft_submit(draft, DISK_REMOVE, on_over); /* remains of a failed create or rename */
+        draft_submit(draft, DISK_REMOVE, on_finished); /* remains of a failed create or rename */
         return;
     }
     writer->done(writer->owner, draft->status, draft->size);
@@ -158,8 +158,8 @@ static void write_blocks(struct snapshot_writer *writer)
     uint32_t count = 0;
     for (uint32_t i = 0; i < BLOCKS_MAX && writer->left.size > 0; i++) {
         struct bytes content = bytes_take(&writer->left, SNAPSHOT_BLOCK_MAX);
-        snapshot_block_encode(content, writer->heads[i], &writer->sums);
-        writer->parts[count++] = bytes_of(writer->heads[i], SNAPSHOT_BLOCK_HEADER_SIZE);
+        snapshot_block_encode(content, writer->block_headers[i], &writer->sums);
+        writer->parts[count++] = bytes_of(writer->block_headers[i], SNAPSHOT_BLOCK_HEADER_SIZE);
         writer->parts[count++] = content;
     }
     writer->ended = writer->left.size == 0 && !writer->more;
@@ -196,8 +196,8 @@ struct snapshot_writer *snapshot_write(const struct snapshot_config *config,
                                        void (*done)(void *owner, enum status status, uint64_t size))
 {
     struct snapshot_writer *writer = mem_zero(config->mem, sizeof *writer);
-    writer->draft =
-        (struct draft){.advance = writer_advance, .over = writer_over, .sync_every = SYNC_EVERY};
+    writer->draft = (struct draft){
+        .advance = writer_advance, .finished = writer_finished, .sync_every = SYNC_EVERY};
     writer->header = *header;
     writer->header.cluster = config->cluster;
     writer->owner = owner;
@@ -209,7 +209,7 @@ struct snapshot_writer *snapshot_write(const struct snapshot_config *config,
     return writer;
 }
 
-void snapshot_write_hold(struct snapshot_writer *writer, bool hold)
+void snapshot_write_pause(struct snapshot_writer *writer, bool hold)
 {
     writer->held = hold;
     if (!hold && writer->waiting)
@@ -247,11 +247,11 @@ struct snapshot_receiver {
     struct snapshot_stream arriving; /* checks the chunks */
     struct buffer cut;               /* the first part of a block that spans two chunks */
     struct snapshot_stream stream;   /* reads the file back */
-    snapshot_verdict_fn verdict;
+    snapshot_accept_fn accept;
     snapshot_received_fn done; /* NULL: cancelled */
 };
 
-static void receiver_over(struct draft *draft)
+static void receiver_finished(struct draft *draft)
 {
     struct snapshot_receiver *receiver = container_of(draft, struct snapshot_receiver, draft);
     struct snapshot_info info = snapshot_stream_end(&receiver->stream);
@@ -305,8 +305,8 @@ static void receiver_advance(struct draft *draft)
         draft_submit(draft, DISK_READ, on_done);
     } else {
         ensure(receiver->synced && draft->size == receiver->size);
-        if (receiver->verdict != NULL)
-            draft_note(draft, receiver->verdict(stream->owner, draft->slot));
+        if (receiver->accept != NULL)
+            draft_note(draft, receiver->accept(stream->owner, draft->slot));
         draft_end(draft, STATUS_OK);
     }
 }
@@ -315,8 +315,9 @@ struct snapshot_receiver *snapshot_receive(const struct snapshot_config *config,
                                            uint64_t size)
 {
     struct snapshot_receiver *receiver = mem_zero(config->mem, sizeof *receiver);
-    receiver->draft = (struct draft){
-        .advance = receiver_advance, .over = receiver_over, .sync_every = SYNC_EVERY_RECEIVED};
+    receiver->draft = (struct draft){.advance = receiver_advance,
+                                     .finished = receiver_finished,
+                                     .sync_every = SYNC_EVERY_RECEIVED};
     receiver->stream = (struct snapshot_stream){.config = &receiver->draft.config, .slot = slot};
     receiver->arriving = receiver->stream;
     receiver->size = size;
@@ -342,7 +343,7 @@ bool snapshot_receive_failed(const struct snapshot_receiver *receiver)
     return receiver->draft.status != STATUS_OK;
 }
 
-bool snapshot_receive_sound(const struct snapshot_receiver *receiver)
+bool snapshot_receive_complete(const struct snapshot_receiver *receiver)
 {
     return receiver->idle && receiver->synced && !snapshot_receive_failed(receiver);
 }
@@ -399,13 +400,13 @@ void snapshot_receive_chunk(struct snapshot_receiver *receiver, struct bytes byt
 }
 
 void snapshot_receive_end(struct snapshot_receiver *receiver, void *owner,
-                          snapshot_consume_fn consume, snapshot_verdict_fn verdict,
+                          snapshot_consume_fn consume, snapshot_accept_fn accept,
                           snapshot_received_fn done)
 {
     ensure(!receiver->ending);
     receiver->stream.owner = owner;
     receiver->stream.consume = consume;
-    receiver->verdict = verdict;
+    receiver->accept = accept;
     receiver->done = done;
     receiver->ending = true;
     if (receiver->idle)

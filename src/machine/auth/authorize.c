@@ -44,21 +44,21 @@ enum refusal authorize_root(const struct authority *authority, const struct prin
 /* --- Ranges ------------------------------------------------------------------------------------*/
 
 /* A boundary between keys. An `open` boundary comes after all keys. */
-struct edge {
+struct bound {
     bool open;
     struct bytes at;
     bool after; /* just after the key `at`, instead of just before it */
 };
 
-static struct edge range_end(const struct key_range *range)
+static struct bound range_end(const struct key_range *range)
 {
     bool open = key_range_endless(range);
     if (range->end.size == 0)
-        return (struct edge){.at = range->key, .after = true};
-    return (struct edge){.open = open, .at = range->end};
+        return (struct bound){.at = range->key, .after = true};
+    return (struct bound){.open = open, .at = range->end};
 }
 
-static int edge_compare(const struct edge *a, const struct edge *b)
+static int bound_compare(const struct bound *a, const struct bound *b)
 {
     if (a->open || b->open)
         return a->open - b->open;
@@ -66,7 +66,7 @@ static int edge_compare(const struct edge *a, const struct edge *b)
     /* The successor of a key is that key with a zero byte appended. */
     if (a->after == b->after || order == 0)
         return order != 0 ? order : a->after - b->after;
-    const struct edge *successor = a->after ? a : b;
+    const struct bound *successor = a->after ? a : b;
     struct bytes other = a->after ? b->at : a->at;
     bool next = other.size == successor->at.size + 1 && other.data[other.size - 1] == 0 &&
                 bytes_equal(bytes_of(other.data, successor->at.size), successor->at);
@@ -74,19 +74,19 @@ static int edge_compare(const struct edge *a, const struct edge *b)
 }
 
 /* The furthest end of the user's permissions that begin at or before `from`; at least `from`. */
-static struct edge reach(const struct authority *authority, const struct user *user,
-                         enum permission_kind kind, const struct edge *from)
+static struct bound reach(const struct authority *authority, const struct user *user,
+                          enum permission_kind kind, const struct bound *from)
 {
-    struct edge furthest = *from;
+    struct bound furthest = *from;
     for (uint32_t i = 0; i < user->roles_count; i++) {
         const struct user_role *role = users_role(authority->users, user->roles[i]);
         for (uint32_t j = 0; role != NULL && j < role->permissions_count; j++) {
             const struct permission *permission = &role->permissions[j];
-            struct edge begin = {.at = permission->range.key};
-            struct edge end = range_end(&permission->range);
+            struct bound begin = {.at = permission->range.key};
+            struct bound end = range_end(&permission->range);
             bool of_kind =
                 permission->kind == (uint32_t)kind || permission->kind == PERMISSION_BOTH;
-            if (of_kind && edge_compare(&begin, from) <= 0 && edge_compare(&end, &furthest) > 0)
+            if (of_kind && bound_compare(&begin, from) <= 0 && bound_compare(&end, &furthest) > 0)
                 furthest = end;
         }
     }
@@ -97,14 +97,14 @@ static struct edge reach(const struct authority *authority, const struct user *u
 static bool covered(const struct authority *authority, const struct user *user,
                     enum permission_kind kind, const struct key_range *range)
 {
-    struct edge end = range_end(range);
-    struct edge at = {.at = range->key};
+    struct bound end = range_end(range);
+    struct bound at = {.at = range->key};
     do {
-        struct edge next = reach(authority, user, kind, &at);
-        if (edge_compare(&next, &at) <= 0)
+        struct bound next = reach(authority, user, kind, &at);
+        if (bound_compare(&next, &at) <= 0)
             return false;
         at = next;
-    } while (edge_compare(&at, &end) < 0);
+    } while (bound_compare(&at, &end) < 0);
     return true;
 }
 
@@ -134,11 +134,11 @@ bool authorize_first_readable(const struct authority *authority, const struct pr
         for (uint32_t j = 0; role != NULL && j < role->permissions_count; j++) {
             uint32_t kind = role->permissions[j].kind;
             struct key_range range = role->permissions[j].range;
-            struct edge end = range_end(&range);
+            struct bound end = range_end(&range);
             if (bytes_compare(range.key, from) < 0)
                 range.key = from;
             if ((kind != PERMISSION_READ && kind != PERMISSION_BOTH) ||
-                edge_compare(&end, &(struct edge){.at = range.key}) <= 0 ||
+                bound_compare(&end, &(struct bound){.at = range.key}) <= 0 ||
                 (found && bytes_compare(range.key, ret_range->key) >= 0))
                 continue;
             *ret_range = range;

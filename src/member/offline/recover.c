@@ -205,7 +205,7 @@ bool recovery_run(struct recovery *recovery)
 static bool was_recovered(const struct recovery *recovery)
 {
     const struct identity *identity = &recovery->identity;
-    for (uint32_t i = 0; i < identity->founders; i++) {
+    for (uint32_t i = 0; i < identity->initial_members; i++) {
         uint16_t node = identity->members[i].node;
         if (node != identity->self && configuration_index(members_of(recovery), node) >= 0)
             return false;

@@ -90,7 +90,7 @@ static void on_connected(struct net_stream *stream)
         on_lost(stream, error);
 }
 
-static uv_buf_t on_room(struct net_stream *stream)
+static uv_buf_t on_buffer(struct net_stream *stream)
 {
     return client_of(stream)->read_buffer;
 }
@@ -108,8 +108,8 @@ static void on_closed(struct net_stream *stream);
 
 static void connect_next(struct http_client *client)
 {
-    static const struct net_events events = {on_room, on_read, on_connected,
-                                             NULL,    on_lost, on_closed};
+    static const struct net_events events = {on_buffer, on_read, on_connected,
+                                             NULL,      on_lost, on_closed};
     struct net_address named = client->address;
     if (client->server_name != NULL)
         snprintf(named.host, sizeof named.host, "%s", client->server_name);

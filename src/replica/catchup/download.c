@@ -127,7 +127,7 @@ static void load_begin(struct replica *r)
 bool download_needs_memory(const struct replica *r)
 {
     const struct download *d = r->download;
-    return d->complete && d->load.replica == NULL && snapshot_receive_sound(d->receiver) &&
+    return d->complete && d->load.replica == NULL && snapshot_receive_complete(d->receiver) &&
            d->slot > machine_slot(r->machine);
 }
 

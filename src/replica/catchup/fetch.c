@@ -128,7 +128,7 @@ static bool is_sick(const struct replica *r, uint16_t node)
 }
 
 /* NODE_NONE if only sick peers have the next slot. */
-static uint16_t sound_source(const struct replica *r)
+static uint16_t healthy_source(const struct replica *r)
 {
     struct engine_status status = replica_engine(r);
     for (uint32_t i = 0; i < status.peers_count; i++)
@@ -139,7 +139,7 @@ static uint16_t sound_source(const struct replica *r)
 /* A sick peer is asked only if no other has the slot, or the last one could not help. */
 void fetch_start(struct replica *r, uint64_t slot)
 {
-    uint16_t from = sound_source(r);
+    uint16_t from = healthy_source(r);
     if (from == NODE_NONE || from == r->catchup->unhelpful) {
         struct engine_status status = replica_engine(r);
         from = engine_source(&status, r->catchup->unhelpful);
@@ -252,7 +252,7 @@ void fetch_tick(struct replica *r, uint64_t now)
     if (f->from == NODE_NONE || now < f->deadline)
         return;
     /* On the link from a sick peer, something may always be arriving. */
-    if (fetch_may_be_arriving(r) && !(is_sick(r, f->from) && sound_source(r) != NODE_NONE)) {
+    if (fetch_may_be_arriving(r) && !(is_sick(r, f->from) && healthy_source(r) != NODE_NONE)) {
         /* At a fixed interval, every check could meet a heartbeat that is just arriving. */
         f->deadline = now + CATCHUP_TIMEOUT_NS + replica_random(r) % r->config.heartbeat_ns;
         return;

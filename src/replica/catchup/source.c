@@ -67,7 +67,7 @@ struct source {
     uint64_t log_upto;                /* the last one */
     uint64_t settle_slot;             /* becomes log_upto once settle_lsn is durable */
     uint64_t settle_lsn;
-    uint64_t complain_ns;
+    uint64_t warn_ns;
     bool sent;      /* a transfer of the newest snapshot has begun */
     bool verifying; /* the newest snapshot */
     bool damaged;   /* it failed its checks, and is not served */
@@ -101,9 +101,9 @@ static uint64_t under_way(struct replica *r, const struct serve *s, uint64_t slo
     return max_u64(far, fast - min_u64(fast, SERVE_BYTES_MAX));
 }
 
-static void complain(struct replica *r, const char *message, uint64_t slot, enum status status)
+static void warn(struct replica *r, const char *message, uint64_t slot, enum status status)
 {
-    if (time_for(&r->source->complain_ns, replica_now(r), COMPLAINT_NS))
+    if (time_for(&r->source->warn_ns, replica_now(r), WARN_INTERVAL_NS))
         replica_log_with(r, LOG_WARN, message, ",\"slot\":%" PRIu64 ",\"reason\":\"%s\"", slot,
                          status_text(status));
 }
@@ -226,15 +226,15 @@ static void on_log_read(struct journal_read *read, enum status status,
     if (status != STATUS_OK) {
         uint64_t first = journal_first_slot(r->journal);
         if (first != 0 && first <= read->slot) /* otherwise it was trimmed meanwhile */
-            complain(r, "cannot read the log for another member: serving a snapshot instead",
-                     read->slot, status);
+            warn(r, "cannot read the log for another member: serving a snapshot instead",
+                 read->slot, status);
         serve_without_log(s, read->slot);
         return;
     }
     uint64_t next = read->slot + count;
     bool more = next <= r->source->log_upto; /* the next request will be answered at once */
     for (uint32_t i = 0; i < count; i++) {
-        struct message log = {MESSAGE_LOG, .slot = read->slot + i, .inner = entries[i].head};
+        struct message log = {MESSAGE_LOG, .slot = read->slot + i, .inner = entries[i].header};
         answer(s, log, entries[i].entry);
         s->log_left -= (int64_t)blob_bytes(entries[i].entry).size;
         s->log_sent += blob_bytes(entries[i].entry).size;
@@ -306,8 +306,8 @@ static void on_unreadable(struct replica *r, uint64_t slot, enum status status)
 {
     if (r->failed || slot == 0 || slot != r->snapshot.slot)
         return;
-    complain(r, "cannot serve the snapshot to another member: writing a new one; check the disk",
-             slot, status);
+    warn(r, "cannot serve the snapshot to another member: writing a new one; check the disk", slot,
+         status);
     r->source->damaged |= status == STATUS_CORRUPT;
     snapshots_replace(r);
 }

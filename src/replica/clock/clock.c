@@ -153,9 +153,9 @@ static void submit_tick(struct replica *r, struct request *request)
 
 /* A read round is not enough, because a batch with an earlier timestamp may still be in flight.
  * Once a later timestamp is in the log, such a batch gets that one. */
-bool replica_close_moment(struct replica *r, struct request *request, uint64_t ms)
+bool replica_close_timestamp(struct replica *r, struct request *request, uint64_t ms)
 {
-    if (ms < moments_closed(r->machine) &&
+    if (ms < timestamps_closed(r->machine) &&
         machine_era(r->machine)->cluster_version >= CLOCK_CLUSTER_VERSION) {
         request_finish(request, replica_serving(r), &(struct result){0});
         return true;

@@ -46,5 +46,5 @@ uint64_t replica_blocked_ns(const struct replica *r)
 
 bool replica_ready(const struct replica *r)
 {
-    return r->ready_told;
+    return r->ready;
 }

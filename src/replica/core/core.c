@@ -90,10 +90,10 @@ struct machine *replica_machine(const struct replica *r)
     return r->machine;
 }
 
-uint64_t replica_record(struct replica *r, uint8_t type, struct bytes head, struct blob *entry)
+uint64_t replica_record(struct replica *r, uint8_t type, struct bytes header, struct blob *entry)
 {
     struct journal_record record = {
-        .type = type, .era = r->era.number, .head = head, .entry = entry};
+        .type = type, .era = r->era.number, .header = header, .entry = entry};
     return journal_append(r->journal, &record);
 }
 
@@ -108,7 +108,7 @@ uint64_t replica_backlog_max(const struct replica *r)
 bool replica_disk_lags(const struct replica *r)
 {
     uint64_t max = r->config.pending_bytes;
-    return journal_starves(r->journal) ||
+    return journal_low_on_space(r->journal) ||
            journal_pending_bytes(r->journal) > (max != 0 ? max : replica_backlog_max(r));
 }
 

@@ -11,10 +11,10 @@ struct held_message {
     enum message_kind kind;
     uint16_t to;
     struct blob *entry;
-    struct bytes head; /* stored after this structure while the message is held */
+    struct bytes header; /* stored after this structure while the message is held */
 };
 
-#define ENGINE_HEAD_MAX 8192
+#define ENGINE_HEADER_MAX 8192
 
 /* The journal and the links would give a damaged entry a valid checksum. */
 bool replica_check_entry(struct replica *r, const struct blob *entry)
@@ -30,13 +30,13 @@ bool replica_check_entry(struct replica *r, const struct blob *entry)
  * records too would make members report to each other forever. */
 static void transmit(struct replica *r, uint16_t to, struct message *message, struct blob *payload)
 {
-    uint8_t raw[MESSAGE_HEAD_MAX + ENGINE_HEAD_MAX];
+    uint8_t raw[MESSAGE_HEADER_MAX + ENGINE_HEADER_MAX];
     if (!replica_check_entry(r, payload))
         return;
     int index = r->withheld != 0 && message->kind == MESSAGE_ENGINE ? members_index(r, to) : -1;
     if (index >= 0 && (r->withheld >> index & 1) != 0)
         return;
-    message->start = r->incarnation;
+    message->incarnation = r->incarnation;
     message->log = min_u64(r->claimed, journal_durable(r->journal));
     r->world->ops->send(r->world, to, message_encode(message, raw, sizeof raw), payload);
 }
@@ -50,7 +50,7 @@ void replica_send(struct replica *r, uint16_t to, struct message *message, struc
 
 static void gate_pass(struct replica *r, const struct held_message *held)
 {
-    struct message message = {.kind = held->kind, .era = held->era, .inner = held->head};
+    struct message message = {.kind = held->kind, .era = held->era, .inner = held->header};
     ensure(held->lsn <= journal_durable(r->journal));
     if (held->kind == MESSAGE_ENGINE && r->observer.on_release != NULL)
         r->observer.on_release(r->observer.owner, held->to, held->lsn);
@@ -62,23 +62,23 @@ void gate_init(struct replica *r)
     list_init(&r->gate);
 }
 
-void gate_send(struct replica *r, enum message_kind kind, uint16_t to, struct bytes head,
+void gate_send(struct replica *r, enum message_kind kind, uint16_t to, struct bytes header,
                struct blob *entry)
 {
     uint64_t lsn = journal_last(r->journal);
-    struct held_message said = {
-        .lsn = lsn, .era = r->era.number, .kind = kind, .to = to, .entry = entry, .head = head};
+    struct held_message message = {
+        .lsn = lsn, .era = r->era.number, .kind = kind, .to = to, .entry = entry, .header = header};
     if (journal_durable(r->journal) >= lsn) {
         ensure(list_empty(&r->gate));
-        gate_pass(r, &said);
+        gate_pass(r, &message);
         return;
     }
     ensure(list_empty(&r->gate) ||
            container_of(r->gate.prev, struct held_message, link)->lsn <= lsn);
-    struct held_message *held = mem_alloc(r->mem, sizeof *held + head.size);
-    *held = said;
+    struct held_message *held = mem_alloc(r->mem, sizeof *held + header.size);
+    *held = message;
     held->entry = blob_keep(entry);
-    held->head = bytes_copy(held + 1, head);
+    held->header = bytes_copy(held + 1, header);
     list_push(&r->gate, &held->link);
 }
 
@@ -86,7 +86,7 @@ static void gate_release(struct replica *r, struct held_message *held)
 {
     list_remove(&held->link);
     blob_drop(held->entry);
-    mem_free(r->mem, held, sizeof *held + held->head.size);
+    mem_free(r->mem, held, sizeof *held + held->header.size);
 }
 
 void gate_open(struct replica *r, uint64_t lsn_durable)

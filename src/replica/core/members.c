@@ -39,37 +39,36 @@ struct bytes members_name(const struct replica *r, uint16_t node)
     return known != NULL ? bytes_text(known->name) : (struct bytes){0};
 }
 
-void members_names(const struct replica *r, member_set whom, struct text *names)
+void members_names(const struct replica *r, member_set set, struct text *names)
 {
-    for (; whom != 0; whom &= whom - 1) {
-        text_bytes(names,
-                   members_name(r, r->era.configuration.members[__builtin_ctzll(whom)].node));
-        text_add(names, (whom & (whom - 1)) != 0 ? ", " : "");
+    for (; set != 0; set &= set - 1) {
+        text_bytes(names, members_name(r, r->era.configuration.members[__builtin_ctzll(set)].node));
+        text_add(names, (set & (set - 1)) != 0 ? ", " : "");
     }
 }
 
-void members_log(const struct replica *r, enum log_level level, const char *what, member_set whom)
+void members_log(const struct replica *r, enum log_level level, const char *what, member_set set)
 {
-    char room[256];
-    char line[6 * sizeof room + 16]; /* if every byte is escaped */
-    struct text names = text_of(room, sizeof room);
+    char buffer[256];
+    char line[6 * sizeof buffer + 16]; /* if every byte is escaped */
+    struct text names = text_of(buffer, sizeof buffer);
     struct text fields = text_of(line, sizeof line);
-    members_names(r, whom, &names);
+    members_names(r, set, &names);
     text_add(&fields, ",\"members\":");
-    text_json(&fields, bytes_text(room));
-    r->world->ops->log(r->world, level, what, whom != 0 ? line : "");
+    text_json(&fields, bytes_text(buffer));
+    r->world->ops->log(r->world, level, what, set != 0 ? line : "");
 }
 
 struct command_member members_known(const struct replica *r, const struct member *member)
 {
-    const struct command_member *told = members_published(r, member->id);
+    const struct command_member *published = members_published(r, member->id);
     const struct identity_member *known = identity_member(r->config.identity, member->node);
     struct command_member found = {.id = member->id};
-    if (told != NULL)
-        found = *told;
+    if (published != NULL)
+        found = *published;
     if (known == NULL || found.peer_urls_count > 0)
         return found;
-    if (told == NULL)
+    if (published == NULL)
         found.name = bytes_text(known->name);
     found.peer_urls_count = known->peer_urls_count;
     for (uint32_t u = 0; u < known->peer_urls_count; u++)
@@ -130,7 +129,7 @@ bool replica_learns(const struct replica *r, uint64_t id)
 uint8_t replica_rank(const struct replica *r, uint64_t id)
 {
     const struct member *member = configuration_member(&machine_era(r->machine)->configuration, id);
-    return member == NULL ? RANK_USUAL : member->rank;
+    return member == NULL ? RANK_DEFAULT : member->rank;
 }
 
 uint16_t members_highest_rank(const struct configuration *configuration, member_set set)

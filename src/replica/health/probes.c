@@ -136,7 +136,7 @@ static void measure_disk(struct replica *r, uint64_t now)
 {
     struct probes *p = r->probes;
     uint64_t durable = journal_durable(r->journal);
-    bool idle = durable == journal_last(r->journal) && !journal_starves(r->journal);
+    bool idle = durable == journal_last(r->journal) && !journal_low_on_space(r->journal);
     uint64_t elapsed = min_u64(now - p->iteration_ns, 2 * r->config.heartbeat_ns);
     p->disk_wait_ns = idle || durable != p->durable ? 0 : p->disk_wait_ns + elapsed;
     p->durable = durable;
@@ -152,7 +152,8 @@ static uint64_t measure_link(struct replica *r, const struct engine_peer *seen, 
     struct probed_peer *peer = &r->probes->peers[index];
     struct world_link link = links_state(r, seen->node);
     uint64_t heard = max_u64(max_u64(link.heard_ns, seen->heard_ns), peer->arrived_ns);
-    bool probed = peer->incarnation != 0 && peer->incarnation == metadata_of(r, seen->node).start;
+    bool probed =
+        peer->incarnation != 0 && peer->incarnation == metadata_of(r, seen->node).incarnation;
     r->probes->of[index].current = probed && now - peer->arrived_ns < 2 * period;
     if (heard == 0 || now > heard + period + period / 2)
         own->unheard |= (member_set)1 << index;
@@ -329,7 +330,7 @@ static bool decode(const struct replica *r, struct bytes payload, struct probe *
 
 /* Supervisors double their pauses, so a loop has ended only when the member has stayed up for more
  * than twice its last interval. */
-static void note_start(struct probed_peer *peer, uint64_t incarnation, uint64_t now)
+static void note_restart(struct probed_peer *peer, uint64_t incarnation, uint64_t now)
 {
     uint64_t interval = now - peer->started_ns;
     bool again = interval < RESTART_INTERVAL_MAX_NS && now < peer->settled_ns;
@@ -351,8 +352,8 @@ void probes_on_message(struct replica *r, int index, const struct message *messa
     if (!decode(r, payload, &probe, &limit_ns))
         return;
     r->probes->of[index] = probe;
-    if (peer->incarnation != message->start)
-        note_start(peer, message->start, now);
+    if (peer->incarnation != message->incarnation)
+        note_restart(peer, message->incarnation, now);
     peer->stamp = message->id;
     peer->arrived_ns = now;
     if (message->echo <= r->alive_ns || message->echo > now)

@@ -18,7 +18,7 @@ static bool check_configuration(struct replica *r, uint16_t from, const struct m
 {
     if (message->era > r->era.number)
         voter_on_later_configuration(r);
-    if (message->era > r->era.number && !journal_starves(r->journal))
+    if (message->era > r->era.number && !journal_low_on_space(r->journal))
         fetch_from(r, from, machine_slot(r->machine) + 1);
     return message->era == r->era.number;
 }
@@ -30,14 +30,14 @@ static void on_catchup(struct replica *r, uint16_t from, const struct message *m
         source_on_request(r, from, m);
     else if (fetch_on_answer(r, from, m, payload))
         replica_step(
-            r, (struct input){INPUT_CHOSEN, .slot = m->slot, .head = m->inner, .entry = payload});
+            r, (struct input){INPUT_CHOSEN, .slot = m->slot, .header = m->inner, .entry = payload});
 }
 
 /* The sender may be behind, and is served; or it may be ahead, and is asked. */
 static void on_outsider(struct replica *r, uint16_t from, const struct message *message,
                         struct blob *payload)
 {
-    if (message->kind != MESSAGE_ENGINE && message->kind != MESSAGE_GREET) {
+    if (message->kind != MESSAGE_ENGINE && message->kind != MESSAGE_HANDSHAKE) {
         on_catchup(r, from, message, payload);
         return;
     }
@@ -52,11 +52,12 @@ static void on_engine(struct replica *r, uint16_t from, int index, const struct 
                       struct blob *entry)
 {
     struct peer_record sender = metadata_of(r, from);
-    ensure(m->start == sender.start && sender.lsn <= journal_durable(r->journal));
+    ensure(m->incarnation == sender.incarnation && sender.lsn <= journal_durable(r->journal));
     if (!check_configuration(r, from, m) || handover_ignores(r, index))
         return;
     ensure(m->era == r->era.number);
-    replica_step(r, (struct input){INPUT_MESSAGE, .from = from, .head = m->inner, .entry = entry});
+    replica_step(r,
+                 (struct input){INPUT_MESSAGE, .from = from, .header = m->inner, .entry = entry});
 }
 
 static void on_trusted(struct replica *r, uint16_t from, const struct message *m,
@@ -76,10 +77,10 @@ static void on_trusted(struct replica *r, uint16_t from, const struct message *m
         proposals_on_forward(r, entry);
         break;
     case MESSAGE_LEASE_ASK:
-    case MESSAGE_LEASE_TELL:
-        r->hooks.on_lessor_message(r->hooks.owner, from, m->kind == MESSAGE_LEASE_TELL, m->inner);
+    case MESSAGE_LEASE_REPLY:
+        r->hooks.on_lessor_message(r->hooks.owner, from, m->kind == MESSAGE_LEASE_REPLY, m->inner);
         break;
-    case MESSAGE_FOUNDING:
+    case MESSAGE_BOOTSTRAP:
         voter_on_bootstrap(r, from, m->inner, entry);
         break;
     case MESSAGE_FULL:
@@ -91,14 +92,14 @@ static void on_trusted(struct replica *r, uint16_t from, const struct message *m
     }
 }
 
-void dispatch_message(void *owner, uint16_t from, struct bytes head, struct blob *entry)
+void dispatch_message(void *owner, uint16_t from, struct bytes header, struct blob *entry)
 {
     struct replica *r = owner;
     struct message message;
     int index = members_index(r, from);
     if (!r->started)
         return;
-    enum status status = message_decode(head, &message);
+    enum status status = message_decode(header, &message);
     if (status == STATUS_UNSUPPORTED)
         version_on_unknown_message(r, from);
     bool report = status == STATUS_OK && message.kind == MESSAGE_REPORT && index >= 0;
@@ -108,7 +109,7 @@ void dispatch_message(void *owner, uint16_t from, struct bytes head, struct blob
         status_on_report(r, index, &message);
     if (status != STATUS_OK || message.kind == MESSAGE_REPORT)
         return;
-    bool handshake = message.kind == MESSAGE_GREET && index >= 0;
+    bool handshake = message.kind == MESSAGE_HANDSHAKE && index >= 0;
     if (r->failed && !(handshake && r->diverged))
         return;
     if (!handshake && index >= 0 && !history_admits(r, index, &message))
@@ -123,7 +124,7 @@ void dispatch_message(void *owner, uint16_t from, struct bytes head, struct blob
         on_outsider(r, from, &message, entry);
         return;
     }
-    bool met = metadata_of(r, from).start == message.start;
+    bool met = metadata_of(r, from).incarnation == message.incarnation;
     if (handshake) {
         voter_on_handshake(r, index, &message, entry);
         if (!met && members_outside(r) && !r->failed) /* the peer now has a link back */
@@ -131,7 +132,7 @@ void dispatch_message(void *owner, uint16_t from, struct bytes head, struct blob
         return;
     }
     /* A forwarded batch need not wait for the peer's record to be durable: it applies only once. */
-    if (!metadata_trusts(r, index, message.start, message.log) &&
+    if (!metadata_trusts(r, index, message.incarnation, message.log) &&
         !(met && message.kind == MESSAGE_FORWARD)) {
         if (members_outside(r)) /* it is replaying configurations from before it joined */
             on_outsider(r, from, &message, entry);

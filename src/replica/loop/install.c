@@ -35,10 +35,11 @@ void install_adopt(struct replica *r, const struct snapshot_info *info)
     replica_listen(r);
 }
 
-void install_tell_engine(struct replica *r)
+void install_notify_engine(struct replica *r)
 {
     struct bytes mark = bytes_of(r->snapshot.mark.data, r->snapshot.mark.size);
-    replica_step(r, (struct input){.kind = INPUT_SNAPSHOT, .slot = r->snapshot.slot, .head = mark});
+    replica_step(r,
+                 (struct input){.kind = INPUT_SNAPSHOT, .slot = r->snapshot.slot, .header = mark});
 }
 
 /* The engine's hard state and the metadata must outlive the old log, so both are written again. An
@@ -46,7 +47,7 @@ void install_tell_engine(struct replica *r)
 static void publish(struct replica *r, const struct snapshot_info *info)
 {
     retention_publish(r, info);
-    install_tell_engine(r);
+    install_notify_engine(r);
     uint64_t restated = metadata_write(r);
     retention_trim_after(r, r->engine_started ? restated : 0);
     journal_flush(r->journal);

@@ -57,7 +57,7 @@ static void send_reads(struct replica *r)
 {
     /* A new cluster reconfigures once. Health checks read, and must not succeed just before that.
      */
-    if (!r->ready_told && version_awaits_compression(r))
+    if (!r->ready && version_awaits_compression(r))
         return;
     uint64_t token = reads_next_round(r);
     if (token != 0)

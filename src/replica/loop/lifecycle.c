@@ -37,9 +37,9 @@ static void on_journal_failure(void *owner, enum status status, const char *what
 }
 
 /* RECORD_ERA: the old engine delivers what it had accepted up to its last slot. */
-static void replay_end(struct replica *r, struct bytes head)
+static void replay_end(struct replica *r, struct bytes header)
 {
-    struct reader reader = reader_of(head);
+    struct reader reader = reader_of(header);
     uint32_t number = read_u32(&reader);
     uint64_t slot = read_u64(&reader);
     uint64_t applied = TIME_NEVER;
@@ -53,7 +53,7 @@ static void replay_end(struct replica *r, struct bytes head)
 static bool replay_configuration(struct replica *r, const struct journal_record *record)
 {
     if (record->type == RECORD_ERA)
-        replay_end(r, record->head);
+        replay_end(r, record->header);
     if (record->type >= RECORD_HOST)
         return false;
     /* A snapshot that is now unreadable led this member into that configuration. */
@@ -75,7 +75,7 @@ static void on_record(void *owner, const struct journal_record *record)
                                    .type = record->type,
                                    .lsn = {record->lsn},
                                    .slot = record->slot,
-                                   .head = record->head,
+                                   .header = record->header,
                                    .entry = record->entry});
 }
 
@@ -123,7 +123,7 @@ static enum status boot(struct replica *r, struct text *error)
         return status;
     install_adopt(r, &r->snapshot);
     if (r->snapshot.slot != 0)
-        install_tell_engine(r);
+        install_notify_engine(r);
     status = boot_journal(r, error);
     if (status == STATUS_OK && r->observer.on_recovered != NULL)
         r->observer.on_recovered(r->observer.owner, journal_last(r->journal));
@@ -219,9 +219,9 @@ enum status replica_open(const struct replica_config *config, struct text *error
     replica_close(*ret_replica);
     *ret_replica = NULL;
     text_cut(error, before);
-    if (config->observer != NULL && config->observer->on_anew != NULL)
-        config->observer->on_anew(config->observer->owner);
-    status = identity_begin_anew(config->world, config->mem, identity, error);
+    if (config->observer != NULL && config->observer->on_log_abandoned != NULL)
+        config->observer->on_log_abandoned(config->observer->owner);
+    status = identity_abandon_log(config->world, config->mem, identity, error);
     if (status == STATUS_OK)
         status = damaged_set_aside(config->world, config->mem, identity->log, error);
     return status == STATUS_OK ? open_once(config, error, ret_replica) : status;
@@ -237,7 +237,7 @@ struct world_events replica_events(struct replica *r)
                                  .on_caller = discovery_on_caller,
                                  .on_question = join_on_question,
                                  .on_answer = discovery_on_answer,
-                                 .on_turn = replica_iterate};
+                                 .on_iteration = replica_iterate};
 }
 
 /* --- Starting and stopping ------------------------------------------------------------------- */
@@ -254,8 +254,8 @@ static void on_published(struct request *request, enum status status, const stru
     (void)result;
     if (status == STATUS_OK && version_raise_for_compression(r)) {
         publish(r); /* so that the reconfiguration is over before clients come */
-    } else if (status == STATUS_OK && !r->ready_told) {
-        r->ready_told = true;
+    } else if (status == STATUS_OK && !r->ready) {
+        r->ready = true;
         (void)admission_has_space(r, 1); /* raises the alarm at once if the quota was lowered */
         r->config.on_ready(r->config.owner);
     } else if (status == STATUS_TIMEOUT) {

@@ -91,8 +91,8 @@ void configuration_switch(struct replica *r, bool delivered);
 
 void voter_on_handshake(struct replica *r, int index, const struct message *message,
                         struct blob *summary);
-/* MESSAGE_FOUNDING. */
-void voter_on_bootstrap(struct replica *r, uint16_t from, struct bytes head, struct blob *charter);
+/* MESSAGE_BOOTSTRAP. */
+void voter_on_bootstrap(struct replica *r, uint16_t from, struct bytes header, struct blob *disks);
 /* A peer is in a later configuration, so the cluster exists. */
 void voter_on_later_configuration(struct replica *r);
 void voter_tick(struct replica *r, uint64_t now);
@@ -102,7 +102,7 @@ void voter_tick(struct replica *r, uint64_t now);
 /* r->machine now holds the state of this snapshot. */
 void install_adopt(struct replica *r, const struct snapshot_info *info);
 /* Tells the engine of the newest snapshot. */
-void install_tell_engine(struct replica *r);
+void install_notify_engine(struct replica *r);
 /* Begins `installing` if a received snapshot needs the memory of the old state. */
 void install_vacate_if_needed(struct replica *r);
 /* The disk's completions for snapshots_start_if_due and download_load_if_complete. */
@@ -116,7 +116,7 @@ void status_on_report(struct replica *r, int index, const struct message *messag
 
 /* --- dispatch.c: the world's events about peers; `owner` is the replica ----------------------- */
 
-void dispatch_message(void *owner, uint16_t from, struct bytes head, struct blob *entry);
+void dispatch_message(void *owner, uint16_t from, struct bytes header, struct blob *entry);
 void dispatch_link(void *owner, uint16_t node, bool up);
 /* Installs a snapshot that has arrived, and then tells the engine what it has missed meanwhile. */
 void dispatch_download(struct replica *r);

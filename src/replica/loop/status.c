@@ -54,7 +54,7 @@ void status_on_report(struct replica *r, int index, const struct message *messag
         *contact = (struct contact){.node = node};
     contact->stamp = message->id;
     known->report_ns = now;
-    known->incarnation = message->start;
+    known->incarnation = message->incarnation;
     known->applied_here = machine_slot(r->machine);
     known->report_size = message->inner.size;
     memcpy(known->report, message->inner.data, message->inner.size);

@@ -84,14 +84,14 @@ void replica_listen(struct replica *r)
 
 static void effect_persist(struct replica *r, const struct effect *fx)
 {
-    ensure(fx->type != RECORD_ENTRY || fx->head.size <= ENTRY_RECORD_OVERHEAD);
+    ensure(fx->type != RECORD_ENTRY || fx->header.size <= ENTRY_RECORD_OVERHEAD);
     if (!replica_check_entry(r, fx->entry))
         return;
     struct journal_record record = {.type = fx->type,
                                     .located = fx->type == RECORD_ENTRY,
                                     .era = r->era.number,
                                     .slot = fx->slot,
-                                    .head = fx->head,
+                                    .header = fx->header,
                                     .entry = fx->entry};
     r->claimed = journal_append(r->journal, &record);
     ensure(r->claimed == fx->lsn.value);
@@ -102,12 +102,12 @@ static void effect_persist(struct replica *r, const struct effect *fx)
 static void effect_deliver(struct replica *r, const struct effect *fx)
 {
     struct bytes entry = blob_bytes(fx->entry);
-    ensure(fx->head.size <= SNAPSHOT_MARK_MAX);
+    ensure(fx->header.size <= SNAPSHOT_MARK_MAX);
     if (!replica_check_entry(r, fx->entry))
         return;
     ensure(!configuration_ended(r));
-    r->mark.size = (uint8_t)fx->head.size;
-    bytes_copy(r->mark.data, fx->head);
+    r->mark.size = (uint8_t)fx->header.size;
+    bytes_copy(r->mark.data, fx->header);
     r->apply_began_ns = replica_now(r);
     const struct store *store = machine_store(r->machine);
     uint64_t put_before = store_counts(store).put_bytes;
@@ -197,11 +197,11 @@ static void effect_execute(struct replica *r, const struct effect *fx)
         effect_persist(r, fx);
         break;
     case EFFECT_SEND:
-        gate_send(r, MESSAGE_ENGINE, fx->to, fx->head, fx->entry);
+        gate_send(r, MESSAGE_ENGINE, fx->to, fx->header, fx->entry);
         break;
     case EFFECT_SEND_EARLY:
         if (reads_lease_holds(r, fx->until))
-            replica_send(r, fx->to, &(struct message){MESSAGE_ENGINE, .inner = fx->head},
+            replica_send(r, fx->to, &(struct message){MESSAGE_ENGINE, .inner = fx->header},
                          fx->entry);
         break;
     case EFFECT_DELIVER:
@@ -217,7 +217,7 @@ static void effect_execute(struct replica *r, const struct effect *fx)
         proposals_resend(r);
         break;
     case EFFECT_FETCH:
-        if (!journal_starves(r->journal)) /* it could not store the entries */
+        if (!journal_low_on_space(r->journal)) /* it could not store the entries */
             fetch_start(r, fx->slot);
         break;
     case EFFECT_CONFLICT:

@@ -39,26 +39,26 @@ static void restore_vote(struct replica *r, const struct recovery_plan *plan)
 {
     uint32_t era = r->era.number;
     replica_step(r,
-                 (struct input){.kind = INPUT_RECALL, .ballot = plan->ballot, .slot = plan->slot});
+                 (struct input){.kind = INPUT_RECOVER, .ballot = plan->ballot, .slot = plan->slot});
     if (r->era.number == era) /* otherwise the recovery starts again in the new configuration */
         recovery_finish(r, plan);
 }
 
 /* Takes the result of a bootstrap step: a reference to the chosen initial disks, or NULL. */
-static void adopt_chosen(struct replica *r, struct blob *charter)
+static void adopt_chosen(struct replica *r, struct blob *disks)
 {
-    if (charter == NULL)
+    if (disks == NULL)
         return;
     ensure(voter_is_new(r));
     replica_log(r, LOG_INFO, "the initial members have bootstrapped the cluster");
-    if (!bootstrap_adopt(r, blob_bytes(charter)))
+    if (!bootstrap_adopt(r, blob_bytes(disks)))
         lose(r, -1, 0);
-    blob_drop(charter);
+    blob_drop(disks);
 }
 
-void voter_on_bootstrap(struct replica *r, uint16_t from, struct bytes head, struct blob *charter)
+void voter_on_bootstrap(struct replica *r, uint16_t from, struct bytes header, struct blob *disks)
 {
-    adopt_chosen(r, bootstrap_on_message(r, from, head, charter));
+    adopt_chosen(r, bootstrap_on_message(r, from, header, disks));
 }
 
 void voter_on_later_configuration(struct replica *r)
@@ -111,7 +111,8 @@ void voter_on_handshake(struct replica *r, int index, const struct message *m, s
     if (restarted)
         history_recheck(r, ~((member_set)1 << index));
     if (restarted && m->voter_status == VOTER_LOST && r->engine_started)
-        replica_step(r, (struct input){.kind = INPUT_PEER, .from = node, .up = true, .anew = true});
+        replica_step(
+            r, (struct input){.kind = INPUT_PEER, .from = node, .up = true, .lost_state = true});
     if (history_is_behind(r, index))
         fetch_from(r, node, machine_slot(r->machine) + 1);
     handshake_keep_report(r, index, m);

@@ -24,7 +24,7 @@ void change_init(struct replica *r)
 static bool caught_up(const struct replica *r, uint16_t node)
 {
     struct peer_record met = metadata_of(r, node);
-    return peer_keeps_up(r, node) && met.start != 0 &&
+    return peer_keeps_up(r, node) && met.incarnation != 0 &&
            met.cluster_version >= machine_era(r->machine)->cluster_version;
 }
 
@@ -86,7 +86,7 @@ static enum refusal draft_add(const struct replica *r, struct era *next,
         (struct member){.id = joins->id,
                         .node = ++next->node_last,
                         .awaits = change->verb == MEMBER_ADD,
-                        .rank = RANK_USUAL};
+                        .rank = RANK_DEFAULT};
     return REFUSAL_NONE;
 }
 
@@ -102,7 +102,7 @@ static enum refusal draft_promote(const struct replica *r, struct era *next, uin
     if (!caught_up(r, member->node))
         return REFUSAL_MEMBER_BEHIND;
     member->awaits = false;
-    member->start = metadata_of(r, member->node).start;
+    member->incarnation = metadata_of(r, member->node).incarnation;
     configuration->quorums = quorum_majority_of(voters | (member_set)1 << index);
     /* If the member restarts during its promotion, it votes only once all other voters have
      * answered. The cluster must not depend on that while a voter is down. */
@@ -162,16 +162,16 @@ void replica_change_member(struct replica *r, struct request *request,
 {
     struct era next = *machine_era(r->machine);
     const struct member *member = configuration_member(&next.configuration, change->id);
-    struct command_member told = {0};
+    struct command_member published = {0};
     bool adds = change->verb == MEMBER_ADD || change->verb == MEMBER_ADD_LEARNER;
     enum refusal refusal;
     if (adds) {
-        refusal = draft_add(r, &next, change, &told);
+        refusal = draft_add(r, &next, change, &published);
     } else if (member == NULL) {
         refusal = REFUSAL_MEMBER_NOT_FOUND;
     } else if (change->verb == MEMBER_UPDATE) {
-        told = members_known(r, member);
-        refusal = set_urls(r, change, &told);
+        published = members_known(r, member);
+        refusal = set_urls(r, change, &published);
     } else {
         uint32_t index = (uint32_t)(member - next.configuration.members);
         refusal = (change->verb == MEMBER_PROMOTE ? draft_promote : draft_remove)(r, &next, index);
@@ -181,9 +181,9 @@ void replica_change_member(struct replica *r, struct request *request,
     else if (!all_can_dial(r, change))
         request_refuse(request, REFUSAL_OLD_MEMBERS);
     else if (change->verb == MEMBER_UPDATE)
-        replica_submit(r, request, &(struct command){.kind = COMMAND_MEMBER, .member = told});
+        replica_submit(r, request, &(struct command){.kind = COMMAND_MEMBER, .member = published});
     else
-        submit(r, request, &next, adds ? &told : NULL);
+        submit(r, request, &next, adds ? &published : NULL);
 }
 
 static void propose_for_service(void *owner, const struct command *command)
@@ -248,7 +248,7 @@ void replica_agreement(const struct replica *r, struct replica_agreement *ret_ag
                                                 .engine = r->ops->name,
                                                 .direct_acks = r->era.direct_acks};
     find_voters(r, &r->era.configuration, ret_agreement, &voters);
-    struct quorum_system system = quorum_placed(&r->era.configuration.quorums, voters.among);
+    struct quorum_system system = quorum_reindexed(&r->era.configuration.quorums, voters.among);
     struct text text = text_of(ret_agreement->quorums, sizeof ret_agreement->quorums);
     (void)quorum_text_print(&system, voters.names, voters.count, &text);
 }
@@ -262,7 +262,7 @@ static bool choose_quorums(const struct replica *r, const char *line, struct era
     find_voters(r, &next->configuration, &agreement, &voters);
     if (!quorum_text_parse(line, voters.names, voters.count, &system, why))
         return false;
-    next->configuration.quorums = quorum_placed(&system, voters.indexes);
+    next->configuration.quorums = quorum_reindexed(&system, voters.indexes);
     return survives(r, next, 0) ||
            text_fail(why, "the members that are up and have caught up would not form a quorum; "
                           "start the others first");
@@ -327,7 +327,7 @@ static bool choose(const struct replica *r, const struct replica_change *change,
     if (change->quorums[0] != '\0' && !choose_quorums(r, change->quorums, next, why))
         return false;
     if (!engine->electors_meet ||
-        quorum_phase1_meets(&configuration->quorums, configuration->count))
+        quorum_phase1_intersects(&configuration->quorums, configuration->count))
         return true;
     return text_fail(why,
                      "%s needs quorums in which any two election quorums have a member in common",
@@ -354,7 +354,7 @@ bool replica_change(struct replica *r, struct request *request, const struct rep
 static bool can_return(const struct replica *r, struct era *next, uint32_t index)
 {
     struct member *member = &next->configuration.members[index];
-    member->start = metadata_of(r, member->node).start;
+    member->incarnation = metadata_of(r, member->node).incarnation;
     return caught_up(r, member->node) && survives(r, next, (member_set)1 << index);
 }
 

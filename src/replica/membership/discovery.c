@@ -28,7 +28,7 @@
 struct discovery {
     uint64_t tick_ns;
     uint64_t log_ns;      /* the next hint that is logged */
-    uint64_t complain_ns; /* the next warning that no member can be reached */
+    uint64_t warn_ns;     /* the next warning that no member can be reached */
     uint64_t stranded_ns; /* since when there is no link to a leader; 0: there is one */
     uint16_t caller;      /* a node number that the log had not assigned yet */
     uint64_t caller_ns;   /* its last call */
@@ -116,7 +116,7 @@ static void hint_add(struct replica *r, uint16_t node, const char *url)
     struct text fields = text_of(buffer, sizeof buffer);
     text_add(&fields, ",\"address\":");
     text_json(&fields, bytes_text(url));
-    if (time_for(&d->log_ns, replica_now(r), COMPLAINT_NS))
+    if (time_for(&d->log_ns, replica_now(r), WARN_INTERVAL_NS))
         r->world->ops->log(r->world, LOG_INFO,
                            "found a member of this cluster at an address that is not in this "
                            "member's log; connecting to it",
@@ -143,7 +143,7 @@ static void hints_expire(struct replica *r, uint64_t now)
 static void hints_fetch(struct replica *r)
 {
     struct discovery *d = r->discovery;
-    if (d->hints_count == 0 || journal_starves(r->journal))
+    if (d->hints_count == 0 || journal_low_on_space(r->journal))
         return;
     uint16_t node = d->hints[d->asked % d->hints_count].node;
     if (linked(r, node))
@@ -205,7 +205,7 @@ static bool is_replacement(const struct replica *r, const struct identity *found
 /* A member that has no vote and has never served may have been told a wrong identity. */
 bool discovery_may_rejoin(const struct replica *r)
 {
-    return r->config.on_replaced != NULL && voter_is_lost(r) && !r->ready_told;
+    return r->config.on_replaced != NULL && voter_is_lost(r) && !r->ready;
 }
 
 void discovery_on_answer(void *owner, const char *url, uint16_t node, struct bytes answer)
@@ -250,7 +250,7 @@ void discovery_on_caller(void *owner, uint16_t node)
     d->caller = node;
     d->caller_ns = now;
     if (now - d->called_ns < (alone ? CALLS_TOLERATED_ALONE_NS : CALLS_TOLERATED_NS) ||
-        download_active(r) || !time_for(&d->caller_warn_ns, now, COMPLAINT_NS))
+        download_active(r) || !time_for(&d->caller_warn_ns, now, WARN_INTERVAL_NS))
         return;
     replica_log(
         r, LOG_ERROR,
@@ -272,7 +272,7 @@ bool discovery_called(const struct replica *r)
     return d->caller > r->era.node_last && replica_now(r) - d->caller_ns < CALLER_NS;
 }
 
-static void complain_if_isolated(struct replica *r, uint64_t now)
+static void warn_if_isolated(struct replica *r, uint64_t now)
 {
     struct discovery *d = r->discovery;
     const struct configuration *configuration = &r->era.configuration;
@@ -283,7 +283,7 @@ static void complain_if_isolated(struct replica *r, uint64_t now)
             return;
     }
     if (configuration->count > 1 && d->hints_count == 0 &&
-        time_for(&d->complain_ns, now, ISOLATED_REPEAT_NS))
+        time_for(&d->warn_ns, now, ISOLATED_REPEAT_NS))
         replica_log(r, LOG_WARN,
                     "cannot reach any other member: start them, or see synod help recover if they "
                     "are lost for good. "
@@ -307,7 +307,7 @@ void discovery_tick(struct replica *r, uint64_t now)
         return;
     hints_fetch(r);
     ask_next(r);
-    complain_if_isolated(r, now);
+    warn_if_isolated(r, now);
 }
 
 uint64_t discovery_wake(const struct replica *r)

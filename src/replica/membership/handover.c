@@ -105,7 +105,7 @@ static bool recently_failed(const struct replica *r, uint32_t index, uint64_t no
            now - attempt->since_ns < AGAIN * r->config.election_ns;
 }
 
-static member_set who_kept_up(struct replica *r, uint64_t now)
+static member_set members_kept_up(struct replica *r, uint64_t now)
 {
     struct handover *h = r->handover;
     uint8_t own = r->era.configuration.members[members_index(r, r->self)].rank;
@@ -129,7 +129,7 @@ static bool lead_by_rank(struct replica *r, uint64_t now, uint16_t *ret_node)
 {
     struct handover *h = r->handover;
     member_set unfit = is_witness(r, r->self) ? health_outdone(r) : health_suspects(r);
-    member_set kept = who_kept_up(r, now) & ~unfit;
+    member_set kept = members_kept_up(r, now) & ~unfit;
     if (kept == 0 || now < h->rank_ns || !list_empty(&r->handover->asked))
         return false;
     h->rank_ns = now + 2 * r->config.election_ns; /* the transfer may take that long */

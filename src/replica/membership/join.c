@@ -36,16 +36,16 @@ void join_describe(const struct replica *r, struct identity *ret_identity)
 {
     const struct configuration *configuration = &machine_era(r->machine)->configuration;
     *ret_identity = *r->config.identity;
-    for (uint32_t i = ret_identity->founders; i < MEMBERS_MAX; i++)
+    for (uint32_t i = ret_identity->initial_members; i < MEMBERS_MAX; i++)
         ret_identity->members[i] = (struct identity_member){0};
-    ret_identity->members_count = ret_identity->founders;
+    ret_identity->members_count = ret_identity->initial_members;
     for (uint32_t i = 0; i < configuration->count; i++) {
         struct command_member member = members_known(r, &configuration->members[i]);
         introduce(ret_identity, configuration->members[i].node, &member);
     }
     /* A recovering member replays old configurations, and must keep the peers that joined later. */
     const struct identity *own = r->config.identity;
-    for (uint32_t i = own->founders; i < own->members_count && !voter_can_vote(r); i++) {
+    for (uint32_t i = own->initial_members; i < own->members_count && !voter_can_vote(r); i++) {
         bool later = own->members[i].node > machine_era(r->machine)->node_last;
         struct identity_member *kept =
             later ? join_entry(ret_identity, own->members[i].node) : NULL;
@@ -99,9 +99,9 @@ bool join_on_question(void *owner, struct bytes url, struct buffer *answer)
     const struct member *asker = members_at(r, url, 0);
     /* An initial member that starts for the first time gets no answer: it bootstraps from its
      * flags. One that has had a vote has lost its disk, and may start with state "existing". */
-    bool told = !join_as_bootstrapped(r) || r->config.identity->generation != 0 ||
-                (asker != NULL && metadata_of(r, asker->node).voted != 0);
-    bool known = r->started && told && replica_introduce(r, url, found) == STATUS_OK;
+    bool allowed = !join_as_bootstrapped(r) || r->config.identity->generation != 0 ||
+                   (asker != NULL && metadata_of(r, asker->node).voted != 0);
+    bool known = r->started && allowed && replica_introduce(r, url, found) == STATUS_OK;
     known = known && identity_encode(answer, found);
     mem_free(r->mem, found, sizeof *found);
     return known;

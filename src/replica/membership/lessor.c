@@ -30,7 +30,7 @@ struct command_lessor replica_lessor(const struct replica *r)
 void replica_send_lessor(struct replica *r, uint16_t to, bool is_answer, struct bytes body)
 {
     ensure(body.size <= LESSOR_MESSAGE_MAX);
-    struct message message = {is_answer ? MESSAGE_LEASE_TELL : MESSAGE_LEASE_ASK, .inner = body};
+    struct message message = {is_answer ? MESSAGE_LEASE_REPLY : MESSAGE_LEASE_ASK, .inner = body};
     replica_send(r, to, &message, NULL);
 }
 

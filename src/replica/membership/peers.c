@@ -8,10 +8,10 @@
 #define PEERS_MAX (3 * MEMBERS_MAX + DISCOVERY_HINTS_MAX)
 
 struct peers {
-    uint64_t told;       /* 1 + machine_members_changes at the last update; 0: an update is due */
-    uint32_t told_era;   /* the configuration at that update */
-    uint64_t told_hints; /* discovery_changes at that update */
-    bool writing;        /* the identity file */
+    uint64_t known;       /* 1 + machine_members_changes at the last update; 0: an update is due */
+    uint32_t known_era;   /* the configuration at that update */
+    uint64_t known_hints; /* discovery_changes at that update */
+    bool writing;         /* the identity file */
 };
 
 struct peer_list {
@@ -28,7 +28,7 @@ void peers_init(struct replica *r)
 /* The new state machine counts its changes from zero. */
 void peers_on_snapshot(struct replica *r)
 {
-    r->peers->told = 0;
+    r->peers->known = 0;
 }
 
 static void peers_add(const struct replica *r, struct peer_list *peers, const struct member *member)
@@ -47,7 +47,7 @@ static void peers_add(const struct replica *r, struct peer_list *peers, const st
 
 /* The peers are the current members, the previous ones, which may not know of their removal yet,
  * and those in the identity file, which a joining member needs. */
-static void tell_world(struct replica *r)
+static void update_links(struct replica *r)
 {
     const struct identity *identity = r->config.identity;
     struct peer_list *peers = mem_zero(r->mem, sizeof *peers);
@@ -70,11 +70,11 @@ static void tell_world(struct replica *r)
     mem_free(r->mem, peers, sizeof *peers);
 }
 
-static void on_remembered(void *owner, enum status status)
+static void on_identity_saved(void *owner, enum status status)
 {
     struct replica *r = owner;
     r->peers->writing = false;
-    r->peers->told = 0; /* something may have changed since */
+    r->peers->known = 0; /* something may have changed since */
     if (status != STATUS_OK && !r->failed)
         replica_log(r, LOG_WARN,
                     "cannot write the file \"identity\" in the data directory; check the disk and "
@@ -83,7 +83,7 @@ static void on_remembered(void *owner, enum status status)
 
 /* With this file, a member that loses its log and snapshots still knows where to recover from. It
  * keeps its own name, which the log may not have yet. */
-static void remember(struct replica *r)
+static void save_identity(struct replica *r)
 {
     struct identity *identity = r->config.identity;
     const struct identity_member *self = identity_member(identity, identity->self);
@@ -97,7 +97,7 @@ static void remember(struct replica *r)
     if (own != NULL && !identity_equal(now, identity)) {
         *identity = *now;
         r->peers->writing = true;
-        identity_write_later(r->world, r->mem, identity, on_remembered, r);
+        identity_write_later(r->world, r->mem, identity, on_identity_saved, r);
     }
     mem_free(r->mem, now, sizeof *now);
 }
@@ -107,13 +107,13 @@ static void remember(struct replica *r)
 static bool is_overwritten(const struct replica *r)
 {
     const struct command_member own = members_own(r).member;
-    const struct command_member *told = members_published(r, own.id);
-    if (!r->ready_told || told == NULL || members_outside(r))
+    const struct command_member *known = members_published(r, own.id);
+    if (!r->ready || known == NULL || members_outside(r))
         return false;
     bool same =
-        bytes_equal(told->name, own.name) && told->client_urls_count == own.client_urls_count;
+        bytes_equal(known->name, own.name) && known->client_urls_count == own.client_urls_count;
     for (uint32_t i = 0; same && i < own.client_urls_count; i++)
-        same = bytes_equal(told->client_urls[i], own.client_urls[i]);
+        same = bytes_equal(known->client_urls[i], own.client_urls[i]);
     return !same;
 }
 
@@ -121,14 +121,15 @@ void peers_tick(struct replica *r)
 {
     struct peers *p = r->peers;
     uint64_t changes = machine_members_changes(r->machine) + 1;
-    if (p->told == changes && p->told_era == r->era.number && p->told_hints == discovery_changes(r))
+    if (p->known == changes && p->known_era == r->era.number &&
+        p->known_hints == discovery_changes(r))
         return;
-    p->told = changes;
-    p->told_era = r->era.number;
-    p->told_hints = discovery_changes(r);
-    tell_world(r);
+    p->known = changes;
+    p->known_era = r->era.number;
+    p->known_hints = discovery_changes(r);
+    update_links(r);
     if (is_overwritten(r))
         proposals_announce(r);
     if (!join_as_bootstrapped(r) && !p->writing)
-        remember(r);
+        save_identity(r);
 }

@@ -52,7 +52,7 @@ void removal_on_refused(void *owner, uint16_t node)
     struct removal *m = r->removal;
     int index = members_index(r, node);
     bool joining = members_outside(r) && !members_removed(r, r->self);
-    if (index < 0 || joining || !r->started || r->failed || metadata_of(r, node).start == 0)
+    if (index < 0 || joining || !r->started || r->failed || metadata_of(r, node).incarnation == 0)
         return; /* the peer may not have learned yet that this member joins */
     if (m->refused == 0)
         m->refused_ns = replica_now(r);

@@ -30,9 +30,9 @@ static bool knows(const struct replica *r, uint32_t index, uint16_t cluster_vers
 {
     bool votes = configuration_voters(&r->era.configuration) >> index & 1;
     uint16_t node = r->era.configuration.members[index].node;
-    uint16_t told =
+    uint16_t reported =
         node == r->self ? r->config.cluster_version : metadata_of(r, node).cluster_version;
-    return told >= cluster_version || (told == 0 && !votes);
+    return reported >= cluster_version || (reported == 0 && !votes);
 }
 
 bool version_supported(const struct replica *r, uint16_t cluster_version, struct text *why)
@@ -47,14 +47,14 @@ bool version_supported(const struct replica *r, uint16_t cluster_version, struct
     return text_fail(why, " first");
 }
 
-static void complain(struct replica *r, const char *what)
+static void warn(struct replica *r, const char *what)
 {
-    if (time_for(&r->version->warn_ns, replica_now(r), COMPLAINT_NS))
+    if (time_for(&r->version->warn_ns, replica_now(r), WARN_INTERVAL_NS))
         replica_log(r, LOG_WARN, what);
 }
 
 /* A member that is new or has lost its disk may not have heard from all voters yet. */
-static bool will_be_told(const struct replica *r)
+static bool awaits_handshakes(const struct replica *r)
 {
     for (uint32_t i = 0; i < r->era.configuration.count; i++) {
         if (!knows(r, i, 1))
@@ -70,9 +70,9 @@ enum status replica_raise_version(struct replica *r, uint16_t cluster_version)
     if (cluster_version <= machine_era(r->machine)->cluster_version)
         return STATUS_OK;
     if (!version_supported(r, cluster_version, &why)) {
-        if (will_be_told(r))
+        if (awaits_handshakes(r))
             return STATUS_BUSY;
-        complain(r, line);
+        warn(r, line);
         return STATUS_UNSUPPORTED;
     }
     /* A reconfiguration fails if another came first, so no unchecked member can gain a vote. */
@@ -82,7 +82,7 @@ enum status replica_raise_version(struct replica *r, uint16_t cluster_version)
     return STATUS_OK;
 }
 
-bool replica_born_with(const struct replica *r, uint16_t cluster_version)
+bool replica_began_at(const struct replica *r, uint16_t cluster_version)
 {
     return voter_bootstrapped(r) &&
            (r->version->lowest == 0 || r->version->lowest >= cluster_version);
@@ -91,9 +91,9 @@ bool replica_born_with(const struct replica *r, uint16_t cluster_version)
 static void note_lowest(struct replica *r)
 {
     for (uint32_t i = 0; i < r->era.configuration.count; i++) {
-        uint16_t told = metadata_of(r, r->era.configuration.members[i].node).cluster_version;
-        if (told != 0 && (r->version->lowest == 0 || told < r->version->lowest))
-            r->version->lowest = told;
+        uint16_t reported = metadata_of(r, r->era.configuration.members[i].node).cluster_version;
+        if (reported != 0 && (r->version->lowest == 0 || reported < r->version->lowest))
+            r->version->lowest = reported;
     }
 }
 
@@ -112,7 +112,7 @@ static uint16_t compression_version(struct replica *r)
              (uint16_t)min_u64(r->config.cluster_version, CLUSTER_VERSION_FAST_COMPRESSION);
          cluster_version >= CLUSTER_VERSION_COMPRESSION && cluster_version > current;
          cluster_version--) {
-        if (cluster_version <= requested || replica_born_with(r, cluster_version))
+        if (cluster_version <= requested || replica_began_at(r, cluster_version))
             return cluster_version;
     }
     return 0;
@@ -139,15 +139,15 @@ bool version_raise_for_compression(struct replica *r)
     if (version_supported(r, cluster_version, &why))
         return time_for(&r->version->raise_ns, replica_now(r), r->request_timeout_ns) &&
                replica_raise_version(r, cluster_version) == STATUS_OK;
-    if (r->config.compression != COMPRESSION_AUTO && !will_be_told(r))
-        complain(r, line);
+    if (r->config.compression != COMPRESSION_AUTO && !awaits_handshakes(r))
+        warn(r, line);
     return false;
 }
 
 void version_tick(struct replica *r)
 {
     note_lowest(r);
-    if (r->ready_told && !r->stopping)
+    if (r->ready && !r->stopping)
         (void)version_raise_for_compression(r);
 }
 
@@ -174,7 +174,7 @@ void version_on_reconfigured(struct replica *r, uint16_t before)
                (unsigned)before, (unsigned)cluster_version, features[cluster_version],
                oldest_release(cluster_version));
     /* A new cluster takes compression while it starts, and has no release to go back to. */
-    bool initial = (!r->ready_told || replica_born_with(r, cluster_version)) &&
+    bool initial = (!r->ready || replica_began_at(r, cluster_version)) &&
                    r->config.compression == COMPRESSION_AUTO &&
                    cluster_version >= CLUSTER_VERSION_COMPRESSION;
     replica_log_with(r, initial ? LOG_INFO : LOG_WARN, line,
@@ -197,5 +197,5 @@ void version_on_unknown_message(struct replica *r, uint16_t from)
     text_add(&text, "ignoring a message that this version of synod does not understand; upgrade "
                     "this member to the version of ");
     text_bytes(&text, members_name(r, from));
-    complain(r, line);
+    warn(r, line);
 }

@@ -47,7 +47,7 @@ enum status replica_readable(const struct replica *r)
 {
     if (r->diverged)
         return STATUS_CORRUPT;
-    if (r->awaits_return || (!r->ready_told && !r->reads.served && !voter_has_data(r)))
+    if (r->awaits_return || (!r->ready && !r->reads.served && !voter_has_data(r)))
         return STATUS_CATCHING_UP;
     return r->installing ? STATUS_INSTALLING : STATUS_OK;
 }
@@ -198,7 +198,7 @@ void reads_on_ok(struct replica *r, uint64_t token, uint64_t slot, uint64_t unti
     round->confirmed = true;
     if (machine_slot(r->machine) >= slot) {
         round_serve(r, round);
-    } else if (journal_starves(r->journal)) {
+    } else if (journal_low_on_space(r->journal)) {
         /* This member cannot store the missing entries, so the client should try another. */
         requests_fail(r, &round->requests, TIME_NEVER, STATUS_NO_LEADER);
         round->token = 0;

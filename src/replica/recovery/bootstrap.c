@@ -14,7 +14,7 @@
 struct bootstrap {
     void *paxos; /* NULL until it is needed, and once the cluster is known to exist */
     size_t paxos_size;
-    struct configuration founders;
+    struct configuration initial_members;
     bool proposed;
 };
 
@@ -37,9 +37,9 @@ static void paxos_make(struct replica *r)
     struct bootstrap *f = r->bootstrap;
     if (f->paxos != NULL)
         return;
-    f->founders = identity_era(r->config.identity).configuration;
+    f->initial_members = identity_era(r->config.identity).configuration;
     struct engine_config config = {.self = r->self,
-                                   .configuration = &f->founders,
+                                   .configuration = &f->initial_members,
                                    .heartbeat_ns = r->config.heartbeat_ns,
                                    .election_ns = r->config.election_ns,
                                    .window_slots = 1,
@@ -63,10 +63,10 @@ static struct blob *step(struct replica *r, struct input input)
     engine_step(&engine_paxos, r->bootstrap->paxos, &input, fx);
     for (const struct effect *e = fx->items; e < fx->items + fx->count; e++) {
         if (e->kind == EFFECT_PERSIST) {
-            uint64_t lsn = replica_record(r, RECORD_BOOTSTRAP, e->head, e->entry);
+            uint64_t lsn = replica_record(r, RECORD_BOOTSTRAP, e->header, e->entry);
             ensure(lsn == e->lsn.value);
         } else if (e->kind == EFFECT_SEND) {
-            gate_send(r, MESSAGE_FOUNDING, e->to, e->head, e->entry);
+            gate_send(r, MESSAGE_BOOTSTRAP, e->to, e->header, e->entry);
         } else if (e->kind == EFFECT_DELIVER) {
             chosen = blob_keep(e->entry);
         }
@@ -83,13 +83,13 @@ void bootstrap_replay(struct replica *r, const struct journal_record *record)
         step(r, (struct input){.kind = INPUT_RECORD,
                                .type = record->entry != NULL ? RECORD_ENTRY : RECORD_HARD,
                                .lsn = {record->lsn},
-                               .head = record->head,
+                               .header = record->header,
                                .entry = record->entry});
     ensure(chosen == NULL); /* records hold promises and acceptances, never the decision */
 }
 
 /* At most once per incarnation. All of `needed` must agree. Another list may be chosen. */
-static struct blob *propose_charter(struct replica *r, struct bytes charter, member_set needed)
+static struct blob *propose_disks(struct replica *r, struct bytes disks, member_set needed)
 {
     struct bootstrap *f = r->bootstrap;
     ensure(voter_is_new(r));
@@ -99,22 +99,22 @@ static struct blob *propose_charter(struct replica *r, struct bytes charter, mem
         return NULL;
     f->proposed = true;
     paxos_make(r);
-    f->founders.quorums = quorum_all_of(needed);
-    struct blob *value = blob_copy(r->mem, charter);
+    f->initial_members.quorums = quorum_all_of(needed);
+    struct blob *value = blob_copy(r->mem, disks);
     struct blob *chosen = step(r, (struct input){.kind = INPUT_PROPOSE, .entry = value});
     blob_drop(value);
     return chosen;
 }
 
-struct blob *bootstrap_on_message(struct replica *r, uint16_t from, struct bytes head,
-                                  struct blob *charter)
+struct blob *bootstrap_on_message(struct replica *r, uint16_t from, struct bytes header,
+                                  struct blob *disks)
 {
-    if (charter != NULL && charter->size != 8 * (size_t)r->config.identity->founders)
+    if (disks != NULL && disks->size != 8 * (size_t)r->config.identity->initial_members)
         return NULL;
     if (!voter_is_new(r))
         return NULL;
     return step(
-        r, (struct input){.kind = INPUT_MESSAGE, .from = from, .head = head, .entry = charter});
+        r, (struct input){.kind = INPUT_MESSAGE, .from = from, .header = header, .entry = disks});
 }
 
 /* The first initial member proposes once all others have reported that they are new. Members that
@@ -123,23 +123,23 @@ struct blob *bootstrap_propose(struct replica *r)
 {
     if (r->metadata->voter_status != VOTER_NEW)
         return NULL;
-    const struct configuration *founders = &r->era.configuration;
+    const struct configuration *initial_members = &r->era.configuration;
     member_set self = (member_set)1 << self_index(r);
     member_set expected = (others(r) & ~r->config.absent) | self;
     member_set present = reported(r, VOTER_NEW) | self;
     bool listens = r->config.absent != 0 || others(r) == 0;
     if ((expected & (self - 1)) != 0 || (listens && replica_now(r) < r->voter->listen_ns))
         return NULL;
-    if ((expected & ~present) != 0 || !quorum_phase2(&founders->quorums, present))
+    if ((expected & ~present) != 0 || !quorum_phase2(&initial_members->quorums, present))
         return NULL;
-    uint8_t charter[8 * MEMBERS_MAX];
-    struct writer w = writer_of(charter, sizeof charter);
-    for (uint32_t i = 0; i < founders->count; i++) {
+    uint8_t disks[8 * MEMBERS_MAX];
+    struct writer w = writer_of(disks, sizeof disks);
+    for (uint32_t i = 0; i < initial_members->count; i++) {
         uint64_t disk = i == self_index(r) ? r->config.identity->disk : r->handshakes->of[i].disk;
         write_u64(&w, present >> i & 1 ? disk : 0);
     }
-    return propose_charter(r, writer_bytes(&w),
-                           quorum_phase2(&founders->quorums, expected) ? expected : present);
+    return propose_disks(r, writer_bytes(&w),
+                         quorum_phase2(&initial_members->quorums, expected) ? expected : present);
 }
 
 bool bootstrap_continues(struct replica *r)
@@ -159,25 +159,25 @@ struct blob *bootstrap_on_time(struct replica *r)
     return step(r, (struct input){.kind = INPUT_TIME});
 }
 
-bool bootstrap_needs(const struct replica *r, struct bytes charter)
+bool bootstrap_needs(const struct replica *r, struct bytes disks)
 {
     uint8_t buffer[8 * MEMBERS_MAX];
-    return handshake_charter(r, buffer).size == 0 &&
-           charter.size == 8 * (size_t)r->config.identity->founders;
+    return handshake_initial_disks(r, buffer).size == 0 &&
+           disks.size == 8 * (size_t)r->config.identity->initial_members;
 }
 
-bool bootstrap_adopt(struct replica *r, struct bytes charter)
+bool bootstrap_adopt(struct replica *r, struct bytes disks)
 {
     struct metadata *metadata = r->metadata;
-    struct reader reader = reader_of(charter);
-    int founder = identity_founder(r->config.identity, r->self);
-    for (uint32_t i = 0; i < r->config.identity->founders; i++)
+    struct reader reader = reader_of(disks);
+    int initial_index = identity_initial_index(r->config.identity, r->self);
+    for (uint32_t i = 0; i < r->config.identity->initial_members; i++)
         metadata->disks[i] = read_u64(&reader);
     ensure(reader_done(&reader));
-    metadata->founded = true;
+    metadata->cluster_exists = true;
     if (metadata->voter_status != VOTER_NEW) {
         metadata_write(r);
-    } else if (founder >= 0 && metadata->disks[founder] == r->config.identity->disk) {
+    } else if (initial_index >= 0 && metadata->disks[initial_index] == r->config.identity->disk) {
         metadata->voter_status = VOTER_INTACT;
         r->voter->bootstrapped = true;
         r->voter->patience_ns = replica_now(r) + PATIENCE * r->config.heartbeat_ns;
@@ -191,7 +191,7 @@ bool bootstrap_adopt(struct replica *r, struct bytes charter)
 
 bool bootstrap_on_cluster_exists(struct replica *r)
 {
-    bool known = r->metadata->founded;
-    r->metadata->founded = true;
+    bool known = r->metadata->cluster_exists;
+    r->metadata->cluster_exists = true;
     return known || !voter_is_new(r);
 }

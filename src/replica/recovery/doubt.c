@@ -49,8 +49,9 @@ void doubt_on_applied(struct replica *r)
 static bool peers_are_current(const struct replica *r)
 {
     for (uint32_t i = 0; i < r->era.configuration.count; i++) {
-        if (i != self_index(r) && (!r->handshakes->of[i].known ||
-                                   r->handshakes->histories[i].latest != r->metadata->met[i].start))
+        if (i != self_index(r) &&
+            (!r->handshakes->of[i].known ||
+             r->handshakes->histories[i].latest != r->metadata->met[i].incarnation))
             return false;
     }
     return true;

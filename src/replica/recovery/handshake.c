@@ -7,7 +7,7 @@
 #include "replica/recovery/state.h"
 
 /* No member restarts this often and no engine reaches this round: such a message is damaged. */
-#define START_JUMP_MAX (UINT64_C(1) << 56)
+#define INCARNATION_JUMP_MAX (UINT64_C(1) << 56)
 #define ROUND_MAX (UINT64_MAX >> 2)
 
 void handshake_init(struct replica *r)
@@ -31,11 +31,11 @@ static struct incarnation last_held(const struct replica *r, uint32_t index)
     return metadata->incarnations[metadata->incarnations_count - 2];
 }
 
-struct bytes handshake_charter(const struct replica *r, uint8_t into[8 * MEMBERS_MAX])
+struct bytes handshake_initial_disks(const struct replica *r, uint8_t into[8 * MEMBERS_MAX])
 {
     struct writer w = writer_of(into, 8 * MEMBERS_MAX);
     bool known = false;
-    for (uint32_t i = 0; i < r->config.identity->founders; i++) {
+    for (uint32_t i = 0; i < r->config.identity->initial_members; i++) {
         write_u64(&w, r->metadata->disks[i]);
         known |= r->metadata->disks[i] != 0;
     }
@@ -56,26 +56,26 @@ static void send_handshake(struct replica *r, uint32_t index, bool ask)
     uint8_t disks[8 * MEMBERS_MAX];
     bool behind = is_behind(r);
     ensure(metadata_is_durable(r));
-    r->handshakes->told_behind |= behind;
+    r->handshakes->sent_behind |= behind;
     struct incarnation held = last_held(r, index);
-    struct message m = {.kind = MESSAGE_GREET,
+    struct message m = {.kind = MESSAGE_HANDSHAKE,
                         .ask = ask,
                         .voter_status = (uint8_t)metadata->voter_status,
                         .behind = behind,
                         .disk = r->config.identity->disk,
                         .previous = held.number,
                         .records = held.records,
-                        .recall = r->handshakes->preparing,
-                        .met = metadata->met[index].start,
+                        .recovering = r->handshakes->preparing,
+                        .met = metadata->met[index].incarnation,
                         .voted = metadata->met[index].voted,
                         .met_log = metadata->met[index].log,
                         .round = engine.ballot.round,
                         .node = engine.ballot.node,
                         .cluster_version = r->config.cluster_version,
                         .slot = engine.next_slot > 0 ? engine.next_slot - 1 : 0,
-                        .inner = handshake_charter(r, disks)};
+                        .inner = handshake_initial_disks(r, disks)};
     if (r->diverged) /* what it remembers belongs to a history that has ended */
-        m = (struct message){MESSAGE_GREET, .voter_status = VOTER_LOST, .disk = m.disk,
+        m = (struct message){MESSAGE_HANDSHAKE, .voter_status = VOTER_LOST, .disk = m.disk,
                              .cluster_version = m.cluster_version, .inner = m.inner};
     struct blob *summary = history_summary(r, index);
     replica_send(r, r->era.configuration.members[index].node, &m, summary);
@@ -137,9 +137,9 @@ void handshake_on_link_up(struct replica *r, int index)
 
 void handshake_announce_caught_up(struct replica *r)
 {
-    if (!r->handshakes->told_behind || is_behind(r))
+    if (!r->handshakes->sent_behind || is_behind(r))
         return;
-    r->handshakes->told_behind = false;
+    r->handshakes->sent_behind = false;
     handshake_request(r, others(r));
 }
 
@@ -147,8 +147,9 @@ void handshake_announce_caught_up(struct replica *r)
 
 static bool plausible(const struct replica *r, int index, const struct message *m)
 {
-    return m->start != 0 && m->start >> 1 <= r->metadata->met[index].start / 2 + START_JUMP_MAX &&
-           m->met >> 1 <= r->incarnation / 2 + START_JUMP_MAX && m->round <= ROUND_MAX &&
+    return m->incarnation != 0 &&
+           m->incarnation >> 1 <= r->metadata->met[index].incarnation / 2 + INCARNATION_JUMP_MAX &&
+           m->met >> 1 <= r->incarnation / 2 + INCARNATION_JUMP_MAX && m->round <= ROUND_MAX &&
            m->voter_status >= VOTER_NEW && m->voter_status <= VOTER_INTACT;
 }
 
@@ -156,10 +157,10 @@ static bool plausible(const struct replica *r, int index, const struct message *
 static bool bootstrapped_separately(struct replica *r, int index, const struct message *m)
 {
     uint8_t buffer[8 * MEMBERS_MAX];
-    struct bytes charter = handshake_charter(r, buffer);
-    if (charter.size == 0 || m->inner.size == 0 || bytes_equal(m->inner, charter))
+    struct bytes disks = handshake_initial_disks(r, buffer);
+    if (disks.size == 0 || m->inner.size == 0 || bytes_equal(m->inner, disks))
         return false;
-    if (time_for(&r->handshakes->warn_ns, replica_now(r), COMPLAINT_NS))
+    if (time_for(&r->handshakes->warn_ns, replica_now(r), WARN_INTERVAL_NS))
         members_log(r, LOG_ERROR,
                     "this member and a peer belong to clusters that were bootstrapped separately: "
                     "stop the member whose data you do not want to keep, move its data directory "
@@ -181,11 +182,11 @@ static void note_held_incarnation(struct replica *r, int index, const struct mes
     struct handshake *handshake = &r->handshakes->of[index];
     if (handshake->holds == m->voted)
         return;
-    bool told = last_held(r, (uint32_t)index).number == m->voted;
+    bool was_sent = last_held(r, (uint32_t)index).number == m->voted;
     handshake->holds = m->voted;
     if (incarnation != NULL)
         metadata_holds(r, index, incarnation);
-    if (!told && m->met != r->incarnation)
+    if (!was_sent && m->met != r->incarnation)
         handshake_request(r, (member_set)1 << index);
 }
 
@@ -193,8 +194,9 @@ static void note_held_incarnation(struct replica *r, int index, const struct mes
  * on record here and all of its log. Any other is outdated or runs on an old disk. */
 static bool continues(const struct peer_record *met, const struct message *m)
 {
-    return m->start > met->start && (m->voter_status != VOTER_INTACT || met->voted == 0 ||
-                                     (m->previous == met->voted && m->records >= met->log));
+    return m->incarnation > met->incarnation &&
+           (m->voter_status != VOTER_INTACT || met->voted == 0 ||
+            (m->previous == met->voted && m->records >= met->log));
 }
 
 bool handshake_record_peer(struct replica *r, int index, const struct message *m)
@@ -203,14 +205,15 @@ bool handshake_record_peer(struct replica *r, int index, const struct message *m
     struct peer_record *met = &r->metadata->met[index];
     bool next = continues(met, m);
     if (next)
-        met->start = m->start;
-    bool votes = m->start == met->start && met->voted != m->start &&
-                 (m->voter_status == VOTER_INTACT || m->recall);
-    bool upgraded = m->start == met->start && met->cluster_version != m->cluster_version;
+        met->incarnation = m->incarnation;
+    bool votes = m->incarnation == met->incarnation && met->voted != m->incarnation &&
+                 (m->voter_status == VOTER_INTACT || m->recovering);
+    bool upgraded =
+        m->incarnation == met->incarnation && met->cluster_version != m->cluster_version;
     if (upgraded)
         met->cluster_version = m->cluster_version;
     if (votes) {
-        met->voted = m->start;
+        met->voted = m->incarnation;
         met->log = m->log;
     }
     if (next || votes || upgraded)
@@ -223,13 +226,13 @@ bool handshake_record_peer(struct replica *r, int index, const struct message *m
 void handshake_keep_report(struct replica *r, int index, const struct message *m)
 {
     struct handshake *handshake = &r->handshakes->of[index];
-    uint64_t start = r->incarnation;
-    bool current =
-        r->metadata->met[index].start == m->start && m->met == start && m->era == r->era.number;
+    uint64_t incarnation = r->incarnation;
+    bool current = r->metadata->met[index].incarnation == m->incarnation && m->met == incarnation &&
+                   m->era == r->era.number;
     if (!current || handshake_is_final(handshake))
         return;
     *handshake = (struct handshake){.known = true,
-                                    .ready = m->voted == start,
+                                    .ready = m->voted == incarnation,
                                     .lost = m->voter_status == VOTER_LOST,
                                     .disk = m->disk,
                                     .slot = m->slot,

@@ -150,7 +150,7 @@ void history_recheck(struct replica *r, member_set peers)
 
 void history_start(struct replica *r)
 {
-    r->handshakes->first_start = r->incarnation;
+    r->handshakes->first_incarnation = r->incarnation;
     history_recheck(r, others(r));
     r->handshakes->suspended = r->handshakes->unchecked;
     publish_withheld(r);
@@ -252,10 +252,11 @@ static bool rollback_is_likely(const struct replica *r, uint16_t peer, const str
 }
 
 /* The number alone does not tell: the incarnations of a wiped or forgotten disk may be higher. */
-static bool is_of_this_process(const struct replica *r, uint64_t start)
+static bool is_of_this_process(const struct replica *r, uint64_t incarnation)
 {
-    uint64_t first = r->handshakes->first_start;
-    return start == first || (start > first && metadata_incarnation(r, start) != NULL);
+    uint64_t first = r->handshakes->first_incarnation;
+    return incarnation == first ||
+           (incarnation > first && metadata_incarnation(r, incarnation) != NULL);
 }
 
 /* Has the peer found a conflict with this member, or with one whose history matches this one's? */
@@ -267,7 +268,7 @@ static bool conflict_is_reported(const struct replica *r, const struct summary *
             continue;
         const struct peer_history *third = &r->handshakes->histories[index];
         if (s->batches[i].node == r->self ? is_of_this_process(r, s->conflicts[i])
-                                          : third->matches && s->conflicts[i] == third->start)
+                                          : third->matches && s->conflicts[i] == third->incarnation)
             return true;
     }
     return false;
@@ -282,16 +283,16 @@ static bool grew_on_old_disk(const struct replica *r, const struct summary *s, u
     for (const struct last_batch *b = s->batches; b < s->batches + s->count; b++) {
         if (b->node == r->self)
             return own > max_u64(b->incarnation, forgotten) ||
-                   (own != b->incarnation && own == r->handshakes->first_start);
+                   (own != b->incarnation && own == r->handshakes->first_incarnation);
     }
     return false;
 }
 
-static void note_conflict(struct replica *r, int index, uint64_t start)
+static void note_conflict(struct replica *r, int index, uint64_t incarnation)
 {
     struct peer_history *peer = &r->handshakes->histories[index];
     bool known = peer->conflict != 0;
-    peer->conflict = max_u64(peer->conflict, start);
+    peer->conflict = max_u64(peer->conflict, incarnation);
     peer->matches = false;
     if (known)
         return;
@@ -327,7 +328,7 @@ static void release_when_settled(struct replica *r, int index, bool likely)
     release(r, index);
 }
 
-static void compare(struct replica *r, int index, uint64_t start, const struct summary *s)
+static void compare(struct replica *r, int index, uint64_t incarnation, const struct summary *s)
 {
     struct peer_history *peer = &r->handshakes->histories[index];
     uint64_t slot = machine_slot(r->machine);
@@ -344,12 +345,13 @@ static void compare(struct replica *r, int index, uint64_t start, const struct s
     bool disproven = compared && !peer->proven && common.slot == min_u64(slot, s->applied.slot);
     if (proven || inferred) {
         peer->proven |= proven;
-        note_conflict(r, index, start);
+        note_conflict(r, index, incarnation);
         release(r, index);
-    } else if (complete && start == peer->start) {
+    } else if (complete && incarnation == peer->incarnation) {
         peer->matches = matches;
         peer->forgotten = matches ? 0 : peer->forgotten;
-        if (matches && (disproven || start > peer->conflict)) { /* or restarted with other data */
+        if (matches &&
+            (disproven || incarnation > peer->conflict)) { /* or restarted with other data */
             peer->conflict = 0;
             peer->proven = false;
         }
@@ -369,14 +371,15 @@ void history_compare(struct replica *r, int index, const struct message *m, stru
     if (payload == NULL && m->slot != 0 &&
         (peer->conflict != 0 || peer->rollback == ROLLBACK_ABANDONED))
         return; /* it was downgraded, and still has its log */
-    if (m->start > peer->start || (m->start == peer->start && peer->rollback != ROLLBACK_ABANDONED))
+    if (m->incarnation > peer->incarnation ||
+        (m->incarnation == peer->incarnation && peer->rollback != ROLLBACK_ABANDONED))
         peer->rollback = (enum rollback)s.rollback;
-    peer->start = max_u64(peer->start, m->start);
-    peer->latest = m->start;
+    peer->incarnation = max_u64(peer->incarnation, m->incarnation);
+    peer->latest = m->incarnation;
     peer->slot = s.applied.slot;
     if (peer->awaited == 0)
         peer->awaited = machine_slot(r->machine);
-    compare(r, index, m->start, &s);
+    compare(r, index, m->incarnation, &s);
     publish_withheld(r);
     for (uint32_t i = 0; i < s.count; i++)
         doubt_on_batch(r, s.batches[i]);

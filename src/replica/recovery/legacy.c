@@ -11,31 +11,32 @@
  * ones. All use this ID instead. It is even, so it matches no new disk. */
 #define DISK_UNKNOWN 2u
 
-static uint64_t start_of(uint64_t disk)
+static uint64_t incarnation_of(uint64_t disk)
 {
     return (uint32_t)(disk >> 32) | 1;
 }
 
-bool legacy_is_start(uint64_t start)
+bool legacy_is_incarnation(uint64_t incarnation)
 {
-    return start <= UINT32_MAX;
+    return incarnation <= UINT32_MAX;
 }
 
 void legacy_replay(struct replica *r, const struct journal_record *record)
 {
     struct metadata *metadata = r->metadata;
     const struct identity *identity = r->config.identity;
-    struct reader reader = reader_of(record->head);
-    uint64_t own = start_of(identity->disk);
-    bool took_part = identity->founders == 1;
+    struct reader reader = reader_of(record->header);
+    uint64_t own = incarnation_of(identity->disk);
+    bool took_part = identity->initial_members == 1;
     r->incarnation = read_u64(&reader);
     for (uint32_t count = read_u8(&reader); count > 0; count--) {
         int index = members_index(r, read_u16(&reader));
         uint64_t disk = read_u64(&reader);
         if (index < 0)
             continue;
-        uint64_t start = disk != 0 ? start_of(disk) : 0;
-        metadata->met[index] = (struct peer_record){.start = start, .voted = start, .holds = own};
+        uint64_t incarnation = disk != 0 ? incarnation_of(disk) : 0;
+        metadata->met[index] =
+            (struct peer_record){.incarnation = incarnation, .voted = incarnation, .holds = own};
         took_part |= disk != 0;
     }
     metadata->incarnations[0] = (struct incarnation){own, UINT64_MAX};
@@ -45,8 +46,8 @@ void legacy_replay(struct replica *r, const struct journal_record *record)
     metadata->legacy = LEGACY_READ;
     /* A member that never heard a peer has promised nothing, and its cluster may not exist. */
     metadata->voter_status = took_part ? VOTER_INTACT : VOTER_NEW;
-    metadata->founded = took_part;
-    for (uint32_t i = 0; i < identity->founders; i++)
+    metadata->cluster_exists = took_part;
+    for (uint32_t i = 0; i < identity->initial_members; i++)
         metadata->disks[i] = took_part ? DISK_UNKNOWN : 0;
 }
 

@@ -13,9 +13,9 @@
 
 /* The upper half counts. The lower half is random, so that incarnations from two copies of one disk
  * differ. */
-static uint64_t start_after(struct replica *r, uint64_t start)
+static uint64_t incarnation_after(struct replica *r, uint64_t incarnation)
 {
-    uint64_t count = (start >> 32) + 1;
+    uint64_t count = (incarnation >> 32) + 1;
     ensure(count <= UINT32_MAX);
     return count << 32 | (uint32_t)replica_random(r);
 }
@@ -31,10 +31,10 @@ void metadata_init(struct replica *r)
  * it. So a member keeps all candidates. An incarnation that is not among them ran on another copy
  * of its disk. */
 
-const struct incarnation *metadata_incarnation(const struct replica *r, uint64_t start)
+const struct incarnation *metadata_incarnation(const struct replica *r, uint64_t incarnation)
 {
     for (uint32_t i = 0; i < r->metadata->incarnations_count; i++) {
-        if (r->metadata->incarnations[i].number == start)
+        if (r->metadata->incarnations[i].number == incarnation)
             return &r->metadata->incarnations[i];
     }
     return NULL;
@@ -47,10 +47,10 @@ static void forget_incarnation(struct metadata *metadata, uint32_t at)
         metadata->incarnations[i] = metadata->incarnations[i + 1];
 }
 
-static bool incarnation_is_held(const struct replica *r, uint64_t start)
+static bool incarnation_is_held(const struct replica *r, uint64_t incarnation)
 {
     for (uint32_t i = 0; i < r->era.configuration.count; i++) {
-        if (r->metadata->met[i].holds == start)
+        if (r->metadata->met[i].holds == incarnation)
             return true;
     }
     return false;
@@ -76,7 +76,7 @@ void metadata_next_incarnation(struct replica *r, uint64_t above)
     if (metadata->incarnations_count > 0)
         metadata->incarnations[metadata->incarnations_count - 1].records = journal_last(r->journal);
     end_legacy_repair(r);
-    r->incarnation = start_after(r, max_u64(above, r->incarnation));
+    r->incarnation = incarnation_after(r, max_u64(above, r->incarnation));
     uint32_t oldest = 0;
     while (metadata->incarnations_count == INCARNATIONS_MAX &&
            incarnation_is_held(r, metadata->incarnations[oldest].number))
@@ -88,12 +88,12 @@ void metadata_next_incarnation(struct replica *r, uint64_t above)
            metadata->incarnations[metadata->incarnations_count - 1].number < r->incarnation);
     metadata->incarnations[metadata->incarnations_count++] =
         (struct incarnation){r->incarnation, UINT64_MAX};
-    metadata->start_lsn = metadata_write(r);
+    metadata->incarnation_lsn = metadata_write(r);
 }
 
 bool metadata_incarnation_is_durable(const struct replica *r)
 {
-    return journal_durable(r->journal) >= r->metadata->start_lsn;
+    return journal_durable(r->journal) >= r->metadata->incarnation_lsn;
 }
 
 uint64_t metadata_lsn(const struct replica *r)
@@ -131,14 +131,14 @@ static void code_peers(struct codec *c, struct replica *r, bool with_versions)
         uint16_t node = r->era.configuration.members[i].node;
         code_u16(c, &node);
         int index = members_index(r, node);
-        int founder = identity_founder(r->config.identity, node);
+        int initial_index = identity_initial_index(r->config.identity, node);
         struct peer_record *met = index >= 0 ? &r->metadata->met[index] : &(struct peer_record){0};
         if (with_versions) {
             code_u16(c, &met->cluster_version);
             continue;
         }
-        code_u64(c, founder >= 0 ? &r->metadata->disks[founder] : &(uint64_t){0});
-        code_u64(c, &met->start);
+        code_u64(c, initial_index >= 0 ? &r->metadata->disks[initial_index] : &(uint64_t){0});
+        code_u64(c, &met->incarnation);
         code_u64(c, &met->voted);
         code_u64(c, &met->log);
         code_u64(c, &met->holds);
@@ -151,7 +151,7 @@ static void code_metadata(struct codec *c, struct replica *r)
     code_u64(c, &r->incarnation);
     code_byte(c, &metadata->voter_status, VOTER_INTACT);
     code_u64(c, &metadata->reach);
-    code_bool(c, &metadata->founded);
+    code_bool(c, &metadata->cluster_exists);
     code_peers(c, r, false);
     code_byte(c, &metadata->incarnations_count, INCARNATIONS_MAX);
     for (uint32_t i = 0; i < metadata->incarnations_count; i++) {
@@ -160,9 +160,9 @@ static void code_metadata(struct codec *c, struct replica *r)
     }
     /* Older records end before these fields. Newer ones may have more. */
     if (code_more(c, true)) {
-        unsigned founders = r->config.identity->founders;
-        code_byte(c, &founders, MEMBERS_MAX);
-        for (uint32_t i = 0; i < founders; i++)
+        unsigned initial_members = r->config.identity->initial_members;
+        code_byte(c, &initial_members, MEMBERS_MAX);
+        for (uint32_t i = 0; i < initial_members; i++)
             code_u64(c, &metadata->disks[i]); /* including removed members */
     }
     if (code_more(c, true))
@@ -194,7 +194,7 @@ uint64_t metadata_write(struct replica *r)
 void metadata_replay(struct replica *r, const struct journal_record *record)
 {
     struct metadata *metadata = r->metadata;
-    struct codec c = {.in = reader_of(record->head)};
+    struct codec c = {.in = reader_of(record->header)};
     if (record->type == RECORD_HOST) {
         legacy_replay(r, record);
     } else if (record->type == RECORD_METADATA) {
@@ -234,12 +234,13 @@ void metadata_lose(struct replica *r)
     r->metadata->voter_status = VOTER_LOST;
 }
 
-bool metadata_trusts(struct replica *r, int index, uint64_t start, uint64_t log)
+bool metadata_trusts(struct replica *r, int index, uint64_t incarnation, uint64_t log)
 {
     struct peer_record *met = &r->metadata->met[index];
-    if (start == 0 || met->start != start || journal_durable(r->journal) < met->lsn)
+    if (incarnation == 0 || met->incarnation != incarnation ||
+        journal_durable(r->journal) < met->lsn)
         return false;
-    if (log > met->log && met->voted == start) {
+    if (log > met->log && met->voted == incarnation) {
         met->log = log;
         r->metadata->grown = true;
     }

@@ -21,7 +21,7 @@
 #include "replica/recovery/state.h"
 
 #define LISTEN_NS (1200 * MILLISECOND) /* for calls from absent or unknown members */
-#define MARKS_NS SECOND                /* between records of the peers' log lengths */
+#define LOG_LENGTHS_NS SECOND          /* between records of the peers' log lengths */
 
 void recovery_init(struct replica *r)
 {
@@ -38,7 +38,7 @@ bool recovery_has_forgotten(const struct replica *r, uint64_t voted, uint64_t lo
     bool began_new = r->metadata->voter_status == VOTER_NEW || r->voter->bootstrapped;
     uint64_t oldest = r->metadata->incarnations[0].number;
     if (r->metadata->voter_status == VOTER_LOST || voted == 0 ||
-        (voted < oldest && !began_new && !legacy_is_start(oldest)))
+        (voted < oldest && !began_new && !legacy_is_incarnation(oldest)))
         return false;
     return incarnation == NULL || log > incarnation->records;
 }
@@ -87,15 +87,15 @@ bool recovery_check_copy(struct replica *r, uint64_t now, bool unknown_caller)
         return false;
     }
     const struct configuration *configuration = &r->era.configuration;
-    enum copy_verdict verdict =
+    enum copy_decision decision =
         recovery_decide_copy(configuration, self_index(r), r->handshakes->of);
-    if (verdict == COPY_RECOVERS) {
+    if (decision == COPY_RECOVERS) {
         members_log(
             r, LOG_INFO,
             "the data directory was copied or moved; this member votes again as soon as it has "
             "caught up with the others",
             0);
-    } else if (verdict == COPY_CURRENT && !copy_may_be_outdated(r, now, unknown_caller)) {
+    } else if (decision == COPY_CURRENT && !copy_may_be_outdated(r, now, unknown_caller)) {
         for (member_set left = other_voters(r); left != 0; left &= left - 1) {
             const struct handshake *report = &r->handshakes->of[__builtin_ctzll(left)];
             ensure(report->ready && !report->lost);
@@ -107,7 +107,7 @@ bool recovery_check_copy(struct replica *r, uint64_t now, bool unknown_caller)
             0);
         origin_confirm(r);
     }
-    return verdict == COPY_RECOVERS;
+    return decision == COPY_RECOVERS;
 }
 
 bool recovery_awaits_confirmation(const struct replica *r)
@@ -120,7 +120,7 @@ bool recovery_awaits_confirmation(const struct replica *r)
 /* The incarnation to which the log last gave this member's vote; 0 for an initial vote. */
 static uint64_t named(const struct replica *r)
 {
-    return r->era.configuration.members[self_index(r)].start;
+    return r->era.configuration.members[self_index(r)].incarnation;
 }
 
 /* Peers may not rely on this member's log until it has delivered slot `reach`. */
@@ -143,7 +143,7 @@ static void become_intact(struct replica *r, uint64_t reach)
 bool recovery_advance(struct replica *r, struct recovery_plan *ret_plan)
 {
     r->voter->awaited = 0;
-    if (!voter_is_lost(r) || !r->metadata->founded || !members_vote(r) ||
+    if (!voter_is_lost(r) || !r->metadata->cluster_exists || !members_vote(r) ||
         replica_now(r) < r->voter->quiet_ns)
         return false;
     member_set abandoned = r->metadata->rollback == ROLLBACK_FOUND ? history_abandoned(r) : 0;
@@ -235,12 +235,12 @@ void recovery_start(struct replica *r)
     bool fresh = r->config.identity->log == 0 && journal_last(r->journal) == 0 &&
                  r->era.number == r->config.identity->era &&
                  machine_slot(r->machine) == r->era.slot;
-    bool founds = identity_founder(r->config.identity, r->self) >= 0;
+    bool is_initial = identity_initial_index(r->config.identity, r->self) >= 0;
     if (r->metadata->voter_status == VOTER_UNKNOWN)
-        r->metadata->voter_status = fresh && founds ? VOTER_NEW : VOTER_LOST;
+        r->metadata->voter_status = fresh && is_initial ? VOTER_NEW : VOTER_LOST;
     if (r->metadata->voter_status == VOTER_LOST && journal_last(r->journal) == 0)
         recovery_log_loss(r, -1);
-    r->metadata->founded |= !founds || r->era.number > 1;
+    r->metadata->cluster_exists |= !is_initial || r->era.number > 1;
     void_outdated_vote(r);
     struct engine_status engine = replica_engine(r);
     if (engine.forgot)
@@ -248,7 +248,7 @@ void recovery_start(struct replica *r)
     if (r->config.alone) { /* no peer is left that remembers more */
         r->metadata->voter_status = VOTER_INTACT;
         r->metadata->rollback = ROLLBACK_NONE;
-        r->metadata->founded = true;
+        r->metadata->cluster_exists = true;
         r->metadata->reach = 0;
     }
     honour_old_leases(r, now, engine.ballot);
@@ -278,16 +278,16 @@ bool recovery_may_start_engine(const struct replica *r, uint64_t now)
 
 /* When the peers' log lengths are recorded next. A handshake waits for the newest record, so on a
  * slow disk it would never be sent if these records did not wait for it. */
-static uint64_t marks_due(const struct replica *r)
+static uint64_t log_lengths_due(const struct replica *r)
 {
-    return r->metadata->grown && r->handshakes->owed == 0 ? r->metadata->written_ns + MARKS_NS
+    return r->metadata->grown && r->handshakes->owed == 0 ? r->metadata->written_ns + LOG_LENGTHS_NS
                                                           : TIME_NEVER;
 }
 
 void recovery_tick(struct replica *r, uint64_t now)
 {
     const struct metadata *metadata = r->metadata;
-    if (now >= marks_due(r))
+    if (now >= log_lengths_due(r))
         metadata_write(r);
     handshake_announce_caught_up(r);
     history_tick(r, now);
@@ -306,7 +306,7 @@ uint64_t recovery_wake(const struct replica *r)
         wake = r->handshakes->ask_ns;
     if (!r->engine_started && voter_is_intact(r))
         wake = min_u64(wake, max_u64(r->voter->patience_ns, r->voter->quiet_ns));
-    return min_u64(wake, marks_due(r));
+    return min_u64(wake, log_lengths_due(r));
 }
 
 void recovery_check(const struct replica *r)

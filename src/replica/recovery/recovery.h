@@ -10,9 +10,9 @@
 
 /* What this member has recorded about a peer. */
 struct peer_record {
-    uint64_t start; /* the peer's newest known incarnation; 0: none */
-    uint64_t voted; /* its last incarnation that may have voted */
-    uint64_t log;   /* how far its log was durable in that incarnation, by its own report */
+    uint64_t incarnation; /* the peer's newest known incarnation; 0: none */
+    uint64_t voted;       /* its last incarnation that may have voted */
+    uint64_t log;         /* how far its log was durable in that incarnation, by its own report */
     uint64_t holds; /* this member's last voting incarnation according to the peer; 0: unknown */
     uint64_t lsn;   /* of the record that holds all this; 0: it was read at startup */
     uint16_t cluster_version; /* the newest cluster version that it supports; 0: unknown */
@@ -33,7 +33,7 @@ void metadata_on_reconfigured(struct replica *r);
 /* Replay has found a gap in the log: the member is lost. */
 void metadata_lose(struct replica *r);
 /* May messages from this incarnation of the peer be processed? Also notes its durable LSN. */
-bool metadata_trusts(struct replica *r, int index, uint64_t start, uint64_t log);
+bool metadata_trusts(struct replica *r, int index, uint64_t incarnation, uint64_t log);
 /* Nothing may be proposed until the incarnation number is on disk. */
 bool metadata_incarnation_is_durable(const struct replica *r);
 
@@ -122,15 +122,15 @@ void bootstrap_replay(struct replica *r, const struct journal_record *record);
 bool bootstrap_continues(struct replica *r);
 /* These four return a reference to the initial disks when they are chosen, and otherwise NULL. */
 struct blob *bootstrap_propose(struct replica *r);
-struct blob *bootstrap_on_message(struct replica *r, uint16_t from, struct bytes head,
-                                  struct blob *charter);
+struct blob *bootstrap_on_message(struct replica *r, uint16_t from, struct bytes header,
+                                  struct blob *disks);
 struct blob *bootstrap_on_durable(struct replica *r);
 struct blob *bootstrap_on_time(struct replica *r);
 /* Is this a well-formed list of initial disks, and has this member none yet? */
-bool bootstrap_needs(const struct replica *r, struct bytes charter);
+bool bootstrap_needs(const struct replica *r, struct bytes disks);
 /* These two return false if a new member turns out to be lost: the cluster began without its disk.
  */
-bool bootstrap_adopt(struct replica *r, struct bytes charter) MUST_CHECK;
+bool bootstrap_adopt(struct replica *r, struct bytes disks) MUST_CHECK;
 bool bootstrap_on_cluster_exists(struct replica *r) MUST_CHECK;
 
 /* --- recovery.c: losing the vote and recovering it -------------------------------------------- */

@@ -37,7 +37,7 @@ struct recovery_plan {
     struct ballot ballot; /* it must promise this ballot */
 };
 
-enum copy_verdict {
+enum copy_decision {
     COPY_WAITS,    /* a voter that has not answered may have seen a later state of this member */
     COPY_RECOVERS, /* it gives up its vote, and recovers it from the others */
     COPY_CURRENT,  /* every other voter has answered, and none has seen a later state */
@@ -62,7 +62,7 @@ struct recovery_plan recovery_decide(const struct configuration *configuration, 
 /* What a member does whose data directory is a copy. Recovery is preferred, because it also covers
  * the last second before a copy of a running member, which peers may not have recorded. It is
  * impossible when too many directories were copied, as in a move of the whole cluster. */
-enum copy_verdict recovery_decide_copy(const struct configuration *configuration, uint32_t self,
-                                       const struct handshake *handshakes);
+enum copy_decision recovery_decide_copy(const struct configuration *configuration, uint32_t self,
+                                        const struct handshake *handshakes);
 
 #endif

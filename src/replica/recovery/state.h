@@ -28,12 +28,12 @@ enum rollback {
 };
 
 struct metadata {
-    uint64_t start_lsn; /* of the first record with the current incarnation */
+    uint64_t incarnation_lsn; /* of the first record with the current incarnation */
     enum voter_status voter_status;
     enum rollback rollback;
     bool gap;       /* replay found that the log lacks records */
     uint64_t reach; /* after a recovery: no peer relies on this member's log before this slot */
-    bool founded;   /* the cluster is known to exist */
+    bool cluster_exists;         /* the cluster is known to exist */
     uint64_t disks[MEMBERS_MAX]; /* the disk IDs of the initial members; 0: absent */
     struct peer_record met[MEMBERS_MAX];
     uint64_t lease_ns; /* the longest read lease that this member may have granted */
@@ -54,8 +54,8 @@ struct origin {
 
 /* What the summaries of a peer have shown (history.c). */
 struct peer_history {
-    uint64_t start;  /* the highest incarnation that sent one */
-    uint64_t latest; /* the incarnation that sent the latest; 0: none since a member started */
+    uint64_t incarnation; /* the highest incarnation that sent one */
+    uint64_t latest;      /* the incarnation that sent the latest; 0: none since a member started */
     enum rollback rollback;
     uint64_t slot;      /* the last that it has applied */
     uint64_t conflict;  /* its highest incarnation whose history conflicts with this one; 0: none */
@@ -90,9 +90,9 @@ struct handshakes {
     uint64_t ask_ns;  /* when missing reports are requested again */
     uint64_t warn_ns; /* no warning before */
     bool preparing;   /* peers are asked to record this incarnation as a voting one */
-    bool told_behind; /* peers were told that this member is behind, and must hear when it is not */
+    bool sent_behind; /* peers were told that this member is behind, and must hear when it is not */
     struct handshake of[MEMBERS_MAX];
-    uint64_t first_start; /* the incarnation with which this process began */
+    uint64_t first_incarnation; /* the incarnation with which this process began */
     /* Peers whose history was not compared since the last start of a member. */
     member_set unchecked;
     member_set suspended; /* those of them that have been silent */
@@ -137,10 +137,10 @@ void legacy_replay(struct replica *r, const struct journal_record *record);
 void legacy_repair(struct metadata *metadata, const struct metadata *before);
 /* Does this incarnation stand for a disk's time under the first release? Such numbers have no
  * order. */
-bool legacy_is_start(uint64_t start);
+bool legacy_is_incarnation(uint64_t incarnation);
 
 /* metadata.c. NULL if this member does not remember that incarnation. */
-const struct incarnation *metadata_incarnation(const struct replica *r, uint64_t start);
+const struct incarnation *metadata_incarnation(const struct replica *r, uint64_t incarnation);
 /* The peer remembers this incarnation as the last voting one. Drops those that no peer holds. */
 void metadata_holds(struct replica *r, int index, const struct incarnation *incarnation);
 bool metadata_is_durable(const struct replica *r);
@@ -172,6 +172,6 @@ member_set handshake_missing(const struct replica *r);
 /* Tells the peers when this member is no longer behind. */
 void handshake_announce_caught_up(struct replica *r);
 /* The initial disks as they are sent; empty if this member does not know them. */
-struct bytes handshake_charter(const struct replica *r, uint8_t into[8 * MEMBERS_MAX]);
+struct bytes handshake_initial_disks(const struct replica *r, uint8_t into[8 * MEMBERS_MAX]);
 
 #endif

@@ -10,27 +10,27 @@ static member_set without_data(const struct replica *r)
     return set;
 }
 
-/* NULL if there is nothing to report. `ret_whom` gets the members that the message refers to. */
-static const char *complaint(const struct replica *r, member_set *ret_whom)
+/* NULL if there is nothing to report. `ret_members` gets the members that the message refers to. */
+static const char *warning_text(const struct replica *r, member_set *ret_members)
 {
     bool is_new = r->metadata->voter_status == VOTER_NEW;
-    *ret_whom = others(r) & ~reported(r, VOTER_UNKNOWN) & ~(is_new ? r->config.absent : 0);
+    *ret_members = others(r) & ~reported(r, VOTER_UNKNOWN) & ~(is_new ? r->config.absent : 0);
     if (r->metadata->voter_status == VOTER_INTACT) {
-        *ret_whom |= without_data(r);
+        *ret_members |= without_data(r);
         return "the data directory was copied or moved, and may be out of date: this member does "
                "not vote until every other voter has confirmed it, and these are unreachable or "
                "have lost their own data. If this directory is the member's latest state, restart "
                "it once with --data-dir-moved; with an old copy that flag can lose acknowledged "
                "writes";
     }
-    if (*ret_whom != 0 && is_new)
+    if (*ret_members != 0 && is_new)
         return "waiting for the remaining initial members to start. To bootstrap without one that "
                "has never had data, name it in --initial-cluster-without";
-    if (*ret_whom != 0)
+    if (*ret_members != 0)
         return "this member has lost data, and cannot vote until these members answer or a quorum "
                "of intact members restores its vote; start them";
-    *ret_whom = reported(r, VOTER_LOST);
-    if (is_new && *ret_whom != 0)
+    *ret_members = reported(r, VOTER_LOST);
+    if (is_new && *ret_members != 0)
         return "no member has the cluster's bootstrap record, and these members have lost their "
                "data: if the cluster never served clients, restart them with empty data "
                "directories";
@@ -38,13 +38,13 @@ static const char *complaint(const struct replica *r, member_set *ret_whom)
     if (is_new && !quorum_phase2(&r->era.configuration.quorums, present))
         return "bootstrapping a cluster needs more than half of its members: start some of those "
                "that --initial-cluster-without names";
-    if (is_new && replica_now(r) < r->voter->listen_ns + COMPLAINT_NS)
+    if (is_new && replica_now(r) < r->voter->listen_ns + WARN_INTERVAL_NS)
         return NULL;
     if (is_new)
         return "the bootstrap is waiting, because another initial member still expects a peer: "
                "check the members' logs, and give all of them the same --initial-cluster-without";
-    if ((*ret_whom & ~without_data(r)) != 0) {
-        *ret_whom &= ~without_data(r);
+    if ((*ret_members & ~without_data(r)) != 0) {
+        *ret_members &= ~without_data(r);
         return "this member has lost data, and cannot recover from these members yet: they are "
                "catching up, or their data directories are unconfirmed copies; see their logs";
     }
@@ -56,13 +56,13 @@ static const char *complaint(const struct replica *r, member_set *ret_whom)
 
 void voter_warn(struct replica *r, uint64_t now)
 {
-    member_set whom;
+    member_set members;
     const char *what = NULL;
     if (!voter_is_intact(r) && now >= r->handshakes->warn_ns &&
         (members_vote(r) || r->metadata->voter_status == VOTER_NEW))
-        what = complaint(r, &whom);
+        what = warning_text(r, &members);
     if (what == NULL)
         return;
-    r->handshakes->warn_ns = now + COMPLAINT_NS;
-    members_log(r, LOG_WARN, what, whom);
+    r->handshakes->warn_ns = now + WARN_INTERVAL_NS;
+    members_log(r, LOG_WARN, what, members);
 }

@@ -19,7 +19,7 @@ void compaction_init(struct replica *r)
 void compaction_on_applied(struct replica *r)
 {
     /* Each hash reads the whole store. etcd also has none for compactions from before its start. */
-    if (!r->ready_told)
+    if (!r->ready)
         store_skip_compaction_hash(machine_store(r->machine));
     /* The loop does not run during replay, and the log may hold more versions than fit in memory.
      */

@@ -27,7 +27,7 @@ void disks_on_reconfigured(struct replica *r)
     memset(r->disks->full_ns, 0, sizeof r->disks->full_ns);
 }
 
-static void tell_full(struct replica *r)
+static void report_full(struct replica *r)
 {
     for (uint32_t i = 0; i < r->era.configuration.count; i++) {
         uint16_t node = r->era.configuration.members[i].node;
@@ -38,10 +38,10 @@ static void tell_full(struct replica *r)
 
 member_set disks_with_space(const struct replica *r, uint64_t now)
 {
-    member_set room = 0;
+    member_set with_space = 0;
     for (uint32_t i = 0; i < r->era.configuration.count; i++)
-        room |= (member_set)(r->disks->full_ns[i] <= now) << i;
-    return room;
+        with_space |= (member_set)(r->disks->full_ns[i] <= now) << i;
+    return with_space;
 }
 
 bool replica_writable(const struct replica *r)
@@ -62,9 +62,9 @@ void disks_tick(struct replica *r, uint64_t now)
     struct disks *s = r->disks;
     bool full = journal_full(r->journal);
     if (full && time_for(&s->look_ns, now, SECOND)) {
-        journal_try_again(r->journal);
-        if (journal_starves(r->journal))
-            tell_full(r);
+        journal_retry(r->journal);
+        if (journal_low_on_space(r->journal))
+            report_full(r);
     }
     note(r, &r->quorum_disks_full,
          now < s->full_last_ns &&

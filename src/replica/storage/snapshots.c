@@ -180,7 +180,7 @@ static bool produce(void *owner, struct buffer *slice)
     s->written += slice->size - before;
     s->held = more && paced(r);
     if (s->held)
-        snapshot_write_hold(s->writer, true);
+        snapshot_write_pause(s->writer, true);
     return more;
 }
 
@@ -216,7 +216,7 @@ void snapshots_tick(struct replica *r)
     struct snapshots *s = r->snapshots;
     if (s->held && !paced(r)) {
         s->held = false;
-        snapshot_write_hold(s->writer, false);
+        snapshot_write_pause(s->writer, false);
     }
 }
 

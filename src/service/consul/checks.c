@@ -39,7 +39,7 @@ static bool check_load(const struct mutation *m, struct bytes node, struct bytes
     return found;
 }
 
-static void tell_probers(const struct mutation *m, const struct consul_check *check)
+static void notify_probers(const struct mutation *m, const struct consul_check *check)
 {
     struct consul_event event = {CONSUL_TOPIC_PROBE, check->node, check->id, m->index};
     machine_emit(m->machine, SERVICE_CONSUL, &event);
@@ -63,7 +63,7 @@ static void check_store(struct mutation *m, const struct consul_check *old,
     code_consul_check(&c, &check);
     mutation_put_encoded(m, key_of_id(&key, ROW_CHECK, check.node, check.id));
     if (is_probed(old) || is_probed(&check))
-        tell_probers(m, &check);
+        notify_probers(m, &check);
     if (!visible)
         return;
     mutation_announce(m, &m->indexes->checks, CONSUL_TOPIC_CHECKS, BYTES_EMPTY);
@@ -152,7 +152,7 @@ void check_remove(struct mutation *m, struct bytes node, struct bytes id)
     mutation_announce(m, &m->indexes->checks, CONSUL_TOPIC_CHECKS, BYTES_EMPTY);
     node_touch(m, node, check.service_id);
     if (is_probed(&check))
-        tell_probers(m, &check);
+        notify_probers(m, &check);
 }
 
 /* --- Reports ---------------------------------------------------------------------------------- */

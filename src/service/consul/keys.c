@@ -108,7 +108,7 @@ static struct consul_entry entry_copy(const struct run *run, struct consul_entry
     return entry;
 }
 
-static void give(struct run *run, struct consul_entry entry, bool with_value)
+static void add_result(struct run *run, struct consul_entry entry, bool with_value)
 {
     struct consul_result *result = run->result;
     entry.value = with_value ? entry.value : BYTES_EMPTY;
@@ -183,7 +183,7 @@ static enum consul_cause run_write(struct run *run, const struct consul_op *op,
     entry_put(run->mutation, old, entry);
     if (run->answers)
         ensure(consul_entry(run->machine, op->key, &entry));
-    give(run, entry, false);
+    add_result(run, entry, false);
     return CONSUL_CAUSE_NONE;
 }
 
@@ -201,7 +201,7 @@ static enum consul_cause run_read(struct run *run, const struct consul_op *op,
         return CONSUL_CAUSE_STALE;
     if (op->verb == CONSUL_CHECK_SESSION && !held_by(entry, op->session))
         return CONSUL_CAUSE_HELD;
-    give(run, *entry, op->verb == CONSUL_GET || op->verb == CONSUL_GET_OR_EMPTY);
+    add_result(run, *entry, op->verb == CONSUL_GET || op->verb == CONSUL_GET_OR_EMPTY);
     return CONSUL_CAUSE_NONE;
 }
 
@@ -244,7 +244,7 @@ static enum consul_cause run_op(struct run *run, const struct consul_op *op)
     if (op->verb == CONSUL_GET_TREE) {
         struct consul_cursor cursor = consul_entries(run->machine, op->key);
         while (run->bytes <= CONSUL_RESULTS_MAX && consul_entries_next(&cursor, &entry))
-            give(run, entry, true);
+            add_result(run, entry, true);
         return CONSUL_CAUSE_NONE;
     }
     bool exists = consul_entry(run->machine, op->key, &entry);

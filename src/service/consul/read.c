@@ -189,7 +189,7 @@ uint64_t consul_node_index(const struct machine *machine, struct bytes name)
 {
     struct consul_node node;
     const struct consul_indexes *indexes = consul_indexes(machine);
-    return consul_node(machine, name, &node) ? max_u64(node.contents_index, indexes->leap)
+    return consul_node(machine, name, &node) ? max_u64(node.contents_index, indexes->bump)
                                              : indexes->nodes;
 }
 
@@ -217,7 +217,7 @@ uint64_t consul_service_index(const struct machine *machine, struct bytes name)
     struct row_key key;
     uint64_t index = row_number(machine, key_of_name(&key, ROW_SERVICE, name));
     const struct consul_indexes *indexes = consul_indexes(machine);
-    return index != 0 ? max_u64(index, indexes->leap) : indexes->extinction;
+    return index != 0 ? max_u64(index, indexes->bump) : indexes->extinction;
 }
 
 bool consul_check(const struct machine *machine, struct bytes node, struct bytes id,

@@ -65,7 +65,7 @@ void code_consul_cache(struct codec *c, struct consul_cache *cache)
     struct consul_indexes *i = &cache->indexes;
     uint64_t *const fields[] = {
         &i->latest, &i->keys,       &i->sessions, &i->nodes, &i->services,
-        &i->checks, &i->extinction, &i->floor,    &i->leap,  &cache->tombstone_bytes};
+        &i->checks, &i->extinction, &i->floor,    &i->bump,  &cache->tombstone_bytes};
     for (size_t k = 0; k < COUNT_OF(fields); k++)
         code_u64(c, fields[k]);
 }

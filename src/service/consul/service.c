@@ -2,7 +2,7 @@
 #include "service/consul/mutation.h"
 
 /* After a restore or a forced recovery, the index skips every value that clients may have seen. */
-#define INDEX_LEAP (UINT64_C(1) << 32)
+#define INDEX_BUMP (UINT64_C(1) << 32)
 #define RECORD_COST 512u /* for the fixed fields, and the rows that refer to a record */
 #define LINK_COST (KEYSPACE_ROW_OVERHEAD + 24u)
 #define ENTRY_COST (KEYSPACE_ROW_OVERHEAD + 56u + LINK_COST) /* its row, and that of its lock */
@@ -136,7 +136,7 @@ static void raise_index(struct mutation *m, uint64_t index)
     struct consul_indexes *i = m->indexes;
     m->index = max_u64(m->index, index + 1);
     i->keys = i->sessions = i->nodes = i->services = i->checks = i->extinction = m->index;
-    i->leap = m->index;
+    i->bump = m->index;
     mutation_announce(m, &i->floor, CONSUL_TOPIC_ALL, BYTES_EMPTY);
 }
 
@@ -207,9 +207,9 @@ static uint32_t fire(struct machine *machine)
 
 /* --- Snapshots and recovery ------------------------------------------------------------------- */
 
-static uint64_t leap_target(const struct machine *machine)
+static uint64_t bump_target(const struct machine *machine)
 {
-    return min_u64(consul_indexes(machine)->latest + INDEX_LEAP, CONSUL_INDEX_MAX);
+    return min_u64(consul_indexes(machine)->latest + INDEX_BUMP, CONSUL_INDEX_MAX);
 }
 
 /* Sessions are kept. Ending them would free locks whose holders still rely on their TTL. */
@@ -219,7 +219,7 @@ static enum status loaded(struct machine *machine, bool backup)
         return STATUS_INVALID;
     if (backup && consul_indexes(machine)->latest != 0) {
         struct mutation m = mutation_begin(machine);
-        raise_index(&m, leap_target(machine));
+        raise_index(&m, bump_target(machine));
         mutation_end(&m);
     }
     return STATUS_OK;
@@ -228,7 +228,7 @@ static enum status loaded(struct machine *machine, bool backup)
 static bool recovery_command(const struct machine *machine, struct command *ret_command)
 {
     *ret_command = (struct command){.kind = COMMAND_CONSUL_RAISE_INDEX,
-                                    .payload = CONSUL_PAYLOAD(.index = leap_target(machine))};
+                                    .payload = CONSUL_PAYLOAD(.index = bump_target(machine))};
     return consul_indexes(machine)->latest != 0;
 }
 

@@ -7,9 +7,9 @@
 #define KEYS_MAX 8U        /* that the audit log lists for a transaction */
 #define COPY_OVERHEAD 256u /* bytes, for a key, its version and a lease */
 
-static const struct command *itself(const struct command *command, struct command *room)
+static const struct command *itself(const struct command *command, struct command *buffer)
 {
-    (void)room;
+    (void)buffer;
     return command;
 }
 
@@ -213,15 +213,15 @@ static enum refusal apply_copy(struct machine *machine, const struct command *co
     memset(machine->lease_writers, 0, sizeof machine->lease_writers);
     for (uint32_t i = 0; i < copy->changes_count;) {
         int64_t revision = copy->changes[i].mod_revision;
-        store_leap(store, revision - 1);
+        store_bump(store, revision - 1);
         store_begin(store);
         for (; i < copy->changes_count && copy->changes[i].mod_revision == revision; i++)
             copy_change(store, &copy->changes[i], copy->without_past, receiving);
         store_commit(store);
     }
-    store_leap(store, copy->upto);
+    store_bump(store, copy->upto);
     if (copy->upto > copy->after)
-        moments_forget(machine);
+        timestamps_forget(machine);
     if (copy->without_past)
         store_compact(store, copy->upto);
     for (uint32_t i = 0; i < copy->leases_count; i++)

@@ -13,7 +13,7 @@
 
 #define REFUSAL_LOCK_NAME REFUSAL(50)
 #define REFUSAL_LOCK_MODE REFUSAL(51) /* the lease is already queued in another mode */
-#define REFUSAL_LINE_TOO_LONG REFUSAL(52)
+#define REFUSAL_QUEUE_TOO_LONG REFUSAL(52)
 #define REFUSAL_ARRIVAL_INVALID REFUSAL(53)
 #define REFUSAL_NO_BARRIER REFUSAL(54) /* the key of that name holds no phase */
 #define REFUSAL_BARRIER_AHEAD REFUSAL(55)
@@ -22,7 +22,7 @@
 /* The maximum size in bytes of the name of a lock, a barrier or a party. */
 #define LOCK_NAME_MAX 1024u
 /* These limits keep steps short: a wait queue is read, and a phase deleted, in one step. */
-#define LOCK_LINE_MAX 20000u
+#define LOCK_QUEUE_MAX 20000u
 #define BARRIER_PARTIES_MAX 10000u
 /* The `shared_by` of a reader, which conflicts only with writers. */
 #define LOCK_READERS UINT32_MAX

@@ -4,13 +4,13 @@
 
 #define SHARED "~"
 #define PHASE "phase "
-#define NUMBERS_ROOM 48u
+#define NUMBERS_SIZE 48u
 
 /* Returns "NAME/" in a buffer with space for numbers and for `more` bytes. */
 static struct text under(struct arena *arena, struct bytes name, size_t more)
 {
-    size_t room = name.size + more + NUMBERS_ROOM;
-    struct text key = text_of(arena_alloc(arena, room), room);
+    size_t space = name.size + more + NUMBERS_SIZE;
+    struct text key = text_of(arena_alloc(arena, space), space);
     text_bytes(&key, name);
     text_add(&key, "/");
     return key;
@@ -56,19 +56,19 @@ static struct text of_lease(struct arena *arena, struct bytes name, int64_t leas
     return key;
 }
 
-struct key_range lock_line(struct arena *arena, struct bytes name)
+struct key_range lock_keys(struct arena *arena, struct bytes name)
 {
     return beginning_with(arena, under(arena, name, 0));
 }
 
-struct key_range lock_line_shared(struct arena *arena, struct bytes name)
+struct key_range lock_keys_shared(struct arena *arena, struct bytes name)
 {
     struct text prefix = under(arena, name, 0);
     text_add(&prefix, SHARED);
     return beginning_with(arena, prefix);
 }
 
-struct key_range lock_line_shared_of(struct arena *arena, struct bytes name, int64_t lease)
+struct key_range lock_keys_shared_of(struct arena *arena, struct bytes name, int64_t lease)
 {
     return beginning_with(arena, of_lease(arena, name, lease, true));
 }
@@ -83,8 +83,8 @@ struct bytes lock_key(struct arena *arena, const struct command_lock *lock)
 
 bool lock_key_name(struct bytes key, int64_t lease, struct bytes *ret_name)
 {
-    char room[NUMBERS_ROOM];
-    struct text end = text_of(room, sizeof room);
+    char space[NUMBERS_SIZE];
+    struct text end = text_of(space, sizeof space);
     size_t before;
     bool shared = last_number(key, &before) != 0 && before > 0 && key.data[before - 1] == '.';
     size_t size = shared ? before : key.size;
@@ -93,7 +93,7 @@ bool lock_key_name(struct bytes key, int64_t lease, struct bytes *ret_name)
     if (size < end.size || size - end.size > LOCK_NAME_MAX)
         return false;
     *ret_name = bytes_of(key.data, size - end.size);
-    return bytes_is(bytes_of(key.data + ret_name->size, end.size), room);
+    return bytes_is(bytes_of(key.data + ret_name->size, end.size), space);
 }
 
 uint32_t lock_key_shared_by(struct bytes name, struct bytes key)
@@ -110,26 +110,26 @@ bool lock_holds(uint32_t shared_by, uint64_t older, bool older_exclusive)
     return shared_by == 0 ? older == 0 : !older_exclusive && older < shared_by;
 }
 
-enum refusal lock_line_read(const struct store *store, struct bytes name, struct arena *arena,
+enum refusal lock_keys_read(const struct store *store, struct bytes name, struct arena *arena,
                             struct range_result *ret_keys)
 {
-    struct range_query query = {.range = lock_line(arena, name), .keys_only = true};
-    if (store_count(store, &query.range) > LOCK_LINE_MAX)
-        return REFUSAL_LINE_TOO_LONG;
+    struct range_query query = {.range = lock_keys(arena, name), .keys_only = true};
+    if (store_count(store, &query.range) > LOCK_QUEUE_MAX)
+        return REFUSAL_QUEUE_TOO_LONG;
     return store_range(store, &query, arena, ret_keys);
 }
 
 enum refusal lock_leader(const struct store *store, struct bytes name, struct arena *arena,
                          struct kv *ret_leader)
 {
-    struct range_result line;
-    enum refusal refusal = lock_line_read(store, name, arena, &line);
+    struct range_result queue;
+    enum refusal refusal = lock_keys_read(store, name, arena, &queue);
     if (refusal != REFUSAL_NONE)
         return refusal;
     const struct kv *oldest = NULL;
-    for (uint32_t i = 0; i < line.kvs_count; i++) {
-        if (oldest == NULL || line.kvs[i].create_revision < oldest->create_revision)
-            oldest = &line.kvs[i];
+    for (uint32_t i = 0; i < queue.kvs_count; i++) {
+        if (oldest == NULL || queue.kvs[i].create_revision < oldest->create_revision)
+            oldest = &queue.kvs[i];
     }
     bool found = oldest != NULL && store_get(store, oldest->key, arena, ret_leader);
     return found ? REFUSAL_NONE : REFUSAL_KEY_NOT_FOUND;
@@ -187,7 +187,7 @@ struct bytes barrier_key(struct arena *arena, const struct command_arrive *arriv
 
 struct bytes barrier_phase_text(struct arena *arena, uint64_t phase)
 {
-    struct text value = text_of(arena_alloc(arena, NUMBERS_ROOM), NUMBERS_ROOM);
+    struct text value = text_of(arena_alloc(arena, NUMBERS_SIZE), NUMBERS_SIZE);
     text_add(&value, PHASE);
     text_u64(&value, phase);
     return bytes_of(value.data, value.size);

@@ -14,9 +14,9 @@
 #include "service/lock/command.h"
 
 /* The ranges of all keys under NAME/, of the shared ones, and of the shared ones of one lease. */
-struct key_range lock_line(struct arena *arena, struct bytes name);
-struct key_range lock_line_shared(struct arena *arena, struct bytes name);
-struct key_range lock_line_shared_of(struct arena *arena, struct bytes name, int64_t lease);
+struct key_range lock_keys(struct arena *arena, struct bytes name);
+struct key_range lock_keys_shared(struct arena *arena, struct bytes name);
+struct key_range lock_keys_shared_of(struct arena *arena, struct bytes name, int64_t lease);
 struct bytes lock_key(struct arena *arena, const struct command_lock *lock);
 /* Returns whether lock_key could have made the key for that lease. The name is borrowed from it. */
 bool lock_key_name(struct bytes key, int64_t lease, struct bytes *ret_name);
@@ -26,11 +26,11 @@ uint32_t lock_key_shared_by(struct bytes name, struct bytes key);
 /* Returns whether a key holds the lock, given the number of older keys and whether one of them is
  * exclusive. Younger keys never matter, so a holder never loses the lock to a newcomer. */
 bool lock_holds(uint32_t shared_by, uint64_t older, bool older_exclusive);
-/* The keys of a wait queue in key order, without values. Fails with REFUSAL_LINE_TOO_LONG. */
-enum refusal lock_line_read(const struct store *store, struct bytes name, struct arena *arena,
+/* The keys of a wait queue in key order, without values. Fails with REFUSAL_QUEUE_TOO_LONG. */
+enum refusal lock_keys_read(const struct store *store, struct bytes name, struct arena *arena,
                             struct range_result *ret_keys);
 /* The oldest key of a wait queue, borrowed from the store. Fails with REFUSAL_KEY_NOT_FOUND or
- * REFUSAL_LINE_TOO_LONG. */
+ * REFUSAL_QUEUE_TOO_LONG. */
 enum refusal lock_leader(const struct store *store, struct bytes name, struct arena *arena,
                          struct kv *ret_leader);
 

@@ -43,7 +43,7 @@ static enum refusal authorize_lock(const struct authority *authority, const stru
 {
     const struct command_lock *lock = LOCK_COMMAND(command);
     struct put put = {.key = lock_key(authority->arena, lock), .lease = lock->lease};
-    return authorize_joining(authority, command->who, put, lock_line(authority->arena, lock->name));
+    return authorize_joining(authority, command->who, put, lock_keys(authority->arena, lock->name));
 }
 
 static uint64_t cost_lock(const struct command *command)
@@ -58,12 +58,12 @@ static uint64_t count_of(const struct store *store, struct key_range range)
 }
 
 /* Counts the lease's keys in the queue, in any mode. With two, a lease could wait for itself. */
-static uint64_t places_of_lease(struct machine *machine, struct command_lock lock)
+static uint64_t keys_of_lease(struct machine *machine, struct command_lock lock)
 {
     struct arena *arena = &machine->scratch;
     lock.shared_by = 0;
     return count_of(machine->store, (struct key_range){.key = lock_key(arena, &lock)}) +
-           count_of(machine->store, lock_line_shared_of(arena, lock.name, lock.lease));
+           count_of(machine->store, lock_keys_shared_of(arena, lock.name, lock.lease));
 }
 
 /* `again`: this key already exists. `all`: the number of keys in the wait queue. */
@@ -72,9 +72,9 @@ static enum refusal admit_lock(struct machine *machine, const struct command_loc
 {
     if (store_put_check(machine->store, put) != REFUSAL_NONE)
         return REFUSAL_LEASE_NOT_FOUND;
-    if (places_of_lease(machine, *lock) > again)
+    if (keys_of_lease(machine, *lock) > again)
         return REFUSAL_LOCK_MODE;
-    return all - again >= LOCK_LINE_MAX ? REFUSAL_LINE_TOO_LONG : REFUSAL_NONE;
+    return all - again >= LOCK_QUEUE_MAX ? REFUSAL_QUEUE_TOO_LONG : REFUSAL_NONE;
 }
 
 static enum refusal foresee_lock(struct machine *machine, const struct command *command)
@@ -83,7 +83,7 @@ static enum refusal foresee_lock(struct machine *machine, const struct command *
     const struct put put = {.key = lock_key(&machine->scratch, lock), .lease = lock->lease};
     bool again = store_get(machine->store, put.key, NULL, &(struct kv){0});
     return admit_lock(machine, lock, &put, again,
-                      count_of(machine->store, lock_line(&machine->scratch, lock->name)));
+                      count_of(machine->store, lock_keys(&machine->scratch, lock->name)));
 }
 
 static enum refusal apply_lock(struct machine *machine, const struct command *command)
@@ -95,11 +95,11 @@ static enum refusal apply_lock(struct machine *machine, const struct command *co
     struct put put = {.key = lock_key(arena, lock), .value = lock->value, .lease = lock->lease};
     struct kv before;
     bool again = store_get(store, put.key, NULL, &before);
-    uint64_t all = count_of(store, lock_line(arena, lock->name));
+    uint64_t all = count_of(store, lock_keys(arena, lock->name));
     enum refusal refusal = admit_lock(machine, lock, &put, again, all);
     if (refusal != REFUSAL_NONE)
         return refusal;
-    bool exclusive = count_of(store, lock_line_shared(arena, lock->name)) < all;
+    bool exclusive = count_of(store, lock_keys_shared(arena, lock->name)) < all;
     result->ahead = (uint32_t)(all - again);
     result->acquired = lock_holds(lock->shared_by, all - again, exclusive);
     if (lock->try_only && !result->acquired && !again)
@@ -132,13 +132,13 @@ static void code_withdraw(struct codec *c, struct command *command)
 static enum refusal apply_withdraw(struct machine *machine, const struct command *command)
 {
     const struct command_withdraw *withdraw = WITHDRAW_COMMAND(command);
-    struct key_range place = {.key = withdraw->key};
+    struct key_range range = {.key = withdraw->key};
     struct kv kv;
-    if (!store_get(machine->store, place.key, NULL, &kv) || kv.mod_revision != withdraw->token)
+    if (!store_get(machine->store, range.key, NULL, &kv) || kv.mod_revision != withdraw->token)
         return REFUSAL_NONE;
     LOCK_RESULT(&machine->result)->withdrawn = true;
     store_begin(machine->store);
-    (void)store_delete(machine->store, &place);
+    (void)store_delete(machine->store, &range);
     store_commit(machine->store);
     return REFUSAL_NONE;
 }
@@ -200,11 +200,11 @@ static enum refusal join_phase(struct machine *machine, const struct command_arr
 {
     struct store *store = machine->store;
     struct arena *arena = &machine->scratch;
-    char room[16];
-    struct text parties = text_of(room, sizeof room);
+    char buffer[16];
+    struct text parties = text_of(buffer, sizeof buffer);
     text_u64(&parties, arrive->parties);
     struct put put = {
-        .key = barrier_key(arena, arrive), .value = bytes_text(room), .lease = arrive->lease};
+        .key = barrier_key(arena, arrive), .value = bytes_text(buffer), .lease = arrive->lease};
     struct range_query query = {.range = barrier_arrivals(arena, arrive->name, arrive->phase),
                                 .limit = 1};
     struct range_result others;
@@ -277,11 +277,11 @@ static struct footprint footprint(const struct command *command, struct arena *a
     const struct command_lock *lock = LOCK_COMMAND(command);
     const struct command_arrive *arrive = ARRIVE_COMMAND(command);
     if (command->kind == COMMAND_LOCK)
-        return (struct footprint){{{TOUCH_RANGE, true, .range = lock_line(arena, lock->name)},
+        return (struct footprint){{{TOUCH_RANGE, true, .range = lock_keys(arena, lock->name)},
                                    {TOUCH_LEASE, true, .lease = lock->lease}},
                                   2};
     if (command->kind == COMMAND_ARRIVE)
-        return (struct footprint){{{TOUCH_RANGE, true, .range = lock_line(arena, arrive->name)},
+        return (struct footprint){{{TOUCH_RANGE, true, .range = lock_keys(arena, arrive->name)},
                                    {TOUCH_RANGE, true, .range.key = arrive->name},
                                    {TOUCH_LEASE, true, .lease = arrive->lease}},
                                   3};

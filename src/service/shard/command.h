@@ -116,7 +116,7 @@ bool shard_move_at(const struct machine *machine, uint32_t index, struct shard *
 /* Does the source give this lease to the prefix's target? It renews none of these after COMMIT. */
 bool shard_lease_moves(const struct machine *machine, int64_t lease, struct bytes prefix);
 /* The keys that begin with a valid prefix. The range may point into the second argument. */
-struct key_range shard_range(struct bytes prefix, uint8_t room[FENCE_PREFIX_MAX]);
+struct key_range shard_range(struct bytes prefix, uint8_t buffer[FENCE_PREFIX_MAX]);
 
 /* --- Two owners ------------------------------------------------------------------------------- */
 

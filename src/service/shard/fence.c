@@ -12,8 +12,8 @@ static bool range_overlaps(const struct key_range *range, struct bytes prefix)
 
 static bool range_within(const struct key_range *range, struct bytes prefix)
 {
-    uint8_t room[FENCE_PREFIX_MAX];
-    struct key_range all = shard_range(prefix, room);
+    uint8_t buffer[FENCE_PREFIX_MAX];
+    struct key_range all = shard_range(prefix, buffer);
     if (!bytes_begin(range->key, prefix))
         return false;
     return range->end.size == 0 || key_range_endless(&all) ||

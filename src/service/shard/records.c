@@ -61,10 +61,10 @@ static bool is_own(const struct shard *shard)
     return shard->phase == SHARD_RECEIVING || shard->phase == SHARD_ACTIVE;
 }
 
-static struct bytes key_of(const struct shard *shard, uint8_t room[1 + FENCE_PREFIX_MAX])
+static struct bytes key_of(const struct shard *shard, uint8_t buffer[1 + FENCE_PREFIX_MAX])
 {
-    room[0] = is_own(shard) ? TAG_OWN : TAG_MOVE;
-    return bytes_of(room, 1 + (is_own(shard) ? 0 : bytes_copy(room + 1, shard->prefix).size));
+    buffer[0] = is_own(shard) ? TAG_OWN : TAG_MOVE;
+    return bytes_of(buffer, 1 + (is_own(shard) ? 0 : bytes_copy(buffer + 1, shard->prefix).size));
 }
 
 static bool decode(struct bytes value, struct shard *ret_shard)
@@ -77,17 +77,17 @@ static bool decode(struct bytes value, struct shard *ret_shard)
 
 void shard_store(struct machine *machine, const struct shard *shard)
 {
-    uint8_t room[1 + FENCE_PREFIX_MAX];
+    uint8_t buffer[1 + FENCE_PREFIX_MAX];
     struct shard copy = *shard;
     buffer_clear(&machine->row);
     code_shard(&(struct codec){.out = &machine->row}, &copy);
-    keyspace_put(rows_of(machine), key_of(shard, room), buffer_bytes(&machine->row));
+    keyspace_put(rows_of(machine), key_of(shard, buffer), buffer_bytes(&machine->row));
 }
 
 void shard_move_delete(struct machine *machine, struct bytes prefix)
 {
-    uint8_t room[1 + FENCE_PREFIX_MAX];
-    (void)keyspace_delete(rows_of(machine), key_of(&(struct shard){.prefix = prefix}, room));
+    uint8_t buffer[1 + FENCE_PREFIX_MAX];
+    (void)keyspace_delete(rows_of(machine), key_of(&(struct shard){.prefix = prefix}, buffer));
 }
 
 bool shard_own(const struct machine *machine, struct shard *ret_shard)
@@ -118,9 +118,9 @@ bool shard_move_of(const struct machine *machine, struct bytes prefix, struct sh
     return shard_move_covering(machine, prefix, ret_move) && ret_move->prefix.size == prefix.size;
 }
 
-struct key_range shard_range(struct bytes prefix, uint8_t room[FENCE_PREFIX_MAX])
+struct key_range shard_range(struct bytes prefix, uint8_t buffer[FENCE_PREFIX_MAX])
 {
-    struct bytes end = bytes_of(room, prefix_end(prefix.data, prefix.size, room));
+    struct bytes end = bytes_of(buffer, prefix_end(prefix.data, prefix.size, buffer));
     return (struct key_range){prefix.size > 0 ? prefix : end, end};
 }
 
@@ -130,10 +130,10 @@ enum status shard_records_loaded(struct machine *machine, bool backup)
     (void)backup;
     for (bool more = keyspace_seek(rows_of(machine), BYTES_EMPTY, &row); more;
          more = keyspace_next(&row)) {
-        uint8_t room[1 + FENCE_PREFIX_MAX];
+        uint8_t buffer[1 + FENCE_PREFIX_MAX];
         struct shard shard;
         if (!decode(row.value, &shard) || !shard_valid(&shard) || shard.phase == SHARD_NONE ||
-            shard.ticket.size == 0 || !bytes_equal(key_of(&shard, room), row.key))
+            shard.ticket.size == 0 || !bytes_equal(key_of(&shard, buffer), row.key))
             return STATUS_INVALID;
     }
     return keyspace_rows(rows_of(machine)) <= SHARD_MOVES_MAX + 1 ? STATUS_OK : STATUS_INVALID;

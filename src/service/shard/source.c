@@ -110,7 +110,7 @@ static uint64_t first_freeze(const struct machine *machine, struct shard *ret_mo
 {
     struct shard move;
     uint64_t due = CLOCK_NEVER;
-    for (uint32_t i = 0; fence_stands(machine) && shard_move_at(machine, i, &move); i++) {
+    for (uint32_t i = 0; fence_active(machine) && shard_move_at(machine, i, &move); i++) {
         if (move.phase == SHARD_FROZEN && move.thaw_ms < due) {
             due = move.thaw_ms;
             *ret_move = move;
@@ -167,13 +167,13 @@ static void drop_key(struct machine *machine, const struct kv *kv)
 enum refusal shard_apply_drop(struct machine *machine, const struct command *command)
 {
     struct bytes prefix = SHARD_COMMAND(command)->shard.prefix;
-    uint8_t room[FENCE_PREFIX_MAX];
+    uint8_t buffer[FENCE_PREFIX_MAX];
     struct shard move;
     struct range_result found;
     if (!find_moved(machine, prefix, &move))
         return REFUSAL_SHARD_NOT_MOVED;
     const struct range_query query = {
-        .range = shard_range(prefix, room), .limit = SHARD_DROP_KEYS, .keys_only = true};
+        .range = shard_range(prefix, buffer), .limit = SHARD_DROP_KEYS, .keys_only = true};
     enum refusal refusal = store_range(machine->store, &query, &machine->scratch, &found);
     if (refusal != REFUSAL_NONE)
         return refusal;

@@ -5,7 +5,7 @@
 static bool machine_unused(const struct machine *machine)
 {
     return store_revision(machine->store) == 1 && store_leases(machine->store) == 0 &&
-           !fence_stands(machine);
+           !fence_active(machine);
 }
 
 enum refusal shard_foresee_receive(struct machine *machine, const struct command *command)
@@ -70,7 +70,7 @@ static void hide_first_revision(struct store *store)
     int64_t first = store_compacted(store);
     if (first == 0)
         return;
-    store_leap(store, first + 1);
+    store_bump(store, first + 1);
     (void)store_compact(store, first + 1);
 }
 
@@ -102,7 +102,7 @@ enum refusal shard_apply_activate(struct machine *machine, const struct command 
     own.phase = SHARD_ACTIVE;
     own.revision = asked->revision;
     shard_store(machine, &own);
-    store_leap(machine->store, asked->revision);
+    store_bump(machine->store, asked->revision);
     hide_first_revision(machine->store);
     if (asked->has_compaction_key)
         create_compaction_key(machine->store);

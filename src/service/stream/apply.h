@@ -99,7 +99,7 @@ void pending_remove(struct apply *a, struct group_info *group, const struct pend
 /* These take a pending entry that was removed. The first inserts it without an owner, and the
  * second makes it a dead letter. */
 void pending_return(struct apply *a, struct pending_info *pending, uint64_t due_ms);
-void pending_bury(struct apply *a, struct pending_info *pending);
+void pending_to_dead(struct apply *a, struct pending_info *pending);
 void dead_revive(struct apply *a, const struct stream_group *change);
 
 /* configure.c */

@@ -70,7 +70,7 @@ void code_group(struct codec *c, struct group_info *group)
 {
     code_varint(c, &group->number);
     code_group_settings(c, &group->settings);
-    code_id(c, &group->place);
+    code_id(c, &group->last_id);
     code_time(c, (uint64_t *)&group->entries_read);
     code_varint(c, &group->consumers);
     code_varint(c, &group->pending);
@@ -202,7 +202,7 @@ static void code_claim(struct codec *c, struct stream_claim *claim)
     code_varint(c, &claim->deliveries);
     code_bool(c, &claim->given_by_wall);
     code_varint(c, &claim->given_ms);
-    code_id(c, &claim->place);
+    code_id(c, &claim->last_id);
 }
 
 static void code_group_change(struct codec *c, struct stream_group *change)
@@ -210,7 +210,7 @@ static void code_group_change(struct codec *c, struct stream_group *change)
     code_varint32(c, &change->verb, GROUP_REVIVE);
     code_bool(c, &change->make_stream);
     code_bool(c, &change->at_end);
-    code_id(c, &change->place);
+    code_id(c, &change->last_id);
     code_time(c, (uint64_t *)&change->entries_read);
     code_sized(c, &change->consumer);
     code_varint32(c, &change->changes, SETTING_ALL);

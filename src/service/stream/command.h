@@ -240,7 +240,7 @@ struct stream_claim {
     uint64_t deliveries;
     bool given_by_wall; /* `given_ms` is a Unix time (TIME), not an age (IDLE) */
     uint64_t given_ms;
-    struct stream_id place; /* LASTID: raises the group's last delivered id */
+    struct stream_id last_id; /* LASTID: raises the group's last delivered id */
 };
 
 /* CUT trims, or with TRIM_NONE deletes `ids` (as `trim.references` says). It also works on a queue.
@@ -254,7 +254,7 @@ struct stream_cut {
 enum group_verb {
     GROUP_CREATE,       /* last_id, entries_read, settings. Refusal: GROUP_EXISTS */
     GROUP_CONFIGURE,    /* changes, settings; a missing group is created, with all settings */
-    GROUP_SET_PLACE,    /* last_id, entries_read */
+    GROUP_SET_ID,       /* last_id, entries_read */
     GROUP_DESTROY,      /* a queue also deletes the entries that only this group needed */
     GROUP_ADD_CONSUMER, /* `count`: 1, or 0 if it existed */
     /* Result: `count` of its pending entries; `more`. They are dropped, except that in a queue or
@@ -272,7 +272,7 @@ struct stream_group {
     enum group_verb verb;
     bool make_stream; /* CREATE, CONFIGURE */
     bool at_end;      /* `$`, instead of `last_id` */
-    struct stream_id place;
+    struct stream_id last_id;
     int64_t entries_read; /* -1: unknown; capped at the number of entries ever added */
     struct bytes consumer;
     uint32_t changes; /* enum stream_setting */

@@ -23,9 +23,9 @@ static void group_configure(struct group_settings *settings, const struct stream
         settings->dead = change->settings.dead;
 }
 
-static void group_set_place(struct apply *a, const struct stream_group *change)
+static void group_set_id(struct apply *a, const struct stream_group *change)
 {
-    a->group.place = change->at_end ? a->stream.last : change->place;
+    a->group.last_id = change->at_end ? a->stream.last : change->last_id;
     a->group.entries_read = change->entries_read;
     if (change->entries_read > 0 && (uint64_t)change->entries_read > a->stream.added)
         a->group.entries_read = (int64_t)a->stream.added;
@@ -76,9 +76,9 @@ enum refusal apply_group(struct apply *a, const struct stream_command *command)
             a->stream.number = apply_number(a);
         group_create(a, &change->settings);
         /* A queue's first group ignores "$", which would skip the jobs that already wait for it. */
-        struct stream_group first = {.place = STREAM_ID_ZERO, .entries_read = -1};
+        struct stream_group first = {.last_id = STREAM_ID_ZERO, .entries_read = -1};
         bool inherits = a->stream.settings.queue && a->stream.groups == 1 && change->at_end;
-        group_set_place(a, inherits ? &first : change);
+        group_set_id(a, inherits ? &first : change);
         return REFUSAL_NONE;
     }
     switch (change->verb) {
@@ -87,8 +87,8 @@ enum refusal apply_group(struct apply *a, const struct stream_command *command)
     case GROUP_CONFIGURE:
         group_configure(&a->group.settings, change);
         break;
-    case GROUP_SET_PLACE:
-        group_set_place(a, change);
+    case GROUP_SET_ID:
+        group_set_id(a, change);
         cleanup_run(a, CLEANUP_SETTLED, 0, STREAM_ID_ZERO);
         break;
     case GROUP_DESTROY:

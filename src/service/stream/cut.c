@@ -63,8 +63,8 @@ static enum need entry_need(struct apply *a, struct stream_id id)
     for (const struct bytes *after = NULL; streams_group_next(a->keys, &a->stream, after, &group);
          after = &group.name) {
         a->budget--;
-        if (stream_id_compare(id, group.number == a->group.number ? a->group.place : group.place) >
-            0)
+        if (stream_id_compare(id, group.number == a->group.number ? a->group.last_id
+                                                                  : group.last_id) > 0)
             return NEED_UNREAD;
         if (streams_pending(a->keys, &group, id, &pending))
             return NEED_PENDING;
@@ -222,7 +222,7 @@ void cleanup_continue(struct apply *a)
 
 void entry_settled(struct apply *a, struct stream_id id)
 {
-    if (!a->stream.settings.queue || stream_id_compare(id, a->group.place) > 0)
+    if (!a->stream.settings.queue || stream_id_compare(id, a->group.last_id) > 0)
         return;
     if (a->stream.groups > 1 && (a->budget <= 0 || !groups_affordable(a)) &&
         stream_id_previous(&id))

@@ -5,7 +5,7 @@
 #include "service/stream/rows.h"
 
 /* The key that directly follows the entry's. */
-#define BEHIND_ENTRY(stream, id)                                                                   \
+#define AFTER_ENTRY(stream, id)                                                                    \
     KEY((stream)->number, ROW_ENTRY, (stream)->run, (id).ms, (id).seq, 0)
 
 static bool name_after(const struct keyspace *keys, struct bytes prefix, const struct bytes *after,
@@ -53,7 +53,7 @@ uint32_t streams_range(const struct keyspace *keys, const struct stream_info *st
     struct found found;
     uint32_t count = 0;
     least = visible(stream, least);
-    bool more = reverse ? keyspace_seek_before(keys, BEHIND_ENTRY(stream, greatest), &found.row)
+    bool more = reverse ? keyspace_seek_before(keys, AFTER_ENTRY(stream, greatest), &found.row)
                         : keyspace_seek(keys, ENTRY_KEY(stream, least), &found.row);
     while (more && count < capacity && rows_under(prefix, &found)) {
         struct stream_entry entry = {.id = found_id(&found)};
@@ -85,7 +85,7 @@ uint64_t streams_count(const struct keyspace *keys, const struct stream_info *st
                        struct stream_id least, struct stream_id greatest)
 {
     least = visible(stream, least);
-    return rows_count(keys, ENTRY_KEY(stream, least), BEHIND_ENTRY(stream, greatest));
+    return rows_count(keys, ENTRY_KEY(stream, least), AFTER_ENTRY(stream, greatest));
 }
 
 /* --- Groups ---------------------------------------------------------------------------------- */
@@ -128,15 +128,15 @@ int64_t streams_position(const struct stream_info *stream, struct stream_id id)
 static uint64_t unread(const struct keyspace *keys, const struct stream_info *stream,
                        const struct group_info *group)
 {
-    struct stream_id next = group->place;
+    struct stream_id next = group->last_id;
     return stream_id_next(&next) ? streams_count(keys, stream, next, stream->last) : 0;
 }
 
 int64_t streams_entries_read(const struct keyspace *keys, const struct stream_info *stream,
                              const struct group_info *group)
 {
-    bool removed_ahead = stream_id_compare(stream->trimmed, group->place) > 0 ||
-                         stream_id_compare(stream->max_deleted, group->place) > 0;
+    bool removed_ahead = stream_id_compare(stream->trimmed, group->last_id) > 0 ||
+                         stream_id_compare(stream->max_deleted, group->last_id) > 0;
     if (group->entries_read == -1 || stream->added == stream->length || removed_ahead)
         return group->entries_read;
     return (int64_t)(stream->added - unread(keys, stream, group));
@@ -145,16 +145,16 @@ int64_t streams_entries_read(const struct keyspace *keys, const struct stream_in
 int64_t streams_lag(const struct keyspace *keys, const struct stream_info *stream,
                     const struct group_info *group)
 {
-    bool before_first = stream_id_compare(group->place, stream->first) < 0;
+    bool before_first = stream_id_compare(group->last_id, stream->first) < 0;
     if (stream->length == 0 || (before_first && !streams_has_holes(stream, STREAM_ID_ZERO)))
         return (int64_t)stream->length;
     int64_t read = streams_entries_read(keys, stream, group);
-    if (read == -1 || streams_has_holes(stream, group->place))
-        read = streams_position(stream, group->place);
+    if (read == -1 || streams_has_holes(stream, group->last_id))
+        read = streams_position(stream, group->last_id);
     return read == -1 ? STREAM_LAG_UNKNOWN : (int64_t)(stream->added - (uint64_t)read);
 }
 
-uint64_t streams_room(const struct group_info *group)
+uint64_t streams_capacity(const struct group_info *group)
 {
     uint64_t max = group->settings.max_pending != 0 ? group->settings.max_pending : UINT64_MAX;
     uint64_t living = group->pending - group->dead;
@@ -199,7 +199,7 @@ uint64_t streams_takeable(const struct keyspace *keys, const struct stream_info 
                           const struct group_info *group, const struct stream_take *take,
                           uint64_t now_ms, uint64_t *due_ms)
 {
-    uint64_t fresh = min_u64(unread(keys, stream, group), streams_room(group));
+    uint64_t fresh = min_u64(unread(keys, stream, group), streams_capacity(group));
     return returned(keys, group, take, now_ms, due_ms) + fresh;
 }
 
@@ -211,7 +211,7 @@ static struct stream_id settled_up_to(const struct keyspace *keys, const struct 
     struct pending_info first;
     if (group->pending == group->dead ||
         !streams_pending_from(keys, group, 0, STREAM_ID_ZERO, &first))
-        return group->place;
+        return group->last_id;
     struct stream_id id = first.dead ? STREAM_ID_ZERO : first.id;
     for (unsigned bit = 0; first.dead && bit < 128; bit++) {
         struct stream_id end = id;

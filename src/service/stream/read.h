@@ -33,8 +33,8 @@ struct group_info {
     uint64_t stream; /* its number */
     uint64_t number;
     struct group_settings settings;
-    struct stream_id place; /* Redis's last-delivered-id */
-    int64_t entries_read;   /* -1: not known */
+    struct stream_id last_id; /* Redis's last-delivered-id */
+    int64_t entries_read;     /* -1: not known */
     uint64_t consumers;
     uint64_t pending;
     uint64_t dead;         /* pending entries that are marked dead */

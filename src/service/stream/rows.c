@@ -6,9 +6,9 @@
  * followed by the number in big-endian order. */
 #define SMALL_MAX 247u
 
-struct bytes key_of_numbers(uint8_t room[KEY_NUMBERS_SIZE], const uint64_t *numbers, size_t count)
+struct bytes key_of_numbers(uint8_t buf[KEY_NUMBERS_SIZE], const uint64_t *numbers, size_t count)
 {
-    uint8_t *at = room;
+    uint8_t *at = buf;
     ensure(count * (1 + sizeof *numbers) <= KEY_NUMBERS_SIZE);
     for (size_t i = 0; i < count; i++) {
         uint64_t number = numbers[i];
@@ -21,12 +21,12 @@ struct bytes key_of_numbers(uint8_t room[KEY_NUMBERS_SIZE], const uint64_t *numb
         store_u64(at, __builtin_bswap64(number << (64 - 8 * size)));
         at += size;
     }
-    return bytes_of(room, (size_t)(at - room));
+    return bytes_of(buf, (size_t)(at - buf));
 }
 
-struct bytes key_with_name(uint8_t room[KEY_NAMED_SIZE], struct bytes key, struct bytes name)
+struct bytes key_with_name(uint8_t buf[KEY_NAMED_SIZE], struct bytes key, struct bytes name)
 {
-    struct writer w = writer_of(room, KEY_NAMED_SIZE);
+    struct writer w = writer_of(buf, KEY_NAMED_SIZE);
     size_t left = KEY_NAMED_SIZE - key.size;
     write_bytes(&w, key);
     write_bytes(&w, bytes_of(name.data, name.size < left ? name.size : left));
@@ -57,9 +57,9 @@ uint64_t rows_count(const struct keyspace *keys, struct bytes from, struct bytes
 
 uint64_t found_number(struct found *found)
 {
-    unsigned head = read_u8(&found->rest);
-    uint64_t number = head <= SMALL_MAX ? head : 0;
-    for (; head > SMALL_MAX; head--)
+    unsigned header = read_u8(&found->rest);
+    uint64_t number = header <= SMALL_MAX ? header : 0;
+    for (; header > SMALL_MAX; header--)
         number = number << 8 | read_u8(&found->rest);
     return number;
 }

@@ -40,9 +40,9 @@ enum row_kind {
 #define KEY_NUMBERS_SIZE 72u
 #define KEY_NAMED_SIZE (2 * (KEY_NUMBERS_SIZE + STREAM_NAME_MAX))
 
-struct bytes key_of_numbers(uint8_t room[KEY_NUMBERS_SIZE], const uint64_t *numbers, size_t count);
+struct bytes key_of_numbers(uint8_t buf[KEY_NUMBERS_SIZE], const uint64_t *numbers, size_t count);
 /* Truncates a name that does not fit. No row has a name that long. */
-struct bytes key_with_name(uint8_t room[KEY_NAMED_SIZE], struct bytes key, struct bytes name);
+struct bytes key_with_name(uint8_t buf[KEY_NAMED_SIZE], struct bytes key, struct bytes name);
 
 /* These keys live until the end of the enclosing block. */
 #define KEY(...)                                                                                   \
@@ -89,6 +89,6 @@ bool streams_has_holes(const struct stream_info *stream, struct stream_id id);
 /* How long an entry without a due time must be idle for this TAKE to get it, or STREAM_NEVER. */
 uint64_t streams_idle_needed(const struct group_info *group, const struct stream_take *take);
 /* How many new entries `max_pending` still allows. */
-uint64_t streams_room(const struct group_info *group);
+uint64_t streams_capacity(const struct group_info *group);
 
 #endif

@@ -6,18 +6,18 @@
 #define STREAM_CLUSTER_VERSION CLOCK_CLUSTER_VERSION
 
 /* The guards of an ADD, or the transaction of a SETTLE. */
-static const struct command *operation(const struct command *command, struct command *room)
+static const struct command *operation(const struct command *command, struct command *buf)
 {
     const struct stream_command *s = STREAM_COMMAND(command);
     if (command->kind == COMMAND_STREAM_ADD && s->add.guards_count > 0)
-        room->txn = (struct txn){.compares = s->add.guards, .compares_count = s->add.guards_count};
+        buf->txn = (struct txn){.compares = s->add.guards, .compares_count = s->add.guards_count};
     else if (command->kind == COMMAND_STREAM_SETTLE && s->settle.txn != NULL)
-        room->txn = *s->settle.txn;
+        buf->txn = *s->settle.txn;
     else
         return NULL;
-    room->kind = COMMAND_TXN;
-    room->who = command->who;
-    return room;
+    buf->kind = COMMAND_TXN;
+    buf->who = command->who;
+    return buf;
 }
 
 /* --- Checks ---------------------------------------------------------------------------------- */

@@ -64,9 +64,9 @@ void pending_return(struct apply *a, struct pending_info *pending, uint64_t due_
 static struct stream_fields letter_of(struct apply *a, const struct stream_entry *entry,
                                       uint64_t deliveries)
 {
-    char room[2][STREAM_ID_TEXT_SIZE];
-    struct text id = text_of(room[0], sizeof room[0]);
-    struct text count = text_of(room[1], sizeof room[1]);
+    char buf[2][STREAM_ID_TEXT_SIZE];
+    struct text id = text_of(buf[0], sizeof buf[0]);
+    struct text count = text_of(buf[1], sizeof buf[1]);
     stream_id_text(&id, entry->id);
     text_u64(&count, deliveries);
     const struct bytes strings[2 * LETTER_PAIRS] = {
@@ -105,7 +105,7 @@ static bool letter_read(const struct apply *a, struct stream_fields letter,
 
 /* Counts only the rows' contents, because the memory that they really use differs between
  * members. */
-static bool has_room(const struct apply *a, uint64_t bytes)
+static bool has_space(const struct apply *a, uint64_t bytes)
 {
     uint64_t size = keyspace_content(a->keys) + KEYSPACE_ROW_OVERHEAD * keyspace_rows(a->keys);
     return a->ceiling == 0 || size + bytes <= a->ceiling;
@@ -117,7 +117,7 @@ static bool letter_send(struct apply *a, const struct stream_entry *entry, uint6
 {
     struct stream_info dead;
     if (a->group.settings.dead.size == 0 || entry->fields.encoded.size > STREAM_ENTRY_MAX ||
-        !has_room(a, entry->fields.encoded.size) || (a->lean && COPY_COST(entry->fields) > 0))
+        !has_space(a, entry->fields.encoded.size) || (a->lean && COPY_COST(entry->fields) > 0))
         return false;
     if (!streams_find(a->keys, a->group.settings.dead, &dead))
         dead.number = apply_number(a);
@@ -128,7 +128,7 @@ static bool letter_send(struct apply *a, const struct stream_entry *entry, uint6
     return true;
 }
 
-void pending_bury(struct apply *a, struct pending_info *pending)
+void pending_to_dead(struct apply *a, struct pending_info *pending)
 {
     struct stream_entry entry;
     a->budget--;
@@ -171,7 +171,7 @@ static bool revive_letter(struct apply *a, const struct stream_entry *entry)
             (struct stream_entry){.fields = entry->fields, .only_for = a->group.name});
     if (streams_pending(a->keys, &a->group, entry->id, &pending))
         return false; /* the group has it already */
-    if (stream_id_compare(entry->id, a->group.place) > 0)
+    if (stream_id_compare(entry->id, a->group.last_id) > 0)
         return false;
     revive(a, entry->id);
     return true;
@@ -195,7 +195,7 @@ void dead_revive(struct apply *a, const struct stream_group *change)
            rows_first(a->keys, GROUP_KEY(&a->group, ROW_DEAD, 0), &found) && a->budget-- > 0)
         revive_marked(a, found_id(&found));
     struct stream_info dead;
-    struct stream_entry letter = {.id = change->place};
+    struct stream_entry letter = {.id = change->last_id};
     if (a->group.settings.dead.size > 0 && streams_find(a->keys, a->group.settings.dead, &dead)) {
         while (a->budget > 0 && streams_entry_after(a->keys, &dead, letter.id, &letter)) {
             struct stream_entry entry;
@@ -231,8 +231,8 @@ static void extend(struct apply *a, struct pending_info *pending, uint64_t ms)
     pending_insert(a, pending);
 }
 
-static void give_back(struct apply *a, const struct stream_settle *settle,
-                      const struct stream_settlement *item, struct pending_info *pending)
+static void requeue(struct apply *a, const struct stream_settle *settle,
+                    const struct stream_settlement *item, struct pending_info *pending)
 {
     bool until_claimed = item->token == 0 && item->ms == 0 && a->group.settings.hold_ms == 0;
     if (settle->set_deliveries)
@@ -266,13 +266,13 @@ static enum stream_fate settle_one(struct apply *a, const struct stream_settle *
         break;
     case OUTCOME_RETRY:
     case OUTCOME_RETURN:
-        give_back(a, settle, item, &pending);
+        requeue(a, settle, item, &pending);
         break;
     case OUTCOME_EXTEND:
         extend(a, &pending, item->ms);
         break;
     case OUTCOME_DEAD:
-        pending_bury(a, &pending);
+        pending_to_dead(a, &pending);
         break;
     }
     return FATE_DONE;
@@ -327,7 +327,7 @@ enum refusal apply_settle(struct apply *a, const struct stream_command *command)
          !letters_affordable(a, settle)))
         refusal = REFUSAL_TOO_MANY_OPS;
     if (refusal == REFUSAL_NONE && settle->force &&
-        !has_room(a, 2 * (uint64_t)ROW_COST * settle->items_count))
+        !has_space(a, 2 * (uint64_t)ROW_COST * settle->items_count))
         refusal = REFUSAL_NO_SPACE;
     if (refusal == REFUSAL_NONE && settle->txn != NULL)
         refusal = settle_txn(a, settle);

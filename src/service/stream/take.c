@@ -7,7 +7,7 @@
 
 #define SCAN_FACTOR 10u /* like Redis, scan this many pending entries per requested one */
 
-struct giving {
+struct dispatch {
     struct apply *a;
     struct consumer_info consumer;
     uint32_t taker;
@@ -22,12 +22,12 @@ struct giving {
     uint64_t bytes_end;
 };
 
-static bool wants_more(const struct giving *g)
+static bool wants_more(const struct dispatch *g)
 {
     return g->count < g->count_end && g->bytes < g->bytes_end && g->a->budget > 0;
 }
 
-static void deliver(struct giving *g, const struct stream_entry *entry,
+static void deliver(struct dispatch *g, const struct stream_entry *entry,
                     const struct pending_info *pending, uint64_t idle_ms)
 {
     struct apply *a = g->a;
@@ -46,8 +46,8 @@ static void deliver(struct giving *g, const struct stream_entry *entry,
 }
 
 /* `pending` must not be in the keyspace, and its delivery count must be up to date. */
-static void give(struct giving *g, const struct stream_entry *entry, struct pending_info *pending,
-                 int64_t given_ms)
+static void assign(struct dispatch *g, const struct stream_entry *entry,
+                   struct pending_info *pending, int64_t given_ms)
 {
     struct apply *a = g->a;
     uint64_t hold = a->group.settings.hold_ms;
@@ -69,7 +69,7 @@ static bool count_again(struct apply *a, struct pending_info *pending)
 {
     uint32_t max = a->group.settings.max_deliveries;
     if (max != 0 && pending->deliveries >= max) {
-        pending_bury(a, pending);
+        pending_to_dead(a, pending);
         return false;
     }
     a->group.redeliveries += pending->deliveries > 0;
@@ -77,7 +77,7 @@ static bool count_again(struct apply *a, struct pending_info *pending)
     return true;
 }
 
-static bool out_of_reach(const struct giving *g, const struct pending_info *pending)
+static bool out_of_reach(const struct dispatch *g, const struct pending_info *pending)
 {
     bool held = pending->due_ms != STREAM_NEVER && pending->due_ms > g->a->now;
     return pending->dead || (held && pending->consumer != g->consumer.number);
@@ -86,7 +86,7 @@ static bool out_of_reach(const struct giving *g, const struct pending_info *pend
 /* --- TAKE ------------------------------------------------------------------------------------ */
 
 /* Redelivers the pending entries whose time in the index is at most `until`. */
-static void take_returned(struct giving *g, enum row_kind index, uint64_t until)
+static void take_returned(struct dispatch *g, enum row_kind index, uint64_t until)
 {
     struct apply *a = g->a;
     struct bytes prefix = GROUP_KEY(&a->group, index);
@@ -110,31 +110,31 @@ static void take_returned(struct giving *g, enum row_kind index, uint64_t until)
         if (!streams_entry(a->keys, &a->stream, id, &entry))
             a->budget--;
         else if (count_again(a, &pending))
-            give(g, &entry, &pending, (int64_t)a->now);
+            assign(g, &entry, &pending, (int64_t)a->now);
     }
 }
 
-static void advance_place(struct apply *a, struct stream_id id)
+static void advance_group(struct apply *a, struct stream_id id)
 {
     struct group_info *group = &a->group;
     if (group->entries_read != -1 && !streams_has_holes(&a->stream, id))
         group->entries_read += group->entries_read < INT64_MAX;
     else
         group->entries_read = streams_position(&a->stream, id);
-    group->place = id;
+    group->last_id = id;
 }
 
-static void take_new(struct giving *g, bool no_ack)
+static void take_new(struct dispatch *g, bool no_ack)
 {
     struct apply *a = g->a;
     struct stream_entry entry;
-    while (wants_more(g) && streams_room(&a->group) > 0 &&
-           streams_entry_after(a->keys, &a->stream, a->group.place, &entry)) {
+    while (wants_more(g) && streams_capacity(&a->group) > 0 &&
+           streams_entry_after(a->keys, &a->stream, a->group.last_id, &entry)) {
         struct pending_info old; /* exists if the last delivered id was lowered */
         struct pending_info pending = {
             .id = entry.id, .given_ms = (int64_t)a->now, .due_ms = STREAM_NEVER, .deliveries = 1};
         bool known = streams_pending(a->keys, &a->group, entry.id, &old);
-        advance_place(a, entry.id);
+        advance_group(a, entry.id);
         if (known && out_of_reach(g, &old)) {
             a->budget--;
         } else if (!known && entry.only_for.data != NULL &&
@@ -148,12 +148,12 @@ static void take_new(struct giving *g, bool no_ack)
         } else {
             if (known)
                 pending_remove(a, &a->group, &old);
-            give(g, &entry, &pending, (int64_t)a->now);
+            assign(g, &entry, &pending, (int64_t)a->now);
         }
     }
 }
 
-static void take_history(struct giving *g, struct stream_id after)
+static void take_history(struct dispatch *g, struct stream_id after)
 {
     struct apply *a = g->a;
     uint64_t active = g->consumer.active_ms;
@@ -167,7 +167,7 @@ static void take_history(struct giving *g, struct stream_id after)
         }
         pending_remove(a, &a->group, &pending);
         if (count_again(a, &pending))
-            give(g, &entry, &pending, (int64_t)a->now);
+            assign(g, &entry, &pending, (int64_t)a->now);
     }
     g->consumer.active_ms = active; /* Redis does not count this as activity */
 }
@@ -178,7 +178,7 @@ static uint64_t limit(uint64_t done, uint64_t more, uint64_t end)
     return more != 0 && done < end && more < end - done ? done + more : end;
 }
 
-static void take_for(struct giving *g, const struct stream_command *command)
+static void take_for(struct dispatch *g, const struct stream_command *command)
 {
     struct apply *a = g->a;
     const struct stream_take *take = &command->take;
@@ -219,7 +219,7 @@ enum refusal apply_take(struct apply *a, const struct stream_command *command)
             return refusal;
         }
     }
-    struct giving g = {.a = a};
+    struct dispatch g = {.a = a};
     for (; g.taker < take->takers_count; g.taker++)
         take_for(&g, command);
     a->result->more = g.count == STREAM_WORK_MAX || g.bytes >= STREAM_WORK_BYTES || a->budget <= 0;
@@ -235,7 +235,7 @@ static int64_t claim_time(const struct apply *a, const struct stream_claim *clai
     return (int64_t)a->now - (ago <= a->wall && ago <= GIVEN_OFFSET ? (int64_t)ago : 0);
 }
 
-static void claim_one(struct giving *g, const struct stream_claim *claim, struct stream_id id,
+static void claim_one(struct dispatch *g, const struct stream_claim *claim, struct stream_id id,
                       struct stream_id *gone)
 {
     struct apply *a = g->a;
@@ -260,10 +260,10 @@ static void claim_one(struct giving *g, const struct stream_claim *claim, struct
     if (!exists)
         gone[a->result->ids_count++] = id;
     else if (claim->set_deliveries || claim->just_id || count_again(a, &pending))
-        give(g, &entry, &pending, claim_time(a, claim));
+        assign(g, &entry, &pending, claim_time(a, claim));
 }
 
-static void claim_scan(struct giving *g, const struct stream_claim *claim, struct stream_id *gone)
+static void claim_scan(struct dispatch *g, const struct stream_claim *claim, struct stream_id *gone)
 {
     struct apply *a = g->a;
     struct pending_info pending;
@@ -284,7 +284,7 @@ enum refusal apply_claim(struct apply *a, const struct stream_command *command)
     enum refusal refusal = apply_open(a, command->name, command->group);
     if (refusal != REFUSAL_NONE)
         return refusal;
-    struct giving g = {.a = a, .bytes_end = STREAM_WORK_BYTES};
+    struct dispatch g = {.a = a, .bytes_end = STREAM_WORK_BYTES};
     g.count_end = claim->scan ? limit(0, claim->count, STREAM_WORK_MAX) : claim->ids_count;
     struct stream_id *gone = arena_alloc(a->arena, g.count_end * sizeof *gone);
     a->result->ids = gone;
@@ -294,8 +294,8 @@ enum refusal apply_claim(struct apply *a, const struct stream_command *command)
     for (uint32_t i = 0; !claim->scan && i < claim->ids_count && wants_more(&g); i++)
         claim_one(&g, claim, claim->ids[i], gone);
     apply_save_consumer(a, &g.consumer);
-    if (stream_id_compare(claim->place, a->group.place) > 0) {
-        a->group.place = claim->place;
+    if (stream_id_compare(claim->last_id, a->group.last_id) > 0) {
+        a->group.last_id = claim->last_id;
         cleanup_run(a, CLEANUP_SETTLED, 0, STREAM_ID_ZERO);
     }
     return REFUSAL_NONE;

@@ -169,8 +169,8 @@ void znode_acl_use(struct edit *e, uint64_t acl, int more)
 {
     if (acl == ZNODE_ACL_OPEN)
         return;
-    struct znode_key room;
-    struct bytes key = znode_key_numbered(&room, ZNODE_ROW_ACL_USES, acl, BYTES_EMPTY);
+    struct znode_key buffer;
+    struct bytes key = znode_key_numbered(&buffer, ZNODE_ROW_ACL_USES, acl, BYTES_EMPTY);
     struct reader row = znode_row(e->machine, key);
     uint64_t uses = read_u64(&row) + (uint64_t)(int64_t)more;
     if (uses > 0) {

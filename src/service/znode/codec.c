@@ -43,15 +43,15 @@ bool znode_acl_next(struct reader *list, struct znode_acl *ret_entry)
     return !list->failed;
 }
 
-static void code_seat(struct codec *c, struct znode_session *session)
+static void code_epoch(struct codec *c, struct znode_session *session)
 {
     code_u64(c, &session->id);
-    code_varint(c, &session->seat);
+    code_varint(c, &session->epoch);
 }
 
 void znode_code_session(struct codec *c, struct znode_session *session)
 {
-    code_seat(c, session);
+    code_epoch(c, session);
     code_u32(c, &session->timeout_ms);
     if (codec_reads(c))
         bytes_copy(session->password, read_bytes(&c->in, ZNODE_PASSWORD_SIZE));
@@ -129,16 +129,16 @@ void znode_code_command(struct codec *c, struct command *command)
 {
     struct znode_command *z = ZNODE_COMMAND(command);
     if (command->kind == COMMAND_ZNODE_WRITE) {
-        code_seat(c, &z->session);
+        code_epoch(c, &z->session);
         code_bool(c, &z->hard_quotas);
         struct znode_id *ids = code_list(c, &z->ids.items, &z->ids.count, sizeof *ids, 2);
         for (uint32_t i = 0; i < z->ids.count; i++)
             code_identity(c, &ids[i]);
         code_ops(c, z);
-    } else if (command->kind == COMMAND_ZNODE_SEAT) {
+    } else if (command->kind == COMMAND_ZNODE_CONNECT) {
         znode_code_session(c, &z->session);
         code_varint(c, &z->zxid);
-    } else if (command->kind == COMMAND_ZNODE_GRAFT) {
+    } else if (command->kind == COMMAND_ZNODE_IMPORT) {
         code_varint(c, &z->zxid);
         struct znode_session *sessions = CODE_LIST(c, z->sessions, ZNODE_PASSWORD_SIZE);
         for (uint32_t i = 0; i < z->sessions_count; i++)
@@ -146,8 +146,8 @@ void znode_code_command(struct codec *c, struct command *command)
         code_ops(c, z);
     } else if (command->kind == COMMAND_ZNODE_ANNOUNCE) {
         znode_code_server(c, &z->server);
-    } else if (command->kind != COMMAND_ZNODE_LEAP) {
+    } else if (command->kind != COMMAND_ZNODE_BUMP) {
         ensure(command->kind == COMMAND_ZNODE_TOUCH || command->kind == COMMAND_ZNODE_CLOSE);
-        code_seat(c, &z->session);
+        code_epoch(c, &z->session);
     }
 }

@@ -9,13 +9,13 @@
 #define SERVICE_ZNODE 6u
 #define KEYSPACE_ZNODES 2u
 
-#define COMMAND_ZNODE_SEAT COMMAND_KIND(SERVICE_ZNODE, 1)
+#define COMMAND_ZNODE_CONNECT COMMAND_KIND(SERVICE_ZNODE, 1)
 #define COMMAND_ZNODE_TOUCH COMMAND_KIND(SERVICE_ZNODE, 2)
 #define COMMAND_ZNODE_CLOSE COMMAND_KIND(SERVICE_ZNODE, 3)
 #define COMMAND_ZNODE_WRITE COMMAND_KIND(SERVICE_ZNODE, 4)
-#define COMMAND_ZNODE_GRAFT COMMAND_KIND(SERVICE_ZNODE, 5)
+#define COMMAND_ZNODE_IMPORT COMMAND_KIND(SERVICE_ZNODE, 5)
 #define COMMAND_ZNODE_ANNOUNCE COMMAND_KIND(SERVICE_ZNODE, 6)
-#define COMMAND_ZNODE_LEAP COMMAND_KIND(SERVICE_ZNODE, 7)
+#define COMMAND_ZNODE_BUMP COMMAND_KIND(SERVICE_ZNODE, 7)
 
 #define REFUSAL_NO_SESSION REFUSAL(90) /* unknown session, or wrong password */
 #define REFUSAL_SESSION_MOVED REFUSAL(91)
@@ -38,7 +38,7 @@
 #define ZXID_FIRST (UINT64_C(1) << 32)
 /* Five years of 100,000 writes a second, which exceeds any zxid that a client saw in a lost
  * history. */
-#define ZXID_LEAP (UINT64_C(1) << 44)
+#define ZXID_BUMP (UINT64_C(1) << 44)
 
 enum znode_error {
     ZNODE_OK = 0,
@@ -159,7 +159,7 @@ struct znode_op {
  * through the log, and commands with an earlier epoch are refused. */
 struct znode_session {
     uint64_t id;
-    uint64_t seat; /* the connection epoch, from 1 */
+    uint64_t epoch; /* the connection epoch, from 1 */
     uint32_t timeout_ms;
     uint8_t password[ZNODE_PASSWORD_SIZE];
 };
@@ -183,7 +183,7 @@ struct znode_server {
  *   WRITE     session (id and epoch), ids, hard_quotas, ops; atomic, under one zxid
  *   IMPORT    zxid (the tree's rises above it), sessions, ops; from another tree, ignoring ACLs
  *   ANNOUNCE  server; ignored unless it is a member
- *   BUMP      none; history may be lost, so all sessions end and the zxid grows by ZXID_LEAP */
+ *   BUMP      none; history may be lost, so all sessions end and the zxid grows by ZXID_BUMP */
 struct znode_command {
     struct znode_session session;
     uint64_t zxid;
@@ -208,7 +208,7 @@ struct znode_result {
     const struct znode_outcome *outcomes; /* on success, one for each operation */
     bool over_quota;                      /* a soft limit is exceeded */
     uint64_t session;                     /* the ID, after a CONNECT */
-    uint64_t seat;
+    uint64_t epoch;
 };
 
 /* A change that is reported to watches once the command has made all its changes. */

@@ -57,9 +57,9 @@ void edit_delete(struct edit *e, struct bytes key)
 
 void edit_timer(struct edit *e, struct bytes subject, uint64_t ms)
 {
-    struct znode_key room;
+    struct znode_key buffer;
     struct znode_key timer;
-    struct bytes key = znode_key(&room, ZNODE_ROW_DUE, subject);
+    struct bytes key = znode_key(&buffer, ZNODE_ROW_DUE, subject);
     struct reader old = znode_row(e->machine, key);
     if (!old.failed)
         edit_delete(e, znode_key_numbered(&timer, ZNODE_ROW_TIMER, read_u64(&old), subject));
@@ -136,7 +136,7 @@ static void count_child(struct edit *e, struct bytes path, struct znode *parent,
         edit_store(e, path, parent);
     }
     parent->stat.children = comes ? parent->stat.children + 1 : parent->stat.children - 1;
-    if (!e->grafts) {
+    if (!e->imports) {
         parent->creates += comes;
         parent->stat.pzxid = e->zxid;
     }
@@ -165,7 +165,7 @@ void edit_replace(struct edit *e, struct bytes path, const struct znode *old,
         znode_acl_use(e, old->acl, -1);
     }
     bool set = node->stat.mzxid != old->stat.mzxid || node->stat.version != old->stat.version;
-    if (e->grafts || (set && node->mode == ZNODE_TTL)) {
+    if (e->imports || (set && node->mode == ZNODE_TTL)) {
         detach(e, path, old);
         attach(e, path, node);
     }

@@ -23,7 +23,7 @@ struct edit {
     struct machine *machine;
     uint64_t zxid;
     bool undoable; /* to be set before the first change */
-    bool grafts;   /* an import: parents only count their children */
+    bool imports;  /* an import: parents only count their children */
     struct undo *undo;
     struct znode_change *changes;
     size_t changes_count;
@@ -61,7 +61,7 @@ void edit_remove(struct edit *e, struct bytes path);
 void znode_pack_put(struct edit *e, struct bytes path, struct bytes node);
 
 /* write.c */
-void znode_apply_ops(struct machine *machine, const struct znode_command *command, bool graft);
+void znode_apply_ops(struct machine *machine, const struct znode_command *command, bool import);
 
 /* acl.c */
 /* Finds or stores an operation's ACL, without duplicates and with "auth" replaced by `ids`, and
@@ -90,9 +90,9 @@ bool znode_quota_admits(struct edit *e, struct bytes path, struct znode_usage mo
 void znode_quota_count(struct edit *e, struct bytes path, struct znode_usage more);
 
 /* session.c */
-enum refusal znode_apply_seat(struct machine *machine, const struct command *command);
+enum refusal znode_apply_connect(struct machine *machine, const struct command *command);
 /* Refuses a command unless it comes from the session's current connection. */
-enum refusal znode_session_seated(const struct machine *machine, const struct znode_session *claim);
+enum refusal znode_session_check(const struct machine *machine, const struct znode_session *claim);
 void znode_session_store(struct edit *e, const struct znode_session *session);
 void znode_session_touch(struct machine *machine, uint64_t id);
 /* Ends a session, and returns the number of ephemeral nodes deleted. Its connection is notified,

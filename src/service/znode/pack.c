@@ -56,39 +56,39 @@ static void pack_add(struct buffer *pack, struct bytes first, struct bytes name,
 }
 
 /* The position in a pack where a node is, or would be. */
-struct place {
+struct position {
     struct bytes key; /* of the pack */
     struct bytes before;
     struct bytes node; /* empty: it does not exist */
-    struct bytes behind;
+    struct bytes after;
 };
 
-static struct place find(const struct machine *machine, struct bytes key)
+static struct position find(const struct machine *machine, struct bytes key)
 {
     const struct keyspace *keys = machine->keyspaces[KEYSPACE_ZNODES];
     const struct znode_pack wanted = znode_pack_of(key, BYTES_EMPTY);
     struct row row;
     if (!keyspace_seek_floor(keys, key, &row) || !bytes_begin(row.key, wanted.stem))
-        return (struct place){.key = key};
+        return (struct position){.key = key};
     /* Each node's offset depends on the previous node, so without prefetching each would be a cache
      * miss. */
     for (size_t at = 0; at < row.value.size && at < PACK_MAX; at += CACHE_LINE)
         __builtin_prefetch(row.value.data + at);
     struct znode_pack pack = znode_pack_of(row.key, row.value);
-    struct place place = {.key = row.key, .before = bytes_of(row.value.data, 0)};
+    struct position pos = {.key = row.key, .before = bytes_of(row.value.data, 0)};
     size_t passed = 0;
-    for (struct bytes name, node; place.node.size == 0 && znode_pack_next(&pack, &name, &node);) {
+    for (struct bytes name, node; pos.node.size == 0 && znode_pack_next(&pack, &name, &node);) {
         int order = bytes_compare(name, wanted.first);
         if (order > 0)
             break;
         passed = row.value.size - reader_left(&pack.left);
         if (order == 0)
-            place.node = node;
+            pos.node = node;
         else
-            place.before.size = passed;
+            pos.before.size = passed;
     }
-    place.behind = bytes_from(row.value, passed);
-    return place;
+    pos.after = bytes_from(row.value, passed);
+    return pos;
 }
 
 struct bytes znode_pack_get(const struct machine *machine, struct bytes path)
@@ -104,10 +104,10 @@ static void repack(struct edit *e, struct znode_pack nodes, size_t enough)
     struct bytes node;
     for (bool more = znode_pack_next(&nodes, &name, &node); more;) {
         struct buffer *pack = edit_buffer(e);
-        struct znode_key room;
-        room.size = 0;
-        (void)znode_key_add(&room, nodes.stem);
-        struct bytes key = znode_key_add(&room, name);
+        struct znode_key buffer;
+        buffer.size = 0;
+        (void)znode_key_add(&buffer, nodes.stem);
+        struct bytes key = znode_key_add(&buffer, name);
         size_t size = 0;
         for (; more && size < enough; more = znode_pack_next(&nodes, &name, &node)) {
             pack_add(pack, bytes_from(key, nodes.stem.size), name, node);
@@ -122,33 +122,33 @@ static void repack(struct edit *e, struct znode_pack nodes, size_t enough)
 void znode_pack_put(struct edit *e, struct bytes path, struct bytes node)
 {
     struct arena *arena = &e->machine->scratch;
-    struct znode_key room;
-    struct bytes key = znode_key_node(&room, path);
-    struct place place = find(e->machine, key);
+    struct znode_key buffer;
+    struct bytes key = znode_key_node(&buffer, path);
+    struct position pos = find(e->machine, key);
     size_t offset = name_offset(key);
     /* Appending to a full pack starts a new one. Names that arrive in order thus leave full packs,
      * and a large node is not copied. */
-    if (place.node.size + place.behind.size == 0 && place.before.size + node.size > PACK_MAX)
-        place = (struct place){.key = key};
-    int more = (node.size > 0) - (place.node.size > 0);
+    if (pos.node.size + pos.after.size == 0 && pos.before.size + node.size > PACK_MAX)
+        pos = (struct position){.key = key};
+    int more = (node.size > 0) - (pos.node.size > 0);
     struct buffer *pack = edit_buffer(e);
-    buffer_append(pack, place.before);
+    buffer_append(pack, pos.before);
     if (node.size > 0)
-        pack_add(pack, bytes_from(place.key, offset), bytes_from(key, offset), node);
-    buffer_append(pack, place.behind);
+        pack_add(pack, bytes_from(pos.key, offset), bytes_from(key, offset), node);
+    buffer_append(pack, pos.after);
 
-    bool overfull = pack->size > PACK_MAX && place.before.size + place.behind.size > 0;
-    bool first_gone = place.before.size + node.size == 0;
+    bool overfull = pack->size > PACK_MAX && pos.before.size + pos.after.size > 0;
+    bool first_gone = pos.before.size + node.size == 0;
     if (overfull || first_gone) {
-        key = arena_copy(arena, place.key);
+        key = arena_copy(arena, pos.key);
         edit_delete(e, key);
         repack(e, znode_pack_of(key, arena_copy(arena, buffer_bytes(pack))),
-               overfull && place.behind.size > 0 ? PACK_MAX / 2 : PACK_MAX);
+               overfull && pos.after.size > 0 ? PACK_MAX / 2 : PACK_MAX);
     } else {
-        edit_put(e, place.key, buffer_bytes(pack));
+        edit_put(e, pos.key, buffer_bytes(pack));
     }
     if (more != 0) {
-        key = znode_key(&room, ZNODE_ROW_NODES, BYTES_EMPTY);
+        key = znode_key(&buffer, ZNODE_ROW_NODES, BYTES_EMPTY);
         struct reader count = znode_row(e->machine, key);
         edit_put_number(e, key, read_u64(&count) + (uint64_t)more);
     }

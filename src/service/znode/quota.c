@@ -8,12 +8,12 @@
 #define TEXT_MAX 256u         /* only this much of their data is parsed */
 #define EFFORT_OF_COUNTING 64 /* for each node */
 
-static struct bytes quota_path(struct znode_key *room, struct bytes limited, const char *name)
+static struct bytes quota_path(struct znode_key *buffer, struct bytes limited, const char *name)
 {
-    room->size = 0;
-    (void)znode_key_add(room, bytes_text(ZNODE_QUOTA_PATH));
-    (void)znode_key_add(room, limited);
-    return znode_key_add(room, bytes_text(name));
+    buffer->size = 0;
+    (void)znode_key_add(buffer, bytes_text(ZNODE_QUOTA_PATH));
+    (void)znode_key_add(buffer, limited);
+    return znode_key_add(buffer, bytes_text(name));
 }
 
 /* Returns the path that has the limits; empty if none has, or its stats are missing. */
@@ -21,21 +21,21 @@ static struct bytes find_quota(struct edit *e, struct bytes path, struct znode *
                                struct znode *ret_stats)
 {
     const struct machine *machine = e->machine;
-    struct znode_key room;
+    struct znode_key buffer;
     struct bytes limited = BYTES_EMPTY;
     for (size_t size = 2; znode_cache(machine)->quotas && size <= path.size; size++) {
         struct bytes above = bytes_of(path.data, size);
         if (size < path.size && path.data[size] != '/')
             continue;
-        if (!znode_get(machine, quota_path(&room, above, ""), ret_stats))
+        if (!znode_get(machine, quota_path(&buffer, above, ""), ret_stats))
             break;
         /* not earlier, because `quotas` may differ between members */
         e->effort.spent += (int64_t)(2 * size);
-        if (znode_get(machine, quota_path(&room, above, LIMITS), ret_limits))
+        if (znode_get(machine, quota_path(&buffer, above, LIMITS), ret_limits))
             limited = above;
     }
     bool found =
-        limited.size > 0 && znode_get(machine, quota_path(&room, limited, STATS), ret_stats);
+        limited.size > 0 && znode_get(machine, quota_path(&buffer, limited, STATS), ret_stats);
     return found ? limited : BYTES_EMPTY;
 }
 
@@ -75,7 +75,7 @@ bool znode_quota_admits(struct edit *e, struct bytes path, struct znode_usage mo
 static void store_stats(struct edit *e, struct bytes limited, struct znode stats,
                         struct znode_usage used)
 {
-    struct znode_key room;
+    struct znode_key buffer;
     char line[TEXT_MAX];
     struct text text = text_of(line, sizeof line);
     text_add(&text, "count=");
@@ -84,7 +84,7 @@ static void store_stats(struct edit *e, struct bytes limited, struct znode stats
     text_i64(&text, used.bytes);
     stats.data = bytes_text(line);
     stats.null = false;
-    edit_store(e, quota_path(&room, limited, STATS), &stats);
+    edit_store(e, quota_path(&buffer, limited, STATS), &stats);
 }
 
 /* Handles a new node under /zookeeper/quota. A stats node starts with the subtree's current
@@ -112,7 +112,7 @@ void znode_quota_count(struct edit *e, struct bytes path, struct znode_usage mor
 {
     struct znode limits;
     struct znode stats;
-    if ((more.count > 0 || e->grafts) && bytes_begin(path, bytes_text(ZNODE_QUOTA_PATH "/")))
+    if ((more.count > 0 || e->imports) && bytes_begin(path, bytes_text(ZNODE_QUOTA_PATH "/")))
         begin_counting(e, path);
     if (more.count == 0 && more.bytes == 0)
         return;

@@ -13,8 +13,8 @@ enum {
 
 struct bytes znode_key_add(struct znode_key *key, struct bytes more)
 {
-    size_t room = sizeof key->data - key->size;
-    size_t size = more.size < room ? more.size : room;
+    size_t capacity = sizeof key->data - key->size;
+    size_t size = more.size < capacity ? more.size : capacity;
     if (size > 0)
         memmove(key->data + key->size, more.data, size);
     key->size += size;
@@ -104,8 +104,8 @@ struct bytes znode_encode_node(struct arena *arena, const struct znode *node)
     const struct znode_stat *stat = &node->stat;
     bool changed = stat->version != 0 || stat->mzxid != stat->czxid || stat->mtime != stat->ctime;
     bool acl = node->acl != ZNODE_ACL_OPEN || stat->aversion != 0;
-    size_t room = (size_t)8 * VARINT_SIZE_MAX + node->data.size;
-    struct writer w = writer_of(arena_alloc(arena, room), room);
+    size_t capacity = (size_t)8 * VARINT_SIZE_MAX + node->data.size;
+    struct writer w = writer_of(arena_alloc(arena, capacity), capacity);
     write_u8(&w, (uint8_t)(node->null * HAS_NULL | changed * HAS_CHANGED | acl * HAS_ACL |
                            node->parent * HAS_FAMILY | (int)node->mode << MODE_SHIFT));
     write_varint(&w, stat->czxid);

@@ -14,14 +14,14 @@
 static enum refusal check(const struct command *command)
 {
     const struct znode_command *z = ZNODE_COMMAND(command);
-    bool graft = command->kind == COMMAND_ZNODE_GRAFT;
-    bool valid = z->ids.count <= ZNODE_IDS_MAX && (!graft || z->zxid <= ZXID_FLOOR_MAX) &&
+    bool import = command->kind == COMMAND_ZNODE_IMPORT;
+    bool valid = z->ids.count <= ZNODE_IDS_MAX && (!import || z->zxid <= ZXID_FLOOR_MAX) &&
                  z->server.address.size + z->server.client_address.size <= ZNODE_ADDRESSES_MAX;
     for (uint32_t i = 0; i < z->sessions_count; i++)
         valid &= z->sessions[i].id != 0;
     for (uint32_t i = 0; i < z->ops_count; i++) {
         const struct znode_op *op = &z->ops[i];
-        valid &= (op->verb >= ZNODE_COPY) == graft && op->data.size <= ZNODE_DATA_MAX &&
+        valid &= (op->verb >= ZNODE_COPY) == import && op->data.size <= ZNODE_DATA_MAX &&
                  (op->verb != ZNODE_SET_ACL || z->ops_count == 1);
     }
     return valid ? REFUSAL_NONE : REFUSAL_ZNODE_INVALID;
@@ -85,12 +85,12 @@ static void describe(struct text *fields, const struct command *command)
 /* After history was lost, raises the zxid and ends all sessions. A session may have ended in the
  * lost history, and must not come back. Its client also could not learn from its watches that nodes
  * were rolled back. */
-static void leap(struct machine *machine)
+static void bump(struct machine *machine)
 {
     struct edit e;
     if (znode_zxid(machine) == 0)
         return;
-    edit_begin(&e, machine, znode_zxid(machine) + ZXID_LEAP);
+    edit_begin(&e, machine, znode_zxid(machine) + ZXID_BUMP);
     edit_end(&e);
     for (struct znode_session session = {0}; znode_session_next(machine, &session);)
         (void)znode_session_end(machine, session.id, false);
@@ -99,19 +99,19 @@ static void leap(struct machine *machine)
 static enum refusal apply(struct machine *machine, const struct command *command)
 {
     const struct znode_command *z = ZNODE_COMMAND(command);
-    if (command->kind == COMMAND_ZNODE_GRAFT)
+    if (command->kind == COMMAND_ZNODE_IMPORT)
         znode_apply_ops(machine, z, true);
     else if (command->kind == COMMAND_ZNODE_ANNOUNCE)
         znode_announce(machine, &z->server);
     else
-        leap(machine);
+        bump(machine);
     return REFUSAL_NONE;
 }
 
-static enum refusal apply_seated(struct machine *machine, const struct command *command)
+static enum refusal apply_in_session(struct machine *machine, const struct command *command)
 {
     const struct znode_command *z = ZNODE_COMMAND(command);
-    enum refusal refusal = znode_session_seated(machine, &z->session);
+    enum refusal refusal = znode_session_check(machine, &z->session);
     if (refusal != REFUSAL_NONE)
         return refusal;
     if (command->kind == COMMAND_ZNODE_WRITE)
@@ -175,7 +175,7 @@ static enum status loaded(struct machine *machine, bool backup)
     if (!empty && znode_cache(machine)->zxid <= ZXID_FIRST)
         return STATUS_INVALID;
     if (backup) {
-        leap(machine);
+        bump(machine);
         znode_configure(machine, true); /* its addresses would lead clients to the old cluster */
         arena_reset(&machine->scratch);
     }
@@ -184,7 +184,7 @@ static enum status loaded(struct machine *machine, bool backup)
 
 static bool recovery_command(const struct machine *machine, struct command *ret_command)
 {
-    *ret_command = (struct command){.kind = COMMAND_ZNODE_LEAP};
+    *ret_command = (struct command){.kind = COMMAND_ZNODE_BUMP};
     return znode_zxid(machine) != 0;
 }
 
@@ -204,17 +204,17 @@ static uint64_t visits_ephemerals(struct machine *machine, const struct command 
 #define COMMON                                                                                     \
     .cluster_version = ZNODE_CLUSTER_VERSION, .timed = true, .code = znode_code_command,           \
     .check = check, .describe = describe
-#define SEATED COMMON, .data = true, .authorize = authorize, .apply = apply_seated
+#define IN_SESSION COMMON, .data = true, .authorize = authorize, .apply = apply_in_session
 
 static const struct command_type types[] = {
-    [INDEX_OF(COMMAND_ZNODE_SEAT)] = {COMMON, .data = true, .authorize = authorize,
-                                      .apply = znode_apply_seat},
-    [INDEX_OF(COMMAND_ZNODE_TOUCH)] = {SEATED, .renews = true},
-    [INDEX_OF(COMMAND_ZNODE_CLOSE)] = {SEATED, .visits = visits_ephemerals},
-    [INDEX_OF(COMMAND_ZNODE_WRITE)] = {SEATED, .cost = cost, .bulk = true},
-    [INDEX_OF(COMMAND_ZNODE_GRAFT)] = {COMMON, .apply = apply, .cost = cost, .bulk = true},
+    [INDEX_OF(COMMAND_ZNODE_CONNECT)] = {COMMON, .data = true, .authorize = authorize,
+                                         .apply = znode_apply_connect},
+    [INDEX_OF(COMMAND_ZNODE_TOUCH)] = {IN_SESSION, .renews = true},
+    [INDEX_OF(COMMAND_ZNODE_CLOSE)] = {IN_SESSION, .visits = visits_ephemerals},
+    [INDEX_OF(COMMAND_ZNODE_WRITE)] = {IN_SESSION, .cost = cost, .bulk = true},
+    [INDEX_OF(COMMAND_ZNODE_IMPORT)] = {COMMON, .apply = apply, .cost = cost, .bulk = true},
     [INDEX_OF(COMMAND_ZNODE_ANNOUNCE)] = {COMMON, .apply = apply},
-    [INDEX_OF(COMMAND_ZNODE_LEAP)] = {COMMON, .apply = apply},
+    [INDEX_OF(COMMAND_ZNODE_BUMP)] = {COMMON, .apply = apply},
 };
 
 const struct service znode_service = {

@@ -36,8 +36,8 @@ bool znode_session_next(const struct machine *machine, struct znode_session *ses
 {
     struct znode_key key;
     struct row row;
-    struct bytes behind = znode_key_numbered(&key, ZNODE_ROW_SESSION, session->id, bytes_text("+"));
-    return keyspace_seek(machine->keyspaces[KEYSPACE_ZNODES], behind, &row) &&
+    struct bytes after = znode_key_numbered(&key, ZNODE_ROW_SESSION, session->id, bytes_text("+"));
+    return keyspace_seek(machine->keyspaces[KEYSPACE_ZNODES], after, &row) &&
            row.key.data[0] == ZNODE_ROW_SESSION && row.key.size == ZNODE_KEY_NUMBERED &&
            znode_session(machine, load_be64(row.key.data + 1), session);
 }
@@ -58,14 +58,14 @@ uint64_t znode_session_due(const struct machine *machine, uint64_t id)
 /* The batches of one incarnation of a member are applied without gaps, but those of its next
  * incarnation need not continue them. A connection epoch is therefore valid for one incarnation
  * only, so that no write takes effect after a lost one. */
-enum refusal znode_session_seated(const struct machine *machine, const struct znode_session *claim)
+enum refusal znode_session_check(const struct machine *machine, const struct znode_session *claim)
 {
     struct znode_session session;
     struct reader row = load(machine, claim->id, &session);
     if (row.failed)
         return REFUSAL_NO_SESSION;
-    bool seated = session.seat == claim->seat && read_u64(&row) == machine->incarnation;
-    return seated ? REFUSAL_NONE : REFUSAL_SESSION_MOVED;
+    bool current = session.epoch == claim->epoch && read_u64(&row) == machine->incarnation;
+    return current ? REFUSAL_NONE : REFUSAL_SESSION_MOVED;
 }
 
 static void set_timer(struct machine *machine, uint64_t id, uint64_t ms)
@@ -91,7 +91,7 @@ void znode_session_touch(struct machine *machine, uint64_t id)
         set_timer(machine, id, session.timeout_ms);
 }
 
-static void unseat(const struct machine *machine, uint64_t id, bool ended)
+static void disconnect(const struct machine *machine, uint64_t id, bool ended)
 {
     machine_emit(machine, SERVICE_ZNODE, &(struct znode_notice){.session = id, .ended = ended});
 }
@@ -105,7 +105,7 @@ static bool same_password(const struct znode_session *a, const struct znode_sess
     return difference == 0;
 }
 
-enum refusal znode_apply_seat(struct machine *machine, const struct command *command)
+enum refusal znode_apply_connect(struct machine *machine, const struct command *command)
 {
     const struct znode_command *z = ZNODE_COMMAND(command);
     struct znode_session session = z->session;
@@ -116,12 +116,12 @@ enum refusal znode_apply_seat(struct machine *machine, const struct command *com
     if (session.id != 0) {
         if (!znode_session(machine, session.id, &known) || !same_password(&session, &known))
             return REFUSAL_NO_SESSION;
-        session.seat = known.seat + 1;
-        unseat(machine, session.id, false);
+        session.epoch = known.epoch + 1;
+        disconnect(machine, session.id, false);
     } else if (znode_totals(machine).sessions >= SESSIONS_MAX) {
         return REFUSAL_NO_SPACE;
     } else {
-        session.seat = 1;
+        session.epoch = 1;
         do { /* an imported session may have the id */
             edit_begin(&e, machine, 0);
             edit_end(&e);
@@ -130,7 +130,7 @@ enum refusal znode_apply_seat(struct machine *machine, const struct command *com
     }
     znode_session_store(&e, &session);
     ZNODE_RESULT(&machine->result)->session = session.id;
-    ZNODE_RESULT(&machine->result)->seat = session.seat;
+    ZNODE_RESULT(&machine->result)->epoch = session.epoch;
     return REFUSAL_NONE;
 }
 
@@ -139,7 +139,7 @@ uint32_t znode_session_end(struct machine *machine, uint64_t id, bool asked)
     struct znode_key key;
     struct edit e;
     if (!asked) /* first, because an event would tell the client that it is still connected */
-        unseat(machine, id, true);
+        disconnect(machine, id, true);
     edit_begin(&e, machine, 0);
     struct znode_names names = znode_ephemerals(machine, id, BYTES_EMPTY);
     struct bytes *paths = arena_alloc(&machine->scratch, names.count * sizeof *paths);

@@ -229,7 +229,7 @@ static const struct {
     [ZNODE_COPY] = {apply_copy, true},         [ZNODE_PRUNE] = {apply_delete, false},
 };
 
-void znode_apply_ops(struct machine *machine, const struct znode_command *command, bool graft)
+void znode_apply_ops(struct machine *machine, const struct znode_command *command, bool import)
 {
     struct znode_result *result = ZNODE_RESULT(&machine->result);
     struct znode_outcome *outcomes =
@@ -238,8 +238,8 @@ void znode_apply_ops(struct machine *machine, const struct znode_command *comman
     struct edit e;
     *result = (struct znode_result){0};
     edit_begin(&e, machine, command->zxid);
-    e.grafts = graft;
-    e.undoable = graft || command->ops_count > 1;
+    e.imports = import;
+    e.undoable = import || command->ops_count > 1;
     for (uint32_t i = 0; i < command->sessions_count; i++) {
         if (znode_session(machine, command->sessions[i].id, &known))
             znode_session_touch(machine, known.id);
@@ -251,7 +251,7 @@ void znode_apply_ops(struct machine *machine, const struct znode_command *comman
         const struct step s = {&e, machine, command, op, &outcomes[i], &result->over_quota};
         outcomes[i].label = op->label;
         bool bad = (verbs[op->verb].path_first && !znode_path_valid(op->path)) ||
-                   (!graft && !znode_affords(&e.effort));
+                   (!import && !znode_affords(&e.effort));
         result->error = bad ? ZNODE_BAD_ARGUMENTS : verbs[op->verb].apply(&s);
         result->failed = result->error != ZNODE_OK ? i : 0;
     }

@@ -151,13 +151,13 @@ static int disk_do_rename(const struct disk *disk, struct disk_job *job)
 static int disk_do_remove(const struct disk *disk, struct disk_thread *thread,
                           const struct disk_job *job)
 {
-    int file = thread != NULL ? disk_remains_open(disk->root, job->name) : -1;
+    int file = thread != NULL ? disk_remnants_open(disk->root, job->name) : -1;
     int error = unlinkat(disk->root, job->name, 0) != 0 ? errno : 0;
     if (error == 0)
         error = disk_sync_parent(disk, job->name);
     /* Until the removal is durable, a crash may bring the name back: keep the file whole. */
     if (error == 0 && file >= 0)
-        disk_remains_take(&thread->remains, file);
+        disk_remnants_take(&thread->remnants, file);
     else if (file >= 0)
         close(file);
     return error;
@@ -281,11 +281,11 @@ static int disk_dispatch(const struct disk *disk, struct disk_thread *thread, st
 }
 
 /* If the disk is full, releases this thread's remnants. True: the job is worth retrying. */
-static bool disk_finds_room(struct disk_thread *thread, const struct disk_job *job)
+static bool disk_frees_space(struct disk_thread *thread, const struct disk_job *job)
 {
-    if (disk_status(job->error) != STATUS_NO_SPACE || thread == NULL || thread->remains.count == 0)
+    if (disk_status(job->error) != STATUS_NO_SPACE || thread == NULL || thread->remnants.count == 0)
         return false;
-    disk_remains_release(&thread->remains);
+    disk_remnants_release(&thread->remnants);
     return true;
 }
 
@@ -306,7 +306,7 @@ void disk_do(const struct disk *disk, struct disk_thread *thread, struct disk_jo
     do {
         job->moved = 0;
         job->error = disk_dispatch(disk, thread, job);
-    } while (disk_finds_room(thread, job));
+    } while (disk_frees_space(thread, job));
     job->status = disk_device_failed(job) ? STATUS_IO : disk_status(job->error);
     job->took_ns = uv_hrtime() - began;
 }
@@ -316,5 +316,5 @@ void disk_thread_release(struct disk_thread *thread)
     disk_direct_close(&thread->direct);
     free(thread->direct.bounce);
     thread->direct = (struct disk_direct){.refused = true};
-    disk_remains_release(&thread->remains);
+    disk_remnants_release(&thread->remnants);
 }

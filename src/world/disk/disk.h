@@ -67,30 +67,30 @@ void disk_direct_close(struct disk_direct *direct);
  */
 
 /* 128 MiB a second: more than a log ever grows by. */
-#define DISK_REMAINS_PIECE (UINT64_C(4) * 1024 * 1024)
-#define DISK_REMAINS_PAUSE_NS (UINT64_C(1000000000) / 32)
-#define DISK_REMAINS_MAX 32
+#define DISK_REMNANTS_PIECE (UINT64_C(4) * 1024 * 1024)
+#define DISK_REMNANTS_PAUSE_NS (UINT64_C(1000000000) / 32)
+#define DISK_REMNANTS_MAX 32
 
 /* One thread's remnants, oldest first. Starts zeroed. */
-struct disk_remains {
+struct disk_remnants {
     struct disk_remnant {
         int file;
         uint64_t size;
-    } list[DISK_REMAINS_MAX];
+    } list[DISK_REMNANTS_MAX];
     uint32_t count;
     uint64_t due_ns;
 };
 
 /* Call before unlinking. Opens the file if it is too large to free in one piece; otherwise -1. */
-int disk_remains_open(int root, const char *name);
+int disk_remnants_open(int root, const char *name);
 /* Call after unlinking. Takes ownership of the descriptor. */
-void disk_remains_take(struct disk_remains *remains, int file);
+void disk_remnants_take(struct disk_remnants *remnants, int file);
 /* When the next piece is due, by uv_hrtime; UINT64_MAX: nothing is left. */
-uint64_t disk_remains_due(const struct disk_remains *remains);
+uint64_t disk_remnants_due(const struct disk_remnants *remnants);
 /* Releases one piece, at the time `now_ns`. */
-void disk_remains_step(struct disk_remains *remains, uint64_t now_ns);
+void disk_remnants_step(struct disk_remnants *remnants, uint64_t now_ns);
 /* Releases everything at once. */
-void disk_remains_release(struct disk_remains *remains);
+void disk_remnants_release(struct disk_remnants *remnants);
 
 /*
  * Disk: the data directory of one member, and the jobs that are done in it.
@@ -109,7 +109,7 @@ struct disk {
 /* What a disk thread keeps between jobs. Starts zeroed. */
 struct disk_thread {
     struct disk_direct direct;
-    struct disk_remains remains;
+    struct disk_remnants remnants;
 };
 
 /* Opens the directory, making it (0700) if only its last part is missing, and locks it.

@@ -27,11 +27,11 @@ static void disk_queue_run(void *argument)
     struct disk_thread own = {0};
     uv_mutex_lock(&worker->mutex);
     while (!list_empty(&worker->waiting) || !worker->stopping) {
-        uint64_t due_ns = disk_remains_due(&own.remains);
+        uint64_t due_ns = disk_remnants_due(&own.remnants);
         uint64_t now_ns = due_ns != UINT64_MAX ? uv_hrtime() : 0;
         if (due_ns <= now_ns) { /* checked first, so that a busy queue cannot starve remnants */
             uv_mutex_unlock(&worker->mutex);
-            disk_remains_step(&own.remains, now_ns);
+            disk_remnants_step(&own.remnants, now_ns);
             uv_mutex_lock(&worker->mutex);
         } else if (!list_empty(&worker->waiting)) {
             struct disk_job *job = container_of(worker->waiting.next, struct disk_job, link);

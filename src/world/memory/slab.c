@@ -70,7 +70,7 @@ void slabs_init(struct slabs *slabs)
 {
     *slabs = (struct slabs){.warm_count = 0};
     for (size_t i = 0; i < SLAB_CLASSES; i++)
-        list_init(&slabs->roomy[i]);
+        list_init(&slabs->partial[i]);
     list_init(&slabs->warm);
 }
 
@@ -145,7 +145,7 @@ static struct page *page_take(struct slabs *slabs, size_t class)
     page->fresh = PAGE_FIRST;
     page->used = 0;
     page->size = (uint32_t)size;
-    list_push(&slabs->roomy[class], &page->link);
+    list_push(&slabs->partial[class], &page->link);
     return page;
 }
 
@@ -157,9 +157,9 @@ static bool page_full(const struct page *page)
 void *slabs_alloc(struct slabs *slabs, size_t size)
 {
     size_t class = class_of(size);
-    struct list *roomy = &slabs->roomy[class];
-    struct page *page =
-        list_empty(roomy) ? page_take(slabs, class) : container_of(roomy->next, struct page, link);
+    struct list *partial = &slabs->partial[class];
+    struct page *page = list_empty(partial) ? page_take(slabs, class)
+                                            : container_of(partial->next, struct page, link);
     if (page == NULL)
         return NULL;
     struct block *block = page->freed;
@@ -207,7 +207,7 @@ void slabs_free(struct slabs *slabs, void *at, size_t size)
     block->next = page->freed;
     page->freed = block;
     if (was_full)
-        list_push(&slabs->roomy[class_of(size)], &page->link);
+        list_push(&slabs->partial[class_of(size)], &page->link);
     if (--page->used == 0)
         page_empty(slabs, page);
 }

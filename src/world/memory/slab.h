@@ -27,8 +27,8 @@
     (SLAB_FINE / SLAB_STEP + SLAB_PAGE / SLAB_FINE + (SLAB_PAGE / 4 - SLAB_SHARED) / SLAB_WIDE_STEP)
 
 struct slabs {
-    struct list roomy[SLAB_CLASSES]; /* pages with a free block, by size of their blocks */
-    struct list warm;                /* empty pages that still have their memory */
+    struct list partial[SLAB_CLASSES]; /* pages with a free block, by size of their blocks */
+    struct list warm;                  /* empty pages that still have their memory */
     size_t warm_count;
     struct cold_pages *cold; /* empty pages without memory */
     size_t regions;          /* mapped, never unmapped */

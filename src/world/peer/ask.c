@@ -6,7 +6,7 @@
  */
 #include "world/real_internal.h"
 
-#define ASK_REPLY_MAX (GREETING_SIZE + FRAME_HEADER_SIZE + ANSWER_SIZE_MAX)
+#define ASK_REPLY_MAX (HANDSHAKE_SIZE + FRAME_HEADER_SIZE + ANSWER_SIZE_MAX)
 #define BACKGROUND_MAX 16 /* questions in progress; further ones are dropped */
 #define BACKGROUND_NS (3 * SECOND)
 
@@ -28,9 +28,9 @@ struct asking {
     uint32_t tried;
     bool connected;
     int ended; /* why: UV_EOF, or libuv's number of an error */
-    uint8_t room[4096];
+    uint8_t buffer[4096];
     struct buffer reply;
-    struct greeting greeting; /* of the reply, once it is decoded */
+    struct handshake handshake; /* of the reply, once it is decoded */
 };
 
 static void ask_next(struct asking *ask);
@@ -68,10 +68,10 @@ static void ask_closed(struct net_stream *stream)
         uv_close((uv_handle_t *)&ask->timer, ask->finished);
 }
 
-static uv_buf_t ask_room(struct net_stream *stream)
+static uv_buf_t ask_buffer(struct net_stream *stream)
 {
     struct asking *ask = container_of(stream, struct asking, stream);
-    return net_vector(ask->room, sizeof ask->room);
+    return net_vector(ask->buffer, sizeof ask->buffer);
 }
 
 /* The answer ends with the connection. */
@@ -89,14 +89,14 @@ static uint64_t ask_left_ms(const struct asking *ask)
     return ask->deadline > now ? (ask->deadline - now) / 1000000 : 0;
 }
 
-static void ask_say(struct net_stream *stream)
+static void ask_send(struct net_stream *stream)
 {
     struct asking *ask = container_of(stream, struct asking, stream);
-    uint8_t raw[GREETING_SIZE + FRAME_HEADER_SIZE];
-    const struct greeting greeting = {
-        .version = LINK_VERSION, .kind = GREETING_QUESTION, .message_max = ANSWER_SIZE_MAX};
-    greeting_encode(&greeting, raw);
-    frame_encode_header(ask->question, BYTES_EMPTY, raw + GREETING_SIZE);
+    uint8_t raw[HANDSHAKE_SIZE + FRAME_HEADER_SIZE];
+    const struct handshake handshake = {
+        .version = LINK_VERSION, .kind = HANDSHAKE_QUESTION, .message_max = ANSWER_SIZE_MAX};
+    handshake_encode(&handshake, raw);
+    frame_encode_header(ask->question, BYTES_EMPTY, raw + HANDSHAKE_SIZE);
     uv_buf_t vectors[] = {net_vector(raw, sizeof raw),
                           net_vector(ask->question.data, ask->question.size)};
     ask->connected = true;
@@ -113,9 +113,9 @@ static void ask_written(struct net_stream *stream)
     (void)stream;
 }
 
-static const struct net_events ask_events = {.room = ask_room,
+static const struct net_events ask_events = {.buffer = ask_buffer,
                                              .read = ask_read,
-                                             .connected = ask_say,
+                                             .connected = ask_send,
                                              .written = ask_written,
                                              .lost = ask_lost,
                                              .closed = ask_closed};
@@ -136,39 +136,39 @@ static void ask_next(struct asking *ask)
 
 /* --- Evaluating the reply --------------------------------------------------------------------- */
 
-static enum status ask_understand(struct asking *ask, struct bytes reply, struct buffer *answer)
+static enum status ask_decode(struct asking *ask, struct bytes reply, struct buffer *answer)
 {
-    struct greeting greeting;
+    struct handshake handshake;
     struct frame_decoder decoder;
     struct frame frame;
     bool complete;
     if (reply.size == 0)
         return ask_fail(ask, STATUS_NOT_FOUND, "connected, but received no response");
-    if (reply.size < GREETING_SIZE || greeting_decode(reply.data, &greeting) != STATUS_OK)
+    if (reply.size < HANDSHAKE_SIZE || handshake_decode(reply.data, &handshake) != STATUS_OK)
         return ask_fail(ask, STATUS_INVALID, "the remote side is not a Synod peer port");
-    if (greeting.kind != GREETING_WELCOME || greeting.version != LINK_VERSION)
+    if (handshake.kind != HANDSHAKE_WELCOME || handshake.version != LINK_VERSION)
         return ask_fail(ask, STATUS_UNSUPPORTED, "the peer uses a different peer protocol version");
 
-    reply = bytes_of(reply.data + GREETING_SIZE, reply.size - GREETING_SIZE);
+    reply = bytes_of(reply.data + HANDSHAKE_SIZE, reply.size - HANDSHAKE_SIZE);
     frame_decoder_init(&decoder, answer->mem, ANSWER_SIZE_MAX);
     enum status status = frame_decode(&decoder, &reply, &frame, &complete);
     if (status != STATUS_OK || !complete)
         status = ask_fail(ask, STATUS_CORRUPT, "the response is damaged or truncated");
-    else if (frame.head.size == 0)
+    else if (frame.header.size == 0)
         status = ask_fail(ask, STATUS_NOT_FOUND, "connected, but received no response");
     else
-        buffer_append(answer, frame.head);
-    ask->greeting = greeting;
+        buffer_append(answer, frame.header);
+    ask->handshake = handshake;
     frame_decoder_release(&decoder);
     if (answer->failed)
         status = ask_fail(ask, STATUS_TOO_LARGE, "the response is too long");
     return status;
 }
 
-static enum status ask_judge(struct asking *ask, struct buffer *answer)
+static enum status ask_evaluate(struct asking *ask, struct buffer *answer)
 {
     if (ask->connected && ask->ended == UV_EOF)
-        return ask_understand(ask, buffer_bytes(&ask->reply), answer);
+        return ask_decode(ask, buffer_bytes(&ask->reply), answer);
     ask_fail(ask, STATUS_IO, ask->connected ? "no response: " : "cannot connect: ");
     text_add(ask->error, net_loop_why(ask->net, ask->ended));
     return ask->ended == UV_ETIMEDOUT ? STATUS_TIMEOUT : STATUS_IO;
@@ -203,11 +203,11 @@ enum status link_ask_which(const char *url, struct net_tls *tls, struct bytes qu
     ask.timer.data = &ask;
     ask_next(&ask);
     (void)uv_run(&loop, UV_RUN_DEFAULT);
-    enum status status = ask_judge(&ask, answer);
+    enum status status = ask_evaluate(&ask, answer);
     buffer_release(&ask.reply);
     net_loop_release(&net);
     (void)uv_loop_close(&loop);
-    *ret_cluster = ask.greeting.cluster;
+    *ret_cluster = ask.handshake.cluster;
     return status;
 }
 
@@ -239,10 +239,10 @@ static void background_finished(uv_handle_t *timer)
     buffer_init(&answer, real->world.mem, ANSWER_SIZE_MAX);
     list_remove(&q->link);
     q->ask.error = &ignored;
-    enum status status = real->stopping ? STATUS_STOPPED : ask_judge(&q->ask, &answer);
-    bool own = q->ask.greeting.cluster == real->config.cluster;
+    enum status status = real->stopping ? STATUS_STOPPED : ask_evaluate(&q->ask, &answer);
+    bool own = q->ask.handshake.cluster == real->config.cluster;
     if ((status == STATUS_OK || (status == STATUS_NOT_FOUND && own)) && events->on_answer != NULL)
-        events->on_answer(events->owner, q->url, own ? q->ask.greeting.from : 0,
+        events->on_answer(events->owner, q->url, own ? q->ask.handshake.from : 0,
                           buffer_bytes(&answer));
     buffer_release(&answer);
     buffer_release(&q->ask.reply);

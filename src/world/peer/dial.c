@@ -8,7 +8,7 @@
 
 #include <sys/random.h>
 
-#define DIAL_PATIENCE_MS 3000
+#define DIAL_TIMEOUT_MS 3000
 /* A connect that takes longer than this has probably lost its packet to a host that was down, and
  * the system waits seconds before it sends another. */
 #define DIAL_STUCK_MS 100
@@ -51,7 +51,7 @@ static enum link_trouble dial_trouble(const struct peer *peer, int error)
     case UV_EOF:
         return LINK_CLOSED;
     default:
-        return peer->state == DIAL_GREETING ||
+        return peer->state == DIAL_HANDSHAKE ||
                        (peer->state == DIAL_CONNECTING && peer->stream.answered)
                    ? LINK_MUTE
                    : LINK_UNREACHABLE;
@@ -61,13 +61,13 @@ static enum link_trouble dial_trouble(const struct peer *peer, int error)
 /* Logs why an attempt failed, once per reason and DIAL_REPEAT_NS, so an outage floods no log. */
 static void dial_log_failure(struct peer *peer, const char *what, int error)
 {
-    char reason_room[REASON_SIZE];
-    struct text reason = text_of(reason_room, sizeof reason_room);
+    char reason_buffer[REASON_SIZE];
+    struct text reason = text_of(reason_buffer, sizeof reason_buffer);
     text_add(&reason, what);
     if (error != 0)
         text_print(&reason, ": %s", net_loop_why(&peer->real->net, error));
-    char address_room[NET_HOST_MAX + 8];
-    struct text address = text_of(address_room, sizeof address_room);
+    char address_buffer[NET_HOST_MAX + 8];
+    struct text address = text_of(address_buffer, sizeof address_buffer);
     net_address_text(&peer->address, &address);
 
     peer->counters.trouble = dial_trouble(peer, error);
@@ -77,7 +77,7 @@ static void dial_log_failure(struct peer *peer, const char *what, int error)
         peer_log(peer, LOG_WARN,
                  peer->state == DIAL_UP ? "lost the connection to a peer" : "cannot reach a peer",
                  address.data, reason.data);
-        memcpy(peer->reason, reason_room, sizeof peer->reason);
+        memcpy(peer->reason, reason_buffer, sizeof peer->reason);
         peer->reason_at = now + DIAL_REPEAT_NS;
     }
 }
@@ -119,22 +119,22 @@ void dial_fail(struct peer *peer, const char *what, int error)
 static const char *dial_refusal(uint16_t kind)
 {
     switch (kind) {
-    case GREETING_WRONG_VERSION:
+    case HANDSHAKE_WRONG_VERSION:
         return "rejected by the peer: it uses a different peer protocol version; stop all members "
                "and upgrade them together";
-    case GREETING_WRONG_CLUSTER:
+    case HANDSHAKE_WRONG_CLUSTER:
         return PEER_OTHER_CLUSTER
             "; compare --initial-cluster, --initial-cluster-token, --engine, restore flags "
             "and the data directories of both; if the peer was rebuilt with "
             "synod recover, this member must rejoin as a new member";
-    case GREETING_WRONG_MEMBER:
+    case HANDSHAKE_WRONG_MEMBER:
         return "rejected by the peer: a different member listens at this address. This is expected "
                "while a new member catches up past the replacement of a peer; if it persists, "
                "check --initial-cluster";
-    case GREETING_UNKNOWN_MEMBER:
+    case HANDSHAKE_UNKNOWN_MEMBER:
         return "rejected by the peer: this member is not in its configuration (removed, or not "
                "added yet); check synod member list and --initial-cluster";
-    case GREETING_UNPROVEN:
+    case HANDSHAKE_UNPROVEN:
         return "the peer has not verified this member yet: it must first connect back to this "
                "member's address in --initial-cluster";
     default:
@@ -143,33 +143,33 @@ static const char *dial_refusal(uint16_t kind)
 }
 
 /* The answer is from the member that we dialled, in its cluster, and meant for us. */
-static bool dial_is_expected(const struct peer *peer, const struct greeting *answer)
+static bool dial_is_expected(const struct peer *peer, const struct handshake *answer)
 {
     const struct real_world_config *config = &peer->real->config;
     return answer->version == LINK_VERSION && answer->cluster == config->cluster &&
            answer->from == peer->node && answer->to == config->self;
 }
 
-static void dial_refused(struct peer *peer, const struct greeting *answer)
+static void dial_refused(struct peer *peer, const struct handshake *answer)
 {
     const struct world_events *events = peer->real->config.events;
-    peer->unproven = answer->kind == GREETING_UNPROVEN ? peer->unproven + 1 : 0;
+    peer->unproven = answer->kind == HANDSHAKE_UNPROVEN ? peer->unproven + 1 : 0;
     bool usual = peer->unproven > 0 && peer->unproven < DIAL_UNPROVEN_MAX;
     dial_fail(peer, usual ? NULL : dial_refusal(answer->kind), 0);
-    if (answer->kind == GREETING_UNKNOWN_MEMBER && dial_is_expected(peer, answer) &&
+    if (answer->kind == HANDSHAKE_UNKNOWN_MEMBER && dial_is_expected(peer, answer) &&
         !peer->leaving && events->on_unknown != NULL)
         events->on_unknown(events->owner, peer->node);
 }
 
 static void dial_answered(struct peer *peer)
 {
-    struct greeting answer;
+    struct handshake answer;
     const struct real_world_config *config = &peer->real->config;
-    if (greeting_decode(peer->greeting, &answer) != STATUS_OK) {
+    if (handshake_decode(peer->handshake, &answer) != STATUS_OK) {
         dial_fail(peer, "the remote side is not a Synod peer port", 0);
         return;
     }
-    if (answer.kind != GREETING_WELCOME) {
+    if (answer.kind != HANDSHAKE_WELCOME) {
         dial_refused(peer, &answer);
         return;
     }
@@ -190,15 +190,15 @@ static void dial_answered(struct peer *peer)
     /* Start-up scripts written for etcd wait for these words. */
     peer_log(peer, LOG_INFO, "established TCP streaming connection with remote peer", NULL, NULL);
     if (peer->incoming != NULL)
-        incoming_hear(peer->incoming);
+        incoming_resume(peer->incoming);
     peer_report(peer);
 }
 
-static uv_buf_t dial_room(struct net_stream *stream)
+static uv_buf_t dial_buffer(struct net_stream *stream)
 {
     struct peer *peer = container_of(stream, struct peer, stream);
-    return net_vector(peer->greeting + peer->greeting_size,
-                      sizeof peer->greeting - peer->greeting_size);
+    return net_vector(peer->handshake + peer->handshake_size,
+                      sizeof peer->handshake - peer->handshake_size);
 }
 
 static void dial_lost(struct net_stream *stream, int error)
@@ -213,25 +213,25 @@ static void dial_lost(struct net_stream *stream, int error)
 static void dial_read(struct net_stream *stream, struct bytes bytes)
 {
     struct peer *peer = container_of(stream, struct peer, stream);
-    peer->greeting_size += bytes.size;
-    if (peer->greeting_size > GREETING_SIZE)
+    peer->handshake_size += bytes.size;
+    if (peer->handshake_size > HANDSHAKE_SIZE)
         dial_fail(peer, "unexpected data after the handshake response", 0);
-    else if (peer->greeting_size == GREETING_SIZE)
+    else if (peer->handshake_size == HANDSHAKE_SIZE)
         dial_answered(peer);
 }
 
-static void dial_greet(struct net_stream *stream)
+static void dial_send_hello(struct net_stream *stream)
 {
     struct peer *peer = container_of(stream, struct peer, stream);
     uint8_t raw[HELLO_SIZE];
-    peer_greeting(peer->real, GREETING_HELLO, peer->node, raw);
-    proof_encode(&(struct proof){.token = peer->token, .echo = peer->echo}, raw + GREETING_SIZE);
-    peer->told = 0;
+    peer_handshake(peer->real, HANDSHAKE_HELLO, peer->node, raw);
+    proof_encode(&(struct proof){.token = peer->token, .echo = peer->echo}, raw + HANDSHAKE_SIZE);
+    peer->tokens_offered = 0;
     uv_buf_t vector = net_vector(raw, sizeof raw);
     peer_tune_socket(stream);
-    peer->state = DIAL_GREETING;
-    peer->greeting_size = 0;
-    uv_timer_start(&peer->timer, dial_timer, DIAL_PATIENCE_MS, 0); /* connecting was progress */
+    peer->state = DIAL_HANDSHAKE;
+    peer->handshake_size = 0;
+    uv_timer_start(&peer->timer, dial_timer, DIAL_TIMEOUT_MS, 0); /* connecting was progress */
     int error = net_stream_write(stream, &vector, 1, true);
     if (error >= 0)
         error = net_stream_read(stream, true);
@@ -239,9 +239,9 @@ static void dial_greet(struct net_stream *stream)
         dial_fail(peer, "cannot send the handshake", error);
 }
 
-static const struct net_events dial_events = {.room = dial_room,
+static const struct net_events dial_events = {.buffer = dial_buffer,
                                               .read = dial_read,
-                                              .connected = dial_greet,
+                                              .connected = dial_send_hello,
                                               .written = send_done,
                                               .lost = dial_lost,
                                               .closed = dial_closed};
@@ -260,7 +260,7 @@ static void dial_connect(struct peer *peer)
     const struct sockaddr_storage *address = &peer->addresses[peer->addresses_tried++];
     peer->state = DIAL_CONNECTING;
     peer_hold(peer);
-    uv_timer_start(&peer->timer, dial_timer, DIAL_PATIENCE_MS, 0);
+    uv_timer_start(&peer->timer, dial_timer, DIAL_TIMEOUT_MS, 0);
     int error = net_stream_connect(&peer->stream, &peer->real->net, &peer->address, address,
                                    peer->real->tls_connect, &dial_events);
     if (error != 0)
@@ -318,12 +318,12 @@ void dial_at_once(struct peer *peer)
 {
     peer->backoff_ms = DIAL_BACKOFF_MIN_MS;
     bool answered = peer->state == DIAL_CONNECTING && peer->stream.answered;
-    if (peer->state == DIAL_GREETING || peer->state == DIAL_CLOSING || answered) {
+    if (peer->state == DIAL_HANDSHAKE || peer->state == DIAL_CLOSING || answered) {
         peer->at_once = true;
     } else if (peer->state == DIAL_IDLE) {
         uv_timer_start(&peer->timer, dial_timer, 0, 0);
     } else if (peer->state == DIAL_CONNECTING &&
-               uv_timer_get_due_in(&peer->timer) + DIAL_STUCK_MS < DIAL_PATIENCE_MS) {
+               uv_timer_get_due_in(&peer->timer) + DIAL_STUCK_MS < DIAL_TIMEOUT_MS) {
         peer->at_once = true;
         dial_close(peer);
     }

@@ -6,33 +6,33 @@
  */
 #include "world/peer/frame.h"
 
-static void code_greeting(struct codec *c, struct greeting *greeting)
+static void code_handshake(struct codec *c, struct handshake *handshake)
 {
     code_magic(c, "SYNODLNK");
-    code_u16(c, &greeting->version);
-    code_u16(c, &greeting->kind);
-    code_u16(c, &greeting->from);
-    code_u16(c, &greeting->to);
-    code_u64(c, &greeting->cluster);
-    code_u32(c, &greeting->message_max);
+    code_u16(c, &handshake->version);
+    code_u16(c, &handshake->kind);
+    code_u16(c, &handshake->from);
+    code_u16(c, &handshake->to);
+    code_u64(c, &handshake->cluster);
+    code_u32(c, &handshake->message_max);
 }
 
-void greeting_encode(const struct greeting *greeting, uint8_t ret_raw[GREETING_SIZE])
+void handshake_encode(const struct handshake *handshake, uint8_t ret_raw[HANDSHAKE_SIZE])
 {
-    struct greeting copy = *greeting;
-    struct buffer out = buffer_over(ret_raw, GREETING_SIZE);
-    code_greeting(&(struct codec){.out = &out}, &copy);
+    struct handshake copy = *handshake;
+    struct buffer out = buffer_over(ret_raw, HANDSHAKE_SIZE);
+    code_handshake(&(struct codec){.out = &out}, &copy);
     buffer_u32(&out, crc32c(0, buffer_bytes(&out)));
-    ensure(!out.failed && out.size == GREETING_SIZE);
+    ensure(!out.failed && out.size == HANDSHAKE_SIZE);
 }
 
-enum status greeting_decode(const uint8_t raw[GREETING_SIZE], struct greeting *ret_greeting)
+enum status handshake_decode(const uint8_t raw[HANDSHAKE_SIZE], struct handshake *ret_handshake)
 {
-    struct codec c = {.in = reader_of(bytes_of(raw, GREETING_SIZE))};
-    code_greeting(&c, ret_greeting);
+    struct codec c = {.in = reader_of(bytes_of(raw, HANDSHAKE_SIZE))};
+    code_handshake(&c, ret_handshake);
     if (c.in.failed)
         return STATUS_INVALID;
-    uint32_t crc = crc32c(0, bytes_of(raw, GREETING_SIZE - 4));
+    uint32_t crc = crc32c(0, bytes_of(raw, HANDSHAKE_SIZE - 4));
     return read_u32(&c.in) == crc ? STATUS_OK : STATUS_CORRUPT;
 }
 
@@ -56,19 +56,20 @@ static uint32_t frame_sizes_crc(const uint8_t *raw)
     return crc32c(0, bytes_of(raw, 8));
 }
 
-void frame_encode_header(struct bytes head, struct bytes entry, uint8_t ret_raw[FRAME_HEADER_SIZE])
+void frame_encode_header(struct bytes header, struct bytes entry,
+                         uint8_t ret_raw[FRAME_HEADER_SIZE])
 {
-    store_u32(ret_raw, (uint32_t)head.size);
+    store_u32(ret_raw, (uint32_t)header.size);
     store_u32(ret_raw + 4, (uint32_t)entry.size);
     store_u32(ret_raw + 8, frame_sizes_crc(ret_raw));
-    store_u32(ret_raw + 12, crc32c(0, head));
+    store_u32(ret_raw + 12, crc32c(0, header));
     store_u32(ret_raw + 16, crc32c(0, entry));
 }
 
 void frame_decoder_init(struct frame_decoder *decoder, struct mem *mem, size_t message_max)
 {
     *decoder = (struct frame_decoder){.mem = mem, .message_max = message_max};
-    buffer_init(&decoder->kept, mem, FRAME_HEADER_SIZE + FRAME_HEAD_MAX);
+    buffer_init(&decoder->kept, mem, FRAME_HEADER_SIZE + MSG_HEADER_MAX);
 }
 
 void frame_decoder_release(struct frame_decoder *decoder)
@@ -83,7 +84,7 @@ static void frame_forget(struct frame_decoder *decoder)
     blob_drop(decoder->entry);
     decoder->entry = NULL;
     decoder->entry_used = 0;
-    decoder->head_done = false;
+    decoder->header_done = false;
     decoder->given = false;
     buffer_clear(&decoder->kept);
 }
@@ -101,23 +102,23 @@ static const uint8_t *frame_gather(struct frame_decoder *decoder, struct bytes *
     return kept->size >= size ? kept->data : NULL;
 }
 
-static enum status frame_decode_head(struct frame_decoder *decoder, struct bytes *input)
+static enum status frame_decode_headers(struct frame_decoder *decoder, struct bytes *input)
 {
     const uint8_t *raw = frame_gather(decoder, input, FRAME_HEADER_SIZE);
     if (raw == NULL)
         return STATUS_OK;
-    uint32_t head_size = load_u32(raw);
+    uint32_t header_size = load_u32(raw);
     uint32_t entry_size = load_u32(raw + 4);
     if (load_u32(raw + 8) != frame_sizes_crc(raw))
         return STATUS_CORRUPT;
-    if (head_size > FRAME_HEAD_MAX || (uint64_t)head_size + entry_size > decoder->message_max)
+    if (header_size > MSG_HEADER_MAX || (uint64_t)header_size + entry_size > decoder->message_max)
         return STATUS_TOO_LARGE;
-    size_t size = FRAME_HEADER_SIZE + head_size;
+    size_t size = FRAME_HEADER_SIZE + header_size;
     raw = frame_gather(decoder, input, size);
     if (raw == NULL)
         return STATUS_OK;
-    struct bytes head = bytes_of(raw + FRAME_HEADER_SIZE, head_size);
-    if (load_u32(raw + 12) != crc32c(0, head))
+    struct bytes header = bytes_of(raw + FRAME_HEADER_SIZE, header_size);
+    if (load_u32(raw + 12) != crc32c(0, header))
         return STATUS_CORRUPT;
     decoder->entry_size = entry_size;
     decoder->entry_crc = load_u32(raw + 16);
@@ -126,11 +127,11 @@ static enum status frame_decode_head(struct frame_decoder *decoder, struct bytes
         if (entry_size > input->size) {
             /* The rest comes with a later input, and this one will be gone by then. */
             buffer_append(&decoder->kept, bytes_of(raw, size));
-            head.data = decoder->kept.data + FRAME_HEADER_SIZE;
+            header.data = decoder->kept.data + FRAME_HEADER_SIZE;
         }
     }
-    decoder->head = head;
-    decoder->head_done = true;
+    decoder->header = header;
+    decoder->header_done = true;
     if (entry_size > 0)
         decoder->entry = blob_new(decoder->mem, entry_size);
     return STATUS_OK;
@@ -142,9 +143,9 @@ enum status frame_decode(struct frame_decoder *decoder, struct bytes *input,
     *ret_complete = false;
     if (decoder->given)
         frame_forget(decoder);
-    if (!decoder->head_done) {
-        enum status status = frame_decode_head(decoder, input);
-        if (status != STATUS_OK || !decoder->head_done)
+    if (!decoder->header_done) {
+        enum status status = frame_decode_headers(decoder, input);
+        if (status != STATUS_OK || !decoder->header_done)
             return status;
     }
     struct bytes taken = bytes_take(input, decoder->entry_size - decoder->entry_used);
@@ -157,14 +158,14 @@ enum status frame_decode(struct frame_decoder *decoder, struct bytes *input,
         return STATUS_CORRUPT;
     blob_seal_with(decoder->entry, decoder->entry_crc);
     decoder->given = true;
-    *ret_frame = (struct frame){.head = decoder->head, .entry = decoder->entry};
+    *ret_frame = (struct frame){.header = decoder->header, .entry = decoder->entry};
     *ret_complete = true;
     return STATUS_OK;
 }
 
 uint8_t *frame_decoder_space(struct frame_decoder *decoder, size_t *ret_size)
 {
-    if (decoder->given || !decoder->head_done || decoder->entry == NULL)
+    if (decoder->given || !decoder->header_done || decoder->entry == NULL)
         return NULL;
     *ret_size = decoder->entry_size - decoder->entry_used;
     return decoder->entry->data + decoder->entry_used;
@@ -178,5 +179,5 @@ void frame_decoder_filled(struct frame_decoder *decoder, size_t size)
 
 bool frame_decoder_busy(const struct frame_decoder *decoder)
 {
-    return !decoder->given && (decoder->head_done || decoder->kept.size > 0);
+    return !decoder->given && (decoder->header_done || decoder->kept.size > 0);
 }

@@ -11,28 +11,28 @@
 #include "net/net.h"
 
 #define LINK_VERSION 3
-#define GREETING_SIZE 32 /* in every version */
+#define HANDSHAKE_SIZE 32 /* in every version */
 #define PROOF_SIZE 20
-#define HELLO_SIZE (GREETING_SIZE + PROOF_SIZE)
+#define HELLO_SIZE (HANDSHAKE_SIZE + PROOF_SIZE)
 #define FRAME_HEADER_SIZE 20
-#define FRAME_HEAD_MAX (256 * 1024)
+#define MSG_HEADER_MAX (256 * 1024)
 #define QUESTION_SIZE_MAX 4096
 #define ANSWER_SIZE_MAX (64 * 1024)
 
 /* A HELLO, followed by a proof, opens a link. A QUESTION, followed by a frame, requests one frame.
  * The other kinds are answers. */
-enum greeting_kind {
-    GREETING_HELLO,
-    GREETING_WELCOME,
-    GREETING_WRONG_VERSION,
-    GREETING_WRONG_CLUSTER,
-    GREETING_WRONG_MEMBER,   /* a different member listens here */
-    GREETING_UNKNOWN_MEMBER, /* the sender is not in the configuration */
-    GREETING_UNPROVEN,       /* the proof does not echo the right token */
-    GREETING_QUESTION,       /* from a process that need not be a member */
+enum handshake_kind {
+    HANDSHAKE_HELLO,
+    HANDSHAKE_WELCOME,
+    HANDSHAKE_WRONG_VERSION,
+    HANDSHAKE_WRONG_CLUSTER,
+    HANDSHAKE_WRONG_MEMBER,   /* a different member listens here */
+    HANDSHAKE_UNKNOWN_MEMBER, /* the sender is not in the configuration */
+    HANDSHAKE_UNPROVEN,       /* the proof does not echo the right token */
+    HANDSHAKE_QUESTION,       /* from a process that need not be a member */
 };
 
-struct greeting {
+struct handshake {
     uint16_t version;
     uint16_t kind;
     uint16_t from;
@@ -41,10 +41,10 @@ struct greeting {
     uint32_t message_max; /* the largest header plus entry that the sender accepts */
 };
 
-void greeting_encode(const struct greeting *greeting, uint8_t ret_raw[GREETING_SIZE]);
+void handshake_encode(const struct handshake *handshake, uint8_t ret_raw[HANDSHAKE_SIZE]);
 /* INVALID: not a handshake message. CORRUPT: its checksum differs. The fields are not validated. */
-enum status greeting_decode(const uint8_t raw[GREETING_SIZE],
-                            struct greeting *ret_greeting) MUST_CHECK;
+enum status handshake_decode(const uint8_t raw[HANDSHAKE_SIZE],
+                             struct handshake *ret_handshake) MUST_CHECK;
 
 /* Authenticates a hello: its sender echoes a token that was sent only to that member's address. */
 struct proof {
@@ -57,24 +57,25 @@ void proof_encode(const struct proof *proof, uint8_t ret_raw[PROOF_SIZE]);
 enum status proof_decode(const uint8_t raw[PROOF_SIZE], struct proof *ret_proof) MUST_CHECK;
 
 struct frame {
-    struct bytes head;
+    struct bytes header;
     struct blob *entry; /* NULL: empty */
 };
 
 /* The frame header, which precedes the message's header and entry. */
-void frame_encode_header(struct bytes head, struct bytes entry, uint8_t ret_raw[FRAME_HEADER_SIZE]);
+void frame_encode_header(struct bytes header, struct bytes entry,
+                         uint8_t ret_raw[FRAME_HEADER_SIZE]);
 
 /* Splits a byte stream into frames, however its reads are cut. */
 struct frame_decoder {
     struct mem *mem;
     size_t message_max;
     struct buffer kept;  /* both headers, if they did not arrive in one piece */
-    struct bytes head;   /* of the frame whose entry is arriving */
+    struct bytes header; /* of the frame whose entry is arriving */
     struct blob *entry;  /* arriving, or handed out */
     uint32_t entry_used; /* bytes of it that have arrived */
     uint32_t entry_size;
     uint32_t entry_crc;
-    bool head_done;
+    bool header_done;
     bool given; /* the frame was handed out: the next call forgets it */
 };
 
@@ -121,7 +122,7 @@ void outbox_release(struct outbox *outbox);
 /* Drops the frames; keeps modest memory for the next ones. */
 void outbox_clear(struct outbox *outbox);
 /* Copies the header, and references or copies the entry. */
-void outbox_add(struct outbox *outbox, struct bytes head, struct blob *entry);
+void outbox_add(struct outbox *outbox, struct bytes header, struct blob *entry);
 /* The bytes, as vectors that are valid until the next change. */
 uv_buf_t *outbox_vectors(struct outbox *outbox, unsigned *ret_count);
 

@@ -14,7 +14,7 @@
 
 /* All connections on the peer port; a cluster has at most 32 members. */
 #define INCOMING_MAX 96
-#define INCOMING_PATIENCE_MS 5000
+#define INCOMING_TIMEOUT_MS 5000
 /* Rejections are logged at most this often: a port scanner must not fill the disk. */
 #define INCOMING_REFUSAL_NS UINT64_C(1000000000)
 /* After this long, a peer's link is read even if we cannot reach that peer. */
@@ -27,8 +27,8 @@ static void incoming_log(struct incoming *incoming, const char *message, const c
     char host[64];
     struct text address = text_of(host, sizeof host);
     net_stream_peer(&incoming->stream, &address);
-    char room[512];
-    struct text fields = text_of(room, sizeof room);
+    char buffer[512];
+    struct text fields = text_of(buffer, sizeof buffer);
     if (incoming->peer != NULL)
         log_field_text(&fields, "peer", incoming->peer->name);
     log_field_text(&fields, "address", host);
@@ -89,16 +89,16 @@ static void incoming_refuse(struct incoming *incoming, const char *reason)
 
 /* Sends the only output of this connection: a handshake response, followed by the answer to a query
  * if there is one. True: part of it is still unsent. A broken connection shows in the next read. */
-static bool incoming_answer(struct incoming *incoming, enum greeting_kind kind, uint16_t to,
+static bool incoming_answer(struct incoming *incoming, enum handshake_kind kind, uint16_t to,
                             const struct buffer *answer)
 {
-    uint8_t raw[GREETING_SIZE + FRAME_HEADER_SIZE];
+    uint8_t raw[HANDSHAKE_SIZE + FRAME_HEADER_SIZE];
     if (incoming->closing)
         return false;
-    peer_greeting(incoming->real, kind, to, raw);
-    uv_buf_t vectors[2] = {net_vector(raw, answer != NULL ? sizeof raw : GREETING_SIZE)};
+    peer_handshake(incoming->real, kind, to, raw);
+    uv_buf_t vectors[2] = {net_vector(raw, answer != NULL ? sizeof raw : HANDSHAKE_SIZE)};
     if (answer != NULL) {
-        frame_encode_header(buffer_bytes(answer), BYTES_EMPTY, raw + GREETING_SIZE);
+        frame_encode_header(buffer_bytes(answer), BYTES_EMPTY, raw + HANDSHAKE_SIZE);
         vectors[1] = net_vector(answer->data, answer->size);
     }
     return net_stream_write(&incoming->stream, vectors, vectors[1].len > 0 ? 2 : 1, true) > 0;
@@ -106,7 +106,7 @@ static bool incoming_answer(struct incoming *incoming, enum greeting_kind kind, 
 
 static void incoming_hold_timer(uv_timer_t *timer)
 {
-    incoming_hear(timer->data);
+    incoming_resume(timer->data);
 }
 
 /* Delays reading until our outgoing link is up too. Replies would be dropped before that, and some
@@ -132,39 +132,39 @@ static void incoming_welcome(struct incoming *incoming, struct peer *peer)
     peer->counters.incoming_ns = peer->counters.heard_ns = real_world_now();
     uv_timer_stop(&incoming->timer);
     incoming_hold(incoming);
-    (void)incoming_answer(incoming, GREETING_WELCOME, peer->node, NULL);
+    (void)incoming_answer(incoming, HANDSHAKE_WELCOME, peer->node, NULL);
     dial_at_once(peer);
     peer_report(peer);
 }
 
-static void incoming_greeted(struct incoming *incoming)
+static void incoming_check_hello(struct incoming *incoming)
 {
     struct real_world *real = incoming->real;
-    struct greeting hello;
-    if (greeting_decode(incoming->hello, &hello) != STATUS_OK ||
-        (hello.kind != GREETING_HELLO && hello.kind != GREETING_QUESTION)) {
+    struct handshake hello;
+    if (handshake_decode(incoming->hello, &hello) != STATUS_OK ||
+        (hello.kind != HANDSHAKE_HELLO && hello.kind != HANDSHAKE_QUESTION)) {
         incoming_refuse(incoming, "invalid peer handshake; clients must use the client port");
         return;
     }
-    enum greeting_kind verdict = GREETING_WELCOME;
+    enum handshake_kind response = HANDSHAKE_WELCOME;
     const char *reason = NULL;
     struct peer *peer = peer_find(real, hello.from);
     if (hello.version != LINK_VERSION) {
-        verdict = GREETING_WRONG_VERSION;
+        response = HANDSHAKE_WRONG_VERSION;
         reason = "the peer uses a different peer protocol version; stop all members and upgrade "
                  "them together";
-    } else if (hello.kind == GREETING_QUESTION) {
+    } else if (hello.kind == HANDSHAKE_QUESTION) {
         incoming->asks = true;
         incoming->decoder.message_max = QUESTION_SIZE_MAX;
         return;
     } else if (hello.cluster != real->config.cluster) {
-        verdict = GREETING_WRONG_CLUSTER;
+        response = HANDSHAKE_WRONG_CLUSTER;
         reason = "the peer belongs to another cluster";
     } else if (hello.to != real->config.self) {
-        verdict = GREETING_WRONG_MEMBER;
+        response = HANDSHAKE_WRONG_MEMBER;
         reason = "the handshake is addressed to another member";
     } else if (peer == NULL) {
-        verdict = GREETING_UNKNOWN_MEMBER;
+        response = HANDSHAKE_UNKNOWN_MEMBER;
         reason = "the peer is not in this member's configuration";
         if (real->config.events->on_caller != NULL)
             real->config.events->on_caller(real->config.events->owner, hello.from);
@@ -172,7 +172,7 @@ static void incoming_greeted(struct incoming *incoming)
     if (reason == NULL) {
         incoming->claims = peer;
     } else {
-        (void)incoming_answer(incoming, verdict, hello.from, NULL);
+        (void)incoming_answer(incoming, response, hello.from, NULL);
         incoming_refuse(incoming, reason);
     }
 }
@@ -180,9 +180,9 @@ static void incoming_greeted(struct incoming *incoming)
 /* An unverified hello has offered a token. We echo it to the member's address: if the token is the
  * member's own, that proves us, and gives it our token to echo. Each offered token has the same
  * chance (reservoir sampling), so a flood of wrong ones cannot lock out the right one. */
-static void incoming_told(struct peer *peer, uint64_t token)
+static void incoming_note_token(struct peer *peer, uint64_t token)
 {
-    if (prng_below(&peer->real->prng, ++peer->told) == 0)
+    if (prng_below(&peer->real->prng, ++peer->tokens_offered) == 0)
         peer->echo = token;
     dial_at_once(peer);
 }
@@ -190,11 +190,11 @@ static void incoming_told(struct peer *peer, uint64_t token)
 /* A hello that echoes our token is from that member. Another may be from it too, if it has
  * restarted and we have not dialled it yet; but not while it has a link to us, for then it knows
  * the token. */
-static void incoming_judge(struct incoming *incoming)
+static void incoming_check_proof(struct incoming *incoming)
 {
     struct peer *peer = incoming->claims;
     struct proof proof;
-    if (proof_decode(incoming->hello + GREETING_SIZE, &proof) != STATUS_OK) {
+    if (proof_decode(incoming->hello + HANDSHAKE_SIZE, &proof) != STATUS_OK) {
         incoming_refuse(incoming, "invalid peer handshake; clients must use the client port");
         return;
     }
@@ -203,12 +203,12 @@ static void incoming_judge(struct incoming *incoming)
         incoming_welcome(incoming, peer);
         return;
     }
-    (void)incoming_answer(incoming, GREETING_UNPROVEN, peer->node, NULL);
+    (void)incoming_answer(incoming, HANDSHAKE_UNPROVEN, peer->node, NULL);
     if (peer->incoming != NULL) {
         incoming_refuse(incoming,
                         "unverified connection claims to be a member that is already connected");
     } else {
-        incoming_told(peer, proof.token);
+        incoming_note_token(peer, proof.token);
         incoming_close(incoming, NULL);
     }
 }
@@ -237,10 +237,10 @@ static void incoming_asked(struct incoming *incoming, struct bytes input)
     struct buffer answer;
     buffer_init(&answer, incoming->real->world.mem, ANSWER_SIZE_MAX);
     bool answered = events->on_question != NULL &&
-                    events->on_question(events->owner, frame.head, &answer) && !answer.failed;
+                    events->on_question(events->owner, frame.header, &answer) && !answer.failed;
     /* Even without an answer, the handshake shows which member is at this address. A slow reader
      * has the rest of the time that an unauthenticated peer gets. */
-    if (!incoming_answer(incoming, GREETING_WELCOME, 0, answered ? &answer : &(struct buffer){0}))
+    if (!incoming_answer(incoming, HANDSHAKE_WELCOME, 0, answered ? &answer : &(struct buffer){0}))
         incoming_close(incoming, NULL);
     buffer_release(&answer);
 }
@@ -280,7 +280,7 @@ static void incoming_decode(struct incoming *incoming, struct bytes input)
             return;
         incoming->peer->counters.messages_received++;
         if (events->on_message != NULL)
-            events->on_message(events->owner, incoming->peer->node, frame.head, frame.entry);
+            events->on_message(events->owner, incoming->peer->node, frame.header, frame.entry);
     }
 }
 
@@ -299,20 +299,20 @@ static void incoming_take(struct incoming *incoming, struct bytes input)
         incoming_probed(incoming, input);
         return;
     }
-    if (incoming->hello_size < GREETING_SIZE && incoming_gather(incoming, &input, GREETING_SIZE))
-        incoming_greeted(incoming);
+    if (incoming->hello_size < HANDSHAKE_SIZE && incoming_gather(incoming, &input, HANDSHAKE_SIZE))
+        incoming_check_hello(incoming);
     if (incoming->asks && !incoming->closing)
         incoming_asked(incoming, input);
     if (incoming->claims != NULL && incoming->peer == NULL && !incoming->closing &&
         incoming_gather(incoming, &input, HELLO_SIZE))
-        incoming_judge(incoming);
+        incoming_check_proof(incoming);
     if (incoming->peer == NULL || incoming->closing)
         return;
     incoming->peer->counters.bytes_received += input.size;
     incoming_decode(incoming, input);
 }
 
-static uv_buf_t incoming_room(struct net_stream *stream)
+static uv_buf_t incoming_buffer(struct net_stream *stream)
 {
     struct incoming *incoming = container_of(stream, struct incoming, stream);
     size_t size = 0;
@@ -346,7 +346,7 @@ static void incoming_read(struct net_stream *stream, struct bytes bytes)
     }
 }
 
-void incoming_hear(struct incoming *incoming)
+void incoming_resume(struct incoming *incoming)
 {
     if (!incoming->held)
         return;
@@ -363,21 +363,21 @@ static void incoming_timer(uv_timer_t *timer)
 
 /* Members send their hello as soon as they connect, so the oldest unauthenticated connection is
  * evicted. Idle connections therefore cannot lock members out. */
-static void incoming_make_room(struct real_world *real)
+static void incoming_evict(struct real_world *real)
 {
     struct incoming *oldest = NULL;
-    uint32_t strangers = 0;
+    uint32_t unverified = 0;
     list_each (link, &real->incoming) {
         struct incoming *incoming = container_of(link, struct incoming, link);
-        if (incoming->peer == NULL && strangers++ == 0)
+        if (incoming->peer == NULL && unverified++ == 0)
             oldest = incoming;
     }
-    bool crowded = real->config.strangers_max != 0 && strangers > real->config.strangers_max;
+    bool crowded = real->config.unverified_max != 0 && unverified > real->config.unverified_max;
     if (oldest != NULL && (crowded || real->incoming_count > INCOMING_MAX))
         incoming_refuse(oldest, "too many connections");
 }
 
-static const struct net_events incoming_events = {.room = incoming_room,
+static const struct net_events incoming_events = {.buffer = incoming_buffer,
                                                   .read = incoming_read,
                                                   .written = incoming_written,
                                                   .lost = incoming_lost,
@@ -402,7 +402,7 @@ void incoming_accept(struct real_world *real, struct listener *listener)
         incoming_close(incoming, NULL);
         return;
     }
-    incoming_make_room(real);
+    incoming_evict(real);
     peer_tune_socket(&incoming->stream);
-    uv_timer_start(&incoming->timer, incoming_timer, INCOMING_PATIENCE_MS, 0);
+    uv_timer_start(&incoming->timer, incoming_timer, INCOMING_TIMEOUT_MS, 0);
 }

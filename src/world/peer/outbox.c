@@ -42,19 +42,19 @@ static void outbox_reference(struct outbox *outbox, struct blob *entry)
         (struct outbox_piece){outbox->copied.size, blob_keep(entry)};
 }
 
-void outbox_add(struct outbox *outbox, struct bytes head, struct blob *entry)
+void outbox_add(struct outbox *outbox, struct bytes header, struct blob *entry)
 {
     struct bytes body = blob_bytes(entry);
-    uint8_t header[FRAME_HEADER_SIZE];
-    frame_encode_header(head, body, header);
-    buffer_append(&outbox->copied, bytes_of(header, sizeof header));
-    buffer_append(&outbox->copied, head);
+    uint8_t frame_header[FRAME_HEADER_SIZE];
+    frame_encode_header(header, body, frame_header);
+    buffer_append(&outbox->copied, bytes_of(frame_header, sizeof frame_header));
+    buffer_append(&outbox->copied, header);
     if (body.size <= OUTBOX_COPY_MAX)
         buffer_append(&outbox->copied, body);
     else
         outbox_reference(outbox, entry);
     ensure(!outbox->copied.failed);
-    outbox->size += sizeof header + head.size + body.size;
+    outbox->size += sizeof frame_header + header.size + body.size;
 }
 
 uv_buf_t *outbox_vectors(struct outbox *outbox, unsigned *ret_count)

@@ -89,7 +89,7 @@ void peer_set_all(struct real_world *real, const struct world_peer *peers, uint3
         else if (peers[i].node != real->config.self)
             peer_add(real, &peers[i]);
     }
-    /* The loop may be past on_turn and about to sleep. Any event forces another iteration. */
+    /* The loop may be past on_iteration and about to sleep. Any event forces another iteration. */
     uv_async_send(&real->disk_finished);
 }
 
@@ -145,7 +145,7 @@ void peer_hold_link(struct peer *peer, uint64_t ns)
     set_dead_time(peer, peer->held_ns);
 }
 
-void peer_turn(struct peer *peer)
+void peer_end_iteration(struct peer *peer)
 {
     if (peer->stopped)
         return;
@@ -172,16 +172,16 @@ void peer_report(struct peer *peer)
         events->on_peer(events->owner, peer->node, up);
 }
 
-void peer_greeting(const struct real_world *real, enum greeting_kind kind, uint16_t to,
-                   uint8_t ret_raw[GREETING_SIZE])
+void peer_handshake(const struct real_world *real, enum handshake_kind kind, uint16_t to,
+                    uint8_t ret_raw[HANDSHAKE_SIZE])
 {
-    struct greeting greeting = {.version = LINK_VERSION,
-                                .kind = (uint16_t)kind,
-                                .from = real->config.self,
-                                .to = to,
-                                .cluster = real->config.cluster,
-                                .message_max = real->config.message_bytes_max};
-    greeting_encode(&greeting, ret_raw);
+    struct handshake handshake = {.version = LINK_VERSION,
+                                  .kind = (uint16_t)kind,
+                                  .from = real->config.self,
+                                  .to = to,
+                                  .cluster = real->config.cluster,
+                                  .message_max = real->config.message_bytes_max};
+    handshake_encode(&handshake, ret_raw);
 }
 
 void peer_tune_socket(struct net_stream *stream)
@@ -202,8 +202,8 @@ void peer_tune_socket(struct net_stream *stream)
 void peer_log(const struct peer *peer, enum log_level level, const char *message,
               const char *address, const char *reason)
 {
-    char room[768];
-    struct text fields = text_of(room, sizeof room);
+    char buffer[768];
+    struct text fields = text_of(buffer, sizeof buffer);
     log_field_text(&fields, "peer", peer->name);
     if (address != NULL)
         log_field_text(&fields, "address", address);

@@ -52,14 +52,14 @@ static bool send_fits(struct peer *peer, uint64_t size)
            queued + size <= 5 * peer->largest;
 }
 
-void send_add(struct peer *peer, struct bytes head, struct blob *entry)
+void send_add(struct peer *peer, struct bytes header, struct blob *entry)
 {
-    uint64_t size = (uint64_t)head.size + blob_bytes(entry).size;
+    uint64_t size = (uint64_t)header.size + blob_bytes(entry).size;
     bool up = peer->state == DIAL_UP;
-    bool allowed = head.size <= FRAME_HEAD_MAX && size <= peer->message_max;
+    bool allowed = header.size <= MSG_HEADER_MAX && size <= peer->message_max;
     if (up && allowed && send_fits(peer, size + FRAME_HEADER_SIZE)) {
         peer->counters.messages_sent++;
-        outbox_add(&peer->filling, head, entry);
+        outbox_add(&peer->filling, header, entry);
         return;
     }
     peer->counters.messages_dropped++;

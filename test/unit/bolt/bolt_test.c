@@ -35,14 +35,14 @@ static struct buffer file_of(uint32_t count)
     size_t value;
     buffer_init(&pages, &mem, SIZE_MAX / 2);
     buffer_init(&file, &mem, SIZE_MAX / 2);
-    bolt_tree_begin(&tree, &mem, &pages, BOLT_HEAD_PAGES, 0);
+    bolt_tree_begin(&tree, &mem, &pages, BOLT_HEADER_PAGES, 0);
     assert_true(bolt_tree_end(&tree, &buckets[0].root));
     bolt_tree_release(&tree);
     for (uint32_t i = 0; i < count; i++) {
         struct bytes name = pair(i, key, &value);
         bolt_count(&size, name.size, value);
     }
-    uint64_t first = BOLT_HEAD_PAGES + 1;
+    uint64_t first = BOLT_HEADER_PAGES + 1;
     bolt_tree_begin(&tree, &mem, &pages, first, strlen("key00000000"));
     for (uint32_t i = 0; i < count; i++) {
         struct bytes name = pair(i, key, &value);
@@ -54,7 +54,7 @@ static struct buffer file_of(uint32_t count)
     uint64_t whole = first + bolt_pages(&size, strlen("key00000000"));
     assert_int_equal(buckets[1].root, whole - 1);
     bolt_tree_release(&tree);
-    bolt_head(&file, &mem, buckets, 2, whole);
+    bolt_header(&file, &mem, buckets, 2, whole);
     buffer_append(&file, buffer_bytes(&pages));
     assert_int_equal(file.size, whole * BOLT_PAGE);
     buffer_release(&pages);
@@ -174,14 +174,14 @@ static void no_more_is_read_than_the_file_has(void **state)
     char name[16];
     buffer_init(&pages, &mem, SIZE_MAX / 2);
     buffer_init(&file, &mem, SIZE_MAX / 2);
-    bolt_tree_begin(&tree, &mem, &pages, BOLT_HEAD_PAGES, 0);
+    bolt_tree_begin(&tree, &mem, &pages, BOLT_HEADER_PAGES, 0);
     for (int i = 0; i < 100; i++) {
         snprintf(name, sizeof name, "key%03d", i);
         bolt_tree_put(&tree, bytes_text(name), bytes_text("v"));
     }
     assert_true(bolt_tree_end(&tree, &bucket.root));
     bolt_tree_release(&tree);
-    bolt_head(&file, &mem, &bucket, 1, BOLT_HEAD_PAGES + 1);
+    bolt_header(&file, &mem, &bucket, 1, BOLT_HEADER_PAGES + 1);
     for (size_t i = 0; i < 100; i++)
         store_u32(pages.data + 16 + i * 16 + 12, 1000);
     buffer_append(&file, buffer_bytes(&pages));

@@ -238,7 +238,7 @@ static void an_unread_job_is_extended_and_may_be_lost(void **state)
     answer_with(&taken.base);
     job->retry_ms = 0;
     task_schedule(job);
-    client_turn(s.client, 0);
+    client_run_once(s.client, 0);
     assert_true(grpc_call_active(&job->call));
     answer(LITERAL(HEADER), "0");
     assert_int_equal(synod_wait(job, 0)->status, SYNOD_LOST);
@@ -250,7 +250,7 @@ static void a_member_is_not_blamed_for_a_user_who_looks_seldom(void **state)
     s.client->home.connection.dial_timeout_ms = 1;
     (void)synod_wait(put(), 0);
     (void)poll(NULL, 0, 2 * GRPC_TICK_MS);
-    client_turn(s.client, 0); /* only now can it greet */
+    client_run_once(s.client, 0); /* only now can it greet */
     assert_int_equal(s.client->home.connection.failures, 0);
 }
 
@@ -281,7 +281,7 @@ static void no_request_times_out_early(void **state)
         uint64_t began = await_worst_start();
         struct synod_task *write = put();
         while (!write->over)
-            client_turn(s.client, 0);
+            client_run_once(s.client, 0);
         assert_true(boot_ns() - began >= GRPC_TICK_MS * MILLISECOND);
         assert_int_equal(synod_wait(write, 0)->status, SYNOD_UNKNOWN);
     }

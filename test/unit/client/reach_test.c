@@ -2,19 +2,19 @@
 #include "client/task.h"
 #include "test.h"
 
-static struct reach reach_of_message(const char *path, const ProtobufCMessage *message)
+static struct scope reach_of_message(const char *path, const ProtobufCMessage *message)
 {
     uint8_t packed[1024];
-    return reach_of(path, bytes_of(packed, protobuf_c_message_pack(message, packed)), NULL, NULL);
+    return scope_of(path, bytes_of(packed, protobuf_c_message_pack(message, packed)), NULL, NULL);
 }
 
 static void assert_reach(struct synod_keys keys, const char *wanted)
 {
-    struct pile pile = {0};
-    Etcdserverpb__RangeRequest request = keys_to_wire(&pile, keys, NULL);
-    struct reach reach = reach_of_message("/etcdserverpb.KV/Range", &request.base);
-    assert_true(reach.known && bytes_is(reach_bytes(&reach), wanted));
-    pile_release(&pile);
+    struct pool pool = {0};
+    Etcdserverpb__RangeRequest request = keys_to_wire(&pool, keys, NULL);
+    struct scope reach = reach_of_message("/etcdserverpb.KV/Range", &request.base);
+    assert_true(reach.known && bytes_is(scope_bytes(&reach), wanted));
+    pool_release(&pool);
 }
 
 static struct synod_keys between(const char *key, const char *end)
@@ -39,18 +39,18 @@ static void a_range_reaches_the_longest_prefix_that_contains_it(void **state)
 
 static void a_transaction_reaches_its_comparisons_and_both_branches(void **state)
 {
-    struct pile pile = {0};
+    struct pool pool = {0};
     struct synod_compare when = {.keys = synod_key("a/b/1")};
     struct synod_operation then = {.verb = SYNOD_PUT, .keys = synod_key("a/b/2")};
     struct synod_operation otherwise = {.verb = SYNOD_DELETE, .keys = synod_prefix("a/c")};
     (void)state;
     for (size_t both = 0; both < 2; both++) {
         Etcdserverpb__TxnRequest request =
-            txn_to_wire(&pile, &(struct synod_transaction){&when, 1, &then, 1, &otherwise, both});
-        struct reach reach = reach_of_message("/etcdserverpb.KV/Txn", &request.base);
-        assert_true(bytes_is(reach_bytes(&reach), both ? "a/" : "a/b/"));
+            txn_to_wire(&pool, &(struct synod_transaction){&when, 1, &then, 1, &otherwise, both});
+        struct scope reach = reach_of_message("/etcdserverpb.KV/Txn", &request.base);
+        assert_true(bytes_is(scope_bytes(&reach), both ? "a/" : "a/b/"));
     }
-    pile_release(&pile);
+    pool_release(&pool);
 }
 
 static void malformed_and_deeply_nested_requests_reach_nothing(void **state)
@@ -62,7 +62,7 @@ static void malformed_and_deeply_nested_requests_reach_nothing(void **state)
         nested[i + 1] = (uint8_t)(sizeof nested - i - 2);
     }
     for (size_t size = 0; size <= sizeof nested; size++)
-        assert_false(reach_of("/etcdserverpb.KV/Txn", bytes_of(nested, size), NULL, NULL).known);
+        assert_false(scope_of("/etcdserverpb.KV/Txn", bytes_of(nested, size), NULL, NULL).known);
 }
 
 int main(void)

@@ -58,7 +58,7 @@ static inline void server_say(struct server *s, struct bytes bytes)
 {
     char unheard[4096];
     (void)send(s->socket, bytes.data, bytes.size, MSG_NOSIGNAL | MSG_DONTWAIT);
-    client_turn(s->client, 0);
+    client_run_once(s->client, 0);
     (void)recv(s->socket, unheard, sizeof unheard, MSG_DONTWAIT);
 }
 
@@ -76,7 +76,7 @@ static inline void server_accept(struct server *s)
     int next;
     for (int tries = 0; (next = accept(s->listener, NULL, NULL)) < 0; tries++) {
         ensure(tries < 6000);
-        client_turn(s->client, s->client->grpc.now_ms + 10);
+        client_run_once(s->client, s->client->grpc.now_ms + 10);
     }
     close(s->socket);
     s->socket = next;

@@ -49,7 +49,7 @@ static void a_candidate_that_nobody_knows_of_does_not_wake_to_give_up(void **sta
     (void)state;
     struct stage s;
     stage_init(&s, 3);
-    election_stand(&s.e, &s.my);
+    election_campaign(&s.e, &s.my);
     s.my.now = s.e.deadline;
     s.e.repeat_at = s.e.tick_at = s.my.now + MS;
     s.e.ballot_lsn.value = s.my.durable.value + 1;
@@ -200,9 +200,9 @@ static void hearing_a_suspected_leader_again_is_no_leader_change(void **state)
     for (uint64_t i = 0; i < 6; i++) {
         struct ballot ballot = {.round = 1 + i / 3, .node = 2};
         election_follow(&s.e, &s.my, 2);
-        election_tell_role(&s.e, &s.my, false, ballot, &fx);
+        election_emit_role(&s.e, &s.my, false, ballot, &fx);
         election_step_down(&s.e, &s.my);
-        election_tell_role(&s.e, &s.my, false, ballot, &fx);
+        election_emit_role(&s.e, &s.my, false, ballot, &fx);
         assert_int_equal(s.my.counters.leader_changes, ballot.round);
     }
 }
@@ -253,19 +253,19 @@ static void a_candidate_asks_again_until_its_time_is_over(void **state)
     (void)state;
     struct stage s;
     stage_init(&s, 3);
-    election_stand(&s.e, &s.my);
+    election_campaign(&s.e, &s.my);
     uint32_t repeats = 0;
     while (due(&s) != ELECTION_GIVE_UP) {
         if (due(&s) == ELECTION_REPEAT) {
             repeats++;
-            assert_true(election_stand_on(&s.e, &s.my));
+            assert_true(election_repeat(&s.e, &s.my));
         }
         s.my.now += 10 * MS;
     }
     assert_true(repeats >= 9);
     /* While its ballot is not on the disk nobody can have answered. */
     s.e.ballot_lsn.value = s.my.durable.value + 1;
-    assert_false(election_stand_on(&s.e, &s.my));
+    assert_false(election_repeat(&s.e, &s.my));
     assert_int_equal(due(&s), ELECTION_NOTHING);
 }
 
@@ -277,7 +277,7 @@ static void only_bytes_that_can_be_an_answer_prolong_a_candidacy(void **state)
     stage_init(&s, 3);
     local_hear_all(&s.my);
     s.my.peers[2].hears_us = false;
-    election_stand(&s.e, &s.my);
+    election_campaign(&s.e, &s.my);
     s.my.now = s.e.deadline;
     election_prolong(&s.e, &s.my, s.my.peers[2].node);
     assert_int_equal(due(&s), ELECTION_GIVE_UP);
@@ -344,7 +344,7 @@ static void it_hands_over_to_whoever_has_come_furthest(void **state)
     election_transfer(&s.e, &s.my, &s.lease, NODE_NONE, progress);
     assert_int_equal(election_successor(&s.e, &s.my)->node, 4);
     assert_true(election_leaving(&s.e, &s.my, &s.lease));
-    election_told_successor(&s.e, &s.my);
+    election_transfer_sent(&s.e, &s.my);
     assert_null(election_successor(&s.e, &s.my));
     s.my.now += 1000 * MS; /* it did not take it */
     election_leader_tick(&s.e, &s.my, 15);
@@ -360,7 +360,7 @@ static void who_needs_no_consent_gives_its_successor_time(void **state)
     struct configuration heavy = *s.my.config.configuration;
     heavy.quorums = quorum_weighted(3, (const uint8_t[]){3, 1, 1});
     s.my.config.configuration = &heavy;
-    election_told_successor(&s.e, &s.my);
+    election_transfer_sent(&s.e, &s.my);
     election_step_down(&s.e, &s.my);
     election_hurry(&s.e, &s.my);
     sleep_until(&s, s.e.campaign_at);

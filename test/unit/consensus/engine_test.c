@@ -378,7 +378,7 @@ static void a_member_whose_log_is_unreadable_does_not_vote(void **state)
     uint32_t victim = other_than(c, leader, leader);
     cluster_crash(c, victim);
     struct cluster_member *m = &c->members[victim];
-    m->host.log[m->host.log_count - 1].head_size = 3;
+    m->host.log[m->host.log_count - 1].header_size = 3;
     cluster_crash(c, other_than(c, leader, victim));
     cluster_restart(c, victim);
     cluster_run_for(c, 50 * MS);

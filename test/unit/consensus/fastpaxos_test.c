@@ -159,7 +159,7 @@ static void a_vote_that_was_lost_with_its_disk_counts_no_more(void **state)
     cluster_run_for(s.c, 3 * DELAY);
     uint16_t lost = s.c->members[s.b].host.node;
     cluster_give(s.c, s.a,
-                 (struct input){.kind = INPUT_PEER, .from = lost, .up = true, .anew = true});
+                 (struct input){.kind = INPUT_PEER, .from = lost, .up = true, .lost_state = true});
     cluster_pause(s.c, s.leader, false);
     cluster_run_for(s.c, 3 * DELAY);
     assert_int_equal(s.c->delivered_max, before);

@@ -33,19 +33,19 @@ static void messages_survive_the_round_trip(void **state)
     for (uint32_t round = 0; round < 5000; round++) {
         uint8_t kind = (uint8_t)(1 + prng_below(&prng, MESSAGE_KINDS - 1));
         struct multipaxos_message message = random_message(&prng, kind);
-        uint8_t first[HEAD_SIZE_MAX];
-        uint8_t second[HEAD_SIZE_MAX];
-        struct bytes head = head_encode(&multipaxos_messages, &message, first);
+        uint8_t first[HEADER_SIZE_MAX];
+        uint8_t second[HEADER_SIZE_MAX];
+        struct bytes head = header_encode(&multipaxos_messages, &message, first);
         struct multipaxos_message back;
-        assert_true(head_decode(&multipaxos_messages, head, &back));
+        assert_true(header_decode(&multipaxos_messages, head, &back));
         assert_int_equal(back.kind, kind);
         assert_int_equal(back.flags, message.flags);
         assert_int_equal(ballot_compare(back.ballot, message.ballot), 0);
         assert_int_equal(back.delivered_upto, message.delivered_upto);
-        struct bytes again = head_encode(&multipaxos_messages, &back, second);
+        struct bytes again = header_encode(&multipaxos_messages, &back, second);
         assert_true(bytes_equal(head, again));
         for (size_t size = 0; size < head.size; size++)
-            assert_false(head_decode(&multipaxos_messages, bytes_of(first, size), &back));
+            assert_false(header_decode(&multipaxos_messages, bytes_of(first, size), &back));
     }
 }
 
@@ -54,7 +54,7 @@ static void damaged_heads_never_do_more_than_fail(void **state)
     (void)state;
     struct prng prng = prng_seed(2);
     for (uint32_t round = 0; round < 20000; round++) {
-        uint8_t bytes[HEAD_SIZE_MAX];
+        uint8_t bytes[HEADER_SIZE_MAX];
         size_t size = prng_below(&prng, sizeof bytes + 1);
         for (size_t i = 0; i < size; i++)
             bytes[i] = (uint8_t)prng_next(&prng);
@@ -64,12 +64,12 @@ static void damaged_heads_never_do_more_than_fail(void **state)
         }
         struct multipaxos_message message;
         struct multipaxos_record record;
-        if (head_decode(&multipaxos_messages, bytes_of(bytes, size), &message)) {
-            assert_true(message.slot <= HEAD_NUMBER_MAX);
-            assert_true(message.ballot.round <= HEAD_NUMBER_MAX);
+        if (header_decode(&multipaxos_messages, bytes_of(bytes, size), &message)) {
+            assert_true(message.slot <= HEADER_NUMBER_MAX);
+            assert_true(message.ballot.round <= HEADER_NUMBER_MAX);
         }
-        if (head_decode(&multipaxos_records, bytes_of(bytes, size), &record))
-            assert_true(record.delivered_upto <= HEAD_NUMBER_MAX);
+        if (header_decode(&multipaxos_records, bytes_of(bytes, size), &record))
+            assert_true(record.delivered_upto <= HEADER_NUMBER_MAX);
     }
 }
 
@@ -98,19 +98,19 @@ static void raft_messages_survive_the_round_trip(void **state)
     for (uint32_t round = 0; round < 5000; round++) {
         uint8_t kind = (uint8_t)(1 + prng_below(&prng, RAFT_KINDS - 1));
         struct raft_message message = random_raft_message(&prng, kind);
-        uint8_t first[HEAD_SIZE_MAX];
-        uint8_t second[HEAD_SIZE_MAX];
-        struct bytes head = head_encode(&raft_messages, &message, first);
+        uint8_t first[HEADER_SIZE_MAX];
+        uint8_t second[HEADER_SIZE_MAX];
+        struct bytes head = header_encode(&raft_messages, &message, first);
         struct raft_message back;
-        assert_true(head_decode(&raft_messages, head, &back));
+        assert_true(header_decode(&raft_messages, head, &back));
         assert_int_equal(back.kind, kind);
         assert_int_equal(back.flags, message.flags);
         assert_int_equal(back.term, message.term);
         assert_int_equal(back.delivered_upto, message.delivered_upto);
-        struct bytes again = head_encode(&raft_messages, &back, second);
+        struct bytes again = header_encode(&raft_messages, &back, second);
         assert_true(bytes_equal(head, again));
         for (size_t size = 0; size < head.size; size++)
-            assert_false(head_decode(&raft_messages, bytes_of(first, size), &back));
+            assert_false(header_decode(&raft_messages, bytes_of(first, size), &back));
     }
 }
 
@@ -131,19 +131,19 @@ static void what_no_raft_member_says_is_malformed(void **state)
         {.kind = RAFT_LEND, .term = 2, .slot = 2, .log_term = 1, .prev_term = 1, .last = 2},
         {.kind = RAFT_LEND, .term = 2, .slot = 1, .log_term = 1, .last_term = 1},
         {.kind = RAFT_LEND, .term = 2, .slot = 1, .log_term = 1, .last = 1, .last_term = 3},
-        {.kind = RAFT_COMMIT, .term = HEAD_NUMBER_MAX + 1},
-        {.kind = RAFT_COMMIT, .term = 1, .delivered_upto = HEAD_NUMBER_MAX + 1},
-        {.kind = RAFT_APPENDED, .term = 1, .slot = HEAD_NUMBER_MAX + 1},
+        {.kind = RAFT_COMMIT, .term = HEADER_NUMBER_MAX + 1},
+        {.kind = RAFT_COMMIT, .term = 1, .delivered_upto = HEADER_NUMBER_MAX + 1},
+        {.kind = RAFT_APPENDED, .term = 1, .slot = HEADER_NUMBER_MAX + 1},
     };
     for (size_t i = 0; i < sizeof wrong / sizeof wrong[0]; i++) {
-        uint8_t buffer[HEAD_SIZE_MAX];
+        uint8_t buffer[HEADER_SIZE_MAX];
         struct raft_message back;
         assert_false(
-            head_decode(&raft_messages, head_encode(&raft_messages, &wrong[i], buffer), &back));
+            header_decode(&raft_messages, header_encode(&raft_messages, &wrong[i], buffer), &back));
     }
     struct prng prng = prng_seed(4);
     for (uint32_t round = 0; round < 20000; round++) {
-        uint8_t bytes[HEAD_SIZE_MAX];
+        uint8_t bytes[HEADER_SIZE_MAX];
         size_t size = prng_below(&prng, sizeof bytes + 1);
         for (size_t i = 0; i < size; i++)
             bytes[i] = (uint8_t)prng_next(&prng);
@@ -151,7 +151,7 @@ static void what_no_raft_member_says_is_malformed(void **state)
             bytes[0] = (uint8_t)prng_below(&prng, RAFT_KINDS + 1);
         char line[256];
         struct text text = text_of(line, sizeof line);
-        head_describe(&raft_messages, bytes_of(bytes, size), &text);
+        header_describe(&raft_messages, bytes_of(bytes, size), &text);
         assert_true(text.size > 0);
         assert_false(text.truncated);
     }
@@ -160,7 +160,7 @@ static void what_no_raft_member_says_is_malformed(void **state)
 static void raft_messages_are_described_in_a_few_words(void **state)
 {
     (void)state;
-    uint8_t buffer[HEAD_SIZE_MAX];
+    uint8_t buffer[HEADER_SIZE_MAX];
     char line[256];
     struct text text = text_of(line, sizeof line);
     struct raft_message append = {.kind = RAFT_APPEND,
@@ -169,15 +169,15 @@ static void raft_messages_are_described_in_a_few_words(void **state)
                                   .slot = 7,
                                   .log_term = 3,
                                   .prev_term = 2};
-    head_describe(&raft_messages, head_encode(&raft_messages, &append, buffer), &text);
+    header_describe(&raft_messages, header_encode(&raft_messages, &append, buffer), &text);
     assert_string_equal(line, "APPEND term=4 chosen=6 slot=7 prev-term=2 log-term=3");
     text = text_of(line, sizeof line);
     struct raft_message reply = {
         .kind = RAFT_VOTE_REPLY, .flags = RAFT_FLAG_GRANTED, .term = 4, .id = 2};
-    head_describe(&raft_messages, head_encode(&raft_messages, &reply, buffer), &text);
+    header_describe(&raft_messages, header_encode(&raft_messages, &reply, buffer), &text);
     assert_string_equal(line, "VOTE_REPLY term=4 id=2 granted");
     text = text_of(line, sizeof line);
-    head_describe(&raft_messages, bytes_of(buffer, 3), &text);
+    header_describe(&raft_messages, bytes_of(buffer, 3), &text);
     assert_string_equal(line, "malformed");
 }
 
@@ -185,22 +185,22 @@ static void raft_records_and_marks_survive_the_round_trip(void **state)
 {
     (void)state;
     struct raft_record record = {0, RAFT_FLAG_JUMP, 9, 65535, 1000};
-    uint8_t buffer[HEAD_SIZE_MAX];
-    struct bytes head = head_encode(&raft_records, &record, buffer);
+    uint8_t buffer[HEADER_SIZE_MAX];
+    struct bytes head = header_encode(&raft_records, &record, buffer);
     struct raft_record back;
-    assert_true(head_decode(&raft_records, head, &back));
+    assert_true(header_decode(&raft_records, head, &back));
     assert_int_equal(back.flags, RAFT_FLAG_JUMP);
     assert_int_equal(back.term, 9);
     assert_int_equal(back.vote, 65535);
     assert_int_equal(back.delivered_upto, 1000);
-    assert_false(head_decode(&raft_records, bytes_of(buffer, head.size + 1), &back));
-    assert_false(head_decode(&raft_records, bytes_of(buffer, head.size - 1), &back));
+    assert_false(header_decode(&raft_records, bytes_of(buffer, head.size + 1), &back));
+    assert_false(header_decode(&raft_records, bytes_of(buffer, head.size - 1), &back));
     uint8_t mark[TERM_MARK_SIZE];
     uint64_t term;
     assert_true(term_mark_decode(term_mark_encode(9, mark), &term));
     assert_int_equal(term, 9);
     assert_false(term_mark_decode(term_mark_encode(0, mark), &term));
-    assert_false(term_mark_decode(term_mark_encode(HEAD_NUMBER_MAX + 1, mark), &term));
+    assert_false(term_mark_decode(term_mark_encode(HEADER_NUMBER_MAX + 1, mark), &term));
     assert_false(term_mark_decode(bytes_of(mark, 7), &term));
     assert_true(TERM_MARK_SIZE <= MARK_MAX);
 }
@@ -209,14 +209,14 @@ static void records_survive_the_round_trip(void **state)
 {
     (void)state;
     struct multipaxos_record record = {0, FLAG_CHOSEN, {9, 3, BALLOT_CLASSIC}, 1000, 0};
-    uint8_t buffer[HEAD_SIZE_MAX];
-    struct bytes head = head_encode(&multipaxos_records, &record, buffer);
+    uint8_t buffer[HEADER_SIZE_MAX];
+    struct bytes head = header_encode(&multipaxos_records, &record, buffer);
     struct multipaxos_record back;
-    assert_true(head_decode(&multipaxos_records, head, &back));
+    assert_true(header_decode(&multipaxos_records, head, &back));
     assert_int_equal(back.flags, FLAG_CHOSEN);
     assert_int_equal(ballot_compare(back.ballot, record.ballot), 0);
     assert_int_equal(back.delivered_upto, 1000);
-    assert_false(head_decode(&multipaxos_records, bytes_of(buffer, head.size + 1), &back));
+    assert_false(header_decode(&multipaxos_records, bytes_of(buffer, head.size + 1), &back));
 }
 
 /* --- What is on the wire and on disks already --------------------------------------------------
@@ -224,7 +224,7 @@ static void records_survive_the_round_trip(void **state)
 
 static void assert_bytes(struct bytes head, const char *hex)
 {
-    char written[2 * HEAD_SIZE_MAX + 1] = "";
+    char written[2 * HEADER_SIZE_MAX + 1] = "";
     for (size_t i = 0; i < head.size; i++)
         snprintf(written + 2 * i, 3, "%02x", head.data[i]);
     assert_string_equal(written, hex);
@@ -250,7 +250,7 @@ static void multipaxos_heads_stay_what_they_were(void **state)
         "0da52c01000000000000020001010304",
         "0ea52c0100000000000002000101",
     };
-    uint8_t buffer[HEAD_SIZE_MAX];
+    uint8_t buffer[HEADER_SIZE_MAX];
     struct multipaxos_message message = {.flags = 0xa5,
                                          .ballot = {300, 2, BALLOT_CLASSIC},
                                          .delivered_upto = 1,
@@ -262,10 +262,11 @@ static void multipaxos_heads_stay_what_they_were(void **state)
                                          .echo = 7,
                                          .vbal = {8, 9, BALLOT_CLASSIC}};
     for (message.kind = 1; message.kind < MESSAGE_KINDS; message.kind++)
-        assert_bytes(head_encode(&multipaxos_messages, &message, buffer), expected[message.kind]);
+        assert_bytes(header_encode(&multipaxos_messages, &message, buffer), expected[message.kind]);
     struct multipaxos_record record = {
         .flags = FLAG_CHOSEN, .ballot = {300, 2, BALLOT_CLASSIC}, .delivered_upto = 1000};
-    assert_bytes(head_encode(&multipaxos_records, &record, buffer), "202c01000000000000020001e807");
+    assert_bytes(header_encode(&multipaxos_records, &record, buffer),
+                 "202c01000000000000020001e807");
 }
 
 static void raft_heads_stay_what_they_were(void **state)
@@ -292,7 +293,7 @@ static void raft_heads_stay_what_they_were(void **state)
         "11a5ac0201",
         "12a5ac02010203040b0c",
     };
-    uint8_t buffer[HEAD_SIZE_MAX];
+    uint8_t buffer[HEADER_SIZE_MAX];
     struct raft_message message = {.flags = 0xa5,
                                    .term = 300,
                                    .delivered_upto = 1,
@@ -308,10 +309,10 @@ static void raft_heads_stay_what_they_were(void **state)
                                    .last = 11,
                                    .last_term = 12};
     for (message.kind = 1; message.kind < RAFT_KINDS; message.kind++)
-        assert_bytes(head_encode(&raft_messages, &message, buffer), expected[message.kind]);
+        assert_bytes(header_encode(&raft_messages, &message, buffer), expected[message.kind]);
     struct raft_record record = {
         .flags = RAFT_FLAG_JUMP, .term = 300, .vote = 0x8001, .delivered_upto = 1000};
-    assert_bytes(head_encode(&raft_records, &record, buffer), "20ac02818002e807");
+    assert_bytes(header_encode(&raft_records, &record, buffer), "20ac02818002e807");
 }
 
 static void zab_heads_stay_what_they_were(void **state)
@@ -336,12 +337,12 @@ static void zab_heads_stay_what_they_were(void **state)
                                                     "10a501020a0b0c",
                                                     "11a501020a0b0c",
                                                     "12a501020a0b0c"};
-    uint8_t buffer[HEAD_SIZE_MAX];
-    struct zab_head head = {0, 0xa5, 1, 2, 3, 4,
-                            5, 6,    7, 8, 9, {.id = 10, .slot = 11, .lease = 12}};
-    assert_bytes(head_encode(&zab_records, &head, buffer), "a5010203");
+    uint8_t buffer[HEADER_SIZE_MAX];
+    struct zab_header head = {0, 0xa5, 1, 2, 3, 4,
+                              5, 6,    7, 8, 9, {.id = 10, .slot = 11, .lease = 12}};
+    assert_bytes(header_encode(&zab_records, &head, buffer), "a5010203");
     for (head.kind = 1; head.kind < ZAB_KINDS; head.kind++)
-        assert_bytes(head_encode(&zab_messages, &head, buffer), expected[head.kind]);
+        assert_bytes(header_encode(&zab_messages, &head, buffer), expected[head.kind]);
 }
 
 static void ballots_are_ordered_by_round_then_node_then_kind(void **state)
@@ -381,8 +382,8 @@ static void effects_keep_order_heads_and_entries(void **state)
     effects_reject(fx, 5, 3);
     assert_int_equal(fx->count, 4);
     assert_int_equal(fx->items[0].kind, EFFECT_PERSIST);
-    assert_int_equal(fx->items[0].head.data[0], 1);
-    assert_int_equal(fx->items[1].head.data[0], 99);
+    assert_int_equal(fx->items[0].header.data[0], 1);
+    assert_int_equal(fx->items[1].header.data[0], 99);
     assert_int_equal(fx->items[3].to, 3);
     assert_int_equal(entry->references, 3);
     effects_clear(fx);

@@ -9,14 +9,14 @@
 static void inject(struct cluster *c, uint32_t to, uint16_t from,
                    const struct multipaxos_message *message, struct blob *entry)
 {
-    uint8_t buffer[HEAD_SIZE_MAX];
-    cluster_inject(c, to, from, head_encode(&multipaxos_messages, message, buffer), entry);
+    uint8_t buffer[HEADER_SIZE_MAX];
+    cluster_inject(c, to, from, header_encode(&multipaxos_messages, message, buffer), entry);
 }
 
 static struct multipaxos_message message_of(struct bytes head)
 {
     struct multipaxos_message message;
-    assert_true(head_decode(&multipaxos_messages, head, &message));
+    assert_true(header_decode(&multipaxos_messages, head, &message));
     return message;
 }
 

@@ -47,27 +47,27 @@ static void begin(bool leads)
 }
 
 /* Returns the last message that it causes. */
-static struct share_message hear(struct share_message message)
+static struct lease_message hear(struct lease_message message)
 {
-    uint8_t buffer[HEAD_SIZE_MAX];
-    struct input input = {.from = PEER, .head = head_encode(&share_messages, &message, buffer)};
-    struct share_message answer = {0};
+    uint8_t buffer[HEADER_SIZE_MAX];
+    struct input input = {.from = PEER, .header = header_encode(&lease_messages, &message, buffer)};
+    struct lease_message answer = {0};
     effects_clear(&fx);
     assert_true(local_reads_on_message(&reads, view, &input, &fx));
     if (fx.count > 0)
-        assert_true(head_decode(&share_messages, fx.items[fx.count - 1].head, &answer));
+        assert_true(header_decode(&lease_messages, fx.items[fx.count - 1].header, &answer));
     return answer;
 }
 
-static struct share_message request(void)
+static struct lease_message request(void)
 {
-    return hear((struct share_message){.kind = SHARE_ASK, .lease = LEASE});
+    return hear((struct lease_message){.kind = SHARE_ASK, .lease = LEASE});
 }
 
 static void grant(uint64_t life, uint64_t asked_ns, uint64_t slot)
 {
-    hear((struct share_message){
-        .kind = SHARE_GRANT, .life = life, .stamp = asked_ns, .lease = LEASE, .slot = slot});
+    hear((struct lease_message){
+        .kind = SHARE_GRANT, .incarnation = life, .stamp = asked_ns, .lease = LEASE, .slot = slot});
 }
 
 static bool reads_at_once(void)
@@ -83,7 +83,7 @@ static void a_share_counts_from_the_question_and_its_end_goes_with_the_answer(vo
     begin(false);
     uint64_t asked_ns = my.now;
     my.now += LEASE / 2;
-    grant(reads.local.life, asked_ns, 5);
+    grant(reads.local.incarnation, asked_ns, 5);
     assert_true(reads_at_once());
     assert_int_equal(fx.items[0].until, asked_ns + LEASE);
     my.now = asked_ns + LEASE;
@@ -94,9 +94,9 @@ static void a_read_waits_for_the_slot_that_came_with_the_share(void **state)
 {
     (void)state;
     begin(false);
-    grant(reads.local.life, my.now, 6);
+    grant(reads.local.incarnation, my.now, 6);
     assert_false(reads_at_once());
-    hear((struct share_message){.kind = SHARE_ANNOUNCE, .slot = 7}); /* came after the read */
+    hear((struct lease_message){.kind = SHARE_ANNOUNCE, .slot = 7}); /* came after the read */
     view.slot = 6;
     read_index_pump(&reads, view, &fx);
     assert_int_equal(fx.items[fx.count - 1].kind, EFFECT_READ_OK);
@@ -107,11 +107,12 @@ static void what_was_said_to_an_earlier_life_does_not_count(void **state)
 {
     (void)state;
     begin(false);
-    grant(reads.local.life + 1, my.now, 5);
+    grant(reads.local.incarnation + 1, my.now, 5);
     assert_false(reads_at_once());
     begin(true);
     request();
-    hear((struct share_message){.kind = SHARE_NOTED, .life = reads.local.life + 1, .slot = 9});
+    hear((struct lease_message){
+        .kind = SHARE_NOTED, .incarnation = reads.local.incarnation + 1, .slot = 9});
     assert_int_equal(read_index_limit(&reads, &my), 5);
 }
 
@@ -134,7 +135,8 @@ static void a_slot_waits_until_it_is_noted_or_the_share_is_over(void **state)
     view.last = 6;
     assert_int_equal(request().slot, 6); /* this renewal may be lost */
     assert_int_equal(read_index_limit(&reads, &my), 5);
-    hear((struct share_message){.kind = SHARE_NOTED, .life = reads.local.life, .slot = 6});
+    hear((struct lease_message){
+        .kind = SHARE_NOTED, .incarnation = reads.local.incarnation, .slot = 6});
     uint64_t until = reads.lease.held_until;
     read_lease_drop(&reads.lease); /* it steps down, and may be elected again */
     read_index_reset(&reads);

@@ -136,10 +136,10 @@ static void a_member_in_a_higher_term_with_an_old_log_comes_back(void **state)
         uint32_t stray = other_than(c, leader, leader);
         cluster_isolate(c, stray, true);
         write_values(c, 5);
-        uint8_t buffer[HEAD_SIZE_MAX];
+        uint8_t buffer[HEADER_SIZE_MAX];
         struct raft_message nack = {.kind = RAFT_NACK, .term = 50};
         cluster_inject(c, stray, c->members[leader].host.node,
-                       head_encode(&raft_messages, &nack, buffer), NULL);
+                       header_encode(&raft_messages, &nack, buffer), NULL);
         cluster_run_for(c, 2000 * MS);
         cluster_heal(c);
         cluster_run_until(c, cluster_converged, 1500 * MS);
@@ -219,7 +219,7 @@ static bool count_leaders_messages(struct cluster *c, uint16_t from, uint16_t to
     uint64_t *counts = c->filter_owner; /* by sender */
     struct raft_message message;
     (void)to;
-    assert_true(head_decode(&raft_messages, head, &message));
+    assert_true(header_decode(&raft_messages, head, &message));
     if (message.kind == RAFT_APPEND || message.kind == RAFT_PROBE || message.kind == RAFT_COMMIT ||
         message.kind == RAFT_READ_ROUND || message.kind == RAFT_BEHIND ||
         (message.kind == RAFT_BEAT && (message.flags & RAFT_FLAG_LEADING)))

@@ -340,11 +340,11 @@ static void who_is_behind_the_leaders_memory_is_told_to_fetch(void **state)
         (struct raft_message){.kind = RAFT_BEHIND, .term = 1, .delivered_upto = 9, .slot = 4});
     assert_int_equal(solo_count(s, EFFECT_FETCH), 1);
     for (uint64_t slot = 1; slot <= 4; slot++) {
-        uint8_t buffer[HEAD_SIZE_MAX];
+        uint8_t buffer[HEADER_SIZE_MAX];
         struct raft_record record = {.term = 1};
         solo_step(s, (struct input){.kind = INPUT_CHOSEN,
                                     .slot = slot,
-                                    .head = head_encode(&raft_records, &record, buffer)});
+                                    .header = header_encode(&raft_records, &record, buffer)});
     }
     struct raft_message appended;
     assert_true(solo_sent(s, 2, RAFT_APPENDED, &appended)); /* it can go on */

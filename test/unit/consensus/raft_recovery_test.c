@@ -17,12 +17,12 @@ static void snapshot(struct solo *s, uint64_t slot, uint64_t term)
 {
     uint8_t mark[TERM_MARK_SIZE];
     solo_step(s, (struct input){
-                     .kind = INPUT_SNAPSHOT, .slot = slot, .head = term_mark_encode(term, mark)});
+                     .kind = INPUT_SNAPSHOT, .slot = slot, .header = term_mark_encode(term, mark)});
 }
 
 static void chosen(struct solo *s, uint64_t slot, uint64_t term)
 {
-    uint8_t buffer[HEAD_SIZE_MAX];
+    uint8_t buffer[HEADER_SIZE_MAX];
     struct raft_record record = {.term = term};
     uint8_t value[16]; /* as in solo_append */
     store_u64(value, term);
@@ -30,7 +30,7 @@ static void chosen(struct solo *s, uint64_t slot, uint64_t term)
     struct blob *entry = blob_copy(&s->mem, bytes_of(value, sizeof value));
     solo_step(s, (struct input){.kind = INPUT_CHOSEN,
                                 .slot = slot,
-                                .head = head_encode(&raft_records, &record, buffer),
+                                .header = header_encode(&raft_records, &record, buffer),
                                 .entry = entry});
     blob_drop(entry);
 }
@@ -218,7 +218,7 @@ static void delivered_slots_carry_their_term_as_mark(void **state)
     chosen(s, 1, 6);
     for (uint32_t i = 0; i < s->fx->count; i++)
         if (s->fx->items[i].kind == EFFECT_DELIVER)
-            assert_true(term_mark_decode(s->fx->items[i].head, &term));
+            assert_true(term_mark_decode(s->fx->items[i].header, &term));
     assert_int_equal(term, 6);
     solo_free(s);
 }
@@ -228,7 +228,7 @@ static void a_member_with_an_unreadable_record_has_no_say(void **state)
     (void)state;
     struct solo *s = solo_new(3);
     append_run(s, 1, 3, 1);
-    s->host.log[2].head_size = 2;
+    s->host.log[2].header_size = 2;
     solo_restart(s, s->host.log_count, 0, 0);
     assert_false(term_log_may_vote(&s->p->history));
     solo_follow(s, 2, 1);

@@ -81,10 +81,10 @@ static void a_leader_answers_when_a_quorum_still_follows(void **state)
     stage_init(&s, true);
     ask(&s, 77);
     assert_int_equal(sent.count, 2);
-    assert_int_equal(sent.message[0].word, READ_ROUND);
+    assert_int_equal(sent.message[0].kind, READ_ROUND);
     assert_null(last_effect());
     s.slot = 9; /* what came later is not waited for */
-    hear(&s, 3, (struct read_index_message){.word = READ_ACK, .id = sent.message[0].id});
+    hear(&s, 3, (struct read_index_message){.kind = READ_ACK, .id = sent.message[0].id});
     assert_int_equal(last_effect()->kind, EFFECT_READ_OK);
     assert_int_equal(last_effect()->token, 77);
     assert_int_equal(last_effect()->slot, 5);
@@ -99,12 +99,12 @@ static void a_round_does_not_confirm_reads_that_came_after_it(void **state)
     uint64_t first = sent.message[0].id;
     s.slot = 6;
     ask(&s, 2);
-    hear(&s, 2, (struct read_index_message){.word = READ_ACK, .id = first});
+    hear(&s, 2, (struct read_index_message){.kind = READ_ACK, .id = first});
     assert_int_equal(fx.count, 1);
     assert_int_equal(last_effect()->token, 1);
-    hear(&s, 2, (struct read_index_message){.word = READ_ACK, .id = first});
+    hear(&s, 2, (struct read_index_message){.kind = READ_ACK, .id = first});
     assert_int_equal(fx.count, 1);
-    hear(&s, 2, (struct read_index_message){.word = READ_ACK, .id = first + 1});
+    hear(&s, 2, (struct read_index_message){.kind = READ_ACK, .id = first + 1});
     assert_int_equal(last_effect()->token, 2);
     assert_int_equal(last_effect()->slot, 6);
 }
@@ -122,7 +122,7 @@ static void a_lease_runs_from_the_question_and_not_from_the_answer(void **state)
     assert_int_equal(round.lease, s.my.config.lease_ns);
     s.my.now += 50 * MS;
     hear(&s, 2,
-         (struct read_index_message){.word = READ_ACK, .id = round.id, .lease = round.lease});
+         (struct read_index_message){.kind = READ_ACK, .id = round.id, .lease = round.lease});
     ask(&s, 2);
     assert_int_equal(last_effect()->token, 2);
     assert_true(last_effect()->until > s.my.now);
@@ -137,13 +137,13 @@ static void a_follower_asks_its_leader_again_and_then_gives_up(void **state)
     ask(&s, 3);
     assert_int_equal(sent.count, 1);
     assert_int_equal(sent.to[0], 2);
-    assert_int_equal(sent.message[0].word, READ_INDEX);
+    assert_int_equal(sent.message[0].kind, READ_INDEX);
     struct read_index_view v = view(&s);
     s.my.now += 100 * MS;
     read_index_tick(&s.reads, v, &fx);
     assert_int_equal(sent.count, 2);
     assert_int_equal(sent.message[1].id, sent.message[0].id);
-    hear(&s, 2, (struct read_index_message){.word = READ_INDEX_OK, .id = 1234, .slot = 1});
+    hear(&s, 2, (struct read_index_message){.kind = READ_INDEX_OK, .id = 1234, .slot = 1});
     assert_int_equal(fx.count, 0);
     s.my.now += 900 * MS;
     read_index_tick(&s.reads, v, &fx);
@@ -157,17 +157,17 @@ static void a_change_of_leader_starts_reads_over(void **state)
     struct stage s;
     stage_init(&s, true);
     ask(&s, 4);
-    hear(&s, 2, (struct read_index_message){.word = READ_INDEX, .id = 50});
+    hear(&s, 2, (struct read_index_message){.kind = READ_INDEX, .id = 50});
     assert_int_equal(s.reads.count, 2);
     s.ready = false;
     election_step_down(&s.e, &s.my);
     read_index_reset(&s.reads);
     assert_int_equal(s.reads.count, 1);
-    hear(&s, 3, (struct read_index_message){.word = READ_ACK, .id = sent.message[0].id});
+    hear(&s, 3, (struct read_index_message){.kind = READ_ACK, .id = sent.message[0].id});
     assert_int_equal(fx.count, 0);
     sent.count = 0;
     s.e.leader = 3;
-    hear(&s, 3, (struct read_index_message){.word = READ_INDEX_OK, .id = 999});
+    hear(&s, 3, (struct read_index_message){.kind = READ_INDEX_OK, .id = 999});
     assert_int_equal(sent.count, 1);
     assert_int_equal(sent.to[0], 3);
 }

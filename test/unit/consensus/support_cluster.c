@@ -198,8 +198,8 @@ static void host_step(struct cluster *c, uint32_t index, struct input input)
 static void event_mark(struct cluster_event *event, const struct host_mark *mark)
 {
     event->slot = mark->slot;
-    event->head_size = mark->size;
-    memcpy(event->head, mark->bytes, mark->size);
+    event->header_size = mark->size;
+    memcpy(event->header, mark->bytes, mark->size);
 }
 
 static void host_serve_fetch(struct cluster *c, const struct cluster_event *request)
@@ -218,8 +218,8 @@ static void host_serve_fetch(struct cluster *c, const struct cluster_event *requ
         struct cluster_event *event = NULL;
         if (record != NULL && record->lsn <= host->durable) {
             event = cluster_event_new(c, EVENT_CHOSEN, to, time++);
-            event->head_size = record->head_size;
-            memcpy(event->head, record->head, record->head_size);
+            event->header_size = record->header_size;
+            memcpy(event->header, record->header, record->header_size);
             event->entry = blob_keep(record->entry);
             event->slot = slot;
             event->up = slot + 1 == request->slot + 8 || slot == applied;
@@ -258,7 +258,7 @@ static void host_snapshot_durable(struct cluster *c, uint32_t index,
         m->snapshots_installed++;
     }
     engine_host_snapshot(
-        &m->host, host_mark_of(event->slot, bytes_of(event->head, event->head_size)), c->now);
+        &m->host, host_mark_of(event->slot, bytes_of(event->header, event->header_size)), c->now);
 }
 
 static void host_durable(struct cluster *c, uint32_t index, uint64_t lsn)
@@ -281,7 +281,7 @@ static void host_event(struct cluster *c, const struct cluster_event *event)
         host_step(c, index,
                   (struct input){.kind = INPUT_MESSAGE,
                                  .from = event->from,
-                                 .head = bytes_of(event->head, event->head_size),
+                                 .header = bytes_of(event->header, event->header_size),
                                  .entry = event->entry});
         break;
     case EVENT_DURABLE:
@@ -297,7 +297,7 @@ static void host_event(struct cluster *c, const struct cluster_event *event)
         host_step(c, index,
                   (struct input){.kind = INPUT_CHOSEN,
                                  .slot = event->slot,
-                                 .head = bytes_of(event->head, event->head_size),
+                                 .header = bytes_of(event->header, event->header_size),
                                  .entry = event->entry});
         break;
     case EVENT_SNAPSHOT:
@@ -608,11 +608,12 @@ void cluster_give(struct cluster *c, uint32_t index, struct input input)
     host_step(c, index, input);
 }
 
-void cluster_inject(struct cluster *c, uint32_t to, uint16_t from, struct bytes head,
+void cluster_inject(struct cluster *c, uint32_t to, uint16_t from, struct bytes header,
                     struct blob *entry)
 {
-    host_step(c, to,
-              (struct input){.kind = INPUT_MESSAGE, .from = from, .head = head, .entry = entry});
+    host_step(
+        c, to,
+        (struct input){.kind = INPUT_MESSAGE, .from = from, .header = header, .entry = entry});
 }
 
 int cluster_leader(const struct cluster *c)

@@ -29,8 +29,8 @@ struct cluster_event {
     bool up;
     uint64_t slot;
     uint64_t lsn;
-    uint8_t head_size;
-    uint8_t head[HEAD_SIZE_MAX];
+    uint8_t header_size;
+    uint8_t header[HEADER_SIZE_MAX];
     struct blob *entry;
 };
 
@@ -51,7 +51,7 @@ struct cluster_protocol {
     const struct engine_ops *ops;
     size_t oracle_size;
     /* A message leaves. Fails the test if it is none of this engine's, or says what it must not. */
-    void (*sent)(struct cluster *c, uint32_t from, uint16_t to, struct bytes head,
+    void (*sent)(struct cluster *c, uint32_t from, uint16_t to, struct bytes header,
                  const struct blob *entry);
     /* A member has read its log back: is all there that it ever claimed? */
     void (*remembered)(const struct cluster *c, uint32_t index);

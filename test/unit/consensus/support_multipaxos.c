@@ -106,12 +106,12 @@ static void oracle_remembered(const struct cluster *c, uint32_t index)
     }
 }
 
-static void oracle_sent(struct cluster *c, uint32_t from, uint16_t to, struct bytes head,
+static void oracle_sent(struct cluster *c, uint32_t from, uint16_t to, struct bytes header,
                         const struct blob *entry)
 {
     (void)to;
     struct multipaxos_message message;
-    if (!head_decode(c->options.ops->messages, head, &message))
+    if (!header_decode(c->options.ops->messages, header, &message))
         cluster_fail(c, "an engine sent a malformed message");
     if (message.kind == MESSAGE_ACCEPT)
         oracle_proposed(c, &message, entry);
@@ -130,13 +130,13 @@ static void oracle_owned(struct cluster *c, uint32_t from, uint64_t slot, uint64
 
 /* Mencius says the same, and more: in all its lives an owner suggests one command in a slot or
  * skips it, and nobody speaks of any other command there. */
-static void oracle_sent_mencius(struct cluster *c, uint32_t from, uint16_t to, struct bytes head,
+static void oracle_sent_mencius(struct cluster *c, uint32_t from, uint16_t to, struct bytes header,
                                 const struct blob *entry)
 {
     const struct oracle *o = c->oracle;
     struct multipaxos_message message;
-    oracle_sent(c, from, to, head, entry);
-    (void)head_decode(engine_mencius.messages, head, &message);
+    oracle_sent(c, from, to, header, entry);
+    (void)header_decode(engine_mencius.messages, header, &message);
     if (message.slot >= CLUSTER_SLOTS)
         return;
     if (message.kind == MENCIUS_SUGGEST)
@@ -163,13 +163,13 @@ const struct cluster_protocol cluster_multipaxos = {
     .remembered = oracle_remembered,
 };
 
-static void oracle_sent_fast(struct cluster *c, uint32_t from, uint16_t to, struct bytes head,
+static void oracle_sent_fast(struct cluster *c, uint32_t from, uint16_t to, struct bytes header,
                              const struct blob *entry)
 {
     struct oracle *o = c->oracle;
     struct multipaxos_message message;
-    oracle_sent(c, from, to, head, entry);
-    (void)head_decode(&fastpaxos_messages, head, &message);
+    oracle_sent(c, from, to, header, entry);
+    (void)header_decode(&fastpaxos_messages, header, &message);
     if (message.kind == MESSAGE_PROPOSE)
         oracle_proposed(c, &message, entry);
     if (message.kind != MESSAGE_VOTE || message.id == 0 || message.slot >= CLUSTER_SLOTS)

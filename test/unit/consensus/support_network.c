@@ -92,8 +92,8 @@ static void network_transmit(struct cluster *c, uint32_t from, uint32_t to,
     }
     struct cluster_event *event = cluster_event_new(c, EVENT_MESSAGE, to, time);
     event->from = message->from;
-    event->head_size = message->head_size;
-    memcpy(event->head, message->head, message->head_size);
+    event->header_size = message->header_size;
+    memcpy(event->header, message->header, message->header_size);
     event->entry = blob_keep(message->entry);
     if (!c->options.fifo)
         event->boot = 0; /* a datagram finds whoever lives there now */
@@ -105,13 +105,13 @@ uint64_t cluster_value_of(const struct blob *entry)
     return entry == NULL ? 0 : load_u64(entry->data);
 }
 
-static void claims_nothing(struct cluster *c, uint32_t from, uint16_t to, struct bytes head,
+static void claims_nothing(struct cluster *c, uint32_t from, uint16_t to, struct bytes header,
                            const struct blob *entry)
 {
     (void)c;
     (void)from;
     (void)to;
-    (void)head;
+    (void)header;
     (void)entry;
 }
 
@@ -134,14 +134,14 @@ const struct cluster_protocol *cluster_protocol_of(const struct cluster *c)
     return &unknown;
 }
 
-static void network_trace(const struct cluster *c, uint32_t from, uint32_t to, struct bytes head)
+static void network_trace(const struct cluster *c, uint32_t from, uint32_t to, struct bytes header)
 {
     char line[256];
     struct text text = text_of(line, sizeof line);
-    const struct head_format *messages = c->options.ops->messages;
-    if (!c->trace || messages == NULL || head_is_heartbeat(messages, head))
+    const struct header_format *messages = c->options.ops->messages;
+    if (!c->trace || messages == NULL || header_is_heartbeat(messages, header))
         return;
-    head_describe(messages, head, &text);
+    header_describe(messages, header, &text);
     printf("%10.3f  %u -> %u  %s\n", (double)c->now / 1e6, from + 1, to + 1, line);
 }
 
@@ -149,10 +149,10 @@ void cluster_network_send(struct cluster *c, const struct host_message *message)
 {
     uint32_t from = cluster_place(c, message->from);
     uint32_t to = cluster_place(c, message->to);
-    struct bytes head = bytes_of(message->head, message->head_size);
-    cluster_protocol_of(c)->sent(c, from, message->to, head, message->entry);
-    network_trace(c, from, to, head);
-    if (c->filter != NULL && !c->filter(c, message->from, message->to, head))
+    struct bytes header = bytes_of(message->header, message->header_size);
+    cluster_protocol_of(c)->sent(c, from, message->to, header, message->entry);
+    network_trace(c, from, to, header);
+    if (c->filter != NULL && !c->filter(c, message->from, message->to, header))
         return;
     network_transmit(c, from, to, message);
     if (cluster_chance(c, c->options.duplicate))

@@ -109,11 +109,11 @@ static void oracle_acked(struct cluster *c, uint32_t from, const struct raft_mes
         o->members[from].acked = message->slot;
 }
 
-static void oracle_sent(struct cluster *c, uint32_t from, uint16_t to, struct bytes head,
+static void oracle_sent(struct cluster *c, uint32_t from, uint16_t to, struct bytes header,
                         const struct blob *entry)
 {
     struct raft_message message;
-    if (!head_decode(&raft_messages, head, &message))
+    if (!header_decode(&raft_messages, header, &message))
         cluster_fail(c, "an engine sent a malformed message");
     if (is_leaders(&message))
         oracle_leads(c, from, &message);

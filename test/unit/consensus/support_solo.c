@@ -100,10 +100,10 @@ void solo_restart(struct solo *s, uint32_t count, uint64_t snapshot, uint64_t sn
 static void solo_give(struct solo *s, uint16_t from, struct raft_message message,
                       struct blob *entry)
 {
-    uint8_t buffer[HEAD_SIZE_MAX];
+    uint8_t buffer[HEADER_SIZE_MAX];
     solo_step(s, (struct input){.kind = INPUT_MESSAGE,
                                 .from = from,
-                                .head = head_encode(&raft_messages, &message, buffer),
+                                .header = header_encode(&raft_messages, &message, buffer),
                                 .entry = entry});
 }
 
@@ -132,7 +132,7 @@ void solo_append(struct solo *s, uint16_t from, uint64_t term, uint64_t slot, ui
 static bool effect_is(const struct effect *effect, uint16_t to, enum raft_kind kind)
 {
     return (effect->kind == EFFECT_SEND || effect->kind == EFFECT_SEND_EARLY) && effect->to == to &&
-           effect->head.data[0] == kind;
+           effect->header.data[0] == kind;
 }
 
 bool solo_sent(const struct solo *s, uint16_t to, enum raft_kind kind,
@@ -140,7 +140,7 @@ bool solo_sent(const struct solo *s, uint16_t to, enum raft_kind kind,
 {
     for (uint32_t i = s->fx->count; i > 0; i--)
         if (effect_is(&s->fx->items[i - 1], to, kind))
-            return head_decode(&raft_messages, s->fx->items[i - 1].head, ret_message);
+            return header_decode(&raft_messages, s->fx->items[i - 1].header, ret_message);
     return false;
 }
 

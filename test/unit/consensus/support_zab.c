@@ -26,7 +26,7 @@ static void once(const struct cluster *c, uint16_t *who, uint16_t node, const ch
     *who = node;
 }
 
-static void leader_says(const struct cluster *c, struct epoch *epoch, const struct zab_head *h)
+static void leader_says(const struct cluster *c, struct epoch *epoch, const struct zab_header *h)
 {
     if (h->kind == ZAB_DIFF && h->slot > epoch->initial_upto)
         epoch->initial_upto = h->slot;
@@ -40,15 +40,15 @@ static void leader_says(const struct cluster *c, struct epoch *epoch, const stru
         cluster_fail(c, "a leader proposes before it has delivered its initial history");
 }
 
-static void sent(struct cluster *c, uint32_t from, uint16_t to, struct bytes head,
+static void sent(struct cluster *c, uint32_t from, uint16_t to, struct bytes header,
                  const struct blob *entry)
 {
     struct oracle *o = c->oracle;
     struct claims *claims = &o->members[from];
     uint16_t self = c->members[from].host.node;
-    struct zab_head h;
+    struct zab_header h;
     (void)entry;
-    if (!head_decode(&zab_messages, head, &h) || h.epoch >= EPOCHS)
+    if (!header_decode(&zab_messages, header, &h) || h.epoch >= EPOCHS)
         cluster_fail(c, "a malformed message, or too many epochs");
     struct epoch *epoch = &o->epochs[h.epoch];
     if (h.flags & ZAB_FLAG_LEADING) {

@@ -10,9 +10,9 @@ static uint64_t near(struct cluster *c, uint64_t number)
                                  : cluster_random(c, number < 3 ? 0 : number - 3, number + 2);
 }
 
-static struct zab_head any_head(struct cluster *c, const struct zab *z)
+static struct zab_header any_head(struct cluster *c, const struct zab *z)
 {
-    struct zab_head head = {.kind = (uint8_t)cluster_random(c, 1, ZAB_KINDS - 1)};
+    struct zab_header head = {.kind = (uint8_t)cluster_random(c, 1, ZAB_KINDS - 1)};
     head.flags = cluster_chance(c, 20) ? (uint8_t)cluster_random(c, 0, 255) : ZAB_FLAG_HEARS_YOU;
     head.epoch = near(c, z->accepted_epoch);
     head.current = near(c, z->current_epoch);
@@ -35,12 +35,12 @@ static void no_message_breaks_an_invariant(void **state)
         struct engine_host *host = &c->members[elect(c)].host;
         struct zab *z = host->engine;
         for (uint32_t step = 0; step < 5000; step++) {
-            uint8_t buffer[HEAD_SIZE_MAX];
-            struct zab_head head = any_head(c, z);
+            uint8_t buffer[HEADER_SIZE_MAX];
+            struct zab_header head = any_head(c, z);
             struct input input = {.now = z->my.now + 5 * MS, .lsn = host->fx->lsn_last};
             input.kind = cluster_chance(c, 70) ? INPUT_MESSAGE : others[cluster_random(c, 0, 3)];
             input.from = (uint16_t)cluster_random(c, 1, 3);
-            input.head = head_encode(&zab_messages, &head, buffer);
+            input.header = header_encode(&zab_messages, &head, buffer);
             effects_clear(host->fx);
             engine_step(&engine_zab, z, &input, host->fx);
             engine_zab.check(z);
@@ -53,10 +53,10 @@ static void no_message_breaks_an_invariant(void **state)
     assert_true(pulled);
 }
 
-static void say(struct cluster *c, uint32_t to, uint32_t from, struct zab_head head)
+static void say(struct cluster *c, uint32_t to, uint32_t from, struct zab_header head)
 {
-    uint8_t buffer[HEAD_SIZE_MAX];
-    cluster_inject(c, to, c->members[from].host.node, head_encode(&zab_messages, &head, buffer),
+    uint8_t buffer[HEADER_SIZE_MAX];
+    cluster_inject(c, to, c->members[from].host.node, header_encode(&zab_messages, &head, buffer),
                    NULL);
 }
 
@@ -75,15 +75,15 @@ static void a_member_that_delivered_something_else_does_not_hold_up_discovery(vo
     uint32_t third = other_than(c, first, second);
     cluster_isolate(c, third, true);
     say(c, third, second,
-        (struct zab_head){.kind = ZAB_TRANSFER_NOW, .flags = ZAB_FLAG_LEADING, .epoch = 2});
+        (struct zab_header){.kind = ZAB_TRANSFER_NOW, .flags = ZAB_FLAG_LEADING, .epoch = 2});
     cluster_run_for(c, 10 * MS);
     say(c, third, first,
-        (struct zab_head){.kind = ZAB_ACKEPOCH,
-                          .epoch = 3,
-                          .current = 1,
-                          .delivered_upto = 9,
-                          .slot = 9,
-                          .slot_epoch = 1});
+        (struct zab_header){.kind = ZAB_ACKEPOCH,
+                            .epoch = 3,
+                            .current = 1,
+                            .delivered_upto = 9,
+                            .slot = 9,
+                            .slot_epoch = 1});
     assert_true(zab_leads(cluster_engine(c, third)));
     cluster_free(c);
 }

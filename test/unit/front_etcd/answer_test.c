@@ -201,7 +201,7 @@ static void an_answer_that_grew_on_its_way_is_lost_and_what_was_written_stands(v
     fill(rig, 8, 100 * KIB);
     fake_replica_release(rig->replica);
     rig_turn(rig);
-    rig_assert_failed(call, 8, failure_answer_lost.text);
+    rig_assert_failed(call, 8, failure_response_lost.text);
     assert_true(written(rig));
     rig_close(rig);
 }

@@ -624,7 +624,7 @@ static struct buffer raw_answer(struct rig *rig, const char *text, size_t piece)
         front_socket_receive(socket, bytes_of(text + at, left < piece ? left : piece));
     }
     uint32_t before = front_connections(rig->front);
-    front_turn(rig->front);
+    front_end_iteration(rig->front);
     if (front_connections(rig->front) < before)
         return answer; /* closed, and its output with it */
     front_socket_take(socket, &answer);

@@ -222,7 +222,7 @@ static void damaged_puts_mean_what_the_library_reads(void **state)
         copy[any(&seed) % wire.size] ^= (uint8_t)(1 << any(&seed) % 8);
         wire.data = copy;
         const Etcdserverpb__PutRequest *seen =
-            message_unfold(&arena, &etcdserverpb__put_request__descriptor, wire);
+            message_unpack(&arena, &etcdserverpb__put_request__descriptor, wire);
         struct command command;
         if (convert_put(wire, &command) == STATUS_OK) {
             assert_non_null(seen);
@@ -333,7 +333,7 @@ static void a_message_that_unfolds_to_too_much_is_refused(void **state)
     struct arena arena;
     arena_init(&arena, fake_mem());
     assert_null(
-        message_unfold(&arena, &etcdserverpb__txn_request__descriptor, bytes_of(wire, size)));
+        message_unpack(&arena, &etcdserverpb__txn_request__descriptor, bytes_of(wire, size)));
     arena_release(&arena);
     free(wire);
     assert_int_equal(fake_mem()->used, 0);

@@ -14,8 +14,8 @@ static struct buffer stream_of(const char *const *messages, size_t count)
     struct buffer stream;
     buffer_init(&stream, fake_mem(), SIZE_MAX / 2);
     for (size_t i = 0; i < count; i++) {
-        framing_head_store(buffer_extend(&stream, FRAMING_HEAD_SIZE),
-                           (uint32_t)strlen(messages[i]));
+        framing_header_store(buffer_extend(&stream, FRAMING_HEADER_SIZE),
+                             (uint32_t)strlen(messages[i]));
         buffer_append(&stream, bytes_text(messages[i]));
     }
     return stream;
@@ -67,7 +67,7 @@ static void a_whole_message_is_not_copied(void **state)
     struct bytes input = buffer_bytes(&stream);
     struct bytes message;
     assert_int_equal(framing_next(&framing, &input, &message), FRAMING_MESSAGE);
-    assert_ptr_equal(message.data, stream.data + FRAMING_HEAD_SIZE);
+    assert_ptr_equal(message.data, stream.data + FRAMING_HEADER_SIZE);
     framing_release(&framing);
     buffer_release(&stream);
 }

@@ -222,7 +222,7 @@ static void a_member_that_stops_releases_nothing(void **state)
 static void a_line_has_a_bound_and_may_go_at_once(void **state)
 {
     (void)state;
-    for (uint32_t i = 1; i < LOCK_LINE_MAX; i++) {
+    for (uint32_t i = 1; i < LOCK_QUEUE_MAX; i++) {
         char key[16];
         snprintf(key, sizeof key, "l/0%u", i);
         fake_replica_put(rig->replica, key, "");
@@ -231,7 +231,7 @@ static void a_line_has_a_bound_and_may_go_at_once(void **state)
     assert_int_equal(acquire(2, 0)->grpc_status, 8);
     apply((struct command){COMMAND_DELETE, .delete.range = {bytes_text("l/"), bytes_text("l/1")}});
     rig_turn(rig);
-    assert_int_equal(told(last), LOCK_LINE_MAX + 1);
+    assert_int_equal(told(last), LOCK_QUEUE_MAX + 1);
     /* What is deleted costs a reader nothing. */
     struct range_query query = {.range = {bytes_text("l/"), bytes_text("l0")}};
     struct range_result found;

@@ -450,7 +450,7 @@ uint8_t replica_rank(const struct replica *replica, uint64_t id)
 {
     (void)replica;
     (void)id;
-    return RANK_USUAL;
+    return RANK_DEFAULT;
 }
 
 bool replica_learns(const struct replica *replica, uint64_t id)
@@ -537,7 +537,7 @@ struct command_member *replica_members(struct replica *replica, struct arena *ar
 }
 
 /* Every moment is over here. */
-bool replica_close_moment(struct replica *replica, struct request *request, uint64_t ms)
+bool replica_close_timestamp(struct replica *replica, struct request *request, uint64_t ms)
 {
     (void)replica;
     (void)ms;
@@ -547,5 +547,5 @@ bool replica_close_moment(struct replica *replica, struct request *request, uint
 
 bool replica_commit_wait(struct replica *replica, struct request *request, uint64_t ms)
 {
-    return replica_close_moment(replica, request, ms);
+    return replica_close_timestamp(replica, request, ms);
 }

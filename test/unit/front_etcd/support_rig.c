@@ -118,7 +118,7 @@ static void rig_connect(struct rig *rig)
 static void on_news(uv_async_t *wake)
 {
     struct front *front = wake->data;
-    io_read_news(&front->threads[0]);
+    io_read_events(&front->threads[0]);
 }
 
 /* What starting a thread does, without the thread. */
@@ -129,7 +129,7 @@ static void rig_open_io(struct rig *rig)
     front->threads = mem_zero(fake_mem(), sizeof *front->threads);
     rig->io = &front->threads[0];
     io_open(rig->io, front, &rig->loop, fake_mem());
-    assert_int_equal(io_open_boxes(rig->io, fake_mem()), STATUS_OK);
+    assert_int_equal(io_open_mailboxes(rig->io, fake_mem()), STATUS_OK);
     front->threads_count = 1;
     front->threads_left = 1;
     assert_int_equal(uv_async_init(&rig->loop, &front->wake, on_news), 0);
@@ -244,7 +244,7 @@ static bool rig_front_busy(const struct rig *rig)
     const struct io_thread *io = rig->io;
     return !list_empty(&rig->front->woken) || !list_empty(&rig->front->deferred) ||
            io_busy(&rig->front->core) || io_busy(io) ||
-           (io->posts && io->orders.waiting.size + io->news.waiting.size > 0);
+           (io->posts && io->actions.waiting.size + io->events.waiting.size > 0);
 }
 
 static void rig_turn_front(struct rig *rig)
@@ -252,11 +252,11 @@ static void rig_turn_front(struct rig *rig)
     struct io_thread *io = rig->io;
     uv_update_time(&rig->loop);
     if (io->posts)
-        io_read_news(io);
-    front_turn(rig->front);
+        io_read_events(io);
+    front_end_iteration(rig->front);
     if (io->posts) {
-        io_read_orders(io);
-        io_go_on(io);
+        io_read_actions(io);
+        io_run_woken(io);
         io_flush(io);
     }
 }
@@ -345,9 +345,9 @@ void rig_send_raw(struct exchange *exchange, struct bytes bytes)
 void rig_send(struct exchange *exchange, const ProtobufCMessage *message)
 {
     size_t size = protobuf_c_message_get_packed_size(message);
-    uint8_t *at = buffer_extend(&exchange->sending, FRAMING_HEAD_SIZE + size);
-    framing_head_store(at, (uint32_t)size);
-    protobuf_c_message_pack(message, at + FRAMING_HEAD_SIZE);
+    uint8_t *at = buffer_extend(&exchange->sending, FRAMING_HEADER_SIZE + size);
+    framing_header_store(at, (uint32_t)size);
+    protobuf_c_message_pack(message, at + FRAMING_HEADER_SIZE);
     rig_go_on(exchange);
 }
 
@@ -381,14 +381,14 @@ struct exchange *rig_call(struct rig *rig, const char *path, const ProtobufCMess
 void *rig_next(struct exchange *exchange, const ProtobufCMessageDescriptor *descriptor)
 {
     size_t left = exchange->body.size - exchange->read;
-    if (left < FRAMING_HEAD_SIZE)
+    if (left < FRAMING_HEADER_SIZE)
         return NULL;
     const uint8_t *head = exchange->body.data + exchange->read;
     size_t size = (size_t)head[1] << 24 | (size_t)head[2] << 16 | (size_t)head[3] << 8 | head[4];
-    if (left - FRAMING_HEAD_SIZE < size)
+    if (left - FRAMING_HEADER_SIZE < size)
         return NULL;
-    exchange->read += FRAMING_HEAD_SIZE + size;
-    void *message = protobuf_c_message_unpack(descriptor, NULL, size, head + FRAMING_HEAD_SIZE);
+    exchange->read += FRAMING_HEADER_SIZE + size;
+    void *message = protobuf_c_message_unpack(descriptor, NULL, size, head + FRAMING_HEADER_SIZE);
     assert_non_null(message);
     return message;
 }

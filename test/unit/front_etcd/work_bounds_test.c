@@ -26,8 +26,8 @@ static void add_gzip(struct buffer *out, const ProtobufCMessage *message)
         .next_in = plain, .avail_in = (uInt)size, .next_out = packed, .avail_out = sizeof packed};
     assert_int_equal(deflateInit2(&z, 6, Z_DEFLATED, 16 + MAX_WBITS, 8, Z_DEFAULT_STRATEGY), Z_OK);
     assert_int_equal(deflate(&z, Z_FINISH), Z_STREAM_END);
-    uint8_t *head = buffer_extend(out, FRAMING_HEAD_SIZE);
-    framing_head_store(head, (uint32_t)z.total_out);
+    uint8_t *head = buffer_extend(out, FRAMING_HEADER_SIZE);
+    framing_header_store(head, (uint32_t)z.total_out);
     head[0] = 1;
     buffer_append(out, bytes_of(packed, z.total_out));
     deflateEnd(&z);

@@ -102,7 +102,7 @@ static void what_is_not_certain_is_refused(void **state)
 static void a_head_without_an_end_is_too_large(void **state)
 {
     (void)state;
-    char text[HTTP_HEAD_MAX];
+    char text[HTTP_HEADER_MAX];
     struct http_request request;
     size_t used;
     memset(text, 'x', sizeof text);

@@ -56,7 +56,7 @@ static void page_close(struct page *page)
 static void page_turn(struct page *page)
 {
     for (int i = 0; i < 4 && page->socket != NULL; i++) {
-        front_turn(page->front);
+        front_end_iteration(page->front);
         if (list_empty(&page->front->core.sockets))
             page->socket = NULL;
         else
@@ -174,7 +174,7 @@ static void pages_that_wait_keep_the_order_of_requests(void **state)
 static void little_is_kept_behind_a_page_that_waits(void **state)
 {
     (void)state;
-    static const uint8_t junk[HTTP_HEAD_MAX];
+    static const uint8_t junk[HTTP_HEADER_MAX];
     struct page *page = page_open();
     page->replica->hold = true;
     (void)page_get(page, "/health");

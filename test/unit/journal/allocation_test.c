@@ -95,9 +95,9 @@ static void a_full_disk_refuses_the_allocation_and_the_log_waits(void **state)
     assert_true(journal_full(host.journal));
     while (host.durable == host.appended)
         append_durably(LARGE);
-    assert_true(journal_starves(host.journal));
+    assert_true(journal_low_on_space(host.journal));
     host.disk.files.faults.full = false;
-    journal_try_again(host.journal);
+    journal_retry(host.journal);
     fake_drain(&host.disk);
     assert_int_equal(host.durable, host.appended);
     reopen_and_release();

@@ -25,10 +25,10 @@ static void a_full_copy_on_write_disk_makes_the_log_wait(void **state)
         host_append(&host, 1);
         journal_flush(host.journal);
         fake_drain(&host.disk);
-        journal_try_again(host.journal);
+        journal_retry(host.journal);
         fake_drain(&host.disk);
         assert_int_equal(host.durable, 1);
-        assert_true(journal_full(host.journal) && journal_starves(host.journal));
+        assert_true(journal_full(host.journal) && journal_low_on_space(host.journal));
         assert_int_equal(fake_size(&host.disk, "log/0000000000000002.log"), -1);
         host.disk.files.faults.full = false;
         if (seed % 2 == 0) {
@@ -37,7 +37,7 @@ static void a_full_copy_on_write_disk_makes_the_log_wait(void **state)
             assert_true(host.replayed >= 1);
         }
         for (int i = 0; i < 2; i++) { /* the batch, then the spare */
-            journal_try_again(host.journal);
+            journal_retry(host.journal);
             fake_drain(&host.disk);
         }
         assert_false(journal_full(host.journal));

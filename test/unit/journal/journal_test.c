@@ -308,7 +308,7 @@ static void on_read(struct journal_read *read, enum status status,
     for (uint32_t i = 0; i < count; i++) {
         uint8_t head[HOST_HEAD_MAX];
         struct journal_record record = host_record(&host, model_find(read->slot + i), head);
-        assert_true(bytes_equal(entries[i].head, record.head));
+        assert_true(bytes_equal(entries[i].header, record.header));
         assert_true(bytes_equal(blob_bytes(entries[i].entry), blob_bytes(record.entry)));
         blob_drop(record.entry);
     }
@@ -429,7 +429,7 @@ static void a_trim_that_found_the_disk_full_goes_on(void **state)
     journal_trim(host.journal, 400, 400, 0);
     fake_drain(&host.disk);
     assert_true(fake_size(&host.disk, FIRST_LOG) > 0);
-    journal_try_again(host.journal);
+    journal_retry(host.journal);
     fake_drain(&host.disk);
     assert_int_equal(fake_size(&host.disk, FIRST_LOG), -1);
     reopen();
@@ -647,11 +647,11 @@ static void a_full_disk_makes_the_log_wait(void **state)
     uint64_t durable;
     do {
         durable = host.durable;
-        starved |= journal_starves(host.journal);
+        starved |= journal_low_on_space(host.journal);
         host_append(&host, 1);
         journal_flush(host.journal);
         fake_drain(&host.disk);
-        journal_try_again(host.journal); /* in vain */
+        journal_retry(host.journal); /* in vain */
         fake_drain(&host.disk);
     } while (host.durable > durable);
     assert_int_equal(host.failures, 0);
@@ -660,7 +660,7 @@ static void a_full_disk_makes_the_log_wait(void **state)
     assert_true(stats.full);
     assert_int_equal(stats.segments, 2);
     host.disk.fail_create = 0;
-    journal_try_again(host.journal);
+    journal_retry(host.journal);
     fake_drain(&host.disk);
     assert_int_equal(host.durable, durable + 1);
     journal_stats(host.journal, &stats);
@@ -753,12 +753,12 @@ static void a_log_that_waits_for_a_full_disk_starves(void **state)
     blob_drop(entry);
     journal_flush(host.journal);
     fake_drain(&host.disk);
-    assert_true(journal_starves(host.journal));
+    assert_true(journal_low_on_space(host.journal));
     host.disk.fail_create = 0;
-    journal_try_again(host.journal);
+    journal_retry(host.journal);
     fake_drain(&host.disk);
     assert_int_equal(host.durable, 1);
-    assert_false(journal_starves(host.journal));
+    assert_false(journal_low_on_space(host.journal));
     host_close(&host);
     host_release(&host);
 }

@@ -20,7 +20,7 @@ static void on_read(struct journal_read *read, enum status status,
 {
     assert_int_equal(status, STATUS_OK);
     for (found = 0; found < count; found++)
-        assert_int_equal(load_u64(entries[found].head.data), read->slot + found);
+        assert_int_equal(load_u64(entries[found].header.data), read->slot + found);
 }
 
 static void each_segment_is_read_at_most_twice(void **state)
@@ -33,7 +33,7 @@ static void each_segment_is_read_at_most_twice(void **state)
         uint64_t slot = i / GROUP * GROUP + GROUP - i * 7 % GROUP;
         store_u64(head, slot);
         struct journal_record record = {
-            .type = 1, .located = true, .slot = slot, .head = bytes_of(head, sizeof head)};
+            .type = 1, .located = true, .slot = slot, .header = bytes_of(head, sizeof head)};
         host.appended = journal_append(host.journal, &record);
         journal_flush(host.journal);
         fake_drain(&host.disk);

@@ -230,13 +230,13 @@ static void a_held_snapshot_waits_and_is_whole_in_the_end(void **state)
     for (int cancel = 0; cancel < 2; cancel++) {
         start(29);
         struct snapshot_writer *writer = write_start(5, 3000000);
-        snapshot_write_hold(writer, true);
+        snapshot_write_pause(writer, true);
         fake_drain(&disk);
         assert_int_equal(writing.content.left, 3000000); /* not one slice was asked for */
         uint64_t left = writing.content.left;
         for (int i = 0; i < 3; i++) { /* let go and held again: it gets no further than a slice */
-            snapshot_write_hold(writer, false);
-            snapshot_write_hold(writer, true);
+            snapshot_write_pause(writer, false);
+            snapshot_write_pause(writer, true);
             fake_drain(&disk);
             assert_true(writing.content.left < left);
             assert_true(writing.content.left > 0);
@@ -246,7 +246,7 @@ static void a_held_snapshot_waits_and_is_whole_in_the_end(void **state)
         if (cancel)
             snapshot_write_cancel(writer);
         else
-            snapshot_write_hold(writer, false);
+            snapshot_write_pause(writer, false);
         fake_drain(&disk);
         assert_true(writing.outcome.called);
         assert_int_equal(writing.outcome.status, cancel ? STATUS_STOPPED : STATUS_OK);

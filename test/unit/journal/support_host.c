@@ -46,9 +46,9 @@ struct journal_record host_record(struct host *host, uint64_t lsn, uint8_t head[
     record.slot = lsn + 10 - prng_below(&prng, 4);
     if (!record.located && prng_below(&prng, 2) == 0)
         record.slot = 0;
-    record.head.data = head;
-    record.head.size = prng_below(&prng, HOST_HEAD_MAX);
-    for (size_t i = 0; i < record.head.size; i++)
+    record.header.data = head;
+    record.header.size = prng_below(&prng, HOST_HEAD_MAX);
+    for (size_t i = 0; i < record.header.size; i++)
         head[i] = (uint8_t)prng_next(&prng);
     uint32_t size = entry_size(&prng);
     if (size > 0)
@@ -72,7 +72,7 @@ static void replay(void *owner, const struct journal_record *found)
     uint8_t head[HOST_HEAD_MAX];
     struct journal_record wanted = host_record(host, found->lsn, head);
     if (found->type != wanted.type || found->era != wanted.era || found->slot != wanted.slot ||
-        found->located != wanted.located || !bytes_equal(found->head, wanted.head) ||
+        found->located != wanted.located || !bytes_equal(found->header, wanted.header) ||
         !bytes_equal(blob_bytes(found->entry), blob_bytes(wanted.entry)) ||
         (found->entry == NULL) != (wanted.entry == NULL))
         host->foreign = true;

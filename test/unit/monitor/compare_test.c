@@ -183,7 +183,7 @@ static void a_value_that_the_log_did_not_write_is_a_difference(void **state)
                                                    .mod_revision = 2,
                                                    .version = 1}};
         assert_true(store_load_begin(loader, &(struct store_begin){.revision = 2}));
-        assert_true(store_load_change(loader, &change) && store_load_whole(loader));
+        assert_true(store_load_change(loader, &change) && store_load_complete(loader));
         assert_int_equal(store_load_end(loader), STATUS_OK);
     }
     assert_int_equal(machine_digest(a.machine), machine_digest(b.machine));

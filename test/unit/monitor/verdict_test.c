@@ -1,5 +1,5 @@
 /* The verdict, of views that are made by hand; and the reports that views are made of. */
-#include "monitor/verdict.h"
+#include "monitor/health.h"
 #include "quorum/quorum.h"
 #include "replica/request.h"
 #include "test.h"
@@ -9,7 +9,7 @@
 
 static struct configuration configuration;
 static struct view view;
-static struct cluster_verdict verdict;
+static struct cluster_health verdict;
 
 /* All is well at 14:03, and m1 leads and judges. */
 static void begin(uint32_t count, const char *quorums)
@@ -47,7 +47,7 @@ static void stop(uint32_t number)
 
 static const char *headline(void)
 {
-    verdict_reach(&view, &verdict);
+    health_compute(&view, &verdict);
     return verdict.headline;
 }
 
@@ -106,7 +106,7 @@ static void the_margin_is_what_trying_every_set_gives(void **state)
                     !(quorum_phase1(system, up & ~lost) && quorum_phase2(system, up & ~lost)))
                     fatal = __builtin_popcount(lost);
             }
-            verdict_reach(&view, &verdict);
+            health_compute(&view, &verdict);
             assert_int_equal(verdict.tolerated, fatal > 0 ? fatal - 1 : 0);
             assert_int_equal(verdict.health != HEALTH_UNAVAILABLE, quorum_phase2(system, up));
         }
@@ -150,13 +150,13 @@ static void a_bootstrap_names_the_missing_members_and_no_data_loss(void **state)
         view.members[i].report.votes = view.members[i].report.leader = 0;
     stop(3);
     assert_string_equal(headline(), "No quorum: start m3");
-    assert_int_equal(verdict.findings_count, 3);
-    assert_string_equal(verdict.findings[1].text,
+    assert_int_equal(verdict.warnings_count, 3);
+    assert_string_equal(verdict.warnings[1].text,
                         "m1 has no vote yet: it is waiting for the remaining initial members (m3)");
-    assert_non_null(strstr(verdict.findings[1].advice, "--initial-cluster-without"));
-    for (uint32_t i = 0; i < verdict.findings_count; i++) {
-        assert_null(strstr(verdict.findings[i].text, "lost"));
-        assert_null(strstr(verdict.findings[i].advice, "lost"));
+    assert_non_null(strstr(verdict.warnings[1].advice, "--initial-cluster-without"));
+    for (uint32_t i = 0; i < verdict.warnings_count; i++) {
+        assert_null(strstr(verdict.warnings[i].text, "lost"));
+        assert_null(strstr(verdict.warnings[i].advice, "lost"));
     }
 }
 
@@ -166,16 +166,16 @@ static void advice_after_a_rollback_names_only_remedies_that_work(void **state)
     begin(3, "majority");
     view.members[1].report.votes = 0;
     (void)headline();
-    assert_non_null(strstr(verdict.findings[0].advice, "--data-dir-moved"));
+    assert_non_null(strstr(verdict.warnings[0].advice, "--data-dir-moved"));
     view.members[1].report.rolled_back = 1;
     (void)headline();
-    assert_string_equal(verdict.findings[0].text,
+    assert_string_equal(verdict.warnings[0].text,
                         "m2 has no vote yet: its data directory is an old copy");
-    assert_null(strstr(verdict.findings[0].advice, "--data-dir-moved"));
+    assert_null(strstr(verdict.warnings[0].advice, "--data-dir-moved"));
     view.members[1].report.diverged = view.members[1].report.abandoned = 1;
     (void)headline();
-    assert_non_null(strstr(verdict.findings[0].advice, "`synod recover` on a copy"));
-    assert_non_null(strstr(verdict.findings[0].advice, "Repeat the writes that you need."));
+    assert_non_null(strstr(verdict.warnings[0].advice, "`synod recover` on a copy"));
+    assert_non_null(strstr(verdict.warnings[0].advice, "Repeat the writes that you need."));
 }
 
 static void a_member_that_runs_may_still_be_of_no_use(void **state)
@@ -213,7 +213,7 @@ static void a_sick_member_is_named_with_the_cause(void **state)
                         "Degraded: m2 answers its peers late, one more failure is safe");
     view.members[1].report.starved = 1;
     assert_string_equal(headline(), "Degraded: m2 gets little CPU, one more failure is safe");
-    assert_int_equal(verdict.findings_count, 2);
+    assert_int_equal(verdict.warnings_count, 2);
     view.members[2].restarts = 3;
     assert_string_equal(headline(), "Degraded: m3 keeps restarting, no further failure is safe");
     stop(3);
@@ -238,10 +238,10 @@ static void states_that_differ_at_one_slot_are_not_healthy(void **state)
     view.members[1].report.digest = 8;
     assert_string_equal(
         headline(), "Degraded: m2 has another state than m1 and m3, no further failure is safe");
-    assert_int_equal(verdict.findings_count, 1);
+    assert_int_equal(verdict.warnings_count, 1);
     view.members[0].report.slot = 1; /* now nobody can tell which side is right */
     assert_non_null(strstr(headline(), "Degraded: m2 has another state than m3"));
-    assert_int_equal(verdict.findings_count, 2);
+    assert_int_equal(verdict.warnings_count, 2);
     view.members[2].report.slot = 1;
     assert_string_equal(headline(), "Healthy: one more failure is safe");
 }
@@ -261,7 +261,7 @@ static void a_reported_difference_names_the_smaller_side(void **state)
     assert_int_equal(verdict.differing, MEMBER_BIT(3) | MEMBER_BIT(4));
     stop(4);
     stop(5);
-    verdict_reach(&view, &verdict);
+    health_compute(&view, &verdict);
     assert_int_equal(verdict.differing, 0);
 
     begin(5, "majority");
@@ -278,10 +278,10 @@ static void a_member_without_data_is_told_to_join(void **state)
     stop(2);
     view.members[2].report.diverged = 1;
     view.members[3].report.directory_lost = 1;
-    verdict_reach(&view, &verdict);
-    assert_int_equal(verdict.findings_count, 3);
-    for (uint32_t i = 0; i < verdict.findings_count; i++)
-        assert_non_null(strstr(verdict.findings[i].advice, "--initial-cluster-state existing"));
+    health_compute(&view, &verdict);
+    assert_int_equal(verdict.warnings_count, 3);
+    for (uint32_t i = 0; i < verdict.warnings_count; i++)
+        assert_non_null(strstr(verdict.warnings[i].advice, "--initial-cluster-state existing"));
 }
 
 static void an_added_member_is_told_to_start_for_the_first_time(void **state)
@@ -290,29 +290,29 @@ static void an_added_member_is_told_to_start_for_the_first_time(void **state)
     begin(4, "majority");
     stop(4);
     view.members[3].unnamed = true;
-    verdict_reach(&view, &verdict); /* it has been heard, so it has run */
-    assert_non_null(strstr(verdict.findings[0].advice, "out-of-memory kill"));
+    health_compute(&view, &verdict); /* it has been heard, so it has run */
+    assert_non_null(strstr(verdict.warnings[0].advice, "out-of-memory kill"));
     for (uint32_t i = 0; i < 3; i++)
         view.members[i].report.peers[3] = (struct report_peer){4, false, SILENT_EVER};
     assert_string_equal(headline(), "Degraded: m4 is silent, no further failure is safe");
-    assert_string_equal(verdict.findings[0].kind, "down");
-    assert_string_equal(verdict.findings[0].text,
+    assert_string_equal(verdict.warnings[0].kind, "down");
+    assert_string_equal(verdict.warnings[0].text,
                         "m4 is silent: it was added, but has not started");
-    assert_non_null(strstr(verdict.findings[0].advice, "`synod member add` printed"));
+    assert_non_null(strstr(verdict.warnings[0].advice, "`synod member add` printed"));
     view.members[3].trouble = LINK_UNREACHABLE;
-    verdict_reach(&view, &verdict);
-    assert_string_equal(verdict.findings[0].kind, "silent");
-    assert_non_null(strstr(verdict.findings[0].text, "has not started or is unreachable"));
+    health_compute(&view, &verdict);
+    assert_string_equal(verdict.warnings[0].kind, "silent");
+    assert_non_null(strstr(verdict.warnings[0].text, "has not started or is unreachable"));
 }
 
 static void assert_advises_recovery(uint32_t findings)
 {
-    verdict_reach(&view, &verdict);
-    assert_int_equal(verdict.findings_count, findings);
+    health_compute(&view, &verdict);
+    assert_int_equal(verdict.warnings_count, findings);
     for (uint32_t i = 0; i < findings; i++) {
-        assert_non_null(strstr(verdict.findings[i].advice, "`synod help recover`"));
-        assert_null(strstr(verdict.findings[i].advice, "--initial-cluster-state existing"));
-        assert_null(strstr(verdict.findings[i].advice, "it recovers"));
+        assert_non_null(strstr(verdict.warnings[i].advice, "`synod help recover`"));
+        assert_null(strstr(verdict.warnings[i].advice, "--initial-cluster-state existing"));
+        assert_null(strstr(verdict.warnings[i].advice, "it recovers"));
     }
 }
 
@@ -331,7 +331,7 @@ static void half_of_the_voters_are_not_told_to_rejoin(void **state)
     view.members[1].report.directory_lost = 1;
     strcpy(view.members[1].client_url, "http://m2:2379");
     assert_advises_recovery(2);
-    assert_non_null(strstr(verdict.findings[1].advice, "save FILE --endpoints http://m2:2379"));
+    assert_non_null(strstr(verdict.warnings[1].advice, "save FILE --endpoints http://m2:2379"));
 }
 
 static void advice_to_compact_says_what_is_lost(void **state)
@@ -339,8 +339,8 @@ static void advice_to_compact_says_what_is_lost(void **state)
     (void)state;
     begin(3, "majority");
     view.no_space = true;
-    verdict_reach(&view, &verdict);
-    assert_non_null(strstr(verdict.findings[0].advice, "snapshot save"));
+    health_compute(&view, &verdict);
+    assert_non_null(strstr(verdict.warnings[0].advice, "snapshot save"));
 }
 
 static void the_judge_finds_its_own_clock_off(void **state)
@@ -348,9 +348,9 @@ static void the_judge_finds_its_own_clock_off(void **state)
     (void)state;
     begin(3, "majority");
     view.members[1].clock_ahead_ms = view.members[2].clock_ahead_ms = 5000;
-    verdict_reach(&view, &verdict);
-    assert_int_equal(verdict.findings_count, 1);
-    assert_string_equal(verdict.findings[0].text,
+    health_compute(&view, &verdict);
+    assert_int_equal(verdict.warnings_count, 1);
+    assert_string_equal(verdict.warnings[0].text,
                         "the clock of m1 is off: it is 5 s behind the others");
 }
 

@@ -122,14 +122,14 @@ static void a_connection_can_be_handed_on(void **state)
 {
     struct pair *pair = *state;
     const struct sockaddr_storage at = pair_listen(pair, false);
-    struct net_passage passage;
+    struct net_handoff passage;
     pair_connect(pair, &at);
-    assert_true(net_stream_leave(&pair->server.stream, &passage));
+    assert_true(net_stream_export(&pair->server.stream, &passage));
     net_stream_close(&pair->server.stream);
     PAIR_UNTIL(pair, pair->server.closed);
     assert_int_equal(pair->client.lost, 0);
     pair->server.closed = false;
-    assert_int_equal(net_stream_enter(&pair->server.stream, &pair->net, &passage, &side_events), 0);
+    assert_int_equal(net_stream_adopt(&pair->server.stream, &pair->net, &passage, &side_events), 0);
     assert_int_equal(net_stream_read(&pair->server.stream, true), 0);
     pair_talk(pair);
 }
@@ -138,11 +138,11 @@ static void a_connection_that_nobody_takes_over_ends(void **state)
 {
     struct pair *pair = *state;
     const struct sockaddr_storage at = pair_listen(pair, true);
-    struct net_passage passage;
+    struct net_handoff passage;
     pair_connect(pair, &at);
-    assert_true(net_stream_leave(&pair->server.stream, &passage));
+    assert_true(net_stream_export(&pair->server.stream, &passage));
     net_stream_close(&pair->server.stream);
-    net_passage_end(&passage);
+    net_handoff_close(&passage);
     PAIR_UNTIL(pair, pair->client.lost == UV_EOF);
 }
 

@@ -19,7 +19,7 @@ static struct side *side_of(struct net_stream *stream)
 static uv_buf_t on_room(struct net_stream *stream)
 {
     struct side *side = side_of(stream);
-    return uv_buf_init((char *)side->room, sizeof side->room);
+    return uv_buf_init((char *)side->buffer, sizeof side->buffer);
 }
 
 static void on_read(struct net_stream *stream, struct bytes bytes)
@@ -51,7 +51,7 @@ static void on_closed(struct net_stream *stream)
     side_of(stream)->closed = true;
 }
 
-const struct net_events side_events = {.room = on_room,
+const struct net_events side_events = {.buffer = on_room,
                                        .read = on_read,
                                        .connected = on_connected,
                                        .written = on_written,

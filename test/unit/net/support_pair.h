@@ -10,7 +10,7 @@ struct pair;
 struct side {
     struct net_stream stream;
     struct pair *pair;
-    uint8_t room[16384];
+    uint8_t buffer[16384];
     struct buffer heard;
     bool there; /* it is connected, or was accepted */
     unsigned written;

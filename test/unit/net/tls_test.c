@@ -61,15 +61,15 @@ static struct net_tls *tls_open(const struct net_tls_config *wanted)
 {
     struct net_tls_config config = *wanted;
     struct net_tls *tls = NULL;
-    char room[400];
-    struct text error = text_of(room, sizeof room);
+    char buffer[400];
+    struct text error = text_of(buffer, sizeof buffer);
     if (config.key == NULL)
         config.key = config.certificate;
     if (config.trusted == NULL)
         config.trusted = file("authority");
     if (net_tls_open(&config, &error, &tls) != STATUS_OK)
-        fail_msg("%s", room);
-    assert_string_equal(room, "");
+        fail_msg("%s", buffer);
+    assert_string_equal(buffer, "");
     return tls;
 }
 
@@ -187,25 +187,25 @@ static void vectors_are_gathered_into_full_records(void **state)
 static void who_has_proved_his_name_is_known_by_it(void **state)
 {
     struct pair *pair = *state;
-    char room[64];
-    struct text name = text_of(room, sizeof room);
+    char buffer[64];
+    struct text name = text_of(buffer, sizeof buffer);
     open_both(pair, true);
     const struct sockaddr_storage at = pair_listen(pair, false);
     pair_connect(pair, &at);
     assert_int_equal(side_say(&pair->client, "hello"), 0);
     PAIR_UNTIL(pair, pair->server.heard.size == 5);
     assert_true(net_stream_name(&pair->server.stream, &name));
-    assert_string_equal(room, "alice");
+    assert_string_equal(buffer, "alice");
     text_cut(&name, 0);
     assert_true(net_stream_name(&pair->client.stream, &name));
-    assert_string_equal(room, "the server");
+    assert_string_equal(buffer, "the server");
 }
 
 static void who_is_not_asked_has_no_name(void **state)
 {
     struct pair *pair = *state;
-    char room[64];
-    struct text name = text_of(room, sizeof room);
+    char buffer[64];
+    struct text name = text_of(buffer, sizeof buffer);
     open_both(pair, false);
     const struct sockaddr_storage at = pair_listen(pair, false);
     pair_connect(pair, &at);
@@ -217,24 +217,24 @@ static void who_is_not_asked_has_no_name(void **state)
 static void a_connection_in_tls_can_be_handed_on(void **state)
 {
     struct pair *pair = *state;
-    struct net_passage passage;
-    char room[64];
-    struct text name = text_of(room, sizeof room);
+    struct net_handoff passage;
+    char buffer[64];
+    struct text name = text_of(buffer, sizeof buffer);
     open_both(pair, true);
     const struct sockaddr_storage at = pair_listen(pair, false);
     pair_connect(pair, &at);
-    assert_false(net_stream_leave(&pair->server.stream, &passage)); /* in its handshake */
+    assert_false(net_stream_export(&pair->server.stream, &passage)); /* in its handshake */
     assert_int_equal(side_say(&pair->client, "hello"), 0);
     PAIR_UNTIL(pair, pair->server.heard.size == 5);
-    assert_true(net_stream_leave(&pair->server.stream, &passage));
+    assert_true(net_stream_export(&pair->server.stream, &passage));
     net_stream_close(&pair->server.stream);
     PAIR_UNTIL(pair, pair->server.closed);
     assert_int_equal(pair->client.lost, 0);
     pair->server.closed = false;
-    assert_int_equal(net_stream_enter(&pair->server.stream, &pair->net, &passage, &side_events), 0);
+    assert_int_equal(net_stream_adopt(&pair->server.stream, &pair->net, &passage, &side_events), 0);
     assert_int_equal(net_stream_read(&pair->server.stream, true), 0);
     assert_true(net_stream_name(&pair->server.stream, &name));
-    assert_string_equal(room, "alice");
+    assert_string_equal(buffer, "alice");
     buffer_clear(&pair->server.heard);
     pair_talk(pair);
 }
@@ -370,8 +370,8 @@ static void a_handshake_waits_for_its_turn(void **state)
     const struct sockaddr_storage at = pair_listen(pair, false);
     pair_dial(pair, &at);
     for (int i = 0; i < 50; i++) {
-        pair->net.turn_ms = uv_now(&pair->loop);
-        pair->net.greeted_ns = UINT64_MAX / 2;
+        pair->net.iteration_ms = uv_now(&pair->loop);
+        pair->net.handshake_ns = UINT64_MAX / 2;
         (void)uv_run(&pair->loop, UV_RUN_NOWAIT);
     }
     PAIR_UNTIL(pair, pair->client.there);
@@ -399,11 +399,11 @@ static void on_renewed(void *owner, const char *certificate, const char *problem
 static void server_is_called(struct pair *pair, const struct sockaddr_storage *at,
                              const char *wanted)
 {
-    char room[64];
-    struct text name = text_of(room, sizeof room);
+    char buffer[64];
+    struct text name = text_of(buffer, sizeof buffer);
     pair_connect(pair, at);
     assert_true(net_stream_name(&pair->client.stream, &name));
-    assert_string_equal(room, wanted);
+    assert_string_equal(buffer, wanted);
     pair_part(pair);
 }
 
@@ -445,11 +445,11 @@ static void complain(const struct net_tls_config *wanted, const char *about)
 {
     struct net_tls_config config = *wanted;
     struct net_tls *tls;
-    char room[400];
-    struct text error = text_of(room, sizeof room);
+    char buffer[400];
+    struct text error = text_of(buffer, sizeof buffer);
     assert_int_not_equal(net_tls_open(&config, &error, &tls), STATUS_OK);
-    if (strstr(room, about) == NULL)
-        fail_msg("%s", room);
+    if (strstr(buffer, about) == NULL)
+        fail_msg("%s", buffer);
 }
 
 static void what_is_wrong_with_a_file_or_a_rule_is_named(void **state)
@@ -494,8 +494,8 @@ static void a_der_crl_may_contain_any_bytes(void **state)
         "\x90\xa7\xc8\xfc\x02\x21\x00\xe8\x67\xca\x08\x74\x6a\x49\x26\x97\xdc\x40\xc7\x6f\xdb\x12"
         "\xc0\x3b\x89\x44\xc6\x75\x3b\x4f\xe3\x86\xde\x5c\xb9\x02\x45\x5f\x93";
     struct net_tls *tls;
-    char room[400];
-    struct text error = text_of(room, sizeof room);
+    char buffer[400];
+    struct text error = text_of(buffer, sizeof buffer);
     (void)state;
     FILE *out = fopen(file("der"), "wb");
     assert_non_null(out);
@@ -514,9 +514,9 @@ static void a_certificate_of_ones_own_making_serves(void **state)
     static const char *const hosts[] = {"127.0.0.1", "::1", "m1.example"};
     const char *made = file("made");
     const char *key = file("made.key");
-    char room[400];
-    struct text error = text_of(room, sizeof room);
-    assert_int_equal(net_tls_make(made, key, hosts, 3, 365, &error), STATUS_OK);
+    char buffer[400];
+    struct text error = text_of(buffer, sizeof buffer);
+    assert_int_equal(net_tls_self_sign(made, key, hosts, 3, 365, &error), STATUS_OK);
     pair->server_tls =
         tls_open(&(struct net_tls_config){.accepts = true, .certificate = made, .key = key});
     pair->client_tls = tls_open(&(struct net_tls_config){.trusted = made});

@@ -74,7 +74,7 @@ static void an_era_of_the_first_format_is_read(void **state)
     buffer_init(&buffer, &mem, 10000);
     buffer_init(&old, &mem, 10000);
     era.slot = 99;
-    era.configuration.members[2].start = 7;
+    era.configuration.members[2].incarnation = 7;
     struct bytes bytes = encode(&buffer, &era);
     size_t at = HEAD + FIXED;
     buffer_u16(&old, 1);
@@ -87,8 +87,8 @@ static void an_era_of_the_first_format_is_read(void **state)
     assert_true(decode(buffer_bytes(&old), &back));
     assert_int_equal(back.cluster_version, 1);
     assert_int_equal(back.slot, 99);
-    assert_int_equal(back.configuration.members[2].start, 7);
-    assert_int_equal(back.configuration.members[2].rank, RANK_USUAL);
+    assert_int_equal(back.configuration.members[2].incarnation, 7);
+    assert_int_equal(back.configuration.members[2].rank, RANK_DEFAULT);
     assert_true(quorum_phase1(&back.configuration.quorums, 3));
     buffer_release(&buffer);
     buffer_release(&old);

@@ -137,7 +137,7 @@ static void validity_is_what_brute_force_says(void **state)
                 meets = meets && !quorum_phase1(&system, b);
             }
         assert_int_equal(quorum_system_valid(&system, n), valid);
-        assert_int_equal(quorum_phase1_meets(&system, n), meets);
+        assert_int_equal(quorum_phase1_intersects(&system, n), meets);
         valid_count += valid ? 1 : 0;
         meets_count += meets ? 1 : 0;
     }
@@ -181,10 +181,10 @@ static void large_flat_systems_are_proved_by_counting(void **state)
         assert_true(quorum_system_valid(&system, n));
         system = quorum_flexible(n, n - 3, 4);
         assert_true(quorum_system_valid(&system, n));
-        assert_true(quorum_phase1_meets(&system, n));
+        assert_true(quorum_phase1_intersects(&system, n));
         system = quorum_flexible(n, 4, n - 3);
         assert_true(quorum_system_valid(&system, n));
-        assert_false(quorum_phase1_meets(&system, n));
+        assert_false(quorum_phase1_intersects(&system, n));
         system = quorum_flexible(n, n - 4, 4);
         assert_false(quorum_system_valid(&system, n));
     }

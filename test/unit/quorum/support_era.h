@@ -12,7 +12,7 @@ static inline struct era era_of(uint32_t members)
     era.configuration.quorums = quorum_majority(members);
     for (uint32_t i = 0; i < members; i++)
         era.configuration.members[i] =
-            (struct member){.id = i + 1, .node = (uint16_t)(i + 1), .rank = RANK_USUAL};
+            (struct member){.id = i + 1, .node = (uint16_t)(i + 1), .rank = RANK_DEFAULT};
     return era;
 }
 

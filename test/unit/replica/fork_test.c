@@ -214,7 +214,7 @@ static member_set check_outcome(void)
 static void check_downgrade(uint32_t stopped, uint32_t sound)
 {
     struct replica *r = replica(sound);
-    struct message m = {MESSAGE_GREET, .start = replica(stopped)->incarnation + 1,
+    struct message m = {MESSAGE_HANDSHAKE, .incarnation = replica(stopped)->incarnation + 1,
                         .slot = cluster_slot(run.c, stopped)};
     check(voter_is_lost(replica(stopped)));
     history_compare(r, (int)stopped, &m, NULL);
@@ -366,7 +366,8 @@ static void report_conflict(uint32_t from, uint32_t to, uint64_t start, bool wit
     struct blob *summary = history_summary(r, to);
     r->installing = false;
     peer->conflict = 0;
-    history_compare(replica(to), (int)from, &(struct message){.start = r->incarnation}, summary);
+    history_compare(replica(to), (int)from, &(struct message){.incarnation = r->incarnation},
+                    summary);
     blob_drop(summary);
 }
 

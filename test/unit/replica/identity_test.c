@@ -16,7 +16,7 @@ static struct identity sample(void)
                                 .era = 1,
                                 .engine = 2,
                                 .self = 2,
-                                .founders = 3,
+                                .initial_members = 3,
                                 .members_count = 3};
     for (uint32_t i = 0; i < 3; i++) {
         struct identity_member *member = &identity.members[i];

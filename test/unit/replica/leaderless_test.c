@@ -96,8 +96,8 @@ static void on_message(void *engine, const struct input *input, struct effects *
     uint64_t head[2];
     if (!t->my.started)
         return;
-    assert_int_equal(input->head.size, sizeof head);
-    memcpy(head, input->head.data, sizeof head);
+    assert_int_equal(input->header.size, sizeof head);
+    memcpy(head, input->header.data, sizeof head);
     peer_heard(&t->my, peer, t->delivered, true);
     peer->hears_us = head[1] != 0;
     if (head[0] == 0)

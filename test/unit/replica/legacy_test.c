@@ -144,7 +144,7 @@ static void identity_from_flags(uint32_t member, struct identity *identity)
                                   .era = 1,
                                   .engine = net.engine,
                                   .self = (uint16_t)(member + 1),
-                                  .founders = net.count,
+                                  .initial_members = net.count,
                                   .members_count = net.count};
     for (uint32_t i = 0; i < net.count; i++) {
         identity->members[i] = (struct identity_member){
@@ -288,7 +288,7 @@ static void append_put(struct fake_disk *disk, struct journal *journal, uint64_t
            (struct journal_record){.type = RECORD_ENTRY,
                                    .located = true,
                                    .slot = slot,
-                                   .head = writer_bytes(&w),
+                                   .header = writer_bytes(&w),
                                    .entry = blob});
 }
 
@@ -311,7 +311,7 @@ static void append_misreading(struct fake_disk *disk, struct journal *journal, u
     for (uint32_t i = 0; i < net.count; i++)
         write_u64(&w, start >> 32 == 1 ? 0 : initial_disk);
     append(disk, journal,
-           (struct journal_record){.type = RECORD_METADATA, .head = writer_bytes(&w)});
+           (struct journal_record){.type = RECORD_METADATA, .header = writer_bytes(&w)});
 }
 
 static void ignore_durable(void *owner, uint64_t lsn)
@@ -343,7 +343,7 @@ static void write_old(uint32_t member, struct old old)
         write_u16(&w, (uint16_t)(i + 1));
         write_u64(&w, i == member || old.never_met ? 0 : first_disk(i));
     }
-    append(disk, journal, (struct journal_record){.type = RECORD_HOST, .head = writer_bytes(&w)});
+    append(disk, journal, (struct journal_record){.type = RECORD_HOST, .header = writer_bytes(&w)});
     for (uint64_t slot = 1 + old.missing; slot <= old.puts; slot++)
         append_put(disk, journal, slot);
     for (uint64_t i = 1; i <= old.misread; i++)

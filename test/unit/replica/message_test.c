@@ -6,14 +6,14 @@
 
 static struct message sample(enum message_kind kind)
 {
-    struct message m = {.kind = kind, .start = UINT64_C(0xfedcba9876543210), .log = 5};
+    struct message m = {.kind = kind, .incarnation = UINT64_C(0xfedcba9876543210), .log = 5};
     switch (kind) {
     case MESSAGE_REPORT:
         m.id = m.echo = m.wall_ms = 7; /* fall through */
     case MESSAGE_ENGINE:
     case MESSAGE_LEASE_ASK:
-    case MESSAGE_LEASE_TELL:
-    case MESSAGE_FOUNDING:
+    case MESSAGE_LEASE_REPLY:
+    case MESSAGE_BOOTSTRAP:
         m.inner = bytes_text("the engine's own head");
         break;
     case MESSAGE_LOG:
@@ -42,14 +42,14 @@ static struct message sample(enum message_kind kind)
         m.slot = 3;
         m.offset = 99;
         break;
-    case MESSAGE_GREET:
+    case MESSAGE_HANDSHAKE:
         m.ask = true;
         m.voter_status = 2;
         m.behind = true;
         m.disk = 12;
         m.previous = 13;
         m.records = 14;
-        m.recall = true;
+        m.recovering = true;
         m.met = 15;
         m.voted = 21;
         m.met_log = 16;
@@ -65,28 +65,29 @@ static struct message sample(enum message_kind kind)
     return m;
 }
 
-static struct bytes encode(const struct message *m, uint8_t raw[MESSAGE_HEAD_MAX])
+static struct bytes encode(const struct message *m, uint8_t raw[MESSAGE_HEADER_MAX])
 {
-    return message_encode(m, raw, MESSAGE_HEAD_MAX);
+    return message_encode(m, raw, MESSAGE_HEADER_MAX);
 }
 
 static void every_kind_survives_the_round_trip(void **state)
 {
     (void)state;
     for (int kind = MESSAGE_ENGINE; kind <= MESSAGE_REPORT; kind++) {
-        uint8_t raw[MESSAGE_HEAD_MAX];
+        uint8_t raw[MESSAGE_HEADER_MAX];
         struct message sent = sample((enum message_kind)kind);
         struct message got;
         assert_int_equal(message_decode(encode(&sent, raw), &got), STATUS_OK);
         assert_int_equal(got.kind, kind);
         assert_true(got.id == sent.id && got.slot == sent.slot && got.offset == sent.offset);
-        assert_true(got.size == sent.size && got.start == sent.start && got.more == sent.more);
+        assert_true(got.size == sent.size && got.incarnation == sent.incarnation &&
+                    got.more == sent.more);
         assert_true(got.log == sent.log && got.ask == sent.ask && got.behind == sent.behind &&
                     got.voter_status == sent.voter_status);
         assert_true(got.disk == sent.disk && got.previous == sent.previous);
         assert_true(got.records == sent.records && got.met == sent.met);
         assert_true(got.met_log == sent.met_log && got.voted == sent.voted &&
-                    got.recall == sent.recall && got.round == sent.round);
+                    got.recovering == sent.recovering && got.round == sent.round);
         assert_true(got.node == sent.node && got.cluster_version == sent.cluster_version);
         assert_true(bytes_equal(got.inner, sent.inner));
     }
@@ -96,7 +97,7 @@ static void every_truncation_and_extension_is_refused(void **state)
 {
     (void)state;
     for (int kind = MESSAGE_FORWARD; kind <= MESSAGE_FULL; kind++) {
-        uint8_t raw[MESSAGE_HEAD_MAX + 1];
+        uint8_t raw[MESSAGE_HEADER_MAX + 1];
         struct message sent = sample((enum message_kind)kind);
         struct message got;
         struct bytes whole = encode(&sent, raw);
@@ -117,7 +118,7 @@ static void unknown_kinds_and_flags_are_refused(void **state)
     uint8_t unknown[] = {0, MESSAGE_REPORT + 1, 255};
     for (size_t i = 0; i < sizeof unknown; i++)
         assert_int_equal(message_decode(bytes_of(&unknown[i], 1), &got), STATUS_UNSUPPORTED);
-    uint8_t raw[MESSAGE_HEAD_MAX];
+    uint8_t raw[MESSAGE_HEADER_MAX];
     struct message sent = sample(MESSAGE_LOG_END);
     struct bytes whole = encode(&sent, raw);
     raw[whole.size - 1] = 2;

@@ -343,7 +343,7 @@ static void a_snapshot_that_blocks_a_compaction_is_postponed_above_the_quota(voi
     r->config.snapshot_slots = 1;
     while (snapshots_writer(r) == NULL)
         cluster_run(c, 1000);
-    snapshot_write_hold(snapshots_writer(r), true); /* as slow as a snapshot can be */
+    snapshot_write_pause(snapshots_writer(r), true); /* as slow as a snapshot can be */
     overwrite_and_compact(c, 1);
     assert_true(r->snapshot.slot > 0);
     assert_null(cluster_violation(c));
@@ -428,7 +428,7 @@ static void reads_on_a_full_disk_fail_once_the_member_lags(void **state)
     while (!journal_full(r->journal))
         assert_true(put_large(c, (uint32_t)leader, 0));
     assert_true(read_now(c, full));
-    while (!journal_starves(r->journal))
+    while (!journal_low_on_space(r->journal))
         assert_true(put_large(c, (uint32_t)leader, 0));
     for (uint32_t i = 0; i < 3; i++) {
         cluster_put(c, (uint32_t)leader);

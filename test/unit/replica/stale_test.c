@@ -176,7 +176,7 @@ static void a_slow_clock_makes_nothing_younger(void **state)
     (void)state;
     struct replica r = {.world = &clock_world,
                         .config.staleness_ns = 1000 * SEC,
-                        .ready_told = true,
+                        .ready = true,
                         .reads.fresh_ns = 5 * SEC};
     uint64_t age;
     clock_ns = 5 * SEC + 990 * SEC; /* a thousand seconds, by a clock that loses a hundredth */

@@ -176,7 +176,7 @@ void cluster_submit(struct cluster *c, uint32_t member, struct request *request,
                     const struct command *command)
 {
     replica_submit(cluster_replica(c, member), request, command);
-    member_want_turn(&c->sim.members[member]);
+    member_want_iteration(&c->sim.members[member]);
 }
 
 void cluster_run(struct cluster *c, uint64_t ns)
@@ -251,7 +251,7 @@ void cluster_keep_disk(struct cluster *c, uint32_t member)
 {
     struct sim_member *m = &c->sim.members[member];
     disk_copy(&m->backup, &m->disk);
-    m->backup_life = m->life;
+    m->backup_incarnation = m->incarnation;
 }
 
 void cluster_put_disk_back(struct cluster *c, uint32_t member)
@@ -274,7 +274,7 @@ void cluster_restore_files(struct cluster *c, uint32_t member, bool declared)
 void cluster_mix_up_disks(struct cluster *c, uint32_t member, uint32_t other)
 {
     cluster_crash(c, member, false);
-    member_mistake(&c->sim.members[member], &c->sim.members[other]);
+    member_swap_disk(&c->sim.members[member], &c->sim.members[other]);
     cluster_restart(c, member);
 }
 
@@ -369,7 +369,7 @@ void cluster_break_disk(struct cluster *c, uint32_t member)
 static void taint(struct sim_member *m)
 {
     m->lost = true;
-    m->lost_life = m->life;
+    m->lost_incarnation = m->incarnation;
 }
 
 bool cluster_damage_snapshot(struct cluster *c, uint32_t member)
@@ -664,19 +664,19 @@ uint64_t cluster_slot(struct cluster *c, uint32_t member)
 void cluster_ask_log(struct cluster *c, uint32_t from, uint32_t member, uint64_t slot)
 {
     struct sim_member *m = &c->sim.members[member];
-    uint8_t raw[MESSAGE_HEAD_MAX];
+    uint8_t raw[MESSAGE_HEADER_MAX];
     struct message ask = {.kind = MESSAGE_FETCH,
-                          .start = c->sim.members[from].replica->incarnation,
+                          .incarnation = c->sim.members[from].replica->incarnation,
                           .id = slot,
                           .slot = slot};
     m->world_events.on_message(m->world_events.owner, (uint16_t)(from + 1),
                                message_encode(&ask, raw, sizeof raw), NULL);
-    member_want_turn(m);
+    member_want_iteration(m);
 }
 
 uint64_t cluster_turns(const struct cluster *c, uint32_t member)
 {
-    return c->sim.members[member].turns;
+    return c->sim.members[member].iterations;
 }
 
 uint64_t cluster_acknowledged(const struct cluster *c)

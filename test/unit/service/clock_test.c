@@ -1,5 +1,5 @@
 /* The log's clock and the moments of revisions, in one machine. */
-#include "machine/moments.h"
+#include "machine/timestamps.h"
 #include "service/support_machine.h"
 
 static int setup(void **state)
@@ -72,46 +72,46 @@ static void every_revision_has_a_moment_and_every_time_a_revision(void **state)
     };
     struct feed *feed = *state;
     struct prng prng = prng_seed(1);
-    struct moment expected[LAST + 1] = {{0}};
-    struct moment moment;
+    struct timestamp expected[LAST + 1] = {{0}};
+    struct timestamp timestamp;
     int64_t found;
     for (int64_t i = 2; i <= LAST; i++) {
         /* Clocks differ, and one is far ahead: whole runs have one moment. */
         uint64_t wall =
             UINT64_C(1800000000000) + (uint64_t)(i == 300 ? 500 : i) * 3 + prng_below(&prng, 9);
         uint64_t ms = wall > expected[i - 1].ms ? wall : expected[i - 1].ms;
-        expected[i] = (struct moment){i, ms, 7 + ms - wall};
+        expected[i] = (struct timestamp){i, ms, 7 + ms - wall};
         put_at(feed, wall);
         if (i % 200 == 0)
             restart(feed);
     }
     for (int64_t i = 2; i <= LAST; i++) {
-        assert_true(moment_of(feed->machine, i, &moment));
-        assert_memory_equal(&moment, &expected[i], sizeof moment);
-        for (uint64_t ms = moment.ms - 1; ms <= moment.ms; ms++) {
-            assert_true(moment_as_of(feed->machine, ms, &found));
+        assert_true(timestamp_of(feed->machine, i, &timestamp));
+        assert_memory_equal(&timestamp, &expected[i], sizeof timestamp);
+        for (uint64_t ms = timestamp.ms - 1; ms <= timestamp.ms; ms++) {
+            assert_true(timestamp_as_of(feed->machine, ms, &found));
             assert_true(expected[found].ms <= ms && (found == LAST || expected[found + 1].ms > ms));
         }
     }
-    assert_false(moment_of(feed->machine, 1, &moment));
-    assert_false(moment_of(feed->machine, LAST + 1, &moment));
+    assert_false(timestamp_of(feed->machine, 1, &timestamp));
+    assert_false(timestamp_of(feed->machine, LAST + 1, &timestamp));
 }
 
 static void moments_take_little_room_and_go_with_the_history(void **state)
 {
     struct feed *feed = *state;
-    struct moment moment;
+    struct timestamp timestamp;
     int64_t found;
     for (int64_t i = 2; i < 5000; i++) {
         put_at(feed, (uint64_t)i);
         if (i > 1001) {
-            assert_true(moment_of(feed->machine, i - 1000, &moment));
+            assert_true(timestamp_of(feed->machine, i - 1000, &timestamp));
             apply_at(
                 feed, 0,
                 &(struct command){.kind = COMMAND_COMPACT, .payload = COMPACT_PAYLOAD(i - 999)});
         }
     }
-    assert_false(moment_as_of(feed->machine, 3000, &found));
+    assert_false(timestamp_as_of(feed->machine, 3000, &found));
     assert_in_range(machine_keyspaces_size(feed->machine), 3000, 6000);
 }
 

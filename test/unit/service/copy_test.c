@@ -1,5 +1,5 @@
 /* COPY in one machine. */
-#include "machine/moments.h"
+#include "machine/timestamps.h"
 #include "service/support_machine.h"
 
 static enum refusal copy(struct feed *feed, struct command_copy fields)
@@ -39,12 +39,12 @@ static void copied_revisions_have_no_timestamps(void **state)
 {
     (void)state;
     struct feed feed;
-    struct moment moment;
+    struct timestamp moment;
     feed_init(&feed);
     assert_int_equal(copy(&feed, (struct command_copy){.after = 1, .upto = 20}), REFUSAL_NONE);
     assert_int_equal(feed_put(&feed, "k", "v"), REFUSAL_NONE);
-    assert_false(moment_of(feed.machine, 10, &moment));
-    assert_true(moment_of(feed.machine, 21, &moment));
+    assert_false(timestamp_of(feed.machine, 10, &moment));
+    assert_true(timestamp_of(feed.machine, 21, &moment));
     feed_release(&feed);
 }
 

@@ -176,7 +176,7 @@ static void a_freeze_ends_by_the_log_clock_and_its_number_is_not_reused(void **s
     advance_clock(feed, SHARD_FREEZE_MS - 1);
     assert_int_equal(feed_put(feed, "b/1", "v"), MOVING);
     advance_clock(feed, SHARD_FREEZE_MS);
-    assert_false(fence_stands(feed->machine));
+    assert_false(fence_active(feed->machine));
     uint64_t second = freeze(feed, "b/");
     assert_int_equal(end_freeze(feed, COMMAND_SHARD_COMMIT, "b/", first), REFUSAL_SHARD_THAWED);
     assert_int_equal(end_freeze(feed, COMMAND_SHARD_THAW, "b/", first), NONE);

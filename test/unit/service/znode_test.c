@@ -11,7 +11,7 @@
     (const struct znode_op[]){__VA_ARGS__},                                                        \
         sizeof((struct znode_op[]){__VA_ARGS__}) / sizeof(struct znode_op)
 #define WRITE(...) run(COMMAND_ZNODE_WRITE, OPS(__VA_ARGS__))
-#define GRAFT(...) run(COMMAND_ZNODE_GRAFT, OPS(__VA_ARGS__))
+#define GRAFT(...) run(COMMAND_ZNODE_IMPORT, OPS(__VA_ARGS__))
 #define NODE(name) .path = T(name), .acl = &acl, .acl_count = 1, .version = ZNODE_ANY_VERSION
 
 static struct feed feed;
@@ -59,8 +59,8 @@ static int setup(void **state)
                                         .cluster_version = {CLOCK_CLUSTER_VERSION}});
     assert_int_equal(rows(), 0);
     acl = (struct znode_acl){ZNODE_MAY_ALL, {T("world"), T("anyone")}};
-    client = (struct znode_command){.session = {.seat = 1, .timeout_ms = 1000}};
-    client.session.id = ZNODE_RESULT(submit(COMMAND_ZNODE_SEAT, client))->session;
+    client = (struct znode_command){.session = {.epoch = 1, .timeout_ms = 1000}};
+    client.session.id = ZNODE_RESULT(submit(COMMAND_ZNODE_CONNECT, client))->session;
     return 0;
 }
 
@@ -205,7 +205,7 @@ static void a_graft_keeps_the_stat_and_the_sequence(void **state)
     const struct znode_stat stat = {5, 6, 7, 8, 9, .version = 3, .cversion = -3, .children = 1};
     const struct znode_stat owned = {.owner = 77};
     (void)state;
-    client.zxid = ZXID_LEAP;
+    client.zxid = ZXID_BUMP;
     assert_int_equal(GRAFT({ZNODE_COPY, NODE("/g"), .stat = &stat}), 0);
     const struct znode_op child = {ZNODE_COPY, NODE("/g/e"), .stat = &owned,
                                    .mode = ZNODE_EPHEMERAL};
@@ -218,7 +218,7 @@ static void a_graft_keeps_the_stat_and_the_sequence(void **state)
     assert_int_equal(GRAFT({ZNODE_PRUNE, NODE("/g")}), ZNODE_NOT_EMPTY);
     for (int i = 0; i < 2; i++)
         WRITE({NODE("/g/"), .mode = ZNODE_PERSISTENT_SEQUENTIAL});
-    assert_true(get("/g/2147483647").stat.czxid > ZXID_LEAP);
+    assert_true(get("/g/2147483647").stat.czxid > ZXID_BUMP);
     assert_int_equal(get("/g/-2147483648").stat.czxid, znode_zxid(feed.machine));
     client.ops = &child; /* no client gets past the ACLs in this way */
     client.ops_count = 1;
@@ -229,17 +229,17 @@ static void a_client_of_another_history_is_turned_away(void **state)
 {
     (void)state;
     client.zxid = znode_zxid(feed.machine) + 1;
-    assert_int_equal(submit(COMMAND_ZNODE_SEAT, client)->refusal, REFUSAL_ZXID_AHEAD);
-    submit(COMMAND_ZNODE_LEAP, client);
-    assert_int_equal(submit(COMMAND_ZNODE_SEAT, client)->refusal, REFUSAL_NO_SESSION);
+    assert_int_equal(submit(COMMAND_ZNODE_CONNECT, client)->refusal, REFUSAL_ZXID_AHEAD);
+    submit(COMMAND_ZNODE_BUMP, client);
+    assert_int_equal(submit(COMMAND_ZNODE_CONNECT, client)->refusal, REFUSAL_NO_SESSION);
 }
 
 static void a_seat_ends_with_the_incarnation_of_its_member(void **state)
 {
     (void)state;
-    assert_int_equal(znode_session_seated(feed.machine, &client.session), REFUSAL_NONE);
+    assert_int_equal(znode_session_check(feed.machine, &client.session), REFUSAL_NONE);
     feed.machine->incarnation++;
-    assert_int_equal(znode_session_seated(feed.machine, &client.session), REFUSAL_SESSION_MOVED);
+    assert_int_equal(znode_session_check(feed.machine, &client.session), REFUSAL_SESSION_MOVED);
 }
 
 static void a_node_of_100_bytes_is_small(void **state)

@@ -368,7 +368,7 @@ static void sorting_by_value_decompresses_a_bounded_amount_in_each_step(void **s
     assert_int_equal(range_order_begin(f.store, &query, &f.mem, &order), REFUSAL_NONE);
     while (!order.ready) {
         f.decompressions = 0;
-        assert_int_equal(range_order_go_on(f.store, &order, &f.arena, 1024), REFUSAL_NONE);
+        assert_int_equal(range_order_step(f.store, &order, &f.arena, 1024), REFUSAL_NONE);
         assert_true(f.decompressions < 600);
     }
     struct kv *kvs;

@@ -691,7 +691,7 @@ static bool order_prepare(struct fixture *f, struct range_order *order)
     arena_init(&arena, &f->mem);
     enum refusal refusal = REFUSAL_NONE;
     while (refusal == REFUSAL_NONE && !order->ready) {
-        refusal = range_order_go_on(f->store, order, &arena, 1 + (uint32_t)prng_below(&f->prng, 6));
+        refusal = range_order_step(f->store, order, &arena, 1 + (uint32_t)prng_below(&f->prng, 6));
         bool compacted = order->query.revision < f->model.compacted;
         assert_int_equal(refusal, compacted ? REFUSAL_COMPACTED : REFUSAL_NONE);
         arena_reset(&arena);
@@ -764,7 +764,7 @@ static void an_order_ends_when_another_store_takes_the_place(void **state)
     struct range_order order;
     assert_int_equal(range_order_begin(f.store, &query, &f.mem, &order), REFUSAL_NONE);
     store_adopt_watchers(other, f.store);
-    assert_int_equal(range_order_go_on(other, &order, &f.arena, 10), REFUSAL_COMPACTED);
+    assert_int_equal(range_order_step(other, &order, &f.arena, 10), REFUSAL_COMPACTED);
     range_order_release(&order);
     store_free(other);
     fixture_release(&f);

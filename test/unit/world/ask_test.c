@@ -23,7 +23,7 @@ struct asker {
     struct bytes question;
     uint64_t timeout_ms;
     struct buffer answer;
-    char room[256];
+    char buffer[256];
     struct text error;
     enum status status;
     uint64_t took_ms;
@@ -65,7 +65,7 @@ static void *run(void *context)
 
 static void begin(struct asker *asker)
 {
-    asker->error = text_of(asker->room, sizeof asker->room);
+    asker->error = text_of(asker->buffer, sizeof asker->buffer);
     buffer_clear(&asker->answer);
     atomic_store(&asker->done, false);
     assert_int_equal(pthread_create(&asker->thread, NULL, run, asker), 0);
@@ -163,16 +163,16 @@ static void where_nobody_can_be_asked_the_reason_is_clear(void **state)
 {
     struct asker *asker = *state;
     assert_int_equal(ask(asker), STATUS_IO);
-    assert_non_null(strstr(asker->room, "cannot connect: connection refused"));
+    assert_non_null(strstr(asker->buffer, "cannot connect: connection refused"));
     asker->url = "http://no-such-member.invalid:2380";
     assert_int_equal(ask(asker), STATUS_IO);
-    assert_non_null(strstr(asker->room, "cannot resolve the host name"));
+    assert_non_null(strstr(asker->buffer, "cannot resolve the host name"));
     asker->url = "10.0.0.1:2380";
     assert_int_equal(ask(asker), STATUS_INVALID);
-    assert_non_null(strstr(asker->room, "10.0.0.1:2380: it must begin with http://"));
+    assert_non_null(strstr(asker->buffer, "10.0.0.1:2380: it must begin with http://"));
     asker->url = "https://10.0.0.1:2380";
     assert_int_equal(ask(asker), STATUS_INVALID);
-    assert_non_null(strstr(asker->room, "--peer-cert-file"));
+    assert_non_null(strstr(asker->buffer, "--peer-cert-file"));
 }
 
 /* Connections to it are made by the system; what is said on them is up to the test. */
@@ -198,7 +198,7 @@ static void whoever_is_silent_costs_the_time_that_was_given(void **state)
 
 static enum status hear(struct asker *asker, int listener, const void *reply, size_t size)
 {
-    static uint8_t question[GREETING_SIZE + FRAME_HEADER_SIZE + 9];
+    static uint8_t question[HANDSHAKE_SIZE + FRAME_HEADER_SIZE + 9];
     begin(asker);
     int connection = accept(listener, NULL, NULL);
     assert_int_equal(recv(connection, question, sizeof question, MSG_WAITALL), sizeof question);
@@ -212,22 +212,22 @@ static void only_a_whole_answer_counts(void **state)
     struct asker *asker = *state;
     int listener = listen_as_member(asker);
     static const char http[] = "HTTP/1.1 400 Bad Request\r\n\r\nsorry";
-    uint8_t raw[GREETING_SIZE + FRAME_HEADER_SIZE + 4];
-    struct greeting greeting = {.version = LINK_VERSION, .kind = GREETING_WELCOME};
-    greeting_encode(&greeting, raw);
-    frame_encode_header(bytes_text("five"), BYTES_EMPTY, raw + GREETING_SIZE);
-    memcpy(raw + GREETING_SIZE + FRAME_HEADER_SIZE, "five", 4);
+    uint8_t raw[HANDSHAKE_SIZE + FRAME_HEADER_SIZE + 4];
+    struct handshake greeting = {.version = LINK_VERSION, .kind = HANDSHAKE_WELCOME};
+    handshake_encode(&greeting, raw);
+    frame_encode_header(bytes_text("five"), BYTES_EMPTY, raw + HANDSHAKE_SIZE);
+    memcpy(raw + HANDSHAKE_SIZE + FRAME_HEADER_SIZE, "five", 4);
     assert_int_equal(hear(asker, listener, raw, sizeof raw), STATUS_OK);
     assert_memory_equal(asker->answer.data, "five", 4);
     assert_int_equal(hear(asker, listener, raw, sizeof raw - 1), STATUS_CORRUPT);
-    assert_int_equal(hear(asker, listener, raw, GREETING_SIZE), STATUS_CORRUPT);
+    assert_int_equal(hear(asker, listener, raw, HANDSHAKE_SIZE), STATUS_CORRUPT);
     assert_int_equal(hear(asker, listener, raw, 5), STATUS_INVALID);
     raw[sizeof raw - 1] ^= 1;
     assert_int_equal(hear(asker, listener, raw, sizeof raw), STATUS_CORRUPT);
     assert_int_equal(hear(asker, listener, http, sizeof http - 1), STATUS_INVALID);
-    greeting.kind = GREETING_WRONG_VERSION;
-    greeting_encode(&greeting, raw);
-    assert_int_equal(hear(asker, listener, raw, GREETING_SIZE), STATUS_UNSUPPORTED);
+    greeting.kind = HANDSHAKE_WRONG_VERSION;
+    handshake_encode(&greeting, raw);
+    assert_int_equal(hear(asker, listener, raw, HANDSHAKE_SIZE), STATUS_UNSUPPORTED);
     close(listener);
 }
 

@@ -223,24 +223,24 @@ static void a_large_removed_file_goes_a_piece_at_a_time(void **state)
 {
     (void)state;
     on_thread = true;
-    shut(create("large", 2 * DISK_REMAINS_PIECE + 1));
-    shut(create("small", DISK_REMAINS_PIECE));
+    shut(create("large", 2 * DISK_REMNANTS_PIECE + 1));
+    shut(create("small", DISK_REMNANTS_PIECE));
     struct disk_job job = job_of(DISK_REMOVE, "large");
     assert_int_equal(run(&job), STATUS_OK);
     assert_false(exists("large"));
     job = job_of(DISK_REMOVE, "small");
     assert_int_equal(run(&job), STATUS_OK);
-    assert_int_equal(thread.remains.count, 1);
-    int file = thread.remains.list[0].file;
+    assert_int_equal(thread.remnants.count, 1);
+    int file = thread.remnants.list[0].file;
     for (uint64_t left = 2; left > 0; left--) {
-        disk_remains_step(&thread.remains, left);
-        assert_int_equal(disk_remains_due(&thread.remains), left + DISK_REMAINS_PAUSE_NS);
+        disk_remnants_step(&thread.remnants, left);
+        assert_int_equal(disk_remnants_due(&thread.remnants), left + DISK_REMNANTS_PAUSE_NS);
         struct stat stat;
         assert_int_equal(fstat(file, &stat), 0);
-        assert_int_equal(stat.st_size, (left - 1) * DISK_REMAINS_PIECE + 1);
+        assert_int_equal(stat.st_size, (left - 1) * DISK_REMNANTS_PIECE + 1);
     }
-    disk_remains_step(&thread.remains, 3);
-    assert_int_equal(disk_remains_due(&thread.remains), UINT64_MAX);
+    disk_remnants_step(&thread.remnants, 3);
+    assert_int_equal(disk_remnants_due(&thread.remnants), UINT64_MAX);
     assert_int_equal(fcntl(file, F_GETFD), -1);
 }
 
@@ -256,7 +256,7 @@ static void a_removed_file_that_somebody_has_stays_whole(void **state)
 {
     (void)state;
     on_thread = true;
-    uint64_t size = 2 * DISK_REMAINS_PIECE;
+    uint64_t size = 2 * DISK_REMNANTS_PIECE;
     int opened = create("opened", size);
     struct disk_job job = job_of(DISK_REMOVE, "opened");
     assert_int_equal(run(&job), STATUS_OK);
@@ -264,7 +264,7 @@ static void a_removed_file_that_somebody_has_stays_whole(void **state)
     assert_int_equal(linkat(disk.root, "copied", disk.root, "copy", 0), 0);
     job = job_of(DISK_REMOVE, "copied");
     assert_int_equal(run(&job), STATUS_OK);
-    assert_int_equal(thread.remains.count, 0);
+    assert_int_equal(thread.remnants.count, 0);
     check_size(opened, size);
     job = job_of(DISK_OPEN, "copy");
     assert_int_equal(run(&job), STATUS_OK);
@@ -286,26 +286,26 @@ static int live_on_a_small_disk(void)
     char place[128];
     snprintf(place, sizeof place, "%s/small", disk_base);
     char option[64];
-    snprintf(option, sizeof option, "mode=0700,size=%" PRIu64, 3 * DISK_REMAINS_PIECE);
+    snprintf(option, sizeof option, "mode=0700,size=%" PRIu64, 3 * DISK_REMNANTS_PIECE);
     if ((unshare(CLONE_NEWNS) != 0 && unshare(CLONE_NEWUSER | CLONE_NEWNS) != 0) ||
         mkdir(place, 0700) != 0 || mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) != 0 ||
         mount("none", place, "tmpfs", 0, option) != 0)
         return MAY_NOT_MOUNT;
     disk.root = open(place, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     struct disk_job job = job_of(DISK_CREATE, "old");
-    job.size = 2 * DISK_REMAINS_PIECE;
+    job.size = 2 * DISK_REMNANTS_PIECE;
     if (attempt(&job) != STATUS_OK)
         return 1;
     close(job.file);
     job = job_of(DISK_REMOVE, "old");
-    if (attempt(&job) != STATUS_OK || thread.remains.count != 1)
+    if (attempt(&job) != STATUS_OK || thread.remnants.count != 1)
         return 2;
     job = job_of(DISK_CREATE, "new");
-    job.size = 2 * DISK_REMAINS_PIECE;
-    if (attempt(&job) != STATUS_OK || thread.remains.count != 0)
+    job.size = 2 * DISK_REMNANTS_PIECE;
+    if (attempt(&job) != STATUS_OK || thread.remnants.count != 0)
         return 3;
     job = job_of(DISK_CREATE, "more");
-    job.size = 2 * DISK_REMAINS_PIECE;
+    job.size = 2 * DISK_REMNANTS_PIECE;
     return attempt(&job) == STATUS_NO_SPACE ? 0 : 4;
 }
 
@@ -328,15 +328,15 @@ static void more_removed_files_than_are_kept_go_at_once(void **state)
     (void)state;
     on_thread = true;
     char name[] = "a";
-    for (int i = 0; i < DISK_REMAINS_MAX + 2; i++) {
+    for (int i = 0; i < DISK_REMNANTS_MAX + 2; i++) {
         name[0] = (char)('A' + i);
         int file = openat(disk.root, name, O_CREAT | O_RDWR, 0600);
-        assert_int_equal(ftruncate(file, 2 * (off_t)DISK_REMAINS_PIECE), 0);
+        assert_int_equal(ftruncate(file, 2 * (off_t)DISK_REMNANTS_PIECE), 0);
         shut(file);
         struct disk_job job = job_of(DISK_REMOVE, name);
         assert_int_equal(run(&job), STATUS_OK);
     }
-    assert_int_equal(thread.remains.count, DISK_REMAINS_MAX);
+    assert_int_equal(thread.remnants.count, DISK_REMNANTS_MAX);
 }
 
 static void making_a_directory_twice_is_fine(void **state)

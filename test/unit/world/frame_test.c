@@ -22,16 +22,16 @@ static int leak_check(void **state)
 static void a_greeting_is_read_as_it_was_written(void **state)
 {
     (void)state;
-    const struct greeting sent = {.version = 7,
-                                  .kind = GREETING_WRONG_CLUSTER,
-                                  .from = 300,
-                                  .to = 2,
-                                  .cluster = 0xfedcba9876543210u,
-                                  .message_max = 0x12345678};
-    uint8_t raw[GREETING_SIZE];
-    greeting_encode(&sent, raw);
-    struct greeting got;
-    assert_int_equal(greeting_decode(raw, &got), STATUS_OK);
+    const struct handshake sent = {.version = 7,
+                                   .kind = HANDSHAKE_WRONG_CLUSTER,
+                                   .from = 300,
+                                   .to = 2,
+                                   .cluster = 0xfedcba9876543210u,
+                                   .message_max = 0x12345678};
+    uint8_t raw[HANDSHAKE_SIZE];
+    handshake_encode(&sent, raw);
+    struct handshake got;
+    assert_int_equal(handshake_decode(raw, &got), STATUS_OK);
     assert_int_equal(got.version, sent.version);
     assert_int_equal(got.kind, sent.kind);
     assert_int_equal(got.from, sent.from);
@@ -62,13 +62,13 @@ static void a_proof_has_the_documented_bytes(void **state)
 static void every_damaged_bit_of_a_greeting_is_noticed(void **state)
 {
     (void)state;
-    const struct greeting sent = {.version = LINK_VERSION, .from = 1, .to = 2, .cluster = 3};
-    uint8_t raw[GREETING_SIZE];
-    greeting_encode(&sent, raw);
-    for (size_t bit = 0; bit < GREETING_SIZE * 8; bit++) {
-        struct greeting got;
+    const struct handshake sent = {.version = LINK_VERSION, .from = 1, .to = 2, .cluster = 3};
+    uint8_t raw[HANDSHAKE_SIZE];
+    handshake_encode(&sent, raw);
+    for (size_t bit = 0; bit < HANDSHAKE_SIZE * 8; bit++) {
+        struct handshake got;
         raw[bit / 8] ^= (uint8_t)(1 << bit % 8);
-        enum status status = greeting_decode(raw, &got);
+        enum status status = handshake_decode(raw, &got);
         assert_int_equal(status, bit < 64 ? STATUS_INVALID : STATUS_CORRUPT);
         raw[bit / 8] ^= (uint8_t)(1 << bit % 8);
     }
@@ -103,10 +103,10 @@ static uint8_t scratch[512 * 1024];
 static void assert_frame(const struct frame *frame, const struct expected *expected, uint64_t seed)
 {
     struct bytes entry = blob_bytes(frame->entry);
-    assert_int_equal(frame->head.size, expected->head_size);
+    assert_int_equal(frame->header.size, expected->head_size);
     assert_int_equal(entry.size, expected->entry_size);
     fill(scratch, expected->head_size, seed * 2);
-    assert_true(bytes_equal(frame->head, bytes_of(scratch, expected->head_size)));
+    assert_true(bytes_equal(frame->header, bytes_of(scratch, expected->head_size)));
     fill(scratch, expected->entry_size, seed * 2 + 1);
     assert_true(bytes_equal(entry, bytes_of(scratch, expected->entry_size)));
 }
@@ -245,17 +245,17 @@ static void sizes_past_the_limit_are_refused_before_anything_is_allocated(void *
 {
     (void)state;
     static const struct {
-        uint32_t head;
+        uint32_t header;
         uint32_t entry;
         enum status status;
     } cases[] = {
-        {FRAME_HEAD_MAX + 1, 0, STATUS_TOO_LARGE},  {UINT32_MAX, UINT32_MAX, STATUS_TOO_LARGE},
+        {MSG_HEADER_MAX + 1, 0, STATUS_TOO_LARGE},  {UINT32_MAX, UINT32_MAX, STATUS_TOO_LARGE},
         {0, (uint32_t)LIMIT + 1, STATUS_TOO_LARGE}, {1, (uint32_t)LIMIT, STATUS_TOO_LARGE},
         {UINT32_MAX, 1, STATUS_TOO_LARGE},          {1, UINT32_MAX, STATUS_TOO_LARGE},
     };
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         uint8_t raw[FRAME_HEADER_SIZE] = {0};
-        store_u32(raw, cases[i].head);
+        store_u32(raw, cases[i].header);
         store_u32(raw + 4, cases[i].entry);
         store_u32(raw + 8, crc32c(0, bytes_of(raw, 8)));
         bool complete;

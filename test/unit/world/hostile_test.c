@@ -20,7 +20,7 @@ struct stage {
     struct net net;
     int socket;   /* to or from the member under test, -1: none */
     int listener; /* where the member under test finds "member 2" */
-    uint8_t got[GREETING_SIZE * 4];
+    uint8_t got[HANDSHAKE_SIZE * 4];
     size_t got_size;
     bool ended; /* the member closed the connection */
     size_t wanted;
@@ -125,20 +125,20 @@ static void wait_ended(struct stage *stage)
     assert_true(stage->ended);
 }
 
-static struct greeting hello(void)
+static struct handshake hello(void)
 {
-    return (struct greeting){.version = LINK_VERSION,
-                             .kind = GREETING_HELLO,
-                             .from = 2,
-                             .to = 1,
-                             .cluster = TEST_CLUSTER,
-                             .message_max = 1 << 20};
+    return (struct handshake){.version = LINK_VERSION,
+                              .kind = HANDSHAKE_HELLO,
+                              .from = 2,
+                              .to = 1,
+                              .cluster = TEST_CLUSTER,
+                              .message_max = 1 << 20};
 }
 
-static void put_greeting(struct stage *stage, const struct greeting *greeting)
+static void put_greeting(struct stage *stage, const struct handshake *greeting)
 {
-    uint8_t raw[GREETING_SIZE];
-    greeting_encode(greeting, raw);
+    uint8_t raw[HANDSHAKE_SIZE];
+    handshake_encode(greeting, raw);
     put(stage, raw, sizeof raw);
 }
 
@@ -149,12 +149,12 @@ static void put_proof(struct stage *stage, uint64_t token, uint64_t echo)
     put(stage, raw, sizeof raw);
 }
 
-static void assert_answer(struct stage *stage, enum greeting_kind kind)
+static void assert_answer(struct stage *stage, enum handshake_kind kind)
 {
-    struct greeting answer;
-    wait_got(stage, GREETING_SIZE);
-    assert_int_equal(stage->got_size, GREETING_SIZE);
-    assert_int_equal(greeting_decode(stage->got, &answer), STATUS_OK);
+    struct handshake answer;
+    wait_got(stage, HANDSHAKE_SIZE);
+    assert_int_equal(stage->got_size, HANDSHAKE_SIZE);
+    assert_int_equal(handshake_decode(stage->got, &answer), STATUS_OK);
     assert_int_equal(answer.kind, kind);
     assert_int_equal(answer.from, 1);
     assert_true(answer.cluster == TEST_CLUSTER);
@@ -188,7 +188,7 @@ static void be_dialled(struct stage *stage)
     wait_dialled(stage);
     wait_got(stage, HELLO_SIZE);
     assert_int_equal(stage->got_size, HELLO_SIZE);
-    assert_int_equal(proof_decode(stage->got + GREETING_SIZE, &stage->proof), STATUS_OK);
+    assert_int_equal(proof_decode(stage->got + HANDSHAKE_SIZE, &stage->proof), STATUS_OK);
 }
 
 /* Member 2 was there for a moment, was told what to say, and is gone. */
@@ -203,7 +203,7 @@ static void be_told(struct stage *stage)
 /* As the member that says so; the answer tells whether it is believed. */
 static void greet(struct stage *stage, uint64_t token, uint64_t echo)
 {
-    struct greeting greeting = hello();
+    struct handshake greeting = hello();
     connect_to_member(stage);
     put_greeting(stage, &greeting);
     put_proof(stage, token, echo);
@@ -214,17 +214,17 @@ static void join(struct stage *stage)
     if (stage->proof.token == 0)
         be_told(stage);
     greet(stage, TOKEN, stage->proof.token);
-    assert_answer(stage, GREETING_WELCOME);
+    assert_answer(stage, HANDSHAKE_WELCOME);
 }
 
 static void put_frame(struct stage *stage, uint32_t number, bool damaged)
 {
-    uint8_t head[4];
-    store_u32(head, number);
+    uint8_t header[4];
+    store_u32(header, number);
     uint8_t raw[FRAME_HEADER_SIZE];
-    frame_encode_header(bytes_of(head, 4), bytes_text("entry"), raw);
+    frame_encode_header(bytes_of(header, 4), bytes_text("entry"), raw);
     put(stage, raw, sizeof raw);
-    put(stage, head, sizeof head);
+    put(stage, header, sizeof header);
     put(stage, damaged ? "Entry" : "entry", 5);
 }
 
@@ -240,15 +240,16 @@ static void a_plain_socket_that_follows_the_rules_is_heard(void **state)
     put_frame(stage, 5, false);
     net_run_until(&stage->net, heard_one, stage);
     assert_int_equal(stage->net.members[1].heard[0].from, 2);
-    assert_int_equal(stage->net.members[1].heard[0].head, 5);
+    assert_int_equal(stage->net.members[1].heard[0].header, 5);
 }
 
 static void each_wrong_hello_gets_its_reason_and_the_door(void **state)
 {
     struct stage *stage = *state;
-    struct greeting wrong[4] = {hello(), hello(), hello(), hello()};
-    static const enum greeting_kind answers[4] = {GREETING_WRONG_VERSION, GREETING_WRONG_CLUSTER,
-                                                  GREETING_WRONG_MEMBER, GREETING_UNKNOWN_MEMBER};
+    struct handshake wrong[4] = {hello(), hello(), hello(), hello()};
+    static const enum handshake_kind answers[4] = {HANDSHAKE_WRONG_VERSION, HANDSHAKE_WRONG_CLUSTER,
+                                                   HANDSHAKE_WRONG_MEMBER,
+                                                   HANDSHAKE_UNKNOWN_MEMBER};
     wrong[0].version++;
     wrong[1].cluster++;
     wrong[2].to = 3;
@@ -266,11 +267,11 @@ static void each_wrong_hello_gets_its_reason_and_the_door(void **state)
 static void a_member_cannot_pose_as_ourselves(void **state)
 {
     struct stage *stage = *state;
-    struct greeting greeting = hello();
+    struct handshake greeting = hello();
     greeting.from = 1;
     connect_to_member(stage);
     put_greeting(stage, &greeting);
-    assert_answer(stage, GREETING_UNKNOWN_MEMBER);
+    assert_answer(stage, HANDSHAKE_UNKNOWN_MEMBER);
     wait_ended(stage);
 }
 
@@ -284,9 +285,9 @@ static void garbage_instead_of_a_hello_gets_no_answer(void **state)
     assert_int_equal(stage->got_size, 0);
     close(stage->socket);
 
-    struct greeting greeting = hello();
-    uint8_t raw[GREETING_SIZE];
-    greeting_encode(&greeting, raw);
+    struct handshake greeting = hello();
+    uint8_t raw[HANDSHAKE_SIZE];
+    handshake_encode(&greeting, raw);
     raw[20] ^= 1;
     connect_to_member(stage);
     put(stage, raw, sizeof raw);
@@ -303,7 +304,7 @@ static void a_damaged_frame_ends_the_link_and_nothing_after_it_is_heard(void **s
     put_frame(stage, 3, false);
     wait_ended(stage);
     assert_int_equal(stage->net.members[1].heard_count, 1);
-    assert_int_equal(stage->net.members[1].heard[0].head, 1);
+    assert_int_equal(stage->net.members[1].heard[0].header, 1);
 }
 
 static void an_oversized_frame_ends_the_link(void **state)
@@ -358,7 +359,7 @@ static void the_newer_of_two_links_from_one_member_stays(void **state)
     stage->socket = newer;
     put_frame(stage, 8, false);
     net_run_until(&stage->net, heard_one, stage);
-    assert_int_equal(stage->net.members[1].heard[0].head, 8);
+    assert_int_equal(stage->net.members[1].heard[0].header, 8);
 }
 
 static void strangers_do_not_take_all_places(void **state)
@@ -392,7 +393,7 @@ static void a_hello_without_proof_is_refused_and_answered_at_the_members_address
     struct stage *stage = *state;
     greet(stage, TOKEN, 0);
     put_frame(stage, 1, false);
-    assert_answer(stage, GREETING_UNPROVEN);
+    assert_answer(stage, HANDSHAKE_UNPROVEN);
     close(stage->socket);
     be_dialled(stage);
     assert_true(stage->proof.echo == TOKEN);
@@ -401,7 +402,7 @@ static void a_hello_without_proof_is_refused_and_answered_at_the_members_address
     put_frame(stage, 2, false);
     net_run_until(&stage->net, heard_one, stage);
     assert_int_equal(stage->net.members[1].heard_count, 1);
-    assert_int_equal(stage->net.members[1].heard[0].head, 2);
+    assert_int_equal(stage->net.members[1].heard[0].header, 2);
 }
 
 static void a_stranger_changes_nothing_for_a_member_that_has_a_link(void **state)
@@ -411,7 +412,7 @@ static void a_stranger_changes_nothing_for_a_member_that_has_a_link(void **state
     int member = stage->socket;
     for (uint64_t guess = 0; guess < 20; guess++) {
         greet(stage, 666, guess);
-        assert_answer(stage, GREETING_UNPROVEN);
+        assert_answer(stage, HANDSHAKE_UNPROVEN);
         wait_ended(stage);
         close(stage->socket);
     }
@@ -426,7 +427,7 @@ static void a_stranger_changes_nothing_for_a_member_that_has_a_link(void **state
 static void a_damaged_proof_is_no_greeting(void **state)
 {
     struct stage *stage = *state;
-    struct greeting greeting = hello();
+    struct handshake greeting = hello();
     be_told(stage);
     uint8_t raw[PROOF_SIZE];
     proof_encode(&(struct proof){.token = TOKEN, .echo = stage->proof.token}, raw);
@@ -443,7 +444,7 @@ static bool met_while_he_talks(void *context)
 {
     struct stage *stage = context;
     for (uint16_t node = 1; node <= 2; node++) {
-        struct greeting greeting = hello();
+        struct handshake greeting = hello();
         greeting.from = (uint16_t)(3 - node);
         greeting.to = node;
         connect_to(stage, node);
@@ -479,7 +480,7 @@ static bool on_question(void *owner, struct bytes question, struct buffer *answe
 /* As somebody who is no member; the head and the entry that are announced may follow. */
 static void ask(struct stage *stage, uint32_t head_size, uint32_t entry_size, uint16_t version)
 {
-    struct greeting greeting = {.version = version, .kind = GREETING_QUESTION};
+    struct handshake greeting = {.version = version, .kind = HANDSHAKE_QUESTION};
     uint8_t raw[FRAME_HEADER_SIZE] = {0};
     store_u32(raw, head_size);
     store_u32(raw + 4, entry_size);
@@ -506,12 +507,12 @@ static void a_question_is_one_short_frame(void **state)
     }
     assert_int_equal(stage->net.members[1].heard_count, 0);
     ask(stage, 0, 0, LINK_VERSION + 1);
-    assert_answer(stage, GREETING_WRONG_VERSION);
+    assert_answer(stage, HANDSHAKE_WRONG_VERSION);
     close(stage->socket);
     ask(stage, 0, 0, LINK_VERSION); /* an empty one is one */
     wait_ended(stage);
-    assert_int_equal(stage->got_size, GREETING_SIZE + FRAME_HEADER_SIZE + 3);
-    assert_memory_equal(stage->got + GREETING_SIZE + FRAME_HEADER_SIZE, "yes", 3);
+    assert_int_equal(stage->got_size, HANDSHAKE_SIZE + FRAME_HEADER_SIZE + 3);
+    assert_memory_equal(stage->got + HANDSHAKE_SIZE + FRAME_HEADER_SIZE, "yes", 3);
 }
 
 static bool heard_another(void *context)
@@ -532,7 +533,7 @@ static void who_has_asked_is_heard_no_more(void **state)
     stage->socket = member;
     put_frame(stage, 4, false);
     net_run_until(&stage->net, heard_another, stage);
-    assert_int_equal(stage->net.members[1].heard[1].head, 4);
+    assert_int_equal(stage->net.members[1].heard[1].header, 4);
 }
 
 static void an_asker_who_says_nothing_is_sent_away(void **state)
@@ -551,8 +552,8 @@ static void an_asker_who_says_nothing_is_sent_away(void **state)
 
 static void welcome(struct stage *stage)
 {
-    struct greeting answer = hello();
-    answer.kind = GREETING_WELCOME;
+    struct handshake answer = hello();
+    answer.kind = HANDSHAKE_WELCOME;
     put_greeting(stage, &answer);
 }
 
@@ -569,10 +570,10 @@ static bool is_down(void *context)
 static void the_dialler_greets_first_and_is_up_when_welcome(void **state)
 {
     struct stage *stage = *state;
-    struct greeting got;
+    struct handshake got;
     be_dialled(stage);
-    assert_int_equal(greeting_decode(stage->got, &got), STATUS_OK);
-    assert_int_equal(got.kind, GREETING_HELLO);
+    assert_int_equal(handshake_decode(stage->got, &got), STATUS_OK);
+    assert_int_equal(got.kind, HANDSHAKE_HELLO);
     assert_int_equal(got.from, 1);
     assert_int_equal(got.to, 2);
     net_run_for(&stage->net, 20);
@@ -589,8 +590,8 @@ static void wrong_answers_do_not_count_as_a_welcome(void **state)
 {
     struct stage *stage = *state;
     for (int i = 0; i < 6; i++) {
-        struct greeting answer = hello();
-        answer.kind = GREETING_WELCOME;
+        struct handshake answer = hello();
+        answer.kind = HANDSHAKE_WELCOME;
         if (i == 0)
             answer.cluster++;
         else if (i == 1)
@@ -600,7 +601,7 @@ static void wrong_answers_do_not_count_as_a_welcome(void **state)
         else if (i == 3)
             answer.version++;
         else if (i == 4)
-            answer.kind = GREETING_HELLO; /* as when it meets itself */
+            answer.kind = HANDSHAKE_HELLO; /* as when it meets itself */
         be_dialled(stage);
         put_greeting(stage, &answer);
         if (i == 5)
@@ -698,7 +699,7 @@ static void a_handshake_that_takes_its_time_goes_on(void **state)
     int slow = stage->socket;
     net_run_for(&stage->net, 150);
     greet(stage, TOKEN, 0);
-    assert_answer(stage, GREETING_UNPROVEN);
+    assert_answer(stage, HANDSHAKE_UNPROVEN);
     net_run_for(&stage->net, 50);
     assert_true(recv(slow, heard, sizeof heard, 0) > 0);
     assert_int_equal(recv(slow, heard, sizeof heard, 0), -1); /* and not its end */

@@ -68,7 +68,7 @@ static void three_members_all_reach_each_other(void **state)
     for (uint16_t i = 1; i <= 3; i++) {
         wait_heard(net, i, 2);
         assert_int_equal(net->members[i].heard_count, 2); /* nothing came from itself */
-        assert_int_equal(net->members[i].heard[0].head, net->members[i].heard[0].from);
+        assert_int_equal(net->members[i].heard[0].header, net->members[i].heard[0].from);
     }
 }
 
@@ -94,7 +94,7 @@ static void send_and_write(void *owner)
 {
     struct member *member = owner;
     struct world_link link;
-    member->events.on_turn = NULL;
+    member->events.on_iteration = NULL;
     net_send(writing.net, 1, 2, 7, 1000);
     assert_true(net_link(writing.net, 1, 2, &link));
     assert_true(link.bytes_queued > 0);
@@ -109,11 +109,11 @@ static void messages_leave_before_the_log_job_of_their_turn(void **state)
 {
     struct net *net = writing.net = *state;
     start(net, 2);
-    net->members[1].events.on_turn = send_and_write;
+    net->members[1].events.on_iteration = send_and_write;
     net_run_until(net, is_written, NULL);
     wait_heard(net, 2, 2);
-    assert_int_equal(net->members[2].heard[0].head, 7);
-    assert_int_equal(net->members[2].heard[1].head, 8);
+    assert_int_equal(net->members[2].heard[0].header, 7);
+    assert_int_equal(net->members[2].heard[1].header, 8);
 }
 
 static void messages_arrive_in_order_and_intact_whatever_their_size(void **state)
@@ -141,7 +141,7 @@ static void messages_arrive_in_order_and_intact_whatever_their_size(void **state
     for (uint32_t i = 0; i < COUNT; i++) {
         const struct heard *heard = &net->members[2].heard[i];
         assert_int_equal(heard->from, 1);
-        assert_int_equal(heard->head, i);
+        assert_int_equal(heard->header, i);
         assert_int_equal(heard->entry_size, sizes[i]);
         assert_true(heard->entry_intact);
     }
@@ -163,9 +163,9 @@ static void the_largest_message_passes_and_a_larger_one_is_dropped(void **state)
     net_send(net, 1, 2, 2, REAL_WORLD_MESSAGE_BYTES_MAX - 3);
     net_send(net, 1, 2, 3, 0);
     wait_heard(net, 2, 2);
-    assert_int_equal(net->members[2].heard[0].head, 1);
+    assert_int_equal(net->members[2].heard[0].header, 1);
     assert_true(net->members[2].heard[0].entry_intact);
-    assert_int_equal(net->members[2].heard[1].head, 3);
+    assert_int_equal(net->members[2].heard[1].header, 3);
     assert_int_equal(net->members[1].downs, 0);
 }
 
@@ -188,17 +188,17 @@ static void a_member_that_leaves_is_reported_and_reached_again_when_it_returns(v
         net->members[3].heard_count = 0;
         net_send(net, 1, 3, (uint32_t)round, 10);
         wait_heard(net, 3, 1);
-        assert_int_equal(net->members[3].heard[0].head, round);
+        assert_int_equal(net->members[3].heard[0].header, round);
     }
 }
 
 static void speak_on_peer(void *owner, uint16_t node, bool up)
 {
     struct member *member = owner;
-    const uint8_t head[4] = {0};
+    const uint8_t header[4] = {0};
     member->up[node] = up;
     if (up)
-        member->world->ops->send(member->world, node, bytes_of(head, sizeof head), NULL);
+        member->world->ops->send(member->world, node, bytes_of(header, sizeof header), NULL);
 }
 
 /* Of two links one is there first, and what is said on it at once would be answered in vain. */
@@ -332,14 +332,14 @@ static void what_was_sent_before_the_stop_arrives(void **state)
     net_send(net, 1, 2, 77, 1000);
     real_world_stop(net->members[1].real);
     wait_heard(net, 2, 1);
-    assert_int_equal(net->members[2].heard[0].head, 77);
+    assert_int_equal(net->members[2].heard[0].header, 77);
 }
 
-static void stop_on_message(void *owner, uint16_t from, struct bytes head, struct blob *entry)
+static void stop_on_message(void *owner, uint16_t from, struct bytes header, struct blob *entry)
 {
     struct member *member = owner;
     (void)from;
-    (void)head;
+    (void)header;
     (void)entry;
     member->heard_count++;
     real_world_stop(member->real);

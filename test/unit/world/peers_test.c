@@ -69,7 +69,7 @@ static void a_member_that_is_added_is_reached(void **state)
     assert_int_equal(net->members[1].downs + net->members[2].downs, 0);
     net_send(net, 1, 3, 5, 1000);
     net_run_until(net, has_heard, &net->members[3]);
-    assert_int_equal(net->members[3].heard[0].head, 5);
+    assert_int_equal(net->members[3].heard[0].header, 5);
 }
 
 static void a_member_that_is_removed_hears_what_was_sent_before_and_is_heard_no_more(void **state)
@@ -87,7 +87,7 @@ static void a_member_that_is_removed_hears_what_was_sent_before_and_is_heard_no_
     net_send(net, 3, 1, 9, 10);
     net_run_for(net, 50);
     assert_int_equal(net->members[3].heard_count, 1);
-    assert_int_equal(net->members[3].heard[0].head, 7);
+    assert_int_equal(net->members[3].heard[0].header, 7);
     assert_int_equal(net->members[1].heard_count, 0);
     assert_int_equal(net->members[1].downs, 1);
     assert_true(net->members[1].up[2] && net->members[2].up[3]);
@@ -176,11 +176,11 @@ static void a_member_may_be_removed_while_its_name_is_looked_up(void **state)
 
 static struct net *net_of_events;
 
-static void remove_on_message(void *owner, uint16_t from, struct bytes head, struct blob *entry)
+static void remove_on_message(void *owner, uint16_t from, struct bytes header, struct blob *entry)
 {
     struct member *member = owner;
     (void)from;
-    (void)head;
+    (void)header;
     (void)entry;
     member->heard_count++;
     net_set_peers(net_of_events, 2, all + 1, 2);
@@ -221,7 +221,7 @@ static void members_may_be_removed_from_inside_any_event(void **state)
     net_set_peers(net, 2, all, 3);
     net_run_until(net, net_all_up, net);
     net->members[3].turns = 0;
-    net->members[3].events.on_turn = remove_on_turn;
+    net->members[3].events.on_iteration = remove_on_turn;
     net_run_until(net, any_down, &net->members[3]);
 
     net_set_peers(net, 3, all, 3);

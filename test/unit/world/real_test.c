@@ -47,7 +47,7 @@ static void on_timer(void *owner)
         bench->world->ops->arm(bench->world, now);
 }
 
-static void on_turn(void *owner)
+static void on_iteration(void *owner)
 {
     ((struct bench *)owner)->turns++;
 }
@@ -68,7 +68,8 @@ static int setup(void **state)
     net_init(&bench->net);
     test_directory_make(bench->base);
     snprintf(bench->root, sizeof bench->root, "%s/data", bench->base);
-    bench->events = (struct world_events){.owner = bench, .on_timer = on_timer, .on_turn = on_turn};
+    bench->events =
+        (struct world_events){.owner = bench, .on_timer = on_timer, .on_iteration = on_iteration};
     struct real_world_config config = {.loop = &bench->net.loop,
                                        .root = bench->root,
                                        .log_level = LOG_ERROR,
@@ -352,7 +353,7 @@ static bool holds_nothing_removed(void *context)
 static void what_was_removed_is_given_back_between_jobs(void **state)
 {
     struct bench *bench = *state;
-    struct disk_job job = {.op = DISK_CREATE, .size = 2 * DISK_REMAINS_PIECE + 1};
+    struct disk_job job = {.op = DISK_CREATE, .size = 2 * DISK_REMNANTS_PIECE + 1};
     strcpy(job.name, "removed");
     assert_int_equal(bench->world->ops->disk_run(bench->world, &job), STATUS_OK);
     close(job.file);

@@ -61,16 +61,17 @@ static struct member *member_of(void *owner)
     return owner;
 }
 
-static void on_message(void *owner, uint16_t from, struct bytes head, struct blob *entry)
+static void on_message(void *owner, uint16_t from, struct bytes header, struct blob *entry)
 {
     struct member *member = member_of(owner);
     struct bytes body = blob_bytes(entry);
-    assert_int_equal(head.size, 4);
+    assert_int_equal(header.size, 4);
     assert_true(member->heard_count < TEST_LOG);
     struct heard *heard = &member->heard[member->heard_count++];
-    *heard = (struct heard){from, load_u32(head.data), (uint32_t)body.size, true, member->up[from]};
+    *heard =
+        (struct heard){from, load_u32(header.data), (uint32_t)body.size, true, member->up[from]};
     for (size_t i = 0; i < body.size; i++) {
-        if (body.data[i] != (uint8_t)(heard->head + i))
+        if (body.data[i] != (uint8_t)(heard->header + i))
             heard->entry_intact = false;
     }
 }
@@ -92,7 +93,7 @@ static void on_unknown(void *owner, uint16_t node)
     member_of(owner)->unknown++;
 }
 
-static void on_turn(void *owner)
+static void on_iteration(void *owner)
 {
     member_of(owner)->turns++;
 }
@@ -138,7 +139,7 @@ void net_open(struct net *net, uint16_t node, const struct real_world_config *co
                                            .on_message = on_message,
                                            .on_peer = on_peer,
                                            .on_unknown = on_unknown,
-                                           .on_turn = on_turn};
+                                           .on_iteration = on_iteration};
     char room[256];
     struct text error = text_of(room, sizeof room);
     if (real_world_open(config, &error, &member->real) != STATUS_OK)
@@ -211,13 +212,13 @@ bool net_link(const struct net *net, uint16_t of, uint16_t peer, struct world_li
     return world->ops->link(world, peer, ret_link);
 }
 
-void net_send(struct net *net, uint16_t from, uint16_t to, uint32_t head, uint32_t entry_size)
+void net_send(struct net *net, uint16_t from, uint16_t to, uint32_t header, uint32_t entry_size)
 {
     uint8_t raw[4];
-    store_u32(raw, head);
+    store_u32(raw, header);
     struct blob *entry = entry_size == 0 ? NULL : blob_new(mem_system(), entry_size);
     for (uint32_t i = 0; i < entry_size; i++)
-        entry->data[i] = (uint8_t)(head + i);
+        entry->data[i] = (uint8_t)(header + i);
     struct world *world = net->members[from].world;
     world->ops->send(world, to, bytes_of(raw, sizeof raw), entry);
     blob_drop(entry);

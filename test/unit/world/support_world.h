@@ -11,7 +11,7 @@
 
 struct heard {
     uint16_t from;
-    uint32_t head; /* the number in the head */
+    uint32_t header; /* the number in the head */
     uint32_t entry_size;
     bool entry_intact;
     bool answerable; /* its sender was up by then */
@@ -63,7 +63,7 @@ void net_run_for(struct net *net, unsigned milliseconds);
 /* Sends a message whose head is the number and whose entry can be judged by the receiver. */
 /* What the member `of` counted on its links with `peer`; false if there is no such peer. */
 bool net_link(const struct net *net, uint16_t of, uint16_t peer, struct world_link *ret_link);
-void net_send(struct net *net, uint16_t from, uint16_t to, uint32_t head, uint32_t entry_size);
+void net_send(struct net *net, uint16_t from, uint16_t to, uint32_t header, uint32_t entry_size);
 bool net_all_up(void *net);
 
 #endif

@@ -15,7 +15,7 @@
 /* The cluster's index is raised this far above the source's. The index of a prefix may be lower
  * than those of the source's other keys and its catalog, and the source may take more writes while
  * its clients migrate. */
-#define INDEX_LEAP (UINT64_C(1) << 32)
+#define INDEX_BUMP (UINT64_C(1) << 32)
 
 #define FIND_OUT "import again with --replace"
 static const struct rpc_method rpc_raise_index = {
@@ -139,11 +139,11 @@ static void append(struct copy *c, const struct consul_entry *entry, bool gone)
 static void raise_index(struct copy *c)
 {
     Synod__V1__RaiseIndexRequest request = SYNOD__V1__RAISE_INDEX_REQUEST__INIT;
-    if (c->import->zxid > CONSUL_INDEX_MAX - INDEX_LEAP)
+    if (c->import->zxid > CONSUL_INDEX_MAX - INDEX_BUMP)
         import_fail(c->import, EXIT_CODE_FAILED,
                     "the source's index %" PRIu64 " is too high: Synod's indexes end at 2^52",
                     c->import->zxid);
-    request.index = c->import->zxid + INDEX_LEAP;
+    request.index = c->import->zxid + INDEX_BUMP;
     call(c, &rpc_raise_index, &request.base);
 }
 
@@ -284,7 +284,7 @@ static bool run_round(struct copy *c)
     copy_listed(c);
     uint64_t index = source_list(&c->source, names);
     bool still = index == import->zxid && keyspace_rows(names) == keyspace_rows(c->names);
-    if (index > import->zxid + INDEX_LEAP) /* raise_index has reached it */
+    if (index > import->zxid + INDEX_BUMP) /* raise_index has reached it */
         import_fail(import, EXIT_CODE_FAILED,
                     "%s is a member of this cluster: set --endpoints to the new cluster",
                     c->source.name);

@@ -12,7 +12,7 @@ static void write_metrics(struct front_protocol *protocol, struct front *front, 
     const struct consul_dns *dns = container_of(protocol, struct consul_dns, protocol);
     const char *name = "synod_consul_dns_queries_total";
     (void)front;
-    metric_head(out, METRIC_COUNTER, name, "DNS queries, by the code of their response.");
+    metric_header(out, METRIC_COUNTER, name, "DNS queries, by the code of their response.");
     for (size_t i = 0; i < COUNT_OF(rcodes); i++) {
         if (rcodes[i] != NULL)
             metric_labelled(out, name, (double)dns->responses[i], "rcode=\"%s\"", rcodes[i]);

@@ -84,7 +84,7 @@ static void on_woken(struct call *call)
         call_finish(call);
     } else if (rest.size < LENGTH_SIZE + size) {
         await_input(c);
-    } else if (call_has_room(call)) {
+    } else if (call_await_space(call)) {
         answer(c, bytes_of(rest.data + LENGTH_SIZE, size));
     }
 }

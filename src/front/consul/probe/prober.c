@@ -492,7 +492,7 @@ void consul_prober_metrics(const struct consul_prober *prober, struct buffer *ou
     const char *name = "synod_consul_probes_total";
     if (prober == NULL)
         return;
-    metric_head(out, METRIC_COUNTER, name, "This member's probes of HTTP and TCP checks.");
+    metric_header(out, METRIC_COUNTER, name, "This member's probes of HTTP and TCP checks.");
     for (unsigned i = 0; i < COUNT_OF(results); i++)
         metric_labelled(out, name, (double)prober->results[i], "result=\"%s\"", results[i]);
     metric_sample(out, name, "result=\"inconclusive\"", (double)prober->inconclusive);

@@ -28,7 +28,7 @@ static enum refusal identify(struct call *call)
     struct bytes token = buffer_bytes(&call->stream.token);
     struct bytes certified =
         call->stream.ignores_certificate ? BYTES_EMPTY : call->stream.session->certified;
-    if (!users->enabled || call->proved)
+    if (!users->enabled || call->logged_in)
         return REFUSAL_NONE;
     if (token.size > 0)
         return identify_token(call, token);
@@ -41,9 +41,9 @@ static enum refusal identify(struct call *call)
 
 void access_log_out(struct call *call)
 {
-    if (call->proved)
+    if (call->logged_in)
         mem_free(call->front->mem, (void *)(uintptr_t)call->who.name.data, call->who.name.size);
-    call->proved = false;
+    call->logged_in = false;
     call->who = (struct principal){BYTES_EMPTY, 0};
 }
 
@@ -52,7 +52,7 @@ void access_log_in(struct call *call, struct bytes name, uint64_t revision)
     access_log_out(call);
     call->who =
         (struct principal){bytes_copy(mem_alloc(call->front->mem, name.size), name), revision};
-    call->proved = true;
+    call->logged_in = true;
 }
 
 const struct principal *access_who(const struct call *call)

@@ -8,8 +8,8 @@
 
 void audit_command(struct call *call, const struct command *command)
 {
-    char room[FIELDS_MAX];
-    struct text fields = text_of(room, sizeof room);
+    char buffer[FIELDS_MAX];
+    struct text fields = text_of(buffer, sizeof buffer);
     const struct command_type *type = command_type(command->kind);
     enum audit_mode mode = call->front->config.audit;
     if (mode == AUDIT_NONE || (mode == AUDIT_ADMIN && type->data))
@@ -35,8 +35,8 @@ void audit_end(struct call *call, enum grpc_code code)
 {
     struct front *front = call->front;
     const struct method *method = call_method(call);
-    char room[FIELDS_MAX + 512];
-    struct text line = text_of(room, sizeof room);
+    char buffer[FIELDS_MAX + 512];
+    struct text line = text_of(buffer, sizeof buffer);
     if (front->config.audit == AUDIT_NONE || (call->audit == NULL && method->access != ACCESS_ROOT))
         return;
     describe_text(&line, "user", call->who.name);
@@ -50,13 +50,13 @@ void audit_end(struct call *call, enum grpc_code code)
     /* A submitted change may still be applied after its client has left or timed out. */
     bool open = code == GRPC_CANCELED || code == GRPC_DEADLINE_EXCEEDED || code == GRPC_UNAVAILABLE;
     describe_text(&line, "outcome", bytes_text(open ? "InDoubt" : grpc_code_name(code)));
-    front_log(front, LOG_INFO, "audit", room);
+    front_log(front, LOG_INFO, "audit", buffer);
 }
 
 void audit_raw(struct call *call, const char *command, struct bytes name, enum grpc_code code)
 {
-    char room[FIELDS_MAX];
-    struct text fields = text_of(room, sizeof room);
+    char buffer[FIELDS_MAX];
+    struct text fields = text_of(buffer, sizeof buffer);
     describe_text(&fields, "command", bytes_text(command));
     describe_text(&fields, "name", name);
     audit_fields(call, &fields);

@@ -264,11 +264,11 @@ bool jwt_sign(const struct jwt *jwt, const struct principal *who, uint64_t now_s
 }
 
 /* Decodes base64url into the buffer, whose contents it replaces. Empty: the text is invalid. */
-static struct bytes decode(const uint8_t *begin, const uint8_t *end, struct buffer *room)
+static struct bytes decode(const uint8_t *begin, const uint8_t *end, struct buffer *buffer)
 {
-    buffer_clear(room);
-    bool good = base64url_decode(bytes_of(begin, (size_t)(end - begin)), room);
-    return good ? buffer_bytes(room) : BYTES_EMPTY;
+    buffer_clear(buffer);
+    bool good = base64url_decode(bytes_of(begin, (size_t)(end - begin)), buffer);
+    return good ? buffer_bytes(buffer) : BYTES_EMPTY;
 }
 
 static json_t *load(struct bytes json)
@@ -286,7 +286,7 @@ static double number_of(const json_t *object, const char *name, double missing)
 }
 
 /* The user name is appended to the buffer. */
-static bool read_claims(const json_t *claims, uint64_t now_s, struct buffer *room,
+static bool read_claims(const json_t *claims, uint64_t now_s, struct buffer *buffer,
                         struct jwt_claims *ret_claims)
 {
     const json_t *name = json_object_get(claims, "username");
@@ -294,37 +294,37 @@ static bool read_claims(const json_t *claims, uint64_t now_s, struct buffer *roo
     double end = number_of(claims, "exp", 1e18);
     double begin = number_of(claims, "nbf", 0);
     double now = (double)now_s;
-    size_t at = room->size;
+    size_t at = buffer->size;
     if (!json_is_string(name) || !(revision >= 0 && revision < 1e18) || !(end > now) ||
         !(begin >= 0 && begin <= now))
         return false;
-    buffer_append(room, bytes_of(json_string_value(name), json_string_length(name)));
+    buffer_append(buffer, bytes_of(json_string_value(name), json_string_length(name)));
     ret_claims->who =
-        (struct principal){bytes_of(room->data + at, room->size - at), (uint64_t)revision};
+        (struct principal){bytes_of(buffer->data + at, buffer->size - at), (uint64_t)revision};
     ret_claims->expires_s = end < 1e18 ? (uint64_t)end : UINT64_MAX;
-    return !room->failed;
+    return !buffer->failed;
 }
 
 static bool names_method(const struct jwt *jwt, struct bytes json)
 {
-    json_t *head = load(json);
-    const char *method = json_string_value(json_object_get(head, "alg"));
+    json_t *header = load(json);
+    const char *method = json_string_value(json_object_get(header, "alg"));
     bool same = method != NULL && strcmp(method, jwt->method->name) == 0;
-    json_decref(head);
+    json_decref(header);
     return same;
 }
 
-bool jwt_verify(const struct jwt *jwt, struct bytes text, uint64_t now_s, struct buffer *room,
+bool jwt_verify(const struct jwt *jwt, struct bytes text, uint64_t now_s, struct buffer *buffer,
                 struct jwt_claims *ret_claims)
 {
     const uint8_t *first = text.size == 0 ? NULL : memchr(text.data, '.', text.size);
     const uint8_t *last = first == NULL ? NULL : memrchr(text.data, '.', text.size);
-    if (first == last || !names_method(jwt, decode(text.data, first, room)) ||
+    if (first == last || !names_method(jwt, decode(text.data, first, buffer)) ||
         !verify(jwt, bytes_of(text.data, (size_t)(last - text.data)),
-                decode(last + 1, text.data + text.size, room)))
+                decode(last + 1, text.data + text.size, buffer)))
         return false;
-    json_t *said = load(decode(first + 1, last, room));
-    bool good = read_claims(said, now_s, room, ret_claims);
-    json_decref(said);
+    json_t *claims = load(decode(first + 1, last, buffer));
+    bool good = read_claims(claims, now_s, buffer, ret_claims);
+    json_decref(claims);
     return good;
 }

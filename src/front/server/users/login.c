@@ -7,14 +7,14 @@
 
 #define LOGINS_MAX 65536U
 #define MS_PER_SECOND 1000U
-#define LIFE_MAX_S (UINT64_C(1) << 40)
+#define TTL_MAX_S (UINT64_C(1) << 40)
 
 void logins_init(struct logins *logins, struct mem *mem)
 {
     logins->mem = mem;
     map_init(&logins->known, mem);
     list_init(&logins->used);
-    buffer_init(&logins->room, mem, INT32_MAX);
+    buffer_init(&logins->buffer, mem, INT32_MAX);
 }
 
 static size_t login_size(const struct login *login)
@@ -48,7 +48,7 @@ void logins_release(struct logins *logins)
     while (!list_empty(&logins->used))
         login_forget(logins, login_oldest(logins));
     map_release(&logins->known);
-    buffer_release(&logins->room);
+    buffer_release(&logins->buffer);
 }
 
 static struct login *login_add(struct logins *logins, uint64_t key, struct bytes token,
@@ -69,17 +69,17 @@ static bool token_read(struct front *front, struct bytes token, struct principal
                        uint64_t *ret_left_s)
 {
     const struct users *users = front_users(front);
-    struct buffer *room = &front->logins.room;
+    struct buffer *buffer = &front->logins.buffer;
     uint64_t now = (uint64_t)time(NULL);
     if (front->config.jwt != NULL) {
         struct jwt_claims claims = {0};
-        bool good = jwt_verify(front->config.jwt, token, now, room, &claims);
+        bool good = jwt_verify(front->config.jwt, token, now, buffer, &claims);
         *ret_who = claims.who;
         *ret_left_s = good ? claims.expires_s - now : 0;
         return good;
     }
     struct token_claims claims = {0};
-    bool good = token_verify(users->secret, token, room, &claims);
+    bool good = token_verify(users->secret, token, buffer, &claims);
     *ret_who = claims.who;
     *ret_left_s = front->config.token_ttl_s;
     return good && claims.issued_s + front->config.token_ttl_s > now;
@@ -97,7 +97,7 @@ static struct login *login_check(struct front *front, uint64_t key, struct bytes
            (logins->known.count >= LOGINS_MAX || login_oldest(logins)->until_ms <= now))
         login_forget(logins, login_oldest(logins));
     struct login *login = login_add(logins, key, token, &who);
-    login->until_ms = left_s > LIFE_MAX_S ? UINT64_MAX : now + left_s * MS_PER_SECOND;
+    login->until_ms = left_s > TTL_MAX_S ? UINT64_MAX : now + left_s * MS_PER_SECOND;
     return login;
 }
 

@@ -22,7 +22,7 @@ struct password_job {
     struct front *front;
     struct call *call; /* NULL: the call has ended */
     password_done_fn done;
-    uint32_t turn; /* the queue is sorted by this, lowest first */
+    uint32_t position; /* the queue is sorted by this, lowest first */
     unsigned cost;
     bool compares;
     bool good;
@@ -99,7 +99,7 @@ static unsigned running_max(void)
     return half < 1 ? 1 : half < RUNNING_MAX ? half : RUNNING_MAX;
 }
 
-void passwords_go_on(struct front *front)
+void passwords_start_jobs(struct front *front)
 {
     struct passwords *passwords = &front->passwords;
     while (!list_empty(&passwords->waiting) && passwords->running < running_max()) {
@@ -115,7 +115,8 @@ void passwords_go_on(struct front *front)
 
 /* A call's position in the queue depends on the waiting jobs of its connection, and then on those
  * of its host. False: too many are waiting. */
-static bool turn_of(struct passwords *passwords, const struct call *call, uint32_t *ret_turn)
+static bool position_of(struct passwords *passwords, const struct call *call,
+                        uint32_t *ret_position)
 {
     const struct front_session *own = call->stream.session;
     uint32_t of_connection = 0;
@@ -126,7 +127,7 @@ static bool turn_of(struct passwords *passwords, const struct call *call, uint32
         of_connection += other == own;
         of_host += strcmp(other->remote, own->remote) == 0;
     }
-    *ret_turn = of_connection * WAITING_OF_HOST_MAX + of_host;
+    *ret_position = of_connection * WAITING_OF_HOST_MAX + of_host;
     return passwords->waiting_count < WAITING_MAX && of_host < WAITING_OF_HOST_MAX &&
            of_connection < WAITING_OF_CONNECTION_MAX;
 }
@@ -135,8 +136,8 @@ bool password_hash(struct call *call, const char *password, password_done_fn don
 {
     struct front *front = call->front;
     struct passwords *passwords = &front->passwords;
-    uint32_t turn;
-    if (!turn_of(passwords, call, &turn))
+    uint32_t position;
+    if (!position_of(passwords, call, &position))
         return false;
     ensure(call->password == NULL);
     struct password_job *job = call->password = mem_zero(front->mem, sizeof *job);
@@ -145,10 +146,10 @@ bool password_hash(struct call *call, const char *password, password_done_fn don
     job->done = done;
     job->cost = front->config.bcrypt_cost;
     memcpy(job->password, password, strnlen(password, PASSWORD_MAX));
-    job->turn = turn;
+    job->position = position;
     struct list *later = passwords->waiting.next;
     while (later != &passwords->waiting &&
-           container_of(later, struct password_job, waiting)->turn <= turn)
+           container_of(later, struct password_job, waiting)->position <= position)
         later = later->next;
     list_push(later, &job->waiting); /* inserts it before `later` */
     passwords->waiting_count++;
@@ -178,13 +179,13 @@ bool password_compare(struct call *call, const char *password, struct bytes hash
 bool password_compare_user(struct call *call, const struct user *user, struct bytes password,
                            password_done_fn done)
 {
-    char room[PASSWORD_MAX + 1];
-    struct text text = text_of(room, sizeof room);
+    char buffer[PASSWORD_MAX + 1];
+    struct text text = text_of(buffer, sizeof buffer);
     text_bytes(&text, password);
     /* Truncating at a NUL byte or at the limit would compare a different password. */
-    bool possible = user != NULL && strlen(room) == password.size;
-    bool begun = password_compare(call, room, possible ? user->password : BYTES_EMPTY, done);
-    OPENSSL_cleanse(room, sizeof room);
+    bool possible = user != NULL && strlen(buffer) == password.size;
+    bool begun = password_compare(call, buffer, possible ? user->password : BYTES_EMPTY, done);
+    OPENSSL_cleanse(buffer, sizeof buffer);
     return begun;
 }
 

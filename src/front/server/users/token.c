@@ -75,19 +75,20 @@ void token_sign(struct bytes secret, const struct token_claims *claims, struct b
     buffer_release(&content);
 }
 
-bool token_verify(struct bytes secret, struct bytes text, struct buffer *room,
+bool token_verify(struct bytes secret, struct bytes text, struct buffer *buffer,
                   struct token_claims *ret_claims)
 {
     uint8_t signature[SUM_SIZE];
-    buffer_clear(room);
-    if (secret.size == 0 || !base64url_decode(text, room) || room->size < CLAIMS_SIZE + SUM_SIZE)
+    buffer_clear(buffer);
+    if (secret.size == 0 || !base64url_decode(text, buffer) ||
+        buffer->size < CLAIMS_SIZE + SUM_SIZE)
         return false;
-    size_t size = room->size - SUM_SIZE;
-    sum(secret, bytes_of(room->data, size), signature);
-    if (CRYPTO_memcmp(signature, room->data + size, SUM_SIZE) != 0)
+    size_t size = buffer->size - SUM_SIZE;
+    sum(secret, bytes_of(buffer->data, size), signature);
+    if (CRYPTO_memcmp(signature, buffer->data + size, SUM_SIZE) != 0)
         return false;
-    ret_claims->issued_s = load_u64(room->data);
-    ret_claims->who.revision = load_u64(room->data + 8);
-    ret_claims->who.name = bytes_of(room->data + CLAIMS_SIZE, size - CLAIMS_SIZE);
+    ret_claims->issued_s = load_u64(buffer->data);
+    ret_claims->who.revision = load_u64(buffer->data + 8);
+    ret_claims->who.name = bytes_of(buffer->data + CLAIMS_SIZE, size - CLAIMS_SIZE);
     return true;
 }

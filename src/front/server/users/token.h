@@ -20,7 +20,7 @@ struct token_claims {
 /* Appends the token's text. */
 void token_sign(struct bytes secret, const struct token_claims *claims, struct buffer *text);
 /* False: it was not signed with this secret. */
-bool token_verify(struct bytes secret, struct bytes text, struct buffer *room,
+bool token_verify(struct bytes secret, struct bytes text, struct buffer *buffer,
                   struct token_claims *ret_claims);
 
 /* Base64 as in URLs, without padding. */
@@ -56,7 +56,7 @@ void jwt_close(struct jwt *jwt);
 bool jwt_sign(const struct jwt *jwt, const struct principal *who, uint64_t now_s,
               struct buffer *text);
 /* False: the token is malformed, has a wrong signature, or is not valid now. */
-bool jwt_verify(const struct jwt *jwt, struct bytes text, uint64_t now_s, struct buffer *room,
+bool jwt_verify(const struct jwt *jwt, struct bytes text, uint64_t now_s, struct buffer *buffer,
                 struct jwt_claims *ret_claims);
 
 #endif

@@ -52,7 +52,7 @@ struct logins {
     struct mem *mem;
     struct map known; /* by a hash of the token */
     struct list used; /* least recently used first */
-    struct buffer room;
+    struct buffer buffer;
 };
 
 void logins_init(struct logins *logins, struct mem *mem);
@@ -86,7 +86,7 @@ struct passwords {
 typedef void (*password_done_fn)(struct call *call, const char *hash);
 
 /* At the end of a loop iteration: starts waiting jobs. */
-void passwords_go_on(struct front *front);
+void passwords_start_jobs(struct front *front);
 /* Hashes a password. A call may have one job at a time, and its end cancels the job. False: too
  * many jobs are waiting. */
 bool password_hash(struct call *call, const char *password, password_done_fn done);

@@ -97,8 +97,8 @@ json_t *zk_report_voters(struct zk_front *front)
         struct znode_server server;
         struct net_address peer;
         char number[24];
-        char room[2 * NET_HOST_MAX];
-        struct text address = text_of(room, sizeof room);
+        char buffer[2 * NET_HOST_MAX];
+        struct text address = text_of(buffer, sizeof buffer);
         if (!votes(front, id) || !znode_server(zk_machine(front), id, &server) ||
             !zk_peer_address(front, id, &peer))
             continue;
@@ -107,7 +107,7 @@ json_t *zk_report_voters(struct zk_front *front)
         json_t *clients =
             json_stringn((const char *)server.client_address.data, server.client_address.size);
         json_object_set_new(voters, number,
-                            json_pack("{s[s] so? ss}", "server_addresses", room, "client_address",
+                            json_pack("{s[s] so? ss}", "server_addresses", buffer, "client_address",
                                       clients, "learner_type", "participant"));
     }
     return json_pack("{so}", "current_config", voters);

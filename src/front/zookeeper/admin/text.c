@@ -39,7 +39,7 @@ static void put_fields(struct buffer *out, json_t *fields, const char *prefix, c
 }
 
 /* Paths by session, or sessions by something else. */
-static void put_lists(struct buffer *out, json_t *lists, const char *behind_key)
+static void put_lists(struct buffer *out, json_t *lists, const char *after_key)
 {
     for (void *at = json_object_iter(lists); at != NULL; at = json_object_iter_next(lists, at)) {
         const json_t *list = json_object_iter_value(at);
@@ -47,7 +47,7 @@ static void put_lists(struct buffer *out, json_t *lists, const char *behind_key)
             buffer_escaped(out, bytes_text(json_object_iter_key(at)));
         else
             buffer_print(out, "0x%llx", strtoull(json_object_iter_key(at), NULL, 10));
-        buffer_text(out, behind_key);
+        buffer_text(out, after_key);
         for (size_t i = 0; i < json_array_size(list); i++) {
             buffer_text(out, "\n\t");
             put_value(out, json_array_get(list, i), true);

@@ -244,7 +244,7 @@ static bool lacks_version(const struct lessor *l)
 static bool wants_version(const struct lessor *l)
 {
     return lacks_version(l) && (l->config.checkpoint_consent ||
-                                replica_born_with(l->replica, CLUSTER_VERSION_LEASE_CHECKPOINTS));
+                                replica_began_at(l->replica, CLUSTER_VERSION_LEASE_CHECKPOINTS));
 }
 
 static void warn_if_off(struct lessor *l)

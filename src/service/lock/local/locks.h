@@ -112,7 +112,7 @@ struct observation {
 };
 
 /* Returns the next observation, REFUSAL_KEY_NOT_FOUND if there is none yet, or
- * REFUSAL_LINE_TOO_LONG. In the first two cases, `wakeup` signals when to call again. */
+ * REFUSAL_QUEUE_TOO_LONG. In the first two cases, `wakeup` signals when to call again. */
 enum refusal observer_next(struct observer *observer, struct store *store, struct arena *arena,
                            struct observation *ret_observation);
 void observer_close(struct observer *observer, struct store *store);

@@ -175,18 +175,18 @@ static struct lock_queue *queue_new(struct wait *wait, int64_t id)
         wait->state.status = STATUS_BUSY;
         return NULL;
     }
-    wait->state.refusal = lock_line_read(store, lock->name, &locks->scratch, &keys);
+    wait->state.refusal = lock_keys_read(store, lock->name, &locks->scratch, &keys);
     if (wait->state.refusal != REFUSAL_NONE)
         return NULL;
     struct lock_queue *queue = mem_zero(&locks->mem, sizeof *queue);
     struct watch_spec spec = {
-        .range = lock_line(&locks->scratch, lock->name), .previous = true, .sizes_only = true};
+        .range = lock_keys(&locks->scratch, lock->name), .previous = true, .sizes_only = true};
     task_init(&queue->task, locks, queue_run);
     queue->node.id = id;
     queue->shared_by = lock->shared_by;
     queue->watcher = locks_watch(store, spec, (struct wakeup){task_wake, &queue->task});
     /* Client-side lock recipes may add keys beyond the limit of LOCK. */
-    buffer_init(&queue->all, &locks->mem, sizeof(int64_t) * 2 * LOCK_LINE_MAX);
+    buffer_init(&queue->all, &locks->mem, sizeof(int64_t) * 2 * LOCK_QUEUE_MAX);
     buffer_init(&queue->exclusive, &locks->mem, queue->all.limit);
     heap_init(&queue->waits, &locks->mem);
     id_tree_add(&locks->queues, &queue->node);
@@ -266,7 +266,7 @@ enum refusal observer_next(struct observer *observer, struct store *store, struc
         ret_observation->revision = store_revision(store);
         enum refusal refusal = lock_leader(store, observer->name, arena, &ret_observation->leader);
         if (refusal != REFUSAL_NONE) {
-            watch_after(observer, store, lock_line(arena, observer->name),
+            watch_after(observer, store, lock_keys(arena, observer->name),
                         ret_observation->revision);
             return refusal;
         }

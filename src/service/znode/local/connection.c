@@ -40,7 +40,7 @@ void znode_disconnect(struct znode_client *client)
     struct znodes *z = c->znodes;
     client->connection = NULL;
     c->client = NULL;
-    if (c->seat != 0)
+    if (c->epoch != 0)
         id_tree_remove(&z->by_session, &c->session);
     heap_remove(&z->due, &c->due);
     list_move(&z->closed, &c->link);
@@ -60,7 +60,7 @@ void znode_close(struct znode_connection *c, enum znode_closed why)
  * refusal arrives. */
 void znode_close_for(struct znode_connection *c, enum status status, const struct result *result)
 {
-    enum refusal refusal = status == STATUS_OK && c->seat == 0 ? result->refusal : REFUSAL_NONE;
+    enum refusal refusal = status == STATUS_OK && c->epoch == 0 ? result->refusal : REFUSAL_NONE;
     if (refusal == REFUSAL_NO_SESSION)
         znode_close(c, ZNODE_CLOSED_UNKNOWN);
     else
@@ -114,7 +114,7 @@ static void schedule_touch(struct znode_connection *c)
 void znode_keep_alive(struct znode_client *client)
 {
     struct znode_connection *c = client->connection;
-    if (c == NULL || c->active || c->seat == 0)
+    if (c == NULL || c->active || c->epoch == 0)
         return;
     c->active = true;
     schedule_touch(c);
@@ -142,13 +142,13 @@ static struct command touch_of(const struct znode_connection *c)
 {
     return (struct command){
         .kind = COMMAND_ZNODE_TOUCH,
-        .payload = ZNODE_PAYLOAD(.session = {.id = (uint64_t)c->session.id, .seat = c->seat})};
+        .payload = ZNODE_PAYLOAD(.session = {.id = (uint64_t)c->session.id, .epoch = c->epoch})};
 }
 
 static void touch(struct znode_connection *c, uint64_t now)
 {
     const struct command command = touch_of(c);
-    ensure(c->seat != 0 && !c->touching);
+    ensure(c->epoch != 0 && !c->touching);
     c->touching = true;
     c->active = false;
     c->touched_ns = now;
@@ -160,7 +160,7 @@ static void touch(struct znode_connection *c, uint64_t now)
 static void on_session_attached(struct znode_connection *c, const struct znode_result *result)
 {
     c->client->session.id = result->session;
-    c->client->session.seat = c->seat = result->seat;
+    c->client->session.epoch = c->epoch = result->epoch;
     c->session.id = (int64_t)result->session;
     id_tree_add(&c->znodes->by_session, &c->session);
     c->client->callbacks->on_open(c->client);
@@ -173,7 +173,7 @@ static void on_touched(struct request *request, enum status status, const struct
         return;
     if (status != STATUS_OK || result->refusal != REFUSAL_NONE) {
         znode_close_for(c, status, result);
-    } else if (c->seat == 0) {
+    } else if (c->epoch == 0) {
         on_session_attached(c, ZNODE_RESULT(result));
     } else {
         c->touching = false;
@@ -269,7 +269,7 @@ void znode_connect(struct replica *r, struct znode_client *client)
         return;
     }
     const struct command command = {
-        .kind = COMMAND_ZNODE_SEAT,
+        .kind = COMMAND_ZNODE_CONNECT,
         .payload = ZNODE_PAYLOAD(.session = client->session, .zxid = client->zxid_seen)};
     uint64_t next = znode_session_predict(replica_machine(r));
     /* The top byte of an ID is the number of a server. */

@@ -20,7 +20,7 @@ struct znode_connection {
     struct list link;
     uint64_t number;        /* unique at this member */
     struct id_node session; /* in `by_session` while it is open and has an epoch */
-    uint64_t seat;          /* its connection epoch; 0: none yet, or read-only */
+    uint64_t epoch;         /* its connection epoch; 0: none yet, or read-only */
     bool read_only;
 
     struct request touch; /* its CONNECT, and then each TOUCH */

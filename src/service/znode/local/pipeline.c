@@ -281,7 +281,7 @@ static void advance(struct znode_connection *c)
 void znode_submit(struct znode_client *client, const struct znode_request *request)
 {
     struct znode_connection *c = client->connection;
-    ensure(c != NULL && (c->seat != 0 || c->read_only) && !c->advancing);
+    ensure(c != NULL && (c->epoch != 0 || c->read_only) && !c->advancing);
     znode_keep_alive(client);
     if (replica_serving(c->replica) == STATUS_CORRUPT)
         znode_close(c, ZNODE_CLOSED_MEMBER);

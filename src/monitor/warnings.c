@@ -1,7 +1,7 @@
 /* The warnings of the health status: each fault that the monitor recognizes, how it is told apart
  * from the others, and the advice for the operator. The "observer" is the member that computes the
  * status. */
-#include "monitor/verdict.h"
+#include "monitor/health.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -47,28 +47,28 @@ struct names view_names(const struct view *view, member_set set, const char *las
 
 /* The format has two lines: what is wrong, and the advice. */
 __attribute__((format(printf, 4, 5))) static void
-add(struct cluster_verdict *verdict, const char *kind, member_set members, const char *format, ...)
+add(struct cluster_health *health, const char *kind, member_set members, const char *format, ...)
 {
     char both[4096];
-    if (verdict->findings_count == FINDINGS_MAX)
+    if (health->warnings_count == WARNINGS_MAX)
         return;
-    struct finding *finding = &verdict->findings[verdict->findings_count++];
+    struct warning *warning = &health->warnings[health->warnings_count++];
     va_list arguments;
     va_start(arguments, format);
     (void)vsnprintf(both, sizeof both, format, arguments);
     va_end(arguments);
     struct bytes rest = bytes_text(both);
-    finding->kind = kind;
-    finding->members = members;
-    (void)bytes_to_string(bytes_cut(&rest, '\n'), finding->text, sizeof finding->text);
-    (void)bytes_to_string(rest, finding->advice, sizeof finding->advice);
+    warning->kind = kind;
+    warning->members = members;
+    (void)bytes_to_string(bytes_cut(&rest, '\n'), warning->text, sizeof warning->text);
+    (void)bytes_to_string(rest, warning->advice, sizeof warning->advice);
 }
 
 /* Do the voters that are up and have their data form a quorum? If not, a member that restarts with
  * an empty data directory may never become a voter again, so no advice may suggest that. */
-static bool has_intact_quorum(const struct view *view, const struct cluster_verdict *verdict)
+static bool has_intact_quorum(const struct view *view, const struct cluster_health *health)
 {
-    member_set intact = verdict->alive & configuration_voters(view->configuration);
+    member_set intact = health->alive & configuration_voters(view->configuration);
     for (uint32_t i = 0; i < view->configuration->count; i++) {
         const struct view_member *member = &view->members[i];
         if (member->reported && (!member->report.votes || member->report.directory_lost))
@@ -92,15 +92,15 @@ static void say_since(const struct view *view, uint64_t silent_ms, char *ret_tex
 
 /* If two members reject each other, the observer is a suspect too when it reaches no other
  * member. */
-static void find_refusal(const struct view *view, uint32_t index, struct cluster_verdict *verdict)
+static void find_refusal(const struct view *view, uint32_t index, struct cluster_health *health)
 {
     const struct view_member *member = &view->members[index];
     const char *self = view->members[view->self].name;
     member_set blamed =
-        MEMBER_BIT(index) | (verdict->alive == MEMBER_BIT(view->self) ? verdict->alive : 0);
+        MEMBER_BIT(index) | (health->alive == MEMBER_BIT(view->self) ? health->alive : 0);
     struct names names = view_names(view, blamed, " or ");
     if (member->trouble == LINK_TLS)
-        add(verdict, "certificate", blamed,
+        add(health, "certificate", blamed,
             "%s has a wrong certificate: %s connects to %s and reports \"%s\"\n"
             "%sInstall a valid certificate for its address, signed by the cluster's CA "
             "(--peer-cert-file, --peer-key-file), and that CA's certificate "
@@ -110,95 +110,95 @@ static void find_refusal(const struct view *view, uint32_t index, struct cluster
                 ? ""
                 : "Check the status on the other members to see which one. ");
     else
-        add(verdict, "rejected", blamed,
+        add(health, "rejected", blamed,
             "%s does not accept %s as its peer: %s\n"
             "Check which process listens at %s, and read the logs of both members.",
             member->name, self, member->reason, member->peer_url);
 }
 
-static void find_absent(const struct view *view, uint32_t index, struct cluster_verdict *verdict)
+static void find_absent(const struct view *view, uint32_t index, struct cluster_health *health)
 {
     const struct view_member *member = &view->members[index];
     const char *name = member->name;
     char since[64];
-    uint64_t silent = verdict->silent_ms[index];
+    uint64_t silent = health->silent_ms[index];
     bool connected =
         report_peer(&view->members[view->self].report, view->configuration->members[index].node)
             .connected;
     say_since(view, silent, since, sizeof since);
     if (view->running & MEMBER_BIT(index))
-        add(verdict, "cut off", MEMBER_BIT(index),
+        add(health, "cut off", MEMBER_BIT(index),
             "%s is cut off%s: it is running and responds to this client, but cannot reach %s\n"
             "Repair the network between them: check firewalls and routes to and from %s.",
-            name, since, view_names(view, verdict->alive, " or ").text, member->peer_url);
+            name, since, view_names(view, health->alive, " or ").text, member->peer_url);
     else if (member->trouble == LINK_CLOSED && view->bootstrapping)
-        add(verdict, "down", MEMBER_BIT(index),
+        add(health, "down", MEMBER_BIT(index),
             "%s is silent%s: its machine is up, but the process is not running\n"
             "Start %s with the same --initial-cluster as the other members.",
             name, since, name);
     else if (member->unnamed && silent >= SILENT_EVER &&
              (member->trouble == LINK_CLOSED || member->trouble == LINK_UNREACHABLE))
-        add(verdict, member->trouble == LINK_CLOSED ? "down" : "silent", MEMBER_BIT(index),
+        add(health, member->trouble == LINK_CLOSED ? "down" : "silent", MEMBER_BIT(index),
             "%s is silent: it was added, but has not started%s\n"
             "Run the command that `synod member add` printed, on the machine at %s. To undo the "
             "addition, run `synod member remove %s`.",
             name, member->trouble == LINK_CLOSED ? "" : " or is unreachable", member->peer_url,
             name);
     else if (member->trouble == LINK_CLOSED)
-        add(verdict, "down", MEMBER_BIT(index),
+        add(health, "down", MEMBER_BIT(index),
             "%s is silent%s: its machine is up, but the process is not running\n"
             "Start %s again. Check the end of its log; if it ends abruptly, look for an "
             "out-of-memory kill. %s",
             name, since, name,
-            has_intact_quorum(view, verdict)
+            has_intact_quorum(view, health)
                 ? "If its data directory is lost, start it with " TO_JOIN "."
                 : "If half or more of the voters or their data are lost for good, see `synod help "
                   "recover`.");
     else if (member->trouble == LINK_MUTE ||
              (member->trouble == LINK_FINE && connected && silent >= FROZEN_MS))
-        add(verdict, "frozen", MEMBER_BIT(index),
+        add(health, "frozen", MEMBER_BIT(index),
             "%s is silent%s: its connections are still open, so the process is frozen, or a proxy "
             "in front of it is\n"
             "Resume %s if it was paused (`kill -CONT`); otherwise kill and restart it.",
             name, since, name);
     else
-        add(verdict, "silent", MEMBER_BIT(index),
+        add(health, "silent", MEMBER_BIT(index),
             "%s is silent%s: nothing answers at %s\n"
             "Check its machine and the network, and start %s. %s",
             name, since, member->peer_url, name,
-            verdict->leader >= 0 ? "If it is permanently lost, replace it (`synod help member`)."
-                                 : "It may still be serving in another network partition. Only if "
-                                   "a quorum is permanently lost, see `synod help recover`.");
+            health->leader >= 0 ? "If it is permanently lost, replace it (`synod help member`)."
+                                : "It may still be serving in another network partition. Only if "
+                                  "a quorum is permanently lost, see `synod help recover`.");
 }
 
 /* --- Links between members that are alive -----------------------------------------------------*/
 
 /* The live members that this one does not hear. A link cut in both directions is attributed to its
  * lower index only. */
-static member_set unheard(const struct cluster_verdict *verdict, uint32_t index, bool one_way)
+static member_set unheard(const struct cluster_health *health, uint32_t index, bool one_way)
 {
     member_set found = 0;
-    for (uint32_t i = one_way ? 0 : index; i < MEMBERS_MAX && (verdict->alive & MEMBER_BIT(index));
+    for (uint32_t i = one_way ? 0 : index; i < MEMBERS_MAX && (health->alive & MEMBER_BIT(index));
          i++)
-        found |= ((verdict->hears[i] & MEMBER_BIT(index)) != 0) == one_way ? MEMBER_BIT(i) : 0;
-    return found & verdict->alive & ~verdict->hears[index];
+        found |= ((health->hears[i] & MEMBER_BIT(index)) != 0) == one_way ? MEMBER_BIT(i) : 0;
+    return found & health->alive & ~health->hears[index];
 }
 
 /* Members that cannot hear the same peers share one warning. */
-static void find_cuts(const struct view *view, bool one_way, struct cluster_verdict *verdict)
+static void find_cuts(const struct view *view, bool one_way, struct cluster_health *health)
 {
     member_set told = 0;
     for (uint32_t a = 0; a < view->configuration->count; a++) {
-        member_set senders = unheard(verdict, a, one_way);
+        member_set senders = unheard(health, a, one_way);
         member_set deaf = 0;
         if (senders == 0 || (told & MEMBER_BIT(a)))
             continue;
         for (uint32_t b = a; b < view->configuration->count; b++)
-            deaf |= unheard(verdict, b, one_way) == senders ? MEMBER_BIT(b) : 0;
+            deaf |= unheard(health, b, one_way) == senders ? MEMBER_BIT(b) : 0;
         told |= deaf;
         struct names from = view_names(view, senders, " and ");
         struct names to = view_names(view, deaf, " and ");
-        add(verdict, one_way ? "cut one way" : "cut link", one_way ? deaf : deaf | senders,
+        add(health, one_way ? "cut one way" : "cut link", one_way ? deaf : deaf | senders,
             "%s cannot hear %s: the network between them is cut%s\n"
             "Repair the network from %s to %s%s: check firewalls and routes to %s.",
             to.text, from.text, one_way ? " in one direction only" : "", from.text, to.text,
@@ -208,18 +208,18 @@ static void find_cuts(const struct view *view, bool one_way, struct cluster_verd
 
 /* --- Faults that members report --------------------------------------------------------------- */
 
-static void find_disk(const struct view *view, uint32_t index, struct cluster_verdict *verdict)
+static void find_disk(const struct view *view, uint32_t index, struct cluster_health *health)
 {
     const struct report *report = &view->members[index].report;
     const char *name = view->members[index].name;
     bool stuck = report->disk_wait_ms >= STUCK_MS;
-    if (report->directory_lost && has_intact_quorum(view, verdict))
-        add(verdict, "lost directory", MEMBER_BIT(index),
+    if (report->directory_lost && has_intact_quorum(view, health))
+        add(health, "lost directory", MEMBER_BIT(index),
             LOST_DIRECTORY "Keep the other members running, and restart %s with " TO_JOIN
                            ". It recovers its data from them.",
             name, name);
     else if (report->directory_lost)
-        add(verdict, "lost directory", MEMBER_BIT(index),
+        add(health, "lost directory", MEMBER_BIT(index),
             LOST_DIRECTORY "Keep %s running: too few other voters are up with their data. First "
                            "take a backup from it with "
                            "`synod snapshot save FILE --endpoints %s`. Then start any voter that "
@@ -227,13 +227,13 @@ static void find_disk(const struct view *view, uint32_t index, struct cluster_ve
                            "have lost their data, restore that backup or see `synod help recover`.",
             name, name, view->members[index].client_url);
     else if (report->disk_full)
-        add(verdict, "full disk", MEMBER_BIT(index),
+        add(health, "full disk", MEMBER_BIT(index),
             "the disk of %s is full: it rejects writes\n"
             "Free space on that disk, but do not delete anything in the data directory. The member "
             "resumes automatically.",
             name);
     else if (stuck || report->sync_median_us >= SLOW_SYNC_US)
-        add(verdict, "slow disk", MEMBER_BIT(index),
+        add(health, "slow disk", MEMBER_BIT(index),
             "%s has a slow disk: a sync takes %s %" PRIu64 " ms, and should take under 10 ms\n"
             "Stop other workloads on the disk of %s, or move its data directory to a faster disk.",
             name, stuck ? "over" : "about",
@@ -241,29 +241,29 @@ static void find_disk(const struct view *view, uint32_t index, struct cluster_ve
 }
 
 /* A member that gets little CPU also answers late, so that cause is checked first. */
-static void find_speed(const struct view *view, uint32_t index, struct cluster_verdict *verdict)
+static void find_speed(const struct view *view, uint32_t index, struct cluster_health *health)
 {
     const struct view_member *member = &view->members[index];
     const char *name = member->name;
     if (member->report.starved)
-        add(verdict, "little CPU", MEMBER_BIT(index),
+        add(health, "little CPU", MEMBER_BIT(index),
             "%s gets little CPU: it often has to wait 20 ms or more before it runs\n"
             "Raise or remove the CPU limit of %s, and check its machine for other workloads, "
             "swapping and steal time.",
             name, name);
     else if (member->slow_ms > 0 && member->report.votes)
-        add(verdict, "slow link", MEMBER_BIT(index),
+        add(health, "slow link", MEMBER_BIT(index),
             "%s answers its peers late: its round trips take %" PRIu64 " ms longer than usual\n"
             "Check the network of %s for bandwidth limits, congestion and packet loss, and its "
             "machine for CPU limits.",
             name, member->slow_ms, name);
 }
 
-static void find_log(const struct view *view, uint32_t index, struct cluster_verdict *verdict)
+static void find_log(const struct view *view, uint32_t index, struct cluster_health *health)
 {
     const char *name = view->members[index].name;
     if (view->members[index].report.log_blocked)
-        add(verdict, "blocked log", MEMBER_BIT(index),
+        add(health, "blocked log", MEMBER_BIT(index),
             "%s is dropping log lines: its log output is blocked or full\n"
             "Check the log collector or the file that receives the log of %s.",
             name, name);
@@ -308,8 +308,7 @@ static member_set conflicts_of(const struct view *view, uint32_t index)
 
 /* Of two members that differ, the one with more conflicts is on the smaller side, and is named. In
  * a tie both are. */
-static void find_difference(const struct view *view, uint32_t index,
-                            struct cluster_verdict *verdict)
+static void find_difference(const struct view *view, uint32_t index, struct cluster_health *health)
 {
     member_set others = conflicts_of(view, index);
     bool outnumbered = false;
@@ -319,8 +318,8 @@ static void find_difference(const struct view *view, uint32_t index,
     }
     if (!outnumbered)
         return;
-    verdict->differing |= MEMBER_BIT(index);
-    add(verdict, "differs", MEMBER_BIT(index),
+    health->differing |= MEMBER_BIT(index);
+    add(health, "differs", MEMBER_BIT(index),
         "%s has another state than %s: too many disks were lost or restored at once, or a machine "
         "is faulty\n"
         "Each side may hold acknowledged writes that the other lacks, so run `synod snapshot save "
@@ -330,7 +329,7 @@ static void find_difference(const struct view *view, uint32_t index,
         view->members[index].name, view_names(view, others, " and ").text);
 }
 
-static void find_state(const struct view *view, uint32_t index, struct cluster_verdict *verdict)
+static void find_state(const struct view *view, uint32_t index, struct cluster_health *health)
 {
     const struct view_member *member = &view->members[index];
     const struct report *report = &member->report;
@@ -339,26 +338,26 @@ static void find_state(const struct view *view, uint32_t index, struct cluster_v
                  view->configuration->members[index].awaits;
     if (has_diverged(view, index))
         return;
-    member_set missing = configuration_all(view->configuration) & ~verdict->alive;
+    member_set missing = configuration_all(view->configuration) & ~health->alive;
     if (report->installing)
-        add(verdict, "installing", MEMBER_BIT(index),
+        add(health, "installing", MEMBER_BIT(index),
             "%s is installing a snapshot: it does not vote or serve until the snapshot is loaded\n"
             "Keep it and the other members running. It resumes automatically.",
             name);
     else if (view->bootstrapping && missing != 0 && !report->votes)
-        add(verdict, "no vote", MEMBER_BIT(index),
+        add(health, "no vote", MEMBER_BIT(index),
             "%s has no vote yet: it is waiting for the remaining initial members (%s)\n"
             "Start them: a new cluster bootstraps only with all its initial members. To bootstrap "
             "without one that has never had data, restart the others with "
             "--initial-cluster-without NAME.",
             name, view_names(view, missing, " and ").text);
     else if (voter && !report->votes)
-        add(verdict, "no vote", MEMBER_BIT(index),
+        add(health, "no vote", MEMBER_BIT(index),
             "%s has no vote yet: its data directory is %s\n"
             "%s%s If half or more of the voters have lost their data for good, see `synod help "
             "recover`.",
             name, report->rolled_back ? "an old copy" : "new, or was lost, damaged or copied",
-            has_intact_quorum(view, verdict)
+            has_intact_quorum(view, health)
                 ? "Keep all other members running: it recovers from them and then votes. Start or "
                   "remove any voter that is down."
                 : "Keep all members running, start any voter that is down, and do not empty any "
@@ -367,23 +366,22 @@ static void find_state(const struct view *view, uint32_t index, struct cluster_v
                                 : " If the directory was only moved, restart the member once with "
                                   "--data-dir-moved.");
     else if (report->catching_up && !voter)
-        add(verdict, "catching up", MEMBER_BIT(index),
+        add(health, "catching up", MEMBER_BIT(index),
             "%s is catching up: it serves no data until it has received the cluster's\n"
             "Keep it running. If this persists, check its log and its links to the other members.",
             name);
     else if (member->lag_s >= LAGGING_S)
-        add(verdict, "lagging", MEMBER_BIT(index),
+        add(health, "lagging", MEMBER_BIT(index),
             "%s is lagging: it is %" PRIu64 " slot%s and at least %" PRIu64 " s behind\n"
             "If the lag does not shrink and no other warning explains it, give %s more network "
             "bandwidth or CPU, or reduce the write load.",
             name, member->lag_slots, member->lag_slots == 1 ? "" : "s", member->lag_s, name);
 }
 
-static void find_lost_writes(const struct view *view, uint32_t index,
-                             struct cluster_verdict *verdict)
+static void find_lost_writes(const struct view *view, uint32_t index, struct cluster_health *health)
 {
     const struct view_member *member = &view->members[index];
-    add(verdict, "lost writes", MEMBER_BIT(index),
+    add(health, "lost writes", MEMBER_BIT(index),
         "%s has writes that the cluster has lost, up to its revision %" PRIu64
         ": a member ran on an old copy of its disk, and the majority continued from there\n"
         "%s has stopped serving. Save its state with `synod snapshot save FILE --endpoints %s`. "
@@ -394,11 +392,11 @@ static void find_lost_writes(const struct view *view, uint32_t index,
         member->name, member->report.revision, member->name, member->client_url);
 }
 
-static void find_doubt(const struct view *view, uint32_t index, struct cluster_verdict *verdict)
+static void find_doubt(const struct view *view, uint32_t index, struct cluster_health *health)
 {
     const struct view_member *member = &view->members[index];
     if (member->report.doubtful_slot != 0 && !has_diverged(view, index))
-        add(verdict, "lost writes", MEMBER_BIT(index),
+        add(health, "lost writes", MEMBER_BIT(index),
             "%s had writes that the cluster may have lost, up to slot %" PRIu64
             ": a member ran on an old copy of its disk\n"
             "Check the writes from around the time when that copy was restored. Then restart %s "
@@ -407,7 +405,7 @@ static void find_doubt(const struct view *view, uint32_t index, struct cluster_v
 }
 
 /* A clock is off unless most clocks agree with it. The observer's own clock gets no preference. */
-static void find_clock(const struct view *view, uint32_t index, struct cluster_verdict *verdict)
+static void find_clock(const struct view *view, uint32_t index, struct cluster_health *health)
 {
     const struct view_member *member = &view->members[index];
     int agreeing = 0;
@@ -421,7 +419,7 @@ static void find_clock(const struct view *view, uint32_t index, struct cluster_v
             ahead = difference;
     }
     if (agreeing <= 0)
-        add(verdict, "clock off", MEMBER_BIT(index),
+        add(health, "clock off", MEMBER_BIT(index),
             "the clock of %s is off: it is %lld s %s the others\n"
             "Correct the clock of %s and run NTP. Consensus does not depend on it; certificates, "
             "tokens and timestamps do.",
@@ -429,7 +427,7 @@ static void find_clock(const struct view *view, uint32_t index, struct cluster_v
             member->name);
 }
 
-static void find_quota(const struct view *view, struct cluster_verdict *verdict)
+static void find_quota(const struct view *view, struct cluster_health *health)
 {
     static const char compact[] = "If you need the history, first run `synod snapshot save FILE`. "
                                   "Discard old revisions with `synod compact now`";
@@ -444,35 +442,35 @@ static void find_quota(const struct view *view, struct cluster_verdict *verdict)
             used = report->store_bytes * 100 / report->quota_bytes;
     }
     if (view->no_space)
-        add(verdict, "full quota", 0,
+        add(health, "full quota", 0,
             "writes are refused for a full quota: the NOSPACE alarm is raised, and %" PRIu64
             "%% of the quota is used\n"
             "%s, then clear the alarm with `synod alarm disarm`. %s",
             used, compact, more);
     else if (used >= QUOTA_PERCENT)
-        add(verdict, "low quota", 0,
+        add(health, "low quota", 0,
             "the quota is nearly full: %" PRIu64 "%% is used\n"
             "%s. %s",
             used, compact, more);
 }
 
 /* Adds the most severe warnings first, and causes before effects: a cut link before the lag. */
-void verdict_find(const struct view *view, struct cluster_verdict *verdict)
+void health_find_warnings(const struct view *view, struct cluster_health *health)
 {
-    static void (*const checks[])(const struct view *, uint32_t, struct cluster_verdict *) = {
+    static void (*const checks[])(const struct view *, uint32_t, struct cluster_health *) = {
         find_disk, find_state, find_speed, find_doubt, find_clock, find_log};
     for (uint32_t i = 0; i < view->configuration->count; i++) {
-        verdict->differing |= has_diverged(view, i) ? MEMBER_BIT(i) : 0;
+        health->differing |= has_diverged(view, i) ? MEMBER_BIT(i) : 0;
         if (view->members[i].reported && view->members[i].report.abandoned)
-            find_lost_writes(view, i, verdict);
+            find_lost_writes(view, i, health);
         else if (has_diverged(view, i) && view->configuration->count == 1)
-            add(verdict, "corrupt", MEMBER_BIT(i),
+            add(health, "corrupt", MEMBER_BIT(i),
                 "%s has diverged: the CORRUPT alarm is raised\n"
                 "It is the only member, so keep its data directory. Restore a backup into a new "
                 "directory, or accept its state with `synod alarm disarm`.",
                 view->members[i].name);
         else if (has_diverged(view, i))
-            add(verdict, "corrupt", MEMBER_BIT(i),
+            add(health, "corrupt", MEMBER_BIT(i),
                 "%s has diverged: its state differs from that of the other members\n"
                 "It serves no data. It may hold acknowledged writes that the others lack, so run "
                 "`synod snapshot save FILE` against it. Then stop it, move its data directory "
@@ -480,38 +478,37 @@ void verdict_find(const struct view *view, struct cluster_verdict *verdict)
                 "voters have diverged, see `synod help recover` instead.",
                 view->members[i].name, view->corrupt != 0 ? " Then run `synod alarm disarm`." : "");
         else
-            find_difference(view, i, verdict);
+            find_difference(view, i, health);
     }
     if (view->no_space)
-        find_quota(view, verdict);
+        find_quota(view, health);
     for (member_set left = configuration_all(view->configuration); left != 0;) {
         uint32_t i = take_first(view, &left);
         const struct view_member *member = &view->members[i];
         if (member->trouble == LINK_TLS || member->trouble == LINK_REJECTED)
-            find_refusal(view, i, verdict);
-        else if (member->restarts > 0 && verdict->silent_ms[i] < SILENT_MS)
-            add(verdict, "restarting", MEMBER_BIT(i),
+            find_refusal(view, i, health);
+        else if (member->restarts > 0 && health->silent_ms[i] < SILENT_MS)
+            add(health, "restarting", MEMBER_BIT(i),
                 "%s keeps restarting: it has restarted %" PRIu32 " times in a row\n"
                 "Read the end of its log from before a restart. If that ends abruptly, look for an "
                 "out-of-memory kill or a failing liveness probe, which should use /livez.",
                 member->name, member->restarts);
-        else if (!(verdict->alive & MEMBER_BIT(i)))
-            find_absent(view, i, verdict);
-        else if (!member->reported && !member->older &&
-                 (verdict->hears[view->self] & MEMBER_BIT(i)))
-            add(verdict, "no report", MEMBER_BIT(i),
+        else if (!(health->alive & MEMBER_BIT(i)))
+            find_absent(view, i, health);
+        else if (!member->reported && !member->older && (health->hears[view->self] & MEMBER_BIT(i)))
+            add(health, "no report", MEMBER_BIT(i),
                 "%s does not report yet: it is connected, and may be starting or catching up\n"
                 "If this persists, check its log.",
                 member->name);
     }
-    find_cuts(view, true, verdict);
-    find_cuts(view, false, verdict);
+    find_cuts(view, true, health);
+    find_cuts(view, false, health);
     for (size_t check = 0; check < COUNT_OF(checks); check++) {
         for (uint32_t i = 0; i < view->configuration->count; i++) {
             if (view->members[i].reported)
-                checks[check](view, i, verdict);
+                checks[check](view, i, health);
         }
     }
     if (!view->no_space)
-        find_quota(view, verdict);
+        find_quota(view, health);
 }

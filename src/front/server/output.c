@@ -4,17 +4,17 @@
 #include "front/server/call.h"
 
 #define POSTING_KEPT ((size_t)1024 * 1024)
-#define OUTPUT_TINY ((size_t)1024) /* never held while less than ANSWERS_HIGH is unread */
+#define OUTPUT_TINY ((size_t)1024) /* never held while less than UNREAD_HIGH is unread */
 #define SHARE_MIN ((uint64_t)64 * 1024)
 #define SHARE_MAX ((uint64_t)4 * 1024 * 1024)
 #define WOKEN_AT_ONCE 16U
 
-const struct failure failure_answer_lost = {
+const struct failure failure_response_lost = {
     GRPC_RESOURCE_EXHAUSTED,
     "grpc: trying to send message larger than max; the request was applied, but its response is "
     "too large to send: read the data separately, with a limit"};
 
-struct answer {
+struct held_output {
     struct buffer bytes;
     size_t sent;
     size_t held; /* the part that counts against the budget */
@@ -42,15 +42,15 @@ static bool txn_reads(const struct txn *txn)
     return false;
 }
 
-uint64_t answer_bytes_max(const struct front *front)
+uint64_t response_bytes_max(const struct front *front)
 {
-    return max_u64(2 * front->config.request_bytes_max + FRONT_MESSAGE_SLACK, ANSWER_BYTES_MAX);
+    return max_u64(2 * front->config.request_bytes_max + FRONT_MESSAGE_SLACK, WHOLE_RESPONSE_MAX);
 }
 
-bool answer_too_large(struct front *front, const struct command *command)
+bool response_too_large(struct front *front, const struct command *command)
 {
-    struct command room;
-    const struct command *op = command_operation(command, &room);
+    struct command buffer;
+    const struct command *op = command_operation(command, &buffer);
     if (op == NULL || !command_type(command->kind)->returns_operation)
         return false;
     struct txn alone = {.success = op, .success_count = 1};
@@ -59,7 +59,7 @@ bool answer_too_large(struct front *front, const struct command *command)
         return false;
     /* Encoding moves a response once for each transaction around it. */
     uint64_t most =
-        answer_bytes_max(front) / (1 + (command_txn_depth(txn) - 1) / COMMAND_TXN_DEPTH_USUAL);
+        response_bytes_max(front) / (1 + (command_txn_depth(txn) - 1) / COMMAND_TXN_DEPTH_USUAL);
     arena_reset(&front->slice);
     bool exceeds = machine_txn_exceeds(front_machine(front), txn, &front->slice, most);
     arena_reset(&front->slice);
@@ -75,8 +75,8 @@ size_t call_output_waiting(const struct call *call)
 
 size_t call_output_unread(const struct call *call)
 {
-    const struct answer *answer = call->answer;
-    return call_output_waiting(call) + (answer != NULL ? answer->bytes.size - answer->sent : 0);
+    const struct held_output *pending = call->pending;
+    return call_output_waiting(call) + (pending != NULL ? pending->bytes.size - pending->sent : 0);
 }
 
 /* How much unread output the call's connection may have. */
@@ -87,37 +87,37 @@ static size_t connection_share(const struct call *call)
     return (size_t)min_u64(max_u64(share, SHARE_MIN), SHARE_MAX);
 }
 
-static bool connection_has_room(const struct call *call)
+static bool connection_has_space(const struct call *call)
 {
     return call->stream.session->output_bytes < connection_share(call);
 }
 
-bool call_room(const struct call *call)
+bool call_can_write(const struct call *call)
 {
-    return call->answer == NULL && call_output_waiting(call) < FRONT_OUTPUT_HIGH &&
-           connection_has_room(call);
+    return call->pending == NULL && call_output_waiting(call) < FRONT_OUTPUT_HIGH &&
+           connection_has_space(call);
 }
 
-bool call_has_room(struct call *call)
+bool call_await_space(struct call *call)
 {
-    if (call_room(call))
+    if (call_can_write(call))
         return true;
-    /* If the call has much output of its own, NEWS_DRAINED wakes it. */
-    if (call_output_waiting(call) < FRONT_OUTPUT_HIGH && !connection_has_room(call)) {
-        list_move(&call->stream.session->crowded, &call->woken);
+    /* If the call has much output of its own, EVENT_DRAINED wakes it. */
+    if (call_output_waiting(call) < FRONT_OUTPUT_HIGH && !connection_has_space(call)) {
+        list_move(&call->stream.session->blocked, &call->woken);
         call->set_aside = true;
     }
     return false;
 }
 
 /* Each woken call does this again after it has run, so that all are woken eventually. */
-void answer_make_way(struct call *call)
+void output_wake_blocked(struct call *call)
 {
-    struct list *crowded = &call->stream.session->crowded;
-    for (unsigned i = 0; i < WOKEN_AT_ONCE && !list_empty(crowded); i++) {
-        if (!connection_has_room(call))
+    struct list *blocked = &call->stream.session->blocked;
+    for (unsigned i = 0; i < WOKEN_AT_ONCE && !list_empty(blocked); i++) {
+        if (!connection_has_space(call))
             return;
-        call_wake(container_of(crowded->next, struct call, woken));
+        call_wake(container_of(blocked->next, struct call, woken));
     }
 }
 
@@ -162,7 +162,7 @@ static void io_push(struct call *call)
         return;
     }
     struct buffer *posting = &call->front->posting;
-    call_order(call, (struct mail){.kind = ORDER_OUTPUT}, buffer_bytes(posting));
+    call_send_action(call, (struct mail){.kind = ACTION_OUTPUT}, buffer_bytes(posting));
     if (posting->capacity > POSTING_KEPT)
         buffer_release(posting);
 }
@@ -171,14 +171,14 @@ uint8_t *call_extend(struct call *call, size_t size)
 {
     if (call->finished)
         return NULL;
-    if (call->answer == NULL) {
-        if ((size <= OUTPUT_TINY && call_output_waiting(call) < ANSWERS_HIGH) ||
-            (size <= FRONT_OUTPUT_HIGH && call_room(call)))
+    if (call->pending == NULL) {
+        if ((size <= OUTPUT_TINY && call_output_waiting(call) < UNREAD_HIGH) ||
+            (size <= FRONT_OUTPUT_HIGH && call_can_write(call)))
             return io_extend(call, size);
-        call->answer = mem_zero(call->front->mem, sizeof *call->answer);
-        buffer_init(&call->answer->bytes, call->front->mem, INT32_MAX);
+        call->pending = mem_zero(call->front->mem, sizeof *call->pending);
+        buffer_init(&call->pending->bytes, call->front->mem, INT32_MAX);
     }
-    uint8_t *at = buffer_extend(&call->answer->bytes, size);
+    uint8_t *at = buffer_extend(&call->pending->bytes, size);
     if (at == NULL)
         call_refuse(call, REFUSAL_READS_TOO_MUCH);
     return at;
@@ -186,48 +186,49 @@ uint8_t *call_extend(struct call *call, size_t size)
 
 void call_push(struct call *call)
 {
-    struct answer *answer = call->answer;
-    if (answer == NULL) {
+    struct held_output *pending = call->pending;
+    if (pending == NULL) {
         io_push(call);
         return;
     }
-    size_t more = answer->bytes.capacity - answer->held;
-    answer->held += more;
+    size_t more = pending->bytes.capacity - pending->held;
+    pending->held += more;
     call_wake(call);
     call_hold(call, more, 0);
 }
 
-void answer_go_on(struct call *call)
+void output_send_held(struct call *call)
 {
-    struct answer *answer = call->answer;
-    size_t left = answer->bytes.size - answer->sent;
+    struct held_output *pending = call->pending;
+    size_t left = pending->bytes.size - pending->sent;
     size_t piece = min_u64(connection_share(call), FRONT_OUTPUT_HIGH);
-    while (left > 0 && call_output_waiting(call) < FRONT_OUTPUT_HIGH && connection_has_room(call)) {
+    while (left > 0 && call_output_waiting(call) < FRONT_OUTPUT_HIGH &&
+           connection_has_space(call)) {
         size_t size = left < piece ? left : piece;
-        memcpy(io_extend(call, size), answer->bytes.data + answer->sent, size);
+        memcpy(io_extend(call, size), pending->bytes.data + pending->sent, size);
         io_push(call);
-        answer->sent += size;
+        pending->sent += size;
         left -= size;
         call_hold(call, 0, 0);
     }
     if (left > 0) {
-        (void)call_has_room(call);
+        (void)call_await_space(call);
         return;
     }
-    answer_drop(call);
-    call_gave_all(call);
+    output_drop_held(call);
+    call_held_sent(call);
 }
 
-void answer_drop(struct call *call)
+void output_drop_held(struct call *call)
 {
     struct front *front = call->front;
-    struct answer *answer = call->answer;
-    if (answer == NULL)
+    struct held_output *pending = call->pending;
+    if (pending == NULL)
         return;
-    call->answer = NULL;
-    call_hold(call, 0, answer->held);
-    buffer_release(&answer->bytes);
-    mem_free(front->mem, answer, sizeof *answer);
+    call->pending = NULL;
+    call_hold(call, 0, pending->held);
+    buffer_release(&pending->bytes);
+    mem_free(front->mem, pending, sizeof *pending);
 }
 
 void call_write(struct call *call, struct bytes bytes)

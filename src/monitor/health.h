@@ -4,8 +4,8 @@
  *
  * Invariant: every statement about quorums comes from the current configuration's quorum predicates
  * (quorum/quorum.h) and the working links, never from counting members. */
-#ifndef SYNOD_MONITOR_VERDICT_H
-#define SYNOD_MONITOR_VERDICT_H
+#ifndef SYNOD_MONITOR_HEALTH_H
+#define SYNOD_MONITOR_HEALTH_H
 
 #include "monitor/report.h"
 #include "world/world.h"
@@ -16,7 +16,7 @@
 #define CUT_MS 5000
 #define STUCK_MS 5000 /* for a sync, and for a write */
 #define LAGGING_S 3
-#define FINDINGS_MAX 16
+#define WARNINGS_MAX 16
 
 #define MEMBER_BIT(i) ((member_set)1 << (i))
 
@@ -59,14 +59,14 @@ enum health {
     HEALTH_UNAVAILABLE, /* it cannot commit writes */
 };
 
-struct finding {
+struct warning {
     const char *kind; /* for programs: doc/operations/monitoring.md lists them */
     member_set members;
     char text[768];   /* "what: why"; the part before the colon may appear in the headline */
     char advice[768]; /* commands are enclosed in backticks */
 };
 
-struct cluster_verdict {
+struct cluster_health {
     enum health health;
     char headline[1024];
     uint32_t tolerated;   /* any set of this size may fail; a lower bound above 13 voters */
@@ -75,15 +75,15 @@ struct cluster_verdict {
     member_set differing; /* diverged, or their state differs from the majority's */
     member_set hears[MEMBERS_MAX];
     uint64_t silent_ms[MEMBERS_MAX]; /* since any other member heard it */
-    uint32_t findings_count;
-    struct finding findings[FINDINGS_MAX]; /* the most severe first */
+    uint32_t warnings_count;
+    struct warning warnings[WARNINGS_MAX]; /* the most severe first */
 };
 
-void verdict_reach(const struct view *view, struct cluster_verdict *ret_verdict);
+void health_compute(const struct view *view, struct cluster_health *ret_health);
 
-/* findings.c, for verdict.c */
+/* warnings.c, for health.c */
 /* Adds the warnings. `alive` and `hears` must be filled in first. */
-void verdict_find(const struct view *view, struct cluster_verdict *verdict);
+void health_find_warnings(const struct view *view, struct cluster_health *health);
 
 struct names {
     char text[256];

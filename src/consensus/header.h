@@ -6,8 +6,8 @@
  *     a varint each, or 11 bytes for a ballot
  *
  * Invariant: decoding returns exactly what was encoded, and rejects anything else. */
-#ifndef SYNOD_CONSENSUS_HEAD_H
-#define SYNOD_CONSENSUS_HEAD_H
+#ifndef SYNOD_CONSENSUS_HEADER_H
+#define SYNOD_CONSENSUS_HEADER_H
 
 #include "base/base.h"
 
@@ -41,57 +41,57 @@ bool ballot_is_zero(struct ballot ballot);
 void write_ballot(struct writer *w, struct ballot ballot);
 struct ballot read_ballot(struct reader *r);
 
-#define HEAD_SIZE_MAX 96
+#define HEADER_SIZE_MAX 96
 /* Rounds, terms and slots beyond this are malformed: no arithmetic on them can overflow. */
-#define HEAD_NUMBER_MAX (UINT64_MAX >> 2)
+#define HEADER_NUMBER_MAX (UINT64_MAX >> 2)
 /* Kinds from this value up are shared by all engines (quorum_lease.h). */
-#define HEAD_KIND_COMMON 64
+#define HEADER_KIND_COMMON 64
 
-enum head_type {
-    HEAD_NUMBER, /* uint64_t: a round, a term or a slot */
-    HEAD_ANY,    /* uint64_t: any number */
-    HEAD_CLOCK,  /* the same, left out of descriptions */
-    HEAD_NODE,   /* uint16_t */
-    HEAD_BALLOT, /* struct ballot: zero, classic, or fast if the format allows it */
+enum header_type {
+    HEADER_NUMBER, /* uint64_t: a round, a term or a slot */
+    HEADER_ANY,    /* uint64_t: any number */
+    HEADER_CLOCK,  /* the same, left out of descriptions */
+    HEADER_NODE,   /* uint16_t */
+    HEADER_BALLOT, /* struct ballot: zero, classic, or fast if the format allows it */
 };
 
-struct head_field {
+struct header_field {
     const char *name;
-    enum head_type type;
+    enum header_type type;
     size_t offset; /* in the structure, which begins with `uint8_t kind, flags` */
 };
 
-struct head_kind {
+struct header_kind {
     const char *name;
     uint32_t fields; /* bit mask, by index in the field table */
 };
 
-struct head_format {
+struct header_format {
     const char *flags[8]; /* from the lowest bit */
-    const struct head_field *fields;
-    const struct head_kind *kinds; /* indexed by kind; 0 is unused unless it is the only kind */
+    const struct header_field *fields;
+    const struct header_kind *kinds; /* indexed by kind; 0 is unused unless it is the only kind */
     uint8_t kinds_count;
     uint8_t heartbeat; /* the kind of the periodic heartbeat; 0: none */
     size_t size;       /* of the structure */
     bool fast_ballots;
     /* A base format whose kinds, with their fields and flags, this one inherits; NULL: none. */
-    const struct head_format *extends;
-    const struct head_format *common; /* describes the common kinds; NULL: there are none */
+    const struct header_format *extends;
+    const struct header_format *common; /* describes the common kinds; NULL: there are none */
     /* False if no correct member, in any state, could send this header. NULL accepts every
      * well-formed header. */
-    bool (*plausible)(const void *head);
+    bool (*plausible)(const void *header);
 };
 
-struct bytes head_encode(const struct head_format *format, const void *head,
-                         uint8_t buffer[HEAD_SIZE_MAX]);
-bool head_decode(const struct head_format *format, struct bytes bytes, void *ret_head);
-bool head_is_heartbeat(const struct head_format *format, struct bytes bytes);
-static inline bool head_is_common(struct bytes message)
+struct bytes header_encode(const struct header_format *format, const void *header,
+                           uint8_t buffer[HEADER_SIZE_MAX]);
+bool header_decode(const struct header_format *format, struct bytes bytes, void *ret_header);
+bool header_is_heartbeat(const struct header_format *format, struct bytes bytes);
+static inline bool header_is_common(struct bytes message)
 {
-    return message.size > 0 && message.data[0] >= HEAD_KIND_COMMON;
+    return message.size > 0 && message.data[0] >= HEADER_KIND_COMMON;
 }
 /* Prints a header for traces and transcripts: its name, each non-zero field=value, and its flags,
  * separated by spaces; or "malformed". Headers with the same text differ only in clock fields. */
-void head_describe(const struct head_format *format, struct bytes bytes, struct text *text);
+void header_describe(const struct header_format *format, struct bytes bytes, struct text *text);
 
 #endif

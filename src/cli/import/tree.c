@@ -11,7 +11,7 @@
 
 #define BATCH_BYTES_MAX ((size_t)256 * 1024) /* one more node still fits the request limit */
 
-static const struct rpc_method rpc_graft = {
+static const struct rpc_method rpc_import = {
     "/synod.v1.Tree/Graft", &synod__v1__graft_response__descriptor, "import again with --replace"};
 static const struct rpc_method rpc_leaves = {"/synod.v1.Tree/Leaves",
                                              &synod__v1__leaves_response__descriptor, NULL};
@@ -79,13 +79,13 @@ void import_flush(struct import *import)
 {
     Synod__V1__GraftRequest request = SYNOD__V1__GRAFT_REQUEST__INIT;
     /* The source's zxid may advance, even through elections, while its clients migrate. */
-    request.zxid = import->zxid + ZXID_LEAP;
+    request.zxid = import->zxid + ZXID_BUMP;
     request.nodes = import->nodes;
     request.n_nodes = import->nodes_count;
     request.sessions = import->sessions;
     request.n_sessions = import->sessions_count;
     if (import->code == EXIT_CODE_OK && request.n_nodes + request.n_sessions > 0) {
-        import->code = session_call(import->session, &rpc_graft, &request.base);
+        import->code = session_call(import->session, &rpc_import, &request.base);
         import_progress(import);
     }
     import->nodes_count = import->sessions_count = 0;

@@ -23,19 +23,19 @@
  * others, and are committed only by a leader, or because their sender has delivered them. */
 #include "consensus/raft/raft.h"
 
-#define LOAN_BYTES_MAX (4u << 20) /* per PreVote; the next one shows the progress */
+#define REPAIR_BYTES_MAX (4u << 20) /* per PreVote; the next one shows the progress */
 
-void raft_lend(struct raft *p, uint16_t to, const struct raft_message *question, struct effects *fx)
+void raft_repair(struct raft *p, uint16_t to, const struct raft_message *query, struct effects *fx)
 {
     struct raft_message message = raft_compose(p, RAFT_LEND);
     uint64_t bytes = 0;
     message.last = p->log.last;
     message.last_term = term_log_last_term(&p->history);
-    message.slot = 1 + term_log_common(&p->history, question->slot, question->log_term,
-                                       question->delivered_upto);
+    message.slot =
+        1 + term_log_common(&p->history, query->slot, query->log_term, query->delivered_upto);
     if (message.slot <= p->log.base)
         return; /* the candidate fetches committed slots before it asks again */
-    for (; message.slot <= p->log.last && bytes < LOAN_BYTES_MAX && local_may_add(&p->my, fx);
+    for (; message.slot <= p->log.last && bytes < REPAIR_BYTES_MAX && local_may_add(&p->my, fx);
          message.slot++) {
         const struct window_cell *cell = window_find(&p->log, message.slot);
         message.log_term = cell->term;
@@ -46,25 +46,25 @@ void raft_lend(struct raft *p, uint16_t to, const struct raft_message *question,
 }
 
 /* Appends the entry, and discards any that conflict with it. */
-static bool loan_take(struct raft *p, const struct raft_message *message, struct blob *entry,
-                      struct effects *fx)
+static bool repair_take(struct raft *p, const struct raft_message *message, struct blob *entry,
+                        struct effects *fx)
 {
     if (message->slot <= p->history.verified) {
         /* This term's leader was told that a different entry is here, and may rely on that. Move to
          * a new term, which that leader sees before anything else from this member. */
-        if (p->term >= HEAD_NUMBER_MAX)
+        if (p->term >= HEADER_NUMBER_MAX)
             return false;
         raft_adopt_term(p, p->term + 1, fx);
     }
     ensure(message->slot > p->history.verified);
-    if (!term_log_make_room(&p->history, message->slot))
+    if (!term_log_make_space(&p->history, message->slot))
         return false;
     raft_append(p, message->log_term, entry, fx);
     return true;
 }
 
-void raft_on_lend(struct raft *p, const struct raft_message *message, struct blob *entry,
-                  struct effects *fx)
+void raft_on_repair(struct raft *p, const struct raft_message *message, struct blob *entry,
+                    struct effects *fx)
 {
     bool free_to = p->election.phase <= PHASE_PRE_CANDIDATE && p->election.leader == NODE_NONE &&
                    term_log_may_vote(&p->history);
@@ -74,7 +74,7 @@ void raft_on_lend(struct raft *p, const struct raft_message *message, struct blo
         term_log_term(&p->history, message->slot - 1) != message->prev_term)
         return;
     if (term_log_term(&p->history, message->slot) != message->log_term) {
-        if (!loan_take(p, message, entry, fx))
+        if (!repair_take(p, message, entry, fx))
             return;
         election_retry(&p->election, &p->my, message->slot == message->last);
     }

@@ -9,14 +9,14 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-int disk_remains_open(int root, const char *name)
+int disk_remnants_open(int root, const char *name)
 {
     int file = openat(root, name, O_WRONLY | O_NONBLOCK | O_NOFOLLOW | O_CLOEXEC);
     if (file < 0)
         return -1;
     struct stat stat;
     if (fstat(file, &stat) == 0 && S_ISREG(stat.st_mode) &&
-        (uint64_t)stat.st_size > DISK_REMAINS_PIECE)
+        (uint64_t)stat.st_size > DISK_REMNANTS_PIECE)
         return file;
     close(file);
     return -1;
@@ -33,39 +33,39 @@ static bool is_ours_alone(int file, uint64_t *ret_size)
     return fcntl(file, F_SETLEASE, F_WRLCK) == 0 && fcntl(file, F_SETLEASE, F_UNLCK) == 0;
 }
 
-void disk_remains_take(struct disk_remains *remains, int file)
+void disk_remnants_take(struct disk_remnants *remnants, int file)
 {
     uint64_t size;
-    if (remains->count == DISK_REMAINS_MAX || !is_ours_alone(file, &size))
+    if (remnants->count == DISK_REMNANTS_MAX || !is_ours_alone(file, &size))
         close(file);
     else
-        remains->list[remains->count++] = (struct disk_remnant){file, size};
+        remnants->list[remnants->count++] = (struct disk_remnant){file, size};
 }
 
-uint64_t disk_remains_due(const struct disk_remains *remains)
+uint64_t disk_remnants_due(const struct disk_remnants *remnants)
 {
-    return remains->count > 0 ? remains->due_ns : UINT64_MAX;
+    return remnants->count > 0 ? remnants->due_ns : UINT64_MAX;
 }
 
-static void remove_first(struct disk_remains *remains)
+static void remove_first(struct disk_remnants *remnants)
 {
-    close(remains->list[0].file);
-    remains->count--;
-    memmove(remains->list, remains->list + 1, remains->count * sizeof remains->list[0]);
+    close(remnants->list[0].file);
+    remnants->count--;
+    memmove(remnants->list, remnants->list + 1, remnants->count * sizeof remnants->list[0]);
 }
 
-void disk_remains_step(struct disk_remains *remains, uint64_t now_ns)
+void disk_remnants_step(struct disk_remnants *remnants, uint64_t now_ns)
 {
-    struct disk_remnant *first = &remains->list[0];
-    remains->due_ns = now_ns + DISK_REMAINS_PAUSE_NS;
-    first->size -= first->size < DISK_REMAINS_PIECE ? first->size : DISK_REMAINS_PIECE;
+    struct disk_remnant *first = &remnants->list[0];
+    remnants->due_ns = now_ns + DISK_REMNANTS_PAUSE_NS;
+    first->size -= first->size < DISK_REMNANTS_PIECE ? first->size : DISK_REMNANTS_PIECE;
     /* If truncation fails, closing frees the file in one piece. */
     if (ftruncate(first->file, (off_t)first->size) != 0 || first->size == 0)
-        remove_first(remains);
+        remove_first(remnants);
 }
 
-void disk_remains_release(struct disk_remains *remains)
+void disk_remnants_release(struct disk_remnants *remnants)
 {
-    while (remains->count > 0)
-        remove_first(remains);
+    while (remnants->count > 0)
+        remove_first(remnants);
 }

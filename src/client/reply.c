@@ -10,45 +10,45 @@
 #include <stdlib.h>
 
 #define BLOCK_MIN 512
-#define PILE_MAX ((size_t)1 << 30) /* 2 bytes on the wire can decode to 100 */
+#define POOL_MAX ((size_t)1 << 30) /* 2 bytes on the wire can decode to 100 */
 #define DEPTH_MAX 32
 
-struct pile_block {
-    struct pile_block *next;
+struct pool_block {
+    struct pool_block *next;
     size_t left;
     alignas(8) char data[];
 };
 
-static bool pile_grow(struct pile *pile, size_t size)
+static bool pool_grow(struct pool *pool, size_t size)
 {
-    size += BLOCK_MIN + pile->size / 4;
-    struct pile_block *block =
-        pile->size + size > PILE_MAX ? NULL : calloc(1, sizeof *block + size);
+    size += BLOCK_MIN + pool->size / 4;
+    struct pool_block *block =
+        pool->size + size > POOL_MAX ? NULL : calloc(1, sizeof *block + size);
     if (block == NULL)
         return false;
-    block->next = pile->blocks;
+    block->next = pool->blocks;
     block->left = size / 8 * 8;
-    pile->blocks = block;
-    pile->size += size;
+    pool->blocks = block;
+    pool->size += size;
     return true;
 }
 
-void *pile_array(struct pile *pile, size_t count, size_t size)
+void *pool_array(struct pool *pool, size_t count, size_t size)
 {
     size_t need = (count * size + 8) / 8 * 8;
-    bool fits = pile->blocks != NULL && need <= pile->blocks->left;
-    if (count > PILE_MAX / size || (!fits && !pile_grow(pile, need))) {
-        pile->failed = true;
+    bool fits = pool->blocks != NULL && need <= pool->blocks->left;
+    if (count > POOL_MAX / size || (!fits && !pool_grow(pool, need))) {
+        pool->failed = true;
         return NULL;
     }
-    pile->blocks->left -= need;
-    return pile->blocks->data + pile->blocks->left;
+    pool->blocks->left -= need;
+    return pool->blocks->data + pool->blocks->left;
 }
 
-ProtobufCBinaryData pile_join(struct pile *pile, struct synod_bytes bytes, const char *tail)
+ProtobufCBinaryData pool_join(struct pool *pool, struct synod_bytes bytes, const char *tail)
 {
     size_t more = strlen(tail);
-    uint8_t *copy = pile_array(pile, bytes.size + more, 1);
+    uint8_t *copy = pool_array(pool, bytes.size + more, 1);
     if (copy == NULL)
         return to_wire(synod_text(""));
     memcpy(copy, to_wire(bytes).data, bytes.size);
@@ -56,14 +56,14 @@ ProtobufCBinaryData pile_join(struct pile *pile, struct synod_bytes bytes, const
     return (ProtobufCBinaryData){bytes.size + more, copy};
 }
 
-void pile_release(struct pile *pile)
+void pool_release(struct pool *pool)
 {
-    while (pile->blocks != NULL) {
-        struct pile_block *next = pile->blocks->next;
-        free(pile->blocks);
-        pile->blocks = next;
+    while (pool->blocks != NULL) {
+        struct pool_block *next = pool->blocks->next;
+        free(pool->blocks);
+        pool->blocks = next;
     }
-    *pile = (struct pile){0};
+    *pool = (struct pool){0};
 }
 
 /* Skips one field; returns its type if it is a message. */
@@ -86,7 +86,7 @@ read_field(struct reader *reader, const ProtobufCMessageDescriptor *type, struct
     return field != NULL && field->type == PROTOBUF_C_TYPE_MESSAGE ? field->descriptor : NULL;
 }
 
-bool parcel_is_shallow(const ProtobufCMessageDescriptor *type, struct bytes message)
+bool message_is_shallow(const ProtobufCMessageDescriptor *type, struct bytes message)
 {
     const ProtobufCMessageDescriptor *types[DEPTH_MAX] = {type};
     struct reader readers[DEPTH_MAX] = {reader_of(message)};
@@ -105,56 +105,56 @@ bool parcel_is_shallow(const ProtobufCMessageDescriptor *type, struct bytes mess
     return true;
 }
 
-static void *on_alloc(void *pile, size_t size)
+static void *on_alloc(void *pool, size_t size)
 {
-    return pile_array(pile, size, 1);
+    return pool_array(pool, size, 1);
 }
 
-static void on_free(void *pile, void *at)
+static void on_free(void *pool, void *at)
 {
-    (void)pile;
+    (void)pool;
     (void)at;
 }
 
 /* Every response begins with its header. */
-static bool unpack(struct parcel *parcel, const ProtobufCMessageDescriptor *type,
+static bool unpack(struct reply *reply, const ProtobufCMessageDescriptor *type,
                    struct bytes message)
 {
-    ProtobufCAllocator allocator = {on_alloc, on_free, &parcel->pile};
-    if (parcel_is_shallow(type, message))
-        parcel->response = protobuf_c_message_unpack(type, &allocator, message.size, message.data);
-    const Etcdserverpb__CompactionResponse *any = parcel->response;
+    ProtobufCAllocator allocator = {on_alloc, on_free, &reply->pool};
+    if (message_is_shallow(type, message))
+        reply->response = protobuf_c_message_unpack(type, &allocator, message.size, message.data);
+    const Etcdserverpb__CompactionResponse *any = reply->response;
     if (any == NULL || any->header == NULL)
         return false;
-    parcel->view.revision = any->header->revision;
-    parcel->view.cluster_id = any->header->cluster_id;
-    parcel->view.member_id = any->header->member_id;
-    parcel->view.term = any->header->raft_term;
+    reply->view.revision = any->header->revision;
+    reply->view.cluster_id = any->header->cluster_id;
+    reply->view.member_id = any->header->member_id;
+    reply->view.term = any->header->raft_term;
     return any->header->revision < INT64_MAX; /* callers add 1 */
 }
 
-struct parcel *parcel_decode(const ProtobufCMessageDescriptor *type, struct bytes message)
+struct reply *reply_decode(const ProtobufCMessageDescriptor *type, struct bytes message)
 {
-    struct pile pile = {0};
-    struct parcel *parcel = pile_array(&pile, 1, sizeof *parcel);
-    if (parcel == NULL)
+    struct pool pool = {0};
+    struct reply *reply = pool_array(&pool, 1, sizeof *reply);
+    if (reply == NULL)
         return NULL;
-    *parcel = (struct parcel){.view = {.message = "", .bytes.data = ""}, .pile = pile};
-    list_init(&parcel->link);
+    *reply = (struct reply){.view = {.message = "", .bytes.data = ""}, .pool = pool};
+    list_init(&reply->link);
     struct synod_bytes whole = {(const char *)message.data, message.size};
     if (type == NULL)
-        parcel->view.bytes = from_wire(pile_join(&parcel->pile, whole, ""));
-    if (!parcel->pile.failed && (type == NULL || unpack(parcel, type, message)))
-        return parcel;
-    parcel_free(parcel);
+        reply->view.bytes = from_wire(pool_join(&reply->pool, whole, ""));
+    if (!reply->pool.failed && (type == NULL || unpack(reply, type, message)))
+        return reply;
+    reply_free(reply);
     return NULL;
 }
 
-void parcel_free(struct parcel *parcel)
+void reply_free(struct reply *reply)
 {
-    if (parcel == NULL)
+    if (reply == NULL)
         return;
-    struct pile pile = parcel->pile; /* a copy: the reply itself is in the pool */
-    list_remove(&parcel->link);
-    pile_release(&pile);
+    struct pool pool = reply->pool; /* a copy: the reply itself is in the pool */
+    list_remove(&reply->link);
+    pool_release(&pool);
 }

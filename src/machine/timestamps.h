@@ -7,31 +7,32 @@
  *
  * Invariant: timestamps never decrease as revisions increase. A batch from a clock that is behind
  * gets the timestamp of the previous batch, and the difference is added to its uncertainty. */
-#ifndef SYNOD_MACHINE_MOMENTS_H
-#define SYNOD_MACHINE_MOMENTS_H
+#ifndef SYNOD_MACHINE_TIMESTAMPS_H
+#define SYNOD_MACHINE_TIMESTAMPS_H
 
 #include "machine/machine.h"
 
-struct moment {
+struct timestamp {
     int64_t revision;
     uint64_t ms;             /* since 1970 */
     uint64_t uncertainty_ms; /* bound on the distance from the true time; 0: unknown */
 };
 
 /* Returns false if the revision is in the future, or its timestamp is not kept. */
-bool moment_of(const struct machine *machine, int64_t revision, struct moment *ret_moment);
+bool timestamp_of(const struct machine *machine, int64_t revision, struct timestamp *ret_timestamp);
 /* The last revision whose timestamp is at most `ms`. Returns false if timestamps are not kept that
  * far back. */
-bool moment_as_of(const struct machine *machine, uint64_t ms, int64_t *ret_revision);
-/* No future revision will have an earlier timestamp, so moment_as_of is final for earlier times. */
-uint64_t moments_closed(const struct machine *machine);
+bool timestamp_as_of(const struct machine *machine, uint64_t ms, int64_t *ret_revision);
+/* No future revision will have an earlier timestamp, so timestamp_as_of is final for earlier times.
+ */
+uint64_t timestamps_closed(const struct machine *machine);
 
 /* Called before a batch is applied, so that its result callbacks already see earlier times as
  * closed. */
-void moments_open(struct machine *machine, const struct batch_header *header);
+void timestamps_open(struct machine *machine, const struct batch_header *header);
 /* The revisions so far were made elsewhere, so their timestamps are unknown. */
-void moments_forget(struct machine *machine);
+void timestamps_forget(struct machine *machine);
 /* Called after the batch was applied. `before` is the store's revision before the batch. */
-void moments_note(struct machine *machine, const struct batch_header *header, int64_t before);
+void timestamps_note(struct machine *machine, const struct batch_header *header, int64_t before);
 
 #endif

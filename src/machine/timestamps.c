@@ -9,7 +9,7 @@
 #define DROP_MAX 64u /* the most compacted runs that are deleted when a new one begins */
 
 struct run {
-    struct moment at; /* of the batch that was read last, with its last revision */
+    struct timestamp at; /* of the batch that was read last, with its last revision */
     struct reader rest;
 };
 
@@ -44,11 +44,11 @@ static bool run_before(const struct machine *machine, uint64_t ms, uint64_t revi
                        struct row *ret_row)
 {
     uint8_t storage[KEY_SIZE];
-    return keyspace_seek_before(machine->keyspaces[KEYSPACE_MOMENTS], key_of(storage, ms, revision),
-                                ret_row);
+    return keyspace_seek_before(machine->keyspaces[KEYSPACE_TIMESTAMPS],
+                                key_of(storage, ms, revision), ret_row);
 }
 
-bool moment_as_of(const struct machine *machine, uint64_t ms, int64_t *ret_revision)
+bool timestamp_as_of(const struct machine *machine, uint64_t ms, int64_t *ret_revision)
 {
     struct row row;
     if (!run_before(machine, ms, UINT64_MAX, &row))
@@ -62,7 +62,7 @@ bool moment_as_of(const struct machine *machine, uint64_t ms, int64_t *ret_revis
 
 /* Timestamps and revisions increase together, so a binary search on the time finds the last run
  * that begins before the revision. */
-bool moment_of(const struct machine *machine, int64_t revision, struct moment *ret_moment)
+bool timestamp_of(const struct machine *machine, int64_t revision, struct timestamp *ret_timestamp)
 {
     struct row row;
     uint64_t ms = 0;
@@ -74,16 +74,16 @@ bool moment_of(const struct machine *machine, int64_t revision, struct moment *r
         return false;
     for (struct run run = run_of(&row); run_next(&run);) {
         if (run.at.revision >= revision) {
-            *ret_moment = (struct moment){revision, run.at.ms, run.at.uncertainty_ms};
+            *ret_timestamp = (struct timestamp){revision, run.at.ms, run.at.uncertainty_ms};
             return true;
         }
     }
     return false;
 }
 
-uint64_t moments_closed(const struct machine *machine)
+uint64_t timestamps_closed(const struct machine *machine)
 {
-    return machine->moment_ms;
+    return machine->timestamp_ms;
 }
 
 static void drop_compacted(struct keyspace *runs, int64_t compacted)
@@ -97,9 +97,10 @@ static void drop_compacted(struct keyspace *runs, int64_t compacted)
     }
 }
 
-static void append(struct machine *machine, const struct row *last, const struct moment *moment)
+static void append(struct machine *machine, const struct row *last,
+                   const struct timestamp *timestamp)
 {
-    struct keyspace *runs = machine->keyspaces[KEYSPACE_MOMENTS];
+    struct keyspace *runs = machine->keyspaces[KEYSPACE_TIMESTAMPS];
     uint8_t key[KEY_SIZE];
     uint8_t value[RUN_BYTES + 3 * VARINT_SIZE_MAX];
     struct writer w = writer_of(value, sizeof value);
@@ -111,42 +112,43 @@ static void append(struct machine *machine, const struct row *last, const struct
         drop_compacted(runs, store_compacted(machine->store));
     else
         write_bytes(&w, last->value);
-    write_varint(&w, (uint64_t)moment->revision - (uint64_t)run.at.revision);
-    write_varint(&w, moment->ms - run.at.ms);
-    write_varint(&w, moment->uncertainty_ms);
+    write_varint(&w, (uint64_t)timestamp->revision - (uint64_t)run.at.revision);
+    write_varint(&w, timestamp->ms - run.at.ms);
+    write_varint(&w, timestamp->uncertainty_ms);
     keyspace_put(runs, full ? key_of(key, run.at.ms, (uint64_t)run.at.revision) : last->key,
                  writer_bytes(&w));
 }
 
-void moments_open(struct machine *machine, const struct batch_header *header)
+void timestamps_open(struct machine *machine, const struct batch_header *header)
 {
-    struct keyspace *runs = machine->keyspaces[KEYSPACE_MOMENTS];
-    if (header->wall_ms > machine->moment_ms)
-        machine->moment_ms = header->wall_ms;
+    struct keyspace *runs = machine->keyspaces[KEYSPACE_TIMESTAMPS];
+    if (header->wall_ms > machine->timestamp_ms)
+        machine->timestamp_ms = header->wall_ms;
     if (keyspace_rows(runs) > 0)
         return;
     /* Timestamps before the first run are unknown, unless the store was never written. */
     uint64_t revision = (uint64_t)store_revision(machine->store);
     uint8_t key[KEY_SIZE];
-    keyspace_put(runs, key_of(key, revision == 1 ? 0 : machine->moment_ms, revision), BYTES_EMPTY);
-}
-
-void moments_forget(struct machine *machine)
-{
-    struct keyspace *runs = machine->keyspaces[KEYSPACE_MOMENTS];
-    uint8_t key[KEY_SIZE];
-    for (struct row row; keyspace_seek(runs, BYTES_EMPTY, &row);)
-        keyspace_delete(runs, row.key);
-    keyspace_put(runs, key_of(key, machine->moment_ms, (uint64_t)store_revision(machine->store)),
+    keyspace_put(runs, key_of(key, revision == 1 ? 0 : machine->timestamp_ms, revision),
                  BYTES_EMPTY);
 }
 
-void moments_note(struct machine *machine, const struct batch_header *header, int64_t before)
+void timestamps_forget(struct machine *machine)
 {
-    struct moment moment = {store_revision(machine->store), machine->moment_ms, 0};
+    struct keyspace *runs = machine->keyspaces[KEYSPACE_TIMESTAMPS];
+    uint8_t key[KEY_SIZE];
+    for (struct row row; keyspace_seek(runs, BYTES_EMPTY, &row);)
+        keyspace_delete(runs, row.key);
+    keyspace_put(runs, key_of(key, machine->timestamp_ms, (uint64_t)store_revision(machine->store)),
+                 BYTES_EMPTY);
+}
+
+void timestamps_note(struct machine *machine, const struct batch_header *header, int64_t before)
+{
+    struct timestamp timestamp = {store_revision(machine->store), machine->timestamp_ms, 0};
     struct row last;
     if (header->uncertainty_ms != 0)
-        moment.uncertainty_ms = header->uncertainty_ms + (moment.ms - header->wall_ms);
-    if (moment.revision != before && run_before(machine, UINT64_MAX, 0, &last))
-        append(machine, &last, &moment);
+        timestamp.uncertainty_ms = header->uncertainty_ms + (timestamp.ms - header->wall_ms);
+    if (timestamp.revision != before && run_before(machine, UINT64_MAX, 0, &last))
+        append(machine, &last, &timestamp);
 }

@@ -13,7 +13,7 @@ enum shape {
     SHAPE_RANGE,
     SHAPE_PUT,
     SHAPE_COMPARE,
-    SHAPE_LINE, /* a lock or an election: the keys that begin with its name and a slash */
+    SHAPE_LOCK, /* a lock or an election: the keys that begin with its name and a slash */
     SHAPE_BARRIER,
     SHAPE_TXN,
     SHAPE_OPERATION,
@@ -28,7 +28,7 @@ static const struct {
     [SHAPE_RANGE] = {1, 2, .lease = 0},
     [SHAPE_PUT] = {1, .lease = 3},
     [SHAPE_COMPARE] = {3, 64, .lease = 0},
-    [SHAPE_LINE] = {1, .lease = 2},
+    [SHAPE_LOCK] = {1, .lease = 2},
     [SHAPE_BARRIER] = {1, .lease = 2},
     [SHAPE_TXN] = {.nested = {[1] = SHAPE_COMPARE, SHAPE_OPERATION, SHAPE_OPERATION}},
     [SHAPE_OPERATION] = {.nested = {[1] = SHAPE_RANGE, SHAPE_PUT, SHAPE_RANGE, SHAPE_TXN}},
@@ -43,8 +43,8 @@ static enum shape shape_of(const char *path)
     } methods[] = {
         {"/etcdserverpb.KV/Range", SHAPE_RANGE},     {"/etcdserverpb.KV/Put", SHAPE_PUT},
         {"/etcdserverpb.KV/Txn", SHAPE_TXN},         {"/etcdserverpb.KV/DeleteRange", SHAPE_RANGE},
-        {"/etcdserverpb.Watch/Watch", SHAPE_WATCH},  {"/synod.v1.Lock/Acquire", SHAPE_LINE},
-        {"/synod.v1.Barrier/Arrive", SHAPE_BARRIER}, {"/v3electionpb.Election/Observe", SHAPE_LINE},
+        {"/etcdserverpb.Watch/Watch", SHAPE_WATCH},  {"/synod.v1.Lock/Acquire", SHAPE_LOCK},
+        {"/synod.v1.Barrier/Arrive", SHAPE_BARRIER}, {"/v3electionpb.Election/Observe", SHAPE_LOCK},
     };
     for (size_t i = 0; path != NULL && i < COUNT_OF(methods); i++) {
         if (strcmp(path, methods[i].path) == 0)
@@ -61,25 +61,25 @@ static size_t common_size(struct bytes a, struct bytes b)
     return size;
 }
 
-void reach_add(struct reach *reach, struct bytes prefix)
+void scope_add(struct scope *scope, struct bytes prefix)
 {
-    if (reach->known) {
-        reach->size = common_size(reach_bytes(reach), prefix);
+    if (scope->known) {
+        scope->size = common_size(scope_bytes(scope), prefix);
         return;
     }
-    reach->known = true;
-    reach->size = min_u64(prefix.size, sizeof reach->prefix);
-    if (reach->size > 0)
-        memcpy(reach->prefix, prefix.data, reach->size);
+    scope->known = true;
+    scope->size = min_u64(prefix.size, sizeof scope->prefix);
+    if (scope->size > 0)
+        memcpy(scope->prefix, prefix.data, scope->size);
 }
 
-void reach_add_line(struct reach *reach, struct bytes name)
+void scope_add_lock(struct scope *scope, struct bytes name)
 {
-    struct reach line = {0};
-    reach_add(&line, name);
+    struct scope line = {0};
+    scope_add(&line, name);
     if (line.size < sizeof line.prefix)
         line.prefix[line.size++] = '/';
-    reach_add(reach, reach_bytes(&line));
+    scope_add(scope, scope_bytes(&line));
 }
 
 /* The longest prefix of `key` that every key of the range begins with. */
@@ -130,17 +130,17 @@ static enum shape read_field(struct frame *frame, struct bytes *ret_body)
     return number < COUNT_OF(shapes[0].nested) ? shapes[frame->shape].nested[number] : SHAPE_NONE;
 }
 
-struct reach reach_of(const char *path, struct bytes request,
+struct scope scope_of(const char *path, struct bytes request,
                       void (*on_lease)(void *owner, int64_t id), void *owner)
 {
-    struct reach reach = {0};
+    struct scope scope = {0};
     struct frame frames[DEPTH_MAX];
     frames[0] = (struct frame){reader_of(request), .shape = shape_of(path)};
     for (size_t depth = frames[0].shape != SHAPE_NONE; depth > 0;) {
         struct frame *frame = &frames[depth - 1];
         struct bytes body = BYTES_EMPTY;
         if (frame->reader.failed || depth == DEPTH_MAX)
-            return (struct reach){0};
+            return (struct scope){0};
         if (reader_left(&frame->reader) > 0) {
             enum shape shape = read_field(frame, &body);
             if (shape != SHAPE_NONE)
@@ -148,12 +148,12 @@ struct reach reach_of(const char *path, struct bytes request,
             continue;
         }
         depth--;
-        if (frame->shape == SHAPE_LINE)
-            reach_add_line(&reach, frame->key);
+        if (frame->shape == SHAPE_LOCK)
+            scope_add_lock(&scope, frame->key);
         else if (shapes[frame->shape].key != 0)
-            reach_add(&reach, range_prefix(frame->key, frame->end));
+            scope_add(&scope, range_prefix(frame->key, frame->end));
         if (frame->lease != 0 && on_lease != NULL)
             on_lease(owner, frame->lease);
     }
-    return reach;
+    return scope;
 }
