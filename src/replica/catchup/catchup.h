@@ -30,8 +30,9 @@ bool source_sends_snapshot(const struct replica *r);
 void retention_init(struct replica *r);
 /* Makes this the newest snapshot (r->snapshot). */
 void retention_publish(struct replica *r, const struct snapshot_info *info);
-/* The log before the newest snapshot may go once this record is durable; 0: it must stay. */
-void retention_trim_after(struct replica *r, uint64_t lsn);
+/* The log before the newest snapshot and before record `first` may go once record `lsn` is durable.
+ * If `lsn` is 0, it must stay. */
+void retention_trim_after(struct replica *r, uint64_t first, uint64_t lsn);
 void retention_on_durable(struct replica *r, uint64_t lsn);
 void retention_tick(struct replica *r);
 

@@ -12,6 +12,7 @@
 struct retention {
     uint64_t older_slot;  /* of the snapshot before the newest, until it is removed; 0: none */
     uint64_t restate_lsn; /* the log is trimmed once this record is durable; 0: no trim is due */
+    uint64_t keep_lsn;    /* the first record that was written again; the trim spares it */
     uint64_t pinned_lsn;  /* restate_lsn of a trim that a pin held back; 0: none */
 };
 
@@ -28,10 +29,11 @@ void retention_publish(struct replica *r, const struct snapshot_info *info)
     source_on_published(r, SNAPSHOTS_KEPT);
 }
 
-void retention_trim_after(struct replica *r, uint64_t lsn)
+void retention_trim_after(struct replica *r, uint64_t first, uint64_t lsn)
 {
     /* The trim must spare the last metadata record, and the promises of the engine. */
-    ensure(lsn == 0 || (lsn <= metadata_lsn(r) && r->engine_started));
+    ensure(lsn == 0 || (first <= lsn && lsn <= metadata_lsn(r) && r->engine_started));
+    r->retention->keep_lsn = first;
     r->retention->restate_lsn = lsn;
     r->retention->pinned_lsn = 0;
 }
@@ -45,7 +47,7 @@ void retention_on_durable(struct replica *r, uint64_t lsn)
     ensure(s->restate_lsn <= journal_durable(r->journal));
     uint64_t keep =
         r->config.log_keep_bytes != 0 ? r->config.log_keep_bytes : LOG_KEEP_BYTES_DEFAULT;
-    journal_trim(r->journal, source_trim_slot(r), s->restate_lsn, keep);
+    journal_trim(r->journal, source_trim_slot(r), s->keep_lsn, keep);
     s->pinned_lsn = source_trim_slot(r) < r->snapshot.slot ? s->restate_lsn : 0;
     s->restate_lsn = 0;
 }

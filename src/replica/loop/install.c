@@ -46,10 +46,11 @@ void install_notify_engine(struct replica *r)
  * engine that has not started writes nothing, and its promises keep the old log in place. */
 static void publish(struct replica *r, const struct snapshot_info *info)
 {
+    uint64_t first = journal_last(r->journal) + 1;
     retention_publish(r, info);
     install_notify_engine(r);
     uint64_t restated = metadata_write(r);
-    retention_trim_after(r, r->engine_started ? restated : 0);
+    retention_trim_after(r, first, r->engine_started ? restated : 0);
     journal_flush(r->journal);
 }
 
