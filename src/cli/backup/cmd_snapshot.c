@@ -4,6 +4,8 @@
 #include "consensus/engine.h"
 #include "service/shard/command.h"
 
+#include <libgen.h>
+
 static const struct option flags[] = {
     {"data-dir", OPTION_STRING, .group = "Restore", .hint = "DIR",
      .help = "data directory to create (default NAME.etcd)"},
@@ -109,6 +111,20 @@ static enum exit_code receive(struct session *session, struct saver *saver)
     return code;
 }
 
+/* Syncs the new name, because `synod backup` goes on to delete older backups. Some file systems
+ * cannot sync a directory, which is no reason to fail. Overwrites `from`. */
+static int rename_durably(char *from, const char *to)
+{
+    if (rename(from, to) != 0)
+        return -1;
+    int directory = open(dirname(from), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (directory >= 0) {
+        (void)fsync(directory);
+        close(directory);
+    }
+    return 0;
+}
+
 static enum exit_code save_file(struct session *session, const char *path, uint64_t *ret_size)
 {
     char beside[4096];
@@ -125,7 +141,7 @@ static enum exit_code save_file(struct session *session, const char *path, uint6
     } else {
         code = receive(session, &saver);
         if (code == EXIT_CODE_OK &&
-            (fflush(saver.file) != 0 || fsync(fd) != 0 || rename(beside, path) != 0))
+            (fflush(saver.file) != 0 || fsync(fd) != 0 || rename_durably(beside, path) != 0))
             saver.error = errno;
         fclose(saver.file);
         if (code != EXIT_CODE_OK || saver.error != 0)
