@@ -80,7 +80,6 @@ static bool drop_kinds(struct shrink *s)
                                         "pause",
                                         "wipe",
                                         "old",
-                                        "production_log",
                                         "direct_acks",
                                         "local_reads",
                                         "adaptive",
