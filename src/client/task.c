@@ -115,7 +115,9 @@ void task_orphan(struct synod_task *task)
     announce(task);
 }
 
-/* Requests that have waited for the lease go on without it. */
+/* Unregisters a task that keeps a lease alive. Requests may be blocked until that lease has
+ * followed its keys to another cluster (lease.c). That will no longer happen, so this wakes
+ * them. */
 static void leave_leases(struct synod_task *task)
 {
     if (!list_empty(&task->lease_link))
@@ -166,7 +168,9 @@ static void end_one(struct synod_task *task, enum synod_status status, int code,
                                      .grpc_code = code,
                                      .message = task->message,
                                      .bytes.data = ""};
-    if (task->give_back != NULL && !list_empty(&task->replies)) /* hide an unread grant */
+    /* give_back is set while the task holds a lease or a lock. That is now lost, so an unread reply
+     * that reports it as held is taken off the queue. */
+    if (task->give_back != NULL && !list_empty(&task->replies))
         task_keep(task, container_of(task->replies.next, struct reply, link));
     task->over = true;
     task->held_until_ms = 0;

@@ -1,7 +1,7 @@
 /* The replicated state machine. It is deterministic: it applies log entries in slot order, and
  * executes their commands on the store and the services. It also keeps the cluster's own state: the
- * sessions of the proposing members, the configuration, the lessor, alarms and digests. See
- * README.md.
+ * sessions of the proposing members, the configuration, the lessor (the member that expires
+ * leases), alarms and digests. See README.md.
  *
  * An entry is a batch: a header {origin, incarnation, sequence, wall clock} followed by commands.
  *
@@ -116,8 +116,8 @@ struct store *machine_store(struct machine *machine);
 struct keyspace *machine_keyspace(const struct machine *machine, unsigned id);
 /* The memory that all keyspaces use, in bytes. It counts against the quota, like the store's. */
 uint64_t machine_keyspaces_size(const struct machine *machine);
-/* Returns whether any service has rows in its keyspace. If not, nothing depends on the log
- * clock. */
+/* Returns whether any service has rows in its keyspace. If not, nothing depends on the log clock
+ * (replicated time). */
 bool machine_needs_time(const struct machine *machine);
 /* The sequence of the last batch applied of that origin and incarnation; 0: none. */
 uint64_t machine_session(const struct machine *machine, uint16_t origin, uint64_t incarnation);
@@ -194,8 +194,8 @@ uint64_t machine_invalid_batches(const struct machine *machine);
  * a crafted snapshot could violate them. */
 void machine_check(const struct machine *machine);
 
-/* Saves a snapshot of the current slot, including the store, in slices. The calls work like the
- * store's. */
+/* Saves a snapshot of the current slot, including the store, in bounded steps. The calls work like
+ * the store's. */
 struct machine_saver;
 struct machine_saver *machine_save(struct machine *machine);
 bool machine_save_next(struct machine_saver *saver, struct buffer *slice);

@@ -23,7 +23,8 @@ struct command_type {
     enum refusal (*check)(const struct command *command);
     /* Called only while authentication is enabled. NULL: authorize_administration. */
     enum refusal (*authorize)(const struct authority *authority, const struct command *command);
-    /* The keys and leases that it touches besides its operation, for the fence. NULL: none. */
+    /* The keys and leases that it touches besides its operation, to check for moved prefixes. NULL:
+     * none. */
     struct footprint (*footprint)(const struct command *command, struct arena *arena);
     /* The most bytes that the command can add. With NULL or 0, it is accepted even when the quota
      * is used up. */

@@ -8,8 +8,8 @@
 #define REPORTS_PER_MEMBER 4u
 #define REPORTS_MAX 256u
 
-/* Members, alarms, the lessor and digest reports. The arrays are small, so they are simply kept
- * sorted. */
+/* Members, alarms, the lessor (the member that expires leases) and digest reports. The arrays are
+ * small, so they are simply kept sorted. */
 struct cluster {
     struct command_member *members; /* by id; each has one allocation for its strings */
     uint32_t members_count;

@@ -3,7 +3,8 @@
  *
  * A service has no data while the cluster version is below its own. Its command therefore has the
  * same outcome on a new machine with the same users and members, which is cheap to make. Only the
- * store is too large to copy, so a command that depends on it has a `foresee` hook. */
+ * store is too large to copy, so a command that depends on it has a `foresee` hook, which predicts
+ * the refusal from the real store. */
 #include "machine/trial.h"
 
 #include "machine/state.h"

@@ -20,10 +20,12 @@ struct proxy_urls {
 struct proxy_config {
     uv_loop_t *loop;
     struct log *log;
-    struct proxy_urls endpoints;
-    struct proxy_urls etcd; /* that is being imported into that cluster; may be empty */
+    struct proxy_urls endpoints; /* the members of the cluster */
+    struct proxy_urls etcd; /* --from-etcd: gets the calls until its import is done; may be empty */
     struct net_tls_config endpoints_tls;
-    struct bytes prefix; /* whose moves it follows; empty: only those of all keys */
+    /* The proxy follows this key prefix when it moves to another cluster. If it is empty, the proxy
+     * follows only a move of all keys. */
+    struct bytes prefix;
     struct proxy_urls listen;
     struct proxy_urls listen_metrics;
     struct proxy_urls advertised;

@@ -1,6 +1,6 @@
 /* Decides which cluster gets the proxy's calls. It asks the current cluster where the prefix is,
- * follows a move to its target, and activates the target if the mover has died. During an import it
- * stays with etcd until the new cluster has taken over. */
+ * follows a move to its target, and activates the target if the command that drove the move has
+ * died. During an import it stays with etcd until the new cluster has taken over. */
 #include "proxy/internal.h"
 
 #include "front/grpc/encoding.h"

@@ -135,7 +135,7 @@ struct engine_status replica_engine(const struct replica *r);
 struct engine_peer replica_peer(const struct replica *r, uint16_t node);
 /* The member that takes proposals now; NODE_NONE if there is none. */
 uint16_t replica_proposer(const struct replica *r);
-/* The leader, or the lessor if the engine has no leader by design. */
+/* The leader, or the lessor (which expires leases) if the engine has no leader by design. */
 uint16_t replica_coordinator(const struct replica *r);
 
 /* --- attachment.c, requests.c ----------------------------------------------------------------- */

@@ -20,7 +20,7 @@ enum message_kind {
     MESSAGE_SNAPSHOT = 7,       /* id, slot, size: offers a snapshot instead of trimmed log */
     MESSAGE_SNAPSHOT_READ = 8,  /* id, slot, offset */
     MESSAGE_SNAPSHOT_CHUNK = 9, /* id, slot, offset; payload: bytes of the file */
-    MESSAGE_LEASE_ASK = 10,     /* inner: a question to the lessor */
+    MESSAGE_LEASE_ASK = 10,     /* inner: a question to the lessor, which times leases */
     MESSAGE_LEASE_REPLY = 11,   /* inner: its answer */
     /* The handshake: the sender's voter status, and what it has recorded about the receiver. It
      * uses `slot`, `ask` and all fields after that; inner: the disk IDs of the initial members, if

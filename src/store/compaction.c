@@ -1,4 +1,5 @@
-/* Frees the versions that a compaction has made unreadable, in slices that do not stall the loop.
+/* Frees the versions that a compaction has made unreadable, in slices (bounded steps) that do not
+ * stall the loop.
  *
  * A pass visits the versions up to its target revision, from the newest to the oldest. For each key
  * it first meets the version that stays, and cuts the key's chain there. Each older version is

@@ -1,4 +1,4 @@
-/* Frees a store in slices, so that a large one does not stall the loop.
+/* Frees a store in slices (bounded steps), so that a large one does not stall the loop.
  *
  * Invariant: between two slices the store is fit only for another slice, or for store_free. */
 #include "store/store_internal.h"

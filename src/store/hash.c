@@ -1,6 +1,6 @@
-/* Computes etcd's hash of the history (HashKV), in slices. Each version is hashed as etcd stores it
- * in its database (src/bolt/README.md): its revision, then its key-value pair as a protocol
- * buffer. */
+/* Computes etcd's hash of the history (HashKV), in bounded steps. Each version is hashed as etcd
+ * stores it in its database (src/bolt/README.md): its revision, then its key-value pair as a
+ * protocol buffer. */
 #include "store/store_internal.h"
 
 #define LINK_COST 32u      /* of a step along the versions of a key */

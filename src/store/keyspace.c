@@ -2,7 +2,7 @@
  *
  * A saver iterates over a point-in-time view for a snapshot, in key order. If a row changes before
  * the saver reaches it, the saver gets a copy of the old row, and returns such copies first. So a
- * copy lives only until the next slice of the snapshot, however long the whole takes. */
+ * copy lives only until the next step of the snapshot, however long the whole takes. */
 #include "store/keyspace.h"
 
 #define FINGERS 16u

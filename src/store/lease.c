@@ -42,6 +42,8 @@ struct lease *lease_add(struct store *store, const struct lease_info *info)
     return lease;
 }
 
+/* Adds a change of a lease to the digest that members compare. UINT64_MAX - 1 tags it as a lease
+ * change. `ttl` is the TTL of a grant, -1 for a revocation, or -2 - remaining for a checkpoint. */
 static void lease_fold(struct store *store, int64_t id, int64_t ttl)
 {
     uint64_t digest = hash_fold(store->digest, UINT64_MAX - 1);
@@ -61,6 +63,7 @@ enum refusal store_lease_grant(struct store *store, int64_t id, int64_t ttl)
     return REFUSAL_NONE;
 }
 
+/* Grants the lease. If it exists, it restarts with the new TTL and keeps its keys. */
 void store_lease_regrant(struct store *store, int64_t id, int64_t ttl)
 {
     const struct lease_events *events = &store->lease_events;
@@ -91,7 +94,7 @@ void store_lease_checkpoint(struct store *store, int64_t id, int64_t remaining)
     if (remaining > lease->info.ttl)
         remaining = lease->info.ttl > 0 ? lease->info.ttl : 0;
     lease->info.remaining = remaining;
-    lease_fold(store, id, -2 - remaining);
+    lease_fold(store, id, -2 - remaining); /* never -1, the value for a revocation */
     if (events->on_checkpoint != NULL)
         events->on_checkpoint(events->owner, &lease->info);
 }

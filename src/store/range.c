@@ -1,6 +1,6 @@
 /* Range reads at any revision that is not compacted, with etcd's sorting, filters and counts. A
- * large read runs in slices: as a walk if it is in key order, and as an order if it must be sorted
- * first (range.h). */
+ * large read runs in slices (bounded steps): as a walk if it is in key order, and as an order if it
+ * must be sorted first (range.h). */
 #include "store/store_internal.h"
 
 bool key_range_contains(const struct key_range *range, struct bytes key)

@@ -1,6 +1,6 @@
-/* Range reads in slices, while commands continue to be applied. They serve results that are too
- * large to build in one loop iteration, or to hold in memory. A "walk" reads in key order. An
- * "order" sorts by anything else first. store_range does the same in a single slice.
+/* Range reads in slices (bounded steps), while commands continue to be applied. They serve results
+ * that are too large to build in one loop iteration, or to hold in memory. A "walk" reads in key
+ * order. An "order" sorts by anything else first. store_range does the same in a single slice.
  *
  * Invariant: together, the slices equal what store_range would have returned when they began. They
  * fail with COMPACTED if their revision is compacted meanwhile. An order also fails that way if a

@@ -1,9 +1,9 @@
 /* Saves and loads the store as length-prefixed records (doc/formats/command.md): a header, the
  * leases, the versions in revision order, and an end record.
  *
- * A saver runs in slices while commands are applied, so it remembers its position as a revision,
- * not an address. Later writes have a higher revision and are left out. Compaction never frees a
- * version that a saver has yet to read.
+ * A saver runs in slices (bounded steps) while commands are applied, so it remembers its position
+ * as a revision, not an address. Later writes have a higher revision and are left out. Compaction
+ * never frees a version that a saver has yet to read.
  *
  * The loader validates each record, on its own and against the earlier ones. So no input can
  * produce a state that commands could not have produced. */

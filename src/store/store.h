@@ -75,9 +75,9 @@ uint64_t store_content_digest(const struct store *store);
 
 /* --- Hashes ----------------------------------------------------------------------------------- */
 
-/* A hash of the retained history, for comparing members. It is computed in slices while commands
- * continue to be applied. It equals etcd's HashKV for the same history, so it can verify a
- * migration.
+/* A hash of the retained history, for comparing members. It is computed in slices (bounded steps)
+ * while commands continue to be applied. It equals etcd's HashKV for the same history, so it can
+ * verify a migration.
  *
  * Invariant: a hash covers one revision, as one compaction left it. It restarts if versions that it
  * covers may have been freed, or a snapshot replaces the store. So nothing has to wait for it. */

@@ -128,7 +128,7 @@ void hash_slice(const struct store *store, struct store_hasher *hasher, uint64_t
 
 /* The revision up to which the next pass will free. */
 int64_t compaction_next_target(const struct store *store);
-/* One slice of compaction. True while the pass goes on. */
+/* One bounded step of compaction. True while the pass goes on. */
 bool compaction_slice(struct store *store, uint32_t budget);
 
 #endif

@@ -56,7 +56,8 @@ void tree_release(struct tree *tree);
 /* Takes out the last key without rebalancing; NULL if there is none. Afterwards the tree is fit
  * only for this function, for a forward walk and for tree_release. */
 struct key *tree_discard_last(struct tree *tree);
-/* Charges one freed block to the budget of a slice. */
+/* A large store is freed in bounded steps (discard.c). Subtracts the cost of freeing one block from
+ * `budget`, the bytes that the current step may still free. */
 static inline void discard_spend(uint64_t *budget, uint64_t size)
 {
     const uint64_t overhead = 512; /* freeing a block takes as long as releasing so many bytes */

@@ -1,5 +1,5 @@
 /* Copies a range of keys from a source cluster with their revisions, by COPY commands
- * (service/kv/command.h). `synod import` and the mover (cli/shard) share it.
+ * (service/kv/command.h). `synod import` and the live move of a prefix (cli/shard) share it.
  *
  * Invariant, from the end of the first copy: the target at its revision equals the source at that
  * same revision. So nothing else may make revisions at the target. */

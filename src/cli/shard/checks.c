@@ -1,5 +1,6 @@
-/* What the mover checks before it changes anything. These are reads, so a refused move raises
- * neither cluster's version. */
+/* Checks the source and the target cluster before a key prefix is moved (mover.h): their versions,
+ * IDs and users, and that the target is unused. These are reads, so a refused move raises neither
+ * cluster's version. */
 #include "cli/shard/mover.h"
 #include "cli/status/survey.h"
 

@@ -1,4 +1,5 @@
-/* synod shard: its command line, and the subcommands list and drop. */
+/* synod shard, which moves a key prefix from a source to a target cluster: its command line, and
+ * the subcommands list and drop. */
 #include "cli/shard/mover.h"
 #include "cli/shard/shard.h"
 #include "cli/status/survey.h"

@@ -1,4 +1,6 @@
-/* Brings the target's keys up to date with the source's, from whatever state the target is in. */
+/* Brings the target's keys up to date with the source's, from whatever state the target is in,
+ * while a key prefix moves between the two clusters (mover.h). It copies the events of a watch on
+ * the source. If compaction has removed those, it copies the keys instead. */
 #include "cli/shard/mover.h"
 
 #include <stdlib.h>

@@ -1,5 +1,6 @@
-/* Gives the target the source's leases that move with the prefix, and no others. Only the
- * difference is written, so the pass during the pause is short. */
+/* While a key prefix moves between clusters (mover.h), gives the target the source's leases that
+ * move with it, and no others. Only the difference is written, so the last pass, during which the
+ * source refuses writes, is short. */
 #include "cli/shard/mover.h"
 
 #include <stdlib.h>

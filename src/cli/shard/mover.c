@@ -1,5 +1,6 @@
-/* The mover's main loop (mover.h), which moves a key prefix in rounds: when it retries, when it
- * gives up, and the calls that both protocols share. */
+/* The main loop of the mover (mover.h), the client that moves a key prefix to another cluster. A
+ * round is one try, and a setback is a failed round. This file decides when to retry and when to
+ * give up, and has the calls that split.c (from Synod) and takeover.c (from etcd) share. */
 #include "cli/shard/mover.h"
 
 #define SETBACKS_MAX 8U     /* failed rounds in a row */

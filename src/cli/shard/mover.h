@@ -1,10 +1,13 @@
 /*
- * The mover copies a key prefix to another cluster while clients write, and switches them over. It
- * drives the steps of service/shard/README.md for `synod shard split` and `synod import --live`.
+ * The mover is a client that copies a key prefix from a source to a target cluster while clients
+ * write, and switches them over. It drives the steps of service/shard/README.md for
+ * `synod shard split` and `synod import --live`.
  *
- * It keeps no state of its own. It works in rounds, and each round begins by reading both clusters'
- * records. So a failed call, an unknown outcome and a rerun of the command all take the same path.
- * After a failure, every step does nothing until the round ends (copier_good).
+ * It keeps no state of its own. It works in rounds (tries), and each round begins by reading both
+ * clusters' records. So a failed call, an unknown outcome and a rerun of the command all take the
+ * same path. After a failure, every step does nothing until the round ends (mover_good), so callers
+ * need not check each step. A failed call or mover_setback allows another round. import_fail ends
+ * the command, unless the move is already committed and must be completed.
  */
 #ifndef SYNOD_CLI_SHARD_MOVER_H
 #define SYNOD_CLI_SHARD_MOVER_H
@@ -47,16 +50,16 @@ struct mover {
     uint64_t source_id;
     uint64_t target_id;
 
-    uint64_t attempt; /* 0: none has begun */
-    uint8_t ticket[SHARD_TICKET_SIZE];
-    bool alarm_in_doubt; /* a request to raise etcd's alarm may still be applied */
+    uint64_t attempt; /* numbered by the target; a new one voids all earlier ones. 0: none yet */
+    uint8_t ticket[SHARD_TICKET_SIZE]; /* the target's random secret, which identifies it */
+    bool alarm_in_doubt;               /* a request to raise etcd's alarm may still be applied */
     /* etcd's TTLs are queried once, and again for the leases that changes have named since. */
     bool ttls_queried;
     struct buffer named_leases; /* int64_t */
     bool leases_in_doubt;       /* a SetLeases of this attempt may still be applied */
     bool copied_all_leases;     /* an older member has also listed those that do not move */
     struct feed feed;
-    bool compared;
+    bool compared;      /* the target's keys were compared with the source's */
     unsigned freezes;   /* that were requested */
     uint64_t freeze;    /* the number of the last one, if it is known */
     uint64_t frozen_ns; /* when it was requested; 0: this mover is not holding up writes */
@@ -84,10 +87,11 @@ enum exit_code mover_run(struct mover *m, const char *advice);
 enum exit_code mover_abort(struct mover *m);
 /* Prints the recorded failure, if there is one. Returns the exit code. */
 enum exit_code mover_explain(struct mover *m);
-/* Fails this round. The text is printed only if the mover gives up. */
+/* Fails this round; another may follow. The text is printed only if the mover gives up. */
 void mover_setback(struct mover *m, const struct session *side, enum exit_code code,
                    const char *text);
-/* As copier_ask, for a write that may be applied twice: it is repeated until the timeout. */
+/* Sends a write that is safe to apply twice, and repeats it until the timeout. Returns the
+ * response, or NULL on failure. After an earlier failure it sends nothing. */
 const void *mover_insist(struct mover *m, struct session *side, const struct rpc_method *method,
                          const ProtobufCMessage *request);
 /* A record with the prefix, for a request. */
@@ -96,7 +100,8 @@ Synod__V1__ShardRecord mover_record(const struct mover *m);
 const Synod__V1__ShardResponse *mover_locate(struct mover *m, struct session *side);
 /* A request for FREEZE or REDIRECT, after mover_receive. */
 Synod__V1__ShardRecord mover_naming_target(struct mover *m);
-/* Begins an attempt, or reads the ticket of an active target. Returns the target's record. */
+/* Sends RECEIVE to the target. That begins a new attempt, or only reads the ticket of an active
+ * target. Returns the target's record. */
 const Synod__V1__ShardRecord *mover_receive(struct mover *m, uint64_t source_id);
 /* Fails permanently if the target's record shows another mover's attempt. */
 void mover_check_attempt(struct mover *m, const Synod__V1__ShardRecord *own);

@@ -1,5 +1,6 @@
-/* Finds prefixes that two of the clusters in --endpoints both serve. It asks only Locate, which
- * needs a user only to name a target's own prefix. */
+/* Finds prefixes that two of the clusters in --endpoints both serve. That happens when a restore
+ * makes a source forget a move. The check uses the Locate RPC, which needs a login only to reveal
+ * the prefix that a cluster has received. */
 #include "cli/shard/mover.h"
 #include "cli/shard/shard.h"
 

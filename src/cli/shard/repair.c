@@ -1,15 +1,15 @@
 /* synod shard repair: leaves one owner of a moved prefix, and one copy of each lease.
  *
- * The target's history continues, because the move was final. A source that has forgotten the move
- * goes through FREEZE and COMMIT again, and nothing is copied. Its keys stay until they are
- * dropped. */
+ * The target's history continues, because the move was final. A source that has forgotten the move,
+ * for example after a restore, goes through FREEZE and COMMIT again, and nothing is copied. Its
+ * keys stay until they are dropped. */
 #include "cli/shard/mover.h"
 
 #include <unistd.h>
 
 struct repair {
     struct mover *m;
-    bool fenced; /* by this run */
+    bool fenced; /* this run has made the source refuse the prefix */
     uint64_t revoked;
     uint64_t undecided;
 };

@@ -1,4 +1,5 @@
-/* What `synod import` uses of the mover. */
+/* What other commands use of cli/shard: the live import, and the check for a key prefix that two
+ * clusters serve. */
 #ifndef SYNOD_CLI_SHARD_SHARD_H
 #define SYNOD_CLI_SHARD_SHARD_H
 

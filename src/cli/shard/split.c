@@ -1,5 +1,8 @@
-/* The mover's switch between two Synod clusters: freezes writes to the prefix at the source, copies
- * the rest, commits, and activates the target. The source's COMMIT decides the move. */
+/* Moves a key prefix between two Synod clusters (mover.h). Once the copy has nearly caught up, it
+ * freezes writes to the prefix at the source, copies the rest, commits, and activates the target.
+ * The move is final when the source applies COMMIT. Until then, THAW or a timeout ends the freeze.
+ * Errors are sticky: after one, later calls send nothing, so COMMIT never follows an incomplete
+ * copy. */
 #include "cli/shard/mover.h"
 
 #define THAW_POLL_MS 50U

@@ -1,9 +1,18 @@
 /*
- * The mover's switch from an etcd, for `synod import --live`. A CORRUPT alarm stops etcd's writes,
- * and the target's log decides.
+ * Switches clients from a running etcd (the source) to a Synod cluster (the target), for
+ * `synod import --live`. The mover (mover.h) is the client that copies the keys and drives this.
+ *
+ * Once the copy has nearly caught up, the mover raises a CORRUPT alarm, which makes etcd refuse
+ * writes. It copies the rest, checks that etcd stayed read-only, and sends TakeOver to the target.
+ * The switch is final when the target commits TakeOver, since etcd cannot record a move.
+ *
+ * The target numbers the attempts, and accepts TakeOver only for the latest one.
  *
  * The alarm's member ID is the number of the attempt. An alarm is cleared only after the target has
- * shown that this attempt can no longer succeed.
+ * shown that this attempt can no longer succeed, so the mover never makes both sides writable.
+ *
+ * Errors are sticky: after one, later calls send nothing. mover_setback fails only the current
+ * round (one try), which may be repeated. import_fail prints its message and ends the command.
  */
 #include "cli/shard/mover.h"
 #include "cli/shard/shard.h"
@@ -69,8 +78,8 @@ static void refuse_foreign(struct mover *m, struct alarms alarms)
                     alarms.foreign);
 }
 
-/* Voids all earlier attempts, and then clears their alarms. Returns true, and clears nothing, if
- * the target is already active. */
+/* Begins a new attempt at the target, which then refuses TakeOver for all earlier ones. Only then
+ * clears their alarms. Returns true, and clears nothing, if the target is already active. */
 static bool begin_attempt(struct mover *m)
 {
     const Synod__V1__ShardRecord *own = mover_receive(m, m->source_id);
@@ -110,8 +119,9 @@ static void check_writes_refused(struct mover *m)
         copier_note(&m->copier, m->source, &rpc_delete_range, code);
 }
 
-/* Any client can disarm the alarm. And older versions of etcd can drop a deletion from a slow watch
- * when they compact. */
+/* The last checks before TakeOver: both sides have the same number of keys, and etcd is still
+ * read-only at `revision`. They are needed because any client can disarm the alarm, and older
+ * versions of etcd can drop a deletion from a slow watch when they compact. */
 static void check_frozen(struct mover *m, int64_t revision)
 {
     if (count_keys(m, m->source, &rpc_range) != count_keys(m, m->target, &rpc_shard_range)) {
@@ -144,10 +154,13 @@ static void switch_over(struct mover *m)
     mover_drain(m, request.revision);
     (void)mover_copy_leases(m);
     check_frozen(m, request.revision);
+    /* If any step or check above has failed, mover_insist sends nothing and returns NULL. */
     if (mover_insist(m, m->target, &rpc_take_over, &request.base) != NULL)
         mover_switched(m, request.revision);
 }
 
+/* Clears this mover's alarm, unless the target is already active: then it returns true, and etcd
+ * stays read-only. False may also mean a failure, which mover_good shows. */
 static bool etcd_unfreeze(struct mover *m)
 {
     const Synod__V1__ShardResponse *target = mover_locate(m, m->target);
@@ -159,7 +172,9 @@ static bool etcd_unfreeze(struct mover *m)
         return true;
     if (target->own->number == m->freeze)
         return begin_attempt(m);
-    set_alarm(m, m->freeze, false); /* it is void already; a new attempt would stop another mover */
+    /* A later attempt has already voided this one, so its alarm can be cleared. That attempt may
+     * belong to another run of the command, which begin_attempt would void. */
+    set_alarm(m, m->freeze, false);
     return false;
 }
 

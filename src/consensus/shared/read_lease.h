@@ -1,11 +1,11 @@
 /* Leader leases: reads at the leader without a round trip (Gray and Cheriton 1989; Chandra et al.
  * 2007, section 5.2). Shared by the engines that have a leader.
  *
- * A member that confirms a leader's read round grants it a lease: it helps no other member to lead
- * until its own clock has advanced by the lease length plus the drift margin. The leader holds the
- * lease while every phase 1 quorum includes a grantor. It counts on its own clock from when it sent
- * the round, minus the margin. The grantor starts later and counts longer, so the leader's lease
- * ends first, whatever the message delays.
+ * A member that confirms a leader's read round (a batched ReadIndex) grants it a lease: it helps no
+ * other member to lead until its own clock has advanced by the lease length plus the drift margin.
+ * The leader holds the lease while every phase 1 quorum includes a grantor. It counts on its own
+ * clock from when it sent the round, minus the margin. The grantor starts later and counts longer,
+ * so the leader's lease ends first, whatever the message delays.
  *
  * A leader with read traffic renews when half of the lease has passed. One without asks for no
  * lease, so nothing delays its successor. Leadership transfer needs no exception: the leader stops

@@ -52,7 +52,7 @@ uint64_t database_history_bytes(const struct database *database);
 /* Loads the whole history into an empty store. */
 enum status database_restore(const struct database *database, const struct database_change *change,
                              struct store *store, struct text *error) MUST_CHECK;
-/* Loads Synod's own data, such as streams and the log clock, into a machine that has applied
+/* Loads Synod's own data, such as streams and replicated time, into a machine that has applied
  * nothing yet. */
 enum status database_extras(const struct database *database, struct machine *machine,
                             struct text *error) MUST_CHECK;

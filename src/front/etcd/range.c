@@ -1,7 +1,7 @@
 /* etcd's Range and RangeStream. A small response is built at once. A large one is walked
- * (store/range.h), a few slices per loop iteration and no faster than the client reads it. A
+ * (store/range.h), a few bounded steps per loop iteration and no faster than the client reads it. A
  * response of 1 GB thus holds a few hundred kilobytes, and delays no other client. Sorting, if
- * requested, happens first, also in slices.
+ * requested, happens first, also in steps.
  *
  * A gRPC message begins with its size. So a large Range is walked twice at the same revision: to
  * measure the message, and then to write it. RangeStream splits the same response into separate

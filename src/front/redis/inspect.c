@@ -1,6 +1,6 @@
 /* The read-only Redis commands that describe streams, groups and consumers: XPENDING, XINFO, KEYS,
- * SCAN and others. Stored times are those of the log clock. Where Redis shows a Unix time, it is
- * this member's wall clock minus the age. */
+ * SCAN and others. Stored times are those of the log clock (replicated time, machine/clock.h).
+ * Where Redis shows a Unix time, it is this member's wall clock minus the age. */
 #include "front/redis/glob.h"
 #include "front/redis/internal.h"
 

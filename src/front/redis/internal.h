@@ -41,7 +41,7 @@ struct redis_cursor {
 /* A consumer's last XREADGROUP on this member. The log records empty polls only once a second. */
 struct redis_poll {
     uint64_t consumer; /* hash of the stream, group and consumer names */
-    uint64_t at_ms;    /* by the log clock */
+    uint64_t at_ms;    /* replicated time (machine/clock.h) */
 };
 
 struct redis_front {
@@ -111,8 +111,8 @@ struct redis_client {
     size_t input_taken;
     struct resp_scan scan;
     /* `arrivals` counts the chunks of input so far. `confirmed` counts those that arrived before
-     * the start of a read round or write that has since completed. Reads in those chunks need no
-     * round of their own. */
+     * the start of a read round (a batched ReadIndex) or write that has since completed. Reads in
+     * those chunks need no round of their own. */
     uint64_t arrivals;
     uint64_t confirmed;
 

@@ -54,7 +54,7 @@ struct front {
     uint64_t calls_cut;    /* calls that were failed to free that memory */
     struct list listening; /* see call_listen */
     struct timer leader_timer;
-    struct list lasting;   /* calls that a change of the fence may end */
+    struct list lasting;   /* calls that the move of a prefix may end */
     uint64_t fence_digest; /* when they were last checked */
 
     struct list parked;        /* woken calls that wait until a snapshot is installed */

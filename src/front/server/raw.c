@@ -44,6 +44,8 @@ static void on_probe(struct timer *timer)
     (void)net_stream_read(&socket->stream, !socket->ending);
 }
 
+/* Passes input to the core thread. `held` keeps further input in the backlog until the core asks
+ * for the next message. */
 static void deliver(struct raw *raw, enum io_event event, struct bytes bytes)
 {
     raw->call.stream.held = true;
@@ -132,6 +134,8 @@ static void raw_written(struct front_socket *socket)
         front_socket_expire(socket, LIMIT_IDLE, SOCKET_HANDSHAKE_MS);
 }
 
+/* A client such as netcat stops sending and still reads, so its requests are answered. False closes
+ * the connection now. That includes TLS, which before version 1.3 has no half-close. */
 static bool raw_half_closed(struct front_socket *socket)
 {
     if (socket->stream.secure != NULL || socket->ending)
@@ -141,7 +145,8 @@ static bool raw_half_closed(struct front_socket *socket)
     return true;
 }
 
-/* A raw connection cannot drop one request and continue, so it is closed. */
+/* A raw connection cannot drop one request and continue, so a stalled upload closes it. Returns
+ * whether the check must be repeated later. */
 static bool raw_check_uploads(struct front_socket *socket)
 {
     const struct stream *stream = &((struct raw *)socket->state)->call.stream;

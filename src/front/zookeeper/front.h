@@ -20,13 +20,14 @@ enum zookeeper_comparison {
     ZOOKEEPER_LINES_UNKNOWN, /* this member is not in /zookeeper/config under its number yet */
     ZOOKEEPER_LINES_MATCH,
     ZOOKEEPER_LINES_DIFFER,
-    ZOOKEEPER_LINES_FOLLOWED, /* they differ, and `request` has been used */
+    ZOOKEEPER_LINES_FOLLOWED, /* they differ, and a change was submitted with `request` */
     ZOOKEEPER_LINES_CONFLICT, /* no series of changes leads to the lines */
 };
 
-/* Compares zookeeper_config.lines with the membership, and appends the commands that would make
- * them equal. With a `request`, it also begins a change: the first, or after `failures` a later
- * one, so that one server that is down blocks nothing. The protocol is not NULL. */
+/* Compares the server.N lines of zoo.cfg (zookeeper_config.lines) with the membership, and appends
+ * the commands that would make them equal. With a `request`, it also submits one of the needed
+ * changes. `failures` counts the failed tries and selects the change, round-robin, so that a server
+ * that is down does not block the others. The protocol is not NULL. */
 enum zookeeper_comparison zookeeper_front_compare(struct front_protocol *protocol,
                                                   struct front *carrier, const char *endpoint,
                                                   struct text *commands, struct request *request,

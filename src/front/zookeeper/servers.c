@@ -2,8 +2,8 @@
  * its own line, and `reconfig` changes the membership.
  *
  * A reconfig may name many members, but Synod changes one at a time. So the request is validated as
- * a whole, and then carried out in steps: a read round, the first change that is still missing,
- * another read round, and so on. */
+ * a whole, and then carried out in steps: a read round (a batched ReadIndex, which brings this
+ * member up to date), the first change that is still missing, another read round, and so on. */
 #include "front/zookeeper/ensemble.h"
 
 #define ANNOUNCE_PAUSE_MS 500
@@ -160,7 +160,7 @@ static bool read_goal(struct reader *body, struct arena *arena, struct goal *goa
 
 static enum znode_error error_of(enum refusal refusal)
 {
-    if (refusal == REFUSAL_ERA_OVER)
+    if (refusal == REFUSAL_ERA_OVER) /* another reconfiguration came first */
         return ZNODE_RECONFIG_IN_PROGRESS;
     if (refusal == REFUSAL_MEMBER_BEHIND || refusal == REFUSAL_MEMBER_UNHEALTHY ||
         refusal == REFUSAL_MEMBER_NOT_ENOUGH_STARTED)
@@ -252,7 +252,7 @@ static enum znode_error validate(struct zk_packet *packet, const struct znode *c
         return ZNODE_NO_AUTH;
     if (!read_goal(&packet->body, &client->front->arena, goal))
         return ZNODE_BAD_ARGUMENTS;
-    goal->addresses = true;
+    goal->addresses = true; /* also update existing members' election and client addresses */
     /* If only the new member had a client address, Curator would leave all others for it. */
     for (uint32_t i = 0; client->front->config.advertised.size == 0 && i < goal->lines_count; i++)
         goal->lines[i].server.client_address = BYTES_EMPTY;

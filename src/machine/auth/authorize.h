@@ -50,9 +50,9 @@ enum refusal authorize_lease(const struct authority *authority, const struct pri
 enum refusal authorize_operation(const struct authority *authority, const struct command *command);
 enum refusal authorize_administration(const struct authority *authority,
                                       const struct command *command);
-/* Authorizes everything that the command changes or reveals. A member's own commands (lessor
- * claims, membership, alarms, automatic compaction) have no principal. A front end must therefore
- * set one for every client request, with revision 0 if the client is unauthenticated. */
+/* Authorizes everything that the command changes or reveals. A member's own commands (claims to
+ * time the leases, membership, alarms, automatic compaction) have no principal. A front end must
+ * therefore set one for every client request, with revision 0 if the client is unauthenticated. */
 enum refusal authorize_command(const struct authority *authority, const struct command *command);
 
 #endif

@@ -1,5 +1,6 @@
 /* One loop iteration: runs the timers of all parts, pulls the reads and proposals that they have
- * collected, flushes the journal once, does a slice of background work, and sets the timer.
+ * collected, flushes the journal once, does a bounded amount of background work, and sets the
+ * timer.
  *
  * The order matters. The voter status comes first, so that the engine never acts on a vote that it
  * should have given up. Whatever may submit a request runs before the pulls, and the pulls run

@@ -7,13 +7,15 @@
 
 #define READ_ROUNDS_MAX 8u
 
+/* A read round is a batched ReadIndex: reads that arrive together ask the engine once for a log
+ * position, and are served when this member has applied it. */
 struct read_round {
     uint64_t token; /* 0: unused */
-    uint64_t slot;
+    uint64_t slot;  /* that log position, once `confirmed` */
     uint64_t asked_ns;
-    uint64_t until; /* a read is valid if it ends before this time */
-    uint32_t era;   /* in which the round began */
-    bool confirmed; /* waits only for `slot` to be applied */
+    uint64_t until; /* end of the read lease, if one was used; a read must finish before it */
+    uint32_t era;   /* the number of the configuration in which the round began */
+    bool confirmed; /* the engine has answered; waits only for `slot` to be applied */
     struct list requests;
 };
 

@@ -1,9 +1,10 @@
 /* Recognises a data directory that was copied file by file.
  *
  * The file "origin" contains its own inode number and birth time, which no copying tool preserves.
- * It is replaced in every incarnation, so an older copy is also recognised when it is written over
- * the existing files. A copy may lack promises that the original made later; recovery.c decides
- * when it may vote. Format: doc/formats/identity.md.
+ * It is replaced each time the member starts, so an older copy is also recognised when it is
+ * written over the existing files. A copy may lack votes (Paxos promises) that the original cast
+ * later, and could contradict them. So it votes only once it is confirmed: recovery.c has found
+ * that no other voter has seen a later state of this member. Format: doc/formats/identity.md.
  *
  * Invariant: the file of a copy is replaced only after the member is confirmed, or after its log
  * durably says that it has no vote. A restart therefore never skips the confirmation. */

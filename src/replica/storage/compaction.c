@@ -1,6 +1,6 @@
-/* Runs the store's compaction in slices between loop iterations, so that requests are not
- * delayed. When memory is short, the slices grow, and backups and snapshots that block it are
- * cancelled. */
+/* Runs the store's compaction in slices (bounded steps) between loop iterations, so that requests
+ * are not delayed. When memory is short, the slices grow, and backups and snapshots that block it
+ * are cancelled. */
 #include "replica/storage/storage.h"
 
 #define STORE_WORK_BUDGET 2000

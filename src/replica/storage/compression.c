@@ -6,7 +6,7 @@
 #include "replica/storage/storage.h"
 
 #define IDLE_NS (5 * MILLISECOND)
-#define SLICE_BYTES (UINT64_C(256) * 1024) /* takes under a millisecond */
+#define SLICE_BYTES (UINT64_C(256) * 1024) /* per background step; takes under a millisecond */
 #define SLICE_PAUSE_NS MILLISECOND
 #define LOGGED_KEY_MAX 160U
 
@@ -37,12 +37,15 @@ static void on_damage(void *owner, int64_t revision)
              "this machine's memory and restart the member; if this recurs, move its data "
              "directory away and restart it with an empty one, or restore a backup if it has no "
              "peers");
-    /* replica_fail ignores a member that has retired, but that one still serves backups. */
+    /* Not replica_fail: it ignores a member whose loop has ended (replica_retire), for example
+     * after divergence. Such a member still serves backups, so it must stop too. */
     r->compression->damaged = r->failed = true;
     replica_log(r, LOG_ERROR, line);
     r->config.on_fatal(r->config.owner, line);
 }
 
+/* The value was already damaged in the snapshot that the store was loaded from. This only logs the
+ * remedy; a read of the value calls on_damage next. */
 static void on_old_damage(void *owner, struct bytes key, int64_t revision)
 {
     char line[1024];
@@ -120,7 +123,8 @@ void compression_on_applied(struct replica *r, size_t size)
     store_enable_compression(store);
     if (compression_for_log(r) != NULL)
         store_prefer_fast_compression(store);
-    /* Usually the first step is enough. The others make up for a cursor that had to wait. */
+    /* One step usually suffices. Compression pauses during a compaction, and the further steps
+     * work off the backlog from such a pause. */
     for (unsigned i = 0; i < 4 && is_overdue(r); i++)
         (void)store_compress(store, size / 2 + 1);
 }

@@ -1,5 +1,5 @@
-/* Frees the state machines that a snapshot has replaced, in slices between loop iterations.
- * Freeing a large state at once would block the member. */
+/* Frees the state machines that a snapshot has replaced, in slices (bounded steps) between loop
+ * iterations. Freeing a large state at once would block the member. */
 #include "replica/storage/storage.h"
 
 #define SLICE_BYTES (UINT64_C(16) * 1024 * 1024) /* some milliseconds */

@@ -1,5 +1,6 @@
 /* Snapshots of this member's state. One is taken when the log has grown enough, and is written in
- * slices while commands continue to be applied. catchup/retention.c trims the log afterwards. */
+ * slices (bounded steps) while commands continue to be applied. catchup/retention.c trims the log
+ * afterwards. */
 #include "replica/storage/storage.h"
 
 #define SNAPSHOT_BYTES_DEFAULT (UINT64_C(64) * 1024 * 1024)

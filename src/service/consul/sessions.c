@@ -1,5 +1,5 @@
-/* Sessions. A TTL is a timer of the log clock (machine/clock.h), so all members end a session at
- * the same log position.
+/* Sessions. A TTL is a timer of the log clock (replicated time, machine/clock.h), so all members
+ * end a session at the same log position.
  *
  * Invariant: a session that nothing else ends lives for twice its TTL after its creation or last
  * renewal was proposed, and after each change of leader. Clients such as Patroni request half of

@@ -77,6 +77,8 @@ static enum refusal admit_lock(struct machine *machine, const struct command_loc
     return all - again >= LOCK_QUEUE_MAX ? REFUSAL_QUEUE_TOO_LONG : REFUSAL_NONE;
 }
 
+/* The foresee hooks run before a command raises the cluster version (machine/trial.c). They return
+ * the refusal that applying it would cause, and change nothing. */
 static enum refusal foresee_lock(struct machine *machine, const struct command *command)
 {
     const struct command_lock *lock = LOCK_COMMAND(command);
@@ -189,13 +191,16 @@ static uint64_t cost_arrive(const struct command *command)
 static void delete_others(struct machine *machine, struct key_range arrivals, struct bytes own)
 {
     struct key_range before = {arrivals.key, own};
+    /* barrier_key puts a zero byte after `own`. Including it gives the next possible key. */
     struct key_range behind = {bytes_of(own.data, own.size + 1), arrivals.end};
     (void)store_delete(machine->store, &before);
     (void)store_delete(machine->store, &behind);
 }
 
-/* Records an arrival in the barrier's current phase. The first party deletes what an earlier run
- * has left there, so any one arrival shows whether all of them belong to this run. */
+/* Records an arrival in the barrier's current phase. A run of a barrier lasts until its key is
+ * deleted, and the name can then be used again. The first party deletes the arrivals that an
+ * earlier run has left in the phase, so any one arrival shows whether all of them belong to this
+ * run. */
 static enum refusal join_phase(struct machine *machine, const struct command_arrive *arrive)
 {
     struct store *store = machine->store;
@@ -252,7 +257,8 @@ static enum refusal apply_arrive(struct machine *machine, const struct command *
     return refusal;
 }
 
-/* Before the first ARRIVE of a cluster, there are no other parties to disagree with. */
+/* Runs only while the cluster version is too low for ARRIVE. No party can have arrived yet, so the
+ * number of parties needs no check. */
 static enum refusal foresee_arrive(struct machine *machine, const struct command *command)
 {
     const struct command_arrive *arrive = ARRIVE_COMMAND(command);

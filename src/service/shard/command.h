@@ -1,5 +1,6 @@
 /* Moving a prefix of the keys from a source cluster to a target cluster: the commands, and the
- * records that they keep. A client, the mover, drives the steps. README.md has the protocol. */
+ * records that they keep. A client, the mover (`synod shard split` or `synod import --live`),
+ * drives the steps. README.md has the protocol. */
 #ifndef SYNOD_SERVICE_SHARD_COMMAND_H
 #define SYNOD_SERVICE_SHARD_COMMAND_H
 
@@ -43,7 +44,8 @@
  */
 #define SHARD_ATTEMPT_BITS 24
 
-/* Local keys of every target. Kubernetes' API server panics if the first one disappears, and
+/* A local key lies outside the prefix, but the target accepts it too, with a value of its own.
+ * Every target has these two. Kubernetes' API server panics if the first one disappears, and
  * `etcdctl endpoint health` reads the second. */
 #define SHARD_COMPACTION_KEY "compact_rev_key"
 #define SHARD_HEALTH_KEY "health"
@@ -65,16 +67,17 @@ struct shard {
     uint64_t cluster;    /* the ID of the other cluster */
     struct bytes ticket; /* the target's random secret */
     uint64_t number;     /* of the target's current attempt, or of the source's freeze */
-    /* The source's revision at FREEZE, and later at COMMIT. The target continues from it. */
+    /* The source's revision: set at FREEZE, and updated at COMMIT, because keys outside the prefix
+     * may change in between. The target continues from it. */
     int64_t revision;
-    int64_t last_revision;   /* the source's at FREEZE; the target must have copied up to it */
+    int64_t last_revision;   /* stays as at FREEZE; the target must have copied up to it */
     bool has_compaction_key; /* at the source, at COMMIT */
     /* Only at a target. */
-    bool from_etcd;          /* the source has no fence, so this cluster's log decides */
+    bool from_etcd;          /* etcd cannot record a move, so ACTIVATE here commits it */
     struct bytes local_keys; /* outside the prefix, each written by buffer_sized */
     /* Only at a source. */
     struct bytes endpoints; /* of the target, separated by commas */
-    uint64_t thaw_ms;       /* by the log clock */
+    uint64_t thaw_ms;       /* when a freeze times out, in replicated time (machine/clock.h) */
 };
 
 /* The fields of `shard` that each command reads:

@@ -4,8 +4,8 @@
 
 #include "service/kv/command.h"
 
-#define TAG_MOVE 'm' /* followed by the prefix */
-#define TAG_OWN 't'
+#define TAG_MOVE 'm' /* key of a source's row; followed by the prefix */
+#define TAG_OWN 't'  /* key of a target's row: the prefix that this cluster receives or owns */
 
 static struct keyspace *rows_of(const struct machine *machine)
 {
@@ -47,6 +47,7 @@ static bool endpoints_valid(struct bytes endpoints)
     return endpoints.size <= SHARD_ENDPOINTS_MAX;
 }
 
+/* thaw_ms is a time plus a duration, and each of them is at most CLOCK_MAX. */
 bool shard_valid(const struct shard *shard)
 {
     return shard->prefix.size <= FENCE_PREFIX_MAX &&
@@ -121,6 +122,7 @@ bool shard_move_of(const struct machine *machine, struct bytes prefix, struct sh
 struct key_range shard_range(struct bytes prefix, uint8_t buffer[FENCE_PREFIX_MAX])
 {
     struct bytes end = bytes_of(buffer, prefix_end(prefix.data, prefix.size, buffer));
+    /* For an empty prefix, `end` is "\0", and the range from "\0" to "\0" means all keys. */
     return (struct key_range){prefix.size > 0 ? prefix : end, end};
 }
 

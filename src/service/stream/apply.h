@@ -11,7 +11,7 @@ struct apply {
     struct machine *machine;
     struct keyspace *keys;
     struct arena *arena;
-    uint64_t now;  /* the log clock */
+    uint64_t now;  /* the log clock (machine/clock.h) */
     uint64_t wall; /* the batch's wall-clock time */
     struct stream_result *result;
     int64_t budget;            /* work left for entries that it neither names nor delivers */

@@ -1,6 +1,6 @@
 /* The commands of streams and their results (src/service/stream/README.md). Without settings,
- * streams and consumer groups behave like those of Redis. Times are milliseconds of the log clock.
- * A refused command has changed nothing.
+ * streams and consumer groups behave like those of Redis. Times are milliseconds of the log clock
+ * (replicated time, machine/clock.h). A refused command has changed nothing.
  *
  * An entry that is delivered to a consumer is pending until it is settled (acknowledged). Each
  * delivery has a token, which fences earlier ones. A group may have a visibility timeout

@@ -1,7 +1,7 @@
 /* Reading streams from a member's state (machine_keyspace). The caller must first pass a read round
- * and check read permission on the stream's name. Bytes are borrowed until the next command is
- * applied. Times are milliseconds of the log clock. Each call costs a few searches, however long
- * the stream is.
+ * (a batched ReadIndex) and check read permission on the stream's name. Bytes are borrowed until
+ * the next command is applied. Times are milliseconds of the log clock (replicated time,
+ * machine/clock.h). Each call costs a few searches, however long the stream is.
  *
  * The `_next` functions iterate by name: `after` is NULL for the first, and may point into the
  * result. Lookups return false if nothing is found. */

@@ -1,8 +1,8 @@
 /* Delivering entries to consumers: the commands TAKE and CLAIM.
  *
- * A visibility timeout has no timer. It has expired when a command finds that the log clock has
- * reached the entry's due time. Invariant: until then, no other consumer of the group gets the
- * entry. */
+ * A visibility timeout has no timer. It has expired when a command finds that the log clock
+ * (replicated time) has reached the entry's due time. Invariant: until then, no other consumer of
+ * the group gets the entry. */
 #include "service/stream/apply.h"
 
 #define SCAN_FACTOR 10u /* like Redis, scan this many pending entries per requested one */

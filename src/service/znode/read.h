@@ -88,7 +88,8 @@ bool znode_session(const struct machine *machine, uint64_t id, struct znode_sess
 bool znode_session_next(const struct machine *machine, struct znode_session *session);
 /* The ID that a new session gets if nothing changes the tree before it. */
 uint64_t znode_session_predict(const struct machine *machine);
-/* When it expires by the log clock, unless it is touched or the leader changes. */
+/* When it expires by the log clock (replicated time), unless it is touched or the leader
+ * changes. */
 uint64_t znode_session_due(const struct machine *machine, uint64_t id);
 /* What a member has announced, with its number filled in. Returns false if it has not announced
  * itself. */

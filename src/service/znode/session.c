@@ -1,6 +1,6 @@
-/* ZooKeeper sessions. Each is a timer of the log clock (machine/clock.h), which CONNECT and TOUCH
- * restart. All members therefore end a session at the same log position, and no member has to
- * decide that it has expired.
+/* ZooKeeper sessions. Each is a timer of the log clock (replicated time, machine/clock.h), which
+ * CONNECT and TOUCH restart. All members therefore end a session at the same log position, and no
+ * member has to decide that it has expired.
  *
  * Invariant: a session lives for at least its timeout after an accepted CONNECT or TOUCH was
  * proposed, and after each change of leader. */

@@ -41,7 +41,7 @@ struct disk_direct {
 };
 
 /* These return an errno, 0 for success. A write's `name` must be that of its file. Without `direct`
- * it goes through the page cache. Zeros are synced. */
+ * it goes through the page cache. disk_fill_zeros syncs the file before it returns. */
 int disk_write(int root, struct disk_direct *direct, struct disk_job *job);
 int disk_read(struct disk_job *job);
 /* With `allocate`, zeros are written only if fallocate fails. */
@@ -50,7 +50,8 @@ int disk_sync(int file);
 /* Does the file system of this file take new blocks for every overwrite (btrfs, ZFS, bcachefs)? */
 bool disk_copies_on_write(int file);
 /* disk_fill_zeros for such a file system, where written zeros would reserve nothing. ENOSPC unless
- * three times the size is free. */
+ * three times the size is free: for the allocation, for the blocks that will replace it, and for
+ * those of the log segment that is being filled meanwhile. */
 int disk_reserve_zeros(int file, uint64_t size);
 /* Closes the descriptor, which would otherwise keep a removed file's space allocated. */
 void disk_direct_close(struct disk_direct *direct);

@@ -4,13 +4,15 @@
  *     renewals.c   renewals and queries, at the lessor or on the way to it
  *     lessor.c     the hooks
  *
- * Every member has a timer for every lease. A new lessor restarts them all, so no lease expires
- * early because the lessor changed. When a timer expires, the lessor proposes the expiry, tagged
- * with its claim. The machine ignores that command if another claim has won since.
+ * The lessor is the one member that expires leases. It claims that role with a command in the log,
+ * and is normally the leader. Every member has a timer for every lease. A new lessor restarts them
+ * all, so no lease expires early because the lessor changed. When a timer expires, the lessor
+ * proposes the expiry and names its claim in the command. The machine ignores that command if
+ * another claim has won since.
  *
- * Safety: a renewal counts only after a read round has shown that this member is still the lessor.
- * A lease is gone only when the log says so, because a lessor that was paused may find expired
- * timers that its successor has restarted.
+ * Safety: a renewal counts only after a read round (a batched ReadIndex) has shown that this member
+ * is still the lessor. A lease is gone only when the log says so, because a lessor that was paused
+ * may find expired timers that its successor has restarted.
  *
  * With checkpoints, the lessor logs the remaining time of leases that were not renewed for an
  * interval, and a new lessor starts from that. No renewal is acknowledged while a checkpoint of the
@@ -47,7 +49,7 @@ struct lessor {
     uint64_t checkpoint_ns;  /* no checkpoint is proposed before */
     uint64_t expire_ns;      /* no expiry is proposed before */
     uint64_t blocked_ns;     /* replica_blocked_ns, as far as the timers were postponed for it */
-    bool held;               /* the cluster receives a prefix, so the timers do not count */
+    bool held;               /* no lease expires: keys are still moving in from another cluster */
     bool warned;             /* that checkpoints stay off */
 
     struct list asks; /* renewals and queries that are not in a read round */

@@ -1,5 +1,6 @@
 /* Lease renewals and TTL queries ("asks"). The lessor, the member that times all leases, answers
- * them after a read round has confirmed its role. Other members forward them to it.
+ * them after a read round (a batched ReadIndex) has confirmed its role. Other members forward them
+ * to it.
  *
  * An ask uses its request's scratch fields: `subject` is the lease, `index` says whether to renew,
  * and `sequence` is the id under which it was sent, or 0. */

@@ -1,5 +1,5 @@
-/* The timers of leases. Every member keeps them, but only the lessor acts on them: it proposes
- * checkpoints and expiries. See internal.h for the safety argument. */
+/* The timers of leases. Every member keeps them, but only one, the lessor, acts on them: it
+ * proposes checkpoints and expiries. See internal.h for the safety argument. */
 #include "service/kv/local/internal.h"
 
 #define EXPIRE_BATCH_MAX 1000

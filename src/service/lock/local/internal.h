@@ -1,6 +1,6 @@
 /* The local part of locks.
  *
- *     locks.c     the hooks; read rounds that bound the age of the state
+ *     locks.c     the hooks; read rounds (batched ReadIndex) that bound the age of the state
  *     wait.c      one wait, from the grant of its lease to its withdrawal
  *     queue.c     the order of the waits for a lock; observers of elections */
 #ifndef SYNOD_SERVICE_LOCK_LOCAL_INTERNAL_H

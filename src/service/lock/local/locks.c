@@ -1,4 +1,5 @@
-/* The hooks of the local part of locks, and the read rounds that bound the age of the state.
+/* The hooks of the local part of locks, and the read rounds (batched ReadIndex) that bound the age
+ * of the state.
  *
  * A paused or lagging member may see a wait at the front of its queue although the lock has long
  * moved on. A read round before each grant would detect that, but add a round trip to each

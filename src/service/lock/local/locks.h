@@ -35,7 +35,7 @@ uint64_t locks_tolerance(const struct locks *locks);
 struct locks_counts {
     uint64_t waits; /* current */
     uint64_t granted;
-    uint64_t delayed; /* times that a grant had to wait for a read round */
+    uint64_t delayed; /* times that a grant had to wait for a ReadIndex */
     uint64_t lost;
 };
 const struct locks_counts *locks_counts(const struct locks *locks);

@@ -8,8 +8,8 @@
  *
  * Consumers with the same streams, group, options and user share one wait queue. While the local
  * state has entries for a queue, it keeps one TAKE in flight for its first waiters. Otherwise new
- * waiters pass a read round and then block. Each reader has a queue of its own. A change to a
- * stream costs one check per queue, regardless of the number of waiters.
+ * waiters pass a read round (a batched ReadIndex) and then block. Each reader has a queue of its
+ * own. A change to a stream costs one check per queue, regardless of the number of waiters.
  *
  * Invariants:
  * - A consumer gets an empty result only after a TAKE or a read round that began after its request

@@ -3,8 +3,8 @@
  *
  * The machine delivers each result before it applies the next command. A read that follows a write
  * therefore runs in that write's callback, where it sees that write and no later one. This is
- * impossible for a read that must wait for a read round, or for a congested client. Such a read
- * holds back the writes after it.
+ * impossible for a read that must wait for a read round (a batched ReadIndex), or for a congested
+ * client. Such a read holds back the writes after it.
  *
  * Invariant: a request that precedes a write in flight waits only for the requests before it. */
 #include "service/znode/local/connection.h"

@@ -124,6 +124,8 @@ static void fire(const struct znodes *z, const struct znode_change *change, stru
         if (c->effort_zxid != znode_zxid(machine))
             c->effort = (struct znode_effort){0};
         c->effort_zxid = znode_zxid(machine);
+        /* ACL checks have a work budget per connection and transaction. Beyond it, the event can be
+         * neither sent unchecked nor dropped silently, so the connection is closed. */
         if (!znode_affords(&c->effort))
             znode_close(c, ZNODE_CLOSED_WATCHES);
         else if (znode_allows(machine, change->acl, c->client->ids, ZNODE_MAY_READ, &c->effort) &&

@@ -120,7 +120,7 @@ struct znode_client {
     /* These may change at any time. */
     struct znode_ids ids;        /* append-only; a request uses those present at its submission */
     const struct principal *who; /* a path needs the same permission as that key; NULL: anonymous */
-    bool linearizable;           /* every read takes a read round, like a sync */
+    bool linearizable;           /* every read is linearizable, as after a sync */
     bool hard_quotas;
     bool congested; /* reads wait if they can; after clearing it, call znode_resume */
 
