@@ -1,8 +1,9 @@
-/* The route: which cluster gets the calls. It follows the proxy's prefix when that moves, and
+/* The route: which cluster gets the proxy's calls. A proxy serves one key prefix. When that prefix
+ * is moved from one cluster (the source) to another (the target), the route follows it. It also
  * switches from an etcd to the cluster that has imported it.
  *
- * It learns this in *rounds*. Each is one linearizable Shard/Locate, so its answer holds for every
- * call that arrived before the round began. */
+ * It learns this in *rounds*. Each asks `cluster` where the prefix is, with one linearizable
+ * Shard/Locate, so the answer holds for every call that arrived before the round began. */
 #ifndef SYNOD_PROXY_ROUTE_H
 #define SYNOD_PROXY_ROUTE_H
 
@@ -16,11 +17,13 @@ struct route {
     struct upstream *etcd; /* gets the calls until `cluster` has taken over; or NULL */
     struct list retired;   /* upstreams that are finishing their calls */
     struct list sources;   /* clusters that the prefix has left */
-    uint64_t changes;      /* of the cluster that gets the calls */
+    uint64_t changes;      /* how often the calls have switched to another cluster */
 
-    /* A source has named `cluster`, which has not yet confirmed that it serves the prefix. */
+    /* `cluster` is the target of a move, and has not yet confirmed that it serves the prefix. */
     bool arriving;
-    bool warned;
+    bool warned; /* the current problem has been logged */
+    /* The source's proof that it has committed the move, and the values that the proof covers. The
+     * proxy presents them to the target, in case the command that drove the move has died. */
     struct activation {
         int64_t revision;
         bool has_compaction_key;
@@ -36,7 +39,7 @@ struct route {
     uint64_t rounds_done;
     uint64_t rounds_wanted;
     uint64_t begun_ms;
-    uint64_t retry_ms; /* no call before, because the last has failed */
+    uint64_t retry_ms; /* after a failure, no round begins before this time */
     uint64_t hurry_ms; /* until then, rounds follow each other closely */
 };
 
@@ -50,7 +53,7 @@ void route_maintain(struct route *route);
 struct upstream *route_upstream(const struct route *route);
 /* Requests a round that begins after now. Returns the value that `rounds_done` will then reach. */
 uint64_t route_ask(struct route *route);
-/* A write was refused because a move is about to finish. */
+/* A write was refused because a move is about to finish. Makes rounds frequent for a while. */
 void route_hurry(struct route *route);
 /* Why calls cannot be served at present; NULL if they can. */
 const char *route_problem(const struct route *route);

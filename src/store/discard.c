@@ -3,8 +3,10 @@
  * Invariant: between two slices the store is fit only for another slice, or for store_free. */
 #include "store/store_internal.h"
 
-#define LEASED_KEY_BYTES 32 /* in the tree of its lease */
+#define LEASED_KEY_BYTES 32 /* the cost of a key's entry in its lease's tree of keys */
 
+/* Returns an empty stand-in that keeps the revision and the watchers while a snapshot is loaded, so
+ * that the old store can be freed first. */
 struct store *store_vacate(struct store *store)
 {
     struct store *vacant = store_new(store->mem.parent);
@@ -18,7 +20,8 @@ struct store *store_vacate(struct store *store)
     return vacant;
 }
 
-/* Newest first, because a key that has left the tree goes with its oldest version. */
+/* A deleted key that compaction has removed from the tree is reachable only through its versions.
+ * It is freed with the oldest one, so that must come last: versions are freed newest first. */
 static void discard_versions(struct store *store, uint64_t *budget)
 {
     struct history *history = &store->history;
@@ -36,6 +39,7 @@ static void discard_versions(struct store *store, uint64_t *budget)
     }
 }
 
+/* Frees about `*budget` bytes, and lowers the budget. Returns whether another slice is needed. */
 bool store_discard(struct store *store, uint64_t *budget)
 {
     savers_abandon(store);

@@ -1,5 +1,7 @@
 /*
- * The steady load of synod bench engines: one put a second, and concurrent gets.
+ * The steady load of synod bench engines: one put a second, and concurrent gets. The members
+ * take turns. In one *pass*, each member receives `puts` puts, and about `gets` gets a second. The
+ * same schedule is repeated `passes` times.
  *
  * A get's latency depends on how soon after a put it comes. So the gets drift against the puts by
  * one whole interval in each pass, and even a short pass samples every offset equally.
@@ -57,7 +59,9 @@ bool steady_measure(struct demo *demo, uint32_t puts, uint32_t gets, uint32_t pa
     uint8_t key[] = "bench/steady";
     uint64_t members = demo->count;
     uint64_t seconds = puts * members;
-    const uint64_t each[2] = {seconds * gets + 1, puts}; /* gets and puts of a member in a pass */
+    /* The pairs below are {gets, puts}. `each` is per member and pass; the extra get causes the
+     * drift. */
+    const uint64_t each[2] = {seconds * gets + 1, puts};
     uint64_t gap_ns = seconds * 1000000000 / (each[0] * members);
     uint64_t early = warmup_ms * 1000000 / gap_ns; /* warm-up gets; later ones overwrite them */
     uint64_t began = uv_hrtime();

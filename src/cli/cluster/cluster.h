@@ -15,7 +15,7 @@ struct membership {
 const Etcdserverpb__Member *membership_find(const struct membership *list, const char *text);
 /* The client endpoints of the members that advertise one. Free with free(). */
 struct grpc_endpoint *members_endpoints(const struct membership *list, size_t *ret_count);
-/* Leader priority: 1 by default, 0 for a witness. */
+/* Leader priority: 1 by default, 0 for a witness, which leads only if no other member can. */
 int32_t member_rank(const Etcdserverpb__Member *member);
 /* Its name; or its ID, if it has never started and so has no name. */
 void member_label(const Etcdserverpb__Member *member, struct text *out);
@@ -56,9 +56,11 @@ void serve_command_print(const struct serve_command *command, FILE *out);
 void quorum_show(const struct quorum_system *system, const char *const *names, uint32_t count,
                  bool json);
 
-extern const struct rpc_method rpc_change; /* of engine, quorums or acknowledgements */
+/* The RPC behind `synod member engine`, `quorum` and `acks`. */
+extern const struct rpc_method rpc_change;
 extern const struct option member_change_flags[];
-/* Runs the action that the first argument names, or prints a usage error. */
+/* Runs `synod member add`, `promote`, `remove`, `update` or `rank`, as the first argument says, or
+ * prints a usage error. */
 enum exit_code member_change(struct session *session, const struct options *options);
 
 #endif

@@ -28,7 +28,8 @@ static bool complain(struct text *error, const char *what, const char *problem)
     return text_fail(error, "--discovery-srv: %s%s", what, problem);
 }
 
-/* A record has a host name, while a member may advertise an IP address. */
+/* A record has a host name, while a member may advertise an IP address. So names are resolved for
+ * the comparison, which may block. */
 static bool is_own(const struct options *options, const struct net_address *address)
 {
     size_t count;
@@ -41,7 +42,8 @@ static bool is_own(const struct options *options, const struct net_address *addr
     return false;
 }
 
-/* An attacker who forges a record can get a certificate for their own host from a public CA. */
+/* If peers are verified against public CAs, the host must be within the discovery domain: an
+ * attacker who forges a record can get a certificate for their own host from such a CA. */
 static bool is_credible(const struct discovery *d, const char *host)
 {
     size_t size = strlen(d->domain);

@@ -1,7 +1,11 @@
 /* The state of the client server (a "front"), shared with transports and handlers.
  *
- * A front has I/O threads. An I/O thread has sockets. A socket has one session, which has streams.
+ * Handlers run on the core thread, which also runs the replica. A front has I/O threads, of which
+ * the core thread is one. An I/O thread has sockets. A socket has one session, which has streams.
  * A stream is the I/O thread's half of a call.
+ *
+ * A listener speaks one protocol. The front's *API* supplies the protocols of the listeners whose
+ * URLs name none, and the default error texts.
  *
  * Callbacks never write to a socket. They mark it (front_socket_touch), and each marked socket is
  * written once at the end of the loop iteration. */
@@ -16,7 +20,8 @@
 #include <stdio.h>
 
 #define FRONT_READ_SIZE ((size_t)64 * 1024)
-/* A socket writes about this much per loop iteration. The rest waits where it is accounted for. */
+/* A socket writes about this much per loop iteration. The rest stays in its streams, where it
+ * counts against the output budget. */
 #define FRONT_GATHER_SIZE ((size_t)256 * 1024)
 /* A streaming call produces no more output while this much of its own is unread. */
 #define FRONT_OUTPUT_HIGH ((size_t)256 * 1024)
@@ -49,13 +54,13 @@ struct front {
     _Atomic uint64_t input_bytes; /* in use of the input budget */
 
     struct list woken;     /* calls to resume before this loop iteration ends */
-    struct list holders;   /* calls that hold output, least recently read first */
+    struct list holders;   /* calls with unsent output on the core, least recently read first */
     uint64_t held_bytes;   /* by all holders */
     uint64_t calls_cut;    /* calls that were failed to free that memory */
-    struct list listening; /* see call_listen */
+    struct list listening; /* calls whose clients wait for events (call_listen) */
     struct timer leader_timer;
-    struct list lasting;   /* calls that the move of a prefix may end */
-    uint64_t fence_digest; /* when they were last checked */
+    struct list lasting;   /* calls that can last indefinitely, such as watches */
+    uint64_t fence_digest; /* the fence's hash at the last front_check_fence */
 
     struct list parked;        /* woken calls that wait until a snapshot is installed */
     struct list deferred;      /* calls whose compressed message waits, oldest first */
@@ -115,7 +120,7 @@ static inline uint32_t front_connections(const struct front *front)
     return atomic_load_explicit(&front->connections, memory_order_relaxed);
 }
 
-/* The texts of errors for a protocol that has none, on a front that has no API. */
+/* The default error texts, used if neither the protocol nor an API supplies any. */
 extern const struct error_texts generic_errors;
 
 /* Copies a method into the table of those that have statistics, and returns the copy. */
@@ -133,7 +138,8 @@ bool front_has_alarm(const struct front *front, uint64_t member, enum alarm_kind
 bool front_corrupt(struct front *front);
 /* REFUSAL_NONE if the command may be submitted. `size` is the size of its request. */
 enum refusal front_admit(struct front *front, const struct command *command, size_t size);
-/* Rechecks the lasting calls if the fence has changed. */
+/* The fence is the record of the key prefixes that have moved, or are moving, to another cluster.
+ * If it has changed, this checks whether each lasting call may continue. */
 void front_check_fence(struct front *front);
 void front_log(struct front *front, enum log_level level, const char *message, const char *fields);
 /* Ends a loop iteration: resumes woken calls, writes touched sockets, signals the I/O threads. */

@@ -1,5 +1,6 @@
-/* Opens and closes the client server, and runs the end of each loop iteration: it resumes woken
- * calls for a bounded time, and then flushes the sockets. */
+/* Opens and closes the client server, and runs the end of each event loop iteration. There it
+ * resumes, for a bounded time, the calls that were woken (scheduled to continue by call_wake), and
+ * then flushes the sockets. */
 #include "front/server/call.h"
 
 #define MIB (UINT64_C(1024) * 1024)
@@ -72,8 +73,9 @@ static void run_calls(struct front *front)
     list_splice(&front->woken, &woken);
 }
 
-/* Watches and subscriptions would otherwise wait in silence, instead of moving to another member.
- */
+/* Fails the long-lived calls once this member's state is corrupt. Watches and subscriptions would
+ * otherwise wait in silence, instead of moving to another member. An `anytime` method checks the
+ * state itself, so its call is spared unless it is waiting for events. */
 static void end_lasting_calls(struct front *front)
 {
     list_each (at, &front->lasting) {
@@ -105,6 +107,9 @@ void front_end_iteration(struct front *front)
         (void)uv_idle_stop(&front->core.idle);
 }
 
+/* A client that only waits for events sends no request that could fail. So its call is failed here
+ * if it needs a leader and there is none, or if it is a whole connection (`raw`) whose user must
+ * log in again. */
 static void on_leader_check(struct timer *timer)
 {
     struct front *front = container_of(timer, struct front, leader_timer);
@@ -180,7 +185,7 @@ static uint64_t or_else(uint64_t value, uint64_t otherwise)
     return value != 0 ? value : otherwise;
 }
 
-/* The output budget scales with the available memory, as the quota does. */
+/* The output budget scales with the available memory, as the storage quota does. */
 static uint64_t output_bytes(struct replica *replica)
 {
     struct replica_status status = {0};
@@ -240,11 +245,11 @@ enum status front_open(const struct front_config *config, struct text *error,
     if (config->api != NULL)
         front->api_state = config->api->open(front);
     io_open(&front->core, front, front->loop, front->mem);
-    front->handles = 1; /* that I/O thread */
+    front->handles = 1; /* for front->core */
     enum status status = front_start_threads(front, error);
     if (status == STATUS_OK)
         status = front_listeners_open(front, error);
-    *ret_front = front;
+    *ret_front = front; /* the caller closes it, also after a failure */
     return status;
 }
 

@@ -3,7 +3,10 @@
  *
  * The target cluster creates a secret *ticket*, which the source receives. Once the source has
  * committed the move, it publishes a *proof*, an HMAC keyed with that ticket. The target starts to
- * serve the prefix only when it is shown that proof, unless the source is etcd. */
+ * serve the prefix only when it is shown that proof, unless the source is etcd.
+ *
+ * A target has one record, its *own*, of the prefix that it receives. A source has a record for
+ * each prefix that it gives up, its *moves*. */
 #include "front/synod/internal.h"
 #include "service/shard/command.h"
 
@@ -62,9 +65,9 @@ struct view {
     uint8_t prefix[FENCE_PREFIX_MAX];
 };
 
-/* Stands in for the record of a prefix that the caller has not named. Without a record, callers
- * would conclude that this cluster serves their prefix. So it names a longer one, which cannot
- * cover it. */
+/* Hides this cluster's own prefix from an anonymous caller that has asked about another one.
+ * Without any record, the caller would conclude that this cluster serves the prefix it asked about.
+ * So the placeholder names a longer prefix, which cannot cover that one. */
 static Synod__V1__ShardRecord *placeholder(struct call *call, struct bytes asked,
                                            enum shard_phase phase)
 {
@@ -124,8 +127,10 @@ static void call_list(struct call *call, struct bytes message)
     reply_view(call, &(struct view){.all = true, .count = true});
 }
 
-/* After the move, neither cluster would renew this lease. FREEZE cannot refuse it, because earlier
- * releases apply the same entry. The mover lists the leases before and during the freeze. */
+/* The lease's ID marks it as the prefix's, so the source would stop renewing it after the move. But
+ * its keys are outside the prefix, so the target would not get it. FREEZE cannot check marks:
+ * members of earlier releases ignore them, and must compute the same state. So the listing of
+ * leases fails instead, which `synod shard split` requests before and during the freeze. */
 static void refuse_torn_lease(struct call *call, int64_t id)
 {
     char text[256];
@@ -227,7 +232,8 @@ static bool proof_holds(const struct shard *own, const struct shard *asked, stru
            CRYPTO_memcmp(expected, proof.data, PROOF_SIZE) == 0;
 }
 
-/* A repeated request does not enter the log, because it needs no user. */
+/* Activate needs no login. So once the prefix is active, a repeated request is answered without a
+ * log entry: otherwise any client could fill the log. */
 static void activate(struct call *call, const Synod__V1__ShardRecord *request, bool from_etcd)
 {
     struct shard own;

@@ -1,16 +1,24 @@
-/* Reports writes that a forked history may have replaced without a conflict that history.c could
- * prove.
+/* Warns that acknowledged writes may have been lost, in the cases where that cannot be proved.
  *
- * That happens in two ways, both of which are ordinary unless a disk was rolled back. The last
- * entries before a restart may have been acknowledged, but replay cannot know that they were
- * chosen. And a member may catch up from a peer that no longer has a digest to compare. So the
- * member notes the slot, and reports it only when a rollback comes to light. It forgets the slot
- * once all peers have been up for a while without one. */
+ * A member that runs on an old copy of its disk (a rollback) can form a quorum with lagging members
+ * and fill some log positions (slots) a second time. history.c detects such a fork by comparing
+ * what the members have applied. It misses two cases:
+ *
+ * - The last entries in this member's log before a restart may have been acknowledged. But replay
+ *   cannot know that they were committed, so they are not applied, and not compared.
+ * - This member catches up from a peer that no longer has the hash of the history at this member's
+ *   last slot.
+ *
+ * Both are harmless without a rollback. So the member only notes the last such slot (the *doubt*),
+ * and warns when a rollback comes to light. It drops the doubt if the cluster confirms the entries,
+ * or once all peers have been up for a while without a rollback. */
 #include "replica/recovery/state.h"
 
-#define EXPIRY                                                                                     \
-    50 /* heartbeats; a rollback may be visible only to another member, which needs time */
+/* In heartbeats. A rollback may be visible only to another member, which needs time to find it. */
+#define EXPIRY 50
 
+/* Notes the log's last entry. An entry is a batch of commands, identified by the member that
+ * proposed it, that member's incarnation (which grows with each start) and a sequence number. */
 void doubt_replay(struct replica *r, const struct journal_record *record)
 {
     struct doubt *doubt = &r->handshakes->doubt;
@@ -22,12 +30,15 @@ void doubt_replay(struct replica *r, const struct journal_record *record)
     doubt->batch = (struct last_batch){header.origin, header.incarnation, header.sequence};
 }
 
+/* After replay: entries that are already applied are not in doubt. */
 void doubt_start(struct replica *r)
 {
     if (r->handshakes->doubt.slot <= machine_slot(r->machine))
         r->handshakes->doubt = (struct doubt){0};
 }
 
+/* This member or a peer has applied `batch`. If it is the noted one, or a later one of the same
+ * incarnation, the cluster has kept the entries. */
 void doubt_on_batch(struct replica *r, struct last_batch batch)
 {
     struct doubt *doubt = &r->handshakes->doubt;
@@ -57,6 +68,7 @@ static bool peers_are_current(const struct replica *r)
     return true;
 }
 
+/* The second case: all that this member has applied is in doubt, and no batch can confirm it. */
 void doubt_on_uncompared(struct replica *r)
 {
     struct doubt *doubt = &r->handshakes->doubt;
@@ -66,7 +78,8 @@ void doubt_on_uncompared(struct replica *r)
     doubt->batch = (struct last_batch){0};
 }
 
-/* This member's own rollback cannot have replaced an entry that the old disk holds. */
+/* The member with that index is on an old disk. If it is this member, and the doubt is about a
+ * replayed entry, that does not count: the old disk has the entry, so the rollback kept it. */
 void doubt_on_rollback(struct replica *r, uint32_t index)
 {
     struct doubt *doubt = &r->handshakes->doubt;

@@ -6,7 +6,7 @@
 
 struct consul_counts {
     uint64_t instances[CONSUL_CRITICAL + 1]; /* by health */
-    uint64_t locks_without_expiry;
+    uint64_t locks_without_expiry;           /* held by sessions that cannot expire */
 };
 
 /* Counts in short steps, so that a large catalog never delays requests. It begins zeroed. A pass
@@ -14,14 +14,15 @@ struct consul_counts {
 struct consul_census {
     struct consul_counts counts; /* of the last complete pass */
     struct consul_counts partial;
-    uint64_t index;    /* the latest change when the last pass began */
+    uint64_t index;    /* the index of the latest change when the last pass began */
     uint64_t position; /* among all sessions, followed by all instances; 0: between passes */
 };
 
 /* Visits at most 500 records. Does nothing if the counts are current. */
 void consul_census_step(struct consul_census *census, const struct machine *machine);
 
-/* Returns whether the session has a TTL, or a check that can fail by itself. */
+/* Returns whether the session can expire: it has a TTL, or a health check that is not manual. A
+ * manual check keeps the status with which it was registered. */
 bool consul_session_expires(const struct machine *machine, const struct consul_session *session);
 /* Returns how many keys it holds, and the first of them. Takes logarithmic time. */
 uint64_t consul_session_locks(const struct machine *machine, struct bytes uuid,

@@ -134,6 +134,8 @@ static uint64_t highest_index(const struct machine *machine, enum row_type type,
     return highest;
 }
 
+/* Deletions count through their tombstones. Those up to `floor` may have been discarded, so the
+ * result is at least that: the index must not go back. */
 uint64_t consul_prefix_index(const struct machine *machine, struct bytes prefix)
 {
     const struct consul_indexes *indexes = consul_indexes(machine);
@@ -153,6 +155,7 @@ bool consul_session(const struct machine *machine, struct bytes uuid,
     return decode_session(value_at(machine, key_of(&key, ROW_SESSION, uuid)), ret_session);
 }
 
+/* Each session has a ROW_SESSION_CHECK with an empty check ID, which indexes it by its node. */
 struct consul_cursor consul_sessions(const struct machine *machine, struct bytes node)
 {
     struct row_key key;
@@ -185,6 +188,8 @@ struct consul_cursor consul_nodes(const struct machine *machine)
     return rows_named(machine, ROW_NODE, BYTES_EMPTY);
 }
 
+/* `bump` is the index of the last RAISE_INDEX command. Changes before it may have been lost, so
+ * every record must appear changed since then. */
 uint64_t consul_node_index(const struct machine *machine, struct bytes name)
 {
     struct consul_node node;
@@ -212,6 +217,8 @@ struct consul_cursor consul_node_instances(const struct machine *machine, struct
     return rows_with_prefix(machine, key_of_name(&key, ROW_INSTANCE, node));
 }
 
+/* A service without instances has no row. It gets `extinction`, the index at which any service last
+ * lost its final instance. */
 uint64_t consul_service_index(const struct machine *machine, struct bytes name)
 {
     struct row_key key;

@@ -1,9 +1,17 @@
-/* The layout of the streams' state. All of it, including indexes, is rows of a keyspace without
- * history, so snapshots, backups and the digest cover it without extra code.
+/* The layout of the state of streams (Redis's streams, and queues and topics). All of it, including
+ * indexes, is rows of a keyspace without history, so snapshots, backups and the state's digest
+ * cover it without extra code.
  *
  * A key is a tuple of numbers, optionally followed by a name. It is encoded so that keys sort like
- * their tuples. All rows of a stream begin with its number, and all rows of a group with the
- * stream's and the group's numbers. */
+ * their tuples. All rows of a stream begin with its number, and all rows of a consumer group with
+ * the stream's and the group's numbers. Rows that belong to no stream begin with 0.
+ *
+ * The parts of keys:
+ *   id         an entry's id, as two numbers: ms and seq
+ *   due, at    times in milliseconds of the log clock (replicated time)
+ *   n          a unique number for a delayed entry, which gets its id only when it is due
+ *   repeat id  a producer's idempotency key: an entry that repeats a recent one is not added
+ *   run        grows when a large trim empties the stream, so the old rows can be deleted later */
 #ifndef SYNOD_SERVICE_STREAM_ROWS_H
 #define SYNOD_SERVICE_STREAM_ROWS_H
 
@@ -15,26 +23,27 @@ enum row_kind {
     /* After the number 0: */
     ROW_NUMBER,  /* -> the last number that was allocated */
     ROW_STREAM,  /* name -> struct stream_info */
-    ROW_TIMER,   /* due, n -> name: each stream's first delayed entry */
-    ROW_CLEANUP, /* stream, enum cleanup, group -> name, id */
+    ROW_TIMER,   /* due, n -> a stream's name: its first delayed entry */
+    ROW_CLEANUP, /* stream, enum cleanup, group -> name, id: a deletion that is done in steps */
     /* After a stream's number: */
     ROW_GROUP,      /* name -> struct group_info */
     ROW_DELAYED,    /* due, n -> fields, the key of its repeat id */
-    ROW_REPEAT,     /* size of producer, producer, repeat id -> at, n, id */
-    ROW_REPEAT_AGE, /* at, the key of a repeat id */
+    ROW_REPEAT,     /* size of producer, producer, repeat id -> at (when it was added), n, id */
+    ROW_REPEAT_AGE, /* at, the key of a repeat id: to forget the oldest first */
     ROW_OF_GROUP,   /* the group's number, and one of the kinds below */
     ROW_ENTRY,      /* run, id -> struct stream_entry */
     /* After ROW_OF_GROUP: */
     ROW_CONSUMER,      /* name -> struct consumer_info */
     ROW_CONSUMER_NAME, /* number -> name */
-    ROW_PENDING,       /* id -> struct pending_info */
+    ROW_PENDING,       /* id -> struct pending_info: delivered, but not acknowledged */
     ROW_OWNED,         /* consumer, id: the pending entries that have an owner */
-    ROW_DUE,           /* due, id: each pending entry is in this index or one of the next two */
-    ROW_IDLE,          /* delivery time + GIVEN_OFFSET, id */
-    ROW_DEAD,          /* 0, id */
+    ROW_DUE,           /* due, id: pending entries that are redelivered at that time */
+    ROW_IDLE,          /* delivery time + GIVEN_OFFSET, id: those without a due time */
+    ROW_DEAD,          /* 0, id: dead letters. A pending entry is in one of these three. */
 };
 
-/* No delivery time precedes the start of the clock by more than this. */
+/* A delivery time (`given_ms`) is negative if XCLAIM sets it to before the log clock's start.
+ * Adding this makes it unsigned, for use in a key. */
 #define GIVEN_OFFSET STREAM_MS_MAX
 
 #define KEY_NUMBERS_SIZE 72u
@@ -86,7 +95,8 @@ void code_stream_command(struct codec *c, struct command *whole);
  * entry from `id` on may have been deleted. */
 int64_t streams_position(const struct stream_info *stream, struct stream_id id);
 bool streams_has_holes(const struct stream_info *stream, struct stream_id id);
-/* How long an entry without a due time must be idle for this TAKE to get it, or STREAM_NEVER. */
+/* How long a pending entry without a due time must be idle before this TAKE (a consumer's request
+ * for entries) gets it, or STREAM_NEVER. */
 uint64_t streams_idle_needed(const struct group_info *group, const struct stream_take *take);
 /* How many new entries `max_pending` still allows. */
 uint64_t streams_capacity(const struct group_info *group);

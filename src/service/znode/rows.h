@@ -1,6 +1,9 @@
 /* The rows of the ZooKeeper tree. All its state is in one keyspace, so snapshots, backups, the
- * digest and the undo of a multi need no knowledge of it. The first byte of a key is the row's
- * type. The comments give the rest of the key, and then the value. */
+ * state's digest and the undo of a multi need no knowledge of it. To save memory, small sibling
+ * nodes share one row, called a *pack*.
+ *
+ * The first byte of a key is the row's type. The comments give the rest of the key and, after a
+ * colon, the value. */
 #ifndef SYNOD_SERVICE_ZNODE_ROWS_H
 #define SYNOD_SERVICE_ZNODE_ROWS_H
 
@@ -12,13 +15,16 @@ enum znode_row {
     ZNODE_ROW_ACL_USES = 'c',   /* number: how many nodes have it */
     ZNODE_ROW_DUE = 'd',        /* key of a node or a session: when its timer is due */
     ZNODE_ROW_EPHEMERAL = 'e',  /* session, path */
-    ZNODE_ROW_FAMILY = 'f',     /* path: creates, children, pzxid; separate, as data may be large */
-    ZNODE_ROW_NODES = 'k',      /* the number of nodes */
-    ZNODE_ROW_SERVER = 'm',     /* member: what it announced */
-    ZNODE_ROW_NODE = 'n',       /* depth, path: a pack (pack.c), so siblings are adjacent */
-    ZNODE_ROW_SESSION = 's', /* id: the session, and the incarnation of its connection's member */
-    ZNODE_ROW_TIMER = 't',   /* when, key of a node or a session */
-    ZNODE_ROW_ZXID = 'z',
+    /* path: the number of children ever created, the number now, and pzxid. They are kept apart
+     * from the node, whose data may be large. */
+    ZNODE_ROW_FAMILY = 'f',
+    ZNODE_ROW_NODES = 'k',  /* (nothing): the number of nodes */
+    ZNODE_ROW_SERVER = 'm', /* member: its line of /zookeeper/config */
+    ZNODE_ROW_NODE = 'n',   /* depth, path: a pack; the depth makes siblings adjacent */
+    /* id: the session, and which start (incarnation) of a member has its connection */
+    ZNODE_ROW_SESSION = 's',
+    ZNODE_ROW_TIMER = 't', /* when, key of a node or a session */
+    ZNODE_ROW_ZXID = 'z',  /* (nothing): the last zxid */
 };
 
 #define ZNODE_KEY_NUMBERED 9u /* the first byte and a number */

@@ -1,4 +1,5 @@
-/* The state of the Consul service's local part: this member's blocking queries and heartbeat. */
+/* The Consul service's state that is local to this member, and not replicated: the blocking queries
+ * that wait here (waiters), and the heartbeat that keeps this member registered in the catalog. */
 #ifndef SYNOD_SERVICE_CONSUL_LOCAL_INTERNAL_H
 #define SYNOD_SERVICE_CONSUL_LOCAL_INTERNAL_H
 
@@ -11,7 +12,8 @@ struct consul_part {
     struct replica *replica;
     struct mem *mem;
 
-    /* Ordered maps from a topic and a name to a `struct subject *`. */
+    /* Ordered maps from a topic (a kind of record) and a name, or a prefix of names, to a
+     * `struct subject *`: the waiters for a change of those records. */
     struct keyspace *exact;
     struct keyspace *prefixes;
     struct heap timeouts; /* of the waiters that are not ready */
@@ -21,6 +23,7 @@ struct consul_part {
     uint64_t bytes_max;
     struct consul_wait_counts counts;
 
+    /* Gets every change; see consul_observe. May be NULL. */
     void (*observer)(void *owner, const struct consul_event *event);
     void *observer_owner;
     struct heartbeat *heartbeat; /* NULL: this member does not serve the API */

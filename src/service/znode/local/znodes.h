@@ -54,8 +54,8 @@ struct znode_found {
 };
 
 enum znode_request_kind {
-    /* Reads of one state. With `count` 0, it only reserves a position in the order for a reply of
-     * the front end's own. */
+    /* `count` reads that all see the same state of the tree. With `count` 0, it only reserves a
+     * position in the order for a reply of the front end's own. */
     ZNODE_REQUEST_READ,
     ZNODE_REQUEST_WRITE,
     ZNODE_REQUEST_PING,  /* the only kind that may be answered out of order */
@@ -112,17 +112,19 @@ struct znode_callbacks {
 struct znode_client {
     const struct znode_callbacks *callbacks;
     /* For a new session, set id 0 and a secret, random password. The id and the connection epoch
-     * are filled in before on_open. */
+     * (which numbers the session's connections) are filled in before on_open. */
     struct znode_session session;
     uint64_t zxid_seen;
     bool read_only; /* before on_open: it accepts read-only mode; afterwards: it is in that mode */
 
     /* These may change at any time. */
-    struct znode_ids ids;        /* append-only; a request uses those present at its submission */
-    const struct principal *who; /* a path needs the same permission as that key; NULL: anonymous */
-    bool linearizable;           /* every read is linearizable, as after a sync */
-    bool hard_quotas;
-    bool congested; /* reads wait if they can; after clearing it, call znode_resume */
+    /* Its identities for ACLs. Append-only; a request uses those present at its submission. */
+    struct znode_ids ids;
+    /* Its Synod user; NULL: anonymous. A path needs the same permission as a key of that name. */
+    const struct principal *who;
+    bool linearizable; /* every read is linearizable, as after a sync */
+    bool hard_quotas;  /* writes that exceed a hard quota fail (--zookeeper-enforce-quota) */
+    bool congested;    /* reads wait if they can; after clearing it, call znode_resume */
 
     struct znode_connection *connection; /* private; NULL once it is closed */
 };
@@ -144,9 +146,10 @@ void znode_disconnect(struct znode_client *client);
  * clients. */
 bool znode_cut_off(const struct replica *replica);
 
-/* Counts the CONNECTs that this member has submitted for an ID that znode_session_predict could
- * still return, because the member lagged. Such a CONNECT may be applied after its connection has
- * closed. */
+/* For callers that rely on znode_session_predict, the ID that the next new session will get. On a
+ * lagging member, another client's session may already have that ID. This counts the requests to
+ * resume a session with that ID or a later one that this member has submitted. It never decreases,
+ * because such a request may be applied after its connection has closed. */
 uint64_t znode_resumes_ahead(const struct replica *replica);
 
 struct znode_watch_totals {
