@@ -230,11 +230,6 @@ void fronts_ready(struct local_member *m)
     }
 }
 
-void fronts_drain(struct local_member *m)
-{
-    front_stop(m->front);
-}
-
 void fronts_close(struct local_member *m, void (*closed)(void *member))
 {
     zookeeper_front_stop(m->zookeeper);

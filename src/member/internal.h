@@ -195,8 +195,6 @@ bool fronts_prepare(struct local_member *m, struct real_world_config *world);
 bool fronts_open(struct local_member *m);
 /* The member has joined its cluster. */
 void fronts_ready(struct local_member *m);
-/* Accepts no new connections and requests. Those in progress are still answered. */
-void fronts_drain(struct local_member *m);
 /* Closes the connections of clients, then calls `closed` with the member. */
 void fronts_close(struct local_member *m, void (*closed)(void *member));
 void fronts_free(struct local_member *m);

@@ -100,7 +100,7 @@ void member_stop(struct local_member *member)
     member->stopping = true;
     if (member->config.on_stopping != NULL)
         member->config.on_stopping(member->config.owner);
-    fronts_drain(member);
+    front_stop(member->front);
     replica_stop(member->replica, member, on_replica_stopped);
 }
 

@@ -42,12 +42,8 @@ static json_t *escaped(struct bytes bytes)
 static json_t *endpoints_of(struct bytes rest)
 {
     json_t *list = json_array();
-    while (rest.size > 0) {
-        const uint8_t *comma = memchr(rest.data, ',', rest.size);
-        size_t size = comma != NULL ? (size_t)(comma - rest.data) : rest.size;
-        json_array_append_new(list, escaped(bytes_of(rest.data, size)));
-        rest = bytes_from(rest, size + 1);
-    }
+    while (rest.size > 0)
+        json_array_append_new(list, escaped(bytes_cut(&rest, ',')));
     return list;
 }
 

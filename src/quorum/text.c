@@ -49,14 +49,9 @@ static bool refuse(const struct parser *p, struct bytes word, const char *why)
 static bool parse_number(const struct parser *p, struct bytes word, struct bytes digits,
                          uint32_t minimum, uint32_t maximum, uint32_t *ret_number)
 {
-    uint32_t number = 0;
-    bool good = digits.size > 0 && digits.size <= 3;
-    for (size_t i = 0; good && i < digits.size; i++) {
-        good = digits.data[i] >= '0' && digits.data[i] <= '9';
-        number = number * 10 + digits.data[i] - '0';
-    }
-    *ret_number = number;
-    if (good && number >= minimum && number <= maximum)
+    struct reader r = reader_of(digits);
+    *ret_number = (uint32_t)read_digits(&r, 10, maximum);
+    if (reader_done(&r) && digits.size <= 3 && *ret_number >= minimum)
         return true;
     refuse(p, word, "expected = and a number from ");
     return text_fail(p->error, "%u to %u", minimum, maximum);

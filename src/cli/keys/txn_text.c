@@ -261,8 +261,6 @@ static bool parse_line(struct txn_text *txn, const char *at, const char *end)
 
 bool txn_text_parse(struct txn_text *txn, char *text, size_t size)
 {
-    const char *at = text;
-    const char *end = text + size;
     size_t lines = 1;
     *txn = (struct txn_text){.request = ETCDSERVERPB__TXN_REQUEST__INIT};
     arena_init(&txn->arena, cli_mem());
@@ -271,13 +269,11 @@ bool txn_text_parse(struct txn_text *txn, char *text, size_t size)
     txn->request.compare = arena_alloc(&txn->arena, lines * sizeof *txn->request.compare);
     txn->request.success = arena_alloc(&txn->arena, lines * sizeof *txn->request.success);
     txn->request.failure = arena_alloc(&txn->arena, lines * sizeof *txn->request.failure);
-    while (at < end) {
-        const char *newline = memchr(at, '\n', (size_t)(end - at));
-        const char *line_end = newline != NULL ? newline : end;
+    for (struct bytes rest = bytes_of(text, size); rest.size > 0;) {
+        struct bytes line = bytes_cut(&rest, '\n');
         txn->line++;
-        if (!parse_line(txn, at, line_end))
+        if (!parse_line(txn, (const char *)line.data, (const char *)line.data + line.size))
             return false;
-        at = newline != NULL ? newline + 1 : end;
     }
     if (txn->request.n_compare + txn->request.n_success + txn->request.n_failure == 0)
         return fail(txn, "the transaction is empty");

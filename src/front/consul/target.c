@@ -74,7 +74,7 @@ static bool in_network(const struct consul_network *network, const struct consul
            (rest == 0 || (ip->bytes[whole] ^ network->ip.bytes[whole]) >> (8 - rest) == 0);
 }
 
-bool consul_guard_lists(const struct consul_guard *guard, const struct consul_ip *ip)
+static bool consul_guard_lists(const struct consul_guard *guard, const struct consul_ip *ip)
 {
     for (size_t i = 0; i < guard->networks_count; i++) {
         if (in_network(&guard->networks[i], ip))

@@ -40,7 +40,6 @@ struct consul_guard {
 /* Adds a network in CIDR notation, or one address. False: it is malformed, or there are too many.
  */
 bool consul_guard_add(struct consul_guard *guard, const char *network);
-bool consul_guard_lists(const struct consul_guard *guard, const struct consul_ip *ip);
 /* May this member connect to the address for the check? */
 bool consul_guard_allows(const struct consul_guard *guard,
                          const struct consul_definition *definition, const struct consul_ip *ip);

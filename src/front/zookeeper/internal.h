@@ -213,7 +213,5 @@ void zk_write_metrics(struct front_protocol *protocol, struct front *carrier, st
 void zk_write_command(struct zk_front *front, struct bytes name, struct buffer *out);
 /* An HTML link to each command, below `prefix`. */
 void zk_write_links(struct bytes prefix, struct buffer *out);
-/* Sends `out` and closes the connection. Releases `out` and resets front->arena. */
-void zk_answer_last(struct zk_front *front, struct call *call, struct buffer *out);
 
 #endif

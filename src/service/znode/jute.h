@@ -42,7 +42,6 @@ enum jute_opcode {
 };
 
 #define JUTE_XID_EVENT (-1)
-#define JUTE_XID_PING (-2)
 #define JUTE_XID_AUTH (-4)
 
 int32_t jute_read_int(struct reader *r);

@@ -3,7 +3,6 @@
 #include "front/consul/dns/message.h"
 
 #include <ctype.h>
-#include <string.h>
 
 #define FLAG_RESPONSE 0x8000u
 #define FLAG_OPCODE 0x7800u

@@ -2,8 +2,6 @@
  * nodes and tags may contain dots. */
 #include "front/consul/dns/subject.h"
 
-#include <string.h>
-
 #define V4_SIZE ((size_t)4)
 #define V6_SIZE ((size_t)16)
 

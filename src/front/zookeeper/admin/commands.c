@@ -103,7 +103,8 @@ static void answer_word(struct zk_front *front, const struct zk_command *command
     }
 }
 
-void zk_answer_last(struct zk_front *front, struct call *call, struct buffer *out)
+/* Sends `out` and closes the connection. Releases `out` and resets front->arena. */
+static void zk_answer_last(struct zk_front *front, struct call *call, struct buffer *out)
 {
     call_write(call, buffer_bytes(out));
     call_finish(call);
