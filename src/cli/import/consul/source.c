@@ -114,8 +114,8 @@ static void fail_request(const struct source *source, const struct http_reply *r
                     source->name, SOURCE_BODY_MAX >> 20);
     else
         import_fail(source->import, EXIT_CODE_UNREACHABLE,
-                    "cannot read from %s: %s%s: check the URL (http:// or https://), the network "
-                    "and the source's health",
+                    "cannot read from %s: %s%s: check the URL (http:// or https://), "
+                    "--source-cacert for TLS, the network and the source's health",
                     source->name, reply->received > 0 ? "truncated response: " : "",
                     client->error == UV_ETIMEDOUT ? "no answer within --timeout" : client->why);
 }
