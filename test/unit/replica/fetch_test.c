@@ -3,6 +3,8 @@
  * only once a second, and each time it was the same one's turn. And what nobody can read any more.
  */
 #include "base/support_effort.h"
+#include "replica/catchup/catchup.h"
+#include "replica/recovery/recovery.h"
 #include "replica/support_cluster.h"
 #include "test.h"
 
@@ -134,6 +136,31 @@ static void a_member_catches_up_over_a_link_that_loses_messages(void **state)
     cluster_free(c);
 }
 
+/* The engine's hard state is written again just before the metadata, perhaps in an earlier segment.
+ */
+static void a_trim_spares_every_record_that_was_written_again(void **state)
+{
+    (void)state;
+    struct cluster *c = cluster_new_with(1, 1, 20, 0);
+    assert_int_equal(cluster_run_until_leader(c, 20 * SEC), 0);
+    struct replica *r = cluster_replica(c, 0);
+    r->config.log_keep_bytes = UINT64_MAX;
+    cluster_set_value_size(c, 40000);
+    for (uint32_t i = 0; i < 100; i++) {
+        cluster_put(c, 0);
+        cluster_run(c, SEC / 10);
+    }
+    cluster_run(c, 5 * SEC);
+    r->config.log_keep_bytes = 1;
+    retention_trim_after(r, 1, metadata_lsn(r));
+    retention_on_durable(r, journal_durable(r->journal));
+    assert_int_equal(journal_floor(r->journal), 0);
+    retention_trim_after(r, metadata_lsn(r), metadata_lsn(r));
+    retention_on_durable(r, journal_durable(r->journal));
+    assert_true(journal_floor(r->journal) > 0);
+    cluster_free(c);
+}
+
 int main(void)
 {
     int failed = 0;
@@ -141,6 +168,7 @@ int main(void)
         cmocka_unit_test(a_member_fetches_from_another_when_one_does_not_answer),
         cmocka_unit_test(a_member_finds_those_of_many_that_answer),
         cmocka_unit_test(a_member_catches_up_over_a_link_that_loses_messages),
+        cmocka_unit_test(a_trim_spares_every_record_that_was_written_again),
         cmocka_unit_test(what_cannot_be_read_in_the_log_comes_in_a_snapshot),
     };
     for (uint32_t i = 0; engines_all[i] != NULL; i++) {
