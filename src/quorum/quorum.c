@@ -5,8 +5,6 @@
  * came from a log record or a peer. */
 #include "quorum/quorum.h"
 
-#include "base/base.h"
-
 static uint64_t quorum_first_indexes(uint32_t members)
 {
     ensure(members >= 1);

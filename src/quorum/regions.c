@@ -2,8 +2,6 @@
  * Azure's published medians over the 30 days to 2 July 2026, averaged over both directions. */
 #include "quorum/quorum.h"
 
-#include "base/base.h"
-
 const char *const region_names[REGIONS] = {
     "virginia",  "iowa",      "washington", "toronto",   "saopaulo", "dublin", "london",
     "amsterdam", "frankfurt", "pune",       "singapore", "tokyo",    "sydney"};

@@ -6,8 +6,6 @@
 #include "terminal/options_internal.h"
 #include "terminal/print.h"
 
-#include "base/base.h"
-
 #include <ctype.h>
 #include <stdarg.h>
 #include <stdlib.h>

@@ -2,7 +2,6 @@
  * status`: it shows what the members detect, not what was done to them. */
 #include "cli/demo/demo.h"
 #include "cli/status/survey.h"
-#include "terminal/terminal.h"
 
 #include <poll.h>
 #include <signal.h>

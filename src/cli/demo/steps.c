@@ -1,7 +1,6 @@
 /* The steps of the demo: start the cluster, kill its leader under writes, restart that member, and
  * verify that every acknowledged write has survived. */
 #include "cli/demo/demo.h"
-#include "terminal/terminal.h"
 
 #include <math.h>
 

@@ -2,7 +2,6 @@
  * stays visible on a terminal. */
 #include "cli/status/survey.h"
 #include "quorum/quorum.h"
-#include "terminal/terminal.h"
 
 #include <stdlib.h>
 #include <sys/ioctl.h>

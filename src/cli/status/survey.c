@@ -6,7 +6,6 @@
  */
 #include "cli/status/survey.h"
 
-#include "cli/cli.h"
 #include "quorum/quorum.h"
 
 #include <time.h>

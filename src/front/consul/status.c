@@ -1,8 +1,6 @@
 /* The endpoints that describe the cluster and the caller, from this member's own knowledge. */
 #include "front/consul/api.h"
 
-#include "front/consul/encode.h"
-
 #define SERF_ALIVE 1u
 #define SERF_FAILED 4u
 

@@ -1,7 +1,6 @@
 /* etcd's error catalog: the server's faults, the refusals of the state machine, and the statuses of
  * replica requests. Clients compare the texts that etcd defines, so those must not change. */
 #include "front/etcd/handler.h"
-#include "service/kv/command.h"
 #include "service/lock/command.h"
 
 const struct failure failure_no_leader = {GRPC_UNAVAILABLE, "etcdserver: no leader"};

@@ -98,15 +98,14 @@ static bool is_futile(struct replica *r, const struct request *request,
 }
 
 /* Raises the cluster version, unless the commands are going to be refused. */
-static enum status raise_for(struct replica *r, uint16_t cluster_version,
-                             struct request *const *requests, const struct command *commands,
-                             uint32_t count, bool large)
+static enum status raise_for(struct replica *r, uint16_t version, struct request *const *requests,
+                             const struct command *commands, uint32_t count, bool large)
 {
     char line[512];
-    if (cluster_version <= machine_era(r->machine)->cluster_version)
+    if (version <= machine_era(r->machine)->cluster_version)
         return STATUS_OK;
     struct text why = text_of(line, sizeof line);
-    if (version_supported(r, cluster_version, &why)) {
+    if (version_supported(r, version, &why)) {
         if (!proposals_would_fit(r, requests, commands, count, large))
             return STATUS_TOO_LARGE;
         if (count == 1 && is_futile(r, requests[0], commands)) {
@@ -114,23 +113,22 @@ static enum status raise_for(struct replica *r, uint16_t cluster_version,
             return STATUS_OK;
         }
     }
-    return replica_raise_version(r, cluster_version);
+    return replica_raise_version(r, version);
 }
 
 /* UNSUPPORTED: a member is too old for these commands. */
-static enum status submit_at(struct replica *r, uint16_t cluster_version,
-                             struct request *const *requests, const struct command *commands,
-                             uint32_t count)
+static enum status submit_at(struct replica *r, uint16_t version, struct request *const *requests,
+                             const struct command *commands, uint32_t count)
 {
-    enum status status = raise_for(r, cluster_version, requests, commands, count, false);
+    enum status status = raise_for(r, version, requests, commands, count, false);
     if (status == STATUS_OK)
         status = proposals_add(r, requests, commands, count);
     /* Only a write of keys may be larger. Other services size their replies by the usual limit. */
     bool of_keys = count == 1 && SERVICE_OF(commands->kind) == SERVICE_OF(COMMAND_PUT);
     if (status != STATUS_TOO_LARGE || !of_keys || !proposals_allow_large(r))
         return status;
-    status = raise_for(r, (uint16_t)max_u64(cluster_version, CLUSTER_VERSION_LARGE_WRITES),
-                       requests, commands, 1, true);
+    status = raise_for(r, (uint16_t)max_u64(version, CLUSTER_VERSION_LARGE_WRITES), requests,
+                       commands, 1, true);
     return status == STATUS_OK ? proposals_add_large(r, requests[0], commands) : status;
 }
 
@@ -139,18 +137,18 @@ void replica_submit_together(struct replica *r, struct request *const *requests,
 {
     static const struct result old_members = {.refusal = REFUSAL_OLD_MEMBERS};
     enum status status = replica_serving(r);
-    uint16_t cluster_version = 0;
+    uint16_t version = 0;
     ensure(count > 0 && count <= REPLICA_TOGETHER_MAX);
     if (status == STATUS_OK && proposals_full(r))
         status = STATUS_BUSY;
     for (const struct command *command = commands; command < commands + count; command++) {
         if (status == STATUS_OK && !space_admits(r, command))
             status = STATUS_NO_SPACE;
-        cluster_version = (uint16_t)max_u64(cluster_version, command_cluster_version(command));
+        version = (uint16_t)max_u64(version, command_cluster_version(command));
         requests[command - commands]->subject = 0;
     }
     if (status == STATUS_OK)
-        status = submit_at(r, cluster_version, requests, commands, count);
+        status = submit_at(r, version, requests, commands, count);
     if (status == STATUS_OK)
         return;
     bool old = status == STATUS_UNSUPPORTED;

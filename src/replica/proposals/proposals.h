@@ -72,7 +72,7 @@ extern const char version_too_old[];
 
 void version_init(struct replica *r);
 /* Do all voters support this version? If not, `why` names those that must be upgraded. */
-bool version_supported(const struct replica *r, uint16_t cluster_version, struct text *why);
+bool version_supported(const struct replica *r, uint16_t version, struct text *why);
 /* Once per heartbeat: notes the lowest version of any member. */
 void version_tick(struct replica *r);
 /* Is this member about to raise the cluster version for compression? */

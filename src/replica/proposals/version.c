@@ -26,21 +26,21 @@ const char version_too_old[] =
     "this version of synod does not support the cluster version: use a newer one";
 
 /* A learner that has not reported yet does not count. If it turns out to be too old, it exits. */
-static bool knows(const struct replica *r, uint32_t index, uint16_t cluster_version)
+static bool knows(const struct replica *r, uint32_t index, uint16_t version)
 {
     bool votes = configuration_voters(&r->era.configuration) >> index & 1;
     uint16_t node = r->era.configuration.members[index].node;
     uint16_t reported =
         node == r->self ? r->config.cluster_version : metadata_of(r, node).cluster_version;
-    return reported >= cluster_version || (reported == 0 && !votes);
+    return reported >= version || (reported == 0 && !votes);
 }
 
-bool version_supported(const struct replica *r, uint16_t cluster_version, struct text *why)
+bool version_supported(const struct replica *r, uint16_t version, struct text *why)
 {
     member_set older = 0;
     for (uint32_t i = 0; i < r->era.configuration.count; i++)
-        older |= (member_set)!knows(r, i, cluster_version) << i;
-    if (older == 0 || cluster_version <= machine_era(r->machine)->cluster_version)
+        older |= (member_set)!knows(r, i, version) << i;
+    if (older == 0 || version <= machine_era(r->machine)->cluster_version)
         return true;
     text_add(why, "the cluster has members of an older version: upgrade ");
     members_names(r, older, why);
@@ -63,13 +63,13 @@ static bool awaits_handshakes(const struct replica *r)
     return false;
 }
 
-enum status replica_raise_version(struct replica *r, uint16_t cluster_version)
+enum status replica_raise_version(struct replica *r, uint16_t version)
 {
     char line[512];
     struct text why = text_of(line, sizeof line);
-    if (cluster_version <= machine_era(r->machine)->cluster_version)
+    if (version <= machine_era(r->machine)->cluster_version)
         return STATUS_OK;
-    if (!version_supported(r, cluster_version, &why)) {
+    if (!version_supported(r, version, &why)) {
         if (awaits_handshakes(r))
             return STATUS_BUSY;
         warn(r, line);
@@ -77,15 +77,14 @@ enum status replica_raise_version(struct replica *r, uint16_t cluster_version)
     }
     /* A reconfiguration fails if another came first, so no unchecked member can gain a vote. */
     struct era next = *machine_era(r->machine);
-    next.cluster_version = cluster_version;
+    next.cluster_version = version;
     reconfigure_propose(r, &next);
     return STATUS_OK;
 }
 
-bool replica_began_at(const struct replica *r, uint16_t cluster_version)
+bool replica_began_at(const struct replica *r, uint16_t version)
 {
-    return voter_bootstrapped(r) &&
-           (r->version->lowest == 0 || r->version->lowest >= cluster_version);
+    return voter_bootstrapped(r) && (r->version->lowest == 0 || r->version->lowest >= version);
 }
 
 static void note_lowest(struct replica *r)
@@ -108,12 +107,11 @@ static uint16_t compression_version(struct replica *r)
     if (mode == COMPRESSION_OFF)
         return 0;
     note_lowest(r);
-    for (uint16_t cluster_version =
+    for (uint16_t version =
              (uint16_t)min_u64(r->config.cluster_version, CLUSTER_VERSION_FAST_COMPRESSION);
-         cluster_version >= CLUSTER_VERSION_COMPRESSION && cluster_version > current;
-         cluster_version--) {
-        if (cluster_version <= requested || replica_began_at(r, cluster_version))
-            return cluster_version;
+         version >= CLUSTER_VERSION_COMPRESSION && version > current; version--) {
+        if (version <= requested || replica_began_at(r, version))
+            return version;
     }
     return 0;
 }
@@ -122,23 +120,23 @@ bool version_awaits_compression(struct replica *r)
 {
     char line[512];
     struct text why = text_of(line, sizeof line);
-    uint16_t cluster_version = compression_version(r);
-    return cluster_version != 0 && version_supported(r, cluster_version, &why);
+    uint16_t version = compression_version(r);
+    return version != 0 && version_supported(r, version, &why);
 }
 
 bool version_raise_for_compression(struct replica *r)
 {
     char line[512];
     struct text why = text_of(line, sizeof line);
-    uint16_t cluster_version = compression_version(r);
-    if (cluster_version == 0)
+    uint16_t version = compression_version(r);
+    if (version == 0)
         return false;
     text_add(&why, machine_era(r->machine)->cluster_version < CLUSTER_VERSION_COMPRESSION
                        ? "value compression stays off, because "
                        : "value compression cannot switch to LZ4, because ");
-    if (version_supported(r, cluster_version, &why))
+    if (version_supported(r, version, &why))
         return time_for(&r->version->raise_ns, replica_now(r), r->request_timeout_ns) &&
-               replica_raise_version(r, cluster_version) == STATUS_OK;
+               replica_raise_version(r, version) == STATUS_OK;
     if (r->config.compression != COMPRESSION_AUTO && !awaits_handshakes(r))
         warn(r, line);
     return false;
@@ -162,24 +160,23 @@ _Static_assert(COUNT_OF(features) == CLUSTER_VERSION_LATEST + 1,
 
 void version_on_reconfigured(struct replica *r, uint16_t before)
 {
-    uint16_t cluster_version = r->era.cluster_version;
+    uint16_t version = r->era.cluster_version;
     r->version->raise_ns = 0; /* a raise that was in flight is decided */
-    if (cluster_version <= before || cluster_version > CLUSTER_VERSION_LATEST)
+    if (version <= before || version > CLUSTER_VERSION_LATEST)
         return; /* version_exceeded reports a version that this release does not know */
     char line[320];
     struct text text = text_of(line, sizeof line);
     text_print(&text,
                "the cluster version has risen from %u to %u, for %s: releases before %s cannot run "
                "in this cluster",
-               (unsigned)before, (unsigned)cluster_version, features[cluster_version],
-               oldest_release(cluster_version));
+               (unsigned)before, (unsigned)version, features[version], oldest_release(version));
     /* A new cluster takes compression while it starts, and has no release to go back to. */
-    bool initial = (!r->ready || replica_began_at(r, cluster_version)) &&
+    bool initial = (!r->ready || replica_began_at(r, version)) &&
                    r->config.compression == COMPRESSION_AUTO &&
-                   cluster_version >= CLUSTER_VERSION_COMPRESSION;
+                   version >= CLUSTER_VERSION_COMPRESSION;
     replica_log_with(r, initial ? LOG_INFO : LOG_WARN, line,
-                     ",\"cluster-version\":%u,\"oldest-release\":\"%s\"", (unsigned)cluster_version,
-                     oldest_release(cluster_version));
+                     ",\"cluster-version\":%u,\"oldest-release\":\"%s\"", (unsigned)version,
+                     oldest_release(version));
 }
 
 bool version_exceeded(struct replica *r)

@@ -1,5 +1,4 @@
 /* Defines the table of all services' local parts (service/table.h), which host.c runs. */
 #include "service/table.h"
-#include "service/local/part.h"
 
 DEFINE_LOCAL_PARTS(SERVICE_TABLE);
