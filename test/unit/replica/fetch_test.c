@@ -144,7 +144,7 @@ static void a_trim_spares_every_record_that_was_written_again(void **state)
     struct cluster *c = cluster_new_with(1, 1, 20, 0);
     assert_int_equal(cluster_run_until_leader(c, 20 * SEC), 0);
     struct replica *r = cluster_replica(c, 0);
-    r->config.log_keep_bytes = UINT64_MAX;
+    r->config.log_keep_bytes = UINT64_C(1) << 40;
     cluster_set_value_size(c, 40000);
     for (uint32_t i = 0; i < 100; i++) {
         cluster_put(c, 0);
@@ -154,9 +154,12 @@ static void a_trim_spares_every_record_that_was_written_again(void **state)
     r->config.log_keep_bytes = 1;
     retention_trim_after(r, 1, metadata_lsn(r));
     retention_on_durable(r, journal_durable(r->journal));
+    cluster_run(c, SEC);
     assert_int_equal(journal_floor(r->journal), 0);
     retention_trim_after(r, metadata_lsn(r), metadata_lsn(r));
     retention_on_durable(r, journal_durable(r->journal));
+    cluster_run(c, SEC);
+    assert_true(r->snapshot.slot > 0);
     assert_true(journal_floor(r->journal) > 0);
     cluster_free(c);
 }
