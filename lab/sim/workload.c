@@ -334,6 +334,7 @@ static void ask_hand_over(struct ask *ask)
     case ASK_ALARM:
     case ASK_USERS:
         request_init(&ask->request, on_written);
+        ask->request.sender = (struct sender){ask->client % 2, (uint64_t)ask->client + 1};
         replica_submit(replica, &ask->request, &ask->command);
         break;
     case ASK_STALE:

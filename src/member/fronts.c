@@ -176,6 +176,7 @@ bool fronts_open(struct local_member *m)
         .threads_mem = mem_for_threads(c->front_threads),
         .input_bytes_max = m->input_bytes,
         .no_gateway = c->no_gateway,
+        .no_fair_admission = c->no_fair_admission,
         .connections_max = m->connections,
         .leaderless_ns_max = 3 * c->election_ns,
     };

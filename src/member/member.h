@@ -129,6 +129,7 @@ struct member_config {
     uint64_t progress_interval_ns;
     uint32_t front_threads;
     bool no_gateway;
+    bool no_fair_admission;
     enum member_audit audit;
     uint32_t bcrypt_cost;
     uint64_t token_ttl_s;

@@ -84,8 +84,11 @@ void replica_confirm(struct replica *replica, struct request *request,
 /* Proposes a small command whose result nothing waits for. It bypasses the quota and the check of
  * the cluster version, and may be lost. */
 void replica_propose(struct replica *replica, const struct command *command);
-/* True if so many writes are queued that optional ones should wait. */
+/* True if so many batches wait that the member's optional writes should. The queues of clients do
+ * not count, because the member's own writes bypass them. */
 bool replica_crowded(const struct replica *replica);
+/* True if half of the backlog is used, so a client's further writes may soon be refused. */
+bool replica_backlogged(const struct replica *replica);
 /* False if there is no leader, or full disks prevent a write from being committed. */
 bool replica_writable(const struct replica *replica);
 /* True if this member takes proposals itself, as a leader does. */

@@ -63,11 +63,18 @@ struct replica_agreement {
     char names[MEMBERS_MAX][256]; /* of the voters; the ID for one without a name */
 };
 
+/* The client of a write, for fair admission. A write without one bypasses the queues. */
+struct sender {
+    uint64_t account;    /* its user, or else its host */
+    uint64_t connection; /* writes with the same number keep their order; 0: there is no sender */
+};
+
 struct request {
     request_done_fn done;
     /* The user who requests a write or change, borrowed until it is submitted. NULL: the member
      * itself, or authentication is disabled. */
     const struct principal *who;
+    struct sender sender; /* of commands that are submitted together, the first one's counts */
     /* The rest belongs to what holds the request: the replica, or the local part of a service. */
     struct list link;
     void (*on_cancel)(struct request *request); /* NULL: unlinking it is enough */

@@ -267,6 +267,7 @@ void tree_link_connect(struct tree_link *link)
 {
     static const struct znode_callbacks callbacks = {on_open, on_answer, on_event, on_closed};
     link->client.callbacks = &callbacks;
+    link->client.sender = (struct sender){.connection = UINT64_MAX - sim_now(link->oracle->sim)};
     link->wanted = link->client.session.id;
     link->seen = link->client.zxid_seen;
     link->ping_ns = sim_now(link->oracle->sim);

@@ -196,6 +196,8 @@ const struct option serve_flags[] = {
      .rules = OPTION_CLAMP, .help = "maximum number of operations in a transaction"},
     {"enable-grpc-gateway", OPTION_BOOL, .preset = "true",
      .help = "serve the JSON gateway at /v3/"},
+    {"fair-admission", OPTION_BOOL, .preset = "true",
+     .help = "under overload, share the write capacity equally among users or hosts"},
     {"max-request-bytes", OPTION_NUMBER, .preset = "1572864", .minimum = 1, .maximum = INT64_MAX,
      .hint = "BYTES", .rules = OPTION_CLAMP | OPTION_UNITS,
      .help = "maximum size of a write request; larger values than 32 MiB are reduced to 32 MiB"},

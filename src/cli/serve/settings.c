@@ -127,6 +127,7 @@ static bool read_fronts(struct serve *s)
     }
     c->progress_interval_ns = (uint64_t)options_duration_ns(o, "watch-progress-notify-interval");
     c->front_threads = (uint32_t)options_number(o, "front-threads");
+    c->no_fair_admission = !options_bool(o, "fair-admission");
     c->no_gateway = !options_bool(o, "enable-grpc-gateway");
     c->audit = flag_is(s, "audit-log", "none")  ? MEMBER_AUDIT_NONE
                : flag_is(s, "audit-log", "all") ? MEMBER_AUDIT_ALL

@@ -192,6 +192,7 @@ struct request *redis_begin(struct redis_request *request, request_done_fn done)
     request->confirms = client->arrivals;
     request_init(&request->request, done);
     request->request.who = access_who(client->call);
+    request->request.sender = call_sender(client->call);
     return &request->request;
 }
 

@@ -434,10 +434,27 @@ bool call_require_store(struct call *call)
     return status == STATUS_OK;
 }
 
+struct sender call_sender(const struct call *call)
+{
+    const struct front_session *session = call->stream.session;
+    if (call->front->config.no_fair_admission)
+        return (struct sender){0};
+    struct sender sender = {.account = session->host_hash, .connection = (uintptr_t)session};
+    const struct principal *who = access_who(call);
+    if (who == NULL || who->name.size == 0)
+        return sender;
+    sender.account = hash_bytes(1, who->name);
+    /* The users of a proxy share its connection. Their calls are not ordered among each other. */
+    if (!call_method(call)->raw)
+        sender.connection = hash_fold(sender.account, sender.connection) | 1;
+    return sender;
+}
+
 void call_ask(struct call *call, request_done_fn done)
 {
     request_init(&call->request, done);
     call->request.who = access_who(call);
+    call->request.sender = call_sender(call);
 }
 
 /* Permissions are enforced when the command is applied. The size check reveals something about the

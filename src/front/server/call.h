@@ -125,6 +125,8 @@ struct failure call_failure(const struct call *call, enum status status, enum re
 
 /* --- Requests to the replica -------------------------------------------------------------------*/
 
+/* The call's account and connection for fair admission: its verified user, or else its host. */
+struct sender call_sender(const struct call *call);
 /* These two return the call's request, ready to be submitted on behalf of its user. */
 struct request *call_then(struct call *call, call_then_fn then);
 struct request *call_when_applied(struct call *call, call_applied_fn applied);

@@ -116,6 +116,7 @@ struct front_session {
     struct bytes certified; /* the common name in a verified client certificate; or empty */
     struct bytes subject;   /* that certificate's whole subject; only on a raw connection */
     char remote[64];        /* the client's address */
+    uint64_t host_hash;     /* of `remote` */
     uint16_t remote_port;
     bool secure; /* TLS */
 

@@ -207,6 +207,7 @@ struct front_config {
     uint64_t token_ttl_s;           /* of an unused token; 300 */
     const struct jwt *jwt;          /* NULL: simple tokens */
     enum audit_mode audit;
+    bool no_fair_admission; /* writes enter the log in the order of their arrival */
     bool no_gateway;        /* disables the API's JSON gateway */
     uint32_t bcrypt_cost;   /* of new passwords; 10 */
     uint32_t threads;       /* I/O threads besides the core thread */

@@ -38,6 +38,7 @@ struct front_session *front_session_open(struct front_socket *socket, bool with_
     list_init(&session->blocked);
     struct text remote = text_of(session->remote, sizeof session->remote);
     session->remote_port = net_stream_peer(&socket->stream, &remote);
+    session->host_hash = hash_bytes(0, bytes_text(session->remote));
     return session;
 }
 

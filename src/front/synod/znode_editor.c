@@ -172,6 +172,7 @@ static void close_session(struct call *call, const struct znode_session *session
     const struct command close = {.kind = COMMAND_ZNODE_CLOSE,
                                   .payload = ZNODE_PAYLOAD(.session = *session)};
     call_ask(call, done);
+    call->request.sender = (struct sender){0}; /* it must be applied even if the call ends now */
     replica_submit(call->front->replica, &call->request, &close);
 }
 
@@ -281,6 +282,8 @@ static void submit_guarded(struct call *call)
         edit->bytes_logged += write->ops[i].path.size + write->ops[i].data.size;
     call->written = true;
     requests[STEP_OPEN] = call_when_applied(call, on_guarded_opened);
+    /* Edits rely on the order of all that this member submits, so they bypass the queues. */
+    requests[STEP_OPEN]->sender = (struct sender){0};
     for (size_t step = STEP_RESUME; step < STEPS; step++) {
         requests[step] = &edit->steps[step];
         request_init(requests[step], step == STEP_WRITE ? on_guarded_written : on_ignored);

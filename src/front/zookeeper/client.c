@@ -182,6 +182,7 @@ void zk_ask(const struct zk_packet *packet, struct znode_request *request)
         client->timed_tag = tag.bits;
         client->timed_ms = uv_now(client->front->carrier->loop);
     }
+    client->znode.sender = call_sender(client->call);
     znode_submit(&client->znode, request);
 }
 

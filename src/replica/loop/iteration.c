@@ -78,12 +78,10 @@ static void send_proposals(struct replica *r)
     struct blob *entry;
     if (!proposals_prepare(r))
         return;
-    while ((entry = proposals_next_forwarded(r)) != NULL) {
+    while ((entry = proposals_next(r)) != NULL) {
         propose_now(r, entry);
         blob_drop(entry);
     }
-    while ((entry = proposals_next_own(r)) != NULL)
-        propose_now(r, entry);
 }
 
 /* A graceful stop ends when another member leads, or at its deadline. */

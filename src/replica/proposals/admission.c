@@ -122,14 +122,14 @@ static enum status submit_at(struct replica *r, uint16_t version, struct request
 {
     enum status status = raise_for(r, version, requests, commands, count, false);
     if (status == STATUS_OK)
-        status = proposals_add(r, requests, commands, count);
+        status = proposals_add(r, requests, commands, count, false);
     /* Only a write of keys may be larger. Other services size their replies by the usual limit. */
     bool of_keys = count == 1 && SERVICE_OF(commands->kind) == SERVICE_OF(COMMAND_PUT);
     if (status != STATUS_TOO_LARGE || !of_keys || !proposals_allow_large(r))
         return status;
     status = raise_for(r, (uint16_t)max_u64(version, CLUSTER_VERSION_LARGE_WRITES), requests,
                        commands, 1, true);
-    return status == STATUS_OK ? proposals_add_large(r, requests[0], commands) : status;
+    return status == STATUS_OK ? proposals_add(r, requests, commands, 1, true) : status;
 }
 
 void replica_submit_together(struct replica *r, struct request *const *requests,
@@ -139,7 +139,7 @@ void replica_submit_together(struct replica *r, struct request *const *requests,
     enum status status = replica_serving(r);
     uint16_t version = 0;
     ensure(count > 0 && count <= REPLICA_TOGETHER_MAX);
-    if (status == STATUS_OK && proposals_full(r))
+    if (status == STATUS_OK && !proposals_admit(r, requests[0]->sender, commands, count))
         status = STATUS_BUSY;
     for (const struct command *command = commands; command < commands + count; command++) {
         if (status == STATUS_OK && !space_admits(r, command))

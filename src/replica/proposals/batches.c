@@ -2,6 +2,7 @@
  * in one open batch, so batching needs no timer. A closed batch keeps its sequence number. When the
  * route to the proposer changes, it is sent again with all later ones, and the state machine drops
  * duplicates. The member that admitted a command answers it when it applies the entry itself.
+ * When the pipeline and the open batch are both full, clients' writes wait in queues (queues.h).
  *
  * Invariant: batches are sent in sequence order, the only order in which the state machine applies
  * them. */
@@ -13,7 +14,11 @@
 /* A batch is closed at an eighth of this. Only an entry with one large write of keys exceeds it. */
 #define ENTRY_BYTES_USUAL (4u * 1024 * 1024)
 #define BATCH_COMMANDS_MAX 8192u /* unless more were submitted together */
-#define RESEND_NS (2 * SECOND)   /* doubles with each resend that brings no progress */
+/* The queues may hold this much even if the batches alone fill the backlog, and a write up to this
+ * size may bypass them. */
+#define RESERVE_BYTES (UINT64_C(64) * 1024)
+#define TICK_BYTES_MAX 16U
+#define RESEND_NS (2 * SECOND) /* doubles with each resend that brings no progress */
 #define RESEND_NS_MAX (32 * SECOND)
 
 /* A closed batch of this member, from its first sending until it is applied here. */
@@ -33,6 +38,7 @@ struct batch {
 struct forwarded_batch {
     struct list link;
     struct blob *entry;
+    struct batch_header header;
 };
 
 /* Reserves twice the size of the last batch, so that the buffer rarely has to move. */
@@ -53,6 +59,7 @@ void proposals_init(struct replica *r)
     arena_init(&p->scratch, r->mem);
     list_init(&p->batches);
     list_init(&p->forwarded);
+    queues_init(&p->queues, r->mem);
     p->sequence_next = 1;
     p->resend_pause = RESEND_NS;
     p->entry_max = min_u64(r->config.record_bytes - ENTRY_RECORD_OVERHEAD, ENTRY_BYTES_MAX);
@@ -61,11 +68,11 @@ void proposals_init(struct replica *r)
     open_batch(r, BATCH_HEADER_SIZE);
 }
 
-/* Removes the oldest, and passes its reference to the caller. */
-static struct blob *forwarded_take(struct replica *r)
+/* Passes the batch's reference to the caller. */
+static struct blob *forwarded_take(struct replica *r, struct list *link)
 {
     struct proposals *p = &r->proposals;
-    struct forwarded_batch *batch = container_of(p->forwarded.next, struct forwarded_batch, link);
+    struct forwarded_batch *batch = container_of(link, struct forwarded_batch, link);
     struct blob *entry = batch->entry;
     ensure(p->forwarded_bytes >= entry->size);
     p->forwarded_bytes -= entry->size;
@@ -99,7 +106,9 @@ void proposals_release(struct replica *r)
 {
     proposals_skip(r, UINT64_MAX);
     while (!list_empty(&r->proposals.forwarded))
-        blob_drop(forwarded_take(r));
+        blob_drop(forwarded_take(r, r->proposals.forwarded.next));
+    queues_expire(r, &r->proposals.queues, TIME_NEVER);
+    queues_release(&r->proposals.queues);
     buffer_release(&r->proposals.open);
     arena_release(&r->proposals.scratch);
 }
@@ -152,19 +161,18 @@ static size_t open_encode(struct replica *r, struct request *request, const stru
     return values.saved;
 }
 
-/* Encodes all commands, or none if they are too large. A batch below its target size always has
- * space for the largest command. */
+/* Encodes all commands at the end of the open batch, or none if they are too large. A batch below
+ * its target size always has space for a TICK and the largest command. */
 static bool open_encode_all(struct replica *r, struct request *const *requests,
-                            const struct command *commands, uint32_t count, size_t entry_max,
-                            bool tick, size_t *saved)
+                            const struct command *commands, struct write_summary *summary)
 {
     struct proposals *p = &r->proposals;
     size_t before = p->open.size;
-    if (tick)
-        command_encode(&p->open, &(struct command){.kind = COMMAND_TICK});
-    for (uint32_t i = 0; i < count; i++) {
-        *saved += open_encode(r, requests != NULL ? requests[i] : NULL, &commands[i]);
-        if (p->open.size - before + *saved > entry_max - p->batch_target) {
+    size_t limit = (summary->large ? p->entry_max : p->entry_usual) - p->batch_target -
+                   (summary->timed ? TICK_BYTES_MAX : 0);
+    for (uint32_t i = 0; i < summary->count; i++) {
+        summary->saved += open_encode(r, requests != NULL ? requests[i] : NULL, &commands[i]);
+        if (p->open.size - before + summary->saved > limit) {
             p->open.size = before;
             return false;
         }
@@ -172,75 +180,150 @@ static bool open_encode_all(struct replica *r, struct request *const *requests,
     return true;
 }
 
-static bool any_timed(const struct command *commands, uint32_t count)
+static struct write_summary summarize(struct replica *r, const struct command *commands,
+                                      uint32_t count, bool large)
 {
-    bool timed = false;
-    for (uint32_t i = 0; i < count; i++)
-        timed |= command_type(commands[i].kind)->timed;
-    return timed;
+    struct write_summary summary = {.count = count, .large = large};
+    summary.copies = operation_copies(machine_store(r->machine), commands, count);
+    for (uint32_t i = 0; i < count; i++) {
+        const struct command_type *type = command_type(commands[i].kind);
+        summary.timed |= type->timed;
+        summary.writes += type->data && !type->renews;
+    }
+    return summary;
 }
 
 bool proposals_would_fit(struct replica *r, struct request *const *requests,
                          const struct command *commands, uint32_t count, bool large)
 {
-    struct proposals *p = &r->proposals;
-    size_t before = p->open.size;
-    bool fits = open_encode_all(r, requests, commands, count, large ? p->entry_max : p->entry_usual,
-                                any_timed(commands, count), &(size_t){0});
-    p->open.size = before;
+    struct write_summary summary = summarize(r, commands, count, large);
+    size_t before = r->proposals.open.size;
+    bool fits = open_encode_all(r, requests, commands, &summary);
+    r->proposals.open.size = before;
     return fits;
 }
 
-static enum status open_add(struct replica *r, struct request *const *requests,
-                            const struct command *commands, uint32_t count, size_t entry_max)
+/* Must the open batch be closed before this write? A large write starts a new batch, so that the
+ * cluster version rises in an entry that an older member can still receive. */
+static bool open_is_full(const struct proposals *p, const struct write_summary *summary)
+{
+    return p->open_count > 0 &&
+           (summary->large || blob_begun(&p->open) + p->open_saved >= p->batch_target ||
+            p->open_count + summary->count >= BATCH_COMMANDS_MAX);
+}
+
+/* Encodes a TICK, if the write is the first in the open batch that needs one. */
+static bool open_encode_tick(struct proposals *p, const struct write_summary *summary)
+{
+    size_t before = p->open.size;
+    if (!summary->timed || p->timed == p->sequence_next)
+        return false;
+    command_encode(&p->open, &(struct command){.kind = COMMAND_TICK});
+    ensure(p->open.size - before <= TICK_BYTES_MAX);
+    return true;
+}
+
+/* Accounts for a write that is now in the open batch. Returns the index of its first command. */
+static uint32_t open_note(struct replica *r, const struct write_summary *summary, bool tick)
 {
     struct proposals *p = &r->proposals;
-    if (p->open_count > 0 && (blob_begun(&p->open) + p->open_saved >= p->batch_target ||
-                              p->open_count + count >= BATCH_COMMANDS_MAX))
-        close_batch(r);
     if (p->open_count == 0)
         p->open_ns = replica_now(r);
-    size_t saved = 0;
-    bool tick = p->timed != p->sequence_next && any_timed(commands, count);
-    if (!open_encode_all(r, requests, commands, count, entry_max, tick, &saved))
-        return STATUS_TOO_LARGE;
     if (tick) {
         p->timed = p->sequence_next;
         p->timed_ns = p->open_ns;
         p->open_count++;
     }
-    uint64_t deadline = requests != NULL ? replica_now(r) + r->request_timeout_ns : 0;
-    for (uint32_t i = 0; i < count && requests != NULL; i++) {
-        requests[i]->kind = REQUEST_WRITE;
-        requests[i]->deadline = deadline;
-        requests[i]->index = p->open_count + i;
-        list_push(&p->open_requests, &requests[i]->link);
+    ensure(!summary->timed || p->timed == p->sequence_next); /* a TICK precedes it in its batch */
+    p->open_copies += summary->copies;
+    p->open_saved += summary->saved;
+    p->backlog_bytes += summary->copies + summary->saved;
+    p->open_writes += summary->writes;
+    p->open_count += summary->count;
+    return p->open_count - summary->count;
+}
+
+static void hold_request(struct replica *r, struct list *list, struct request *request,
+                         uint32_t index)
+{
+    request->kind = REQUEST_WRITE;
+    request->deadline = replica_now(r) + r->request_timeout_ns;
+    request->index = index;
+    list_push(list, &request->link);
+}
+
+static enum status open_add(struct replica *r, struct request *const *requests,
+                            const struct command *commands, struct write_summary *summary)
+{
+    struct proposals *p = &r->proposals;
+    if (open_is_full(p, summary))
+        close_batch(r);
+    size_t before = p->open.size;
+    bool tick = open_encode_tick(p, summary);
+    if (!open_encode_all(r, requests, commands, summary)) {
+        p->open.size = before;
+        return STATUS_TOO_LARGE;
     }
-    uint64_t copies = operation_copies(machine_store(r->machine), commands, count);
-    p->open_copies += copies;
-    p->open_saved += saved;
-    p->backlog_bytes += copies + saved;
-    p->open_count += count;
-    for (uint32_t i = 0; i < count; i++) {
-        const struct command_type *type = command_type(commands[i].kind);
-        ensure(!type->timed || p->timed == p->sequence_next); /* a TICK precedes it in its batch */
-        p->open_writes += type->data && !type->renews;
-    }
+    uint32_t first = open_note(r, summary, tick);
+    for (uint32_t i = 0; i < summary->count && requests != NULL; i++)
+        hold_request(r, &p->open_requests, requests[i], first + i);
     return STATUS_OK;
 }
 
-enum status proposals_add(struct replica *r, struct request *const *requests,
-                          const struct command *commands, uint32_t count)
+/* The end of the open batch serves as scratch space. */
+static enum status queue_add(struct replica *r, struct request *const *requests,
+                             const struct command *commands, struct write_summary *summary)
 {
-    return open_add(r, requests, commands, count, r->proposals.entry_usual);
+    struct proposals *p = &r->proposals;
+    size_t before = p->open.size;
+    if (!open_encode_all(r, requests, commands, summary))
+        return STATUS_TOO_LARGE;
+    struct queued_write *write =
+        queues_add(&p->queues, requests[0]->sender, bytes_from(buffer_bytes(&p->open), before),
+                   summary, replica_now(r));
+    p->open.size = before;
+    for (uint32_t i = 0; i < summary->count; i++)
+        hold_request(r, &write->requests, requests[i], i);
+    return STATUS_OK;
 }
 
-enum status proposals_add_large(struct replica *r, struct request *request,
-                                const struct command *command)
+/* Moves queued writes to the open batch until it is full. That is progress, so their timeouts start
+ * again, which also keeps the deadlines in a batch in order. */
+static void open_fill(struct replica *r)
 {
-    if (r->proposals.open_count > 0)
-        close_batch(r); /* the version rises in an entry that an older member can still receive */
-    return open_add(r, &request, command, 1, r->proposals.entry_max);
+    struct proposals *p = &r->proposals;
+    struct queued_write *write;
+    while ((write = queues_next(&p->queues)) != NULL && !open_is_full(p, &write->summary)) {
+        bool tick = open_encode_tick(p, &write->summary);
+        buffer_append(&p->open, bytes_of(write->data, write->size));
+        ensure(!p->open.failed);
+        uint32_t first = open_note(r, &write->summary, tick);
+        p->open_ns = min_u64(p->open_ns, write->arrived_ns);
+        list_each (at, &write->requests) {
+            struct request *request = container_of(at, struct request, link);
+            list_remove(at);
+            hold_request(r, &p->open_requests, request, first + request->index);
+        }
+        queues_take(&p->queues, write);
+    }
+}
+
+/* The member's own writes and the renewals of sessions never wait behind a flood. */
+static bool bypasses_queues(struct sender sender, const struct command *commands, uint32_t count)
+{
+    return sender.connection == 0 || (count == 1 && command_type(commands->kind)->renews);
+}
+
+enum status proposals_add(struct replica *r, struct request *const *requests,
+                          const struct command *commands, uint32_t count, bool large)
+{
+    struct proposals *p = &r->proposals;
+    struct write_summary summary = summarize(r, commands, count, large);
+    bool waits = !queues_idle(&p->queues) ||
+                 (p->batches_count >= BATCHES_INFLIGHT_MAX && open_is_full(p, &summary));
+    if (waits && !bypasses_queues(requests[0]->sender, commands, count))
+        return queue_add(r, requests, commands, &summary);
+    return open_add(r, requests, commands, &summary);
 }
 
 bool proposals_allow_large(const struct replica *r)
@@ -250,7 +333,8 @@ bool proposals_allow_large(const struct replica *r)
 
 void replica_propose(struct replica *r, const struct command *command)
 {
-    enum status status = open_add(r, NULL, command, 1, r->proposals.entry_usual);
+    struct write_summary summary = summarize(r, command, 1, false);
+    enum status status = open_add(r, NULL, command, &summary);
     ensure(status == STATUS_OK);
 }
 
@@ -270,16 +354,54 @@ uint32_t proposals_pending(const struct replica *r)
     return r->proposals.batches_count;
 }
 
-bool proposals_full(const struct replica *r)
+static uint64_t batched_bytes(const struct proposals *p)
 {
-    const struct proposals *p = &r->proposals;
-    return p->backlog_bytes + blob_begun(&p->open) > replica_backlog_max(r);
+    return p->backlog_bytes + blob_begun(&p->open);
+}
+
+/* Are there more closed batches than clients' writes can cause? Those fill the pipeline and the
+ * open batch, which a bypassing write may then close. */
+static bool batches_pile_up(const struct proposals *p)
+{
+    uint64_t bytes = p->open_copies + p->open_saved;
+    const struct list *at = p->batches.next;
+    for (uint32_t i = 0; i <= BATCHES_INFLIGHT_MAX && at != &p->batches; i++, at = at->next)
+        bytes += container_of(at, struct batch, link)->weight;
+    return bytes < p->backlog_bytes;
+}
+
+bool proposals_admit(struct replica *r, struct sender sender, const struct command *commands,
+                     uint32_t count)
+{
+    struct proposals *p = &r->proposals;
+    struct write_queues *q = &p->queues;
+    uint64_t max = replica_backlog_max(r);
+    if (batched_bytes(p) + q->root.bytes <= max && q->evictees.count == 0)
+        return true;
+    uint64_t size = 0; /* an estimate, so that a refused write is never encoded */
+    for (uint32_t i = 0; i < count; i++)
+        size += command_cost(&commands[i]);
+    if (bypasses_queues(sender, commands, count))
+        return batched_bytes(p) <= max || (size <= RESERVE_BYTES && !batches_pile_up(p));
+    if (queues_refuses(q, sender))
+        return false;
+    while (batched_bytes(p) + q->root.bytes > max && q->root.bytes + size > RESERVE_BYTES) {
+        if (!queues_evict(q, sender, size))
+            return false;
+    }
+    return true;
 }
 
 bool replica_crowded(const struct replica *r)
 {
     const struct proposals *p = &r->proposals;
-    return p->backlog_bytes + blob_begun(&p->open) > replica_backlog_max(r) / 2;
+    return batched_bytes(p) > replica_backlog_max(r) / 2 && batches_pile_up(p);
+}
+
+bool replica_backlogged(const struct replica *r)
+{
+    const struct proposals *p = &r->proposals;
+    return batched_bytes(p) + p->queues.root.bytes > replica_backlog_max(r) / 2;
 }
 
 /* The member to which batches go. Even if the engine has several proposers, timed commands go
@@ -303,11 +425,9 @@ static bool log_has_capacity(const struct replica *r)
 }
 
 /* A resent batch may have been applied meanwhile. */
-static bool forwarded_is_new(const struct replica *r, const struct blob *entry)
+static bool forwarded_is_new(const struct replica *r, const struct batch_header *header)
 {
-    struct batch_header header;
-    return batch_header_load(blob_bytes(entry), &header) == STATUS_OK &&
-           header.sequence > machine_session(r->machine, header.origin, header.incarnation);
+    return header->sequence > machine_session(r->machine, header->origin, header->incarnation);
 }
 
 /* NULL if all are sent, or too many are in flight. */
@@ -336,25 +456,43 @@ bool proposals_prepare(struct replica *r)
     return true;
 }
 
-struct blob *proposals_next_forwarded(struct replica *r)
+/* How many node numbers have their turn before this one. */
+static uint16_t turns_before(const struct proposals *p, uint16_t origin)
 {
-    while (!list_empty(&r->proposals.forwarded) && replica_proposes(r) && log_has_capacity(r)) {
-        struct blob *entry = forwarded_take(r);
-        if (forwarded_is_new(r, entry))
-            return entry;
-        blob_drop(entry);
-    }
-    return NULL;
+    return (uint16_t)(origin - p->origin_last - 1);
 }
 
-struct blob *proposals_next_own(struct replica *r)
+/* The oldest batch of the origin whose turn is next, if the engine has capacity for it; or NULL. */
+static struct forwarded_batch *next_forwarded(struct replica *r)
+{
+    struct proposals *p = &r->proposals;
+    struct forwarded_batch *next = NULL;
+    if (list_empty(&p->forwarded) || !replica_proposes(r) || !log_has_capacity(r))
+        return NULL;
+    list_each (at, &p->forwarded) {
+        struct forwarded_batch *batch = container_of(at, struct forwarded_batch, link);
+        if (!forwarded_is_new(r, &batch->header))
+            blob_drop(forwarded_take(r, at));
+        else if (next == NULL ||
+                 turns_before(p, batch->header.origin) < turns_before(p, next->header.origin))
+            next = batch;
+    }
+    return next;
+}
+
+/* The next own batch that the engine has capacity for, borrowed; or NULL. If another member
+ * proposes, this forwards the batches to it and returns NULL. */
+static struct blob *next_own(struct replica *r)
 {
     struct proposals *p = &r->proposals;
     for (uint16_t to = route(r); to == r->self ? log_has_capacity(r) : to != NODE_NONE;
          to = route(r)) {
         struct batch *batch = first_unsent(r);
         if (batch == NULL) {
-            if (p->open_count == 0 || p->batches_count >= BATCHES_INFLIGHT_MAX)
+            if (p->batches_count >= BATCHES_INFLIGHT_MAX)
+                return NULL;
+            open_fill(r);
+            if (p->open_count == 0)
                 return NULL;
             close_batch(r);
             continue;
@@ -369,23 +507,42 @@ struct blob *proposals_next_own(struct replica *r)
     return NULL;
 }
 
+struct blob *proposals_next(struct replica *r)
+{
+    struct proposals *p = &r->proposals;
+    struct forwarded_batch *forwarded = next_forwarded(r);
+    if (forwarded == NULL || turns_before(p, r->self) < turns_before(p, forwarded->header.origin)) {
+        struct blob *own = next_own(r);
+        if (own != NULL) {
+            p->origin_last = r->self;
+            return blob_keep(own);
+        }
+    }
+    if (forwarded == NULL)
+        return NULL;
+    p->origin_last = forwarded->header.origin;
+    return forwarded_take(r, &forwarded->link);
+}
+
 void proposals_resend(struct replica *r)
 {
     list_each (at, &r->proposals.batches)
         container_of(at, struct batch, link)->sent = false;
     while (r->role == ROLE_FOLLOWER && !list_empty(&r->proposals.forwarded))
-        blob_drop(forwarded_take(r));
+        blob_drop(forwarded_take(r, r->proposals.forwarded.next));
 }
 
 /* A leader or candidate queues the batch. A follower drops it, and its origin sends it again. */
 void proposals_on_forward(struct replica *r, struct blob *entry)
 {
     struct proposals *p = &r->proposals;
+    struct batch_header header;
     if (entry == NULL || r->role == ROLE_FOLLOWER || p->forwarded_bytes >= replica_backlog_max(r) ||
-        !forwarded_is_new(r, entry))
+        batch_header_load(blob_bytes(entry), &header) != STATUS_OK || !forwarded_is_new(r, &header))
         return;
     struct forwarded_batch *batch = mem_alloc(r->mem, sizeof *batch);
     batch->entry = blob_keep(entry);
+    batch->header = header;
     list_push(&p->forwarded, &batch->link);
     p->forwarded_bytes += entry->size;
 }
@@ -487,6 +644,7 @@ void proposals_expire(struct replica *r, uint64_t now)
         stale |= now >= resend_at(r, batch);
     }
     requests_fail(r, &p->open_requests, now, STATUS_TIMEOUT);
+    queues_expire(r, &p->queues, now);
     if (!stale)
         return;
     /* The batch may still be on its way to the proposer, or back from it as an entry. */
@@ -503,7 +661,7 @@ void proposals_expire(struct replica *r, uint64_t now)
 uint64_t proposals_wake(const struct replica *r)
 {
     const struct proposals *p = &r->proposals;
-    uint64_t wake = requests_wake(&p->open_requests, TIME_NEVER);
+    uint64_t wake = requests_wake(&p->open_requests, queues_wake(r, &p->queues));
     list_each (at, &p->batches) {
         const struct batch *batch = container_of(at, struct batch, link);
         wake = requests_wake(&batch->requests, min_u64(wake, resend_at(r, batch)));
@@ -529,4 +687,5 @@ void proposals_check(const struct replica *r)
     ensure(position == p->batches_count && sent <= BATCHES_INFLIGHT_MAX);
     ensure(bytes <= p->backlog_bytes); /* no batch escapes the limit */
     ensure(list_empty(&p->forwarded) == (p->forwarded_bytes == 0));
+    queues_check(&p->queues);
 }

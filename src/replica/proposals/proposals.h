@@ -9,34 +9,31 @@
 
 void proposals_init(struct replica *r);
 void proposals_release(struct replica *r);
-/* Adds all commands to the open batch, or none (TOO_LARGE). `requests` is NULL, or has one request
- * for each command. */
+/* Adds all commands to the open batch or to their sender's queue, or none (TOO_LARGE). There is one
+ * request for each command. With `large`, the one command may have REPLICA_WRITE_BYTES_MAX. */
 enum status proposals_add(struct replica *r, struct request *const *requests,
-                          const struct command *commands, uint32_t count) MUST_CHECK;
-/* The same for one command of up to REPLICA_WRITE_BYTES_MAX, which starts a new batch. */
-enum status proposals_add_large(struct replica *r, struct request *request,
-                                const struct command *command) MUST_CHECK;
-/* Would proposals_add take these commands, or proposals_add_large if `large`? */
+                          const struct command *commands, uint32_t count, bool large) MUST_CHECK;
+/* Would proposals_add take these commands? */
 bool proposals_would_fit(struct replica *r, struct request *const *requests,
                          const struct command *commands, uint32_t count, bool large);
-/* Does the log take larger entries than proposals_add makes? */
+/* Does the log take the entries of large writes? */
 bool proposals_allow_large(const struct replica *r);
 /* Publishes this member's name and client addresses. Also serves to advance an idle log. */
 void proposals_announce(struct replica *r);
-/* Is the backlog over its limit? Then clients get BUSY. */
-bool proposals_full(const struct replica *r);
+/* Is there space in the backlog for these commands, perhaps after evicting the writes of a heavier
+ * sender? If not, they get BUSY. */
+bool proposals_admit(struct replica *r, struct sender sender, const struct command *commands,
+                     uint32_t count);
 /* Is this entry from a peer within the size limit? */
 bool proposals_fit(const struct replica *r, const struct blob *entry);
 /* The number of batches that are closed and not yet applied here. */
 uint32_t proposals_pending(const struct replica *r);
 
-/* Call before the next two in each loop iteration. False if nothing may be sent yet. */
+/* Call before proposals_next in each loop iteration. False if nothing may be sent yet. */
 bool proposals_prepare(struct replica *r);
-/* A reference to the next forwarded batch that the engine has capacity for, or NULL. */
-struct blob *proposals_next_forwarded(struct replica *r);
-/* The next own batch that the engine has capacity for, or NULL. It is borrowed until it is applied.
- * If another member proposes, this forwards the batches to it and returns NULL. */
-struct blob *proposals_next_own(struct replica *r);
+/* A reference to the next batch that the engine has capacity for, or NULL. The members that have a
+ * batch take turns. If another member proposes, this forwards this member's batches to it. */
+struct blob *proposals_next(struct replica *r);
 
 /* MESSAGE_FORWARD. */
 void proposals_on_forward(struct replica *r, struct blob *entry);

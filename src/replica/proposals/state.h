@@ -3,7 +3,7 @@
 #ifndef SYNOD_REPLICA_PROPOSALS_STATE_H
 #define SYNOD_REPLICA_PROPOSALS_STATE_H
 
-#include "base/base.h"
+#include "replica/proposals/queues.h"
 
 #define BATCHES_INFLIGHT_MAX 8u
 
@@ -31,6 +31,8 @@ struct proposals {
     uint64_t gap_ignored_until; /* further reports of a gap are echoes until then */
     struct list forwarded;      /* batches of other members, for this leader to propose */
     uint64_t forwarded_bytes;
+    uint16_t origin_last; /* of the batch that this member has last proposed */
+    struct write_queues queues;
 };
 
 #endif

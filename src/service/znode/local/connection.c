@@ -40,6 +40,7 @@ void znode_disconnect(struct znode_client *client)
     struct znodes *z = c->znodes;
     client->connection = NULL;
     c->client = NULL;
+    znode_pipeline_cancel(c);
     if (c->epoch != 0)
         id_tree_remove(&z->by_session, &c->session);
     heap_remove(&z->due, &c->due);

@@ -74,6 +74,9 @@ void znode_ping(struct znode_connection *c, uint64_t tag);
 void znode_answer(struct znode_connection *c, struct znode_answer *answer);
 
 /* pipeline.c */
+/* Cancels the requests at once, so that no queued write is applied after an earlier one has failed.
+ */
+void znode_pipeline_cancel(struct znode_connection *c);
 void znode_pipeline_release(struct znode_connection *c);
 
 /* reads.c */

@@ -81,6 +81,12 @@ static void pending_free(struct pending *pending)
     mem_free(replica_mem(pending->connection->replica), pending, sizeof *pending);
 }
 
+void znode_pipeline_cancel(struct znode_connection *c)
+{
+    list_each (at, &c->pipeline)
+        replica_cancel(&pending_at(at)->request);
+}
+
 void znode_pipeline_release(struct znode_connection *c)
 {
     list_each (at, &c->pipeline)
@@ -152,6 +158,7 @@ static void submit(struct pending *pending, const struct command *command)
     pending->state = PENDING_IN_LOG;
     c->barrier = pending->link.next;
     c->writes++;
+    pending->request.sender = c->client->sender;
     replica_submit(c->replica, &pending->request, command);
 }
 
@@ -294,13 +301,13 @@ void znode_submit(struct znode_client *client, const struct znode_request *reque
     advance(c);
 }
 
-/* A write that the replica rejects as BUSY would close the connection, so a crowded replica gets
+/* A write that the replica rejects as BUSY would close the connection, so a backlogged replica gets
  * only one write at a time. */
 bool znode_has_capacity(const struct znode_client *client)
 {
     const struct znode_connection *c = client->connection;
     return c != NULL && c->length + c->pings < PIPELINE_LENGTH_MAX &&
-           c->bytes < PIPELINE_BYTES_MAX && (c->writes == 0 || !replica_crowded(c->replica));
+           c->bytes < PIPELINE_BYTES_MAX && (c->writes == 0 || !replica_backlogged(c->replica));
 }
 
 void znode_resume(struct znode_client *client)

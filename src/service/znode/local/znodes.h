@@ -122,6 +122,7 @@ struct znode_client {
     struct znode_ids ids;
     /* Its Synod user; NULL: anonymous. A path needs the same permission as a key of that name. */
     const struct principal *who;
+    struct sender sender;
     bool linearizable; /* every read is linearizable, as after a sync */
     bool hard_quotas;  /* writes that exceed a hard quota fail (--zookeeper-enforce-quota) */
     bool congested;    /* reads wait if they can; after clearing it, call znode_resume */
