@@ -37,6 +37,7 @@ bool query_identify(struct query *query)
     if (users_find(users, token.user) == NULL)
         return call_passes(query->call, REFUSAL_USER_EMPTY);
     access_log_in(query->call, token.user, users->revision);
+    query->call->default_user = !query->has_token;
     return true;
 }
 

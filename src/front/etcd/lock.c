@@ -86,6 +86,7 @@ static void call_wait(struct call *call, struct wait_spec spec, const struct wor
         return;
     command.who = access_who(call);
     spec.command = &command;
+    spec.sender = call_sender(call);
     spec.owner = call;
     spec.on_event = on_event;
     struct bytes name = command.kind == COMMAND_LOCK ? LOCK_COMMAND(&command)->name

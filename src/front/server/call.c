@@ -434,16 +434,22 @@ bool call_require_store(struct call *call)
     return status == STATUS_OK;
 }
 
+struct bytes call_user(const struct call *call)
+{
+    const struct principal *who = access_who(call);
+    return who != NULL && !call->default_user ? who->name : BYTES_EMPTY;
+}
+
 struct sender call_sender(const struct call *call)
 {
     const struct front_session *session = call->stream.session;
     if (call->front->config.no_fair_admission)
         return (struct sender){0};
-    struct sender sender = {.account = session->host_hash, .connection = (uintptr_t)session};
-    const struct principal *who = access_who(call);
-    if (who == NULL || who->name.size == 0)
+    struct sender sender = {.account = session->host_hash, .connection = session->number};
+    struct bytes user = call_user(call);
+    if (user.size == 0)
         return sender;
-    sender.account = hash_bytes(1, who->name);
+    sender.account = hash_bytes(1, user);
     /* The users of a proxy share its connection. Their calls are not ordered among each other. */
     if (!call_method(call)->raw)
         sender.connection = hash_fold(sender.account, sender.connection) | 1;

@@ -28,6 +28,7 @@ struct call {
     struct login *login;  /* of its token; NULL: none, or not checked yet */
     struct principal who; /* the user that access.c has identified */
     bool logged_in;       /* a raw connection logged in with a password; it owns who.name */
+    bool default_user;    /* the client is anonymous, and `who` only lends it permissions */
     struct password_job *password; /* the job that it waits for */
     size_t input_held;             /* of the input budget, by its handler */
     char *audit;                   /* the fields of its audit log line; or NULL */
@@ -125,6 +126,8 @@ struct failure call_failure(const struct call *call, enum status status, enum re
 
 /* --- Requests to the replica -------------------------------------------------------------------*/
 
+/* The user that the client has proved to be; empty if it is anonymous. */
+struct bytes call_user(const struct call *call);
 /* The call's account and connection for fair admission: its verified user, or else its host. */
 struct sender call_sender(const struct call *call);
 /* These two return the call's request, ready to be submitted on behalf of its user. */

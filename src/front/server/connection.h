@@ -117,6 +117,7 @@ struct front_session {
     struct bytes subject;   /* that certificate's whole subject; only on a raw connection */
     char remote[64];        /* the client's address */
     uint64_t host_hash;     /* of `remote` */
+    uint64_t number;        /* unique in this process, from 1 */
     uint16_t remote_port;
     bool secure; /* TLS */
 

@@ -52,6 +52,7 @@ struct front {
     _Atomic uint32_t connections; /* this and the next two are totals over all I/O threads */
     _Atomic uint32_t calls;
     _Atomic uint64_t input_bytes; /* in use of the input budget */
+    _Atomic uint64_t sessions_opened;
 
     struct list woken;     /* calls to resume before this loop iteration ends */
     struct list holders;   /* calls with unsent output on the core, least recently read first */

@@ -38,6 +38,8 @@ struct front_session *front_session_open(struct front_socket *socket, bool with_
     list_init(&session->blocked);
     struct text remote = text_of(session->remote, sizeof session->remote);
     session->remote_port = net_stream_peer(&socket->stream, &remote);
+    session->number =
+        1 + atomic_fetch_add_explicit(&socket->io->front->sessions_opened, 1, memory_order_relaxed);
     session->host_hash = hash_bytes(0, bytes_text(session->remote));
     return session;
 }

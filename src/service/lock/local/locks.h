@@ -78,6 +78,7 @@ struct wait_spec {
     uint64_t limit_ns;             /* how long it may wait for others, or WAIT_FOREVER */
     int64_t grant_ttl;             /* LOCK: if not 0, first grant its lease for this many seconds */
     bool hold;                     /* LOCK: renew the lease here, and report a loss of the lock */
+    struct sender sender;
     void *owner;
     /* May call wait_renew and wait_end. */
     void (*on_event)(void *owner, enum wait_event event, const struct wait_state *state);

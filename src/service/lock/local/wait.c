@@ -73,6 +73,8 @@ static void submit(struct wait *wait, struct command command, request_done_fn do
     ensure(!wait->busy);
     wait->busy = true;
     request_init(&wait->request, done);
+    if (command.kind != COMMAND_WITHDRAW) /* a withdrawal frees a lock that others wait for */
+        wait->request.sender = wait->spec.sender;
     replica_submit(replica_of(wait), &wait->request, &command);
 }
 
