@@ -73,6 +73,10 @@ struct front {
     struct buffer posting; /* output on its way to another I/O thread */
     struct logins logins;
     struct passwords passwords;
+    struct load *load;                 /* the busiest clients, users and prefixes (load.h) */
+    struct rates *rates;               /* NULL until a rate limit is set (rates.h) */
+    struct space_limits *space_limits; /* NULL until a space limit is set */
+    struct limit_store *limit_store;   /* the limits that an operator has set; may be NULL */
 
     struct replica_status status; /* cached for one loop iteration */
     bool status_fresh;
