@@ -23,13 +23,14 @@ import cluster
 import consul_suite
 import foreign
 import large_suite
+import overload_suite
 import proxy_suite
 import services
 import suites
 from table import write_into
 
 SUITES = {suite.__name__: suite for suite in suites.SUITES + services.SUITES + consul_suite.SUITES + proxy_suite.SUITES}
-SUITES.update(large_suite.SUITES)
+SUITES.update(large_suite.SUITES, overload=overload_suite.overload)
 
 
 def parse():

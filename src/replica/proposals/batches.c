@@ -17,7 +17,8 @@
 /* The queues may hold this much even if the batches alone fill the backlog, and a write up to this
  * size may bypass them. */
 #define RESERVE_BYTES (UINT64_C(64) * 1024)
-#define TICK_BYTES_MAX 16U
+#define RENEWAL_BYTES 64U /* an estimate, without the output of a check */
+#define TICK_BYTES_MAX 30U
 #define RESEND_NS (2 * SECOND) /* doubles with each resend that brings no progress */
 #define RESEND_NS_MAX (32 * SECOND)
 
@@ -287,13 +288,18 @@ static enum status queue_add(struct replica *r, struct request *const *requests,
     return STATUS_OK;
 }
 
-/* Moves queued writes to the open batch until it is full. That is progress, so their timeouts start
- * again, which also keeps the deadlines in a batch in order. */
-static void open_fill(struct replica *r)
+/* Moves at most `most` queued writes to the open batch, until it is full, and returns their number.
+ * That is progress, so their timeouts start again, which also keeps a batch's deadlines in order.
+ */
+static uint32_t open_fill(struct replica *r, uint32_t most)
 {
     struct proposals *p = &r->proposals;
-    struct queued_write *write;
-    while ((write = queues_next(&p->queues)) != NULL && !open_is_full(p, &write->summary)) {
+    uint32_t moved = 0;
+    p->overtaken = 0;
+    for (; moved < most; moved++) {
+        struct queued_write *write = queues_next(&p->queues);
+        if (write == NULL || open_is_full(p, &write->summary))
+            break;
         bool tick = open_encode_tick(p, &write->summary);
         buffer_append(&p->open, bytes_of(write->data, write->size));
         ensure(!p->open.failed);
@@ -306,12 +312,16 @@ static void open_fill(struct replica *r)
         }
         queues_take(&p->queues, write);
     }
+    return moved;
 }
 
-/* The member's own writes and the renewals of sessions never wait behind a flood. */
-static bool bypasses_queues(struct sender sender, const struct command *commands, uint32_t count)
+/* The member's own writes never wait behind a flood. Neither do clients' renewals, unless they are
+ * a flood themselves: they may take half of each batch. */
+static bool bypasses_queues(const struct proposals *p, struct sender sender,
+                            const struct command *commands, uint32_t count)
 {
-    return sender.connection == 0 || (count == 1 && command_type(commands->kind)->renews);
+    return sender.connection == 0 || (count == 1 && command_type(commands->kind)->renews &&
+                                      p->overtaken < p->batch_target / 2);
 }
 
 enum status proposals_add(struct replica *r, struct request *const *requests,
@@ -321,8 +331,10 @@ enum status proposals_add(struct replica *r, struct request *const *requests,
     struct write_summary summary = summarize(r, commands, count, large);
     bool waits = !queues_idle(&p->queues) ||
                  (p->batches_count >= BATCHES_INFLIGHT_MAX && open_is_full(p, &summary));
-    if (waits && !bypasses_queues(requests[0]->sender, commands, count))
+    if (waits && !bypasses_queues(p, requests[0]->sender, commands, count))
         return queue_add(r, requests, commands, &summary);
+    if (waits && requests[0]->sender.connection != 0)
+        p->overtaken += RENEWAL_BYTES + command_cost(commands);
     return open_add(r, requests, commands, &summary);
 }
 
@@ -381,7 +393,7 @@ bool proposals_admit(struct replica *r, struct sender sender, const struct comma
     uint64_t size = 0; /* an estimate, so that a refused write is never encoded */
     for (uint32_t i = 0; i < count; i++)
         size += command_cost(&commands[i]);
-    if (bypasses_queues(sender, commands, count))
+    if (bypasses_queues(p, sender, commands, count))
         return batched_bytes(p) <= max || (size <= RESERVE_BYTES && !batches_pile_up(p));
     if (queues_refuses(q, sender))
         return false;
@@ -491,10 +503,13 @@ static struct blob *next_own(struct replica *r)
         if (batch == NULL) {
             if (p->batches_count >= BATCHES_INFLIGHT_MAX)
                 return NULL;
-            open_fill(r);
+            uint32_t moved = open_fill(r, UINT32_MAX);
             if (p->open_count == 0)
                 return NULL;
             close_batch(r);
+            /* A write that needs an empty batch takes this one before a bypassing write can. */
+            if (moved == 0)
+                (void)open_fill(r, 1);
             continue;
         }
         ensure(!batch->sent && metadata_incarnation_is_durable(r));

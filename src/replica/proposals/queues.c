@@ -4,14 +4,13 @@
 
 #include "replica/internal.h"
 
-/* The credit of one turn. A small write waits for about this much from each other flow. */
-#define QUANTUM 4096U
-
 static void flow_init(struct flow *flow, struct mem *mem)
 {
-    *flow = (struct flow){.credit = QUANTUM};
-    list_init(&flow->children);
+    *flow = (struct flow){0};
+    list_init(&flow->writes);
+    heap_item_init(&flow->turn);
     heap_item_init(&flow->rank);
+    heap_init(&flow->by_turn, mem);
     heap_init(&flow->by_size, mem);
 }
 
@@ -28,6 +27,7 @@ void queues_init(struct write_queues *q, struct mem *mem)
 void queues_release(struct write_queues *q)
 {
     ensure(queues_idle(q));
+    heap_release(&q->root.by_turn);
     heap_release(&q->root.by_size);
     map_release(&q->accounts);
     map_release(&q->connections);
@@ -43,32 +43,44 @@ static struct flow *flow_of(struct map *flows, uint64_t id, struct flow *parent)
     flow_init(flow, flows->mem);
     flow->id = id;
     flow->parent = parent;
-    list_push(&parent->children, &flow->link);
+    flow->start = parent->clock;
     map_put(flows, id, flow);
     return flow;
 }
 
-/* Updates the sizes from a queue up to the root, and frees the flows that have become empty. */
+static uint64_t weight_of(const struct queued_write *write)
+{
+    return write->size + write->summary.saved + write->summary.copies;
+}
+
+/* The write that a flow sends next. The flow must not be empty. */
+static struct queued_write *first_write(const struct flow *flow)
+{
+    while (list_empty(&flow->writes))
+        flow = container_of(heap_top(&flow->by_turn), struct flow, turn);
+    return container_of(flow->writes.next, struct queued_write, link);
+}
+
+/* Updates the sizes and turns from a queue up to the root, and frees the flows that have become
+ * empty. */
 static void resize(struct write_queues *q, struct flow *flow, uint64_t more, uint64_t less)
 {
     for (struct flow *parent; (parent = flow->parent) != NULL; flow = parent) {
         flow->bytes += more - less;
         if (flow->bytes > 0) {
             heap_set(&parent->by_size, &flow->rank, UINT64_MAX - flow->bytes, flow->id);
+            heap_set(&parent->by_turn, &flow->turn, flow->start + weight_of(first_write(flow)),
+                     flow->id);
             continue;
         }
         heap_remove(&parent->by_size, &flow->rank);
-        list_remove(&flow->link);
+        heap_remove(&parent->by_turn, &flow->turn);
         (void)map_take(parent == &q->root ? &q->accounts : &q->connections, flow->id);
+        heap_release(&flow->by_turn);
         heap_release(&flow->by_size);
         mem_free(q->accounts.mem, flow, sizeof *flow);
     }
     q->root.bytes += more - less;
-}
-
-static uint64_t weight_of(const struct queued_write *write)
-{
-    return write->size + write->summary.saved + write->summary.copies;
 }
 
 struct queued_write *queues_add(struct write_queues *q, struct sender sender, struct bytes encoded,
@@ -85,7 +97,7 @@ struct queued_write *queues_add(struct write_queues *q, struct sender sender, st
         .queue = queue, .arrived_ns = now, .summary = *summary, .size = encoded.size};
     (void)bytes_copy(write->data, encoded);
     list_init(&write->requests);
-    list_push(&queue->children, &write->link);
+    list_push(&queue->writes, &write->link);
     list_push(&q->by_age, &write->by_age);
     resize(q, queue, weight_of(write), 0);
     return write;
@@ -100,35 +112,29 @@ static void drop(struct write_queues *q, struct queued_write *write)
     mem_free(q->accounts.mem, write, sizeof *write + write->size);
 }
 
-static void end_turn(struct flow *flow)
-{
-    flow->credit += QUANTUM;
-    list_move(&flow->parent->children, &flow->link);
-}
-
 struct queued_write *queues_next(struct write_queues *q)
 {
     while (q->root.bytes > 0) {
-        struct flow *account = container_of(q->root.children.next, struct flow, link);
-        struct flow *queue = container_of(account->children.next, struct flow, link);
-        struct queued_write *write = container_of(queue->children.next, struct queued_write, link);
-        if (list_empty(&write->requests))
-            drop(q, write);
-        else if (queue->credit < weight_of(write))
-            end_turn(queue);
-        else if (account->credit < weight_of(write))
-            end_turn(account);
-        else
+        struct queued_write *write = first_write(&q->root);
+        if (!list_empty(&write->requests))
             return write;
+        drop(q, write);
     }
     return NULL;
 }
 
 void queues_take(struct write_queues *q, struct queued_write *write)
 {
-    ensure(write->queue->children.next == &write->link);
-    write->queue->credit -= weight_of(write);
-    write->queue->parent->credit -= weight_of(write);
+    uint64_t weight = weight_of(write);
+    ensure(write->queue->writes.next == &write->link);
+    for (struct flow *flow = write->queue, *parent; (parent = flow->parent) != NULL;
+         flow = parent) {
+        /* The clock advances by one flow's share, so a newcomer need not wait for a whole round of
+         * large writes. It stays within the write that is being sent. */
+        uint64_t clock = max_u64(parent->clock + weight / parent->by_turn.count, flow->start);
+        flow->start += weight;
+        parent->clock = min_u64(clock, flow->start);
+    }
     drop(q, write);
 }
 
@@ -154,7 +160,7 @@ bool queues_evict(struct write_queues *q, struct sender sender, uint64_t size)
     if (own == account ? bytes_in(own_queue) + size >= queue->bytes
                        : bytes_in(own) + size >= account->bytes)
         return false;
-    struct queued_write *write = container_of(queue->children.prev, struct queued_write, link);
+    struct queued_write *write = container_of(queue->writes.prev, struct queued_write, link);
     if (!list_empty(&write->requests))
         map_put(&q->evictees, queue->id, q);
     /* A connection hears of its evictions oldest first, like any other result. */
@@ -201,8 +207,8 @@ uint64_t queues_wake(const struct replica *r, const struct write_queues *q)
 void queues_check(const struct write_queues *q)
 {
     uint64_t bytes = 0;
-    list_each (at, &q->root.children)
-        bytes += container_of(at, struct flow, link)->bytes;
+    for (uint32_t i = 0; i < q->root.by_turn.count; i++)
+        bytes += container_of(q->root.by_turn.items[i], struct flow, turn)->bytes;
     ensure(bytes == q->root.bytes && list_empty(&q->by_age) == (bytes == 0));
     ensure(q->root.by_size.count == q->accounts.count);
     ensure(list_empty(&q->evicted) || q->evictees.count > 0);

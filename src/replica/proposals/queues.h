@@ -1,5 +1,5 @@
 /* The queues of fair admission. While the pipeline is full, a client's encoded writes wait in the
- * queue of its connection. They leave by deficit round robin on bytes: among the accounts that have
+ * queue of its connection. They leave by fair queueing on bytes: among the accounts that have
  * queued writes, and then among each account's connections. So a small client waits for the batches
  * in flight, but not for a flood's backlog, and a lone writer gets everything.
  *
@@ -33,14 +33,16 @@ struct queued_write {
 
 /* An account, whose children are queues; a queue, whose children are writes; or the root. */
 struct flow {
-    struct list link;      /* among its parent's children, in the order of their turns */
+    struct heap_item turn; /* in its parent's `by_turn` */
     struct heap_item rank; /* in its parent's `by_size` */
     struct flow *parent;
-    struct list children;
-    struct heap by_size; /* its child flows, the largest first */
+    struct list writes;  /* of a queue, oldest first */
+    struct heap by_turn; /* its child flows, by the virtual time at which their next write ends */
+    struct heap by_size; /* the same flows, the largest first */
     uint64_t id;
     uint64_t bytes;
-    uint64_t credit; /* the bytes that it may still send in its turn */
+    uint64_t clock; /* virtual time: the bytes that each child would have sent with equal shares */
+    uint64_t start; /* of its next write, on its parent's clock */
 };
 
 struct write_queues {

@@ -33,6 +33,7 @@ struct proposals {
     uint64_t forwarded_bytes;
     uint16_t origin_last; /* of the batch that this member has last proposed */
     struct write_queues queues;
+    uint64_t overtaken; /* bytes of clients' renewals since the queues were last served */
 };
 
 #endif

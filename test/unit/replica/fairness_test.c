@@ -3,6 +3,7 @@
 #include "base/support_effort.h"
 #include "replica/proposals/proposals.h"
 #include "replica/support_cluster.h"
+#include "service/consul/command.h"
 #include "sim/internal.h"
 #include "test.h"
 
@@ -66,18 +67,24 @@ static struct bytes key_of(const struct write *write, char raw[16])
     return bytes_of(raw, (size_t)snprintf(raw, 16, "w%u", (unsigned)(write - writes)));
 }
 
+static struct write *new_write(uint64_t account, uint64_t connection)
+{
+    assert_in_range(writes_count, 0, WRITES_MAX - 1);
+    struct write *write = &writes[writes_count++];
+    write->began_ns = cluster_now(cluster);
+    request_init(&write->request, on_done);
+    write->request.sender = (struct sender){account, connection};
+    return write;
+}
+
 static struct write *put(uint64_t account, uint64_t connection, size_t size)
 {
     static const uint8_t value[LARGE];
     char raw[16];
-    assert_in_range(writes_count, 0, WRITES_MAX - 1);
-    struct write *write = &writes[writes_count++];
+    struct write *write = new_write(account, connection);
     struct command command = {.kind = COMMAND_PUT};
     command.put.key = key_of(write, raw);
     command.put.value = bytes_of(value, size);
-    write->began_ns = cluster_now(cluster);
-    request_init(&write->request, on_done);
-    write->request.sender = (struct sender){account, connection};
     cluster_submit(cluster, via, &write->request, &command);
     return write;
 }
@@ -146,6 +153,74 @@ static void more_connections_give_an_account_no_larger_share(void **state)
     for (uint32_t i = 0; i < 10; i++)
         last = put(2, 2, LARGE);
     assert_overtakes(last, 35);
+    finish();
+}
+
+static void a_small_write_does_not_wait_for_a_round_of_equal_floods(void **state)
+{
+    (void)state;
+    begin(7, 0);
+    flood(50);
+    await(&writes[12]);
+    uint32_t applied = count_with(STATUS_OK);
+    assert_overtakes(put(1, 2, SMALL), applied + 12);
+    finish();
+}
+
+/* Adds a write without the checks of admission, which would raise the cluster version. */
+static struct write *add(struct write *write, struct command command, bool large)
+{
+    assert_int_equal(proposals_add(cluster_replica(cluster, via),
+                                   &(struct request *){&write->request}, &command, 1, large),
+                     STATUS_OK);
+    return write;
+}
+
+static void put_again(struct request *request, enum status status, const struct result *result)
+{
+    on_done(request, status, result);
+    if (writes_count < 1000)
+        put(0, 0, SMALL)->request.done = put_again;
+}
+
+static void a_write_that_needs_an_empty_batch_gets_one(void **state)
+{
+    (void)state;
+    begin(8, 0);
+    for (uint32_t i = 0; i < 12; i++)
+        put(1, 1, LARGE)->request.done = put_again;
+    struct write *large =
+        add(new_write(1, 1), (struct command){.kind = COMMAND_PUT, .put.key = bytes_text("large")},
+            true);
+    assert_overtakes(large, 100);
+    writes_count = 1000;
+    cluster_run(cluster, SECONDS);
+    finish();
+}
+
+static struct write *renew(uint64_t connection)
+{
+    return add(new_write(1, connection),
+               (struct command){
+                   .kind = COMMAND_CONSUL_SESSION_RENEW,
+               },
+               false);
+}
+
+static void renewals_overtake_unless_they_are_a_flood(void **state)
+{
+    (void)state;
+    begin(9, 0);
+    flood(1);
+    await(renew(100));
+    assert_in_range(count_with(STATUS_OK), 1, 20);
+    for (uint32_t i = 0; i < 3500; i++)
+        renew(101);
+    struct write *last = renew(101);
+    await(put(2, 2, SMALL));
+    assert_false(last->done);
+    await(last);
+    cluster_run(cluster, 10 * SECONDS);
     finish();
 }
 
@@ -294,6 +369,9 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_small_client_waits_only_for_the_batches_in_flight),
         cmocka_unit_test(more_connections_give_an_account_no_larger_share),
+        cmocka_unit_test(a_small_write_does_not_wait_for_a_round_of_equal_floods),
+        cmocka_unit_test(a_write_that_needs_an_empty_batch_gets_one),
+        cmocka_unit_test(renewals_overtake_unless_they_are_a_flood),
         cmocka_unit_test(the_members_own_writes_pass_a_full_backlog),
         cmocka_unit_test(nothing_is_admitted_after_an_eviction_until_it_is_reported),
         cmocka_unit_test(a_queued_write_that_times_out_is_never_applied),
