@@ -274,6 +274,8 @@ static bool is_transient(struct synod_task *task, const struct grpc_status *stat
 {
     if (task->call.needs_leader && says(status, "etcdserver: no leader"))
         return ++task->leaderless % ELECTION_TRIES != 0;
+    if (begins(status, "synod: space limit exceeded"))
+        return false;
     return status->code == GRPC_RESOURCE_EXHAUSTED && !impatient(task) && !half_read(task) &&
            (task->patient || says(status, "too many requests"));
 }

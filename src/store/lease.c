@@ -31,9 +31,9 @@ void lease_detach(struct store *store, int64_t id, struct key *key)
 
 struct lease *lease_add(struct store *store, const struct lease_info *info)
 {
-    struct lease *lease = mem_alloc(&store->mem, sizeof *lease);
+    struct lease *lease = mem_alloc(&store->leases_mem, sizeof *lease);
     lease->info = *info;
-    tree_init(&lease->keys, &store->mem);
+    tree_init(&lease->keys, &store->leases_mem);
     list_push(&store->leases_list, &lease->link);
     lease->by_id.id = info->id;
     id_tree_add(&store->leases, &lease->by_id);
@@ -112,7 +112,7 @@ void lease_free(struct store *store, struct lease *lease)
 {
     tree_release(&lease->keys);
     list_remove(&lease->link);
-    mem_free(&store->mem, lease, sizeof *lease);
+    mem_free(&store->leases_mem, lease, sizeof *lease);
 }
 
 enum refusal store_lease_revoke(struct store *store, int64_t id)

@@ -1,15 +1,14 @@
 /* Writes to the MVCC store. A put or a deletion creates a version, which goes to the front of its
  * key's chain and to the end of the history. The store allocates through its own counting
  * allocator, which gives its size for the quota. */
+#include "store/counters.h"
 #include "store/store_internal.h"
-
-/* A tombstone is a version with one word, plus its pointer in the history. */
-#define DELETION_COST (sizeof(struct version) + sizeof(uint64_t) + sizeof(struct version *))
 
 struct store *store_new(struct mem *mem)
 {
     struct store *store = mem_zero(mem, sizeof *store);
     store->mem = mem_within(mem);
+    store->leases_mem = mem_within(&store->mem);
     store->revision = 1;
     store->compaction.boost = 1;
     tree_init(&store->keys, &store->mem);
@@ -40,6 +39,7 @@ void store_free(struct store *store)
     if (store == NULL)
         return;
     savers_abandon(store);
+    store_count_prefixes(store, NULL, 0);
     lease_free_all(store);
     store_free_keys(store);
     history_release(&store->history);
@@ -165,6 +165,8 @@ const struct version *store_append(struct store *store, struct key *key, struct 
     key->newest = version;
     history_append(&store->history, version);
     compression_on_append(store, version);
+    if (store->counters_count > 0)
+        counters_on_append(store, version);
     store->last_hash = change->deletion ? 0 : content_hash(version);
     store->content += store->last_hash;
     if (lived && before->form == VALUE_DELTA) /* only while a snapshot is loaded */

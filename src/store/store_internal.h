@@ -7,6 +7,9 @@
 #include "store/store.h"
 #include "store/watch_index.h"
 
+/* A tombstone is a version with one word, plus its pointer in the history. */
+#define DELETION_COST (sizeof(struct version) + sizeof(uint64_t) + sizeof(struct version *))
+
 struct lease {
     struct id_node by_id;
     struct lease_info info;
@@ -49,14 +52,15 @@ struct store {
     int64_t revision;
     int64_t compacted;
     uint64_t digest;
-    uint64_t content;     /* sum of the hashes of all current versions */
-    uint64_t last_hash;   /* that hash of the last version; 0 for a deletion */
-    bool folds_checksums; /* see store_fold_checksums */
-    uint64_t generation;  /* how often a snapshot has replaced the store */
-    uint64_t garbage;     /* bytes that compaction could free */
-    bool open;            /* between begin and commit */
-    bool vacant;          /* see store_vacate */
-    uint32_t sub;         /* changes in the open revision */
+    uint64_t content;      /* sum of the hashes of all current versions */
+    uint64_t last_hash;    /* that hash of the last version; 0 for a deletion */
+    bool folds_checksums;  /* see store_fold_checksums */
+    uint64_t generation;   /* how often a snapshot has replaced the store */
+    uint64_t garbage;      /* bytes that compaction could free */
+    bool open;             /* between begin and commit */
+    bool vacant;           /* see store_vacate */
+    uint32_t sub;          /* changes in the open revision */
+    struct mem leases_mem; /* the part of `mem` that leases take */
     struct id_tree leases;
     struct list leases_list;
     uint64_t leases_granted;
@@ -67,6 +71,8 @@ struct store {
     struct list savers;         /* the active savers */
     struct watch_index watches;
     struct store_counts counts;
+    struct prefix_counter *counters; /* sorted; not part of the state (counters.h) */
+    uint32_t counters_count;
 };
 
 /* The key's current version; NULL if it is missing or deleted. */
@@ -106,6 +112,9 @@ size_t compression_capacity(size_t size);
 bool compression_encode(const struct store *store, const struct version *v,
                         const struct version *base, size_t capacity, struct arena *arena,
                         struct store_change *ret_change);
+
+/* `v` has just become the newest version of its key. */
+void counters_on_append(struct store *store, const struct version *v);
 
 struct lease *lease_find(const struct store *store, int64_t id);
 void lease_attach(struct store *store, int64_t id, struct key *key);

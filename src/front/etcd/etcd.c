@@ -1,5 +1,6 @@
 /* The state that the handlers of etcd's API keep between calls, and its metrics. */
 #include "front/etcd/handler.h"
+#include "front/server/space_limits.h"
 
 static double in_flight(const struct front *front, const struct method *method)
 {
@@ -64,6 +65,7 @@ void etcd_metrics(struct front *front, struct buffer *out)
                  etcd_of(front)->watches_behind);
     metric_gauge(out, "synod_front_watches", "Open client watches.", etcd_of(front)->watches);
     lock_metrics_write(front, out);
+    space_limits_metrics(front, out);
 }
 
 struct etcd *etcd_open(struct front *front)

@@ -51,6 +51,7 @@ struct etcd {
     Etcdserverpb__ResponseHeader header; /* of the message that is being sent */
     struct watch_events watch_events;
     uint32_t snapshots;      /* being sent */
+    uint32_t space_walks;    /* running now (front/synod/space.c) */
     uint64_t watches;        /* open now */
     uint64_t watches_behind; /* of those, with events that they have not been sent yet */
     uint64_t events;         /* sent to watches, since the start */

@@ -5,6 +5,7 @@
  * member that stops: the key then stays, so that the client keeps its position when it retries at
  * another member. */
 #include "front/etcd/handler.h"
+#include "front/server/space_limits.h"
 #include "service/lock/local/locks.h"
 
 /* --- A call that waits -------------------------------------------------------------------------*/
@@ -72,6 +73,19 @@ static void on_event(void *owner, enum wait_event event, const struct wait_state
     }
 }
 
+/* A lock's key is limited like a put. A barrier's arrivals are not, because the last one deletes
+ * them all. False: the call has failed. */
+static bool fits_space_limit(struct call *call, const struct command *command)
+{
+    if (call->front->space_limits == NULL || command->kind != COMMAND_LOCK)
+        return true;
+    const struct command_lock *lock = LOCK_COMMAND(command);
+    const struct put put = {.key = lock_key(&call->front->arena, lock),
+                            .value = lock->value,
+                            .ignore_value = !lock->has_value};
+    return space_limits_admit(call, &(struct command){.kind = COMMAND_PUT, .put = put});
+}
+
 /* Admits spec.command, and starts the wait. A lease that is to be granted gets its ID here. */
 static void call_wait(struct call *call, struct wait_spec spec, const struct wording *wording)
 {
@@ -82,7 +96,7 @@ static void call_wait(struct call *call, struct wait_spec spec, const struct wor
         LOCK_COMMAND(&command)->lease = LEASE_COMMAND(&grant)->id;
         spec.grant_ttl = LEASE_COMMAND(&grant)->ttl;
     }
-    if (!call_may_submit(call, &command))
+    if (!call_may_submit(call, &command) || !fits_space_limit(call, &command))
         return;
     command.who = access_who(call);
     spec.command = &command;
