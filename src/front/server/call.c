@@ -3,6 +3,8 @@
  * and sends the handlers' results back as actions (io_thread.h). */
 #include "front/server/call.h"
 
+#include "front/server/space_limits.h"
+
 /* --- Beginning and end ------------------------------------------------------------------------*/
 
 void call_init(struct call *call, struct front *front)
@@ -490,7 +492,8 @@ bool call_may_submit(struct call *call, const struct command *command)
     if (call->finished)
         return false; /* it was cancelled while its password was hashed, and is already audited */
     audit_command(call, command);
-    return call_passes(call, call_admit(call, command));
+    return call_passes(call, call_admit(call, command)) &&
+           (call->front->space_limits == NULL || space_limits_admit(call, command));
 }
 
 /* A write that was submitted before the cluster version allowed a scope, or that names another

@@ -2,6 +2,7 @@
  * resumes, for a bounded time, the calls that were woken (scheduled to continue by call_wake), and
  * then flushes the sockets. */
 #include "front/server/call.h"
+#include "front/server/space_limits.h"
 
 #define MIB (UINT64_C(1024) * 1024)
 #define WOKEN_BUDGET_NS UINT64_C(4000000) /* the time for woken calls in one loop iteration */
@@ -105,6 +106,8 @@ void front_end_iteration(struct front *front)
         io_signal(&front->threads[i]);
     if (list_empty(&front->woken) && list_empty(&front->deferred) && !io_busy(&front->core))
         (void)uv_idle_stop(&front->core.idle);
+    if (front->space_limits != NULL)
+        space_limits_count(front);
 }
 
 /* A client that only waits for events sends no request that could fail. So its call is failed here
@@ -285,6 +288,7 @@ static void front_free(struct front *front)
     arena_release(&front->slice);
     buffer_release(&front->posting);
     logins_release(&front->logins);
+    space_limits_free(front);
     mem_free(front->mem, front, sizeof *front);
     if (closed != NULL)
         closed(owner);
