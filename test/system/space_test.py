@@ -1,0 +1,86 @@
+#!/usr/bin/python3
+"""What fills the store (synod.v1.Space) in all four data models, and space limits."""
+import json
+import sys
+
+import cluster
+import consul_cluster
+import jute
+import resp
+from browser_api_test import DENIED, INVALID, Api, raw
+
+KIB = 1024
+
+
+def measure(api, **request):
+    """The response, and its rows by protocol and label or prefix."""
+    answer = api.must("space/measure", **request)
+    return answer, {(row.get("protocol", ""), row.get("label") or raw(row.get("prefix")).decode()):
+                    {name: int(row.get(f"{name}_bytes", 0)) for name in ("live", "history", "uncompressed")}
+                    | {"keys": int(row.get("keys", 0))} for row in answer.get("rows", [])}
+
+
+def fill(member, api):
+    for i in range(100):
+        api.must("/v3/kv/put", key=b"/registry/pods/default/%d" % (i % 20), value=b"x" * 900)
+    api.must("/v3/lease/grant", ID=7, TTL=600)
+    zk = jute.Connection(member.zk_port)
+    zk.pipeline(*(("create", path, b"", jute.OPEN, 0) for path in ("/kafka", "/kafka/topics")))
+    zk.pipeline(*(("create", f"/kafka/topics/{i}", b"z" * 100, jute.OPEN, 0) for i in range(500)))
+    resp.Client(member.redis_port).pipeline(*(["XADD", f"jobs:mail:{i % 2}", "*", "f", "r" * 20] for i in range(6000)))
+    for i in range(30):
+        member.http.put(f"kv/vault/logical/{i}", b"c" * 500)
+    member.http.put("agent/service/register", {"Name": "web"})
+    return zk
+
+
+def models(check, api):
+    answer, rows = measure(api)
+    cluster.say(json.dumps({" ".join(name): row for name, row in rows.items()}))
+    pods = rows["etcd", "/registry/pods/"]
+    check("etcd's keys have their history apart", pods["keys"] == 20 and 80 * 900 < pods["history"] < 80 * KIB, pods)
+    check.equal("and their exact size", pods["uncompressed"], sum(len(f"/registry/pods/default/{i}") + 900 for i in range(20)))
+    check.equal("znodes are counted one by one", rows["zookeeper", "/kafka/topics/"]["keys"], 500)
+    check.equal("streams are grouped by colons", rows["redis", "jobs:mail:"]["keys"], 2)
+    check.equal("Consul's keys are counted", rows["consul", "vault/logical/"]["keys"], 30)
+    check.equal("what has no prefix has a label",
+                [rows[name]["keys"] for name in (("etcd", "leases"), ("zookeeper", "sessions"))], [1, 1])
+    check("also the catalog, which includes the members", rows["consul", "catalog services"]["keys"] >= 1)
+    used, sizes = int(answer["used_bytes"]), [row["live"] + row["history"] for row in rows.values()]
+    check("the rows add up to what the quota counts", abs(sum(sizes) - used) < used / 50, (sum(sizes), used))
+    check("little of that is overhead", rows["", "overhead"]["live"] < used / 20, rows["", "overhead"])
+    check.equal("the largest row is the first", sizes, sorted(sizes, reverse=True))
+    check.equal("a prefix selects in every model",
+                [sorted(measure(api, prefix=prefix, depth=1)[1]) for prefix in (b"jobs:mail:", b"/kafka/", b"vault", b"none")],
+                [[("redis", "jobs:mail:0"), ("redis", "jobs:mail:1")], [("zookeeper", "/kafka/topics"), ("zookeeper", "/kafka/topics/")],
+                 [("consul", "vault/logical/")], []])
+    check.equal("an overlong prefix is refused", api("space/measure", prefix=b"x" * 1025), INVALID)
+
+
+def test(run):
+    check = cluster.Checks()
+    made = consul_cluster.Synod(run, 3, extra=["--bcrypt-cost", "4"])
+    for member in made.members:
+        member.redis_port, = run.take_ports(1)
+        jute.start(member, f"--listen-redis-urls=redis://127.0.0.1:{member.redis_port}")
+    jute.wait_listed(made)
+    member = made.members[0]
+    api = Api(member)
+    zk = fill(member, api)
+    models(check, api)
+    zk.close()
+
+    api.add_user("root")
+    api.add_user("app", (b"a", b"z", "READWRITE"))
+    api.must("/v3/auth/enable")
+    root = api.log_in("root")
+    check.equal("only root may measure", api.log_in("app")("space/measure"), DENIED)
+    root.must("/v3/maintenance/alarm", action="ACTIVATE", alarm="NOSPACE")
+    for other in made.members[1:]:
+        other.kill()
+    check.equal("it works under NOSPACE and without a quorum", measure(root)[1]["etcd", "/registry/pods/"]["keys"], 20)
+    check.finish()
+
+
+if __name__ == "__main__":
+    cluster.main(test, cluster.parser(__doc__).parse_args(sys.argv[1:]))
