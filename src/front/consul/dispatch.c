@@ -205,6 +205,10 @@ static void serve(struct call *call, const struct route_request *request, const 
     }
     struct query *query = query_new(call, request, match);
     query->api->requests[match->area][!reads]++;
+    meter_open(&call->meter, LOAD_CONSUL, endpoint->path, query->name.size + request->body.size,
+               call->stream.began_ns);
+    if (match->area == AREA_KV) /* other paths may end with a session ID */
+        meter_key(call, &call->meter, LOAD_CONSUL, query->name);
     if (reads && !query_read_options(query))
         return;
     if (query->name.size == 0 && endpoint->missing != NULL) {

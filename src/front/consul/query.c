@@ -226,7 +226,12 @@ static void answer(struct query *query)
         (endpoint->admits != NULL && !endpoint->admits(query)))
         return;
     uint64_t index = endpoint->index != NULL ? max_u64(endpoint->index(query), 1) : 0;
-    if (index == 0 || !should_block(query, index)) {
+    bool blocks = index != 0 && should_block(query, index);
+    call->meter.waits |= blocks;
+    call->meter.exempt = blocks || endpoint->local;
+    if (!rates_admit(call))
+        return;
+    if (!blocks) {
         render(query, index);
         return;
     }
@@ -302,6 +307,10 @@ void query_submit(struct query *query, enum command_kind kind, const struct cons
     if (query->has_token && front_users(call->front)->enabled)
         CONSUL_COMMAND(&command)->token_hash =
             bytes_of(query->token_hash, sizeof query->token_hash);
+    if (fields->ops_count > 0)
+        meter_key(call, &call->meter, LOAD_CONSUL, fields->ops[0].key);
+    call->meter.exempt =
+        kind == COMMAND_CONSUL_CHECK_UPDATE || kind == COMMAND_CONSUL_SESSION_DESTROY;
     if (!call_may_submit(call, &command))
         return;
     query->applied = applied;

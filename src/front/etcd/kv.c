@@ -62,6 +62,8 @@ static void txn_read(struct call *call, const struct command *command)
     struct result result = {.refusal = access_command(call, command)};
     if (result.refusal == REFUSAL_NONE)
         result.refusal = call_fence_command(call, command);
+    if (result.refusal == REFUSAL_NONE && !rates_admit(call))
+        return;
     if (result.refusal == REFUSAL_NONE)
         machine_txn_read(front_machine(front), &command->txn, &front->arena,
                          response_bytes_max(front), &result);
@@ -102,6 +104,7 @@ static void call_txn(struct call *call, struct bytes message)
     if (!call_passes(call, command_check(&command, call->front->config.txn_ops_max)) ||
         !call_passes(call, call_check_corrupt(call)))
         return;
+    meter_command(call, &command);
     struct txn_wait *wait = call_state(call, sizeof *wait + message.size);
     wait->size = bytes_copy(wait->message, message).size;
     when_readable(call, command_txn_serializable(&command.txn), txn_ready);
@@ -111,6 +114,7 @@ const struct method kv_methods[] = {
     {"Put", "/v3/kv/put", ACCESS_ASKED, .message = call_put},
     {"Txn", "/v3/kv/txn", ACCESS_ASKED, .message = call_txn, .woken = call_txn_woken},
     {"DeleteRange", "/v3/kv/deleterange", ACCESS_ASKED, .message = call_delete_range},
-    {"Compact", "/v3/kv/compaction", ACCESS_ASKED, .fresh = true, .request = call_compact},
+    {"Compact", "/v3/kv/compaction", ACCESS_ASKED, .unlimited = true, .fresh = true,
+     .request = call_compact},
     {0},
 };

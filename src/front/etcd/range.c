@@ -294,6 +294,8 @@ static void range_answer(struct call *call, const struct range_query *query)
     enum refusal refusal = access_range(call, &query->range);
     if (refusal == REFUSAL_NONE)
         refusal = call_fence_range(call, &query->range);
+    if (refusal == REFUSAL_NONE && !rates_admit(call))
+        return;
     if (refusal == REFUSAL_NONE && (call_method(call)->stream || !call_can_write(call)))
         refusal = REFUSAL_READS_TOO_MUCH;
     if (refusal == REFUSAL_NONE)
@@ -328,6 +330,7 @@ static void call_range(struct call *call, struct bytes message)
     if (!call_understands(call, convert_range(message, &query)) ||
         !call_passes(call, query_check(call, &query)))
         return;
+    meter_key(call, &call->meter, LOAD_ETCD, query.range.key);
     if (query.serializable && call_recent(call)) {
         range_answer(call, &query); /* usually without keeping anything */
     } else {

@@ -116,6 +116,8 @@ static const struct watch_events *encode_events(struct call *call, const struct 
         return NULL;
     }
     etcd->events += batch->count;
+    if (batch->count > 0)
+        meter_key(call, &call->meter, LOAD_ETCD, batch->events[0].kv.key);
     return &etcd->watch_events;
 }
 
@@ -443,6 +445,7 @@ static void watch_create(struct watch_stream *stream,
 {
     struct front *front = stream->call->front;
     struct watch_spec spec = watch_spec_of(request);
+    meter_key(stream->call, &stream->call->meter, LOAD_ETCD, spec.range.key);
     enum refusal denied =
         request->start_revision < 0 ? REFUSAL_NONE : access_range(stream->call, &spec.range);
     if (denied == REFUSAL_NONE)

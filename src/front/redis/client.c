@@ -22,6 +22,7 @@ static void unblock(struct redis_request *request)
 void redis_block(struct redis_request *request)
 {
     request->blocked = true;
+    request->meter.waits = true;
     request->client->front->blocked++;
 }
 
@@ -44,6 +45,11 @@ void redis_request_free(struct redis_request *request)
     size_t sources_size = request->sources_count * sizeof *request->sources;
     if (request->unsure)
         audit(request, GRPC_CANCELED);
+    meter_end(client->call, &request->meter,
+              request->unsure          ? GRPC_CANCELED
+              : request->meter.refused ? GRPC_RESOURCE_EXHAUSTED
+              : request->error != NULL ? GRPC_FAILED_PRECONDITION
+                                       : GRPC_OK);
     replica_cancel(&request->request);
     unblock(request);
     list_remove(&request->link);
@@ -131,6 +137,7 @@ void redis_send(struct redis_request *request)
         redis_fail(request, redis_too_much);
     if (request->error != NULL)
         redis_write_error(request, redis_out(client));
+    meter_output(client->call, &request->meter, out->bytes.size);
     if ((!client->silent && client->skipped == 0) ||
         (request->error == NULL && has_flag(request, REDIS_PUSHED)))
         call_write(client->call, buffer_bytes(&out->bytes));
@@ -141,6 +148,7 @@ void redis_push(struct redis_client *client)
     struct bytes push = buffer_bytes(&client->front->out.bytes);
     if (client->call->finished)
         return;
+    meter_output(client->call, &(struct meter){"message", .protocol = LOAD_REDIS}, push.size);
     if (client->call->held > BEHIND_MAX || client->front->out.bytes.failed) {
         client->front->carrier->calls_cut++;
         call_log_limit(client->call, LIMIT_OUTPUT);
@@ -343,11 +351,48 @@ static bool is_admitted(struct redis_request *request)
     return request->error == NULL;
 }
 
-/* Starts, queues or answers `next`. Returns false if it must wait for earlier requests. */
+/* The first stream or channel that a read or write names; or empty. */
+static struct bytes first_name(struct redis_request *request)
+{
+    const struct redis_command *command = request->command;
+    if (command->run == redis_scan || command->plan == redis_flush)
+        return BYTES_EMPTY;
+    uint32_t at = strchr(command->name, '|') != NULL ? 2 : 1;
+    if (command->run == redis_xread || command->plan == redis_xreadgroup) {
+        at = command->run == redis_xread ? 1 : 4; /* after the group and the consumer */
+        while (at < request->count && !word_is(request->words[at++], "streams"))
+            continue;
+    }
+    return at < request->count ? request->words[at] : BYTES_EMPTY;
+}
+
+/* Counts a request once. Returns false while a rate limit delays it. */
+static bool is_due(struct redis_request *request)
+{
+    struct redis_client *client = request->client;
+    struct meter *meter = &request->meter;
+    if (meter->counted || client->delay.waiting)
+        return meter->counted;
+    meter_open(meter, LOAD_REDIS, request->command != NULL ? request->command->name : "unknown",
+               request->size, front_now_ns(client->front->carrier));
+    meter->write = request->command != NULL && request->command->plan != NULL;
+    meter->exempt = request->error != NULL || (!meter->write && !has_flag(request, REDIS_READ));
+    meter->waits = client->multi.open && !has_flag(request, REDIS_UNQUEUED); /* for EXEC */
+    if (!meter->exempt)
+        meter_key(client->call, meter, LOAD_REDIS, first_name(request));
+    if (rates_pace(client->call, meter, &client->delay))
+        return true;
+    meter->operation = NULL; /* it has not begun */
+    return false;
+}
+
+/* Starts, queues or answers `next`. Returns false if it must wait. */
 static bool start_next(struct redis_client *client)
 {
     struct redis_request *request = client->next;
     if (client->begun_count > 0 && (!is_plain_write(request) || request->error != NULL))
+        return false;
+    if (!is_due(request))
         return false;
     client->work = 0;
     client->last_command = request->command;
@@ -487,6 +532,7 @@ static void on_half_closed(struct call *call)
 static void on_over(struct call *call)
 {
     struct redis_client *client = call->state;
+    rates_cancel(&client->delay);
     pubsub_leave(client);
     multi_clear(client);
     list_each (at, &client->begun)

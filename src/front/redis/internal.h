@@ -122,6 +122,7 @@ struct redis_client {
     bool resumes;  /* the request in flight must run again */
     uint64_t work; /* spent on the current answer */
     struct redis_multi multi;
+    struct rate_delay delay;
 
     struct list subscriptions;
     struct map subscription_of; /* by the address of its channel */
@@ -163,6 +164,7 @@ struct redis_request {
     struct stream_source *sources; /* XREAD, XREADGROUP; freed with the request */
     uint32_t sources_count;
 
+    struct meter meter;
     size_t size; /* on the wire */
     size_t block_size;
     uint32_t count;

@@ -56,6 +56,7 @@ bool redis_allowed(struct redis_request *request, enum refusal refusal)
     };
     if (refusal == REFUSAL_NONE)
         return true;
+    request->meter.refused |= refusal == REFUSAL_NO_SPACE;
     if (refusal < COUNT_OF(errors) && errors[refusal] != NULL)
         return redis_fail(request, errors[refusal]);
     return redis_fail_for(request, "ERR %w",
@@ -68,6 +69,7 @@ bool redis_succeeded(struct redis_request *request, enum status status, bool wri
 {
     if (status == STATUS_OK)
         return true;
+    request->meter.refused |= status == STATUS_NO_SPACE || status == STATUS_BUSY;
     if (status == STATUS_NO_SPACE || status == STATUS_TOO_LARGE)
         return redis_fail(request, status == STATUS_NO_SPACE ? no_memory : too_large);
     bool unsure = written && status != STATUS_NO_LEADER && status != STATUS_BUSY &&

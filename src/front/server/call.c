@@ -9,7 +9,7 @@
 
 void call_init(struct call *call, struct front *front)
 {
-    memset(call, 0, offsetof(struct call, buffer));
+    memset(call, 0, offsetof(struct call, meter.key));
     call->front = front;
     list_init(&call->woken);
     list_init(&call->listening);
@@ -67,6 +67,7 @@ static void call_close(struct call *call, enum grpc_code code)
 {
     call->finished = true;
     audit_end(call, code);
+    meter_end(call, &call->meter, code);
     replica_cancel(&call->request);
     list_remove(&call->listening);
     if (call->state != NULL && call_method(call)->over != NULL)
@@ -82,8 +83,10 @@ void call_send_action(struct call *call, struct mail action, struct bytes bytes)
 /* The stream is closed. No further event for the call will arrive. */
 static void call_gone(struct call *call)
 {
-    if (!call->finished)
+    if (!call->finished) {
         audit_end(call, GRPC_CANCELED);
+        meter_end(call, &call->meter, GRPC_CANCELED);
+    }
     call->finished = true;
     call_end(call);
     if (call->state != NULL && call_method(call)->gone != NULL)
@@ -178,6 +181,8 @@ static void call_handle(struct call *call, struct bytes message)
     struct front *front = handler_enter(call);
     if (call_method(call)->message != NULL)
         call_method(call)->message(call, message);
+    if (call_method(call)->stream) /* others are counted when they end, at the latest */
+        meter_count(call, &call->meter);
     handler_leave(front);
 }
 
@@ -219,8 +224,20 @@ static enum refusal call_admitted(struct call *call)
     return refusal == REFUSAL_NONE ? access_method(call) : refusal;
 }
 
+/* Each gRPC message is a request. Other protocols open their meters themselves. */
+static void call_open_meter(struct call *call, size_t size)
+{
+    const struct method *method = call_method(call);
+    if (method->service == NULL || call->front->replica == NULL || call->finished)
+        return;
+    meter_open(&call->meter, LOAD_ETCD, method->name, size, call->stream.began_ns);
+    call->meter.waits = method_lasts(method);
+    call->meter.exempt = method->unlimited || method->access == ACCESS_ROOT;
+}
+
 void call_message(struct call *call, struct bytes message)
 {
+    call_open_meter(call, message.size);
     bool guarded = !call_method(call)->anytime;
     bool early = guarded && call_readable(call) == STATUS_CATCHING_UP;
     if (call->finished || (guarded && !early && !call_require_store(call)))
@@ -404,6 +421,7 @@ struct failure call_failure(const struct call *call, enum status status, enum re
 
 void call_refuse(struct call *call, enum refusal refusal)
 {
+    call->meter.refused |= refusal == REFUSAL_NO_SPACE;
     call_fail(call, call_failure(call, STATUS_OK, refusal));
 }
 
@@ -492,7 +510,11 @@ bool call_may_submit(struct call *call, const struct command *command)
     if (call->finished)
         return false; /* it was cancelled while its password was hashed, and is already audited */
     audit_command(call, command);
-    return call_passes(call, call_admit(call, command)) &&
+    const struct command_type *type = command_type(command->kind);
+    call->meter.write = true;
+    call->meter.exempt |= !type->data || type->renews;
+    meter_command(call, command);
+    return call_passes(call, call_admit(call, command)) && rates_admit(call) &&
            (call->front->space_limits == NULL || space_limits_admit(call, command));
 }
 
@@ -588,6 +610,7 @@ struct call *call_done(struct request *request, enum status status)
         status = call->written ? STATUS_STOPPED : STATUS_CORRUPT;
     if (status == STATUS_OK)
         return call_passes(call, refusal) ? call : NULL;
+    call->meter.refused |= status == STATUS_NO_SPACE;
     call_fail(call, call_failure(call, status, REFUSAL_NONE));
     return NULL;
 }

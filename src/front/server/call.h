@@ -48,6 +48,7 @@ struct call {
     call_applied_fn applied;       /* used if `then` is NULL */
     void *state;                   /* the handler's; freed with the call */
     size_t state_size;
+    struct meter meter;                             /* of its current request */
     _Alignas(16) uint8_t buffer[CALL_STATE_INLINE]; /* holds a small state */
 };
 

@@ -122,10 +122,14 @@ struct front_session {
     bool secure; /* TLS */
 
     struct list streams;
+    struct load_row *client_row; /* core only: the rows that it has used last; or NULL */
+    struct load_row *prefix_row;
     struct list blocked;          /* core only: calls that wait for the client to read */
     uint32_t holds;               /* one for the socket, and one for each unreleased call */
     _Atomic size_t output_bytes;  /* of all calls, not yet taken by the transport */
     _Atomic uint64_t input_bytes; /* held of the input budget, by both threads */
+    _Atomic bool delayed;         /* a rate limit delays its next request */
+    _Atomic bool paced;           /* a delayed request has started since the last idle timeout */
     uint64_t parse_iteration;     /* for a transport that limits parsing per loop iteration: */
     size_t parse_cost;            /* the work done in that iteration */
 };

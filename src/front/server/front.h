@@ -14,6 +14,7 @@
 
 #include "front/server/exposition.h"
 #include "front/server/io_thread.h"
+#include "front/server/rates.h"
 #include "front/server/users/users.h"
 
 #include <inttypes.h>
@@ -74,6 +75,8 @@ struct front {
     struct logins logins;
     struct passwords passwords;
     struct load *load;                 /* the busiest clients, users and prefixes (load.h) */
+    struct timer load_timer;           /* ends its time slices */
+    bool load_running;                 /* that timer is set */
     struct rates *rates;               /* NULL until a rate limit is set (rates.h) */
     struct space_limits *space_limits; /* NULL until a space limit is set */
     struct limit_store *limit_store;   /* the limits that an operator has set; may be NULL */
@@ -118,6 +121,12 @@ static inline const struct users *front_users(const struct front *front)
 static inline struct timers *front_timers(struct front *front)
 {
     return &front->core.timers;
+}
+
+/* The time at which this loop iteration began, comparable with uv_hrtime. */
+static inline uint64_t front_now_ns(const struct front *front)
+{
+    return uv_now(front->loop) * MILLISECOND;
 }
 
 static inline uint32_t front_connections(const struct front *front)

@@ -171,6 +171,7 @@ uint8_t *call_extend(struct call *call, size_t size)
 {
     if (call->finished)
         return NULL;
+    meter_output(call, &call->meter, size);
     if (call->pending == NULL) {
         if ((size <= OUTPUT_TINY && call_output_waiting(call) < UNREAD_HIGH) ||
             (size <= FRONT_OUTPUT_HIGH && call_can_write(call)))

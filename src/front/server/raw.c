@@ -38,10 +38,15 @@ static void on_close(struct stream *stream)
 static const struct stream_ops raw_ops = {
     .size = sizeof(struct raw), .push = on_push, .close = on_close, .next = on_push};
 
+/* A delay can last so long that probes would fill the backlog, which would close the connection. */
 static void on_probe(struct timer *timer)
 {
-    struct front_socket *socket = container_of(timer, struct stream, deadline)->session->socket;
-    (void)net_stream_read(&socket->stream, !socket->ending);
+    struct stream *stream = container_of(timer, struct stream, deadline);
+    struct front_socket *socket = stream->session->socket;
+    if (stream->session->delayed)
+        timer_set(&socket->io->timers, timer, PROBE_MS);
+    else
+        (void)net_stream_read(&socket->stream, !socket->ending);
 }
 
 /* Passes input to the core thread. `held` keeps further input in the backlog until the core asks

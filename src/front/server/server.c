@@ -245,6 +245,7 @@ enum status front_open(const struct front_config *config, struct text *error,
     buffer_init(&front->posting, front->mem, SIZE_MAX / 2);
     logins_init(&front->logins, front->mem);
     list_init(&front->passwords.waiting);
+    meters_open(front);
     if (config->api != NULL)
         front->api_state = config->api->open(front);
     io_open(&front->core, front, front->loop, front->mem);
@@ -289,6 +290,8 @@ static void front_free(struct front *front)
     buffer_release(&front->posting);
     logins_release(&front->logins);
     space_limits_free(front);
+    meters_free(front);
+    rates_free(front);
     mem_free(front->mem, front, sizeof *front);
     if (closed != NULL)
         closed(owner);
@@ -307,6 +310,7 @@ void front_close(struct front *front, void (*closed)(void *owner), void *owner)
     front->closed = closed;
     front->closed_owner = owner;
     timer_clear(front_timers(front), &front->leader_timer);
+    timer_clear(front_timers(front), &front->load_timer);
     front_listeners_close(front);
     front_broadcast(front, ACTION_CLOSE);
     if (front->threads != NULL && front->threads_left == 0)

@@ -76,8 +76,9 @@ struct method {
     /* The request waits until the local state is linearizable, and is authorized on that state. A
      * partitioned member may not know yet that authentication was enabled. */
     bool fresh;
-    bool exempt;   /* its request is admitted even if the input budget is used up */
-    bool unfenced; /* it also serves keys that this cluster refuses to clients (machine/fence.h) */
+    bool exempt;    /* its request is admitted even if the input budget is used up */
+    bool unlimited; /* rate limits do not apply, which is implied by ACCESS_ROOT */
+    bool unfenced;  /* it also serves keys that this cluster refuses to clients (machine/fence.h) */
     /* It also runs while the state is not readable (front_readable), and checks that itself before
      * it reads keys. */
     bool anytime;

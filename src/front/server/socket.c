@@ -23,6 +23,12 @@ static void on_timer(struct timer *timer)
         front_socket_expire(socket, LIMIT_WRITE_STALL, WRITE_STALL_MS); /* slow, but not stalled */
         return;
     }
+    /* A half-closed connection is not idle while a rate limit paces its requests. */
+    if (socket->timer_limit == LIMIT_IDLE && socket->session != NULL &&
+        atomic_exchange(&socket->session->paced, false)) {
+        front_socket_expire(socket, LIMIT_IDLE, SOCKET_HANDSHAKE_MS);
+        return;
+    }
     limit_log_socket(socket, socket->timer_limit, "");
     front_socket_close(socket);
 }

@@ -53,7 +53,7 @@ static void call_timestamp(struct call *call, const void *message)
     }
     struct clock_query *query = call_state(call, sizeof *query);
     query->timestamp.revision = request->revision > 0 ? request->revision : current;
-    query->wait = request->wait;
+    query->wait = call->meter.waits = request->wait;
     /* Continues at once, except on first use. That raises the cluster version, so that snapshots
      * keep commit timestamps. The member submits this itself, not on behalf of a user. */
     call_when_applied(call, on_timestamps_kept)->who = NULL;

@@ -13,6 +13,7 @@
 #include <synod_shard.pb-c.h>
 #include <synod_space.pb-c.h>
 #include <synod_stream.pb-c.h>
+#include <synod_top.pb-c.h>
 #include <synod_tree.pb-c.h>
 
 extern const struct method stream_methods[], clock_methods[], import_methods[], tree_methods[],
@@ -20,6 +21,7 @@ extern const struct method stream_methods[], clock_methods[], import_methods[], 
     shard_methods[], browser_key_methods[], browser_lease_methods[], browser_znode_methods[],
     znode_editor_methods[], consul_editor_methods[];
 extern const struct method space_methods[];
+extern const struct method top_methods[];
 reword_fn stream_reword;
 /* For call_submit: responds with an empty message. Unlike reply_done, it adds no header. */
 void reply_empty(struct call *call, const struct result *result);

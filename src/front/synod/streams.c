@@ -16,6 +16,8 @@ static const struct keyspace *call_streams(const struct call *call)
 
 static bool call_stream_name(struct call *call, ProtobufCBinaryData name)
 {
+    if (call->meter.key_size == 0) /* a request names its stream before its group */
+        meter_key(call, &call->meter, LOAD_REDIS, message_bytes(name));
     return call_require(call, name.len > 0 && name.len <= STREAM_NAME_MAX,
                         "synod: streams and groups need names, of at most 1024 bytes");
 }
@@ -350,7 +352,8 @@ static void call_stream_read(struct call *call, const void *message)
     if (!streams_find(call_streams(call), name, &stream) && refusal == REFUSAL_NONE &&
         !request->follow)
         refusal = REFUSAL_NO_STREAM;
-    if (!call_passes(call, refusal))
+    call->meter.exempt = request->follow; /* like a watch */
+    if (!call_passes(call, refusal) || !rates_admit(call))
         return;
     struct reading *reading = call_state(call, sizeof *reading + name.size);
     reading->place.name = bytes_of(memcpy(reading->name, name.data, name.size), name.size);

@@ -33,6 +33,7 @@ const struct grpc_service synod_services[] = {
     {&synod__v1__browser__descriptor, browser_znode_methods, NULL},
     {&synod__v1__browser__descriptor, znode_editor_methods, NULL},
     {&synod__v1__space__descriptor, space_methods, NULL},
+    {&synod__v1__top__descriptor, top_methods, NULL},
     {&grpc__health__v1__health__descriptor, health_methods, NULL},
     {0},
 };

@@ -15,6 +15,8 @@
 #define EXPECTED_MAX ((uint64_t)4 * 1024 * 1024)
 #define BEHIND_MAX (2 * ZK_ANSWER_BYTES_MAX) /* events cannot be held back for a slow client */
 #define AUDITED_PATH_MAX 256u
+#define XID_PING (-2)
+#define DELAY_CHECKS 8U   /* per session timeout */
 #define STATE_CONNECTED 3 /* in each event */
 
 static struct zk_client *client_at(struct znode_client *znode)
@@ -125,16 +127,21 @@ static void on_closed(struct znode_client *znode, enum znode_closed why)
 
 /* --- Requests and answers -------------------------------------------------------------------- */
 
-static void audit_oldest(struct zk_client *client, enum grpc_code code)
+static const char *verb_name(uint8_t verb)
 {
     static const char *const verbs[] = {[ZNODE_CREATE] = "create",
                                         [ZNODE_DELETE] = "delete",
                                         [ZNODE_SET_DATA] = "setData",
                                         [ZNODE_SET_ACL] = "setACL",
                                         [ZNODE_CHECK] = "check"};
+    return verb <= ZNODE_CHECK ? verbs[verb] : "multi";
+}
+
+static void audit_oldest(struct zk_client *client, enum grpc_code code)
+{
     struct reader r = reader_of(buffer_bytes(&client->audited));
     uint8_t verb = read_u8(&r);
-    audit_raw(client->call, verb <= ZNODE_CHECK ? verbs[verb] : "multi", read_sized(&r), code);
+    audit_raw(client->call, verb_name(verb), read_sized(&r), code);
     buffer_consume(&client->audited, client->audited.size - reader_left(&r));
 }
 
@@ -180,10 +187,102 @@ void zk_ask(const struct zk_packet *packet, struct znode_request *request)
     /* pings are delayed on purpose */
     if (client->timed_ms == 0 && request->kind != ZNODE_REQUEST_PING) {
         client->timed_tag = tag.bits;
+        client->timed = client->call->meter;
+        if (packet->opcode == JUTE_ERROR) /* a part of a packet is not a request */
+            client->timed.operation = NULL;
         client->timed_ms = uv_now(client->front->carrier->loop);
     }
     client->znode.sender = call_sender(client->call);
     znode_submit(&client->znode, request);
+}
+
+/* The pings of a delayed client wait behind its requests. So while it shows signs of life, or is
+ * not read, this pings on its behalf. That renews the session, and the reply prevents a read
+ * timeout. */
+static void on_delay_check(struct timer *timer)
+{
+    struct zk_client *client = container_of(timer, struct zk_client, timer);
+    client->pinging = client->delay.waiting && !client->call->finished;
+    if (!client->pinging)
+        return;
+    timer_set(front_timers(client->front->carrier), timer,
+              client->znode.session.timeout_ms / DELAY_CHECKS + 1);
+    if ((client->heard || client->call->busy) && client->znode.connection != NULL)
+        zk_ask(&(struct zk_packet){.client = client, .xid = XID_PING, .opcode = JUTE_PING},
+               &(struct znode_request){.kind = ZNODE_REQUEST_PING});
+    client->heard = false;
+}
+
+static const char *write_name(const struct znode_request *request)
+{
+    return request->count == 1 ? verb_name((uint8_t)request->ops[0].verb) : "multi";
+}
+
+static const char *read_name(const struct znode_request *request)
+{
+    static const char *const verbs[] = {[ZNODE_EXISTS] = "exists",
+                                        [ZNODE_GET_DATA] = "getData",
+                                        [ZNODE_GET_CHILDREN] = "getChildren",
+                                        [ZNODE_GET_ACL] = "getACL",
+                                        [ZNODE_GET_DESCENDANTS] = "getAllChildrenNumber",
+                                        [ZNODE_GET_EPHEMERALS] = "getEphemerals",
+                                        [ZNODE_SYNC] = "sync"};
+    if (request->count == 0)
+        return request->kind == ZNODE_REQUEST_CLOSE ? "closeSession" : "ping";
+    if (request->reads[0].verb > ZNODE_SYNC)
+        return "watches";
+    return request->count == 1 ? verbs[request->reads[0].verb] : "multiRead";
+}
+
+bool zk_pace(const struct zk_packet *packet, const struct znode_request *request)
+{
+    struct zk_client *client = packet->client;
+    struct meter *meter = &client->call->meter;
+    bool write = request->kind == ZNODE_REQUEST_WRITE;
+    meter_open(meter, LOAD_ZOOKEEPER, write ? write_name(request) : read_name(request),
+               packet->size, front_now_ns(client->front->carrier));
+    meter->write = write;
+    meter->waits = true; /* only the timed request can be slow */
+    meter->exempt = !write && (request->count == 0 || request->reads[0].verb > ZNODE_SYNC);
+    if (request->count > 0)
+        meter_key(client->call, meter, LOAD_ZOOKEEPER,
+                  write ? request->ops[0].path : request->reads[0].path);
+    if (client->delay.paid) /* a client that gets replies may send no pings */
+        znode_keep_alive(&client->znode);
+    if (rates_pace(client->call, meter, &client->delay))
+        return true;
+    meter->counted = true; /* not if the connection ends meanwhile */
+    if (!client->pinging) {
+        client->pinging = true;
+        timer_init(&client->timer, on_delay_check);
+        timer_set(front_timers(client->front->carrier), &client->timer,
+                  client->znode.session.timeout_ms / DELAY_CHECKS + 1);
+    }
+    return false;
+}
+
+/* Prepares the call's meter for the next packet to the client. */
+static void meter_packet(struct zk_client *client, struct bytes path, bool charged)
+{
+    struct meter *meter = &client->call->meter;
+    meter_key(client->call, meter, LOAD_ZOOKEEPER, path);
+    meter->charged = charged;
+    meter->response_bytes = 0;
+}
+
+static void meter_answer(struct zk_client *client, const struct znode_answer *answer, bool timed)
+{
+    bool refused = answer->error == ZNODE_QUOTA_EXCEEDED;
+    if (timed) {
+        client->timed.waits = false;
+        client->timed.response_bytes = client->call->meter.response_bytes;
+        meter_end(client->call, &client->timed,
+                  refused ? GRPC_RESOURCE_EXHAUSTED
+                          : zk_audit_code(answer->written != NULL ? answer->written->error
+                                                                  : answer->error));
+    } else if (refused) {
+        meter_refusal(client->call, &client->call->meter);
+    }
 }
 
 static void count_latency(struct zk_traffic *traffic, uint64_t ms)
@@ -214,6 +313,9 @@ static void on_answer(struct znode_client *znode, const struct znode_answer *ans
     struct zk_client *client = client_at(znode);
     const union zk_tag tag = {.bits = answer->tag};
     (void)call_hold_input(client->call, 0, tag.held);
+    bool timed = client->timed_ms != 0 && tag.bits == client->timed_tag;
+    bool reads = answer->kind == ZNODE_REQUEST_READ && answer->found != NULL && answer->count > 0;
+    meter_packet(client, reads ? answer->found->read.path : BYTES_EMPTY, reads);
     count_answer(client, tag, answer->zxid);
     if (--client->outstanding == 0)
         client->expected = 0;
@@ -225,6 +327,7 @@ static void on_answer(struct znode_client *znode, const struct znode_answer *ans
         zk_write_answer(client->front, answer);
         zk_send(client);
     }
+    meter_answer(client, answer, timed);
     if (client->input.size > 0 || client->ending)
         call_wake(client->call);
 }
@@ -233,6 +336,7 @@ static void on_event(struct znode_client *znode, enum znode_event event, struct 
                      uint64_t zxid)
 {
     struct buffer *out = zk_begin_answer(client_at(znode)->front, JUTE_XID_EVENT, zxid, ZNODE_OK);
+    meter_packet(client_at(znode), path, false);
     jute_int(out, (int32_t)event);
     jute_int(out, STATE_CONNECTED);
     jute_bytes(out, path);
@@ -256,7 +360,7 @@ void zk_wake(struct zk_client *client)
 /* Every condition that makes this false wakes the call when it ends. */
 static bool may_take(const struct zk_client *client)
 {
-    if (client->state == ZK_WAITING || client->znode.congested)
+    if (client->state == ZK_WAITING || client->znode.congested || client->delay.waiting)
         return false;
     return client->outstanding == 0 ||
            (client->state == ZK_OPEN && znode_has_capacity(&client->znode) &&
@@ -402,6 +506,7 @@ static struct zk_client *client_of(struct call *call)
 static void on_bytes(struct call *call, struct bytes bytes)
 {
     struct zk_client *client = client_of(call);
+    client->heard = true;
     znode_keep_alive(&client->znode);
     call->busy = !process(client, bytes);
 }
@@ -421,6 +526,7 @@ static void on_half_closed(struct call *call)
 static void on_over(struct call *call)
 {
     struct zk_client *client = call->state;
+    rates_cancel(&client->delay);
     znode_disconnect(&client->znode);
     while (client->audited.size > 0)
         audit_oldest(client, GRPC_CANCELED);

@@ -80,7 +80,7 @@ struct zk_client {
     struct call *call;
     struct znode_client znode;
     enum zk_state state;
-    struct timer timer;   /* the timeout for its first packet */
+    struct timer timer;   /* the timeout for its first packet; later see `pinging` */
     bool ending;          /* the client has half-closed the connection */
     bool knows_read_only; /* old libraries neither send nor accept the readOnly byte */
     bool linearizable;
@@ -90,6 +90,10 @@ struct zk_client {
     uint32_t outstanding;  /* requests that the replica has not answered */
     uint64_t expected;     /* estimated bytes of read replies since `outstanding` was 0 */
     struct buffer audited; /* the paths of outstanding writes, if they go to the audit log */
+
+    struct rate_delay delay;
+    bool heard;   /* it has sent something since the last check during a delay */
+    bool pinging; /* `timer` is set for such a check */
 
     struct znode_id *ids;   /* znode.ids */
     size_t ids_bytes;       /* their size, which every write carries */
@@ -101,6 +105,7 @@ struct zk_client {
     struct zk_traffic traffic;
     uint64_t since_ms;
     uint64_t timed_tag; /* the request that is being timed */
+    struct meter timed; /* its meter */
     uint64_t timed_ms;  /* when it began; 0: none */
     struct {
         enum jute_opcode opcode;
@@ -147,6 +152,8 @@ static inline enum grpc_code zk_audit_code(enum znode_error error)
 }
 
 /* client.c */
+/* Counts a request. False: a rate limit delays it, and the packet is processed again later. */
+bool zk_pace(const struct zk_packet *packet, const struct znode_request *request);
 /* Submits a request to the replica. The reply is sent when it completes. */
 void zk_ask(const struct zk_packet *packet, struct znode_request *request);
 /* Returns whether all earlier requests are answered. If not, the packet is processed again once

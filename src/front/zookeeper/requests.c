@@ -24,6 +24,8 @@ static bool ask(const struct zk_packet *packet, struct znode_request request)
     if (request.kind == ZNODE_REQUEST_WRITE && packet->client->znode.who == NULL &&
         machine_users(zk_machine(packet->client->front))->enabled)
         return refuse_anonymous(packet, request.count > 0 ? request.ops->path : BYTES_EMPTY);
+    if (!zk_pace(packet, &request))
+        return false;
     zk_ask(packet, &request);
     return true;
 }

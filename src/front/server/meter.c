@@ -1,0 +1,179 @@
+/* Adds requests to the rows of their client, user and prefix (meter.h). This runs for every
+ * request, so a connection remembers its last rows. */
+#include "front/server/call.h"
+
+/* The timer runs only while there are counts, so an idle member does not wake up. */
+static void on_slice(struct timer *timer)
+{
+    struct front *front = container_of(timer, struct front, load_timer);
+    front->load_running = load_rotate(front->load, uv_now(front->loop));
+    if (front->load_running)
+        timer_set(front_timers(front), timer, LOAD_SLICE_MS);
+}
+
+void meters_open(struct front *front)
+{
+    front->load = mem_zero(front->mem, sizeof *front->load);
+    timer_init(&front->load_timer, on_slice);
+}
+
+void meters_free(struct front *front)
+{
+    load_release(front->load, front->mem);
+    mem_free(front->mem, front->load, sizeof *front->load);
+}
+
+uint64_t meters_window_ms(const struct front *front)
+{
+    return front->load_running ? load_window_ms(front->load, uv_now(front->loop))
+                               : (uint64_t)LOAD_SLICES * LOAD_SLICE_MS;
+}
+
+/* --- Keys ------------------------------------------------------------------------------------- */
+
+void meter_key(struct call *call, struct meter *meter, enum load_protocol model, struct bytes key)
+{
+    struct front_session *session = call->stream.session;
+    struct load_row *row = session->prefix_row;
+    meter->prefix = NULL;
+    meter->key_size = (uint8_t)min_u64(key.size, LOAD_KEY_MAX);
+    if (key.size == 0)
+        return;
+    memcpy(meter->key, key.data, meter->key_size);
+    struct bytes prefix = load_prefix(key);
+    if (row == NULL || row->protocol != model || row->name.size != prefix.size ||
+        memcmp(row->name.data, prefix.data, prefix.size) != 0) {
+        row = session->prefix_row = load_row(&call->front->load->prefixes, call->front->mem,
+                                             hash_bytes(model, prefix), prefix, BYTES_EMPTY);
+        row->protocol = model;
+    }
+    meter->prefix = row;
+    meter->prefix_hash = row->hash;
+}
+
+static struct bytes first_key(const struct command *command)
+{
+    while (command->kind == COMMAND_TXN) {
+        const struct txn *txn = &command->txn;
+        if (txn->success_count == 0 && txn->compares_count > 0)
+            return txn->compares[0].range.key;
+        if (txn->success_count + txn->failure_count == 0)
+            return BYTES_EMPTY;
+        command = txn->success_count > 0 ? txn->success : txn->failure;
+    }
+    return command->kind == COMMAND_PUT      ? command->put.key
+           : command->kind == COMMAND_DELETE ? command->delete.range.key
+           : command->kind == COMMAND_RANGE  ? command->range.range.key
+                                             : BYTES_EMPTY;
+}
+
+void meter_command(struct call *call, const struct command *command)
+{
+    struct bytes key = first_key(command);
+    if (key.size > 0)
+        meter_key(call, &call->meter, LOAD_ETCD, key);
+}
+
+/* --- Counting --------------------------------------------------------------------------------- */
+
+static inline void row_add(struct load_row *row, enum load_count count, uint64_t amount,
+                           uint64_t write_bytes)
+{
+    row->slices[0][count] += amount;
+    row->slices[0][LOAD_WRITE_BYTES] += write_bytes;
+}
+
+/* Finds the client's row, and adds to its user's row if it has a user. */
+static struct load_row *find_client(struct call *call, const struct meter *meter,
+                                    enum load_count count, uint64_t amount, uint64_t write_bytes)
+{
+    struct front *front = call->front;
+    struct front_session *session = call->stream.session;
+    struct bytes user = call_user(call);
+    uint64_t hash = session->host_hash;
+    if (!front->load_running && !front->closing) {
+        front->load_running = true;
+        load_start(front->load, uv_now(front->loop));
+        timer_set(front_timers(front), &front->load_timer, LOAD_SLICE_MS);
+    }
+    if (user.size > 0) {
+        struct load_row *row =
+            load_row(&front->load->users, front->mem, hash_bytes(1, user), user, BYTES_EMPTY);
+        row->protocol = meter->protocol;
+        row_add(row, count, amount, write_bytes);
+        hash = hash_fold(row->hash, hash);
+    }
+    if (session->client_row == NULL || session->client_row->hash != hash)
+        session->client_row =
+            load_row(&front->load->clients, front->mem, hash, bytes_text(session->remote), user);
+    return session->client_row;
+}
+
+static inline void add(struct call *call, const struct meter *meter, enum load_count count,
+                       uint64_t amount, uint64_t write_bytes)
+{
+    const struct front_session *session = call->stream.session;
+    struct load_row *client = session->client_row;
+    if (client == NULL || client->hash != session->host_hash || call->who.name.size > 0 ||
+        !call->front->load_running)
+        client = find_client(call, meter, count, amount, write_bytes);
+    client->protocol = meter->protocol;
+    row_add(client, count, amount, write_bytes);
+    if (meter->prefix != NULL && meter->prefix->hash == meter->prefix_hash)
+        row_add(meter->prefix, count, amount, write_bytes);
+}
+
+void meter_count(struct call *call, struct meter *meter)
+{
+    if (meter->counted || meter->operation == NULL)
+        return;
+    meter->counted = true;
+    add(call, meter, meter->write ? LOAD_WRITES : LOAD_READS, 1,
+        meter->write ? meter->request_bytes : 0);
+}
+
+void meter_output(struct call *call, struct meter *meter, size_t size)
+{
+    if (meter->operation == NULL)
+        return;
+    meter->response_bytes += size;
+    add(call, meter, LOAD_READ_BYTES, size, 0);
+    if (meter->charged)
+        rates_charge_read(call, size);
+}
+
+void meter_refusal(struct call *call, const struct meter *meter)
+{
+    add(call, meter, LOAD_REFUSED, 1, 0);
+}
+
+static void record_slow(struct call *call, const struct meter *meter, enum grpc_code code)
+{
+    uv_timeval64_t now = {0};
+    (void)uv_gettimeofday(&now);
+    struct load_slow *slow = load_add_slow(call->front->load, call->front->mem);
+    *slow = (struct load_slow){.time_ms = now.tv_sec * 1000 + now.tv_usec / 1000,
+                               .duration_us = (uv_hrtime() - meter->began_ns) / 1000,
+                               .request_bytes = meter->request_bytes,
+                               .response_bytes = meter->response_bytes,
+                               .protocol = meter->protocol,
+                               .operation = meter->operation,
+                               .outcome = grpc_code_name(code)};
+    load_name_set(&slow->host, bytes_text(call->stream.session->remote));
+    load_name_set(&slow->user, call_user(call));
+    load_name_set(&slow->key, bytes_of(meter->key, meter->key_size));
+    add(call, meter, LOAD_SLOW, 1, 0);
+}
+
+void meter_end(struct call *call, struct meter *meter, enum grpc_code code)
+{
+    if (meter->operation == NULL)
+        return;
+    if (!meter->counted)
+        meter_count(call, meter);
+    if (meter->refused || code == GRPC_RESOURCE_EXHAUSTED)
+        meter_refusal(call, meter);
+    if (!meter->waits && front_now_ns(call->front) > meter->began_ns + LOAD_SLOW_MS * MILLISECOND)
+        record_slow(call, meter, code);
+    meter->operation = NULL;
+}
