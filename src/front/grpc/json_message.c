@@ -222,6 +222,15 @@ static bool add_packed(struct json *out, const ProtobufCFieldDescriptor *field,
     return !r.failed;
 }
 
+/* `end` follows the 8 bytes of a finite double. */
+static void add_double(struct json *out, const uint8_t *end)
+{
+    uint64_t bits = load_u64(end - sizeof bits);
+    double value;
+    memcpy(&value, &bits, sizeof value);
+    json_print(out, NULL, "%.15g", value);
+}
+
 static bool add_object(struct json *out, struct bytes message,
                        const ProtobufCMessageDescriptor *type, unsigned depth);
 
@@ -268,7 +277,10 @@ static bool add_object(struct json *out, struct bytes message,
         else if (list != field)
             json_array_begin(out, field->name);
         list = repeated ? field : NULL;
-        good = add_value(out, field, &seen, depth);
+        if (field->type == PROTOBUF_C_TYPE_DOUBLE && seen.wire == WIRE_FIXED64)
+            add_double(out, r.at);
+        else
+            good = add_value(out, field, &seen, depth);
     }
     json_raw(out, NULL, list != NULL ? "]}" : "}");
     return good && !r.failed;
