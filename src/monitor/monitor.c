@@ -502,8 +502,15 @@ static json_t *consul_of(const struct monitor *m)
     return object;
 }
 
+static json_t *notice(const struct view *view, const char *kind, member_set members,
+                      const char *text, const char *advice)
+{
+    return json_pack("{ss so so so}", "kind", kind, "members", ids(view, members), "text",
+                     string(text), "advice", string(advice));
+}
+
 /* A stale file harms nothing by itself, so it does not change the health status either. */
-static json_t *notices_of(const struct monitor *m)
+static void notice_lines(const struct monitor *m, json_t *notices)
 {
     member_set stale = 0;
     for (uint32_t i = 0; i < m->view.configuration->count; i++) {
@@ -511,17 +518,58 @@ static json_t *notices_of(const struct monitor *m)
             stale |= MEMBER_BIT(i);
     }
     if (stale == 0)
-        return json_array();
+        return;
     char text[400];
     (void)snprintf(text, sizeof text,
                    "the server lines in zoo.cfg differ from the membership on %s",
                    view_names(&m->view, stale, " and ").text);
-    return json_pack("[{ss so so so}]", "kind", "server lines", "members", ids(&m->view, stale),
-                     "text", string(text), "advice",
-                     string(m->own.server_lines_differ
-                                ? m->lines.advice
-                                : "Their logs give the commands that fix it, and so does `synod "
-                                  "status` with one of them as its endpoint."));
+    json_array_append_new(notices,
+                          notice(&m->view, "server lines", stale, text,
+                                 m->own.server_lines_differ
+                                     ? m->lines.advice
+                                     : "Their logs give the commands that fix it, and so does "
+                                       "`synod status` with one of them as its endpoint."));
+}
+
+static member_set members_with_limits(const struct view *view, uint64_t digest)
+{
+    member_set found = 0;
+    for (uint32_t i = 0; i < view->configuration->count; i++) {
+        if (view->members[i].reported && view->members[i].report.limits_digest == digest)
+            found |= MEMBER_BIT(i);
+    }
+    return found;
+}
+
+/* Nor do limits that differ, or a rolling upgrade that waits for a healthy cluster would stall. */
+static void notice_limits(const struct view *view, json_t *notices)
+{
+    char text[700];
+    member_set capable = 0;
+    member_set most = 0;
+    for (uint32_t i = 0; i < view->configuration->count; i++) {
+        uint64_t digest = view->members[i].report.limits_digest;
+        member_set same = digest != LIMITS_UNKNOWN ? members_with_limits(view, digest) : 0;
+        capable |= same;
+        most = __builtin_popcountll(same) > __builtin_popcountll(most) ? same : most;
+    }
+    if (most != capable) {
+        (void)snprintf(text, sizeof text, "the limits on %s differ from those on %s",
+                       view_names(view, capable & ~most, " and ").text,
+                       view_names(view, most, " and ").text);
+        json_array_append_new(notices,
+                              notice(view, "limits differ", capable & ~most, text,
+                                     "Compare them with `synod limit list`. Then copy those of one "
+                                     "member to all with `synod limit sync --from MEMBER`."));
+    }
+    member_set older = members_with_limits(view, LIMITS_UNKNOWN);
+    if (older != 0 && capable != members_with_limits(view, LIMITS_NONE)) {
+        (void)snprintf(text, sizeof text, "limits are not enforced by the older release on %s",
+                       view_names(view, older, " and ").text);
+        json_array_append_new(notices, notice(view, "limits differ", older, text,
+                                              "Upgrade, or remove the limits that `synod limit "
+                                              "list` shows."));
+    }
 }
 
 static int append(const char *data, size_t size, void *out)
@@ -536,6 +584,7 @@ void monitor_document(struct monitor *m, const struct monitor_query *query, stru
     uint32_t alarms;
     json_t *document = json_object();
     json_t *members = json_array();
+    json_t *notices = json_array();
     monitor_refresh(m, query);
     replica_agreement(m->config.replica, &agreement);
     (void)machine_alarms(replica_machine(m->config.replica), &alarms);
@@ -553,7 +602,9 @@ void monitor_document(struct monitor *m, const struct monitor_query *query, stru
     json_object_set_new(document, "quorums", string(agreement.quorums));
     json_object_set_new(document, "alarms", number(alarms));
     json_object_set_new(document, "members", members);
-    json_object_set_new(document, "notices", notices_of(m));
+    notice_lines(m, notices);
+    notice_limits(&m->view, notices);
+    json_object_set_new(document, "notices", notices);
     if (consul_indexes(replica_machine(m->config.replica))->latest != 0)
         json_object_set_new(document, "consul", consul_of(m));
     json_t *shards = shards_document(replica_machine(m->config.replica));
@@ -588,6 +639,7 @@ static uint64_t summary_hash(const struct monitor *m)
 {
     uint64_t sum = hash_fold(m->own.differing_peers, m->own.leader * 2 + m->own.votes);
     sum = hash_fold(sum, m->own.installing * 4 + m->own.catching_up * 2 + m->own.diverged);
+    sum = hash_fold(sum, m->own.limits_digest);
     for (uint32_t i = 0; i < m->status.peers_count; i++) {
         const struct replica_peer *peer = &m->status.peers[i];
         sum = sum * 31 + peer->link.incoming_ns + peer->link.connects + peer->cluster_version +
@@ -641,6 +693,14 @@ static void on_tick(uv_timer_t *timer)
     ensure(!w.failed);
     replica_report(m->config.replica, buffer_bytes(&w));
     m->summary_hash = summary_hash(m);
+}
+
+void monitor_set_limits(struct monitor *m, uint32_t count, uint32_t checksum)
+{
+    m->own.limits_digest = count == 0 ? LIMITS_NONE : max_u64(checksum, LIMITS_NONE + 1);
+    /* Reports at once, so that the next status shows no difference that has ended. */
+    if (m->samples_count > 0)
+        (void)uv_timer_start(&m->timer, on_tick, 0, TICK_MS);
 }
 
 struct monitor *monitor_open(const struct monitor_config *config)

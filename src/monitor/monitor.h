@@ -46,6 +46,8 @@ struct monitor_lines {
 };
 
 void monitor_set_lines(struct monitor *monitor, const struct monitor_lines *lines);
+/* Puts the checksum of the limits that `synod limit` has set into this member's reports. */
+void monitor_set_limits(struct monitor *monitor, uint32_t count, uint32_t checksum);
 /* The current report of each voter, or NULL, borrowed until the next call of the monitor. Returns
  * the number of voters. */
 uint32_t monitor_voter_reports(struct monitor *monitor,

@@ -44,6 +44,7 @@ static const struct {
     {FIGURE(server_lines)},
     {FIGURE(server_lines_age)},
     {FIGURE(server_lines_differ)},
+    {FIGURE(limits_digest)},
 };
 
 const char *report_figure(const struct report *report, size_t index, uint64_t *ret_value)

@@ -7,6 +7,8 @@
 #include "quorum/quorum.h"
 
 #define SILENT_EVER (UINT64_C(1) << 40) /* a silence in ms that means "never heard" */
+#define LIMITS_UNKNOWN 0                /* its release has no limits */
+#define LIMITS_NONE 1
 
 struct report {
     uint64_t leader; /* the node that it considers the leader; 0: none */
@@ -44,6 +46,7 @@ struct report {
     uint64_t server_lines; /* this and the next: see monitor_lines */
     uint64_t server_lines_age;
     uint64_t server_lines_differ; /* 0 or 1: they differ from the membership */
+    uint64_t limits_digest; /* LIMITS_UNKNOWN, LIMITS_NONE, or a checksum of its client limits */
     char version[32];
     char metrics_url[128];
     uint32_t peers_count;

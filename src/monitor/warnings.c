@@ -429,7 +429,8 @@ static void find_clock(const struct view *view, uint32_t index, struct cluster_h
 
 static void find_quota(const struct view *view, struct cluster_health *health)
 {
-    static const char compact[] = "If you need the history, first run `synod snapshot save FILE`. "
+    static const char compact[] = "See what fills the store with `synod top --space`. If you need "
+                                  "the history, first run `synod snapshot save FILE`. "
                                   "Discard old revisions with `synod compact now`";
     static const char more[] =
         "Watches that still need old revisions are cancelled. If the store stays full, delete keys "

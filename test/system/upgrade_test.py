@@ -115,6 +115,15 @@ class Upgrade:
             raise cluster.Failure(f"synod {' '.join(words)}: {text}")
         cluster.say(f"  {text}")
 
+    def limit_misses(self, old):
+        """Leaves a file of limits on the new members, which the old release must ignore after the rollback."""
+        def output(*words):
+            return subprocess.run([self.run.binary, *words, "--endpoints", self.made.members[0].endpoint],
+                                  text=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, check=False).stdout
+        cluster.wait_until("a limit reaches the new members only", lambda: all(
+            text in output("limit", "set", "--host", "192.0.2.1", "--writes", "1")
+            for text in (f"missed {old.name}: it runs an older release", "in effect on 2 of 3")), pause=0.5)
+
     def too_late(self, member):
         """The log has what the old version does not know: it says so, and ends."""
         member.stop()
@@ -135,6 +144,7 @@ class Upgrade:
             [self.run.binary, "status", "--endpoints", one.endpoint], capture_output=True, check=False).returncode == 0, pause=0.5)
         self.command("member", "engine", "raft")
         self.install(two, "new")
+        self.limit_misses(three)
         self.install(three, "new")
         cluster.wait_until("a warning that lease checkpoints stay off", lambda: "--lease-checkpoint-interval" in three.log_tail(1000))
         self.roll("old")

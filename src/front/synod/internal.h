@@ -10,6 +10,7 @@
 #include <synod_consul.pb-c.h>
 #include <synod_consul_browser.pb-c.h>
 #include <synod_import.pb-c.h>
+#include <synod_limits.pb-c.h>
 #include <synod_shard.pb-c.h>
 #include <synod_space.pb-c.h>
 #include <synod_stream.pb-c.h>
@@ -22,6 +23,7 @@ extern const struct method stream_methods[], clock_methods[], import_methods[], 
     znode_editor_methods[], consul_editor_methods[];
 extern const struct method space_methods[];
 extern const struct method top_methods[];
+extern const struct method limit_methods[];
 reword_fn stream_reword;
 /* For call_submit: responds with an empty message. Unlike reply_done, it adds no header. */
 void reply_empty(struct call *call, const struct result *result);

@@ -1,6 +1,7 @@
 /* Registers all gRPC services of the client port, etcd's and Synod's own, with the server. */
 #include "front/http/pages.h"
 #include "front/synod/internal.h"
+#include "front/synod/limit_store.h"
 
 /* Methods are looked up in this order, so the busiest come first. */
 const struct grpc_service synod_services[] = {
@@ -34,6 +35,7 @@ const struct grpc_service synod_services[] = {
     {&synod__v1__browser__descriptor, znode_editor_methods, NULL},
     {&synod__v1__space__descriptor, space_methods, NULL},
     {&synod__v1__top__descriptor, top_methods, NULL},
+    {&synod__v1__limits__descriptor, limit_methods, NULL},
     {&grpc__health__v1__health__descriptor, health_methods, NULL},
     {0},
 };
@@ -62,6 +64,7 @@ static void api_metrics(struct front *front, struct buffer *out)
 
 static void api_free(struct front *front)
 {
+    limit_store_close(front);
     etcd_free(front);
     grpc_free(front);
 }

@@ -374,6 +374,8 @@ static void the_largest_report_fits_and_no_part_of_it_is_taken(void **state)
     report.votes = report.diverged = report.disk_full = report.directory_lost = 1;
     report.installing = report.catching_up = report.abandoned = report.rolled_back = 1;
     report.state_digest = report.checkpoint_digest = report.majority_digest = UINT32_MAX;
+    report.leader = UINT16_MAX; /* a node */
+    report.limits_digest = UINT32_MAX;
     report.starved = report.log_blocked = report.server_lines_differ = 1;
     report.server_lines_age = 2; /* the largest of enum lines_age */
     report.version[sizeof report.version - 1] = '\0';
