@@ -126,6 +126,18 @@ class Test:
         self.restart(two)
         self.check.equal("sync has repaired it", [len(one["members"]) for one in self.limits()], [3, 3])
 
+    def enforced(self):
+        self.expect("limit set --prefix small/ --space 1000", 0)
+        self.expect("put small/a " + "x" * 600, 0)
+        self.expect("limit set --host 127.0.0.1 --write-bytes 1", 0)
+        self.restart(self.made.members[0])
+        self.expect("put first " + "x" * 600, 0)  # takes the bucket into debt
+        self.expect("put second x --timeout 1s", 1, "limit")
+        self.check("a refusal is counted", self.limits()[1]["exceeded"] > 0)
+        self.expect("limit remove --host 127.0.0.1", 0)
+        self.expect("put small/b " + "x" * 600, 1, "limit")
+        self.check.equal("a prefix's usage is listed", [(one["used"], one["exceeded"]) for one in self.limits()][-1], (607, 1))
+
     def incidents(self):
         _, two, three = self.made.members
         for line in ("user add root:secret", "role add root", "user grant root root", "user add app:secret"):
@@ -147,7 +159,7 @@ class Test:
 
 def test(run):
     made = Test(run)
-    for part in (made.changes, made.malformed, made.missed_member, made.bad_file, made.incidents):
+    for part in (made.changes, made.malformed, made.missed_member, made.bad_file, made.enforced, made.incidents):
         part()
     made.check.finish()
 

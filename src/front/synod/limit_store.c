@@ -1,6 +1,8 @@
-/* Validates, saves and loads a member's limits (limit_store.h). README.md gives the file format. */
+/* Validates, saves and loads a member's limits (limit_store.h). Format: doc/formats/limits.md. */
 #include "front/synod/limit_store.h"
 
+#include "front/server/rates.h"
+#include "front/server/space_limits.h"
 #include "monitor/monitor.h"
 #include "replica/small_file.h"
 
@@ -213,6 +215,8 @@ static void enforce(struct limit_store *store, const struct client_limit *limits
     ensure(decoded);
     buffer_release(&store->encoded);
     store->encoded = encoded;
+    rates_set(front, store->limits, store->count);
+    space_limits_set(front, store->limits, store->count);
     monitor_set_limits(front->config.monitor, count, load_u32(encoded.data + encoded.size - 4));
 }
 

@@ -1,4 +1,6 @@
 /* The service synod.v1.Limits. It changes and lists this member's limits, without the log. */
+#include "front/server/rates.h"
+#include "front/server/space_limits.h"
 #include "front/synod/internal.h"
 #include "front/synod/limit_store.h"
 
@@ -36,7 +38,16 @@ static void reply(struct call *call)
     response.n_limits = store->count;
     response.limits = arena_alloc(&front->arena, store->count * sizeof *response.limits);
     for (uint32_t i = 0; i < store->count; i++) {
-        response.limits[i] = limit_message(front, &store->limits[i]);
+        const struct client_limit *limit = &store->limits[i];
+        Synod__V1__Limit *message = response.limits[i] = limit_message(front, limit);
+        if (limit->subject == SUBJECT_PREFIX) {
+            struct space_limit_state state = space_limits_state(front, limit);
+            message->exceeded = state.exceeded;
+            message->used = state.used;
+            message->counting = state.counting;
+        } else {
+            message->exceeded = rates_exceeded(front, limit);
+        }
     }
     response.file_error = arena_string(
         &front->arena,
