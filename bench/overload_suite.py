@@ -1,7 +1,9 @@
 """The overload suite: a small client beside one that floods the same member with large puts."""
 import argparse
 import json
+import signal
 import subprocess
+import time
 from typing import Any
 
 import cluster
@@ -10,15 +12,16 @@ import systems
 from table import Table
 
 FLOOD = ["--connections", "32", "--streams", "100", "--value-size", "100000", "--values", "random", "--keys", "100"]
-SMALL = ["--rate", "50", "--streams", "200", "--prefix", "small/"]
+RATE = 50
+SMALL = ["--rate", str(RATE), "--streams", "1000", "--prefix", "small/"]
 SETTLE_S = 1
 QUOTA = ["--quota-backend-bytes", "8000000000"]
 
 
-def begin(run: cluster.Run, endpoint: str, flags: list[str], warmup: int, seconds: int) -> "subprocess.Popen[bytes]":
+def begin(run: cluster.Run, endpoint: str, *flags: str) -> "subprocess.Popen[bytes]":
     process: subprocess.Popen[bytes] = run.spawn(
-        [run.binary, "bench", "put", "--endpoints", endpoint, *flags, "--warmup", f"{warmup}s", "--duration", f"{seconds}s",
-         "--json", "--quiet"], stdout=subprocess.PIPE, stderr=subprocess.DEVNULL)
+        [run.binary, "bench", "put", "--endpoints", endpoint, *flags, "--json", "--quiet"],
+        stdout=subprocess.PIPE, stderr=subprocess.DEVNULL)
     return process
 
 
@@ -29,8 +32,11 @@ def result(process: "subprocess.Popen[bytes]") -> Any:
 def one_round(run: cluster.Run, name: str, extra: list[str], seconds: int) -> dict[str, float]:
     system = systems.start(run, name, extra=[*QUOTA, *extra])
     leader = system.leader_first()[0]
-    clients = [begin(run, leader, FLOOD, SETTLE_S, seconds + SETTLE_S), begin(run, leader, SMALL, SETTLE_S, seconds)]
-    flood, small = map(result, clients)
+    flooder = begin(run, leader, *FLOOD, "--duration", "120s")
+    time.sleep(SETTLE_S)
+    small = result(begin(run, leader, *SMALL, "--total", str(RATE * seconds)))  # a total, so that the slowest puts count too
+    flooder.send_signal(signal.SIGINT)
+    flood = result(flooder)
     system.stop()
     return {"errors": small["errors"], "p50_ms": small["p50_us"] / 1000, "p99_ms": small["p99_us"] / 1000,
             "flood": flood["per_second"]}
@@ -42,7 +48,7 @@ def overload(run: cluster.Run, options: argparse.Namespace) -> list[Table]:
         **({"etcd": ("etcd", [])} if "etcd" in options.peers else {})}
     rounds = [{label: one_round(run, name, extra, options.seconds) for label, (name, extra) in variants.items()}
               for _ in range(options.rounds)]
-    table = Table("overload", f"50 small puts a second for {options.seconds} s beside 3,200 puts of 100 KB in flight, both at the "
+    table = Table("overload", f"{RATE} small puts a second for {options.seconds} s beside 3,200 puts of 100 KB in flight, both at the "
                   f"leader of three members; errors of all {options.rounds} rounds, otherwise medians",
                   [("system", "SYSTEM", ""), ("errors", "ERRORS", ",.0f"), ("p50_ms", "P50 MS", ",.0f"),
                    ("p99_ms", "P99 MS", ",.0f"), ("flood", "FLOOD PUTS/S", ",.0f")])
