@@ -179,22 +179,22 @@ static struct write *add(struct write *write, struct command command, bool large
 static void put_again(struct request *request, enum status status, const struct result *result)
 {
     on_done(request, status, result);
-    if (writes_count < 1000)
-        put(0, 0, SMALL)->request.done = put_again;
+    if (writes_count < 200)
+        put(0, 0, LARGE)->request.done = put_again;
 }
 
 static void a_write_that_needs_an_empty_batch_gets_one(void **state)
 {
     (void)state;
     begin(8, 0);
-    for (uint32_t i = 0; i < 12; i++)
-        put(1, 1, LARGE)->request.done = put_again;
+    for (uint32_t i = 0; i < BATCHES_INFLIGHT_MAX; i++)
+        put(0, 0, LARGE)->request.done = put_again;
+    put(1, 1, LARGE);
     struct write *large =
         add(new_write(1, 1), (struct command){.kind = COMMAND_PUT, .put.key = bytes_text("large")},
             true);
-    assert_overtakes(large, 100);
-    writes_count = 1000;
-    cluster_run(cluster, SECONDS);
+    assert_overtakes(large, 40);
+    cluster_run(cluster, 10 * SECONDS);
     finish();
 }
 
