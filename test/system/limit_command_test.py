@@ -55,8 +55,9 @@ class Test:
         return json.loads(self.synod("limit list --json")[1].splitlines()[0])["limits"]
 
     def post(self, route, request):
+        url = f"{self.made.members[0].client_url}/synod/v1/limits/{route}"
         try:
-            with urllib.request.urlopen(f"{self.made.members[0].client_url}/synod/v1/limits/{route}", json.dumps(request).encode()) as reply:
+            with urllib.request.urlopen(url, json.dumps(request).encode()) as reply:
                 return reply.status, reply.read().decode()
         except urllib.error.HTTPError as error:
             return error.code, error.read().decode()

@@ -10,7 +10,8 @@ import cluster
 from . import json_shape
 from .build import Build
 
-HAS_SUBCOMMANDS = {"alarm", "auth", "barrier", "bench", "journal", "lease", "limit", "member", "queue", "role", "shard", "snapshot", "topic", "user"}
+HAS_SUBCOMMANDS = {"alarm", "auth", "barrier", "bench", "journal", "lease", "limit", "member", "queue", "role", "shard",
+                   "snapshot", "topic", "user"}
 
 
 class Shell:
