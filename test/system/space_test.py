@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 """What fills the store (synod.v1.Space) in all four data models, and space limits."""
-import json
+import subprocess
 import sys
 
 import cluster
@@ -8,6 +8,7 @@ import consul_cluster
 import jute
 import resp
 from browser_api_test import DENIED, INVALID, Api, raw
+from dashboard_test import ask
 
 KIB = 1024
 
@@ -36,7 +37,6 @@ def fill(member, api):
 
 def models(check, api):
     answer, rows = measure(api)
-    cluster.say(json.dumps({" ".join(name): row for name, row in rows.items()}))
     pods = rows["etcd", "/registry/pods/"]
     check("etcd's keys have their history apart", pods["keys"] == 20 and 80 * 900 < pods["history"] < 80 * KIB, pods)
     check.equal("and their exact size", pods["uncompressed"], sum(len(f"/registry/pods/default/{i}") + 900 for i in range(20)))
@@ -57,6 +57,34 @@ def models(check, api):
     check.equal("an overlong prefix is refused", api("space/measure", prefix=b"x" * 1025), INVALID)
 
 
+def limits(check, made):
+    def synod(*words):
+        return subprocess.run([made.run.server[0], *words, "--endpoints", first.endpoint], capture_output=True, text=True, timeout=60)
+
+    def used(member):
+        limit, = Api(member).must("limits/list")["limits"]
+        return None if limit.get("counting") else int(limit.get("used", 0))
+
+    first, _, last = made.members
+    api = Api(first)
+    api.must("/v3/kv/put", key=b"app/old", value=b"x" * 993)
+    check.equal("a space limit is set", synod("limit", "set", "--prefix", "app/", "--space", "2000").returncode, 0)
+    api.must("/v3/kv/put", key=b"app/leased", value=b"x" * 990, lease=7)
+    refused = synod("put", "app/new", "x")
+    check("a put beyond it is refused with a remedy", refused.returncode == 1 and '"app/" has 2000 bytes' in refused.stderr
+          and "synod limit set" in refused.stderr, refused)
+    check("once, and it is logged", first.log_tail(1000).count("exceeds the space limit") == 1
+          and b'synod_space_limit_exceeded_total{action="refused"} 1\n' in ask(first.client_port, "/metrics")[2])
+    check.equal("without an alarm", api.must("/v3/maintenance/alarm").get("alarms"), None)
+    last.stop()
+    made.leader()
+    api.must("/v3/lease/revoke", ID=7)
+    check.equal("a revoked lease frees its space", synod("put", "app/new", "x").returncode, 0)
+    last.start()
+    made.wait_ready()
+    cluster.wait_until("a restarted member has counted its keys", lambda: used(last) == 1008)
+
+
 def test(run):
     check = cluster.Checks()
     made = consul_cluster.Synod(run, 3, extra=["--bcrypt-cost", "4"])
@@ -69,6 +97,7 @@ def test(run):
     zk = fill(member, api)
     models(check, api)
     zk.close()
+    limits(check, made)
 
     api.add_user("root")
     api.add_user("app", (b"a", b"z", "READWRITE"))

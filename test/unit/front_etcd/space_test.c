@@ -181,6 +181,35 @@ static void existing_keys_are_counted_in_slices(void **state)
     assert_int_equal(limit_state().used, 300020);
 }
 
+static struct machine *from_snapshot(struct machine *machine)
+{
+    struct buffer snapshot;
+    buffer_init(&snapshot, fake_mem(), SIZE_MAX / 2);
+    struct machine_saver *saver = machine_save(machine);
+    while (machine_save_next(saver, &snapshot))
+        continue;
+    machine_save_end(saver);
+    struct machine *copy = machine_new(fake_mem(), machine_era(machine));
+    struct machine_loader *loader = machine_load(copy, machine_era(machine)->cluster_version);
+    assert_int_equal(machine_load_piece(loader, buffer_bytes(&snapshot)), STATUS_OK);
+    assert_int_equal(machine_load_end(loader), STATUS_OK);
+    buffer_release(&snapshot);
+    return copy;
+}
+
+static void an_installed_snapshot_is_counted_again(void **state)
+{
+    (void)state;
+    struct machine *old = rig->replica->machine;
+    rig->replica->machine = from_snapshot(old);
+    assert_true(limit_state().counting);
+    rig_step(rig);
+    assert_false(limit_state().counting);
+    assert_int_equal(put("a/3", "")->grpc_status, REFUSED);
+    machine_free(rig->replica->machine);
+    rig->replica->machine = old;
+}
+
 static void walks_are_bounded_and_end_with_their_calls(void **state)
 {
     (void)state;
@@ -209,6 +238,7 @@ int main(void)
         TEST(lock_keys_are_limited_but_imports_are_not),
         TEST(warn_only_counts_and_admits),
         TEST(existing_keys_are_counted_in_slices),
+        TEST(an_installed_snapshot_is_counted_again),
         TEST(walks_are_bounded_and_end_with_their_calls),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
