@@ -6,7 +6,7 @@
 #define COUNT_SLICE 4096U      /* keys in one loop iteration */
 #define DELETED_KEYS_MAX 4096U /* that a transaction gets credit for */
 #define DELETIONS_MAX 128U     /* likewise */
-#define PREFIX_SHOWN_MAX 64U   /* in an error, so that clients do not cut off the remedy */
+#define PREFIX_SHOWN_MAX 48U   /* in an error, so that clients do not cut off the remedy */
 #define LOG_PAUSE_MS 10000
 
 struct space_limit {

@@ -268,7 +268,7 @@ static void counters_match_the_keys(void **state)
 {
     (void)state;
     struct prng prng = prng_seed(2);
-    struct bytes prefixes[MODEL_KEYS];
+    struct bytes prefixes[MODEL_KEYS] = {0};
     uint32_t compared = 0;
     store_enable_compression(store);
     for (int step = 0; step < 20000; step++) {
