@@ -59,7 +59,8 @@ def models(check, api):
 
 def limits(check, made):
     def synod(*words):
-        return subprocess.run([made.run.server[0], *words, "--endpoints", first.endpoint], capture_output=True, text=True, timeout=60)
+        return subprocess.run([made.run.server[0], *words, "--endpoints", first.endpoint], check=False,
+                              capture_output=True, text=True, timeout=60)
 
     def used(member):
         limit, = Api(member).must("limits/list")["limits"]
