@@ -150,6 +150,9 @@ class Test:
         self.expect("limit list", 1, "log in with --user root")
         self.expect("limit set --user root:secret --user app --writes 5", 0, "limited user app")
         self.expect("limit set --user root --password secret --for-user ap --writes 5", 0, "does not exist")
+        self.expect("limit set --user root:secret --host 127.0.0.1 --writes 1 --write-bytes 1 --read-bytes 1", 0)
+        cluster.wait_until("reads are refused", lambda: "rate limit" in self.synod("get first --user root:secret --timeout 1s")[1])
+        self.expect("limit remove --user root:secret --host 127.0.0.1", 0)  # an operator cannot lock themselves out
         self.expect("auth disable --user root:secret", 0)
         self.made.settle()
         two.kill()
