@@ -57,6 +57,8 @@ struct transport {
  * member stops. If it ends successfully the connection closes after its output, otherwise at once.
  */
 extern const struct transport raw_transport;
+/* It is not read while this much input waits for its call. */
+#define RAW_BACKLOG_HIGH ((size_t)256 * 1024)
 
 /* --- Sockets -----------------------------------------------------------------------------------*/
 

@@ -1,10 +1,12 @@
 /* The tables of load.h. A name's hash selects a set of 16 rows, and a new name replaces the least
- * busy row of its set. So names that occur once replace each other, and a busy name stays. */
+ * busy row of its set. If that row has N > 1 requests, this happens with a probability of
+ * 1/(N + 32). So names that occur once replace each other, and a frequent name soon keeps a row. */
 #include "front/server/load.h"
 
 #include <stdlib.h>
 
 #define SET_ROWS 16U
+#define ODDS_MIN 32U
 #define REQUEST_WEIGHT 1024U /* in bytes */
 
 void load_name_set(struct load_name *name, struct bytes bytes)
@@ -70,11 +72,15 @@ static void add_counts(struct load_row *sum, const struct load_row *row)
     sum->past_weight += row->past_weight;
 }
 
+/* NULL: the set keeps its rows. */
 static struct load_row *evict(struct load_table *table, struct load_row *const *set)
 {
     struct load_row *lightest = set[0];
     for (size_t i = 1; i < SET_ROWS; i++)
         lightest = weight(set[i]) < weight(lightest) ? set[i] : lightest;
+    uint64_t requests = load_count(lightest, LOAD_READS) + load_count(lightest, LOAD_WRITES);
+    if (requests > 1 && hash_fold(lightest->hash, ++table->draws) % (requests + ODDS_MIN) != 0)
+        return NULL;
     add_counts(&table->evicted, lightest);
     return lightest;
 }
@@ -90,6 +96,8 @@ struct load_row *load_row(struct load_table *table, struct mem *mem, uint64_t ha
     }
     struct load_row *row =
         used < SET_ROWS ? (set[used] = mem_alloc(mem, sizeof *row)) : evict(table, set);
+    if (row == NULL)
+        return &table->evicted;
     memset(row, 0, offsetof(struct load_row, name));
     row->hash = hash;
     load_name_set(&row->name, name);

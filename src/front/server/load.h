@@ -50,7 +50,8 @@ struct load_row {
 
 struct load_table {
     struct load_row *rows[LOAD_ROWS]; /* allocated on first use */
-    struct load_row evicted;          /* the counts of the names that have lost their rows */
+    struct load_row evicted;          /* the counts of the names that have no row */
+    uint64_t draws;                   /* of random numbers */
 };
 
 struct load_slow {
@@ -87,7 +88,7 @@ void load_release(struct load *load, struct mem *mem);
  * second level that ends with a digit is probably an ID, and is left out. A key without levels is
  * cut at its first digit. */
 struct bytes load_prefix(struct bytes key);
-/* Finds or adds a row. A new name always gets one: if necessary, that of a less busy name. */
+/* Finds or adds a row. A name that gets none is counted in table->evicted. */
 struct load_row *load_row(struct load_table *table, struct mem *mem, uint64_t hash,
                           struct bytes name, struct bytes user);
 /* The entry to fill for a new slow request. */

@@ -97,11 +97,12 @@ static struct load_row *find_client(struct call *call, const struct meter *meter
         timer_set(front_timers(front), &front->load_timer, LOAD_SLICE_MS);
     }
     if (user.size > 0) {
+        uint64_t user_hash = hash_bytes(1, user);
         struct load_row *row =
-            load_row(&front->load->users, front->mem, hash_bytes(1, user), user, BYTES_EMPTY);
+            load_row(&front->load->users, front->mem, user_hash, user, BYTES_EMPTY);
         row->protocol = meter->protocol;
         row_add(row, count, amount, write_bytes);
-        hash = hash_fold(row->hash, hash);
+        hash = hash_fold(user_hash, hash);
     }
     if (session->client_row == NULL || session->client_row->hash != hash)
         session->client_row =

@@ -5,7 +5,6 @@
  * input budget. And only a read shows that a client has gone, so one is made every second. */
 #include "front/server/call.h"
 
-#define BACKLOG_HIGH ((size_t)256 * 1024)
 #define BACKLOG_MAX ((size_t)64 * 1024 * 1024)
 #define PROBE_MS 1000
 
@@ -87,7 +86,7 @@ static void raw_open(struct front_socket *socket)
 static void raw_read(struct front_socket *socket, bool allowed)
 {
     struct raw *raw = socket->state;
-    bool full = !socket->stream.writing && backlog_left(raw) >= BACKLOG_HIGH;
+    bool full = !socket->stream.writing && backlog_left(raw) >= RAW_BACKLOG_HIGH;
     (void)net_stream_read(&socket->stream, allowed && !full && !socket->ending);
     if (full)
         timer_set(&socket->io->timers, &raw->call.stream.deadline, PROBE_MS);

@@ -207,10 +207,13 @@ static void on_delay_check(struct timer *timer)
         return;
     timer_set(front_timers(client->front->carrier), timer,
               client->znode.session.timeout_ms / DELAY_CHECKS + 1);
-    if ((client->heard || client->call->busy) && client->znode.connection != NULL)
+    uint64_t backlog = client->call->stream.session->input_bytes - client->call->input_held;
+    bool alive = client->heard || backlog != client->backlog || backlog >= RAW_BACKLOG_HIGH;
+    client->heard = false;
+    client->backlog = backlog;
+    if (alive && client->znode.connection != NULL)
         zk_ask(&(struct zk_packet){.client = client, .xid = XID_PING, .opcode = JUTE_PING},
                &(struct znode_request){.kind = ZNODE_REQUEST_PING});
-    client->heard = false;
 }
 
 static const char *write_name(const struct znode_request *request)
