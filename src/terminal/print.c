@@ -5,6 +5,7 @@
 #include "terminal/print.h"
 
 #include "base/unicode.h"
+#include "terminal/width.h"
 
 #include <stdarg.h>
 #include <stdlib.h>
@@ -253,13 +254,9 @@ void table_value(struct table *table, struct bytes bytes)
     table_take(table, escape_to_string(bytes, value_escaping()));
 }
 
-/* Counts UTF-8 characters, not bytes. */
 static size_t text_width(const char *text)
 {
-    size_t width = 0;
-    for (; *text != '\0'; text++)
-        width += ((uint8_t)*text & 0xc0) != 0x80 ? 1 : 0;
-    return width;
+    return width_of(bytes_text(text));
 }
 
 static void print_row(const struct table *table, const size_t *widths, const char *const *cells,
