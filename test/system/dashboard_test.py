@@ -2,7 +2,7 @@
 """The dashboard, but for the failures that it names (incident_test.py).
 
  - Over HTTP: what a foreign page can read and do, and what the address for metrics serves.
- - With --browser, in a Chromium: curves, matrix, keys, queues, locks, actions, users, TLS, the keyboard, every
+ - With --browser, in a Chromium: curves, matrix, keys, queues, locks, actions, load, space, users, TLS, the keyboard, every
    width, and a member that is cut off. With --keep, screenshots stay.
 """
 import glob
@@ -49,6 +49,24 @@ def over_http(check, m):
         check.equal(f"the status with ?{query}", len(json.loads(ask(m.metrics_port, f"/status.json?{query}")[2])["members"]), 3)
     check("the status omits Consul while it is unused", "consul" not in json.loads(ask(m.metrics_port, "/status.json")[2]))
     cluster.wait_until("the verdict is in the metrics", lambda: b"\nsynod_failures_tolerated 1\n" in ask(m.metrics_port, "/metrics")[2], pause=0.2)
+
+
+def between_members(check, m, other):
+    load, own = "/synod/v1/top/load", f"http://{other.endpoint}"
+
+    def shared(method, path, origin):
+        connection = http.client.HTTPConnection("127.0.0.1", m.client_port, timeout=30)
+        connection.request(method, path, "{}" if method == "POST" else None, {"Origin": origin})
+        reply = connection.getresponse()
+        return reply.status, "Access-Control-Allow-Origin" in reply.headers
+
+    cluster.wait_until("the client URLs are published", lambda: shared("POST", load, own)[0] == 200)
+    check.equal("another member's page reads the load", [shared("OPTIONS", load, own), shared("POST", load, own)], [(200, True)] * 2)
+    for path, origin in (("/v3/kv/range", own), ("/synod/v1/space/measure", own), (load, "null"), (load, ""), (load, own + "0"),
+                         (load, own.replace("http", "https")), (load, f"http://127.0.0.1:{other.metrics_port}"),
+                         (load, own.replace("127.0.0.1", "rebound.example")), (load, own + "0" * 400)):
+        check.equal(f"a page of '{origin[:40]}' cannot call {path}",
+                    [shared("OPTIONS", path, origin), shared("POST", path, origin)], [(200, False), (403, False)])
 
 
 class Visit:
@@ -174,6 +192,46 @@ class Visit:
         self.browser.type(password)
         self.browser.press("Enter")
 
+    def keep_writing(self, *login):
+        """Only the last member sees these writes."""
+        return self.run.spawn([self.run.binary, "bench", "put", "--endpoints", self.made.members[2].endpoint, "--prefix", MARKUP + "/",
+                               "--key-size", "64", "--rate", "20", "--keys", "5", "--duration", "10m", "--quiet", *login])
+
+    def load(self):
+        writer, frozen = self.keep_writing(), self.made.members[1]
+        self.browser.open(self.made.members[0].client_url)
+        self.act("to-load")
+        self.sees("the load of another member is shown, with its prefix as text", "#top-prefixes", re.escape(MARKUP) + "/ etcd · m3")
+        self.sees("all members are counted", "#top-members", "3 of 3")
+        self.widths("load")
+        frozen.send(signal.SIGSTOP)
+        self.sees("a frozen member is named", "#top-missing", "m2 is not counted")
+        frozen.send(signal.SIGCONT)
+        writer.kill()
+        self.act("to-space")
+        self.sees("the treemap shows the prefix", "#treemap", re.escape(MARKUP))
+        self.sees("and that history fills it", "#space-quota", r"[1-9][\d.]* KiB of history")
+        self.widths("space")
+        walks = sum("/space/" in url for url in self.browser.requests)
+        self.browser.click("#treemap a[title^='<img']")
+        self.sees("a tile opens its prefix", "#space-crumbs", re.escape(MARKUP))
+        self.sees("and measures it", "#space-note", "Measured")
+        self.browser.evaluate("sleep(2500)")
+        self.check.equal("once", sum("/space/" in url for url in self.browser.requests), walks + 1)
+        self.check("no name became markup", not self.browser.evaluate("window.hit || !!document.querySelector('img')"))
+
+    def users_load(self):
+        writer = self.keep_writing("--user", "root:r")
+        self.browser.open(f"{self.made.members[0].client_url}/#load")
+        self.log_in("app", "a")
+        self.sees("the load needs root", "#top-denied", "root role")
+        self.act("logout")
+        self.log_in("root", "r")
+        self.sees("root sees the users of other members", "#top-users", "root etcd · [^\t]*m3")
+        self.act("logout")
+        self.check("logging out removes them", "root" not in self.browser.evaluate("$('top').textContent"))
+        writer.kill()
+
     def users(self):
         for path, body in (("user/add", {"name": "root", "password": "r"}), ("user/add", {"name": "app", "password": "a"}),
                            ("role/add", {"name": "app"}), ("role/grant", {"name": "app", "perm": {"key": "YXBwLw==", "range_end": "YXBwMA=="}}),
@@ -221,9 +279,10 @@ def test(run):
         m.metrics_port, = run.take_ports(1)
         m.start("--listen-metrics-urls", f"http://0.0.0.0:{m.metrics_port}", "--listen-client-urls", f"https://{m.endpoint}")
     over_http(check, made.wait_ready().members[0])
+    between_members(check, *made.members[:2])
     if run.arguments.browser and not check.bad:
         visit = Visit(run, check, made)
-        for part in (visit.keys, visit.services, visit.actions, visit.cut_off, visit.users, visit.many, visit.end):
+        for part in (visit.keys, visit.services, visit.actions, visit.cut_off, visit.load, visit.users, visit.users_load, visit.many, visit.end):
             part()
     check.finish()
 

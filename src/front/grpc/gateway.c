@@ -3,6 +3,8 @@
  * It runs on the I/O thread. */
 #include "front/grpc/gateway.h"
 
+#include <ctype.h>
+#include <openssl/sha.h>
 #include <strings.h>
 
 #define MESSAGE_BYTES_MAX ((size_t)64 * 1024 * 1024)
@@ -15,6 +17,11 @@
 static const struct failure failure_too_large = {
     GRPC_RESOURCE_EXHAUSTED,
     "the response is too large for JSON: request less, for example with a limit"};
+
+static const struct failure failure_origin = {
+    GRPC_PERMISSION_DENIED,
+    "synod: cross-origin requests are not allowed: open the dashboard by this member's "
+    "address, or add its host name to --host-whitelist"};
 
 /* Some clients of etcd 3.3 still use the prefix "/v3beta". */
 static bool is_route(struct bytes path, const char *route)
@@ -81,6 +88,73 @@ static bool origin_allowed(const struct front_socket *socket, const struct http_
            is_advertised(config, address.host);
 }
 
+/* The dashboard sums the load of all members, so GATEWAY_SHARED_ROUTE also accepts an Origin that a
+ * member advertises as its client URL. */
+
+/* Hashes the URL as a browser spells it: in lower case, and without the scheme's usual port. */
+static void origin_digest(struct bytes url, uint8_t ret_digest[SHA256_DIGEST_LENGTH])
+{
+    uint8_t lower[NET_HOST_MAX + 32];
+    size_t size = (size_t)min_u64(url.size, sizeof lower);
+    struct bytes port = bytes_text(bytes_begin(url, bytes_text("https:")) ? ":443" : ":80");
+    for (size_t i = 0; i < size; i++)
+        lower[i] = (uint8_t)tolower(url.data[i]);
+    if (size > port.size && memcmp(lower + size - port.size, port.data, port.size) == 0)
+        size -= port.size;
+    (void)SHA256(lower, size, ret_digest);
+}
+
+static bool is_member_origin(const struct front *front, const uint8_t origin[SHA256_DIGEST_LENGTH])
+{
+    uint32_t count;
+    const struct command_member *members = machine_members(front_machine(front), &count);
+    for (uint32_t i = 0; i < count; i++) {
+        for (uint32_t k = 0; k < members[i].client_urls_count; k++) {
+            uint8_t digest[SHA256_DIGEST_LENGTH];
+            origin_digest(members[i].client_urls[k], digest);
+            if (memcmp(digest, origin, sizeof digest) == 0)
+                return true;
+        }
+    }
+    return false;
+}
+
+/* Leaves the check to gateway_check_origin, which runs only before a `request` handler. */
+static bool defer_origin(struct stream *stream, const struct http_request *request,
+                         const struct method *method)
+{
+    struct rpc *rpc = rpc_of(stream);
+    rpc->cross_origin = bytes_is(request->path, GATEWAY_SHARED_ROUTE) && !request->websocket &&
+                        method->request != NULL && stream->session->io->front->replica != NULL;
+    origin_digest(request->origin, rpc->origin);
+    return rpc->cross_origin;
+}
+
+bool gateway_check_origin(struct call *call)
+{
+    bool allowed = is_member_origin(call->front, rpc_of(&call->stream)->origin);
+    if (!allowed)
+        call_fail(call, failure_origin);
+    return allowed;
+}
+
+void gateway_preflight(struct call *call, const struct route_request *request)
+{
+    static const struct http_header headers[] = {{"Access-Control-Allow-Origin", "*"},
+                                                 {"Access-Control-Allow-Headers", "Authorization"},
+                                                 {"Vary", "Origin"},
+                                                 {0}};
+    struct bytes origin;
+    uint8_t digest[SHA256_DIGEST_LENGTH];
+    bool allowed = call->front->replica != NULL && http_header_value(request, "origin", &origin);
+    if (allowed) {
+        origin_digest(origin, digest);
+        allowed = is_member_origin(call->front, digest);
+    }
+    http_respond(call,
+                 &(struct http_response){200, HTTP_TYPE_TEXT, .headers = allowed ? headers : NULL});
+}
+
 /* --- Errors -----------------------------------------------------------------------------------*/
 
 /* Has the fields of both etcd's formats: that of 3.4 and 3.5, and that of 3.6. */
@@ -134,11 +208,8 @@ static struct failure check_request(struct stream *stream, const struct http_req
     const struct front_socket *socket = stream->session->socket;
     if (method == NULL || socket->protocol != socket->io->front->clients)
         return (struct failure){GRPC_NOT_FOUND, "Not Found"};
-    if (!origin_allowed(socket, request))
-        return (struct failure){
-            GRPC_PERMISSION_DENIED,
-            "synod: cross-origin requests are not allowed: open the dashboard by this member's "
-            "address, or add its host name to --host-whitelist"};
+    if (!origin_allowed(socket, request) && !defer_origin(stream, request, method))
+        return failure_origin;
     if (!request->websocket && !bytes_is(request->method, "POST"))
         return (struct failure){GRPC_UNIMPLEMENTED, "Method Not Allowed"};
     if (request->websocket && (request->websocket_key.size == 0 || !request->websocket_13))
@@ -352,9 +423,14 @@ void json_call_produce(struct json_call *json)
 struct http_response json_call_response(const struct json_call *json)
 {
     static const struct http_header challenge[] = {{"WWW-Authenticate", "Bearer"}, {0}};
-    return (struct http_response){json->status, HTTP_TYPE_JSON,
-                                  json->status == 401 ? challenge : NULL,
-                                  buffer_bytes(&json->text)};
+    static const struct http_header shared[] = {{"Access-Control-Allow-Origin", "*"}, {0}};
+    struct http_response response = {json->status, HTTP_TYPE_JSON,
+                                     json->status == 401 ? challenge : NULL,
+                                     buffer_bytes(&json->text)};
+    /* Status 200 follows the check of the Origin, and 401 a preflight that permitted a token. */
+    if (rpc_of(json->stream)->cross_origin && (json->status == 200 || json->status == 401))
+        response.headers = shared;
+    return response;
 }
 
 void json_call_free(struct json_call *json)

@@ -32,6 +32,14 @@ struct json_call {
 
 /* --- gateway.c ---------------------------------------------------------------------------------*/
 
+/* The only route that the dashboards of the cluster's other members may call. */
+#define GATEWAY_SHARED_ROUTE "/synod/v1/top/load"
+
+/* These two run on the core thread, which knows the members. Answers OPTIONS on that route. */
+void gateway_preflight(struct call *call, const struct route_request *request);
+/* For a call with `cross_origin`. False: its Origin is no member's, and the call has failed. */
+bool gateway_check_origin(struct call *call);
+
 /* The largest request as JSON. */
 size_t json_request_max(const struct front *front);
 /* Starts the call that the request names, or fails the stream. The body follows by rpc_data. */

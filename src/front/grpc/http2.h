@@ -78,6 +78,9 @@ struct rpc {
     bool timed;
     uint64_t timeout_ns;
 
+    bool cross_origin;  /* a JSON call whose Origin the core thread must check (gateway.h) */
+    uint8_t origin[32]; /* the SHA-256 digest of that Origin */
+
     struct json_call *json; /* of a JSON call; or NULL */
     bool routed;            /* it is a request for a route */
     bool head_only;         /* the method is HEAD, so the response has no body */

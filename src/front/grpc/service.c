@@ -9,11 +9,13 @@ struct grpc_server {
     struct http_router clients;
     struct http_router monitoring;
     struct http_pages pages;
-    struct http_route gateway[4];
+    struct http_route gateway[5];
 };
 
 static void decode_request(struct call *call, struct bytes message)
 {
+    if (rpc_of(&call->stream)->cross_origin && !gateway_check_origin(call))
+        return;
     const void *request = call_decode(call, message);
     if (request != NULL)
         call_method(call)->request(call, request);
@@ -46,10 +48,12 @@ void grpc_open(struct front *front, const struct http_route *pages, const char *
 {
     struct grpc_server *server = mem_zero(front->mem, sizeof *server);
     struct http_route json = {.body_max = json_request_max(front), .streaming = &gateway_streaming};
-    server->gateway[0] = (struct http_route){"OPTIONS", "*", .handle = http_options};
-    server->gateway[1] = server->gateway[2] = json;
-    server->gateway[1].path = "/v3*";
-    server->gateway[2].path = "/synod/*";
+    server->gateway[0] =
+        (struct http_route){"OPTIONS", GATEWAY_SHARED_ROUTE, .handle = gateway_preflight};
+    server->gateway[1] = (struct http_route){"OPTIONS", "*", .handle = http_options};
+    server->gateway[2] = server->gateway[3] = json;
+    server->gateway[2].path = "/v3*";
+    server->gateway[3].path = "/synod/*";
     http_pages_init(&server->pages, front, api_version);
     add_routes(server, &server->clients, pages);
     add_routes(server, &server->monitoring, pages);

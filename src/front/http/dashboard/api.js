@@ -53,6 +53,7 @@ function admit(level, note) {
   $("logout").hidden = !token;
   fill($("access"), note);
   clearList();
+  showTop();
 }
 
 async function findAccess() {

@@ -12,6 +12,7 @@ let tab, folder = "", cursors = [""], browsing = 0, waiting = 0, overview = {};
 let addressed;  // the item to open when the first page arrives
 
 const addressOf = (name, path = "") => `#${name}${path && ":"}${path.replace(/[^\w.~/-]/g, c => "%" + c.charCodeAt(0).toString(16).padStart(2, "0"))}`;
+const unescapePath = path => utf8(path).replace(/%([0-9a-f]{2})/gi, (_, hex) => String.fromCharCode(parseInt(hex, 16)));
 const link = (name, path, text, attributes) => make("a", {href: addressOf(name, path), ...attributes}, text);
 const number = content => make("td", {class: "number"}, content);
 
@@ -57,17 +58,18 @@ function showTabs() {
     .map(([name, {title}]) => link(name, "", title, {id: `tab-${name}`, "aria-current": name == tab})));
 }
 
-// The address is #TAB, or #TAB:PREFIX, which also opens an item of exactly that name. Any other address shows the cluster.
+// The address is #TAB, or #TAB:PREFIX, which also opens an item of exactly that name. For other addresses, see showTop.
 function route() {
   const [, name, path = ""] = location.hash.match(/^#([a-z-]+)(?::(.*))?$/s) ?? [];
   tab = Object.hasOwn(tabs, name) ? name : undefined;
   document.body.classList.toggle("data", !!tab);
   $("to-cluster").setAttribute("aria-current", !tab);
   $("to-data").setAttribute("aria-current", !!tab);
+  showTop();
   if (!tab) return;
   if (!panelHasEdits()) closePanel();
   const {root, tools} = tabs[tab];
-  const prefix = utf8(path).replace(/%([0-9a-f]{2})/gi, (_, hex) => String.fromCharCode(parseInt(hex, 16))) || (root ?? "");
+  const prefix = unescapePath(path) || (root ?? "");
   folder = root == undefined ? "" : prefix.slice(0, prefix.lastIndexOf("/") + 1) || root;
   $("prefix").value = prefix.startsWith(folder) ? textOf(prefix.slice(folder.length)) ?? "" : "";
   $("to-data").href = location.hash;

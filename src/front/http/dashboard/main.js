@@ -10,3 +10,4 @@ showConsul();
 route();
 repeat(survey);
 repeat(async () => document.hidden || browse(true));
+repeat(async () => document.hidden || refreshLoad());
