@@ -12,6 +12,7 @@ static void call_cluster_health(struct call *call, const void *message)
     http_status_write(
         call->front, bytes_of(request->query, strnlen(request->query, HTTP_HEADER_MAX)), &document);
     reply.json = (ProtobufCBinaryData){document.size, document.data};
+    call->meter.operation = NULL; /* `synod top` polls this, and must not show itself as load */
     call_reply(call, &reply.base);
     buffer_release(&document);
 }

@@ -79,6 +79,11 @@ LOCKS = """
     barrier wait gate --json
 """
 MAINTENANCE = """
+    top --once --json
+    top --by user --once
+    top --slow --once
+    top --space --depth 1 --json
+    top --space --slow
     compact 2 --json
     compact now
     defrag --json

@@ -1,0 +1,147 @@
+/* Finds the client, user or prefix that dominates an overloaded cluster, and writes the command
+ * that limits it. */
+#include "base/unicode.h"
+#include "cli/top/top.h"
+
+#include <ctype.h>
+
+#define DOMINANT_SHARE 0.5
+/* A lighter client is not what slows a cluster down, even if it is the only one. */
+#define DOMINANT_WEIGHT (512.0 * 1024)
+#define NAME_SHORTENED 128 /* a member may have shortened a name of this size */
+/* The suggested limit is this part of what the members admit now, but at least the minimum. */
+#define LIMIT_SHARE 0.25
+#define LIMIT_WRITES_MIN 20
+#define LIMIT_KIB_MIN 100
+
+static bool is_plain(struct bytes word)
+{
+    for (size_t i = 0; i < word.size; i++)
+        if (!isalnum(word.data[i]) &&
+            (word.data[i] == 0 || strchr("_-./:,@", word.data[i]) == NULL))
+            return false;
+    return word.size > 0;
+}
+
+void top_quote(struct text *text, const char *before, struct bytes word)
+{
+    const char *quote = is_plain(word) ? "" : "'";
+    bool escapes = !bytes_printable(word); /* it needs $'...' */
+    text_print(text, "%s%s%s", before, escapes ? "$" : "", quote);
+    for (size_t i = 0; i < word.size; i++) {
+        uint8_t c = word.data[i];
+        if (escapes && (c < ' ' || c > '~' || c == '\\' || c == '\''))
+            text_print(text, "\\%03o", c);
+        else if (c == '\'')
+            text_add(text, "'\\''");
+        else
+            text_bytes(text, bytes_of(&c, 1));
+    }
+    text_add(text, quote);
+}
+
+/* `synod limit` would take --user without a password as the user to limit. */
+void top_add_command(struct text *text, const struct session *session,
+                     const struct options *options, const char *words)
+{
+    if (options_source(options, "user") == OPTION_FROM_FLAG) {
+        top_quote(text, "SYNOD_USER=", bytes_text(session->login.name));
+        text_add(text, " ");
+    }
+    text_print(text, "synod %s", words);
+}
+
+void top_add_connection(struct text *text, const struct options *options)
+{
+    static const char *const files[] = {"cacert", "cert", "key"};
+    size_t count = 0;
+    const char *const *endpoints = options_list(options, "endpoints", &count);
+    for (size_t i = 0; i < count && options_source(options, "endpoints") == OPTION_FROM_FLAG; i++)
+        top_quote(text, i == 0 ? " --endpoints " : ",", bytes_text(endpoints[i]));
+    for (size_t i = 0; i < COUNT_OF(files); i++) {
+        if (options_source(options, files[i]) == OPTION_FROM_FLAG) {
+            text_print(text, " --%s", files[i]);
+            top_quote(text, " ", bytes_text(options_string(options, files[i])));
+        }
+    }
+}
+
+/* The largest of 1, 2, 5, 10, 20 and so on that does not exceed the amount; at least 1. */
+static uint64_t round_down(double amount)
+{
+    uint64_t power = 1;
+    while (amount >= 10.0 * (double)power && power < UINT32_MAX)
+        power *= 10;
+    amount /= (double)power;
+    return power * (amount >= 5 ? 5 : amount >= 2 ? 2 : 1);
+}
+
+/* Limits what weighs most in the row. A limit applies on each member separately. */
+static void add_rate(struct text *command, const struct top_row *row)
+{
+    const Synod__V1__Load *load = &row->load;
+    double requests = load->reads + load->writes;
+    /* Few requests get through a flood, and a short window may see none of them. */
+    double admitted = load->refused < 0.98 * requests ? 1 - load->refused / requests : 0.02;
+    double scale = LIMIT_SHARE * admitted / __builtin_popcountll(row->members);
+    bool reads = load->read_bytes + 1024 * load->reads > load->write_bytes + 1024 * load->writes;
+    double kib = scale * (reads ? load->read_bytes : load->write_bytes) / 1024;
+    kib = kib > LIMIT_KIB_MIN ? kib : LIMIT_KIB_MIN;
+    if (!reads && load->write_bytes < 1024 * load->writes)
+        text_print(command, " --writes %" PRIu64,
+                   max_u64(round_down(scale * load->writes), LIMIT_WRITES_MIN));
+    else
+        text_print(command, " --%s-bytes %" PRIu64 "%s", reads ? "read" : "write",
+                   round_down(kib >= 1024 ? kib / 1024 : kib), kib >= 1024 ? "MiB" : "KiB");
+}
+
+static const struct top_row *dominant(const struct top_load *load, enum top_list list)
+{
+    const struct top_row *row = load->counts[list] > 0 ? &load->rows[list][0] : NULL;
+    bool can_be_typed = row != NULL && row->load.name.len > 0 &&
+                        row->load.name.len < NAME_SHORTENED &&
+                        memchr(row->load.name.data, 0, row->load.name.len) == NULL;
+    return can_be_typed && top_load_share(load, row) > DOMINANT_SHARE &&
+                   top_weight(&row->load) >= DOMINANT_WEIGHT
+               ? row
+               : NULL;
+}
+
+void top_advise(const struct top_load *load, const struct options *options,
+                struct top_advice *ret_advice)
+{
+    struct text reason = text_of(ret_advice->reason, sizeof ret_advice->reason);
+    struct text command = text_of(ret_advice->command, sizeof ret_advice->command);
+    const struct top_row *user = dominant(load, TOP_USERS);
+    const struct top_row *client = dominant(load, TOP_CLIENTS);
+    const struct top_row *prefix = dominant(load, TOP_PREFIXES);
+    if (user != NULL && client != NULL && bytes_is(bytes_pb(user->load.name), "root"))
+        user = NULL; /* the operator is root too */
+    if (prefix != NULL && (strcmp(prefix->load.protocol, "etcd") != 0 ||
+                           prefix->load.write_bytes <= prefix->load.read_bytes))
+        prefix = NULL; /* a space limit would not affect it */
+    const struct top_row *row = user != NULL ? user : client != NULL ? client : prefix;
+    const char *kind = row == user ? "user" : row == client ? "host" : "prefix";
+    if (row == NULL || load->total.slow + load->total.refused <= 0)
+        return;
+    text_print(&reason, "Requests are %s, and %s ", load->total.slow > 0 ? "slow" : "refused",
+               kind);
+    text_escaped(&reason, bytes_pb(row->load.name));
+    text_print(&reason, " causes %.0f%% of the load.\n", 100 * top_load_share(load, row));
+    if (load->total.slow <= 0)
+        text_add(&reason, "For the cause, see `synod limit list` and `synod top --space`.\n");
+    text_add(&reason, row == prefix ? "To stop its growth, take SIZE from `synod top --space`:"
+                                    : "To limit it on each member:");
+    top_add_command(&command, load->poll->session, options, "limit set --");
+    if (row == user && memchr(row->load.name.data, ':', row->load.name.len) != NULL)
+        kind = "for-user"; /* --user would take the rest as a password */
+    text_add(&command, kind);
+    top_quote(&command, " ", bytes_pb(row->load.name));
+    if (row == prefix)
+        text_add(&command, " --space SIZE");
+    else
+        add_rate(&command, row);
+    top_add_connection(&command, options);
+    if (command.truncated || reason.truncated)
+        ret_advice->reason[0] = ret_advice->command[0] = '\0';
+}
