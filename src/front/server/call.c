@@ -510,9 +510,11 @@ bool call_may_submit(struct call *call, const struct command *command)
     if (call->finished)
         return false; /* it was cancelled while its password was hashed, and is already audited */
     audit_command(call, command);
-    const struct command_type *type = command_type(command->kind);
     call->meter.write = true;
-    call->meter.exempt |= !type->data || type->renews;
+    if (call->front->rate_limited) {
+        const struct command_type *type = command_type(command->kind);
+        call->meter.exempt |= !type->data || type->renews;
+    }
     meter_command(call, command);
     return call_passes(call, call_admit(call, command)) && rates_admit(call) &&
            (call->front->space_limits == NULL || space_limits_admit(call, command));

@@ -77,6 +77,7 @@ struct front {
     struct load *load;                 /* the busiest clients, users and prefixes (load.h) */
     struct timer load_timer;           /* ends its time slices */
     bool load_running;                 /* that timer is set */
+    bool rate_limited;                 /* at least one rate limit is set */
     struct rates *rates;               /* NULL until a rate limit is set (rates.h) */
     struct space_limits *space_limits; /* NULL until a space limit is set */
     struct limit_store *limit_store;   /* the limits that an operator has set; may be NULL */

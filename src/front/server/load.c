@@ -49,6 +49,14 @@ struct bytes load_prefix(struct bytes key)
     return bytes_of(key.data, (size_t)(last + 1 - key.data));
 }
 
+enum load_reach load_prefix_reach(struct bytes prefix)
+{
+    if (prefix.size < 2 || prefix.data[prefix.size - 1] != '/')
+        return LOAD_REACH_UNKNOWN;
+    return memchr(prefix.data + 1, '/', prefix.size - 2) != NULL ? LOAD_REACH_ALL
+                                                                 : LOAD_REACH_LEVEL;
+}
+
 /* --- Rows ------------------------------------------------------------------------------------- */
 
 /* It is 0 only if all counts are. */
@@ -94,8 +102,12 @@ struct load_row *load_row(struct load_table *table, struct mem *mem, uint64_t ha
         if (set[used]->hash == hash)
             return set[used];
     }
-    struct load_row *row =
-        used < SET_ROWS ? (set[used] = mem_alloc(mem, sizeof *row)) : evict(table, set);
+    if (used < SET_ROWS) {
+        set[used] = mem_alloc(mem, sizeof **set);
+        set[used]->next = table->first;
+        table->first = set[used];
+    }
+    struct load_row *row = used < SET_ROWS ? set[used] : evict(table, set);
     if (row == NULL)
         return &table->evicted;
     memset(row, 0, offsetof(struct load_row, name));
@@ -122,7 +134,7 @@ void load_start(struct load *load, uint64_t now_ms)
 
 static bool rotate_row(struct load_row *row)
 {
-    if (row == NULL || weight(row) == 0)
+    if (weight(row) == 0)
         return false;
     row->past_weight = weight(row) - slice_weight(row->slices[LOAD_SLICES - 1]);
     memmove(row->slices[1], row->slices[0], sizeof row->slices - sizeof row->slices[0]);
@@ -136,8 +148,8 @@ bool load_rotate(struct load *load, uint64_t now_ms)
     bool counts = false;
     for (size_t t = 0; t < COUNT_OF(tables); t++) {
         counts |= rotate_row(&tables[t]->evicted);
-        for (size_t i = 0; i < LOAD_ROWS; i++)
-            counts |= rotate_row(tables[t]->rows[i]);
+        for (struct load_row *row = tables[t]->first; row != NULL; row = row->next)
+            counts |= rotate_row(row);
     }
     for (size_t slice = LOAD_SLICES - 1; slice > 0; slice--)
         load->slices_began_ms[slice] = load->slices_began_ms[slice - 1];
@@ -170,9 +182,9 @@ static int by_weight(const void *a, const void *b)
 size_t load_busiest(const struct load_table *table, const struct load_row *ret_rows[LOAD_ROWS])
 {
     size_t count = 0;
-    for (size_t i = 0; i < LOAD_ROWS; i++) {
-        if (table->rows[i] != NULL && weight(table->rows[i]) > 0)
-            ret_rows[count++] = table->rows[i];
+    for (const struct load_row *row = table->first; row != NULL; row = row->next) {
+        if (weight(row) > 0)
+            ret_rows[count++] = row;
     }
     qsort((void *)ret_rows, count, sizeof(struct load_row *), by_weight);
     return count;
@@ -181,9 +193,7 @@ size_t load_busiest(const struct load_table *table, const struct load_row *ret_r
 struct load_row load_total(const struct load_table *table)
 {
     struct load_row total = table->evicted;
-    for (size_t i = 0; i < LOAD_ROWS; i++) {
-        if (table->rows[i] != NULL)
-            add_counts(&total, table->rows[i]);
-    }
+    for (const struct load_row *row = table->first; row != NULL; row = row->next)
+        add_counts(&total, row);
     return total;
 }

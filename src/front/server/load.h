@@ -38,17 +38,27 @@ struct load_name {
     uint8_t data[LOAD_NAME_MAX];
 };
 
+/* Which keys that begin with a prefix are certain to be counted under it. */
+enum load_reach {
+    LOAD_REACH_UNKNOWN,
+    LOAD_REACH_LEVEL, /* those without a further "/" */
+    LOAD_REACH_ALL,
+};
+
 /* A pointer to a row stays valid, but the row may be given to another name: compare `hash`. */
 struct load_row {
     uint64_t hash;
     uint64_t slices[LOAD_SLICES][LOAD_COUNTS]; /* the current one first */
     uint64_t past_weight;                      /* of the others */
     enum load_protocol protocol;
+    enum load_reach reach; /* of a prefix */
     struct load_name name;
     struct load_name user;
+    struct load_row *next; /* in its table */
 };
 
 struct load_table {
+    struct load_row *first;           /* of a list of all rows */
     struct load_row *rows[LOAD_ROWS]; /* allocated on first use */
     struct load_row evicted;          /* the counts of the names that have no row */
     uint64_t draws;                   /* of random numbers */
@@ -88,6 +98,24 @@ void load_release(struct load *load, struct mem *mem);
  * second level that ends with a digit is probably an ID, and is left out. A key without levels is
  * cut at its first digit. */
 struct bytes load_prefix(struct bytes key);
+enum load_reach load_prefix_reach(struct bytes prefix);
+
+/* A shortcut for load_prefix. False: the key may have another prefix than the row's name. */
+static inline bool load_covers(const struct load_row *row, struct bytes key)
+{
+    size_t size = row->name.size;
+    return row->reach != LOAD_REACH_UNKNOWN && key.size >= size &&
+           memcmp(key.data, row->name.data, size) == 0 &&
+           (row->reach == LOAD_REACH_ALL || memchr(key.data + size, '/', key.size - size) == NULL);
+}
+
+static inline void load_add(struct load_row *row, enum load_count count, uint64_t amount,
+                            uint64_t write_bytes)
+{
+    row->slices[0][count] += amount;
+    row->slices[0][LOAD_WRITE_BYTES] += write_bytes;
+}
+
 /* Finds or adds a row. A name that gets none is counted in table->evicted. */
 struct load_row *load_row(struct load_table *table, struct mem *mem, uint64_t hash,
                           struct bytes name, struct bytes user);

@@ -31,21 +31,30 @@ uint64_t meters_window_ms(const struct front *front)
 
 /* --- Keys ------------------------------------------------------------------------------------- */
 
+static NOINLINE void find_prefix(struct call *call, struct meter *meter, enum load_protocol model)
+{
+    struct bytes prefix = load_prefix(bytes_of(meter->key, meter->key_size));
+    meter->prefix = NULL;
+    if (prefix.size == 0)
+        return;
+    struct load_row *row = load_row(&call->front->load->prefixes, call->front->mem,
+                                    hash_bytes(model, prefix), prefix, BYTES_EMPTY);
+    row->protocol = model;
+    row->reach = load_prefix_reach(load_name_bytes(&row->name));
+    meter->prefix = call->stream.session->prefix_row = row;
+    meter->prefix_hash = row->hash;
+}
+
 void meter_key(struct call *call, struct meter *meter, enum load_protocol model, struct bytes key)
 {
-    struct front_session *session = call->stream.session;
-    struct load_row *row = session->prefix_row;
-    meter->prefix = NULL;
-    meter->key_size = (uint8_t)min_u64(key.size, LOAD_KEY_MAX);
-    if (key.size == 0)
+    struct load_row *row = call->stream.session->prefix_row;
+    size_t size = min_u64(key.size, LOAD_KEY_MAX);
+    meter->key_size = (uint8_t)size;
+    if (size > 0)
+        memcpy(meter->key, key.data, size);
+    if (row == NULL || row->protocol != model || !load_covers(row, bytes_of(meter->key, size))) {
+        find_prefix(call, meter, model);
         return;
-    memcpy(meter->key, key.data, meter->key_size);
-    struct bytes prefix = load_prefix(key);
-    if (row == NULL || row->protocol != model || row->name.size != prefix.size ||
-        memcmp(row->name.data, prefix.data, prefix.size) != 0) {
-        row = session->prefix_row = load_row(&call->front->load->prefixes, call->front->mem,
-                                             hash_bytes(model, prefix), prefix, BYTES_EMPTY);
-        row->protocol = model;
     }
     meter->prefix = row;
     meter->prefix_hash = row->hash;
@@ -76,16 +85,18 @@ void meter_command(struct call *call, const struct command *command)
 
 /* --- Counting --------------------------------------------------------------------------------- */
 
-static inline void row_add(struct load_row *row, enum load_count count, uint64_t amount,
-                           uint64_t write_bytes)
+static inline void add_rows(struct load_row *client, const struct meter *meter,
+                            enum load_count count, uint64_t amount, uint64_t write_bytes)
 {
-    row->slices[0][count] += amount;
-    row->slices[0][LOAD_WRITE_BYTES] += write_bytes;
+    struct load_row *prefix = meter->prefix;
+    client->protocol = meter->protocol;
+    load_add(client, count, amount, write_bytes);
+    if (prefix != NULL && prefix->hash == meter->prefix_hash)
+        load_add(prefix, count, amount, write_bytes);
 }
 
-/* Finds the client's row, and adds to its user's row if it has a user. */
-static struct load_row *find_client(struct call *call, const struct meter *meter,
-                                    enum load_count count, uint64_t amount, uint64_t write_bytes)
+static NOINLINE void find_and_add(struct call *call, const struct meter *meter,
+                                  enum load_count count, uint64_t amount, uint64_t write_bytes)
 {
     struct front *front = call->front;
     struct front_session *session = call->stream.session;
@@ -101,13 +112,13 @@ static struct load_row *find_client(struct call *call, const struct meter *meter
         struct load_row *row =
             load_row(&front->load->users, front->mem, user_hash, user, BYTES_EMPTY);
         row->protocol = meter->protocol;
-        row_add(row, count, amount, write_bytes);
+        load_add(row, count, amount, write_bytes);
         hash = hash_fold(user_hash, hash);
     }
     if (session->client_row == NULL || session->client_row->hash != hash)
         session->client_row =
             load_row(&front->load->clients, front->mem, hash, bytes_text(session->remote), user);
-    return session->client_row;
+    add_rows(session->client_row, meter, count, amount, write_bytes);
 }
 
 static inline void add(struct call *call, const struct meter *meter, enum load_count count,
@@ -115,13 +126,11 @@ static inline void add(struct call *call, const struct meter *meter, enum load_c
 {
     const struct front_session *session = call->stream.session;
     struct load_row *client = session->client_row;
-    if (client == NULL || client->hash != session->host_hash || call->who.name.size > 0 ||
-        !call->front->load_running)
-        client = find_client(call, meter, count, amount, write_bytes);
-    client->protocol = meter->protocol;
-    row_add(client, count, amount, write_bytes);
-    if (meter->prefix != NULL && meter->prefix->hash == meter->prefix_hash)
-        row_add(meter->prefix, count, amount, write_bytes);
+    if (client != NULL && client->hash == session->host_hash && call->who.name.size == 0 &&
+        call->front->load_running)
+        add_rows(client, meter, count, amount, write_bytes);
+    else
+        find_and_add(call, meter, count, amount, write_bytes);
 }
 
 void meter_count(struct call *call, struct meter *meter)
@@ -138,9 +147,9 @@ void meter_output(struct call *call, struct meter *meter, size_t size)
     if (meter->operation == NULL)
         return;
     meter->response_bytes += size;
-    add(call, meter, LOAD_READ_BYTES, size, 0);
     if (meter->charged)
         rates_charge_read(call, size);
+    add(call, meter, LOAD_READ_BYTES, size, 0);
 }
 
 void meter_refusal(struct call *call, const struct meter *meter)
@@ -166,15 +175,25 @@ static void record_slow(struct call *call, const struct meter *meter, enum grpc_
     add(call, meter, LOAD_SLOW, 1, 0);
 }
 
-void meter_end(struct call *call, struct meter *meter, enum grpc_code code)
+static bool is_slow(const struct call *call, const struct meter *meter)
 {
-    if (meter->operation == NULL)
-        return;
-    if (!meter->counted)
-        meter_count(call, meter);
+    return !meter->waits &&
+           front_now_ns(call->front) > meter->began_ns + LOAD_SLOW_MS * MILLISECOND;
+}
+
+static NOINLINE void end_unusual(struct call *call, struct meter *meter, enum grpc_code code)
+{
+    meter_count(call, meter);
     if (meter->refused || code == GRPC_RESOURCE_EXHAUSTED)
         meter_refusal(call, meter);
-    if (!meter->waits && front_now_ns(call->front) > meter->began_ns + LOAD_SLOW_MS * MILLISECOND)
+    if (is_slow(call, meter))
         record_slow(call, meter, code);
+}
+
+void meter_end(struct call *call, struct meter *meter, enum grpc_code code)
+{
+    if (meter->operation != NULL &&
+        (!meter->counted || meter->refused || code != GRPC_OK || is_slow(call, meter)))
+        end_unusual(call, meter, code);
     meter->operation = NULL;
 }

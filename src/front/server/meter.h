@@ -8,6 +8,9 @@
 #include "front/server/load.h"
 #include "net/grpc_code.h"
 
+/* Keeps a rare path, and its stack frame, out of the code that runs for every request. */
+#define NOINLINE __attribute__((noinline))
+
 struct call;
 struct command;
 struct front;

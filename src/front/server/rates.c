@@ -126,6 +126,7 @@ void rates_set(struct front *front, const struct client_limit *limits, uint32_t 
         map_put(&rates->by_subject, hash, limit);
     }
     release_limits(&old, front->mem);
+    front->rate_limited = rates->count > 0;
     while (kept < old.count && !list_empty(&rates->delays))
         end_delay(&container_of(rates->delays.next, struct rate_delay, link)->timer);
 }
@@ -237,7 +238,7 @@ static struct excess charge(struct call *call, struct meter *meter, enum rate_ac
 void rates_charge_read(struct call *call, size_t size)
 {
     struct rate_limit *limits[2];
-    size_t count = call->front->rates != NULL ? limits_of(call, limits) : 0;
+    size_t count = call->front->rate_limited ? limits_of(call, limits) : 0;
     uint64_t now_ns = front_now_ns(call->front);
     for (size_t i = 0; i < count; i++) {
         struct rate_bucket *bucket = &limits[i]->buckets[RATE_READ_BYTES];
@@ -248,13 +249,16 @@ void rates_charge_read(struct call *call, size_t size)
 
 static bool is_limited(const struct call *call, const struct meter *meter)
 {
-    return call->front->rates != NULL && call->front->rates->count > 0 && !meter->exempt;
+    return call->front->rate_limited && !meter->exempt;
 }
 
 /* The text avoids "too many requests", after which libsynod would retry until its deadline and
  * then report a timeout instead of the limit. */
-static void refuse(struct call *call, struct excess excess)
+static NOINLINE bool admit_or_refuse(struct call *call)
 {
+    struct excess excess = charge(call, &call->meter, RATE_REFUSED);
+    if (excess.limit == NULL)
+        return true;
     char buffer[1024];
     struct text text = text_of(buffer, sizeof buffer);
     bool of_user = excess.limit->subject == SUBJECT_USER;
@@ -265,6 +269,7 @@ static void refuse(struct call *call, struct excess excess)
                " is limited to %" PRIu64 " %s per second; retry later, or see `synod limit list`",
                excess.limit->buckets[excess.kind].rate, units[excess.kind]);
     call_fail_text(call, GRPC_RESOURCE_EXHAUSTED, buffer);
+    return false;
 }
 
 bool rates_admit(struct call *call)
@@ -273,12 +278,7 @@ bool rates_admit(struct call *call)
     if (meter->counted) /* a later step of an admitted request */
         return true;
     meter_count(call, meter);
-    if (!is_limited(call, meter))
-        return true;
-    struct excess excess = charge(call, meter, RATE_REFUSED);
-    if (excess.limit != NULL)
-        refuse(call, excess);
-    return excess.limit == NULL;
+    return !is_limited(call, meter) || admit_or_refuse(call);
 }
 
 /* --- Delays ----------------------------------------------------------------------------------- */

@@ -30,6 +30,7 @@ static void prefixes_group_similar_keys(void **state)
         {"/registry/apiextensions.k8s.io/crds/a", "/registry/apiextensions.k8s.io/"},
         {"app/key", "app/"},
         {"/app/key", "/app/"},
+        {"app/users/17", "app/users/"},
         {"app/17/state", "app/"},
         {"app/a:b:c", "app/"},
         {"a:b:c", "a:b:"},
@@ -44,6 +45,12 @@ static void prefixes_group_similar_keys(void **state)
     for (size_t i = 0; i < COUNT_OF(cases); i++) {
         if (!bytes_is(load_prefix(bytes_text(cases[i][0])), cases[i][1]))
             fail_msg("the prefix of %s is not %s", cases[i][0], cases[i][1]);
+        struct load_row row = {.reach = load_prefix_reach(bytes_text(cases[i][1]))};
+        load_name_set(&row.name, bytes_text(cases[i][1]));
+        for (size_t k = 0; k < COUNT_OF(cases); k++) {
+            if (load_covers(&row, bytes_text(cases[k][0])))
+                assert_string_equal(cases[k][1], cases[i][1]);
+        }
     }
     char key[1000];
     memset(key, 'a', sizeof key);
