@@ -115,6 +115,15 @@ def protocols(member, check):
         ("/zk/", "zookeeper"): lambda: zk.pipeline(("setData", "/zk/node", value.encode(), -1), ("getData", "/zk/node", False)),
         ("config/", "consul"): lambda: (consul.request("PUT", "/v1/kv/config/a", value), consul.request("GET", "/v1/kv/config/a")),
     }
+    watch = Http(member.client_port).connection
+    watch.request("POST", "/v3/watch", json.dumps({"create_request": {"key": encoded("watched/a")}}))
+    events = watch.getresponse()
+    events.readline()
+    member.api.Put(api.PutRequest(key=b"watched/a", value=b"v" * 10000))
+    events.readline()
+    found = row(top(member)["prefixes"], "watched/")
+    check("a watch's events count as read bytes", found.get("read_bytes", 0) > found.get("write_bytes", 0) > 0, found)
+    watch.close()
     for (prefix, protocol), step in steps.items():
         for _ in range(5):
             step()
@@ -205,6 +214,8 @@ def refusals(member, check):
             client.post("/v3/kv/range", key=encoded("big"))[0], client.post("/v3/kv/range", key=encoded("k"))[0],
             client.post("/v3/kv/txn", success=[{"request_range": {"key": encoded("k")}}])[0],
             consul.request("GET", "/v1/kv/k")[0], client.put("k")[0]], [200, 429, 429, 429, 200])
+        streamed = member.api.channel.unary_stream("/etcdserverpb.KV/RangeStream")(api.RangeRequest(key=b"k").SerializeToString())
+        check.equal("so do streamed ranges", streamed.code(), grpc.StatusCode.RESOURCE_EXHAUSTED)
     with limited(member, "--write-bytes", "100", "--warn-only"):
         check.equal("a limit that only warns refuses nothing", [client.put("big", "v" * 100000)[0] for _ in range(2)], [200, 200])
         check("but is logged", "warned" in member.log_tail(20), member.log_tail())

@@ -331,6 +331,7 @@ static void call_range(struct call *call, struct bytes message)
         !call_passes(call, query_check(call, &query)))
         return;
     meter_key(call, &call->meter, LOAD_ETCD, query.range.key);
+    call->meter.waits = false; /* a streamed range can be slow too */
     if (query.serializable && call_recent(call)) {
         range_answer(call, &query); /* usually without keeping anything */
     } else {

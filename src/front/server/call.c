@@ -181,7 +181,8 @@ static void call_handle(struct call *call, struct bytes message)
     struct front *front = handler_enter(call);
     if (call_method(call)->message != NULL)
         call_method(call)->message(call, message);
-    if (call_method(call)->stream) /* others are counted when they end, at the latest */
+    /* Calls that do not stay open for events are counted when they end, at the latest. */
+    if (call_method(call)->duplex || (call_method(call)->stream && call_method(call)->waits))
         meter_count(call, &call->meter);
     handler_leave(front);
 }
