@@ -8,11 +8,10 @@ import contextlib
 import threading
 import time
 
-import grpc
-
 import cluster
 import consul_cluster
 import etcd_api as api
+import grpc
 import jute
 import resp
 
@@ -120,7 +119,8 @@ def flood_through(check, protocol, member, seconds):
     while held.living(observer) == [True] * 3 and time.monotonic() < end:
         time.sleep(0.5)
     check.equal(f"{protocol}: renewed leases and sessions stay", held.living(observer), [True] * 3)
-    check(f"{protocol}: the flood is served, and refused in part", sum(each.done for each in flood) > 0 < sum(each.failed for each in flood))
+    check(f"{protocol}: the flood is served, and refused in part",
+          any(each.done for each in flood) and any(each.failed for each in flood))
     for name, client in small.items():
         check(f"{protocol}: a small {name} client gets no error", client.failed == 0 and client.done > written[name],
               f"{client.failed} errors, {client.done - written[name]} writes")
