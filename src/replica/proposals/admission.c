@@ -47,7 +47,8 @@ static void on_fresh(struct request *request, enum status status, const struct r
         .kind = COMMAND_ALARM,
         .alarm = {.activate = true, .member = members_id(r, r->self), .alarm = ALARM_NO_SPACE}};
     replica_log(r, LOG_WARN,
-                "the store has reached its quota: raising the NOSPACE alarm; delete keys, compact, "
+                "the store has reached its quota: raising the NOSPACE alarm; see what "
+                "fills it with `synod top --space`, delete keys, compact, "
                 "and then disarm the alarm");
     request_init(request, request_ignore); /* the next refusal tries again */
     replica_submit(r, request, &command);
