@@ -97,6 +97,15 @@ MAINTENANCE = """
     import {endpoint} --once --endpoints {other} --json
     import zookeeper {dir}/zookeeper --log-dir none --json
 """
+LIMITS = """
+    limit set --user app --writes 500 --write-bytes 5MiB --read-bytes 50MiB --warn-only --json
+    limit set --prefix app/ --space 1GiB --replace
+    limit set --host nowhere --writes 1
+    limit list --json
+    limit sync --from m1 --json
+    limit remove --for-user app --json
+    limit remove --prefix app/
+"""
 BENCHMARKS = """
     bench put --total 5 --json
     bench get --total 5 --keys 5 --fill --json
@@ -178,6 +187,7 @@ def collect(build: Build, _recorded: set[str]) -> set[str]:
         for lines in (STREAMS, LOCKS, MAINTENANCE):
             shell.script(lines)
         waiting_commands(shell)
+        shell.script(LIMITS)
         shell.script(BENCHMARKS)
         shell.script(USERS)
         member.stop()
