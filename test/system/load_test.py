@@ -2,6 +2,7 @@
 """synod.v1.Top names the client and the prefix of a flood, and rate limits hold in all four protocols."""
 import base64
 import contextlib
+import functools
 import http.client
 import json
 import signal
@@ -189,7 +190,7 @@ def write_rates(member, check):
                 ("ZooKeeper", zookeeper, lambda: jute.Connection(member.zk_port)),
                 ("Consul", lambda client: client.request("PUT", "/v1/kv/k")[0] == 200, lambda: Http(member.consul_port))):
             time.sleep(0.2)
-            admitted_rate(name, check, [lambda step=step, client=connect(): step(client) for _ in range(8)])
+            admitted_rate(name, check, [functools.partial(step, connect()) for _ in range(8)])
 
 
 def refusals(member, check):
