@@ -5,6 +5,7 @@ import contextlib
 import functools
 import http.client
 import json
+import re
 import signal
 import subprocess
 import threading
@@ -197,6 +198,7 @@ def refusals(member, check):
     client, consul = Http(member.client_port), Http(member.consul_port)
     lease = member.api.LeaseGrant(api.LeaseGrantRequest(TTL=60)).ID
     session = json.loads(consul.request("PUT", "/v1/session/create", "{}")[1])["ID"]
+    lock = json.loads(client.post("/v3/lock/lock", name=encoded("lock"), lease=lease)[1])["key"]
     with limited(member, "--write-bytes", "100"):
         check.equal("a write larger than the bucket is admitted", client.put("big", "v" * 100000)[0], 200)
         error = member.api.Put.future(api.PutRequest(key=b"k")).exception()
@@ -204,6 +206,7 @@ def refusals(member, check):
             "synod: rate limit exceeded: host 127.0.0.1 is limited to 100 write bytes per second; "
             "retry later, or see `synod limit list`")))
         check.equal("with status 429 over HTTP", (client.put("k")[0], consul.request("PUT", "/v1/kv/k")[0]), (429, 429))
+        check.equal("a lock can be released", client.post("/v3/lock/unlock", key=lock)[0], 200)
         check("refusals are counted", row(top(member)["clients"], LOCAL).get("refused"))
         check.equal("other hosts, reads, renewals, revocations and compaction pass", [
             Http(member.client_port, "127.0.0.2").put("k")[0], client.post("/v3/kv/range", key=encoded("k"))[0],
@@ -271,7 +274,8 @@ def users(member, check):
     load = top(member, root)
     check("users are counted", row(load["users"], "app").get("refused") and row(load["clients"], "127.0.0.2").get("user") == "app", load)
     metrics = cluster.http_get(member.client_url + "/metrics")[1]
-    check("metrics name no host", "127.0.0.2" not in str(metrics))
+    check("metrics count refusals, and name no host",
+          re.search(r'rate_limited_total\{action="refused"} [1-9]', str(metrics)) and "127.0.0.2" not in str(metrics))
 
 
 def test(run):

@@ -96,6 +96,9 @@ static void call_wait(struct call *call, struct wait_spec spec, const struct wor
         LOCK_COMMAND(&command)->lease = LEASE_COMMAND(&grant)->id;
         spec.grant_ttl = LEASE_COMMAND(&grant)->ttl;
     }
+    struct bytes name = command.kind == COMMAND_LOCK ? LOCK_COMMAND(&command)->name
+                                                     : ARRIVE_COMMAND(&command)->name;
+    meter_key(call, &call->meter, LOAD_ETCD, name);
     if (!call_may_submit(call, &command) || !fits_space_limit(call, &command))
         return;
     command.who = access_who(call);
@@ -103,8 +106,6 @@ static void call_wait(struct call *call, struct wait_spec spec, const struct wor
     spec.sender = call_sender(call);
     spec.owner = call;
     spec.on_event = on_event;
-    struct bytes name = command.kind == COMMAND_LOCK ? LOCK_COMMAND(&command)->name
-                                                     : ARRIVE_COMMAND(&command)->name;
     struct waiter *waiter = call_state(call, sizeof *waiter + name.size);
     waiter->name_size = bytes_copy(waiter->name, name).size;
     waiter->wording = wording;
@@ -441,14 +442,14 @@ static void call_arrive(struct call *call, const void *message)
 
 const struct method etcd_lock_methods[] = {
     {"Lock", "/v3/lock/lock", ACCESS_ASKED, .request = call_lock, WAITING},
-    {"Unlock", "/v3/lock/unlock", ACCESS_ASKED, .request = call_unlock},
+    {"Unlock", "/v3/lock/unlock", ACCESS_ASKED, .unlimited = true, .request = call_unlock},
     {0},
 };
 
 const struct method election_methods[] = {
     {"Campaign", "/v3/election/campaign", ACCESS_ASKED, .request = call_campaign, WAITING},
     {"Proclaim", "/v3/election/proclaim", ACCESS_ASKED, .request = call_proclaim},
-    {"Resign", "/v3/election/resign", ACCESS_ASKED, .request = call_resign},
+    {"Resign", "/v3/election/resign", ACCESS_ASKED, .unlimited = true, .request = call_resign},
     {"Leader", "/v3/election/leader", ACCESS_ASKED, .fresh = true, .request = call_observe,
      .woken = call_observe_woken, .over = call_observe_over},
     {"Observe", "/v3/election/observe", ACCESS_ASKED, .stream = true, .waits = true, .fresh = true,
@@ -461,7 +462,7 @@ const struct method lock_methods[] = {
     {"Acquire", "/synod/v1/lock/acquire", ACCESS_ASKED, .request = call_acquire, WAITING},
     {"Hold", "/synod/v1/lock/hold", ACCESS_ASKED, .stream = true, .request = call_acquire,
      .alive = call_wait_alive, WAITING},
-    {"Release", "/synod/v1/lock/release", ACCESS_ASKED, .request = call_release},
+    {"Release", "/synod/v1/lock/release", ACCESS_ASKED, .unlimited = true, .request = call_release},
     {0},
 };
 

@@ -77,4 +77,10 @@ void front_metrics_write(struct front *front, struct buffer *out)
                  front->held_bytes);
     metric_counter(out, "synod_front_calls_cut_total",
                    "Calls that ended because their clients did not read.", front->calls_cut);
+    if (front->replica == NULL)
+        return;
+    metric_counter(out, "synod_front_slow_requests_total",
+                   "Requests that took longer than 100 ms, without waiting on purpose.",
+                   front->load->slow_count);
+    rates_metrics_write(front, out);
 }
