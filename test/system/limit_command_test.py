@@ -10,6 +10,7 @@ import urllib.error
 import urllib.request
 
 import cluster
+from peer_link import checked
 
 MALFORMED = [
     ("set --host 10.0.0.1", "needs --writes"),
@@ -54,8 +55,8 @@ class Test:
     def limits(self):
         return json.loads(self.synod("limit list --json")[1].splitlines()[0])["limits"]
 
-    def post(self, route, request):
-        url = f"{self.made.members[0].client_url}/synod/v1/limits/{route}"
+    def post(self, route, request, member=None):
+        url = f"{(member or self.made.members[0]).client_url}/synod/v1/limits/{route}"
         try:
             with urllib.request.urlopen(url, json.dumps(request).encode()) as reply:
                 return reply.status, reply.read().decode()
@@ -127,6 +128,30 @@ class Test:
         self.restart(two)
         self.check.equal("sync has repaired it", [len(one["members"]) for one in self.limits()], [3, 3])
 
+    def damaged_files(self):
+        def entry(subject, name, amounts=b"\1\0\0\0"):
+            return bytes([subject, len(name)]) + name + amounts + b"\0"
+
+        member, = self.run.cluster(1, name="alone").start().members
+        magic, user, space = b"synod-limits-1\n", entry(0, b"app"), b"\0\0\0\1"
+        invalid = {"a cut entry": user[:-2], "an unknown subject": entry(255, b"a"), "an empty name": entry(0, b""),
+                   "a name beyond the end": b"\0" + b"\xff" * 9 + b"\1", "a host that is no address": entry(1, b"\0" * 100),
+                   "a huge rate": entry(0, b"a", b"\xff" * 9 + b"\1\0\0\0"), "a duplicate": user * 2,
+                   "overlapping prefixes": entry(2, b"a/b", space) + entry(2, b"a/", space),
+                   **{f"{count} prefixes": b"".join(entry(2, b"%04d" % i, space) for i in range(count)) for count in (257, 769)}}
+        files = {"no bytes": b"", "1 MiB of zeros": bytes(1 << 20), "another magic": checked(b"synod-limits-2\n" + user),
+                 **{name: checked(magic + body) for name, body in invalid.items()}, "no damage": checked(magic + user)}
+        for name, contents in files.items():
+            member.kill()
+            with open(os.path.join(member.data, "limits"), "wb") as file:
+                file.write(contents)
+            member.start()
+            cluster.wait_until("it listens", lambda: member.status(5, patient=True))
+            _, body = self.post("list", {}, member)
+            self.check.equal(f"a member starts on a file with {name}", ("damaged" in body, '"limits"' in body),
+                             (name != "no damage", name == "no damage"))
+        member.kill()
+
     def enforced(self):
         self.expect("limit set --prefix small/ --space 1000", 0)
         self.expect("put small/a " + "x" * 600, 0)
@@ -163,7 +188,7 @@ class Test:
 
 def test(run):
     made = Test(run)
-    for part in (made.changes, made.malformed, made.missed_member, made.bad_file, made.enforced, made.incidents):
+    for part in (made.changes, made.malformed, made.missed_member, made.bad_file, made.damaged_files, made.enforced, made.incidents):
         part()
     made.check.finish()
 
