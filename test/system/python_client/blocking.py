@@ -2,6 +2,7 @@
 import dataclasses
 import gc
 import inspect
+import json
 import pickle
 import threading
 
@@ -128,6 +129,12 @@ def queues(rig, db):
     queue.push("e")
     queue.take(PATIENCE).retry(3600)
     check.equal("acknowledged, rejected and postponed jobs stay away", queue.take(0), None)
+    rig.command("limit", "set", "--prefix", "full/", "--space", "1")
+    queue.push("f")
+    rig.raises("a result over a space limit is refused", synod.RefusedError,
+               lambda: queue.take(PATIENCE).ack(then=[Put("full/result", "f")]), "space limit exceeded")
+    check.equal("and is not retried", [limit["exceeded"] for limit in json.loads(rig.command("limit", "list", "--json"))["limits"]], [1])
+    rig.command("limit", "remove", "--prefix", "full/")
 
 
 def threads(rig, db):
