@@ -30,10 +30,10 @@ def top(run, member, *arguments):
     return json.loads(synod(run, member, "top", "--once", "--json", *arguments).stdout)
 
 
-def put(member, key, value=b"v", host="127.0.0.1"):
+def put(member, key, value=b"v", host="127.0.0.1", status=200):
     connection = http.client.HTTPConnection("127.0.0.1", member.client_port, timeout=30, source_address=(host, 0))
     connection.request("POST", "/v3/kv/put", json.dumps({"key": base64.b64encode(key).decode(), "value": base64.b64encode(value).decode()}))
-    assert connection.getresponse().status == 200
+    assert connection.getresponse().status == status
     connection.close()
 
 
@@ -66,12 +66,39 @@ def hostile_names(run, check, made):
 def space(run, check, member):
     check("history leads to a compaction", "synod compact now --endpoints" in synod(run, member, "top", "--space").stdout)
     put(member, HOSTILE + b"large", os.urandom(200000))
-    command = synod(run, member, "top", "--space", "--depth", "1").stdout.splitlines()[-1]
-    words = subprocess.run(["bash", "-c", 'synod() { printf "%s\\0" "$@"; }; ' + command], capture_output=True, check=True).stdout
-    check.equal("live data leads to a limit, which a shell passes on exactly", words.split(b"\0")[:6],
-                [b"limit", b"set", b"--prefix", HOSTILE, b"--space", b"1MiB"])
+    check("a nearly empty store needs no limit", "limit set" not in synod(run, member, "top", "--space").stdout)
     rows = top(run, member, "--space", "設定")["rows"]
     check("a prefix selects its keys", len(rows) == 1 and rows[0]["keys"] == 1 and rows[0]["history_bytes"] >= 20000, rows)
+
+
+def filling(run, check):
+    member, = run.cluster(1, ["--quota-backend-bytes", "1048576"], "small").start().members
+
+    def advice():
+        return synod(run, member, "top", "--space", "--depth", "1").stdout
+
+    put(member, HOSTILE + b"large", os.urandom(600000))
+    text = advice()
+    words = subprocess.run(["bash", "-c", 'synod() { printf "%s\\0" "$@"; }; ' + text.splitlines()[-1]], capture_output=True, check=True).stdout
+    check.equal("half of the quota leads to a limit, which a shell passes on exactly", words.split(b"\0")[:6],
+                [b"limit", b"set", b"--prefix", HOSTILE, b"--space", b"1MiB"])
+    check("and to no word of an alarm", "alarm" not in text, text)
+
+    def refused():
+        for i in range(4):
+            put(member, b"shared/k", bytes(900000), f"127.0.2.{i + 1}", 429)
+        return top(run, member).get("suggestion")
+    synod(run, member, "limit", "set", "--prefix", "shared/", "--space", "1")
+    check.equal("a prefix that many hosts write leads to the space view", cluster.wait_until("a suggestion", refused),
+                f"synod top --space --endpoints {member.endpoint}")
+
+    put(member, b"more", os.urandom(900000), status=429)
+    cluster.wait_until("the alarm is raised", lambda: "NOSPACE" in synod(run, member, "alarm", "list").stdout)
+    for state in ("live data", "history"):
+        text = advice()
+        check(f"under NOSPACE, {state} leads to disarming", f"Most of this is {state}" in text and "  synod alarm disarm --endpoints" in text, text)
+        synod(run, member, "del", "it's", "--prefix")
+    member.kill()
 
 
 def flood(run, check, made):
@@ -181,6 +208,7 @@ def test(run):
         check.equal(f"{flags} is a usage error", synod(run, first, "top", *flags).returncode, 2)
     hostile_names(run, check, made)
     space(run, check, first)
+    filling(run, check)
     flood(run, check, made)
     live(run, check, made)
     users(run, check, made.members[1])

@@ -1,5 +1,5 @@
 /* Finds the client, user or prefix that dominates an overloaded cluster, and writes the command
- * that limits it. */
+ * that limits or measures it. */
 #include "base/unicode.h"
 #include "cli/top/top.h"
 
@@ -128,19 +128,20 @@ void top_advise(const struct top_load *load, const struct options *options,
                kind);
     text_escaped(&reason, bytes_pb(row->load.name));
     text_print(&reason, " causes %.0f%% of the load.\n", 100 * top_load_share(load, row));
-    if (load->total.slow <= 0)
-        text_add(&reason, "For the cause, see `synod limit list` and `synod top --space`.\n");
-    text_add(&reason, row == prefix ? "To stop its growth, take SIZE from `synod top --space`:"
-                                    : "To limit it on each member:");
-    top_add_command(&command, load->poll->session, options, "limit set --");
-    if (row == user && memchr(row->load.name.data, ':', row->load.name.len) != NULL)
-        kind = "for-user"; /* --user would take the rest as a password */
-    text_add(&command, kind);
-    top_quote(&command, " ", bytes_pb(row->load.name));
-    if (row == prefix)
-        text_add(&command, " --space SIZE");
-    else
+    if (row == prefix) {
+        text_add(&reason, "To see how much space it takes:");
+        top_add_command(&command, load->poll->session, options, "top --space");
+    } else {
+        if (load->total.slow <= 0)
+            text_add(&reason, "For the cause, see `synod limit list` and `synod top --space`.\n");
+        text_add(&reason, "To limit it on each member:");
+        top_add_command(&command, load->poll->session, options, "limit set --");
+        if (row == user && memchr(row->load.name.data, ':', row->load.name.len) != NULL)
+            kind = "for-user"; /* --user would take the rest as a password */
+        text_add(&command, kind);
+        top_quote(&command, " ", bytes_pb(row->load.name));
         add_rate(&command, row);
+    }
     top_add_connection(&command, options);
     if (command.truncated || reason.truncated)
         ret_advice->reason[0] = ret_advice->command[0] = '\0';

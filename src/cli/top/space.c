@@ -19,6 +19,7 @@ static void print_json(const Synod__V1__SpaceResponse *space)
     struct json json = json_answer(space->header);
     json_u64(&json, "used_bytes", space->used_bytes);
     json_u64(&json, "quota_bytes", space->quota_bytes);
+    json_bool(&json, "no_space", space->no_space);
     json_array_begin(&json, "rows");
     for (size_t i = 0; i < space->n_rows; i++) {
         const Synod__V1__PrefixSpace *row = space->rows[i];
@@ -101,7 +102,8 @@ static void print_advice(const struct session *session, bool mostly_history,
         if (space->rows[i]->label[0] == '\0' &&
             (largest == NULL || space->rows[i]->live_bytes > largest->live_bytes))
             largest = space->rows[i];
-    if (largest == NULL)
+    bool half_full = space->quota_bytes > 0 && space->used_bytes >= space->quota_bytes / 2;
+    if (largest == NULL || !(half_full || space->no_space))
         return;
     struct bytes prefix = bytes_pb(largest->prefix);
     bool etcd = strcmp(largest->protocol, "etcd") == 0;
@@ -132,12 +134,19 @@ static void print_text(const struct session *session, const struct options *opti
                100.0 * (double)space->used_bytes / (double)space->quota_bytes);
     if (space->n_rows == 0) {
         printf(".\nNo keys found.\n");
-        return;
+    } else {
+        printf(".\nListed below: %s of live data (%s) and %s of history (%s).\n\n",
+               format_size(live).text, glyphs.live, format_size(history).text, glyphs.history);
+        print_rows(space, glyphs);
+        print_advice(session, history > live, options);
     }
-    printf(".\nListed below: %s of live data (%s) and %s of history (%s).\n\n",
-           format_size(live).text, glyphs.live, format_size(history).text, glyphs.history);
-    print_rows(space, glyphs);
-    print_advice(session, history > live, options);
+    if (space->no_space) {
+        char line[4096];
+        struct text command = text_of(line, sizeof line);
+        top_add_command(&command, session, options, "alarm disarm");
+        print_step("\nThe NOSPACE alarm is raised. After freeing space, allow writes again:",
+                   &command, options);
+    }
 }
 
 bool top_space(struct session *session, const struct options *options)

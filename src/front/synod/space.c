@@ -57,6 +57,7 @@ static void reply_rows(struct call *call, const struct measurement *m)
     }
     reply.used_bytes = m->used_bytes;
     reply.quota_bytes = front_status(call->front)->quota_bytes;
+    reply.no_space = machine_alarmed(front_machine(call->front), ALARM_NO_SPACE, 0);
     reply_now(call, &reply.base);
 }
 

@@ -39,16 +39,17 @@ function clearSpace(note = "") {
   fill($("space-note"), note);
 }
 
-function showSpace({rows = [], used_bytes = 0, quota_bytes = 0}) {
+function showSpace({rows = [], used_bytes = 0, quota_bytes = 0, no_space}) {
   spaceRows = rows.map(row => ({...row, live: +(row.live_bytes ?? 0), history: +(row.history_bytes ?? 0)}))
     .map(row => ({...row, size: row.live + row.history})).sort((a, b) => b.size - a.size);
   const [live, history] = ["live", "history"].map(kind => spaceRows.reduce((sum, row) => sum + row[kind], 0));
   const legend = (kind, bytes, text) => make("span", {}, make("i", {class: `swatch ${kind}`}), `${bytesText(bytes)} ${text}`);
   fill($("space-quota"), legend("current", live, "of live data"), legend("history", history, "of history"), make("small", {},
     `The store uses ${bytesText(used_bytes)}${+quota_bytes ? ` of its quota of ${bytesText(quota_bytes)} (${Math.round(100 * used_bytes / quota_bytes)}%)` : ""}.`));
-  showFindings($("space-advice"), !rows.length ? [] : [history > live ? {text: "Most of this is history", advice: "Discard it with `synod compact now`."}
-    : {text: "Most of this is live data", advice: "To free space, delete what is not needed and run `synod compact now`. " +
-      "To stop the growth of an etcd prefix, run `synod limit set --prefix PREFIX --space SIZE`."}]);
+  const filling = rows.length && (no_space || +quota_bytes && used_bytes >= quota_bytes / 2);
+  showFindings($("space-advice"), history > live ? [{text: "Most of this is history", advice: "Discard it with `synod compact now`."}]
+    : !filling ? [] : [{text: "Most of this is live data", advice: "To free space, delete what is not needed and run `synod compact now`. " +
+      "To limit the largest etcd prefix, use the command that `synod top --space` suggests."}]);
   fillTable($("space-rows"), rows.length ? ["Prefix", "Keys", "Live", "History"] : [], spaceRows.map(row =>
     [nameCell(spaceLink(row, {}, spaceName(row)), " ", make("small", {}, row.protocol ?? "")),
       ...[count(row.keys), bytesText(row.live), bytesText(row.history)].map(text => make("td", {}, text))]));
