@@ -126,6 +126,8 @@ def protocols(member, check):
     found = row(top(member)["prefixes"], "watched/")
     check("a watch's events count as read bytes", found.get("read_bytes", 0) > found.get("write_bytes", 0) > 0, found)
     watch.close()
+    consul.request("PUT", "/v1/txn", json.dumps([{"KV": {"Verb": "get-tree", "Key": "tree/"}}]))
+    check("a read-only Consul transaction counts under its first key", row(top(member)["prefixes"], "tree/").get("reads"))
     for (prefix, protocol), step in steps.items():
         for _ in range(5):
             step()
@@ -199,6 +201,8 @@ def refusals(member, check):
     lease = member.api.LeaseGrant(api.LeaseGrantRequest(TTL=60)).ID
     session = json.loads(consul.request("PUT", "/v1/session/create", "{}")[1])["ID"]
     lock = json.loads(client.post("/v3/lock/lock", name=encoded("lock"), lease=lease)[1])["key"]
+    assert consul.request("PUT", f"/v1/kv/lock?acquire={session}")[1].strip() == "true"
+    stale = json.loads(consul.request("PUT", "/v1/session/create", "{}")[1])["ID"]
     with limited(member, "--write-bytes", "100"):
         check.equal("a write larger than the bucket is admitted", client.put("big", "v" * 100000)[0], 200)
         error = member.api.Put.future(api.PutRequest(key=b"k")).exception()
@@ -207,6 +211,9 @@ def refusals(member, check):
             "retry later, or see `synod limit list`")))
         check.equal("with status 429 over HTTP", (client.put("k")[0], consul.request("PUT", "/v1/kv/k")[0]), (429, 429))
         check.equal("a lock can be released", client.post("/v3/lock/unlock", key=lock)[0], 200)
+        check.equal("so can a Consul lock, but none can be acquired",
+                    [consul.request("PUT", f"/v1/kv/lock?{verb}={session}")[0] for verb in ("release", "acquire")], [200, 429])
+        check.equal("the dashboard can destroy a session", client.post("/synod/v1/consul/destroy-session", id=stale)[0], 200)
         check("refusals are counted", row(top(member)["clients"], LOCAL).get("refused"))
         check.equal("other hosts, reads, renewals, revocations and compaction pass", [
             Http(member.client_port, "127.0.0.2").put("k")[0], client.post("/v3/kv/range", key=encoded("k"))[0],

@@ -307,10 +307,9 @@ void query_submit(struct query *query, enum command_kind kind, const struct cons
     if (query->has_token && front_users(call->front)->enabled)
         CONSUL_COMMAND(&command)->token_hash =
             bytes_of(query->token_hash, sizeof query->token_hash);
-    if (fields->ops_count > 0)
-        meter_key(call, &call->meter, LOAD_CONSUL, fields->ops[0].key);
-    call->meter.exempt =
-        kind == COMMAND_CONSUL_CHECK_UPDATE || kind == COMMAND_CONSUL_SESSION_DESTROY;
+    call->meter.exempt = kind == COMMAND_CONSUL_CHECK_UPDATE ||
+                         kind == COMMAND_CONSUL_SESSION_DESTROY ||
+                         (fields->ops_count == 1 && fields->ops[0].verb == CONSUL_UNLOCK);
     if (!call_may_submit(call, &command))
         return;
     query->applied = applied;

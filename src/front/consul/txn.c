@@ -156,6 +156,8 @@ static void put(struct query *query, struct decoder *body)
     }
     if (!decode_transaction(body, &txn))
         return;
+    if (txn.count > 0)
+        meter_key(query->call, &query->call->meter, LOAD_CONSUL, txn.ops[0].key);
     if (!txn.writes) {
         if (query_read_options(query))
             query_read(query);

@@ -84,6 +84,6 @@ const struct method consul_editor_methods[] = {
     {"WriteKey", "/synod/v1/consul/write-key", ACCESS_USER, .fresh = true,
      .request = call_write_key},
     {"DestroySession", "/synod/v1/consul/destroy-session", ACCESS_USER, .fresh = true,
-     .request = call_destroy_session},
+     .unlimited = true, .request = call_destroy_session},
     {0},
 };
