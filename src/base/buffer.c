@@ -32,6 +32,14 @@ struct bytes buffer_bytes(const struct buffer *buffer)
     return bytes_of(buffer->data, buffer->size);
 }
 
+/* Not inlined, so that the usual case of buffer_extend saves no registers. */
+__attribute__((noinline)) static void grow(struct buffer *buffer, size_t needed)
+{
+    size_t capacity = max_u64(needed, buffer->capacity < 256 ? 256 : buffer->capacity * 2);
+    buffer->data = mem_resize(buffer->mem, buffer->data, buffer->capacity, capacity);
+    buffer->capacity = capacity;
+}
+
 uint8_t *buffer_extend(struct buffer *buffer, size_t size)
 {
     if (buffer->failed || size > buffer->limit - buffer->size) {
@@ -39,11 +47,8 @@ uint8_t *buffer_extend(struct buffer *buffer, size_t size)
         return NULL;
     }
     size_t needed = buffer->size + size;
-    if (needed > buffer->capacity || buffer->data == NULL) {
-        size_t capacity = max_u64(needed, buffer->capacity < 256 ? 256 : buffer->capacity * 2);
-        buffer->data = mem_resize(buffer->mem, buffer->data, buffer->capacity, capacity);
-        buffer->capacity = capacity;
-    }
+    if (needed > buffer->capacity || buffer->data == NULL)
+        grow(buffer, needed);
     uint8_t *at = buffer->data + buffer->size;
     buffer->size = needed;
     return at;

@@ -16,6 +16,7 @@ import time
 import unicodedata
 
 import cluster
+from proxy import Proxy
 
 HOSTILE = b"it's \x1b[2J\xe2\x80\xae\xff$(id)/"
 WIDE = "設定設定/".encode()
@@ -189,6 +190,26 @@ def live(run, check, made):
     writer.kill()
 
 
+def after_a_limit(run, check):
+    member, = run.cluster(1, ["--quota-backend-bytes", str(16 << 20)], "limited").start().members
+    for i in range(15):
+        put(member, b"logs/%d" % i, os.urandom(1 << 20))
+    text = synod(run, member, "top", "--space").stdout
+    check("the suggested limit leaves a quarter of the quota free", "--prefix logs/ --space 12MiB" in text, text)
+    check("a limit above the quota gets a warning", "quota" in synod(run, member, "limit", "set", "--prefix", "a", "--space", "1GiB").stderr)
+    synod(run, member, "limit", "set", "--host", "127.0.2.1", "--write-bytes", "1")
+    put(member, b"k", bytes(1000), "127.0.2.1")
+
+    def refused():
+        put(member, b"k", bytes(900000), "127.0.2.1", 429)
+        report = top(run, member)
+        return all(row["host"] == "127.0.2.1" or row["writes"] == 0 for row in report["clients"]) and report.get("suggestion")
+    check.equal("a limited client gets no second limit", cluster.wait_until("a suggestion", refused),
+                f"synod limit list --endpoints {member.endpoint}")
+    through = Proxy(run, [member.endpoint]).start()
+    check.equal("a proxy leads to the members", [m.get("error") for m in top(run, through)["members"]], [None])
+
+
 def users(run, check, member):
     for line in ("user add root:r", "role add root", "user grant root root", "user add app:a", "auth enable"):
         cluster.wait_until(line, lambda line=line: synod(run, member, *line.split()).returncode == 0)
@@ -209,6 +230,7 @@ def test(run):
     hostile_names(run, check, made)
     space(run, check, first)
     filling(run, check)
+    after_a_limit(run, check)
     flood(run, check, made)
     live(run, check, made)
     users(run, check, made.members[1])

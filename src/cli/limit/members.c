@@ -14,18 +14,6 @@ static int by_name(const void *a, const void *b)
                       ((const struct roster_member *)b)->name);
 }
 
-static enum exit_code log_in(struct session *session)
-{
-    enum exit_code code = session_login(session);
-    if (code != EXIT_CODE_OK)
-        session_print_error(session, &session->rpc.status);
-    if (code == EXIT_CODE_UNREACHABLE)
-        fputs("Logging in with a password needs a quorum. Without one, use a client certificate "
-              "for root (--cert, --key).\n",
-              stderr);
-    return code;
-}
-
 /* The status document lists the members' own addresses, even if a proxy forwards it. */
 static enum exit_code find_members(struct roster *roster)
 {
@@ -82,13 +70,6 @@ static void take_response(struct roster *roster, struct target *target)
     }
 }
 
-/* A missing login is INVALID_ARGUMENT too, with one of etcd's texts. */
-static bool is_invalid(const struct grpc_status *status)
-{
-    return status->code == GRPC_INVALID_ARGUMENT &&
-           bytes_begin(bytes_text(status->message), bytes_text(OWN_ERROR));
-}
-
 static void explain(struct roster_member *member, const struct target *target)
 {
     const struct grpc_status *status = &target->rpc.status;
@@ -98,14 +79,12 @@ static void explain(struct roster_member *member, const struct target *target)
     else if (status->code == GRPC_OK)
         text_print(&error, "another server responds at %s; add the member's address to --endpoints",
                    target->endpoint->text);
-    else if (status->code == GRPC_PERMISSION_DENIED || status->code == GRPC_INVALID_ARGUMENT)
-        text_print(&error, "%s; log in with --user root:PASSWORD", status->message);
     else
         text_add(&error, status->message);
 }
 
 /* Calls the first `listed` endpoints of the session, and the members' own. Returns the status of a
- * member that found the request invalid; otherwise its code is GRPC_OK. */
+ * member that rejected the request or the user; otherwise its code is GRPC_OK. */
 static struct grpc_status call_all(struct roster *roster, const struct rpc_method *method,
                                    const ProtobufCMessage *request, size_t listed)
 {
@@ -127,7 +106,7 @@ static struct grpc_status call_all(struct roster *roster, const struct rpc_metho
     for (size_t i = 0; i < count + listed; i++) {
         const struct grpc_status *status = &targets[i].rpc.status;
         take_response(roster, &targets[i]);
-        if (is_invalid(status))
+        if (status->code == GRPC_INVALID_ARGUMENT || status->code == GRPC_PERMISSION_DENIED)
             rejection = *status;
         if (i >= count)
             continue;
@@ -143,13 +122,19 @@ enum exit_code roster_open(struct roster *roster, const struct rpc_method *metho
                            const ProtobufCMessage *request)
 {
     struct session *session = roster->session;
-    enum exit_code code = log_in(session);
+    enum exit_code code = session_login_or_explain(session);
     if (code != EXIT_CODE_OK || (code = find_members(roster)) != EXIT_CODE_OK)
         return code;
     session_resolve(session);
     struct grpc_status rejection = call_all(roster, method, request, session->endpoints_count);
     if (rejection.code == GRPC_OK)
         return EXIT_CODE_OK;
+    /* A missing login is INVALID_ARGUMENT too, with one of etcd's texts. */
+    if (!bytes_begin(bytes_text(rejection.message), bytes_text(OWN_ERROR))) {
+        print_safely(stderr, "synod limit: %s; log in with --user root:PASSWORD\n",
+                     rejection.message);
+        return EXIT_CODE_FAILED;
+    }
     print_safely(stderr, "synod limit: %s\n", rejection.message + strlen(OWN_ERROR));
     return EXIT_CODE_USAGE;
 }

@@ -280,6 +280,18 @@ enum exit_code session_login(struct session *session)
     return code;
 }
 
+enum exit_code session_login_or_explain(struct session *session)
+{
+    enum exit_code code = session_login(session);
+    if (code != EXIT_CODE_OK)
+        session_print_error(session, &session->rpc.status);
+    if (code == EXIT_CODE_UNREACHABLE)
+        fputs("Logging in with a password needs a quorum. Without one, use a client certificate "
+              "for root (--cert, --key).\n",
+              stderr);
+    return code;
+}
+
 struct synod_task *session_start(struct session *session, const struct rpc_method *method,
                                  const ProtobufCMessage *request, unsigned flags)
 {

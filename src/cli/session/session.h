@@ -94,6 +94,8 @@ void session_release(struct session *session);
 /* Gets an auth token for the command's own connections, if a user is set. On failure the status is
  * in session->rpc.status. */
 enum exit_code session_login(struct session *session);
+/* The same for a command that needs no quorum otherwise. Prints the error. */
+enum exit_code session_login_or_explain(struct session *session);
 /* Runs the loop until the task has its next reply. */
 const struct synod_reply *session_wait(struct session *session, struct synod_task *task);
 /* Puts a reply's status into session->rpc.status, and returns its exit code. */

@@ -131,10 +131,15 @@ void top_advise(const struct top_load *load, const struct options *options,
     if (row == prefix) {
         text_add(&reason, "To see how much space it takes:");
         top_add_command(&command, load->poll->session, options, "top --space");
+    } else if (row->load.limited && row->load.refused > 0) {
+        text_add(&reason, "It exceeds its rate limit, so the load includes refused requests.\n"
+                          "To see the limit:");
+        top_add_command(&command, load->poll->session, options, "limit list");
     } else {
         if (load->total.slow <= 0)
             text_add(&reason, "For the cause, see `synod limit list` and `synod top --space`.\n");
-        text_add(&reason, "To limit it on each member:");
+        text_print(&reason,
+                   "To limit %s on each member:", row == user ? "it" : "all programs of that host");
         top_add_command(&command, load->poll->session, options, "limit set --");
         if (row == user && memchr(row->load.name.data, ':', row->load.name.len) != NULL)
             kind = "for-user"; /* --user would take the rest as a password */

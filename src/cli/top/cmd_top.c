@@ -57,8 +57,8 @@ static enum exit_code explain(const struct session *session, const struct grpc_s
         fprintf(stderr, "synod top: authentication is enabled, and only a user with the root role "
                         "may see clients and keys; add --user root\n");
     else if (status->code == GRPC_UNIMPLEMENTED)
-        fprintf(stderr, "synod top: this endpoint runs an older version of Synod, or etcd; choose "
-                        "an upgraded member with --endpoints\n");
+        fprintf(stderr, "synod top: this endpoint is a proxy, or runs an older version of Synod or "
+                        "etcd; choose an upgraded member with --endpoints\n");
     else
         session_print_error(session, status);
     return session_exit_code(status);
@@ -162,11 +162,9 @@ static enum exit_code top(struct session *session, const struct options *options
         return usage_error(options, "give only one of --by, --slow and --space");
     if (!space && (options->arguments_count > 0 || options_given(options, "depth")))
         return usage_error(options, "PREFIX and --depth require --space");
-    enum exit_code code = session_login(session);
-    if (code != EXIT_CODE_OK) {
-        session_print_error(session, &session->rpc.status);
+    enum exit_code code = session_login_or_explain(session);
+    if (code != EXIT_CODE_OK)
         return code;
-    }
     if (space)
         return top_space(session, options) ? EXIT_CODE_OK : explain(session, &session->rpc.status);
     top_poll_open(&poll, session);

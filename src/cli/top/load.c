@@ -23,6 +23,7 @@ static void add_rates(Synod__V1__Load *sum, const Synod__V1__Load *more)
     sum->write_bytes += more->write_bytes;
     sum->refused += more->refused;
     sum->slow += more->slow;
+    sum->limited |= more->limited;
 }
 
 /* Each protocol has its own keys, so equal prefixes of two protocols are two rows. */

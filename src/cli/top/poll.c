@@ -153,7 +153,9 @@ static struct top_source *source_of(struct top_poll *poll, const json_t *member,
     struct grpc_endpoint endpoint;
     char error[400];
     for (size_t i = 0; i < poll->session->endpoints_count; i++) {
-        if (is_member(poll, &poll->sources[i], id_of(member, "id"))) {
+        /* A proxy forwards a member's status, but not its load. */
+        if (poll->sources[i].status.code != GRPC_UNIMPLEMENTED &&
+            is_member(poll, &poll->sources[i], id_of(member, "id"))) {
             source_close(own);
             return &poll->sources[i];
         }

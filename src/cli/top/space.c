@@ -86,6 +86,20 @@ static void print_step(const char *reason, struct text *command, const struct op
         printf("%s\n  %s\n", reason, command->data);
 }
 
+/* The row's uncompressed size, or less if that is needed to keep the live data within 75% of the
+ * quota. The rest is for history and for other prefixes to grow. */
+static uint64_t fitting_size(const Synod__V1__SpaceResponse *space,
+                             const Synod__V1__PrefixSpace *row)
+{
+    uint64_t live = space->used_bytes;
+    for (size_t i = 0; i < space->n_rows; i++)
+        live -= min_u64(live, space->rows[i]->history_bytes);
+    uint64_t excess = live - min_u64(live, space->quota_bytes / 4 * 3);
+    /* One prefix of many is not cut to nothing. */
+    double cut = (double)min_u64(excess, row->live_bytes / 2) / (double)max_u64(row->live_bytes, 1);
+    return (uint64_t)((double)row->uncompressed_bytes * (1 - cut));
+}
+
 static void print_advice(const struct session *session, bool mostly_history,
                          const struct options *options)
 {
@@ -113,8 +127,8 @@ static void print_advice(const struct session *session, bool mostly_history,
         return;
     top_add_command(&command, session, options, "limit set --prefix");
     top_quote(&command, " ", prefix);
-    text_print(&command, " --space %" PRIu64 "MiB", (largest->uncompressed_bytes >> 20) + 1);
-    print_step("To stop the growth of the largest prefix:", &command, options);
+    text_print(&command, " --space %" PRIu64 "MiB", (fitting_size(space, largest) >> 20) + 1);
+    print_step("To keep the largest prefix from filling the store:", &command, options);
 }
 
 static void print_text(const struct session *session, const struct options *options)

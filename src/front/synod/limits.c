@@ -182,6 +182,9 @@ static void call_set(struct call *call, const void *message)
     struct change *change = commit(call, limits, count, limit);
     if (limit.subject == SUBJECT_USER)
         change->warning = user_warning(front_users(call->front), limit.name);
+    uint64_t quota = front_status(call->front)->quota_bytes;
+    if (quota != 0 && limit.space > quota)
+        change->warning = "this is more than the quota, so the store may be full first";
 }
 
 /* It saves even if nothing changes, because an earlier attempt may have failed to. */

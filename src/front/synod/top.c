@@ -1,4 +1,5 @@
 /* The service synod.v1.Top, which reports this member's load (front/server/load.h). */
+#include "front/server/rates.h"
 #include "front/synod/internal.h"
 
 #define ROWS_DEFAULT 100U
@@ -60,6 +61,16 @@ static Synod__V1__SlowRequest **list_slow(struct arena *arena, const struct load
     return list;
 }
 
+static void mark_limited(const struct front *front, enum limit_subject subject,
+                         Synod__V1__Load **list, size_t count)
+{
+    for (size_t i = 0; i < count; i++) {
+        struct client_limit limit = {subject,
+                                     .name = bytes_of(list[i]->name.data, list[i]->name.len)};
+        list[i]->limited = rates_exceeded(front, &limit) > 0;
+    }
+}
+
 static struct bytes own_name(struct front *front)
 {
     uint32_t count;
@@ -87,6 +98,8 @@ static void call_load(struct call *call, const void *message)
     describe_rates(response.total, &total, window_ms);
     response.clients = list_busiest(arena, &load->clients, limit, window_ms, &response.n_clients);
     response.users = list_busiest(arena, &load->users, limit, window_ms, &response.n_users);
+    mark_limited(call->front, SUBJECT_HOST, response.clients, response.n_clients);
+    mark_limited(call->front, SUBJECT_USER, response.users, response.n_users);
     response.prefixes =
         list_busiest(arena, &load->prefixes, limit, window_ms, &response.n_prefixes);
     response.slow = list_slow(arena, load, limit, &response.n_slow);

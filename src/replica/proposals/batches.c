@@ -144,7 +144,8 @@ static void close_batch(struct replica *r)
 
 /* Encodes a command into the open batch; `request` may be NULL. Returns the bytes that compression
  * saved. All limits count them, so what is accepted does not depend on how well it compresses. */
-static size_t open_encode(struct replica *r, struct request *request, const struct command *command)
+static inline size_t open_encode(struct replica *r, struct request *request,
+                                 const struct command *command)
 {
     struct command asked = *command;
     if (request != NULL && request->who != NULL)
@@ -181,8 +182,8 @@ static bool open_encode_all(struct replica *r, struct request *const *requests,
     return true;
 }
 
-static struct write_summary summarize(struct replica *r, const struct command *commands,
-                                      uint32_t count, bool large)
+static inline struct write_summary summarize(struct replica *r, const struct command *commands,
+                                             uint32_t count, bool large)
 {
     struct write_summary summary = {.count = count, .large = large};
     summary.copies = operation_copies(machine_store(r->machine), commands, count);
@@ -214,7 +215,7 @@ static bool open_is_full(const struct proposals *p, const struct write_summary *
 }
 
 /* Encodes a TICK, if the write is the first in the open batch that needs one. */
-static bool open_encode_tick(struct proposals *p, const struct write_summary *summary)
+static inline bool open_encode_tick(struct proposals *p, const struct write_summary *summary)
 {
     size_t before = p->open.size;
     if (!summary->timed || p->timed == p->sequence_next)
@@ -225,7 +226,7 @@ static bool open_encode_tick(struct proposals *p, const struct write_summary *su
 }
 
 /* Accounts for a write that is now in the open batch. Returns the index of its first command. */
-static uint32_t open_note(struct replica *r, const struct write_summary *summary, bool tick)
+static inline uint32_t open_note(struct replica *r, const struct write_summary *summary, bool tick)
 {
     struct proposals *p = &r->proposals;
     if (p->open_count == 0)
