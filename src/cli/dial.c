@@ -53,7 +53,7 @@ static void on_closed(struct net_stream *stream);
 static void dial_next(struct dial *dial)
 {
     static const struct net_events events = {on_buffer,   on_read, on_writable,
-                                             on_writable, on_lost, on_closed};
+                                             on_writable, on_lost, .closed = on_closed};
     dial->stream = (struct net_stream){0};
     dial->open = true;
     dial->redialling = false;

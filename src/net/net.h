@@ -47,6 +47,9 @@ struct net_events {
     void (*lost)(struct net_stream *stream, int error);
     /* Follows net_stream_close. The stream's memory may now be freed. */
     void (*closed)(struct net_stream *stream);
+    /* After this many bytes in one loop iteration, the rest waits for the next. 0: up to 32 reads.
+     */
+    uint32_t burst_max;
 };
 
 /* Embedded in its owner, which the callbacks find with container_of. */
@@ -60,6 +63,7 @@ struct net_stream {
     } request;
     struct buffer rest;    /* the unsent part of a write, if it was copied */
     struct secure *secure; /* the TLS state; NULL: plain */
+    uint32_t burst;        /* bytes that were read without a pause */
     bool writing;
     bool answered; /* outgoing: the server has accepted, but TLS may not be ready */
     bool detached; /* no descriptor: a test feeds the owner and takes the output */

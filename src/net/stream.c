@@ -112,18 +112,25 @@ static void on_buffer(uv_handle_t *handle, size_t suggested, uv_buf_t *ret_buffe
 {
     struct net_stream *stream = handle->data;
     (void)suggested;
-    *ret_buffer = stream->secure != NULL ? secure_buffer(stream) : stream->events->buffer(stream);
+    if (stream->events->burst_max != 0 && stream->burst >= stream->events->burst_max)
+        *ret_buffer = uv_buf_init(NULL, 0);
+    else if (stream->secure != NULL)
+        *ret_buffer = secure_buffer(stream);
+    else
+        *ret_buffer = stream->events->buffer(stream);
 }
 
 static void on_read(uv_stream_t *handle, ssize_t size, const uv_buf_t *buffer)
 {
     struct net_stream *stream = handle->data;
     struct bytes bytes = bytes_of(buffer->base, size > 0 ? (size_t)size : 0);
+    /* libuv reads again at once only if it has filled the buffer. */
+    stream->burst = size > 0 && bytes.size == buffer->len ? stream->burst + (uint32_t)size : 0;
     if (size > 0 && stream->secure != NULL)
         secure_input(stream, bytes);
     else if (size > 0)
         stream->events->read(stream, bytes);
-    else if (size < 0 && size != UV_ENOBUFS) /* secure_buffer has postponed the read */
+    else if (size < 0 && size != UV_ENOBUFS) /* on_buffer has postponed the read */
         stream_lost(stream, (int)size);
 }
 

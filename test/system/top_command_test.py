@@ -203,7 +203,7 @@ def after_a_limit(run, check):
     def refused():
         put(member, b"k", bytes(900000), "127.0.2.1", 429)
         report = top(run, member)
-        return all(row["host"] == "127.0.2.1" or row["writes"] == 0 for row in report["clients"]) and report.get("suggestion")
+        return all(row["name"] == "127.0.2.1" or row["writes"] == 0 for row in report["clients"]) and report.get("suggestion")
     check.equal("a limited client gets no second limit", cluster.wait_until("a suggestion", refused),
                 f"synod limit list --endpoints {member.endpoint}")
     through = Proxy(run, [member.endpoint]).start()

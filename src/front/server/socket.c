@@ -4,6 +4,8 @@
  * kernel did not take at once is copied, so an idle connection has no buffers. */
 #include "front/server/call.h"
 
+/* A write takes several loop iterations, so a flood of uploads must not make each of them long. */
+#define READ_BURST_MAX (128U * 1024)
 #define KEEPALIVE_S 60
 #define WRITE_STALL_MS 60000
 #define PROBES_MAX 16u    /* connections beyond the limit, so that health checks still answer */
@@ -307,7 +309,8 @@ void front_socket_flush(struct front_socket *socket)
 
 /* --- Opening and stopping ---------------------------------------------------------------------*/
 
-static const struct net_events events = {.buffer = on_buffer,
+static const struct net_events events = {.burst_max = READ_BURST_MAX,
+                                         .buffer = on_buffer,
                                          .read = on_read,
                                          .written = on_written,
                                          .lost = on_lost,

@@ -109,7 +109,7 @@ static void on_closed(struct net_stream *stream);
 static void connect_next(struct http_client *client)
 {
     static const struct net_events events = {on_buffer, on_read, on_connected,
-                                             NULL,      on_lost, on_closed};
+                                             NULL,      on_lost, .closed = on_closed};
     struct net_address named = client->address;
     if (client->server_name != NULL)
         snprintf(named.host, sizeof named.host, "%s", client->server_name);

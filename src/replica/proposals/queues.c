@@ -157,8 +157,9 @@ bool queues_evict(struct write_queues *q, struct sender sender, uint64_t size)
         own_queue != NULL ? own_queue->parent : map_get(&q->accounts, sender.account);
     struct flow *account = largest_child(&q->root);
     struct flow *queue = largest_child(account);
-    if (own == account ? bytes_in(own_queue) + size >= queue->bytes
-                       : bytes_in(own) + size >= account->bytes)
+    /* Flows of similar size do not evict each other, because that only wastes the encoding. */
+    if (own == account ? 2 * bytes_in(own_queue) + size >= queue->bytes
+                       : 2 * bytes_in(own) + size >= account->bytes)
         return false;
     struct queued_write *write = container_of(queue->writes.prev, struct queued_write, link);
     if (!list_empty(&write->requests))

@@ -73,8 +73,9 @@ struct queued_write *queues_next(struct write_queues *q);
 void queues_take(struct write_queues *q, struct queued_write *write);
 
 /* Frees space for about `size` bytes from `sender`: drops the newest write in the longest queue of
- * the largest account. False if that would be the sender's new write itself. The dropped write's
- * requests fail in the next queues_expire, so that no callback runs inside another client's call.
+ * the largest account. False if the sender has about half as much queued, or more. The dropped
+ * write's requests fail in the next queues_expire, so that no callback runs inside another client's
+ * call.
  */
 bool queues_evict(struct write_queues *q, struct sender sender, uint64_t size);
 /* True until the sender has been told of an eviction. Its later writes must be refused too, or one
