@@ -16,6 +16,7 @@ import time
 import unicodedata
 
 import cluster
+
 from proxy import Proxy
 
 HOSTILE = b"it's \x1b[2J\xe2\x80\xae\xff$(id)/"
@@ -80,7 +81,8 @@ def filling(run, check):
 
     put(member, HOSTILE + b"large", os.urandom(600000))
     text = advice()
-    words = subprocess.run(["bash", "-c", 'synod() { printf "%s\\0" "$@"; }; ' + text.splitlines()[-1]], capture_output=True, check=True).stdout
+    words = subprocess.run(["bash", "-c", 'synod() { printf "%s\\0" "$@"; }; ' + text.splitlines()[-1]],
+                           capture_output=True, check=True).stdout
     check.equal("half of the quota leads to a limit, which a shell passes on exactly", words.split(b"\0")[:6],
                 [b"limit", b"set", b"--prefix", HOSTILE, b"--space", b"1MiB"])
     check("and to no word of an alarm", "alarm" not in text, text)
@@ -97,7 +99,8 @@ def filling(run, check):
     cluster.wait_until("the alarm is raised", lambda: "NOSPACE" in synod(run, member, "alarm", "list").stdout)
     for state in ("live data", "history"):
         text = advice()
-        check(f"under NOSPACE, {state} leads to disarming", f"Most of this is {state}" in text and "  synod alarm disarm --endpoints" in text, text)
+        check(f"under NOSPACE, {state} leads to disarming",
+              f"Most of this is {state}" in text and "  synod alarm disarm --endpoints" in text, text)
         synod(run, member, "del", "it's", "--prefix")
     member.kill()
 
@@ -196,7 +199,8 @@ def after_a_limit(run, check):
         put(member, b"logs/%d" % i, os.urandom(1 << 20))
     text = synod(run, member, "top", "--space").stdout
     check("the suggested limit leaves a quarter of the quota free", "--prefix logs/ --space 12MiB" in text, text)
-    check("a limit above the quota gets a warning", "quota" in synod(run, member, "limit", "set", "--prefix", "a", "--space", "1GiB").stderr)
+    check("a limit above the quota gets a warning",
+          "quota" in synod(run, member, "limit", "set", "--prefix", "a", "--space", "1GiB").stderr)
     synod(run, member, "limit", "set", "--host", "127.0.2.1", "--write-bytes", "1")
     put(member, b"k", bytes(1000), "127.0.2.1")
 
