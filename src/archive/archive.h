@@ -1,0 +1,171 @@
+/* An archive of a cluster's committed log (README.md, doc/formats/archive.md).
+ *
+ * A *history* is an unbroken run of slots, stored as a chain of numbered *chunks*. A *base* is a
+ * snapshot, stored in pieces. The chain also holds the history's *catalog*, which lists its bases.
+ * So every change is the creation of the next chunk, and of two writers only one succeeds.
+ *
+ * All calls block. A function that fails has written the cause to `error`. Times are milliseconds
+ * since 1970, on the archiver's clock. */
+#ifndef SYNOD_ARCHIVE_ARCHIVE_H
+#define SYNOD_ARCHIVE_ARCHIVE_H
+
+#include "archive/bucket/bucket.h"
+
+#define ARCHIVE_KEY_SIZE 32U
+#define ARCHIVE_HASH_SIZE 32U
+#define ARCHIVE_HISTORIES_MAX 4096U
+#define ARCHIVE_BASES_MAX 1024U /* in one history */
+#define ARCHIVE_PIECE_SIZE ((size_t)16 * 1024 * 1024)
+/* A chunk should be written at this size or number of entries. One entry more always fits. */
+#define ARCHIVE_CHUNK_SIZE ((size_t)8 * 1024 * 1024)
+#define ARCHIVE_CHUNK_ENTRIES 65536U
+
+struct archive;
+
+struct archive_base {
+    uint64_t slot;
+    uint64_t id;      /* random; it names the pieces, together with the slot */
+    uint64_t size;    /* of the snapshot file; all pieces but the last have ARCHIVE_PIECE_SIZE */
+    uint64_t chunk;   /* a chunk whose first_slot is at most slot + 1; a replay begins there */
+    uint64_t time_ms; /* it serves this time and later ones: none of its batches is later */
+    int64_t revision; /* it serves this revision and later ones */
+    uint64_t verified_ms; /* when a replay has reached or loaded it; 0: never */
+    char release[32];     /* of the member that wrote it */
+};
+
+struct archive_catalog {
+    uint64_t first_history; /* retention has dropped those before it */
+    uint64_t first_chunk;   /* likewise */
+    uint32_t bases_count;
+    struct archive_base *bases; /* in the order of their slots and chunks */
+};
+
+struct archive_entry {
+    struct bytes entry;      /* empty: a no-op */
+    uint32_t history_digest; /* struct slot_digests after this slot; 0: unknown */
+    uint32_t state_digest;
+};
+
+/* What is known at the end of a chunk. Each chunk repeats it, so the newest one is enough. */
+struct archive_position {
+    uint64_t next_slot;      /* the slots before it are archived */
+    uint32_t history_digest; /* of slot next_slot - 1; 0: unknown */
+    uint32_t state_digest;
+    uint64_t anchor_slot;              /* of the last entry that is not empty; 0: there is none */
+    uint8_t anchor[ARCHIVE_HASH_SIZE]; /* archive_hash of that entry */
+    uint64_t written_ms;
+    /* A linearizable read that began at covered_ms has seen no slot after covered_slot, which is
+     * archived. So the archive has every write that was acknowledged by then. 0: none yet. */
+    uint64_t covered_ms;
+    uint64_t covered_slot;
+    int64_t revision;     /* no archived revision is higher */
+    uint64_t verified_ms; /* the newest covered time up to which a replay has succeeded */
+};
+
+struct archive_chunk {
+    uint64_t number; /* from 1 */
+    uint64_t first_slot;
+    struct archive_entry *entries; /* one for each slot up to end.next_slot - 1; perhaps none */
+    uint32_t entries_count;
+    struct archive_position end;
+};
+
+struct archive_history {
+    uint64_t number; /* from 1 */
+    uint64_t cluster;
+    uint64_t generation;
+    uint64_t created_ms;
+    uint64_t chunks; /* the number of the newest chunk; 0: there is none */
+    struct archive_position end;
+    struct archive_catalog catalog;
+
+    /* Private. */
+    uint8_t id[16];
+    uint8_t hash[ARCHIVE_HASH_SIZE]; /* of the newest chunk */
+    uint64_t catalog_chunk;          /* the last chunk that has changed the catalog */
+    uint64_t previous_chunks;        /* of the previous history, when this one began */
+};
+
+enum archive_result {
+    ARCHIVE_OK,
+    ARCHIVE_LOST, /* another writer, or an earlier attempt of this one, has taken the number */
+    ARCHIVE_FAILED,
+};
+
+/* --- Opening ---------------------------------------------------------------------------------- */
+
+/* `key` has ARCHIVE_KEY_SIZE bytes, or is NULL for an archive without encryption. With `writes`, it
+ * creates the archive if there is none, and tests that the bucket refuses to overwrite an object.
+ * Borrows the bucket. NULL on failure. */
+struct archive *archive_open(struct bucket *bucket, const uint8_t *key, bool writes,
+                             struct text *error);
+/* Accepts NULL. */
+void archive_close(struct archive *archive);
+/* Was the last failure one of the bucket, which may pass, instead of a wrong key or damage? After
+ * a failed archive_open, ask with NULL. */
+bool archive_may_retry(const struct archive *archive);
+void archive_hash(struct bytes bytes, uint8_t ret_hash[ARCHIVE_HASH_SIZE]);
+
+/* --- Reading ---------------------------------------------------------------------------------- */
+
+/* Reads the state of all retained histories again. That ends the life of the earlier ones. */
+bool archive_load(struct archive *archive, struct text *error);
+/* The oldest first. */
+uint32_t archive_histories_count(const struct archive *archive);
+struct archive_history *archive_history(struct archive *archive, uint32_t index);
+/* The times that the history can restore. False: it has no base or no coverage yet. */
+bool archive_covers(const struct archive_history *history, uint64_t *ret_from_ms,
+                    uint64_t *ret_to_ms);
+
+/* Reads consecutive chunks, and checks that each continues the one before. */
+struct archive_reader {
+    const struct archive_history
+        *history; /* the caller sets this and `next`, and zeroes the rest */
+    uint64_t next;
+    uint64_t next_slot;
+    uint8_t hash[ARCHIVE_HASH_SIZE];
+};
+
+/* `next` must not exceed history->chunks. The chunk is borrowed until the next chunk is read, or
+ * anything is loaded or written. */
+bool archive_read_chunk(struct archive *archive, struct archive_reader *reader,
+                        struct archive_chunk *ret_chunk, struct text *error);
+/* The part of the base's snapshot file that begins at index * ARCHIVE_PIECE_SIZE. It is borrowed
+ * until the next piece is read. */
+bool archive_read_piece(struct archive *archive, const struct archive_history *history,
+                        const struct archive_base *base, uint64_t index, struct bytes *ret_piece,
+                        struct text *error);
+
+/* --- Writing ---------------------------------------------------------------------------------- */
+
+/* Begins the history after the newest loaded one, at `start`: its next_slot, digests, revision and
+ * written_ms. Unless it fails, it calls archive_load, and the history is then the last one. */
+enum archive_result archive_begin(struct archive *archive, uint64_t cluster, uint64_t generation,
+                                  const struct archive_position *start, struct text *error);
+/* Writes the next chunk, whose entries begin at history->end.next_slot, and updates `history`. Of
+ * `end`, it takes the last five fields, none of which it lets decrease. `catalog` is copied; NULL:
+ * it stays. After ARCHIVE_LOST, `history` has advanced to the newest chunk in the bucket, and the
+ * caller must check that its cluster continues that. After ARCHIVE_FAILED, nothing has changed. */
+enum archive_result archive_append(struct archive *archive, struct archive_history *history,
+                                   const struct archive_entry *entries, uint32_t entries_count,
+                                   const struct archive_position *end,
+                                   const struct archive_catalog *catalog, struct text *error);
+/* Uses the base's slot and id. The base counts once a catalog lists it, which it may only if no
+ * listed base has a higher slot or chunk. It may be repeated. */
+bool archive_write_piece(struct archive *archive, const struct archive_history *history,
+                         const struct archive_base *base, uint64_t index, struct bytes piece,
+                         struct text *error);
+
+/* --- Retention (retention.c) ------------------------------------------------------------------ */
+
+/* Takes out of a copy of the history's catalog what is not needed to restore `from_ms` and later
+ * times: what precedes the newest verified base before that time, and earlier histories that end
+ * before it. Returns whether the catalog has changed; it takes effect through archive_append. */
+bool archive_expire(struct archive *archive, const struct archive_history *history,
+                    uint64_t from_ms, struct archive_catalog *catalog);
+/* Removes up to `most` objects that the history's catalog has dropped, or that abandoned uploads
+ * have left. `*ret_more`: there may be others. */
+bool archive_collect(struct archive *archive, const struct archive_history *history, uint32_t most,
+                     bool *ret_more, struct text *error);
+
+#endif
