@@ -1,0 +1,73 @@
+/* Chooses the kind of bucket from its location, and passes each call on to it. */
+#include "archive/bucket/backend.h"
+#include "base/unicode.h"
+
+#include <stdlib.h>
+
+static void *resize(struct mem *mem, void *at, size_t size_old, size_t size_new)
+{
+    (void)mem;
+    (void)size_old;
+    if (size_new > 0)
+        return realloc(at, size_new);
+    free(at);
+    return NULL;
+}
+
+struct bucket *bucket_open(const struct bucket_config *config, struct text *error)
+{
+    static _Thread_local struct mem mem = {.resize = resize};
+    const char *location = config->location;
+    size_t scheme = strcspn(location, ":/");
+    if (location[0] != '\0' && strncmp(location + scheme, ":/", 2) != 0)
+        return bucket_open_directory(config, &mem, error);
+    if (strncmp(location, "s3://", 5) == 0) {
+        text_add(error, "this build cannot use S3; use a directory");
+        return NULL;
+    }
+    text_add(error, "an archive is a directory or s3://BUCKET/PREFIX, not \"");
+    /* The rest of a URL may contain a password. */
+    text_escaped(error, bytes_of(location, scheme + strspn(location + scheme, ":/")));
+    text_add(error, scheme == 0 ? "\"" : "...\"; name an S3-compatible server with --s3-endpoint");
+    return NULL;
+}
+
+void bucket_close(struct bucket *bucket)
+{
+    if (bucket != NULL)
+        bucket->backend->close(bucket);
+}
+
+enum bucket_result bucket_get(struct bucket *bucket, const char *name, struct buffer *into,
+                              struct text *error)
+{
+    ensure(bucket_name_is_valid(name));
+    buffer_clear(into);
+    return bucket->backend->get(bucket, name, into, error);
+}
+
+enum bucket_result bucket_create(struct bucket *bucket, const char *name, struct bytes content,
+                                 struct text *error)
+{
+    ensure(bucket_name_is_valid(name));
+    return bucket->backend->create(bucket, name, content, error);
+}
+
+bool bucket_remove(struct bucket *bucket, const char *name, struct text *error)
+{
+    ensure(bucket_name_is_valid(name));
+    return bucket->backend->remove(bucket, name, error);
+}
+
+bool bucket_list(struct bucket *bucket, const char *folder, const char *after,
+                 bool (*visit)(void *owner, const char *name), void *owner, struct text *error)
+{
+    size_t size = strlen(folder);
+    ensure(size == 0 || (size < BUCKET_NAME_MAX && folder[size - 1] == '/'));
+    /* A copy, because `visit` may overwrite the caller's string with each name. */
+    char start[BUCKET_NAME_MAX + 1];
+    bool fits = bytes_to_string(bytes_text(after == NULL ? "" : after), start, sizeof start);
+    ensure(fits);
+    const struct bucket_listing listing = {folder, start, visit, owner};
+    return bucket->backend->list(bucket, &listing, error);
+}
