@@ -1,6 +1,6 @@
 # test/unit/<module>/<name>_test.c becomes the program <module>_<name>_test, linked with its module alone.
 set(modules base bolt quorum consensus store service journal replica net world monitor front_http front_etcd
-    front_redis front_zookeeper front_consul member client proxy terminal cli check sim explore)
+    front_redis front_zookeeper front_consul member client proxy archive terminal cli check sim explore)
 set(timeout 300)
 if(CMAKE_CROSSCOMPILING) # an emulator is about 10 times slower
     set(timeout 3000)
