@@ -4,7 +4,7 @@ add_executable(store_bench store_bench.c)
 target_link_libraries(store_bench PRIVATE synod_service)
 
 add_executable(zookeeper_load zookeeper_load.c
-    ${PROJECT_SOURCE_DIR}/src/cli/bench/histogram.c ${PROJECT_SOURCE_DIR}/src/terminal/print.c)
+    ${PROJECT_SOURCE_DIR}/src/cli/bench/histogram.c ${PROJECT_SOURCE_DIR}/src/terminal/print.c ${PROJECT_SOURCE_DIR}/src/terminal/width.c)
 target_link_libraries(zookeeper_load PRIVATE synod_service synod_world)
 
 # The comparison of io_uring with libuv in src/world/README.md.
