@@ -13,8 +13,9 @@
 
 #define ARCHIVE_KEY_SIZE 32U
 #define ARCHIVE_HASH_SIZE 32U
-#define ARCHIVE_HISTORIES_MAX 4096U
-#define ARCHIVE_BASES_MAX 1024U /* in one history */
+#define ARCHIVE_ID_SIZE 16U
+#define ARCHIVE_HISTORIES_MAX 4096U /* older ones are dropped */
+#define ARCHIVE_BASES_MAX 1024U     /* in one history */
 #define ARCHIVE_PIECE_SIZE ((size_t)16 * 1024 * 1024)
 /* A chunk should be written at this size or number of entries. One entry more always fits. */
 #define ARCHIVE_CHUNK_SIZE ((size_t)8 * 1024 * 1024)
@@ -24,7 +25,7 @@ struct archive;
 
 struct archive_base {
     uint64_t slot;
-    uint64_t id;      /* random; it names the pieces, together with the slot */
+    uint64_t id;      /* random; it names the pieces, together with `chunk` */
     uint64_t size;    /* of the snapshot file; all pieces but the last have ARCHIVE_PIECE_SIZE */
     uint64_t chunk;   /* a chunk whose first_slot is at most slot + 1; a replay begins there */
     uint64_t time_ms; /* it serves this time and later ones: none of its batches is later */
@@ -78,9 +79,12 @@ struct archive_history {
     uint64_t chunks; /* the number of the newest chunk; 0: there is none */
     struct archive_position end;
     struct archive_catalog catalog;
+    /* Usually empty. Otherwise its end cannot be read: the fields above describe what can, and
+     * nothing may be appended. */
+    char damage[512];
 
     /* Private. */
-    uint8_t id[16];
+    uint8_t id[ARCHIVE_ID_SIZE];
     uint8_t hash[ARCHIVE_HASH_SIZE]; /* of the newest chunk */
     uint64_t catalog_chunk;          /* the last chunk that has changed the catalog */
     uint64_t previous_chunks;        /* of the previous history, when this one began */
@@ -150,7 +154,7 @@ enum archive_result archive_append(struct archive *archive, struct archive_histo
                                    const struct archive_entry *entries, uint32_t entries_count,
                                    const struct archive_position *end,
                                    const struct archive_catalog *catalog, struct text *error);
-/* Uses the base's slot and id. The base counts once a catalog lists it, which it may only if no
+/* Uses the base's chunk and id. The base counts once a catalog lists it, which it may only if no
  * listed base has a higher slot or chunk. It may be repeated. */
 bool archive_write_piece(struct archive *archive, const struct archive_history *history,
                          const struct archive_base *base, uint64_t index, struct bytes piece,
@@ -160,7 +164,8 @@ bool archive_write_piece(struct archive *archive, const struct archive_history *
 
 /* Takes out of a copy of the history's catalog what is not needed to restore `from_ms` and later
  * times: what precedes the newest verified base before that time, and earlier histories that end
- * before it. Returns whether the catalog has changed; it takes effect through archive_append. */
+ * before it. It may advance `catalog->bases`, and never writes to that array. Returns whether the
+ * catalog has changed; it takes effect through archive_append. */
 bool archive_expire(struct archive *archive, const struct archive_history *history,
                     uint64_t from_ms, struct archive_catalog *catalog);
 /* Removes up to `most` objects that the history's catalog has dropped, or that abandoned uploads

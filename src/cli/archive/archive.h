@@ -33,4 +33,9 @@ void cli_archive_close(struct opened_archive *opened);
 /* Prints "synod COMMAND: LOCATION: TEXT", and returns EXIT_CODE_FAILED. */
 enum exit_code cli_archive_fail(const struct opened_archive *opened, const char *text);
 
+/* Creates a file with a new key. Returns 0 or an errno. */
+int cli_archive_write_key(const char *path);
+/* "2026-12-28T08:00:00.123Z", which --as-of accepts. */
+struct formatted format_utc(uint64_t ms);
+
 #endif

@@ -1,0 +1,57 @@
+/* What the files of this module share. */
+#ifndef SYNOD_ARCHIVE_INTERNAL_H
+#define SYNOD_ARCHIVE_INTERNAL_H
+
+#include "archive/archive.h"
+
+#define ARCHIVE_VERSION 1U
+/* Of an object's content: a full chunk and the largest entry fit. */
+#define OBJECT_SIZE_MAX ((size_t)80 * 1024 * 1024)
+
+struct archive {
+    struct bucket *bucket;
+    uint8_t key[ARCHIVE_KEY_SIZE]; /* zeros without encryption */
+    bool may_retry;
+    struct archive_history *histories;
+    uint32_t histories_count;
+    struct buffer stored;  /* an object as it is in the bucket */
+    struct buffer content; /* of a chunk or a history's header */
+    struct buffer piece;
+    struct arena arena; /* the lists of the chunk in `content` */
+};
+
+/* Numbers have a fixed width, so names sort like them. */
+struct object_name {
+    char text[80];
+};
+
+#define HISTORY_FOLDER "history/"
+#define HISTORY_NAME HISTORY_FOLDER "%08" PRIu64
+#define CHUNK_FOLDER "log/%08" PRIu64 "/"
+#define CHUNK_NAME CHUNK_FOLDER "%012" PRIu64
+#define BASES_FOLDER "base/%08" PRIu64 "/"
+#define PIECE_FOLDER BASES_FOLDER "%012" PRIu64 "-%016" PRIx64 "/"
+#define PIECE_NAME PIECE_FOLDER "%06" PRIu64
+
+/* --- object.c --------------------------------------------------------------------------------- */
+
+struct object_name object_name(const char *format, ...) PRINTF_LIKE(1);
+/* The number that follows `folder` in a listed name; 0: there is none. */
+uint64_t object_number(const char *name, const char *folder);
+/* `id` is that of the object's history; NULL for the history's header, which contains it. */
+enum archive_result object_write(struct archive *archive, const char *name, const uint8_t *id,
+                                 struct bytes content, struct text *error);
+bool object_read(struct archive *archive, const char *name, const uint8_t *id, struct buffer *into,
+                 struct text *error);
+/* These two return false. */
+bool object_damaged(struct archive *archive, const char *name, const char *how, struct text *error);
+bool bucket_failed(struct archive *archive);
+
+/* --- history.c -------------------------------------------------------------------------------- */
+
+void histories_release(struct archive *archive);
+/* The number of the history's newest chunk in the bucket, and at least history->chunks. */
+bool history_find_newest(struct archive *archive, const struct archive_history *history,
+                         uint64_t *ret_number, struct text *error);
+
+#endif

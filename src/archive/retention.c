@@ -1,0 +1,124 @@
+/* Retention. A new catalog first drops bases, chunks and histories, and their objects are removed
+ * afterwards. So an interruption leaves only objects that no reader looks for.
+ *
+ * Invariant: nothing is dropped unless a later base has been verified. */
+#include "archive/internal.h"
+
+#include <string.h>
+
+#define BATCH 64U /* objects that are listed, and then removed */
+
+bool archive_expire(struct archive *archive, const struct archive_history *history,
+                    uint64_t from_ms, struct archive_catalog *catalog)
+{
+    struct archive_catalog before = *catalog;
+    bool verified = false;
+    for (uint32_t i = 0; i < before.bases_count; i++) {
+        verified |= before.bases[i].verified_ms != 0;
+        if (before.bases[i].verified_ms == 0 || before.bases[i].time_ms > from_ms)
+            continue;
+        catalog->bases = before.bases + i;
+        catalog->bases_count = before.bases_count - i;
+        catalog->first_chunk = before.bases[i].chunk;
+    }
+    for (uint32_t i = 0; verified && i + 1 < archive->histories_count; i++) {
+        const struct archive_history *old = archive_history(archive, i);
+        /* The end of a damaged history is unknown, but the next one has replaced it. */
+        if (old->number >= history->number || old->end.written_ms >= from_ms ||
+            archive_history(archive, i + 1)->created_ms >= from_ms)
+            break;
+        catalog->first_history = max_u64(catalog->first_history, old->number + 1);
+    }
+    return catalog->bases != before.bases || catalog->first_chunk != before.first_chunk ||
+           catalog->first_history != before.first_history;
+}
+
+/* The objects in one folder that have a number below `below`, except the pieces of listed bases. */
+struct garbage {
+    const struct archive_history *history; /* whose bases stay; NULL: none do */
+    struct object_name folder;
+    uint64_t below;
+    uint32_t count;
+    struct object_name names[BATCH];
+};
+
+static bool note_garbage(void *owner, const char *name)
+{
+    struct garbage *garbage = owner;
+    const struct archive_history *history = garbage->history;
+    uint64_t number = object_number(name, garbage->folder.text);
+    if (number == 0 || strlen(name) >= sizeof garbage->folder.text)
+        return true; /* it is not Synod's */
+    if (number >= garbage->below)
+        return false;
+    for (uint32_t i = 0; history != NULL && i < history->catalog.bases_count; i++) {
+        const struct archive_base *base = &history->catalog.bases[i];
+        if (base->chunk == number &&
+            bytes_begin(
+                bytes_text(name),
+                bytes_text(object_name(PIECE_FOLDER, history->number, number, base->id).text)))
+            return true;
+    }
+    garbage->names[garbage->count++] = object_name("%s", name);
+    return garbage->count < BATCH;
+}
+
+/* Removes garbage until there is none, or `*left` is 0. */
+static bool sweep(struct archive *archive, struct garbage garbage, uint32_t *left,
+                  struct text *error)
+{
+    do {
+        garbage.count = 0;
+        if (*left > 0 &&
+            !bucket_list(archive->bucket, garbage.folder.text, NULL, note_garbage, &garbage, error))
+            return bucket_failed(archive);
+        for (uint32_t i = 0; i<garbage.count && * left> 0; i++, --*left) {
+            if (!bucket_remove(archive->bucket, garbage.names[i].text, error))
+                return bucket_failed(archive);
+        }
+    } while (garbage.count == BATCH);
+    return true;
+}
+
+/* A history's header goes last, because it is how the rest is found. */
+static bool sweep_histories(struct archive *archive, uint64_t below, uint32_t *left,
+                            struct text *error)
+{
+    struct garbage dropped = {.folder = {HISTORY_FOLDER}, .below = below};
+    if (below > 1 &&
+        !bucket_list(archive->bucket, HISTORY_FOLDER, NULL, note_garbage, &dropped, error))
+        return bucket_failed(archive);
+    for (uint32_t i = 0; i < dropped.count; i++) {
+        uint64_t number = object_number(dropped.names[i].text, HISTORY_FOLDER);
+        struct garbage parts[] = {
+            {.folder = object_name(BASES_FOLDER, number), .below = UINT64_MAX},
+            {.folder = object_name(CHUNK_FOLDER, number), .below = UINT64_MAX},
+            {.folder = {HISTORY_FOLDER}, .below = number + 1}};
+        for (size_t part = 0; part < COUNT_OF(parts); part++) {
+            if (!sweep(archive, parts[part], left, error))
+                return false;
+        }
+    }
+    return true;
+}
+
+bool archive_collect(struct archive *archive, const struct archive_history *history, uint32_t most,
+                     bool *ret_more, struct text *error)
+{
+    const struct archive_catalog *catalog = &history->catalog;
+    uint64_t newest;
+    *ret_more = false;
+    if (!history_find_newest(archive, history, &newest, error))
+        return false;
+    if (newest != history->chunks || catalog->bases_count == 0)
+        return true; /* only the current catalog says what is garbage */
+    /* An upload that began before the newest base's can no longer be listed. */
+    struct garbage pieces = {history, object_name(BASES_FOLDER, history->number),
+                             .below = catalog->bases[catalog->bases_count - 1].chunk};
+    struct garbage chunks = {.folder = object_name(CHUNK_FOLDER, history->number),
+                             .below = catalog->first_chunk};
+    bool good = sweep(archive, pieces, &most, error) && sweep(archive, chunks, &most, error) &&
+                sweep_histories(archive, catalog->first_history, &most, error);
+    *ret_more = most == 0;
+    return good;
+}

@@ -1,0 +1,200 @@
+/* synod archive: chooses the action, and implements keygen and list. */
+#include "cli/archive/archive.h"
+
+#include <errno.h>
+#include <time.h>
+
+struct formatted format_utc(uint64_t ms)
+{
+    struct formatted out = {"?"};
+    struct tm parts;
+    time_t seconds = (time_t)(ms / 1000);
+    size_t size = gmtime_r(&seconds, &parts) != NULL ? strftime(out.text, 24, "%FT%T", &parts) : 0;
+    if (size > 0)
+        snprintf(out.text + size, sizeof out.text - size, ".%03uZ", (unsigned)(ms % 1000));
+    return out;
+}
+
+/* --- keygen ----------------------------------------------------------------------------------- */
+
+static const struct options_spec keygen_spec = {
+    .command = "archive keygen",
+    .summary = "create an encryption key for an archive",
+    .arguments = "FILE",
+    .description = "Without this key, the archive cannot be read. Keep a copy in another place\n"
+                   "than the archive and the members. An existing file is never replaced.\n",
+    .examples = "  synod archive keygen backup.key\n",
+    .arguments_min = 1,
+    .arguments_max = 1,
+};
+
+static enum exit_code keygen(struct options *options)
+{
+    const char *path = options->arguments[0];
+    int error = cli_archive_write_key(path);
+    if (error == 0)
+        print_safely(
+            stdout,
+            "wrote %s; keep a copy elsewhere, because the archive cannot be read without it\n",
+            path);
+    else
+        print_safely(stderr, "synod archive keygen: %s: %s\n", path,
+                     error == EEXIST
+                         ? "the file exists, and may be the key of an archive; choose another name"
+                         : strerror(error));
+    return error == 0 ? EXIT_CODE_OK : EXIT_CODE_FAILED;
+}
+
+/* --- list ------------------------------------------------------------------------------------- */
+
+static const struct option list_flags[] = {
+    {"json", OPTION_BOOL, .group = "Output", .help = "print JSON, which includes the bases"},
+    {.name = NULL},
+};
+
+static const struct options_spec list_spec = {
+    .command = "archive list",
+    .summary = "show which times an archive can restore",
+    .arguments = "ARCHIVE",
+    .description =
+        "Every time from FROM to TO can be restored. VERIFIED is the newest time up to which the\n"
+        "archiver has replayed the history. A restored or wiped cluster begins a new history.\n"
+        "Exit codes: 0 success, 1 the archive cannot be read or a history is damaged, 2 usage "
+        "error.\n",
+    .examples = "  synod archive list s3://bucket/prod --key-file backup.key\n",
+    .arguments_min = 1,
+    .arguments_max = 1,
+    .tables = {list_flags, archive_flags},
+};
+
+static void history_json(struct json *json, const struct archive_history *history)
+{
+    uint64_t from_ms;
+    uint64_t to_ms;
+    json_object_begin(json, NULL);
+    json_u64(json, "history", history->number);
+    json_id(json, "cluster", history->cluster);
+    if (history->damage[0] != '\0')
+        json_text(json, "damage", history->damage);
+    if (archive_covers(history, &from_ms, &to_ms)) {
+        json_u64(json, "from_ms", from_ms);
+        json_u64(json, "to_ms", to_ms);
+    }
+    json_u64(json, "verified_ms", history->end.verified_ms);
+    json_u64(json, "last_slot", max_u64(history->end.next_slot, 1) - 1);
+    json_i64(json, "revision", history->end.revision);
+    json_u64(json, "chunks", history->chunks);
+    json_array_begin(json, "bases");
+    for (uint32_t i = 0; i < history->catalog.bases_count; i++) {
+        const struct archive_base *base = &history->catalog.bases[i];
+        json_object_begin(json, NULL);
+        json_u64(json, "slot", base->slot);
+        json_id(json, "id", base->id);
+        json_u64(json, "size", base->size);
+        json_u64(json, "time_ms", base->time_ms);
+        json_u64(json, "verified_ms", base->verified_ms);
+        json_text(json, "release", base->release);
+        json_object_end(json);
+    }
+    json_array_end(json);
+    json_object_end(json);
+}
+
+static void print_json(struct archive *archive)
+{
+    struct json json = json_begin();
+    json_array_begin(&json, "histories");
+    for (uint32_t i = 0; i < archive_histories_count(archive); i++)
+        history_json(&json, archive_history(archive, i));
+    json_array_end(&json);
+    json_end(&json);
+}
+
+static void print_table(struct archive *archive)
+{
+    struct table table;
+    bool any = false;
+    table_init(&table, (const char *const[]){"HISTORY", "CLUSTER", "FROM", "TO", "VERIFIED",
+                                             ">BASES", NULL});
+    for (uint32_t i = 0; i < archive_histories_count(archive); i++) {
+        const struct archive_history *history = archive_history(archive, i);
+        uint64_t from_ms;
+        uint64_t to_ms;
+        bool covers = archive_covers(history, &from_ms, &to_ms);
+        any |= covers;
+        table_cell(&table, "%" PRIu64, history->number);
+        table_cell(&table, "%" PRIx64, history->cluster);
+        table_cell(&table, "%s", covers ? format_utc(from_ms).text : "-");
+        table_cell(&table, "%s", covers ? format_utc(to_ms).text : "-");
+        table_cell(&table, "%s",
+                   history->end.verified_ms != 0 ? format_utc(history->end.verified_ms).text : "-");
+        table_cell(&table, "%" PRIu32, history->catalog.bases_count);
+    }
+    table_print(&table, stdout);
+    table_release(&table);
+    if (!any)
+        puts("Nothing can be restored yet: `synod archive run` has not finished its first base.");
+}
+
+static enum exit_code list(struct options *options)
+{
+    struct opened_archive opened;
+    enum exit_code code = cli_archive_open(options, options->arguments[0], &opened);
+    if (code == EXIT_CODE_OK) {
+        (options_bool(options, "json") ? print_json : print_table)(opened.archive);
+        fflush(stdout);
+        for (uint32_t i = 0; i < archive_histories_count(opened.archive); i++) {
+            if (archive_history(opened.archive, i)->damage[0] != '\0')
+                code = cli_archive_fail(&opened, archive_history(opened.archive, i)->damage);
+        }
+    }
+    cli_archive_close(&opened);
+    return code;
+}
+
+/* --- The actions ------------------------------------------------------------------------------ */
+
+static const struct subcommand cmd_archive_keygen = {&keygen_spec, .run = keygen};
+static const struct subcommand cmd_archive_list = {&list_spec, .run = list};
+
+static const struct subcommand *const actions[] = {
+    &cmd_archive_keygen,
+    &cmd_archive_list,
+};
+
+static const struct options_spec spec = {
+    .command = "archive",
+    .summary = "back up continuously, and restore to any point in time",
+    .arguments = "keygen | run | list | verify | export",
+    .description =
+        "  keygen   create an encryption key\n"
+        "  run      follow the cluster's log into an archive\n"
+        "  list     show which times can be restored\n"
+        "  verify   replay an archive, to prove that it can be restored\n"
+        "  export   write a backup of one point in time\n\n"
+        "An archive is a directory or s3://BUCKET/PREFIX. Each action has its own flags:\n"
+        "see `synod archive ACTION --help`. `synod undo` puts back individual keys.\n",
+    .examples =
+        "  synod archive keygen backup.key\n"
+        "  synod archive run s3://bucket/prod --key-file backup.key --retain 7d\n"
+        "  synod archive export s3://bucket/prod --key-file backup.key --as-of 10m out.db\n",
+    .arguments_min = 1,
+    .arguments_max = -1,
+};
+
+static enum exit_code unknown_action(struct options *options)
+{
+    return usage_error(options, "unknown action \"%s\": use keygen, run, list, verify or export",
+                       options->arguments[0]);
+}
+
+static int archive_main(int argc, char **argv)
+{
+    for (size_t i = 0; argc > 1 && i < COUNT_OF(actions); i++) {
+        if (strcmp(argv[1], actions[i]->spec->command + strlen("archive ")) == 0)
+            return command_run(actions[i], argc - 1, argv + 1);
+    }
+    return command_run(&(struct subcommand){&spec, .run = unknown_action}, argc, argv);
+}
+
+const struct subcommand cmd_archive = {&spec, .main = archive_main};
