@@ -111,9 +111,8 @@ static enum exit_code receive(struct session *session, struct saver *saver)
     return code;
 }
 
-/* Syncs the new name, because `synod backup` goes on to delete older backups. Some file systems
- * cannot sync a directory, which is no reason to fail. Overwrites `from`. */
-static int rename_durably(char *from, const char *to)
+/* Some file systems cannot sync a directory, which is no reason to fail. */
+int rename_durably(char *from, const char *to)
 {
     if (rename(from, to) != 0)
         return -1;

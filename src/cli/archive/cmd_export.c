@@ -1,0 +1,224 @@
+/* synod archive export: writes the state at a time, a revision or a slot as an ordinary backup. */
+#include "cli/archive/replay.h"
+#include "cli/archive/walk.h"
+#include "cli/backup/backup.h"
+#include "cli/top/top.h"
+#include "world/real.h"
+
+#include <limits.h>
+#include <signal.h>
+#include <sys/stat.h>
+
+/* For the writes that were not archived: almost 3 hours of 100,000 a second. */
+#define BUMP_MARGIN INT64_C(1000000000)
+
+static const struct option flags[] = {
+    {"force", OPTION_BOOL, .group = "Export",
+     .help = "export even if a prefix was moved to another shard later"},
+    {"json", OPTION_BOOL, .help = "print the result as JSON"},
+    {.name = NULL},
+};
+
+static const struct options_spec spec = {
+    .command = "archive export",
+    .summary = "write a backup of the state at a time, a revision or a slot",
+    .arguments = "ARCHIVE FILE",
+    .description =
+        "Replays the archive, and writes a backup that `synod snapshot restore` and etcd's tools\n"
+        "can restore. It needs no cluster, and about as much memory as a member. A time that the\n"
+        "archive does not cover is an error. FILE is replaced once the backup is complete. It is\n"
+        "not encrypted, and contains password hashes.\n",
+    .examples =
+        "  synod archive export /backup/prod out.db --key-file backup.key --as-of latest\n"
+        "  synod archive export s3://bucket/prod out.db --key-file backup.key --as-of 10m\n",
+    .arguments_min = 2,
+    .arguments_max = 2,
+    .tables = {replay_flags, flags, archive_flags},
+};
+
+/* --- The file --------------------------------------------------------------------------------- */
+
+/* The file's name until it is complete; empty: there is none. */
+static char partial[PATH_MAX];
+
+static void remove_partial(void)
+{
+    if (partial[0] != '\0')
+        unlink(partial);
+}
+
+static void on_signal(int number)
+{
+    remove_partial();
+    signal(number, SIG_DFL);
+    raise(number);
+}
+
+static enum exit_code cannot_write(const char *path, const char *why)
+{
+    progress_clear();
+    print_safely(stderr, "synod archive export: cannot write %s: %s\n", path, why);
+    return EXIT_CODE_FAILED;
+}
+
+/* The file has mode 0600. However the program ends, short of SIGKILL, it is then removed. */
+static enum exit_code create_partial(const char *path, int *ret_fd)
+{
+    static const int signals[] = {SIGINT, SIGTERM, SIGHUP};
+    char name[sizeof partial];
+    struct stat existing;
+    if (path[0] == '\0' || (stat(path, &existing) == 0 && !S_ISREG(existing.st_mode)))
+        return cannot_write(path, "it must be a regular file, or not exist");
+    if ((size_t)snprintf(name, sizeof name, "%s.part-XXXXXX", path) >= sizeof name)
+        return cannot_write(path, strerror(ENAMETOOLONG));
+    *ret_fd = mkostemp(name, O_CLOEXEC);
+    if (*ret_fd < 0)
+        return cannot_write(path, strerror(errno));
+    memcpy(partial, name, sizeof partial);
+    atexit(remove_partial);
+    signal(SIGXFSZ, SIG_IGN);
+    for (size_t i = 0; i < COUNT_OF(signals); i++) {
+        if (signal(signals[i], on_signal) == SIG_IGN)
+            signal(signals[i], SIG_IGN); /* as under nohup */
+    }
+    return EXIT_CODE_OK;
+}
+
+static bool write_bytes_to(int fd, struct bytes bytes)
+{
+    while (bytes.size > 0) {
+        ssize_t written = write(fd, bytes.data, bytes.size);
+        if (written < 0)
+            return false;
+        bytes = bytes_from(bytes, (size_t)written);
+    }
+    return true;
+}
+
+/* Returns NULL, or the cause of the failure. */
+static const char *write_backup(struct backup *backup, int fd, uint64_t *ret_size)
+{
+    uint8_t sum[DATABASE_SUM_SIZE];
+    struct buffer piece;
+    const char *failure = NULL;
+    buffer_init(&piece, mem_system(), INT32_MAX);
+    *ret_size = sizeof sum;
+    for (enum backup_state state = BACKUP_MORE; state == BACKUP_MORE && failure == NULL;) {
+        state = backup_next(backup, &piece);
+        *ret_size += piece.size;
+        if (state != BACKUP_MORE && state != BACKUP_WHOLE)
+            failure = "the state is too large for etcd's format";
+        else if (!write_bytes_to(fd, buffer_bytes(&piece)))
+            failure = strerror(errno);
+        else if (piece.size > 0)
+            progress_show("Writing the backup", *ret_size, backup_size(backup));
+    }
+    buffer_release(&piece);
+    backup_sum(backup, sum);
+    if (failure == NULL && (!write_bytes_to(fd, bytes_of(sum, sizeof sum)) || fsync(fd) != 0))
+        failure = strerror(errno);
+    return failure;
+}
+
+static enum exit_code write_file(struct machine *machine, int fd, const char *path,
+                                 uint64_t *ret_size)
+{
+    char name[sizeof partial];
+    struct backup *backup = backup_begin(machine, machine_term(machine), mem_system());
+    const char *failure =
+        backup != NULL ? write_backup(backup, fd, ret_size) : "OpenSSL has no SHA-256";
+    backup_end(backup);
+    if (failure == NULL && rename_durably(memcpy(name, partial, sizeof name), path) != 0)
+        failure = strerror(errno);
+    if (failure != NULL)
+        return cannot_write(path, failure);
+    partial[0] = '\0';
+    progress_clear();
+    return EXIT_CODE_OK;
+}
+
+/* --- The command ------------------------------------------------------------------------------ */
+
+/* Clients may have seen the revisions of any history. */
+static int64_t bump_of(struct archive *archive, int64_t revision)
+{
+    int64_t highest = revision;
+    for (uint32_t i = 0; i < archive_histories_count(archive); i++) {
+        if (archive_history(archive, i)->end.revision > highest)
+            highest = archive_history(archive, i)->end.revision;
+    }
+    return highest - revision + BUMP_MARGIN;
+}
+
+static void print_result(const struct options *options, const struct replayed *replayed,
+                         uint64_t size, int64_t bump)
+{
+    const char *path = options->arguments[1];
+    char line[4 * PATH_MAX + 128];
+    struct text restore = text_of(line, sizeof line);
+    top_quote(&restore, "synod snapshot restore ", bytes_text(path));
+    text_print(&restore, " --bump-revision %" PRId64 " --mark-compacted", bump);
+    if (options_bool(options, "json")) {
+        struct slot_digests digests = replay_digests(replayed->machine);
+        struct json json = json_begin();
+        json_text(&json, "file", path);
+        json_u64(&json, "size", size);
+        json_u64(&json, "history", replayed->history);
+        json_id(&json, "cluster", replayed->cluster);
+        json_u64(&json, "slot", replayed->slot);
+        json_i64(&json, "revision", replayed->revision);
+        json_u64(&json, "time_ms", replayed->time_ms);
+        json_u64(&json, "history_digest", digests.history);
+        json_u64(&json, "state_digest", digests.state);
+        json_i64(&json, "bump_revision", bump);
+        json_text(&json, "restore", line);
+        json_end(&json);
+        return;
+    }
+    printf("Exported revision %" PRId64 " (history %" PRIu64 ", slot %" PRIu64, replayed->revision,
+           replayed->history, replayed->slot);
+    if (replayed->time_ms != 0)
+        printf(", %s", format_utc(replayed->time_ms).text);
+    print_safely(stdout, ") to %s, %s.\n", path, format_size(size).text);
+    printf("Restore it on each member, with that member's --data-dir, --name and --initial-* "
+           "flags:\n%s\n",
+           line);
+}
+
+static enum exit_code export_state(struct opened_archive *opened, const struct options *options,
+                                   int fd)
+{
+    char why[2 * WALK_ERROR_SIZE];
+    struct text error = text_of(why, sizeof why);
+    struct replayed replayed;
+    uint64_t size = 0;
+    enum exit_code code = replay_to_target(opened, options, &replayed);
+    if (code != EXIT_CODE_OK)
+        return code;
+    if (options_bool(options, "force") ||
+        no_later_move(opened->archive, replayed.history, replayed.machine, &error))
+        code = write_file(replayed.machine, fd, options->arguments[1], &size);
+    else
+        code = cli_archive_fail(opened, why);
+    if (code == EXIT_CODE_OK)
+        print_result(options, &replayed, size, bump_of(opened->archive, replayed.revision));
+    machine_free(replayed.machine);
+    return code;
+}
+
+static enum exit_code run(struct options *options)
+{
+    struct opened_archive opened;
+    int fd = -1;
+    enum exit_code code = cli_archive_open(options, options->arguments[0], &opened);
+    if (code == EXIT_CODE_OK)
+        code = create_partial(options->arguments[1], &fd);
+    if (code == EXIT_CODE_OK) {
+        code = export_state(&opened, options, fd);
+        close(fd);
+    }
+    cli_archive_close(&opened);
+    return code;
+}
+
+const struct subcommand cmd_archive_export = {&spec, .run = run};

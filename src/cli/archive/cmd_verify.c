@@ -1,0 +1,233 @@
+/* synod archive verify: reads every object, and replays each history through all of its bases. */
+#include "cli/archive/walk.h"
+#include "world/real.h"
+
+static const struct option flags[] = {
+    {"history", OPTION_NUMBER, .group = "Verification", .hint = "N", .maximum = INT64_MAX,
+     .help = "verify only this history, as `synod archive list` numbers them"},
+    {"from-base", OPTION_NUMBER, .hint = "SLOT", .maximum = INT64_MAX,
+     .help = "with --history: skip what precedes the base at this slot"},
+    {"json", OPTION_BOOL, .help = "print the result as JSON"},
+    {.name = NULL},
+};
+
+static const struct options_spec spec = {
+    .command = "archive verify",
+    .summary = "prove that an archive can be restored, by replaying it",
+    .arguments = "ARCHIVE",
+    .description =
+        "Loads the oldest base of each history, replays the log to its end, and compares each "
+        "state\n"
+        "with the cluster's digests and with the later bases. It needs no cluster, and about as "
+        "much\n"
+        "memory as a member. It changes nothing. It cannot notice that the newest objects were\n"
+        "removed, so check the time that it prints.\n",
+    .examples = "  synod archive verify s3://bucket/prod --key-file backup.key\n",
+    .arguments_min = 1,
+    .arguments_max = 1,
+    .tables = {flags, archive_flags},
+};
+
+/* What was verified of one history. It outlives archive_load. */
+struct verified {
+    uint64_t number;
+    struct archive_base *bases;
+    uint32_t bases_count;
+    uint64_t slot;
+    int64_t revision;
+    struct slot_digests digests;
+    uint64_t from_ms;
+    uint64_t to_ms; /* 0: no time is covered */
+};
+
+struct verification {
+    struct opened_archive opened;
+    const struct options *options;
+    struct arena arena;
+    struct verified *histories;
+    uint32_t count;
+};
+
+/* The replay continues from each base that it reaches, so only one state is in memory. */
+static bool replay_bases(struct walk *walk, const struct archive_base *bases, uint32_t count)
+{
+    if (!walk_load(walk, &bases[0]))
+        return false;
+    for (uint32_t i = 1; i < count; i++) {
+        if (!walk_to(walk, bases[i].slot))
+            return false;
+        struct slot_digests replayed = replay_digests(walk->replay.machine);
+        bool reached = machine_slot(walk->replay.machine) == bases[i].slot;
+        if (!walk_load(walk, &bases[i]) || (reached && !walk_compare(walk, replayed)))
+            return false;
+    }
+    return walk_to(walk, UINT64_MAX);
+}
+
+static bool verify_history(struct verification *v, struct walk *walk, struct verified *ret_verified)
+{
+    const struct archive_catalog *catalog = &walk->history->catalog;
+    uint32_t first = 0;
+    *ret_verified = (struct verified){.number = walk->history->number};
+    if (walk->history->damage[0] != '\0') {
+        walk->failed = true;
+        return text_fail(walk->error, "%s", walk->history->damage);
+    }
+    if (options_given(v->options, "from-base")) {
+        uint64_t slot = (uint64_t)options_number(v->options, "from-base");
+        while (first < catalog->bases_count && catalog->bases[first].slot != slot)
+            first++;
+        if (first == catalog->bases_count)
+            return text_fail(walk->error,
+                             "history %" PRIu64 " has no base at slot %" PRIu64
+                             "; see `synod archive list --json`",
+                             walk->history->number, slot);
+    } else {
+        walk_from(walk, catalog->first_chunk);
+    }
+    if (catalog->bases_count == 0) {
+        (void)walk_next(walk, UINT64_MAX);
+        return !walk->failed;
+    }
+    const struct archive_base *bases = catalog->bases + first;
+    uint32_t count = catalog->bases_count - first;
+    if (!replay_bases(walk, bases, count))
+        return false;
+    ret_verified->bases =
+        memcpy(arena_alloc(&v->arena, count * sizeof *bases), bases, count * sizeof *bases);
+    ret_verified->bases_count = count;
+    ret_verified->slot = machine_slot(walk->replay.machine);
+    ret_verified->revision = store_revision(machine_store(walk->replay.machine));
+    ret_verified->digests = replay_digests(walk->replay.machine);
+    if (archive_covers(walk->history, &ret_verified->from_ms, &ret_verified->to_ms))
+        ret_verified->from_ms =
+            min_u64(max_u64(ret_verified->from_ms, bases[0].time_ms), ret_verified->to_ms);
+    else
+        ret_verified->from_ms = ret_verified->to_ms = 0;
+    return true;
+}
+
+static void print_history(const struct verified *verified)
+{
+    printf("History %" PRIu64 ": ", verified->number);
+    if (verified->bases_count == 0) {
+        puts("its log is readable, but it has no base, so it cannot be restored");
+        return;
+    }
+    printf("verified %" PRIu32 " base%s and slots %" PRIu64 " to %" PRIu64 " (revision %" PRId64
+           "); ",
+           verified->bases_count, verified->bases_count == 1 ? "" : "s", verified->bases[0].slot,
+           verified->slot, verified->revision);
+    if (verified->to_ms == 0)
+        puts("no time is covered yet");
+    else
+        printf("covers %s to %s\n", format_utc(verified->from_ms).text,
+               format_utc(verified->to_ms).text);
+}
+
+/* Succeeds if the history does not exist, or no longer does. */
+static bool verify_numbered(struct verification *v, uint64_t number)
+{
+    char why[WALK_ERROR_SIZE];
+    for (unsigned attempt = 0; attempt < WALK_ATTEMPTS; attempt++) {
+        struct text error = text_of(why, sizeof why);
+        struct walk walk = {.archive = v->opened.archive,
+                            .history = history_numbered(v->opened.archive, number),
+                            .error = &error,
+                            .checks_values = true};
+        struct verified verified;
+        if (walk.history == NULL)
+            return true;
+        bool good = verify_history(v, &walk, &verified);
+        walk_end(&walk);
+        if (good) {
+            v->histories = arena_more(&v->arena, v->histories, v->count, sizeof verified);
+            v->histories[v->count++] = verified;
+            if (!options_bool(v->options, "json"))
+                print_history(&verified);
+            fflush(stdout);
+            return true;
+        }
+        if (!walk.failed || !history_expired(&v->opened, walk.history))
+            break;
+    }
+    (void)cli_archive_fail(&v->opened, why);
+    return false;
+}
+
+static void print_json(const struct verification *v)
+{
+    const struct verified *end = v->histories + v->count;
+    uint64_t verified_ms = 0;
+    struct json json = json_begin();
+    json_array_begin(&json, "histories");
+    for (const struct verified *at = v->histories; at < end; at++) {
+        json_object_begin(&json, NULL);
+        json_u64(&json, "history", at->number);
+        json_u64(&json, "from_ms", at->from_ms);
+        json_u64(&json, "to_ms", at->to_ms);
+        json_u64(&json, "slot", at->slot);
+        json_i64(&json, "revision", at->revision);
+        json_u64(&json, "history_digest", at->digests.history);
+        json_u64(&json, "state_digest", at->digests.state);
+        json_object_end(&json);
+        verified_ms = max_u64(verified_ms, at->to_ms);
+    }
+    json_array_end(&json);
+    json_array_begin(&json, "bases");
+    for (const struct verified *at = v->histories; at < end; at++) {
+        for (uint32_t i = 0; i < at->bases_count; i++) {
+            json_object_begin(&json, NULL);
+            json_u64(&json, "history", at->number);
+            json_u64(&json, "slot", at->bases[i].slot);
+            json_id(&json, "id", at->bases[i].id);
+            json_object_end(&json);
+        }
+    }
+    json_array_end(&json);
+    json_u64(&json, "verified_ms", verified_ms);
+    json_end(&json);
+}
+
+/* A damaged history does not hide the result for the others. */
+static enum exit_code verify(struct verification *v)
+{
+    struct archive *archive = v->opened.archive;
+    uint32_t count = archive_histories_count(archive);
+    uint64_t first = count > 0 ? archive_history(archive, 0)->number : 1;
+    uint64_t last = count > 0 ? archive_history(archive, count - 1)->number : 0;
+    bool good = true;
+    bool restorable = false;
+    if (options_given(v->options, "history"))
+        first = last = (uint64_t)options_number(v->options, "history");
+    if (first == last && history_numbered(archive, first) == NULL)
+        return cli_archive_fail(&v->opened, "there is no such history; see `synod archive list`");
+    for (uint64_t number = first; number <= last; number++)
+        good &= verify_numbered(v, number);
+    for (uint32_t i = 0; i < v->count; i++)
+        restorable |= v->histories[i].bases_count > 0;
+    if (!good)
+        return EXIT_CODE_FAILED;
+    if (!restorable)
+        return cli_archive_fail(&v->opened, "nothing can be restored, because there is no base: "
+                                            "check that `synod archive run` is running");
+    if (options_bool(v->options, "json"))
+        print_json(v);
+    return EXIT_CODE_OK;
+}
+
+static enum exit_code run(struct options *options)
+{
+    struct verification v = {.options = options};
+    if (options_given(options, "from-base") && !options_given(options, "history"))
+        return usage_error(options, "--from-base needs --history");
+    arena_init(&v.arena, mem_system());
+    enum exit_code code = cli_archive_open(options, options->arguments[0], &v.opened);
+    if (code == EXIT_CODE_OK)
+        code = verify(&v);
+    cli_archive_close(&v.opened);
+    arena_release(&v.arena);
+    return code;
+}
+
+const struct subcommand cmd_archive_verify = {&spec, .run = run};
