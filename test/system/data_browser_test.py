@@ -150,6 +150,33 @@ class Tour(Visit):
         self.delete("app/new")
         self.check.equal("and is gone", self.pair(b"app/new"), {})
 
+    def restoring(self):
+        key, old = b"app/db/pool", b"size: 8\nname: " + MARKUP.encode()
+        for value in (old, b"size: 0\nname: x"):
+            self.put(key, value)
+        self.browser.open(self.member.client_url + "/#keys:app/db/pool")
+        self.click("#history")
+        self.click(".restore")
+        self.sees("restoring shows the difference first", "#confirm", rf"− size: 0.*\+ size: 8\s+\+ name: {MARKUP}")
+        self.look("restore")
+        self.put(key, b"theirs")
+        self.click("#proceed")
+        self.sees("it reports a concurrent change", "#panel", r"Not saved.*− theirs\s+\+ size: 8")
+        self.check.equal("and keeps that", self.value(key), b"theirs")
+        self.click("#reload")
+        self.sees("the stored value is loaded", "#panel dl", r"Version\s+3")
+        self.click("#history")
+        self.click(".version:nth-last-child(1 of .version) .restore")
+        self.click("#proceed")
+        self.sees("an earlier version is restored", "#panel", r"Version\s+4.*Restored")
+        self.check.equal("with its value", self.value(key), old)
+        self.api.must("/v3/kv/deleterange", key=key)
+        self.click("#outdated .restore")
+        self.click("#proceed")
+        self.sees("a key that was deleted while it was open is restored", "#panel", r"Version\s+1.*Restored")
+        self.check.equal("with its last value", self.value(key), old)
+        self.delete("app/db/pool")
+
     def create(self, name, value, outcome="Created"):
         self.click("#new")
         self.enter("#name", name)
@@ -278,7 +305,7 @@ def test(run):
     check = cluster.Checks()
     tour = Tour(run, check, start(run, 1))
     tour.member.metrics_port = tour.member.client_port
-    for part in (tour.tree, tour.editing, tour.znodes, tour.consul, tour.queues, tour.leases, tour.permissions, tour.end):
+    for part in (tour.tree, tour.editing, tour.restoring, tour.znodes, tour.consul, tour.queues, tour.leases, tour.permissions, tour.end):
         part()
     check.finish()
 

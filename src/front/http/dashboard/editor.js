@@ -6,7 +6,8 @@
 //   remove(key, seen)         likewise
 //   warning(seen)             what else a deletion does
 //   checkName(key)            optional; throws if a new one may not have this name
-//   extras(key, seen, input)  optional further content
+//   extras(key, seen, input, place)  optional further content; `place` shows a conflict
+//   restorable(seen)          optional; whether `synod undo` could restore it after a deletion
 
 const ABORTED = 10, ALREADY_EXISTS = 6, NOT_FOUND = 5;
 const refusal = message => Object.assign(Error(message), {status: 409});
@@ -86,12 +87,29 @@ async function save(store, key, input, seen, place) {
   return "Saved.";
 }
 
+// Saves an earlier value through the editor. Without `seen`, the key is deleted.
+function restoreButton(store, key, raw, input, seen, place) {
+  async function restore() {
+    if (raw === seen?.value) throw refusal("this version has the same value as the current one");
+    if (!await mayLeavePanel() || !await confirmed("Restore this version?", readable(key),
+      seen ? "Its value (+) replaces the current one (−), as a new revision." : `The ${store.noun} is created again with this value.`,
+      "Restore", seen ? difference(seen.value, raw) : excerpt(raw))) return;
+    input.set(raw);
+    await save(store, key, input, seen, place);
+    return "Restored.";
+  }
+  const revealFailure = error => ($("result")?.scrollIntoView({block: "center"}), Promise.reject(error));
+  return command("Restore this version", {class: "link restore"}, () => restore().catch(revealFailure), () => showKey(store, key));
+}
+
+const undoNote = restorable => restorable ? "Until the next compaction, “synod undo” can reverse this." : "This cannot be undone here.";
+
 async function keyPanel(store, key) {
   const seen = await store.read(key);
   if (!seen) throw Error(`the ${store.noun} ${readable(key)} no longer exists`);
   const input = valueInput(seen.value), conflict = make("div", {id: "conflict"});
   async function remove() {
-    if (!await confirmed(`Delete this ${store.noun}?`, readable(key), `${store.warning(seen)} This cannot be undone.`, "Delete")) return;
+    if (!await confirmed(`Delete this ${store.noun}?`, readable(key), `${store.warning(seen)} ${undoNote(store.restorable?.(seen))}`, "Delete")) return;
     await store.remove(key, seen).catch(error => {
       throw isConflict(error) ? refusal(`not deleted: the ${store.noun} was changed after you opened it. Open it again`) : error;
     });
@@ -102,7 +120,8 @@ async function keyPanel(store, key) {
     if (key.endsWith("/")) return;  // a listing would show its children
     const {children: [now] = []} = await call(`synod/v1/browser/${store.listing}`, {prefix: btoa(key), limit: 1});
     const deleted = now?.key != btoa(key), changed = !deleted && BigInt(now.revision ?? 0) > BigInt(seen.revision);
-    fill(outdated, ...conflict.firstChild ? [] : deleted ? [`This ${store.noun} has been deleted.`] : changed
+    fill(outdated, ...conflict.firstChild ? [] : deleted
+      ? [`This ${store.noun} has been deleted. `, store.restorable?.(seen) ? restoreButton(store, key, seen.value, input, undefined, conflict) : ""] : changed
       ? [`This ${store.noun} has changed. `, button("Load it again", () => openPanel(keyId(store, key), () => keyPanel(store, key)), {class: "link"})] : []);
   }
   const binary = editableText(seen.value) ? "" : make("details", {}, make("summary", {}, "Show with escapes"), excerpt(seen.value));
@@ -111,7 +130,7 @@ async function keyPanel(store, key) {
     ...input.elements, binary,
     make("div", {class: "row"}, command("Save", {id: "store", class: "primary"}, saveEdit, () => showKey(store, key)),
       command("Delete…", {id: "delete", class: "danger"}, remove)),
-    resultLine(), conflict, ...store.extras?.(key, seen, input) ?? []]};
+    resultLine(), conflict, ...store.extras?.(key, seen, input, conflict) ?? []]};
 }
 
 async function creationPanel(store, parent) {

@@ -56,10 +56,10 @@ const facts = entries => make("dl", {}, ...Object.entries(entries).filter(([, va
   .flatMap(([name, value]) => [make("dt", {}, name), make("dd", {}, value)]));
 
 // Resolves to true only if the user chooses the action. The focus begins on Cancel.
-function confirmed(question, subject, consequence, action) {
+function confirmed(question, subject, consequence, action, detail = "") {
   const dialog = $("confirm");
   if (dialog.open) return Promise.resolve(false);
-  dialog.replaceChildren(make("h2", {id: "question"}, question), subject ? make("p", {class: "name"}, subject) : "", make("p", {}, consequence),
+  dialog.replaceChildren(make("h2", {id: "question"}, question), subject ? make("p", {class: "name"}, subject) : "", make("p", {}, consequence), detail,
     make("div", {class: "row"}, button("Cancel", () => dialog.close(), {id: "cancel", autofocus: ""}),
       button(action, () => dialog.close("yes"), {id: "proceed", class: "danger"})));
   dialog.returnValue = "";

@@ -24,7 +24,7 @@ function folderTools(store, path, method, removeTree) {
     const {children: [own] = []} = await children(method, path.slice(0, -1), btoa(path));
     if (own?.key != btoa(path)) throw refusal("the folder is empty");
     if (!await confirmed("Delete this folder?", readable(path),
-      `All keys that begin with this are deleted${own.count ? `: ${plural(own.count, "key")}` : ""}. This cannot be undone.`, "Delete")) return;
+      `All keys that begin with this are deleted${own.count ? `: ${plural(own.count, "key")}` : ""}. ${undoNote(store.restorable)}`, "Delete")) return;
     await removeTree(path);
     if (panel?.id.startsWith(`${store.name}:`) && !panelHasEdits()) closePanel();
     return `Deleted the keys under ${readable(path)}.`;
@@ -58,8 +58,8 @@ async function swap(key, seen, operation) {
 const versionAt = async (key, revision = 0) => (await call("v3/kv/range", {key: btoa(key), revision})).kvs?.[0];
 
 // Each version is read at the revision before its successor.
-function historyOf(key, newest, input) {
-  let version = newest;
+function historyOf(key, seen, input, place) {
+  let version = seen.pair;
   return moreButton("Show history", "history", async () => {
     const items = [];
     let at = version;
@@ -67,13 +67,14 @@ function historyOf(key, newest, input) {
       const {mod_revision, version: ordinal, value = ""} = at, raw = atob(value);
       const older = ordinal == 1 ? undefined : await versionAt(key, String(BigInt(mod_revision) - 1n))
         .catch(error => error.message.includes("compacted") ? undefined : Promise.reject(error));
-      const restore = button("Copy to the editor", async () => {
+      const copy = button("Copy to the editor", async () => {
         if (!await mayLeavePanel()) return;
         input.set(raw);
         $("value").focus();
       }, {class: "link"});
       items.push(make("div", {class: "item version"},
-        make("div", {class: "ends"}, make("b", {}, `Version ${ordinal}, revision ${mod_revision}`), at == newest ? make("small", {}, "current") : restore),
+        make("div", {class: "ends"}, make("b", {}, `Version ${ordinal}, revision ${mod_revision}`), at == seen.pair ? make("small", {}, "current")
+          : make("span", {class: "row"}, restoreButton(etcd, key, raw, input, seen, place), copy)),
         older ? difference(atob(older.value ?? ""), raw) : excerpt(raw), older || ordinal == 1 ? "" : make("small", {}, "Earlier versions have been compacted.")));
       at = older;
     }
@@ -93,7 +94,8 @@ const etcd = {
   write: (key, value, seen) => swap(key, seen, {request_put: {key: btoa(key), value: btoa(value), ignore_lease: !!seen}}),
   remove: (key, seen) => swap(key, seen, {request_delete_range: {key: btoa(key)}}),
   warning: ({pair}) => pair.lease ? "It is attached to a lease, so it may be a client’s lock or registration." : "",
-  extras: (key, {pair}, input) => [historyOf(key, pair, input)],
+  restorable: ({pair}) => !pair.lease,
+  extras: (...context) => [historyOf(...context)],
 };
 
 tabs.keys = {
