@@ -1,4 +1,4 @@
-/* Reads and changes single Consul keys, and destroys sessions, for the dashboard. */
+/* Reads and changes single Consul keys, and destroys sessions, for the dashboard and undo. */
 #include "front/synod/internal.h"
 #include "service/consul/read.h"
 
@@ -17,12 +17,13 @@ static void call_get_key(struct call *call, const void *message)
     Synod__V1__ConsulKeyDetails reply = SYNOD__V1__CONSUL_KEY_DETAILS__INIT;
     const struct authority authority = {.users = front_users(call->front)};
     struct bytes key = message_bytes(request->key);
-    struct consul_entry entry;
+    const struct machine *machine = front_machine(call->front);
+    struct consul_entry entry = {0};
     char session[CONSUL_UUID_TEXT];
     if (!call_passes(call, consul_authorize(&authority, &call->who, CONSUL_RESOURCE_KEY, key,
                                             PERMISSION_READ)))
         return;
-    if (!consul_entry(front_machine(call->front), key, &entry)) {
+    if (!consul_entry(machine, key, &entry) && !request->allow_missing) {
         call_fail_text(call, GRPC_NOT_FOUND, "synod: the key does not exist");
         return;
     }
@@ -30,6 +31,10 @@ static void call_get_key(struct call *call, const void *message)
     reply.flags = entry.flags;
     reply.create_index = entry.create_index;
     reply.modify_index = entry.modify_index;
+    reply.lock_index = entry.lock_index;
+    reply.delete_index = consul_delete_index(machine, key);
+    reply.forgotten_index = consul_indexes(machine)->floor;
+    reply.latest_index = consul_indexes(machine)->latest;
     if (entry.session.size > 0)
         reply.session =
             arena_string(&call->front->arena, consul_uuid_format(entry.session.data, session));

@@ -122,6 +122,12 @@ uint64_t consul_key_index(const struct machine *machine, struct bytes key)
     return consul_entry(machine, key, &entry) ? entry.modify_index : consul_indexes(machine)->keys;
 }
 
+uint64_t consul_delete_index(const struct machine *machine, struct bytes key)
+{
+    struct row_key row;
+    return row_number(machine, key_of(&row, ROW_TOMBSTONE, key));
+}
+
 /* The values of both entries and tombstones begin with their index. */
 static uint64_t highest_index(const struct machine *machine, enum row_type type,
                               struct bytes prefix)
