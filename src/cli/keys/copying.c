@@ -1,12 +1,15 @@
-/* What import and make-mirror share: a session to the other cluster, and paged reads of its
+/* What import, make-mirror and undo share: a session to the other cluster, and paged reads of its
  * keys. */
 #include "cli/keys/keys.h"
+
+#include <unistd.h>
 
 /* etcd counts all remaining keys for each page, so pages should be few, but responses are limited
  * in size. Pages begin small, also after a failure, and grow while they are below PAGE_BYTES. */
 #define PAGE_KEYS_MIN 16
 #define PAGE_KEYS_MAX 16384
 #define PAGE_BYTES ((size_t)4 * 1024 * 1024)
+#define RATE_LIMIT_PAUSE_US 100000U
 
 enum exit_code copying_open(struct session *session, const struct options *options,
                             const char *side, const char *name)
@@ -58,6 +61,27 @@ ProtobufCBinaryData copying_keep(struct arena *arena, struct bytes bytes)
     return pb_bytes(arena_copy(arena, bytes));
 }
 
+bool waited_for_rate_limit(const struct session *session)
+{
+    const struct grpc_status *status = &session->rpc.status;
+    bool limited = status->code == GRPC_RESOURCE_EXHAUSTED &&
+                   (strstr(status->message, "rate limit exceeded") != NULL ||
+                    strstr(status->message, "too many requests") != NULL);
+    if (limited)
+        usleep(RATE_LIMIT_PAUSE_US);
+    return limited;
+}
+
+enum exit_code try_patiently(struct session *session, const struct rpc_method *method,
+                             const ProtobufCMessage *request)
+{
+    enum exit_code code;
+    do
+        code = session_try(session, method, request);
+    while (waited_for_rate_limit(session));
+    return code;
+}
+
 struct pages pages_of(struct session *session, const struct range *range, int64_t revision,
                       enum exit_code *code)
 {
@@ -95,7 +119,8 @@ static void pages_fetch(struct pages *pages)
     pages_release(pages);
     if (session_try(pages->session, pages->method, &request->base) != EXIT_CODE_OK) {
         request->limit = PAGE_KEYS_MIN;
-        *pages->code = session_try(pages->session, pages->method, &request->base);
+        *pages->code = pages->patient ? try_patiently(pages->session, pages->method, &request->base)
+                                      : session_try(pages->session, pages->method, &request->base);
         if (!pages->quiet)
             session_explain(pages->session, pages->method, *pages->code);
     }

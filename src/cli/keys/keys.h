@@ -76,12 +76,19 @@ void copying_any_size(struct session *session);
 /* A copy in the arena, as a field of a message. */
 ProtobufCBinaryData copying_keep(struct arena *arena, struct bytes bytes);
 
+/* If a rate limit has refused the session's last call, pauses and returns true. */
+bool waited_for_rate_limit(const struct session *session);
+/* session_try, repeated while a rate limit refuses it. */
+enum exit_code try_patiently(struct session *session, const struct rpc_method *method,
+                             const ProtobufCMessage *request);
+
 /* The keys of a range at one revision, in order, read a page at a time. */
 struct pages {
     struct session *session;
     enum exit_code *code;
     const struct rpc_method *method;    /* KV.Range, unless the caller sets another */
     bool quiet;                         /* the caller prints a failure */
+    bool patient;                       /* it waits for rate limits */
     Etcdserverpb__RangeRequest request; /* its revision is known after the first pages_next */
     Etcdserverpb__RangeResponse *page;
     size_t taken;

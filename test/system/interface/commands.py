@@ -21,6 +21,9 @@ KEYS = """
     del b --prev --json
     del missing
     moment --json
+    undo a --revision 2 --json
+    undo a --as-of 0s --apply --json
+    undo a
     lease grant 600 --id a1 --json
     put leased 1 --lease a1
     get leased --json

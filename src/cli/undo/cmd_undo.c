@@ -1,0 +1,141 @@
+/* synod undo: the flags, and the choice of the earlier state. */
+#include "cli/undo/undo.h"
+
+static const struct option flags[] = {
+    {"apply", OPTION_BOOL, .group = "Changes",
+     .help = "write the changes; the default is a preview"},
+    {"delete-new", OPTION_BOOL, .help = "also delete the keys that did not exist at that time"},
+    {"unchanged-since", OPTION_NUMBER, .maximum = INT64_MAX, .hint = "REVISION",
+     .help = "keep edits after this revision (Consul: index), and report them as conflicts; the "
+             "preview prints it"},
+    {"limit", OPTION_NUMBER, .preset = "20", .maximum = INT64_MAX,
+     .help = "keys to list for each kind of change; 0 lists all, as --json does"},
+    {"match", OPTION_LIST, .group = "Keys", .hint = "GLOB,...",
+     .help = "only the keys under PREFIX that match one of these patterns as a whole; * also "
+             "matches /"},
+    {"all-keys", OPTION_BOOL, .help = "allow an empty PREFIX"},
+    {"consul", OPTION_BOOL, .help = "Consul's keys instead of etcd's; needs --from"},
+    {"from", OPTION_STRING, .group = "Source", .hint = "ARCHIVE",
+     .help = "read the earlier state from this archive instead of the cluster's history"},
+    {"other-cluster", OPTION_BOOL, .help = "accept an archive with another cluster ID"},
+    {.name = NULL},
+};
+
+static const struct options_spec spec = {
+    .command = "undo",
+    .summary = "put the keys under a prefix back to an earlier time",
+    .arguments = "PREFIX",
+    .description =
+        "Shows how the keys differ from an earlier time or revision, and prints the command\n"
+        "that applies this difference. That command keeps any edit made after the preview, and\n"
+        "reports it as a conflict. It is safe to repeat. The changes are new revisions, and\n"
+        "are atomic only if they fit into one transaction.\n"
+        "Keys with a lease or session, and Consul's locks and semaphores, are skipped.\n"
+        "A compacted time needs --from (see synod help archive). Without --from, --as-of\n"
+        "raises the cluster version to at least 3, which every release since 0.2.0 can run.\n"
+        "Exit codes: 0 success, 1 conflicts or an error, 2 usage error, 4 cannot connect\n"
+        "(nothing was written), 5 interrupted while writing (repeat the printed command).\n",
+    .examples = "  synod undo config/ --as-of 10m            show what would change\n"
+                "  synod undo config/ --revision 42 --apply\n"
+                "  synod undo config/ --as-of 2d --from s3://bucket/prod --key-file backup.key\n"
+                "  synod undo /registry/ --as-of 3m --match '/registry/*/shop/*' \\\n"
+                "      --match /registry/namespaces/shop     one Kubernetes namespace\n",
+    .arguments_min = 1,
+    .arguments_max = 1,
+    .tables = {replay_flags, flags, archive_flags, session_flags},
+};
+
+static enum exit_code check_flags(const struct options *options)
+{
+    static const char *const need_archive[] = {"consul", "slot", "history"};
+    bool from = options_given(options, "from");
+    if (options->arguments[0][0] == '\0' && !options_bool(options, "all-keys"))
+        return usage_error(options, "an empty PREFIX selects every key: add --all-keys to confirm");
+    for (size_t i = 0; !from && i < COUNT_OF(need_archive); i++) {
+        if (options_given(options, need_archive[i]))
+            return usage_error(options, "--%s needs --from ARCHIVE", need_archive[i]);
+    }
+    if (!from && options_given(options, "as-of") == options_given(options, "revision"))
+        return usage_error(options, "specify either --as-of TIME or --revision REVISION");
+    if (!from && options_given(options, "revision") && options_number(options, "revision") < 1)
+        return usage_error(options, "--revision must be 1 or higher");
+    return EXIT_CODE_OK;
+}
+
+static enum exit_code find_revision(struct undo *undo)
+{
+    undo->source.revision = options_number(undo->options, "revision");
+    if (!options_given(undo->options, "as-of"))
+        return EXIT_CODE_OK;
+    enum exit_code code = revision_as_of(undo->session, undo->options, &undo->source.revision);
+    if (code == EXIT_CODE_FAILED)
+        undo_explain_lost_history(undo);
+    return code;
+}
+
+static enum exit_code replay_archive(struct undo *undo)
+{
+    Etcdserverpb__MemberListRequest request = ETCDSERVERPB__MEMBER_LIST_REQUEST__INIT;
+    struct opened_archive opened;
+    enum exit_code code = session_call(undo->session, &rpc_member_list, &request.base);
+    if (code != EXIT_CODE_OK)
+        return code;
+    const Etcdserverpb__MemberListResponse *members = session_response(undo->session);
+    uint64_t cluster = members->header != NULL ? members->header->cluster_id : 0;
+    code = cli_archive_open(undo->options, options_string(undo->options, "from"), &opened);
+    if (code == EXIT_CODE_OK)
+        code = replay_to_target(&opened, undo->options, &undo->source);
+    cli_archive_close(&opened);
+    if (code != EXIT_CODE_OK) {
+        undo->source.machine = NULL;
+    } else if (undo->source.cluster != cluster && !options_bool(undo->options, "other-cluster")) {
+        fprintf(stderr,
+                "synod undo: the archive is of cluster %" PRIx64 ", but this is cluster %" PRIx64
+                ": check --from and --endpoints, or add --other-cluster\n",
+                undo->source.cluster, cluster);
+        code = EXIT_CODE_FAILED;
+    }
+    return code;
+}
+
+static void run(struct undo *undo)
+{
+    undo->model->open(undo);
+    if (!options_given(undo->options, "unchanged-since"))
+        undo->unchanged_since = undo->revision;
+    if (undo->code == EXIT_CODE_OK && undo->unchanged_since > undo->revision) {
+        fprintf(stderr,
+                "synod undo: --unchanged-since %" PRIu64 " is ahead of this cluster, which is at "
+                "%" PRIu64 ": check --endpoints, and run the preview again\n",
+                undo->unchanged_since, undo->revision);
+        undo->code = EXIT_CODE_FAILED;
+    }
+    if (undo->code == EXIT_CODE_OK)
+        undo_compare(undo);
+    undo->model->close(undo);
+}
+
+static enum exit_code undo_prefix(struct session *session, const struct options *options)
+{
+    struct undo undo = {
+        .session = session,
+        .options = options,
+        .model = options_bool(options, "consul") ? &undo_consul : &undo_etcd,
+        .code = check_flags(options),
+        .prefix = options->arguments[0],
+        .apply = options_bool(options, "apply"),
+        .delete_new = options_bool(options, "delete-new"),
+        .unchanged_since = (uint64_t)options_number(options, "unchanged-since"),
+    };
+    if (undo.code == EXIT_CODE_OK)
+        undo.code = range_of_prefix(options, undo.prefix, &undo.range);
+    if (undo.code == EXIT_CODE_OK)
+        undo.code = options_given(options, "from") ? replay_archive(&undo) : find_revision(&undo);
+    if (undo.code == EXIT_CODE_OK)
+        run(&undo);
+    if (undo.source.machine != NULL)
+        machine_free(undo.source.machine);
+    return undo.code;
+}
+
+const struct subcommand cmd_undo = {&spec, .in_session = undo_prefix};

@@ -1,0 +1,56 @@
+#!/usr/bin/python3
+"""A Kubernetes namespace is deleted, and `synod undo` brings it back under a running API server."""
+import json
+import os
+import sys
+import time
+
+import cluster
+import foreign
+from kubernetes_test import EXAMPLE, Kubernetes, Storage, example_flags, execute, with_members
+
+NAMESPACES = "/api/v1/namespaces/"
+KINDS = ("configmaps", "secrets")
+
+
+def contents(kube, namespace):
+    return {(kind, name): (item["metadata"]["uid"], item["data"]) for kind in KINDS
+            for name, item in kube.objects(f"{NAMESPACES}{namespace}/{kind}").items()}
+
+
+def test(run):
+    check = cluster.Checks()
+    programs = run.arguments.kubernetes or foreign.kubernetes()
+    execute(run, os.path.join(EXAMPLE, "certificates.sh"), "pki", "127.0.0.1")
+    storage = Storage(run, "main")
+    kube = Kubernetes(run, programs, [*with_members(example_flags("apiserver.flags"), storage, storage), "--etcd-compaction-interval=1h"])
+    kube.spawn("kube-controller-manager", "--kubeconfig=kubeconfig", "--secure-port=0", "--leader-elect=false",
+               "--controllers=namespace-controller,garbage-collector-controller,serviceaccount-controller")
+    for namespace in ("shop", "shop2"):
+        kube.insist("POST", NAMESPACES, {"metadata": {"name": namespace}})
+        for kind in KINDS:
+            for i in range(3):
+                kube.insist("POST", f"{NAMESPACES}{namespace}/{kind}", {"metadata": {"name": f"item-{i}"}, "data": {"key": f"abc{i}"}})
+    before, then = contents(kube, "shop"), time.time()
+    kube.insist("DELETE", NAMESPACES + "shop2/configmaps/item-0")
+    kube.insist("DELETE", NAMESPACES + "shop")
+    cluster.wait_until("the namespace is gone", lambda: "shop" not in kube.objects(NAMESPACES), 300, 1)
+    check.equal("its objects are gone", contents(kube, "shop"), {})
+    other = contents(kube, "shop2")
+
+    preview = storage.as_root("synod", "undo", "/registry/", "--as-of", f"@{then:.3f}",
+                              "--match", "/registry/*/shop/*", "--match", "/registry/namespaces/shop")
+    cluster.say(preview)
+    cluster.say(storage.as_root("sh", "-c", preview.splitlines()[-1]))
+    check.equal("the API server shows the same objects", contents(kube, "shop"), before)
+    check.equal("the namespace is active", json.loads(kube.insist("GET", NAMESPACES + "shop"))["status"]["phase"], "Active")
+    check("a restored object can be changed", kube.attempt("PATCH", NAMESPACES + "shop/configmaps/item-1", {"data": {"key": "new"}}))
+    check.equal("the other namespace is not reverted", contents(kube, "shop2"), other)
+    check.finish()
+
+
+if __name__ == "__main__":
+    parser = cluster.parser(__doc__)
+    parser.add_argument("--kubernetes", metavar="DIR", type=os.path.abspath,
+                        help="has kube-apiserver and kube-controller-manager (default: built from the Go module proxy)")
+    cluster.main(test, parser.parse_args(sys.argv[1:]))

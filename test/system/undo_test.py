@@ -1,0 +1,263 @@
+#!/usr/bin/python3
+"""`synod undo`: the preview, its printed command, conflicts, the server's limits, permissions, archives and Consul keys."""
+import contextlib
+import json
+import os
+import socket
+import subprocess
+import sys
+import threading
+import time
+
+import cluster
+from browser_api_test import Api, b64, raw, start
+from consul_dashboard_test import put
+from etcd_api import prefix_end
+
+SEMAPHORE_FLAGS = 0xe0f69a2baa414de0
+
+
+class Relay:
+    """Forwards to a member. Before the first request that contains `marker`, it calls `hook`. With `cut`, it then
+    delivers that request, but closes the client's connection instead of answering."""
+
+    def __init__(self, member, marker, hook, cut):
+        self.member, self.marker, self.hook, self.cut = member, marker, hook, cut
+        self.listener = socket.create_server(("127.0.0.1", 0))
+        self.endpoint = f"127.0.0.1:{self.listener.getsockname()[1]}"
+        threading.Thread(target=self.accept, daemon=True).start()
+
+    def accept(self):
+        while True:
+            client, server = self.listener.accept()[0], socket.create_connection(("127.0.0.1", self.member.client_port))
+            for pair in ((client, server, True), (server, client, False)):
+                threading.Thread(target=self.forward, args=pair, daemon=True).start()
+
+    def forward(self, source, sink, requests):
+        with contextlib.suppress(OSError):
+            while data := source.recv(1 << 20):
+                if requests and self.marker and self.marker in data:
+                    self.marker = None
+                    self.hook()
+                    if self.cut:
+                        source.shutdown(socket.SHUT_RDWR)
+                sink.sendall(data)
+
+
+class Undo:
+    def __init__(self, run, check, *flags):
+        self.run, self.check = run, check
+        self.member = start(run, 1, flags).members[0]
+        self.api = Api(self.member)
+
+    def shell(self, line, code=0, *texts, **environment):
+        path = os.path.dirname(os.path.abspath(self.run.binary)) + ":" + os.environ["PATH"]
+        done = subprocess.run(["bash", "-c", line], capture_output=True, text=True, cwd=self.run.folder, timeout=300, check=False,
+                              env={**self.run.environment(), "PATH": path, "SYNOD_ENDPOINTS": self.member.endpoint,
+                                   "SYNOD_TIMEOUT": "60s", **environment})
+        output = done.stdout + done.stderr
+        self.check(line[:140], done.returncode == code and all(text in output for text in texts), f"exit {done.returncode}: {output[-3000:]}")
+        return done.stdout
+
+    def preview(self, line, *texts):
+        """Returns the command that applies it."""
+        return self.shell(line, 0, "Nothing was changed", *texts).splitlines()[-1].strip()
+
+    def write(self, pairs, batch=10):
+        """None deletes a key. Returns the revision."""
+        operations = [{"request_delete_range": {"key": b64(key)}} if value is None else
+                      {"request_put": {"key": b64(key), "value": b64(value)}} for key, value in pairs.items()]
+        for first in range(0, len(operations), batch):
+            self.api.must("/v3/kv/txn", success=operations[first:first + batch])
+        return self.revision()
+
+    def revision(self):
+        return int(self.api.must("/v3/kv/range", key=b"a")["header"]["revision"])
+
+    def delete(self, prefix):
+        self.api.must("/v3/kv/deleterange", key=prefix.encode(), range_end=prefix_end(prefix.encode()))
+
+    def compact(self):
+        self.api.must("/v3/kv/compaction", revision=self.write({"elsewhere": "x"}))
+
+    def holds(self, what, prefix, wanted):
+        pairs = self.api.must("/v3/kv/range", key=prefix.encode(), range_end=prefix_end(prefix.encode())).get("kvs", [])
+        found = {raw(pair["key"]).decode(): raw(pair.get("value")).decode() for pair in pairs}
+        self.check.equal(what, sorted(found.items() ^ wanted.items())[:5], [])
+
+
+def now():
+    """A time that separates the writes before and after this call."""
+    time.sleep(0.005)
+    text = f"@{time.time():.3f}"
+    time.sleep(0.005)
+    return text
+
+
+def usage(undo):
+    for line, text in (("a/", "either --as-of"), ("a/ --as-of 1m --revision 1", "either --as-of"), ("'' --as-of 1m", "--all-keys"),
+                       ("a/ --as-of 1m --consul", "needs --from"), ("a/ --slot 1", "needs --from"), ("a/ --as-of soon", "takes a time")):
+        undo.shell(f"synod undo {line}", 2, text)
+    undo.shell("synod undo a/ --revision 999999", 1, "future revision")
+    undo.shell("synod undo a/ --revision 1 --unchanged-since 999999 --apply", 1, "ahead of this cluster")
+    undo.shell("synod undo '' --all-keys --revision 1", 0, "No key matches")
+
+
+def preview_and_apply(undo):
+    undo.api.must("/v3/lease/grant", ID="7", TTL=3600)
+    undo.api.must("/v3/kv/put", key=b"a/was-leased", lease="7")
+    before = {"a/gone": "1", "a/text": "host: x\nport: 80\nend\n", "a/same": "s", "a/\x1b[2J": "", "a/leased": "old"}
+    undo.write(before)
+    then = now()
+    undo.write({"a/gone": None, "a/\x1b[2J": None, "a/was-leased": None, "a/text": "host: x\nport: \x1b\nend\n", "a/new": "n", "b": "b"})
+    undo.api.must("/v3/kv/put", key=b"a/leased", lease="7")
+    revision = undo.revision()
+    command = undo.preview(f"synod undo a/ --as-of {then}", "restore  a/gone", "a/\\x1b[2J", "- port: \\x1b\n           + port: 80\n",
+                           "2 to restore, 1 to change back, 1 new and kept, 2 skipped, 1 already", "had a lease", "Kubernetes' Leases")
+    undo.check.equal("a preview writes nothing", undo.revision(), revision)
+    undo.shell(command, 0, "2 restored, 1 changed back")
+    undo.shell(command, 0, "4 already the same")
+    undo.check.equal("a small undo is one transaction, and repeating it writes nothing", undo.revision(), revision + 1)
+    undo.holds("the keys are back", "a/", {**before, "a/new": "n", "a/leased": ""})
+    report = json.loads(undo.shell(f"synod undo a/ --as-of {then} --delete-new --apply --json"))
+    undo.check.equal("--delete-new", (report["keys"][-1], report["counts"]["delete"]), ({"key": "a/new", "action": "delete", "current_size": 1}, 1))
+    undo.holds("deletes only new keys without a lease", "a/", {**before, "a/leased": ""})
+
+
+def quoting_and_matching(undo):
+    for prefix, word in (("it's $x/", '"it\'s \\$x/"'), ("-n\n'é/", "$'-n\\n\\'é/'")):
+        revision = undo.write({prefix + name: "v" for name in ("maps/shop/a", "maps/shop2/a", "spaces/shop", "spaces/shop2")})
+        undo.delete(prefix)
+        undo.shell(undo.preview(f"synod undo --revision {revision} --limit 1 --match '*/shop/*' --match '*/shop' -- {word}", "1 more"))
+        undo.holds("only matching keys are restored", prefix, {prefix + "maps/shop/a": "v", prefix + "spaces/shop": "v"})
+    revision = undo.write({"/registry/leases/x": "1"})
+    undo.delete("/registry/")
+    undo.preview(f"synod undo /registry/ --revision {revision}", "include /registry/leases/")
+
+
+def conflicts(undo):
+    revision = undo.write({f"c/{name}": "old" for name in ("changed", "created", "deleted", "flash", "plain", "untouched")})
+    undo.write({"c/changed": "bad", "c/created": None, "c/deleted": "bad", "c/flash": None, "c/plain": None, "c/new": "bad"})
+    command = undo.preview(f"synod undo c/ --revision {revision} --delete-new")
+    edits = {"c/changed": "edit", "c/created": "edit", "c/new": "edit", "c/newer": "edit"}
+    undo.write({**edits, "c/deleted": None, "c/untouched": None, "c/flash": "edit"})
+    undo.write({"c/flash": None})
+    undo.shell(command, 1, "1 restored, 7 in conflict", "c/flash  (deleted after the preview)")
+    undo.holds("every edit after the preview is kept", "c/", {**edits, "c/plain": "old"})
+    undo.compact()
+    undo.shell(command, 1, "compacted", "--from ARCHIVE")
+
+
+def races(undo):
+    for cut in (False, True):
+        before = {f"r/{i}": f"marker-{cut}" for i in range(5)}
+        revision = undo.write(before)
+        undo.delete("r/")
+        edit = {} if cut else {"r/2": "edit"}
+        relay = Relay(undo.member, b"marker-", lambda edit=edit: undo.write(edit), cut)
+        undo.shell(f"synod undo r/ --revision {revision} --apply --endpoints {relay.endpoint}",
+                   *((0, "5 restored") if cut else (1, "4 restored, 1 in conflict")))
+        undo.check("the relay has interfered", relay.marker is None)
+        undo.holds("a lost response is resolved" if cut else "an edit just before the write is kept", "r/", {**before, **edit})
+
+
+def limits_and_permissions(undo):
+    """The member allows 10 operations and 20,000 bytes in a request."""
+    before = {f"l/{i:03}": "v" * (9000 if i % 10 == 0 else 1) for i in range(150)}
+    revision = undo.write(before)
+    undo.delete("l/")
+    undo.api.add_user("app", ("l/", "l0", "READWRITE"))
+    undo.shell("synod user add root:secret && synod role add root && synod user grant root root && synod auth enable")
+    command = undo.preview(f"synod undo l/ --revision {revision} --user app:secret", "150 to restore", "130 more")
+    undo.check("the printed command has the user, but no password", "--user app " in command and "secret" not in command, command)
+    undo.shell("synod put elsewhere y --user root:secret && synod limit set --user root:secret --user app --writes 100 --read-bytes 100KB")
+    undo.shell(command, 0, "150 restored", SYNOD_PASSWORD="secret")
+    undo.shell(f"synod undo a/ --revision {revision} --user app:secret", 1, "permission denied")
+    undo.shell("synod auth disable --user root:secret")
+    undo.holds("batches adapt to the server's limits", "l/", before)
+
+
+@contextlib.contextmanager
+def archiving(undo, name):
+    """Yields a function that returns the current time, once the archive covers it."""
+    undo.shell(f"synod archive keygen {name}.key")
+    flags = [os.path.join(undo.run.folder, name), "--key-file", os.path.join(undo.run.folder, f"{name}.key")]
+    with open(os.path.join(undo.run.folder, f"{name}.log"), "wb") as log:
+        archiver = undo.run.spawn([undo.run.binary, "archive", "run", *flags, "--endpoints", undo.member.endpoint,
+                                   "--flush-interval", "100ms"], stdout=log, stderr=log)
+
+    def covered():
+        def attempt():
+            moment = now()
+            undo.write({"elsewhere": moment})
+            time.sleep(0.4)
+            line = [undo.run.binary, "undo", "none/", "--from", *flags, "--as-of", moment, "--endpoints", undo.member.endpoint]
+            return subprocess.run(line, capture_output=True, check=False).returncode == 0 and moment
+        return cluster.wait_until("the archive covers the present", attempt)
+
+    yield covered
+    archiver.terminate()
+    archiver.wait()
+
+
+def from_archive(undo, other):
+    before = {f"big/{i:05}": f"value {i}" for i in range(10000)}
+    with archiving(undo, "keys") as covered:
+        undo.write(before, 100)
+        then = covered()
+    undo.delete("big/")
+    undo.compact()
+    undo.shell(f"synod undo big/ --as-of {then}", 1, "--from ARCHIVE")
+    line = f"synod undo big/ --as-of {then} --from keys --key-file keys.key"
+    command = undo.preview(line, "10,000 to restore")
+    edits = {f"big/{i:05}": "edit" for i in range(0, 10000, 100)}
+    undo.write(edits)
+    undo.shell(command, 1, "9,900 restored, 100 in conflict")
+    undo.holds("10,000 compacted keys are restored, and 100 later edits kept", "big/", {**before, **edits})
+
+    undo.write({"big/00001": None})
+    undo.preview(line.replace("big/", "big/00100"), "1 to change back")
+    command = undo.preview(line, "1 to restore, 100 to change back")
+    undo.write({"big/00002": None})
+    undo.compact()
+    undo.shell(command, 1, "100 changed back, 2 in conflict", "history since the preview is gone")
+    undo.holds("after a compaction, no missing key is restored", "big/", {k: v for k, v in before.items() if k not in ("big/00001", "big/00002")})
+    other.shell(line, 1, "--other-cluster")
+    other.preview(line + " --other-cluster", "10,000 to restore")
+
+
+def consul(undo):
+    member = undo.member
+    session = json.loads(put(member, "/v1/session/create").text)["ID"]
+    with archiving(undo, "consul") as covered:
+        for key in ("changed?flags=7", "deleted", "edited", "flash", f"lock?acquire={session}", f"released?acquire={session}",
+                    f"released?release={session}", f"semaphore?flags={SEMAPHORE_FLAGS}", *(f"many/{i}" for i in range(100))):
+            put(member, f"/v1/kv/app/{key}", "old")
+        then = covered()
+    member.http.delete("/v1/kv/app/?recurse")
+    for key in ("changed", "deleted", "new"):
+        put(member, f"/v1/kv/app/{key}", "bad")
+    command = undo.preview(f"synod undo app/ --consul --as-of {then} --from consul --key-file consul.key --delete-new",
+                           "102 to restore, 2 to change back, 1 to delete, 3 skipped", "flags 0 -> 7")
+    for key in ("edited", "flash"):
+        put(member, f"/v1/kv/app/{key}", "edit")
+    for key in ("deleted", "flash"):
+        member.http.delete(f"/v1/kv/app/{key}")
+    undo.shell(command, 1, "100 restored, 1 changed back, 1 deleted, 3 skipped, 3 in conflict")
+    undo.shell(command, 1, "Keys: 3 skipped, 3 in conflict")
+    found = {entry["Key"]: (raw(entry["Value"]), entry["Flags"]) for entry in json.loads(member.http.get("/v1/kv/app/?recurse").text)}
+    undo.check.equal("Consul keys are restored with their flags", found,
+                     {"app/changed": (b"old", 7), "app/edited": (b"edit", 0), **{f"app/many/{i}": (b"old", 0) for i in range(100)}})
+
+
+def test(run):
+    check = cluster.Checks()
+    small = Undo(run, check, "--max-txn-ops", "10", "--max-request-bytes", "20000")
+    for part in (usage, preview_and_apply, quoting_and_matching, conflicts, races, limits_and_permissions):
+        part(small)
+    #ARCHIVE
+    check.finish()
+
+
+if __name__ == "__main__":
+    cluster.main(test, cluster.parser(__doc__).parse_args(sys.argv[1:]))
