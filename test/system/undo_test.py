@@ -56,7 +56,8 @@ class Undo:
                               env={**self.run.environment(), "PATH": path, "SYNOD_ENDPOINTS": self.member.endpoint,
                                    "SYNOD_TIMEOUT": "60s", **environment})
         output = done.stdout + done.stderr
-        self.check(line[:140], done.returncode == code and all(text in output for text in texts), f"exit {done.returncode}: {output[-3000:]}")
+        self.check(line[:140], done.returncode == code and all(text in output for text in texts),
+                   f"exit {done.returncode}: {output[-3000:]}")
         return done.stdout
 
     def preview(self, line, *texts):
@@ -120,7 +121,8 @@ def preview_and_apply(undo):
     undo.check.equal("a small undo is one transaction, and repeating it writes nothing", undo.revision(), revision + 1)
     undo.holds("the keys are back", "a/", {**before, "a/new": "n", "a/leased": ""})
     report = json.loads(undo.shell(f"synod undo a/ --as-of {then} --delete-new --apply --json"))
-    undo.check.equal("--delete-new", (report["keys"][-1], report["counts"]["delete"]), ({"key": "a/new", "action": "delete", "current_size": 1}, 1))
+    undo.check.equal("--delete-new", (report["keys"][-1], report["counts"]["delete"]),
+                     ({"key": "a/new", "action": "delete", "current_size": 1}, 1))
     undo.holds("deletes only new keys without a lease", "a/", {**before, "a/leased": ""})
 
 
@@ -221,7 +223,8 @@ def from_archive(undo, other):
     undo.write({"big/00002": None})
     undo.compact()
     undo.shell(command, 1, "100 changed back, 2 in conflict", "history since the preview is gone")
-    undo.holds("after a compaction, no missing key is restored", "big/", {k: v for k, v in before.items() if k not in ("big/00001", "big/00002")})
+    undo.holds("after a compaction, no missing key is restored", "big/",
+               {k: v for k, v in before.items() if k not in ("big/00001", "big/00002")})
     other.shell(line, 1, "--other-cluster")
     other.preview(line + " --other-cluster", "10,000 to restore")
 
