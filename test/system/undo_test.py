@@ -114,7 +114,7 @@ def preview_and_apply(undo):
     undo.api.must("/v3/kv/put", key=b"a/leased", lease="7")
     revision = undo.revision()
     command = undo.preview(f"synod undo a/ --as-of {then}", "restore  a/gone", "a/\\x1b[2J", "- port: \\x1b\n           + port: 80\n",
-                           "2 to restore, 1 to change back, 1 new and kept, 2 skipped, 1 already", "had a lease", "Kubernetes' Leases")
+                           "2 to restore, 1 to change back, 1 new and kept, 2 skipped, 1 already", "had a lease", "cannot recognise locks")
     undo.check.equal("a preview writes nothing", undo.revision(), revision)
     undo.shell(command, 0, "2 restored, 1 changed back")
     undo.shell(command, 0, "4 already the same")
