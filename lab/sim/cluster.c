@@ -343,7 +343,7 @@ static const char *const oracles[] = {
     "watch",     "job",      "held",       "again",  "order",      "once",         "moment",
     "holder",    "turn",     "leader",     "phase",  "tree",       "line",         "zxid",
     "event",     "session",  "divergence", "consul", "exclusion",  "blocking",     "owner",
-    "rejoin",    NULL,
+    "rejoin",    "archive",  NULL,
 };
 
 const char *sim_oracle(size_t i)

@@ -255,8 +255,9 @@ struct sim {
     struct workload *workload;
     struct oracle *oracle;
     struct divergence *divergence; /* NULL: members send no reports */
-    struct move *move;             /* NULL: this run has none */
-    const char *label;             /* in the trace of a run with two clusters; else NULL */
+    struct archivers *archivers;
+    struct move *move; /* NULL: this run has none */
+    const char *label; /* in the trace of a run with two clusters; else NULL */
     uint64_t hash;
     struct sim_member *running; /* whose product code is on the stack */
     bool over;
@@ -272,6 +273,11 @@ struct sim {
     uint64_t instant_events; /* events at the current virtual time */
     uint64_t fatals;         /* members that exited with a fatal error */
 };
+
+/* archivers.c */
+void archivers_start(struct sim *sim);
+/* True once every archiver has the slot at which the members have settled. */
+bool archivers_settled(const struct sim *sim);
 
 /* divergence.c */
 void divergence_start(struct sim *sim);

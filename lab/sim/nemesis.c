@@ -756,7 +756,7 @@ static void watch_phase(struct sim *sim)
         watch_sickness(sim);
         break;
     case PHASE_QUIET:
-        if (settled(sim) && divergence_settled(sim))
+        if (settled(sim) && divergence_settled(sim) && archivers_settled(sim))
             judge(sim);
         else if (late)
             explain(sim, "there is no end of changes, or no convergence");

@@ -117,6 +117,7 @@ static const struct field fields[] = {
     WIDE(record_bytes, 4096, 1 << 24),
     WIDE(pending_bytes, 0, UINT64_MAX),
     WIDE(log_keep_bytes, 0, UINT64_MAX),
+    WIDE(pin_bytes, 0, UINT64_C(1) << 40),
     WIDE(chunk_bytes, 0, 1 << 19),
     WIDE(vacate_bytes, 0, UINT64_MAX),
     WIDE(quota_bytes, 0, UINT64_MAX),
@@ -133,6 +134,7 @@ static const struct field fields[] = {
     NUMBER(lock_subject, 0, 2),
     NUMBER(lockers, 0, 100),
     NUMBER(watchers, 0, 1000),
+    NUMBER(archivers, 0, 2),
     NUMBER(weight_put, 0, 1000),
     NUMBER(weight_get, 0, 1000),
     NUMBER(weight_range, 0, 1000),
@@ -542,6 +544,13 @@ static void draw_rejoin(struct sim_options *o)
     o->rejoin = o->founders != 0 && o->founders < o->members && draw_percent(&prng, 50);
 }
 
+static void draw_archivers(struct sim_options *o)
+{
+    struct prng prng = draw_stream(o->seed, 90);
+    o->pin_bytes = draw_logarithmic(&prng, 10000, 4000000);
+    o->archivers = draw_percent(&prng, 25) ? (uint32_t)draw_between(&prng, 1, 2) : 0;
+}
+
 void sim_options_draw(struct sim_options *options, uint16_t engine, uint64_t seed)
 {
     struct prng prng = draw_stream(seed, 0);
@@ -574,6 +583,7 @@ void sim_options_draw(struct sim_options *options, uint16_t engine, uint64_t see
     draw_adaptive(options);
     draw_slow_applies(options);
     draw_sickness(options);
+    draw_archivers(options);
     options->checkpoint_ns =
         draw_percent(&prng, 25) ? draw_logarithmic(&prng, 50 * MS, SECONDS) : 0;
 }
@@ -608,7 +618,7 @@ void sim_options_move(struct sim_options *o, enum sim_move move)
     o->move = move;
     o->members = sizes[prng_below(&prng, sizeof sizes)];
     o->founders = o->ranks = o->regions = o->slow_links = o->old = o->diverge = 0;
-    o->clients = o->watchers = o->lockers = 0;
+    o->clients = o->watchers = o->lockers = o->archivers = 0;
     o->stream_clients = o->znode_clients = o->consul_clients = 0;
     o->sickness = SICK_NONE;
     o->damage_all_copies = o->rejoin = false;

@@ -108,6 +108,7 @@ struct sim_options {
     uint64_t record_bytes;
     uint64_t pending_bytes;
     uint64_t log_keep_bytes;
+    uint64_t pin_bytes; /* of log that an archiver may pin, beyond twice the snapshot */
     uint64_t vacate_bytes;
     uint64_t chunk_bytes;
     uint64_t quota_bytes;
@@ -129,6 +130,7 @@ struct sim_options {
     uint32_t lock_subject; /* 0 a lock, 1 an election, 2 a barrier */
     uint32_t lockers;      /* clients of that subject */
     uint32_t watchers;
+    uint32_t archivers;  /* that read the members' feeds (archivers.c) */
     uint32_t weight_put; /* relative weights of a client's next request */
     uint32_t weight_get;
     uint32_t weight_range;

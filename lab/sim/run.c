@@ -39,6 +39,7 @@ static void cluster_start(struct sim *sim)
     loop_init(sim);
     nemesis_start(sim);
     divergence_start(sim);
+    archivers_start(sim);
     memory_faults_start(sim);
     workload_start(sim->workload);
 }

@@ -4,7 +4,8 @@ python3-etcd3's own stubs are of an old version of the API (no fragments, no pro
 chosen watch ids), so the schema stands here, one message a line, and becomes protobuf classes in a
 pool of its own. `Api(endpoint)` has one callable for each method.
 
-Field types: i i64, f sfixed64, u u64, w u32, s string, b bytes, t bool, e enum (as i32), @Message, * repeated.
+Field types: i i64, f sfixed64, u u64, w u32, x fixed32, s string, b bytes, t bool, e enum (as i32),
+@Message, * repeated.
 """
 import grpc
 from google.protobuf import descriptor_pb2, descriptor_pool, message_factory
@@ -134,6 +135,15 @@ AcquireRequest: name=1b lease=2i shared_by=3w wait_ms=4i value=5b ttl=6i
 AcquireResponse: header=1@ResponseHeader acquired=2t key=3b token=4i lease=5i ahead=6w
 LockRequest: name=1b lease=2i
 LockResponse: header=1@ResponseHeader key=2b
+SlotDigests: history=1x state=2x
+PositionRequest:
+PositionResponse: header=1@ResponseHeader generation=2u slot=3u digests=4@SlotDigests time_ms=5i
+FollowRequest: slot=1u keep_slot=2u wait_ms=3w
+LogEntry: entry=1b digests=2@SlotDigests
+FollowResponse: header=1@ResponseHeader generation=2u applied_slot=3u previous=4@SlotDigests entries=5*@LogEntry \
+    trimmed=6t
+BaseRequest: min_slot=1u
+BaseResponse: header=1@ResponseHeader generation=2u slot=3u digests=4@SlotDigests size=5u data=6b release=7s
 HealthCheckRequest: service=1s
 HealthCheckResponse: status=1e
 """
@@ -200,7 +210,7 @@ for method, answer in (("AuthDisable", None), ("UserAdd", None), ("UserGet", "Au
     METHODS[method] = (f"etcdserverpb.Auth/{method}", f"{request}Request",
                        answer or "AuthEnableResponse", "unary_unary")
 
-TYPES = {"i": 3, "f": 16, "u": 4, "w": 13, "s": 9, "b": 12, "t": 8, "e": 5, "@": 11}
+TYPES = {"i": 3, "f": 16, "u": 4, "w": 13, "x": 7, "s": 9, "b": 12, "t": 8, "e": 5, "@": 11}
 
 
 def build_messages():

@@ -16,14 +16,24 @@ uint32_t source_chunk_size(const struct replica *r);
 /* The state now comes from the snapshot of this slot, so earlier log entries are not served. */
 void source_adopt(struct replica *r, uint64_t slot);
 void source_on_durable(struct replica *r, uint64_t lsn);
-/* A snapshot was published. Removes all but the newest `keep` and those that are pinned. */
+/* Removes all snapshots but the newest `keep` and those that are pinned. */
+void source_prune(struct replica *r, uint32_t keep);
+/* A snapshot was published. Limits the peers' pins, and calls source_prune. */
 void source_on_published(struct replica *r, uint32_t keep);
-/* Ends all pins if the log has grown too large or the disk is full. */
+/* Ends the pins of all peers if the log has grown too large or the disk is full. */
 void source_limit_pins(struct replica *r, const struct journal_stats *log);
+/* Call after a trim. In the same cases, ends the oldest pin of a feed and returns true. */
+bool source_limit_feed_pins(struct replica *r);
 /* The log may be trimmed up to this slot. */
 uint64_t source_trim_slot(const struct replica *r);
-/* True if a snapshot file is pinned for a peer. */
+/* True if a snapshot file is pinned. */
 bool source_sends_snapshot(const struct replica *r);
+
+/* --- feed.c: serving archivers (replica/feed.h) ----------------------------------------------- */
+
+/* Starts the reads that have become possible, or fails the requests if the member cannot serve. */
+void feeds_tick(struct replica *r, uint64_t now);
+uint64_t feeds_wake(const struct replica *r);
 
 /* --- retention.c: removing the log and the snapshots that are no longer needed ---------------- */
 

@@ -1,4 +1,4 @@
-/* Trims the log and removes old snapshots, except what source.c has pinned for peers.
+/* Trims the log and removes old snapshots, except what source.c has pinned.
  *
  * Invariant: the log before a snapshot is trimmed only when the snapshot is published, and the
  * engine's hard state and the metadata have been written again after it and are durable. */
@@ -47,12 +47,17 @@ void retention_on_durable(struct replica *r, uint64_t lsn)
     ensure(s->restate_lsn <= journal_durable(r->journal));
     uint64_t keep =
         r->config.log_keep_bytes != 0 ? r->config.log_keep_bytes : LOG_KEEP_BYTES_DEFAULT;
-    journal_trim(r->journal, source_trim_slot(r), s->keep_lsn, keep);
+    for (;;) {
+        journal_trim(r->journal, source_trim_slot(r), s->keep_lsn, keep);
+        if (!source_limit_feed_pins(r))
+            break;
+        source_prune(r, SNAPSHOTS_KEPT);
+    }
     s->pinned_lsn = source_trim_slot(r) < r->snapshot.slot ? s->restate_lsn : 0;
     s->restate_lsn = 0;
 }
 
-/* No further snapshot may fit on a full disk, so the log that was kept for peers goes now. */
+/* No further snapshot may fit on a full disk, so the log that was pinned goes now. */
 static void trim_pinned_log(struct replica *r)
 {
     struct journal_stats log;

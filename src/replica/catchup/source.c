@@ -1,18 +1,17 @@
 /* Serves a member that is catching up: log entries, or a snapshot in chunks. The snapshot and the
  * log after it stay pinned (safe from trimming) until that member has them, so one transfer is
- * enough.
+ * enough. feed.c serves archivers by the same rules, and its pins are enforced here.
  *
  * Invariant: only chosen entries are served, whatever the engine. A slot is served only if this
  * member applied it from its own log, and all records that it had appended by then are durable.
  * Below an installed snapshot, the log may hold values that were accepted but never chosen. And
  * until the record of the chosen value is durable, a read may find an older record of the same
  * slot. */
-#include "replica/catchup/catchup.h"
+#include "replica/catchup/source.h"
 
 #include "replica/storage/storage.h"
 
 #define SERVE_ENTRIES_MAX 256
-#define SERVE_BYTES_MAX (1024u * 1024)
 #define CHUNK_SIZE (512u * 1024)
 /* An answer grows by 1 byte for every 20 ns of round trip, which gives 50 MB/s at any distance. The
  * growth is limited, because heartbeats wait behind the answer. */
@@ -35,13 +34,6 @@ struct chunk_request {
     uint64_t offset;
 };
 
-/* Keeps the log after `slot` for a peer, and with `file` the snapshot of that slot. */
-struct pin {
-    uint64_t slot;
-    uint64_t until; /* 0: there is no pin */
-    bool file;
-};
-
 /* What is being read for one peer. */
 struct serve {
     struct replica *replica;
@@ -61,21 +53,11 @@ struct serve {
     uint32_t chunks_reading;
 };
 
-struct source {
-    struct serve serves[MEMBERS_MAX]; /* one for each member that has asked */
-    uint64_t log_from;                /* the first slot that may be served from the log */
-    uint64_t log_upto;                /* the last one */
-    uint64_t settle_slot;             /* becomes log_upto once settle_lsn is durable */
-    uint64_t settle_lsn;
-    uint64_t warn_ns;
-    bool sent;      /* a transfer of the newest snapshot has begun */
-    bool verifying; /* the newest snapshot */
-    bool damaged;   /* it failed its checks, and is not served */
-};
-
 void source_init(struct replica *r)
 {
     r->source = arena_zero(&r->parts, sizeof *r->source);
+    r->source->serves = arena_zero(&r->parts, MEMBERS_MAX * sizeof(struct serve));
+    r->source->feed_pin_bytes = PIN_LOG_BYTES;
 }
 
 /* Only simulated clusters have smaller chunks, so that their small snapshots have several. */
@@ -128,10 +110,21 @@ static struct pin pin_now(const struct replica *r, const struct serve *s)
     return (struct pin){peer.delivered_upto, s->pin.until, false};
 }
 
+#define PINS_MAX (MEMBERS_MAX + FEEDS_MAX)
+
+/* The pins of the peers, and then those of the feeds. */
+static struct pin pin_at(const struct replica *r, uint32_t i)
+{
+    if (i < MEMBERS_MAX)
+        return pin_now(r, &r->source->serves[i]);
+    struct pin pinned = r->source->feeds[i - MEMBERS_MAX].pin;
+    return pinned.until != 0 && replica_now(r) < pinned.until ? pinned : (struct pin){0};
+}
+
 bool source_sends_snapshot(const struct replica *r)
 {
-    for (uint32_t i = 0; i < MEMBERS_MAX; i++) {
-        if (pin_now(r, &r->source->serves[i]).file)
+    for (uint32_t i = 0; i < PINS_MAX; i++) {
+        if (pin_at(r, i).file)
             return true;
     }
     return false;
@@ -154,27 +147,57 @@ void source_limit_pins(struct replica *r, const struct journal_stats *log)
     }
 }
 
+/* An archiver always has a pin, and the log before a trim is often above the bound. So only the log
+ * that remains after a trim counts. The oldest pin goes first, which spares a second archiver. */
+bool source_limit_feed_pins(struct replica *r)
+{
+    struct journal_stats log;
+    journal_stats(r->journal, &log);
+    bool too_much = log.full || log.disk_bytes > r->source->feed_pin_bytes + 2 * r->snapshot.size;
+    struct feed *oldest = NULL;
+    for (uint32_t i = 0; too_much && i < FEEDS_MAX; i++) {
+        struct pin pinned = pin_at(r, MEMBERS_MAX + i);
+        if (pinned.until != 0 && pinned.slot < (oldest ? oldest->pin.slot : r->snapshot.slot))
+            oldest = &r->source->feeds[i];
+    }
+    if (oldest == NULL)
+        return false;
+    replica_log_with(r, oldest->done != NULL ? LOG_WARN : LOG_INFO,
+                     "cannot keep more log for an archiver: its archive may get a gap; check the "
+                     "archiver, its storage, and the free disk space here",
+                     ",\"slot\":%" PRIu64 ",\"connected\":%s,\"log-bytes\":%" PRIu64,
+                     oldest->pin.slot + 1, oldest->done != NULL ? "true" : "false", log.disk_bytes);
+    oldest->pin = (struct pin){0};
+    return true;
+}
+
+void source_prune(struct replica *r, uint32_t keep)
+{
+    uint64_t pinned[PINS_MAX];
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < PINS_MAX; i++) {
+        struct pin one = pin_at(r, i);
+        if (one.file)
+            pinned[count++] = one.slot;
+    }
+    snapshot_prune_except(&r->snapshot_config, keep, pinned, count);
+}
+
 void source_on_published(struct replica *r, uint32_t keep)
 {
     struct journal_stats log;
-    uint64_t pinned[MEMBERS_MAX];
-    uint32_t count = 0;
     r->source->damaged = false;
     r->source->sent = false;
     journal_stats(r->journal, &log);
     source_limit_pins(r, &log);
-    for (uint32_t i = 0; i < MEMBERS_MAX; i++) {
-        if (r->source->serves[i].pin.file)
-            pinned[count++] = r->source->serves[i].pin.slot;
-    }
-    snapshot_prune_except(&r->snapshot_config, keep, pinned, count);
+    source_prune(r, keep);
 }
 
 uint64_t source_trim_slot(const struct replica *r)
 {
     uint64_t slot = r->snapshot.slot;
-    for (uint32_t i = 0; i < MEMBERS_MAX; i++) {
-        struct pin pinned = pin_now(r, &r->source->serves[i]);
+    for (uint32_t i = 0; i < PINS_MAX; i++) {
+        struct pin pinned = pin_at(r, i);
         if (pinned.until != 0)
             slot = min_u64(slot, pinned.slot);
     }
@@ -189,20 +212,23 @@ static void answer(struct serve *s, struct message message, struct blob *payload
     replica_send(s->replica, s->node, &message, payload);
 }
 
+bool source_suspect(const struct replica *r)
+{
+    return machine_alarmed(r->machine, ALARM_CORRUPT, members_id(r, r->self));
+}
+
 /* The log lacks this slot, because it was trimmed or an installed snapshot left a gap. If the
  * newest snapshot does not cover the slot either, the log is damaged, and a new snapshot must
  * replace it. */
 static void serve_without_log(struct serve *s, uint64_t slot)
 {
     struct replica *r = s->replica;
-    /* After a restart, only the alarm shows that this member has diverged. */
-    bool suspect = machine_alarmed(r->machine, ALARM_CORRUPT, members_id(r, r->self));
     const struct snapshot_info *has = &r->snapshot;
     if (has->slot < slot)
         snapshots_demand(r);
     else if (r->source->damaged)
         snapshots_replace(r); /* the last attempt may have failed */
-    if (has->slot < slot || suspect || r->source->damaged) {
+    if (has->slot < slot || source_suspect(r) || r->source->damaged) {
         answer(s, (struct message){.kind = MESSAGE_NOTHING}, NULL);
         return;
     }
@@ -275,6 +301,21 @@ void source_on_durable(struct replica *r, uint64_t lsn)
     }
 }
 
+static bool is_logged(const struct replica *r, uint64_t slot)
+{
+    uint64_t first = journal_first_slot(r->journal);
+    return first != 0 && first <= slot && r->source->log_from <= slot;
+}
+
+enum servable source_servable(struct replica *r, uint64_t slot)
+{
+    source_on_durable(r, journal_durable(r->journal));
+    uint64_t upto = r->source->log_upto;
+    if (slot > upto && slot >= r->source->log_from)
+        return SERVABLE_LATER;
+    return is_logged(r, slot) ? SERVABLE_NOW : SERVABLE_NEVER;
+}
+
 static void serve_fetch(struct replica *r, struct serve *s, const struct message *m)
 {
     s->id = m->id;
@@ -282,11 +323,10 @@ static void serve_fetch(struct replica *r, struct serve *s, const struct message
         pin(s, m->slot - 1, false);
     if (s->log_busy)
         return; /* the read in progress also answers the repeated request */
-    source_on_durable(r, journal_durable(r->journal));
-    uint64_t upto = r->source->log_upto;
-    uint64_t first = journal_first_slot(r->journal);
-    bool logged = first != 0 && first <= m->slot && r->source->log_from <= m->slot;
-    if (m->slot > machine_slot(r->machine) || m->slot == 0 || (logged && m->slot > upto)) {
+    enum servable servable = source_servable(r, m->slot);
+    bool logged = is_logged(r, m->slot);
+    if (m->slot > machine_slot(r->machine) || m->slot == 0 ||
+        (logged && servable == SERVABLE_LATER)) {
         answer(s, (struct message){.kind = MESSAGE_NOTHING}, NULL);
     } else if (logged) {
         s->log_left = (int64_t)under_way(r, s, m->slot);
@@ -302,12 +342,14 @@ static void serve_fetch(struct replica *r, struct serve *s, const struct message
 /* --- The snapshot ---------------------------------------------------------------------------- */
 
 /* A read error may pass, so the file is still offered until its replacement is there. */
-static void on_unreadable(struct replica *r, uint64_t slot, enum status status)
+void source_on_unreadable(struct replica *r, uint64_t slot, enum status status)
 {
     if (r->failed || slot == 0 || slot != r->snapshot.slot)
         return;
-    warn(r, "cannot serve the snapshot to another member: writing a new one; check the disk", slot,
-         status);
+    warn(r,
+         "cannot serve the snapshot to another member or an archiver: writing a new one; check the "
+         "disk",
+         slot, status);
     r->source->damaged |= status == STATUS_CORRUPT;
     snapshots_replace(r);
 }
@@ -324,7 +366,7 @@ static void on_verified(void *owner, enum status status, const struct snapshot_i
     struct replica *r = owner;
     r->source->verifying = false;
     if (status != STATUS_OK)
-        on_unreadable(r, info->slot, status);
+        source_on_unreadable(r, info->slot, status);
 }
 
 /* Chunks are sent unchecked, and a receiver cannot report damage. It starts again instead, so
@@ -352,9 +394,9 @@ static void on_chunk_read(struct snapshot_read *read, enum status status, struct
     struct serve *s = read->owner;
     struct replica *r = s->replica;
     if (status != STATUS_OK)
-        on_unreadable(r, read->slot, status);
+        source_on_unreadable(r, read->slot, status);
     else if (bytes.size < read->size && read->offset + bytes.size < r->snapshot.size)
-        on_unreadable(r, read->slot, STATUS_CORRUPT); /* the file is truncated */
+        source_on_unreadable(r, read->slot, STATUS_CORRUPT); /* the file is truncated */
     if (bytes.size == 0 || (r->source->damaged && read->slot == r->snapshot.slot)) {
         s->chunks_count = 0;
         s->pin = (struct pin){0};

@@ -152,6 +152,7 @@ static void arm(struct replica *r)
     wake = min_u64(wake, log_clock_wake(r));
     wake = min_u64(wake, r->hooks.deadline(r->hooks.owner));
     wake = min_u64(wake, fetch_wake(r));
+    wake = min_u64(wake, feeds_wake(r));
     wake = min_u64(wake, snapshots_wake(r));
     wake = min_u64(wake, disks_wake(r));
     wake = min_u64(wake, handover_wake(r));
@@ -165,6 +166,7 @@ static void arm(struct replica *r)
 static void iterate_installing(struct replica *r, uint64_t now)
 {
     journal_flush(r->journal);
+    feeds_tick(r, now);
     finish_stop(r, now);
     arm_at(r, min_u64(r->loop->armed, now + r->config.heartbeat_ns));
 }
@@ -198,6 +200,7 @@ void replica_iterate(void *owner)
     send_proposals(r);
     journal_flush(r->journal);
     hand_over(r, now);
+    feeds_tick(r, now);
     maintain_storage(r, now);
     if (r->diverged && now >= r->loop->retire_ns && !r->stopping) {
         r->leaderless_since = now;
@@ -231,6 +234,7 @@ void replica_retire(struct replica *r)
     handover_stop(r);
     snapshots_cancel(r);
     fetch_cancel(r);
+    feeds_tick(r, replica_now(r));
     reads_expire(r, TIME_NEVER);
     log_clock_stop(r);
     proposals_expire(r, TIME_NEVER);

@@ -237,6 +237,11 @@ void snapshots_replace(struct replica *r)
     r->snapshots->hurry = true;
 }
 
+bool snapshots_failing(const struct replica *r)
+{
+    return replica_now(r) < r->snapshots->retry_ns;
+}
+
 void snapshots_demand(struct replica *r)
 {
     if (!r->snapshots->demanded)

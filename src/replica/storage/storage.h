@@ -78,8 +78,10 @@ void snapshots_on_applied(struct replica *r, size_t size);
 void snapshots_on_installed(struct replica *r);
 /* Part of the log is unreadable: takes a snapshot as soon as possible. */
 void snapshots_demand(struct replica *r);
-/* The newest snapshot is unreadable: writes a new one, if necessary of the same slot. */
+/* The newest snapshot is unreadable or too old: writes a new one, if necessary of the same slot. */
 void snapshots_replace(struct replica *r);
+/* True if the last snapshot could not be written, and it is too early to try again. */
+bool snapshots_failing(const struct replica *r);
 /* May a download begin? If a snapshot is being written, returns false and speeds it up. */
 bool snapshots_give_way(struct replica *r);
 /* Cancels the one that is being written, so that a compaction can run; it starts again after that.
