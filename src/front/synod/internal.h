@@ -5,6 +5,7 @@
 #include "front/etcd/handler.h"
 #include "front/synod/synod.h"
 
+#include <synod_archive.pb-c.h>
 #include <synod_browser.pb-c.h>
 #include <synod_clock.pb-c.h>
 #include <synod_consul.pb-c.h>
@@ -24,6 +25,7 @@ extern const struct method stream_methods[], clock_methods[], import_methods[], 
 extern const struct method space_methods[];
 extern const struct method top_methods[];
 extern const struct method limit_methods[];
+extern const struct method archive_methods[];
 reword_fn stream_reword;
 /* For call_submit: responds with an empty message. Unlike reply_done, it adds no header. */
 void reply_empty(struct call *call, const struct result *result);

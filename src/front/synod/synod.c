@@ -36,6 +36,7 @@ const struct grpc_service synod_services[] = {
     {&synod__v1__space__descriptor, space_methods, NULL},
     {&synod__v1__top__descriptor, top_methods, NULL},
     {&synod__v1__limits__descriptor, limit_methods, NULL},
+    {&synod__v1__archive__descriptor, archive_methods, NULL},
     {&grpc__health__v1__health__descriptor, health_methods, NULL},
     {0},
 };
