@@ -53,7 +53,7 @@ static bool is_connected(const struct archiver *a)
 static void disconnect(struct archiver *a)
 {
     if (is_connected(a))
-        feed_close(a->feed);
+        replica_feed_close(a->feed);
     a->feed = NULL;
     a->asking = false;
 }
@@ -171,14 +171,14 @@ static void ask(struct archiver *a)
     bool faults = sim->nemesis.phase == PHASE_SAFETY;
     enum status status;
     if (a->next == 0) {
-        status = feed_base(a->feed, a->min_slot);
+        status = replica_feed_base(a->feed, a->min_slot);
     } else {
         /* Old slots are where a log may hold values that were never chosen. */
         if (faults && draw_percent(&a->prng, 10))
             a->next -= prng_below(&a->prng, min_u64(a->next, KEEP_SLOTS_MAX));
         uint64_t keep = a->next - prng_below(&a->prng, min_u64(a->next, KEEP_SLOTS_MAX));
         uint64_t wait_ns = faults ? prng_below(&a->prng, 500 * MS) : 10 * sim->options.liveness_ns;
-        status = feed_follow(a->feed, a->next, keep, wait_ns);
+        status = replica_feed_follow(a->feed, a->next, keep, wait_ns);
     }
     a->asking = true;
     a->held.snapshot_slot = 0;
@@ -207,7 +207,7 @@ static void open_feed(struct archiver *a)
 {
     struct replica *r = a->member->replica;
     r->source->feed_pin_bytes = a->sim->options.pin_bytes;
-    a->feed = feed_open(r, a, on_answer);
+    a->feed = replica_feed_open(r, a, on_answer);
     a->incarnation = a->member->incarnation;
     a->received = 0;
     a->check = (struct snapshot_check){0};

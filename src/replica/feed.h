@@ -15,11 +15,11 @@ struct feed;
 
 struct feed_piece {
     uint64_t slot; /* the requested one, or that of the snapshot */
-    /* For feed_follow. */
+    /* For replica_feed_follow. */
     const struct journal_entry *entries;
     uint32_t count;
     bool trimmed; /* this member cannot serve the slot, and waiting does not help */
-    /* For feed_base. */
+    /* For replica_feed_base. */
     uint64_t size;     /* of the file */
     struct bytes data; /* its next bytes, verified; empty after its end */
 };
@@ -29,21 +29,21 @@ struct feed_piece {
 typedef void (*feed_done_fn)(void *owner, enum status status, const struct feed_piece *piece);
 
 /* NULL: FEEDS_MAX are open. Close every feed before the replica. */
-struct feed *feed_open(struct replica *replica, void *owner, feed_done_fn done);
+struct feed *replica_feed_open(struct replica *replica, void *owner, feed_done_fn done);
 /* The log stays pinned for a short time, so that an archiver can reconnect. */
-void feed_close(struct feed *feed);
+void replica_feed_close(struct feed *feed);
 /* Requests chosen entries from `slot` on, which is not 0: at most 1 MiB, or one larger entry. If
  * there are none, it waits up to `wait_ns`. Pins the log from `keep_slot` on; 0: from `slot`.
  * Unless this returns OK, `done` is not called. */
-enum status feed_follow(struct feed *feed, uint64_t slot, uint64_t keep_slot,
-                        uint64_t wait_ns) MUST_CHECK;
+enum status replica_feed_follow(struct feed *feed, uint64_t slot, uint64_t keep_slot,
+                                uint64_t wait_ns) MUST_CHECK;
 /* Requests the next piece of a snapshot, and pins the file and the log after it. The first request
  * selects a snapshot of at least `min_slot`, which is written if necessary. Further failures:
  *   TIMEOUT    This member has not applied `min_slot`.
  *   NO_SPACE   The snapshot could not be written.
  *   IO         The file is damaged or unreadable. The next transfer gets a new one.
  *   NOT_FOUND  The pin has ended. */
-enum status feed_base(struct feed *feed, uint64_t min_slot) MUST_CHECK;
+enum status replica_feed_base(struct feed *feed, uint64_t min_slot) MUST_CHECK;
 
 /* Changes when the cluster is restored or recovered by force (identity.h). */
 uint64_t replica_generation(const struct replica *replica);

@@ -82,7 +82,7 @@ static struct feed *feed_of(struct call *call, uint64_t slot, feed_done_fn done)
 {
     struct archive_stream *stream = call->state;
     if (stream == NULL) {
-        struct feed *feed = feed_open(call->front->replica, call, done);
+        struct feed *feed = replica_feed_open(call->front->replica, call, done);
         if (feed == NULL) {
             call_fail_text(call, GRPC_RESOURCE_EXHAUSTED,
                            "synod: this member has too many archive streams: stop an archiver, or "
@@ -120,7 +120,7 @@ static void call_over(struct call *call)
 {
     struct archive_stream *stream = call->state;
     timer_clear(front_timers(call->front), &stream->idle);
-    feed_close(stream->feed);
+    replica_feed_close(stream->feed);
 }
 
 /* --- Follow ----------------------------------------------------------------------------------- */
@@ -190,7 +190,8 @@ static void call_follow(struct call *call, const void *message)
     struct feed *feed = feed_of(call, request->slot, on_entries);
     uint64_t wait_ns = min_u64(request->wait_ms, WAIT_MS_MAX) * MILLISECOND;
     if (feed != NULL)
-        (void)feed_succeeded(call, feed_follow(feed, request->slot, request->keep_slot, wait_ns));
+        (void)feed_succeeded(call,
+                             replica_feed_follow(feed, request->slot, request->keep_slot, wait_ns));
 }
 
 /* --- ReadBase --------------------------------------------------------------------------------- */
@@ -222,7 +223,7 @@ static void call_base(struct call *call, const void *message)
         access_log_in(call, call->who.name, call->who.revision);
     struct feed *feed = feed_of(call, request->min_slot, on_base);
     if (feed != NULL)
-        (void)feed_succeeded(call, feed_base(feed, request->min_slot));
+        (void)feed_succeeded(call, replica_feed_base(feed, request->min_slot));
 }
 
 const struct method archive_methods[] = {

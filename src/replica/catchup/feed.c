@@ -20,7 +20,7 @@ static uint32_t bit_of(const struct feed *feed)
 }
 
 /* Takes the closed feed whose pin ends first. */
-struct feed *feed_open(struct replica *r, void *owner, feed_done_fn done)
+struct feed *replica_feed_open(struct replica *r, void *owner, feed_done_fn done)
 {
     struct feed *free = NULL;
     for (uint32_t i = 0; i < FEEDS_MAX; i++) {
@@ -34,7 +34,7 @@ struct feed *feed_open(struct replica *r, void *owner, feed_done_fn done)
     return free;
 }
 
-void feed_close(struct feed *feed)
+void replica_feed_close(struct feed *feed)
 {
     feed->replica->source->feeds_waiting &= ~bit_of(feed);
     feed->done = NULL;
@@ -89,7 +89,8 @@ static void begin_read(struct feed *feed)
 
 /* --- The log --------------------------------------------------------------------------------- */
 
-enum status feed_follow(struct feed *feed, uint64_t slot, uint64_t keep_slot, uint64_t wait_ns)
+enum status replica_feed_follow(struct feed *feed, uint64_t slot, uint64_t keep_slot,
+                                uint64_t wait_ns)
 {
     struct replica *r = feed->replica;
     ensure(slot > 0 && !feed->base);
@@ -156,7 +157,7 @@ static void follow(struct feed *feed, uint64_t now)
 
 /* --- The snapshot ---------------------------------------------------------------------------- */
 
-enum status feed_base(struct feed *feed, uint64_t min_slot)
+enum status replica_feed_base(struct feed *feed, uint64_t min_slot)
 {
     feed->base = true;
     return ask(feed, max_u64(min_slot, 1), feed->replica->request_timeout_ns);

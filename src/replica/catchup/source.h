@@ -20,7 +20,7 @@ struct feed {
     void *owner;
     feed_done_fn done; /* NULL: it is closed */
     struct pin pin;
-    bool base;         /* the request is feed_base */
+    bool base;         /* the request is replica_feed_base */
     bool reading;      /* the disk has `log` or `file` */
     uint64_t slot;     /* of the request */
     uint64_t deadline; /* of the request */
