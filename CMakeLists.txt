@@ -53,6 +53,7 @@ pkg_check_modules(YAML REQUIRED IMPORTED_TARGET yaml-0.1)
 pkg_check_modules(ZLIB REQUIRED IMPORTED_TARGET zlib)
 pkg_check_modules(ZSTD REQUIRED IMPORTED_TARGET libzstd)
 pkg_check_modules(LZ4 REQUIRED IMPORTED_TARGET liblz4)
+pkg_check_modules(EXPAT REQUIRED IMPORTED_TARGET expat)
 pkg_check_modules(GSASL REQUIRED IMPORTED_TARGET libgsasl)
 include(packaging/cmake/libraries.cmake)
 
@@ -160,7 +161,7 @@ target_include_directories(synod_client PUBLIC include)
 
 synod_module(terminal src/terminal synod_base)
 synod_module(proxy src/proxy synod_front_synod synod_client synod_world)
-synod_module(archive src/archive synod_world PkgConfig::ZSTD PkgConfig::CRYPTO)
+synod_module(archive src/archive synod_world PkgConfig::ZSTD PkgConfig::CRYPTO PkgConfig::EXPAT)
 synod_module(cli src/cli synod_archive synod_proxy synod_terminal synod_client synod_plan synod_member)
 target_link_libraries(synod_cli PUBLIC PkgConfig::YAML ${RESOLV_LIBRARIES}) # for --config-file and --discovery-srv
 target_link_libraries(synod_cli PUBLIC PkgConfig::ZLIB ${SNAPPY_LINK}) # for ZooKeeper's compressed snapshots

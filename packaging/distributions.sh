@@ -20,6 +20,7 @@ module  libprotobuf-c    protobuf-c-devel    protobuf-c-dev             protobuf
 module  libssl           openssl-devel       openssl-dev                openssl
 module  jansson          jansson-devel       jansson-dev                jansson
 module  yaml-0.1         libyaml-devel       yaml-dev                   libyaml
+module  expat            expat-devel         expat-dev                  expat
 module  zlib             zlib-devel          zlib-dev                   zlib
 module  liblz4           lz4-devel           lz4-dev                    lz4
 module  libzstd          libzstd-devel       zstd-dev                   zstd

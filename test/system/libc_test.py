@@ -17,7 +17,7 @@ OLDEST_GLIBC = (2, 34)
 GUARDED = {"mallopt"}  # called only where the C library declares it
 # Only these are visible besides musl's own headers, so that a header of glibc or of the kernel is not found.
 LIBRARY_HEADERS = ("com_err.h", "et", "google", "gsasl*.h", "jansson*.h", "nghttp2", "openssl", "protobuf-c", "snappy-c.h",
-                   "lz4.h", "uv", "uv.h", "yaml.h", "zconf.h", "zlib.h", "zstd*.h")
+                   "expat*.h", "lz4.h", "uv", "uv.h", "yaml.h", "zconf.h", "zlib.h", "zstd*.h")
 # Debian removes this header from musl. These are musl's declarations.
 CRYPT_H = """struct crypt_data { int initialized; char __buf[256]; };
 char *crypt_r(const char *, const char *, struct crypt_data *);
