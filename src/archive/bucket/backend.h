@@ -40,5 +40,7 @@ static inline bool bucket_name_is_valid(const char *name)
 
 struct bucket *bucket_open_directory(const struct bucket_config *config, struct mem *mem,
                                      struct text *error);
+struct bucket *bucket_open_s3(const struct bucket_config *config, struct mem *mem,
+                              struct text *error);
 
 #endif

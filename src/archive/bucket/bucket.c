@@ -1,30 +1,16 @@
 /* Chooses the kind of bucket from its location, and passes each call on to it. */
 #include "archive/bucket/backend.h"
 #include "base/unicode.h"
-
-#include <stdlib.h>
-
-static void *resize(struct mem *mem, void *at, size_t size_old, size_t size_new)
-{
-    (void)mem;
-    (void)size_old;
-    if (size_new > 0)
-        return realloc(at, size_new);
-    free(at);
-    return NULL;
-}
+#include "world/real.h"
 
 struct bucket *bucket_open(const struct bucket_config *config, struct text *error)
 {
-    static _Thread_local struct mem mem = {.resize = resize};
     const char *location = config->location;
     size_t scheme = strcspn(location, ":/");
     if (location[0] != '\0' && strncmp(location + scheme, ":/", 2) != 0)
-        return bucket_open_directory(config, &mem, error);
-    if (strncmp(location, "s3://", 5) == 0) {
-        text_add(error, "this build cannot use S3; use a directory");
-        return NULL;
-    }
+        return bucket_open_directory(config, mem_system(), error);
+    if (strncmp(location, "s3://", 5) == 0)
+        return bucket_open_s3(config, mem_system(), error);
     text_add(error, "an archive is a directory or s3://BUCKET/PREFIX, not \"");
     /* The rest of a URL may contain a password. */
     text_escaped(error, bytes_of(location, scheme + strspn(location + scheme, ":/")));

@@ -32,7 +32,7 @@ enum bucket_result {
 
 /* NULL on failure. The configuration's strings must outlive the bucket. */
 struct bucket *bucket_open(const struct bucket_config *config, struct text *error);
-/* Accepts NULL. */
+/* Accepts NULL. The loop of `net` must still exist. */
 void bucket_close(struct bucket *bucket);
 
 /* Replaces the content of `into`. An object that is larger than its limit is a failure. */

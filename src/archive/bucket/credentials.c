@@ -1,0 +1,193 @@
+#include "archive/bucket/credentials.h"
+
+#include "archive/bucket/settings.h"
+#include "base/unicode.h"
+#include "net/http/syntax.h"
+
+#include <ctype.h>
+#include <errno.h>
+#include <openssl/crypto.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#define FILE_SIZE_MAX ((size_t)1024 * 1024)
+
+/* Also removes no-break spaces, which come with text that is copied from a web page. */
+static struct bytes trim(struct bytes text)
+{
+    for (size_t before = 0; before != text.size;) {
+        before = text.size;
+        if (text.size > 0 && isspace(text.data[0]))
+            text = bytes_from(text, 1);
+        if (text.size > 0 && isspace(text.data[text.size - 1]))
+            text.size--;
+        if (bytes_begin(text, bytes_text("\xc2\xa0")))
+            text = bytes_from(text, 2);
+        if (text.size >= 2 && bytes_is(bytes_from(text, text.size - 2), "\xc2\xa0"))
+            text.size -= 2;
+    }
+    return text;
+}
+
+/* The ID and the token go into header fields. The secret of some servers may have spaces. */
+static bool set_key(struct s3_keys *keys, struct bytes name, struct bytes value)
+{
+    bool id = http_token_is(name, "aws_access_key_id");
+    bool secret = http_token_is(name, "aws_secret_access_key");
+    if (!id && !secret && !http_token_is(name, "aws_session_token"))
+        return true;
+    for (size_t i = 0; i < value.size; i++) {
+        if (value.data[i] < (secret ? ' ' : '!') || value.data[i] > '~')
+            return false;
+    }
+    return id       ? bytes_to_string(value, keys->id, sizeof keys->id)
+           : secret ? bytes_to_string(value, keys->secret, sizeof keys->secret)
+                    : bytes_to_string(value, keys->token, sizeof keys->token);
+}
+
+/* Takes the text before the first '=' or ':', and drops that separator. */
+static struct bytes cut_name(struct bytes *line)
+{
+    size_t size = 0;
+    while (size < line->size && line->data[size] != '=' && line->data[size] != ':')
+        size++;
+    struct bytes name = bytes_take(line, size);
+    *line = bytes_from(*line, 1);
+    return trim(name);
+}
+
+/* Without its quotes, or without a comment that follows a space. */
+static struct bytes value_of(struct bytes text)
+{
+    text = trim(text);
+    if (text.size > 0 && (text.data[0] == '"' || text.data[0] == '\'')) {
+        char quote = (char)bytes_take(&text, 1).data[0];
+        return bytes_cut(&text, quote);
+    }
+    for (size_t i = 1; i < text.size; i++) {
+        if ((text.data[i] == '#' || text.data[i] == ';') && isspace(text.data[i - 1]))
+            text.size = i;
+    }
+    return trim(text);
+}
+
+bool s3_credentials_parse(struct bytes file, const char *profile, struct s3_keys *ret_keys,
+                          struct text *error)
+{
+    memset(ret_keys, 0, sizeof *ret_keys);
+    if (bom_is_wide(file))
+        return text_fail(error, BOM_WIDE_ERROR);
+    file = bom_skip(file);
+    char line_end = file.size > 0 && memchr(file.data, '\n', file.size) == NULL ? '\r' : '\n';
+    bool inside = false, found = false;
+    for (unsigned number = 1; file.size > 0; number++) {
+        struct bytes line = trim(bytes_cut(&file, line_end));
+        if (bytes_begin(line, bytes_text("["))) {
+            line = bytes_from(line, 1);
+            struct bytes name = trim(bytes_cut(&line, ']'));
+            if (bytes_begin(name, bytes_text("profile ")))
+                name = bytes_from(name, strlen("profile "));
+            inside = bytes_is(value_of(name), profile);
+            found |= inside;
+        } else if (inside) { /* a comment is the setting of an unknown name */
+            struct bytes name = cut_name(&line);
+            if (!set_key(ret_keys, name, value_of(line)))
+                return text_fail(error,
+                                 "has a value in line %u that is too long, or has spaces or "
+                                 "characters outside of ASCII; copy it again",
+                                 number);
+        }
+    }
+    if (ret_keys->id[0] != '\0' && ret_keys->secret[0] != '\0')
+        return true;
+    const char *missing = ret_keys->id[0] == '\0' ? "aws_access_key_id" : "aws_secret_access_key";
+    if (found)
+        text_print(error, "has no %s in the profile [", missing);
+    else
+        text_add(error, "has no profile [");
+    text_escaped(error, bytes_text(profile));
+    return text_fail(error, "]; add it, or choose another profile with AWS_PROFILE%s",
+                     found ? " (roles, SSO and credential_process are not supported)" : "");
+}
+
+static bool read_file(struct s3_credentials *credentials, struct text *error)
+{
+    const char *profile = s3_setting(NULL, "AWS_PROFILE");
+    size_t start = error->size;
+    text_add(error, "the credentials file ");
+    text_escaped(error, bytes_text(credentials->path));
+    text_add(error, " ");
+    uint8_t *data = malloc(FILE_SIZE_MAX + 1);
+    FILE *file = data == NULL ? NULL : fopen(credentials->path, "re");
+    size_t size = file == NULL ? 0 : fread(data, 1, FILE_SIZE_MAX + 1, file);
+    struct s3_keys keys;
+    bool ok = false;
+    if (file == NULL || ferror(file)) {
+        int number = errno;
+        text_add(error, "cannot be read: ");
+        net_errno_text(number, error);
+    } else if (size > FILE_SIZE_MAX) {
+        text_add(error, "is larger than 1 MiB; check its name");
+    } else {
+        ok = s3_credentials_parse(bytes_of(data, size), profile == NULL ? "default" : profile,
+                                  &keys, error);
+    }
+    if (ok) {
+        credentials->keys = keys;
+        text_cut(error, start);
+    }
+    if (file != NULL)
+        fclose(file);
+    OPENSSL_cleanse(data, size);
+    free(data);
+    return ok;
+}
+
+static bool read_variables(struct s3_keys *keys, struct text *error)
+{
+    const char *const names[] = {"AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN"};
+    for (size_t i = 0; i < COUNT_OF(names); i++) {
+        const char *value = getenv(names[i]);
+        if (value != NULL && !set_key(keys, bytes_text(names[i]), trim(bytes_text(value))))
+            return text_fail(error,
+                             "%s is too long, or has spaces or characters outside of ASCII; "
+                             "copy it again",
+                             names[i]);
+    }
+    bool has_id = keys->id[0] != '\0';
+    return has_id == (keys->secret[0] != '\0') ||
+           text_fail(error, "%s is set without %s; set both", names[!has_id], names[has_id]);
+}
+
+bool s3_credentials_find(const char *file, struct s3_credentials *ret_credentials,
+                         struct text *error)
+{
+    struct s3_credentials *credentials = memset(ret_credentials, 0, sizeof *ret_credentials);
+    if (file == NULL && !read_variables(&credentials->keys, error))
+        return false;
+    if (credentials->keys.id[0] != '\0')
+        return true;
+    const char *home = s3_setting(NULL, "HOME");
+    struct text path = text_of(credentials->path, sizeof credentials->path);
+    file = s3_setting(file, "AWS_SHARED_CREDENTIALS_FILE");
+    if (file != NULL)
+        text_add(&path, file);
+    else if (home != NULL)
+        text_print(&path, "%s/.aws/credentials", home);
+    if (file == NULL && access(path.data, F_OK) != 0)
+        return text_fail(error, "no credentials for S3: set AWS_ACCESS_KEY_ID and "
+                                "AWS_SECRET_ACCESS_KEY, use --s3-credentials-file, or create "
+                                "~/.aws/credentials (instance roles are not supported)");
+    return read_file(credentials, error);
+}
+
+void s3_credentials_refresh(struct s3_credentials *credentials)
+{
+    struct stat status;
+    struct text problem = text_of(credentials->problem, sizeof credentials->problem);
+    bool pipe = stat(credentials->path, &status) == 0 && !S_ISREG(status.st_mode);
+    if (credentials->path[0] != '\0' && !pipe)
+        (void)read_file(credentials, &problem);
+}

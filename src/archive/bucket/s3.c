@@ -1,0 +1,145 @@
+/* A bucket in S3: GetObject, a conditional PutObject, DeleteObject and ListObjectsV2. */
+#include "archive/bucket/connection.h"
+
+#define IDLE_PAGES_MAX 1000 /* consecutive pages without a new name, as among delete markers */
+
+struct s3 {
+    struct bucket bucket;
+    struct s3_connection connection;
+};
+
+static struct s3_connection *connection_of(struct bucket *bucket)
+{
+    return &container_of(bucket, struct s3, bucket)->connection;
+}
+
+static enum bucket_result get(struct bucket *bucket, const char *name, struct buffer *into,
+                              struct text *error)
+{
+    struct s3_connection *connection = connection_of(bucket);
+    const struct s3_request request = {"GET", name, "", .reply_max = into->limit};
+    enum bucket_result result = s3_send(connection, &request, error);
+    if (result == BUCKET_OK)
+        buffer_append(into, buffer_bytes(&connection->http.reply.body));
+    return result;
+}
+
+static enum bucket_result create(struct bucket *bucket, const char *name, struct bytes content,
+                                 struct text *error)
+{
+    const struct s3_request request = {"PUT", name, "", .body = content};
+    return s3_send(connection_of(bucket), &request, error);
+}
+
+static bool remove_object(struct bucket *bucket, const char *name, struct text *error)
+{
+    const struct s3_request request = {"DELETE", name, .query = ""};
+    return s3_send(connection_of(bucket), &request, error) != BUCKET_FAILED;
+}
+
+/* --- Listing ---------------------------------------------------------------------------------- */
+
+static void add_key(struct text *query, const char *parameter, const char *prefix, const char *name)
+{
+    text_add(query, parameter);
+    sigv4_escape(query, prefix, false);
+    sigv4_escape(query, name, false);
+}
+
+/* The URL encoding keeps the XML valid if a foreign key has control characters. */
+static bool request_page(struct s3_connection *connection, const struct bucket_listing *listing,
+                         const char *token, struct text *error)
+{
+    const char *prefix = connection->settings.prefix;
+    char storage[3 * (sizeof connection->document.token + (size_t)2 * S3_KEY_MAX) + 128];
+    struct text query = text_of(storage, sizeof storage);
+    if (token[0] != '\0') {
+        add_key(&query, "continuation-token=", "", token);
+        text_add(&query, "&");
+    }
+    add_key(&query, "encoding-type=url&list-type=2&prefix=", prefix, listing->folder);
+    if (token[0] == '\0' && listing->after[0] != '\0')
+        add_key(&query, "&start-after=", prefix, listing->after);
+    const struct s3_request request = {"GET", NULL, storage, .reply_max = S3_DOCUMENT_MAX};
+    return s3_send(connection, &request, error) == BUCKET_OK;
+}
+
+static void decode_key(struct bytes key, bool encoded, struct buffer *into)
+{
+    for (size_t i = 0; i < key.size; i++) {
+        uint8_t c = key.data[i];
+        if (encoded && c == '%' && i + 2 < key.size && hex_value(key.data[i + 1]) >= 0 &&
+            hex_value(key.data[i + 2]) >= 0) {
+            c = (uint8_t)(hex_value(key.data[i + 1]) * 16 + hex_value(key.data[i + 2]));
+            i += 2;
+        } else if (encoded && c == '+') {
+            c = ' ';
+        }
+        buffer_u8(into, c);
+    }
+}
+
+static bool bad_list(const struct s3_connection *connection, const char *problem,
+                     struct text *error)
+{
+    return text_fail(error,
+                     "cannot list the objects at %s: %s; use a server whose ListObjectsV2 "
+                     "works like that of Amazon's general purpose buckets",
+                     connection->settings.host, problem);
+}
+
+/* A list that cannot be trusted is a failure: it would make the archive look shorter. */
+static bool list(struct bucket *bucket, const struct bucket_listing *listing, struct text *error)
+{
+    struct s3_connection *connection = connection_of(bucket);
+    const struct s3_document *page = &connection->document;
+    struct bytes prefix = bytes_text(connection->settings.prefix);
+    char token[sizeof page->token] = "", last[BUCKET_NAME_MAX + 1] = "";
+    for (unsigned idle = 0; idle < IDLE_PAGES_MAX; idle++) {
+        if (!request_page(connection, listing, token, error))
+            return false;
+        for (struct reader in = reader_of(buffer_bytes(&page->keys)); reader_left(&in) > 0;) {
+            char storage[S3_KEY_MAX], name[sizeof last];
+            struct buffer key = buffer_over(storage, sizeof storage);
+            decode_key(read_sized(&in), strcmp(page->encoding, "url") == 0, &key);
+            struct bytes rest = bytes_from(buffer_bytes(&key), prefix.size);
+            if (!bytes_begin(buffer_bytes(&key), prefix) ||
+                !bytes_begin(rest, bytes_text(listing->folder)))
+                return bad_list(connection, "a name lacks the requested prefix", error);
+            if (!bytes_to_string(rest, name, sizeof name) || !bucket_name_is_valid(name))
+                continue;
+            if (strcmp(name, last) <= 0)
+                return bad_list(connection, "the names are not in order", error);
+            memcpy(last, name, strlen(name) + 1);
+            idle = 0;
+            if (strcmp(name, listing->after) > 0 && !listing->visit(listing->owner, name))
+                return true;
+        }
+        if (strcmp(page->truncated, "false") == 0)
+            return true;
+        if (page->token[0] == '\0' || strcmp(page->token, token) == 0)
+            return bad_list(connection, "an incomplete list has no new continuation token", error);
+        memcpy(token, page->token, sizeof token);
+    }
+    return bad_list(connection, "1,000 pages in a row have no object of the archive", error);
+}
+
+/* --- Opening ---------------------------------------------------------------------------------- */
+
+static void close_s3(struct bucket *bucket)
+{
+    s3_connection_close(connection_of(bucket));
+    mem_free(bucket->mem, container_of(bucket, struct s3, bucket), sizeof(struct s3));
+}
+
+struct bucket *bucket_open_s3(const struct bucket_config *config, struct mem *mem,
+                              struct text *error)
+{
+    static const struct bucket_backend backend = {close_s3, get, create, remove_object, list};
+    struct s3 *s3 = mem_zero(mem, sizeof *s3);
+    s3->bucket = (struct bucket){&backend, mem};
+    if (s3_connection_open(&s3->connection, config, mem, error))
+        return &s3->bucket;
+    close_s3(&s3->bucket);
+    return NULL;
+}

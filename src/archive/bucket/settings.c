@@ -1,0 +1,120 @@
+#include "archive/bucket/settings.h"
+
+#include "base/unicode.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <strings.h>
+
+#define LABEL "abcdefghijklmnopqrstuvwxyz0123456789-"
+#define NAME LABEL "ABCDEFGHIJKLMNOPQRSTUVWXYZ._"
+
+const char *s3_setting(const char *given, const char *variable)
+{
+    const char *value = given != NULL && given[0] != '\0' ? given : getenv(variable);
+    return value != NULL && value[0] != '\0' ? value : NULL;
+}
+
+static bool consists_of(const char *text, const char *characters)
+{
+    return text[0] != '\0' && text[strspn(text, characters)] == '\0';
+}
+
+static bool read_location(const char *location, char name[static 256], struct s3_settings *settings,
+                          struct text *error)
+{
+    struct bytes rest = bytes_text(location + strlen("s3://"));
+    if (!bytes_to_string(bytes_cut(&rest, '/'), name, 256) || !consists_of(name, NAME))
+        return text_fail(error, "a bucket's name has only letters, digits, '.', '-' and '_', as in "
+                                "s3://BUCKET/PREFIX; name a server with --s3-endpoint");
+    struct text prefix = text_of(settings->prefix, sizeof settings->prefix);
+    while (rest.size > 0) {
+        struct bytes part = bytes_cut(&rest, '/');
+        bool good = part.size > 0 && !bytes_is(part, ".") && !bytes_is(part, "..");
+        text_bytes(&prefix, part);
+        text_add(&prefix, "/");
+        while (good && part.size > 0)
+            good = bytes_take(&part, displayable_size(part)).size > 0;
+        if (!good)
+            return text_fail(error, "the prefix must be UTF-8 without control characters, and must "
+                                    "not have \"//\", \".\" or \"..\" as a part");
+    }
+    return !prefix.truncated ||
+           text_fail(error, "the prefix must be shorter than %zu bytes", prefix.capacity - 1);
+}
+
+/* The URL is not shown, because it may contain a password. */
+static bool read_endpoint(const char *url, struct s3_settings *settings, struct text *error)
+{
+    bool tls = strncasecmp(url, "https://", 8) == 0;
+    const char *problem = NULL;
+    if (!tls && strncasecmp(url, "http://", 7) != 0) {
+        problem = "it must begin with https:// or http://";
+    } else if (!consists_of(url, NAME ":/[]~")) {
+        problem = "it must not have a user name, a query, spaces or special characters";
+    } else {
+        const char *host = url + (tls ? 8 : 7), *path = host + strcspn(host, "/");
+        bool has_port = path[-1] != ']' && memchr(host, ':', (size_t)(path - host)) != NULL;
+        char server[2 * NET_HOST_MAX];
+        snprintf(server, sizeof server, "%.*s%s", (int)(path - url), url,
+                 has_port ? "" : (tls ? ":443" : ":80"));
+        problem = net_address_parse(server, &settings->address);
+        size_t size = strlen(path);
+        while (size > 0 && path[size - 1] == '/')
+            size--;
+        if (!bytes_to_string(bytes_of(path, size), settings->path, sizeof settings->path / 2))
+            problem = "its path is too long";
+    }
+    return problem == NULL ||
+           text_fail(error, "invalid S3 endpoint (--s3-endpoint or AWS_ENDPOINT_URL): %s", problem);
+}
+
+static bool add_bucket(const char *name, bool in_host, struct s3_settings *settings,
+                       struct text *error)
+{
+    struct net_address *address = &settings->address;
+    if (!in_host) {
+        size_t size = strlen(settings->path);
+        snprintf(settings->path + size, sizeof settings->path - size, "/%s", name);
+        return true;
+    }
+    char storage[NET_HOST_MAX];
+    struct text host = text_of(storage, sizeof storage);
+    text_print(&host, "%s.%s", name, address->host);
+    if (host.truncated || !consists_of(name, LABEL ".") || strchr(storage, ':') != NULL ||
+        consists_of(address->host, "0123456789."))
+        return text_fail(error, "%s is not a host name; use --s3-addressing path", storage);
+    memcpy(address->host, storage, host.size + 1);
+    return true;
+}
+
+bool s3_settings_read(const struct bucket_config *config, struct s3_settings *ret_settings,
+                      struct text *error)
+{
+    struct s3_settings *settings = memset(ret_settings, 0, sizeof *ret_settings);
+    const char *region = s3_setting(s3_setting(config->region, "AWS_REGION"), "AWS_DEFAULT_REGION");
+    const char *endpoint =
+        s3_setting(s3_setting(config->endpoint, "AWS_ENDPOINT_URL_S3"), "AWS_ENDPOINT_URL");
+    const char *addressing = config->addressing == NULL ? "auto" : config->addressing;
+    char name[256], amazon[128];
+    region = region == NULL ? "us-east-1" : region;
+    if (!bytes_to_string(bytes_text(region), settings->region, sizeof settings->region) ||
+        !consists_of(region, endpoint == NULL ? LABEL : NAME))
+        return text_fail(error, "invalid region (--s3-region or AWS_REGION): it must be a name "
+                                "such as eu-west-1");
+    snprintf(amazon, sizeof amazon, "https://s3.%s.amazonaws.com%s", settings->region,
+             strncmp(region, "cn-", 3) == 0 ? ".cn" : "");
+    if (!read_location(config->location, name, settings, error) ||
+        !read_endpoint(endpoint == NULL ? amazon : endpoint, settings, error))
+        return false;
+    /* Amazon's wildcard certificate does not cover a name with a dot. */
+    bool in_host = strcmp(addressing, "auto") == 0 ? endpoint == NULL && consists_of(name, LABEL)
+                                                   : strcmp(addressing, "virtual") == 0;
+    if (!add_bucket(name, in_host, settings, error))
+        return false;
+    struct text host = text_of(settings->host, sizeof settings->host);
+    net_address_text(&settings->address, &host);
+    if (settings->address.port == (settings->address.tls ? 443 : 80))
+        *strrchr(settings->host, ':') = '\0';
+    return true;
+}
