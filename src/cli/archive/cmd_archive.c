@@ -158,10 +158,8 @@ static const struct subcommand cmd_archive_keygen = {&keygen_spec, .run = keygen
 static const struct subcommand cmd_archive_list = {&list_spec, .run = list};
 
 static const struct subcommand *const actions[] = {
-    &cmd_archive_keygen,
-    &cmd_archive_list,
-    &cmd_archive_verify,
-    &cmd_archive_export,
+    &cmd_archive_keygen, &cmd_archive_run,    &cmd_archive_list,
+    &cmd_archive_verify, &cmd_archive_export,
 };
 
 static const struct options_spec spec = {

@@ -1,0 +1,34 @@
+# Alerts for `synod archive run`. Load this file only if you run an archiver, because SynodArchiveAbsent fires without one.
+# They take one job to be one archive. With several archives, repeat SynodArchiveAbsent with each job's name.
+groups:
+  - name: synod-archive
+    rules:
+      - alert: SynodArchiveAbsent
+        expr: >-
+          absent(synod_archive_covered_timestamp_seconds)
+          or (count by (job) (max_over_time(synod_archive_history[1d])) unless count by (job) (synod_archive_history))
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "No archiver reports metrics, so new writes may have no backup. Check that `synod archive run` is running."
+          runbook: doc/operations/backup.md
+      - alert: SynodArchiveStale
+        expr: time() - max by (job) (synod_archive_covered_timestamp_seconds) > 300
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "The archive of {{ $labels.job }} cannot restore the last 10 minutes. Read the archiver's log."
+          runbook: doc/operations/backup.md
+      - alert: SynodArchiveUnverified
+        expr: time() - max by (job) (synod_archive_verified_timestamp_seconds) > 2 * max by (job) (synod_archive_base_interval_seconds)
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "The archive of {{ $labels.job }} has no recent verified base, so nothing expires. Read the archiver's log."
+          runbook: doc/operations/backup.md
+      - alert: SynodArchiveVerificationFailed
+        expr: increase(synod_archive_failures_total{activity="verify"}[1h]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "A replay of the archive of {{ $labels.job }} has failed, so some times may not be restorable. Run `synod archive verify`."
+          runbook: doc/operations/backup.md

@@ -1,0 +1,277 @@
+#include "cli/archive/run/feed.h"
+
+#include <stdlib.h>
+
+#define DIAL_TIMEOUT_MS 1000
+#define PROBE_MIN_MS 500
+
+static const struct rpc_method authenticate = {
+    "/etcdserverpb.Auth/Authenticate",
+    .response = &etcdserverpb__authenticate_response__descriptor};
+static const struct rpc_method position = {"/synod.v1.Archive/Position",
+                                           .response = &synod__v1__position_response__descriptor};
+static const struct rpc_method follow = {"/synod.v1.Archive/Follow",
+                                         .response = &synod__v1__follow_response__descriptor};
+static const struct rpc_method read_base = {"/synod.v1.Archive/ReadBase",
+                                            .response = &synod__v1__base_response__descriptor};
+
+static void on_follow_response(void *owner, const void *response)
+{
+    (void)response;
+    ((struct rpc *)owner)->done = true;
+}
+
+void feed_open(struct feed *feed, struct session *session)
+{
+    feed->session = session;
+    feed->epoch = UINT64_MAX;
+    feed->members[0] = session->endpoints[0];
+    feed->connection = (struct grpc_connection){
+        .endpoints = session->endpoints_count == 1 ? feed->members : session->endpoints,
+        .endpoints_count = session->endpoints_count,
+        .dial_timeout_ms = DIAL_TIMEOUT_MS,
+        .probe_ms = max_u64(session->timeout_ms / 5, PROBE_MIN_MS),
+        .token = &feed->token};
+    rpc_init(&feed->unary);
+    rpc_init(&feed->follow);
+    rpc_init(&feed->base);
+    feed->follow.on_response = on_follow_response;
+    feed->follow.owner = &feed->follow;
+    session->client.grpc->async_lookup = true;
+    session->client.grpc->any_size = true; /* an entry can exceed the usual limit */
+    grpc_connection_open(&feed->connection, session->client.grpc);
+}
+
+void feed_close(struct feed *feed)
+{
+    rpc_release(&feed->unary);
+    rpc_release(&feed->follow);
+    rpc_release(&feed->base);
+    grpc_connection_close(&feed->connection);
+    free(feed->token);
+}
+
+bool feed_connected(const struct feed *feed)
+{
+    return feed->connection.state == GRPC_READY && feed->connection.epoch == feed->epoch;
+}
+
+const char *feed_member(const struct feed *feed)
+{
+    return feed->connection.endpoints[feed->connection.endpoint].text;
+}
+
+bool feed_leave(struct feed *feed, const char *why)
+{
+    struct text text = text_of(feed->why, sizeof feed->why);
+    feed->refused = false;
+    if (!feed_connected(feed))
+        return text_fail(&text, "%s", feed->connection.error);
+    text_print(&text, "%s: %s", feed_member(feed), why);
+    grpc_connection_fail(&feed->connection, why);
+    return false;
+}
+
+/* --- Calls ------------------------------------------------------------------------------------ */
+
+static void stream_send(struct feed *feed, struct rpc *rpc, const struct rpc_method *method,
+                        const ProtobufCMessage *request)
+{
+    bool begins = !grpc_call_active(&rpc->call);
+    rpc->method = method;
+    rpc->done = false;
+    rpc->status = (struct grpc_status){.code = GRPC_OK};
+    if (begins)
+        grpc_call_begin(&rpc->call);
+    if (!grpc_call_pack(&rpc->call, request))
+        panic("out of memory");
+    if (!begins) {
+        grpc_call_push(&rpc->call, false);
+    } else if (!grpc_call_start(&rpc->call, &feed->connection, method->path, 0, true)) {
+        rpc->done = true;
+        rpc->status.code = GRPC_UNAVAILABLE;
+    }
+}
+
+/* Sends a request, and waits for its response. It does not leave the member. */
+static bool exchange(struct feed *feed, struct rpc *rpc, const struct rpc_method *method,
+                     const ProtobufCMessage *request, uint64_t wait_ms)
+{
+    struct cli_host *host = &feed->session->client;
+    uint64_t deadline_ms = grpc_client_clock(host->grpc) + wait_ms + feed->session->timeout_ms;
+    bool stream = rpc != &feed->unary;
+    if (!feed_connected(feed)) {
+        rpc->status = (struct grpc_status){.code = GRPC_UNAVAILABLE};
+        return false;
+    }
+    if (stream)
+        stream_send(feed, rpc, method, request);
+    else
+        (void)rpc_start(rpc, &feed->connection, method, request, 0);
+    while (!rpc->done && !feed->cancelled && grpc_client_clock(host->grpc) < deadline_ms)
+        uv_run(&host->loop, UV_RUN_ONCE);
+    if (!rpc->done) {
+        grpc_call_cancel(&rpc->call);
+        rpc->status = (struct grpc_status){
+            GRPC_DEADLINE_EXCEEDED,
+            .message = "no response in time; the member may be cut off, or have no quorum"};
+    } else if (stream && rpc->status.code == GRPC_OK && !grpc_call_active(&rpc->call)) {
+        rpc->status = (struct grpc_status){GRPC_UNAVAILABLE, .message = "the stream has ended"};
+    }
+    return rpc->status.code == GRPC_OK;
+}
+
+static bool is_denial(const struct grpc_status *status)
+{
+    return status->code == GRPC_UNAUTHENTICATED || status->code == GRPC_PERMISSION_DENIED ||
+           status->code == GRPC_INVALID_ARGUMENT;
+}
+
+static bool fail(struct feed *feed, const struct grpc_status *status)
+{
+    char why[512];
+    bool denied = is_denial(status);
+    bool unknown = status->code == GRPC_UNIMPLEMENTED;
+    snprintf(why, sizeof why, "%s%s",
+             unknown ? "the server cannot be archived: it is etcd, a proxy, or an older release of "
+                       "Synod; connect to a member of this release"
+                     : status->message,
+             denied ? "; archiving needs the root role: set --user, or --cert and --key" : "");
+    (void)feed_leave(feed, why);
+    feed->refused = denied || unknown;
+    return false;
+}
+
+static bool log_in(struct feed *feed)
+{
+    Etcdserverpb__AuthenticateRequest request = ETCDSERVERPB__AUTHENTICATE_REQUEST__INIT;
+    request.name = feed->session->login.name;
+    request.password = feed->session->login.password;
+    if (request.name[0] == '\0')
+        return true;
+    free(feed->token);
+    feed->token = NULL;
+    if (!exchange(feed, &feed->unary, &authenticate, &request.base, 0))
+        return strstr(feed->unary.status.message, "authentication is not enabled") != NULL ||
+               fail(feed, &feed->unary.status);
+    const Etcdserverpb__AuthenticateResponse *response = (const void *)feed->unary.response;
+    feed->token = allocated(strdup(response->token));
+    return true;
+}
+
+/* Logs in again if the token has expired. */
+static const void *call(struct feed *feed, struct rpc *rpc, const struct rpc_method *method,
+                        const ProtobufCMessage *request, uint64_t wait_ms)
+{
+    bool good = exchange(feed, rpc, method, request, wait_ms);
+    if (!good && is_denial(&rpc->status) && feed->session->login.name[0] != '\0') {
+        if (!log_in(feed))
+            return NULL;
+        good = exchange(feed, rpc, method, request, wait_ms);
+    }
+    return good || fail(feed, &rpc->status) ? rpc->response : NULL;
+}
+
+static bool has_header(struct feed *feed, const Etcdserverpb__ResponseHeader *header)
+{
+    return header != NULL || feed_leave(feed, "malformed response");
+}
+
+const Synod__V1__PositionResponse *feed_position(struct feed *feed)
+{
+    Synod__V1__PositionRequest request = SYNOD__V1__POSITION_REQUEST__INIT;
+    const Synod__V1__PositionResponse *response =
+        call(feed, &feed->unary, &position, &request.base, 0);
+    return response != NULL && has_header(feed, response->header) ? response : NULL;
+}
+
+const Synod__V1__FollowResponse *feed_follow(struct feed *feed, uint64_t slot, uint64_t keep_slot,
+                                             uint32_t wait_ms)
+{
+    Synod__V1__FollowRequest request = SYNOD__V1__FOLLOW_REQUEST__INIT;
+    request.slot = slot;
+    request.keep_slot = keep_slot;
+    request.wait_ms = wait_ms;
+    const Synod__V1__FollowResponse *response =
+        call(feed, &feed->follow, &follow, &request.base, wait_ms);
+    return response != NULL && has_header(feed, response->header) ? response : NULL;
+}
+
+bool feed_base_begin(struct feed *feed, uint64_t min_slot)
+{
+    Synod__V1__BaseRequest request = SYNOD__V1__BASE_REQUEST__INIT;
+    request.min_slot = min_slot;
+    if (!log_in(feed) || !feed_connected(feed)) /* the token must last for the whole stream */
+        return false;
+    stream_send(feed, &feed->base, &read_base, &request.base);
+    return true;
+}
+
+void feed_base_more(struct feed *feed)
+{
+    Synod__V1__BaseRequest request = SYNOD__V1__BASE_REQUEST__INIT;
+    if (grpc_call_active(&feed->base.call))
+        stream_send(feed, &feed->base, &read_base, &request.base);
+}
+
+/* --- Connecting ------------------------------------------------------------------------------- */
+
+/* Returns its index. */
+static size_t add_member(struct feed *feed, const struct grpc_endpoint *endpoint)
+{
+    size_t *count = &feed->connection.endpoints_count;
+    for (size_t i = 0; i < *count; i++) {
+        if (net_address_equal(&feed->members[i].url, &endpoint->url))
+            return i;
+    }
+    if (*count < FEED_MEMBERS_MAX)
+        feed->members[(*count)++] = *endpoint;
+    return *count - 1;
+}
+
+/* The listed endpoint stays the first. Only there may the cluster change: a member that advertises
+ * "localhost" would otherwise lead the archiver to whatever runs on its own host. */
+static bool discover(struct feed *feed)
+{
+    Etcdserverpb__MemberListRequest request = ETCDSERVERPB__MEMBER_LIST_REQUEST__INIT;
+    const Etcdserverpb__MemberListResponse *list =
+        call(feed, &feed->unary, &rpc_member_list, &request.base, 0);
+    if (list == NULL || !has_header(feed, list->header))
+        return false;
+    if (!feed_connected(feed) ||
+        (feed->connection.endpoint != 0 && list->header->cluster_id != feed->cluster))
+        return feed_leave(feed, "this advertised client URL leads to another cluster; list all "
+                                "members in --endpoints");
+    const struct grpc_endpoint current = feed->members[feed->connection.endpoint];
+    bool tls = feed->members[0].url.tls;
+    feed->cluster = list->header->cluster_id;
+    feed->connection.endpoints_count = 1;
+    feed->connection.endpoint = add_member(feed, &current);
+    for (size_t i = 0; i < list->n_members; i++) {
+        for (size_t k = 0; k < list->members[i]->n_clienturls; k++) {
+            struct grpc_endpoint found;
+            char ignored[8];
+            if (grpc_endpoint_parse(list->members[i]->clienturls[k], tls, &found, ignored,
+                                    sizeof ignored) &&
+                (found.url.tls || !tls))
+                (void)add_member(feed, &found);
+        }
+    }
+    return true;
+}
+
+bool feed_connect(struct feed *feed)
+{
+    struct grpc_connection *connection = &feed->connection;
+    if (!feed_connected(feed)) {
+        uint64_t epoch = connection->epoch;
+        while (connection->state != GRPC_READY && connection->epoch == epoch && !feed->cancelled)
+            uv_run(&feed->session->client.loop, UV_RUN_ONCE);
+        if (connection->state != GRPC_READY)
+            return feed_leave(feed, "");
+        feed->epoch = connection->epoch;
+        if (!log_in(feed))
+            return false;
+    }
+    return connection->endpoints != feed->members || discover(feed);
+}

@@ -1,0 +1,243 @@
+/* Collects the member's entries, writes them as chunks together with the coverage and the catalog,
+ * and removes what has expired.
+ *
+ * Invariant: a time is covered only by a linearizable read on an attached connection, and only
+ * once the slot that it returned is in the same chunk or an earlier one. */
+#include "cli/archive/run/archiver.h"
+
+#define PAUSE_MS 75      /* between requests when caught up, so that a response has many entries */
+#define SILENCE_MS 2000  /* a member without entries for this long may be cut off */
+#define CATCH_UP_MS 1000 /* a flush waits this long for the slot of its read */
+#define RELOAD_IDLES 10  /* another archiver's new history is noticed within so many idle_ms */
+#define COLLECT_PORTION 64 /* objects */
+
+static bool pending_full(const struct pending *pending)
+{
+    return pending->count == ARCHIVE_CHUNK_ENTRIES || pending->size >= ARCHIVE_CHUNK_SIZE;
+}
+
+static bool detach(struct archiver *a)
+{
+    a->attached = false;
+    a->pending.awaited = (struct coverage){0};
+    return archiver_failed(a, ACTIVITY_MEMBER, a->feed.why);
+}
+
+/* Checks that a response is from the history's cluster. */
+static bool accept_header(struct archiver *a, const Etcdserverpb__ResponseHeader *header,
+                          uint64_t generation)
+{
+    if (header->cluster_id != a->history->cluster || generation != a->history->generation)
+        return feed_leave(&a->feed, "the member now belongs to another cluster");
+    if (header->revision > a->pending.revision)
+        a->pending.revision = header->revision;
+    return true;
+}
+
+static void settle_coverage(struct archiver *a)
+{
+    struct pending *pending = &a->pending;
+    if (pending->awaited.wall_ms != 0 && pending->awaited.slot < archiver_next_slot(a)) {
+        pending->covered = pending->awaited;
+        pending->awaited = (struct coverage){0};
+    }
+}
+
+static bool fetch(struct archiver *a, uint32_t wait_ms)
+{
+    struct pending *pending = &a->pending;
+    const struct archive_position *end = &a->history->end;
+    const Synod__V1__FollowResponse *got =
+        feed_follow(&a->feed, archiver_next_slot(a),
+                    end->anchor_slot != 0 ? end->anchor_slot : end->next_slot, wait_ms);
+    if (got == NULL || !accept_header(a, got->header, got->generation) ||
+        (got->trimmed && !feed_leave(&a->feed, "it has trimmed entries that are not yet archived")))
+        return detach(a);
+    for (size_t i = 0; i < got->n_entries && !pending_full(pending); i++) {
+        struct bytes entry = arena_copy(&pending->arena, bytes_pb(got->entries[i]->entry));
+        pending->entries[pending->count++] = entry_of(entry, got->entries[i]->digests);
+        pending->size += entry.size;
+        note_batch_time(entry, &a->batch_wall_ms);
+    }
+    settle_coverage(a);
+    bool behind = got->n_entries > 0 && got->applied_slot >= archiver_next_slot(a);
+    a->follow_ms = archiver_now() + (behind ? 0 : PAUSE_MS);
+    if (got->n_entries > 0)
+        a->heard_ms = archiver_now();
+    return true;
+}
+
+static void compare_clocks(struct archiver *a, int64_t theirs_ms, uint64_t before_ms)
+{
+    uint64_t theirs = (uint64_t)theirs_ms;
+    bool differ = theirs + MINUTE_MS < before_ms || theirs > archiver_wall() + MINUTE_MS;
+    if (differ && !a->clock_warned)
+        archiver_log(a, LOG_WARN,
+                     "the member's clock differs from this host's by over a minute; synchronize "
+                     "them, or these times cannot be exported with --as-of",
+                     "member-time", format_utc(theirs).text);
+    a->clock_warned = differ;
+}
+
+static bool read_position(struct archiver *a)
+{
+    uint64_t wall_ms = archiver_wall();
+    const Synod__V1__PositionResponse *position = feed_position(&a->feed);
+    if (position == NULL || !accept_header(a, position->header, position->generation))
+        return detach(a);
+    compare_clocks(a, position->time_ms, wall_ms);
+    a->heard_ms = archiver_now();
+    /* An archiver that lags would never reach a slot that is replaced at every flush. */
+    if (a->pending.awaited.wall_ms == 0 || position->slot < archiver_next_slot(a))
+        a->pending.awaited = (struct coverage){wall_ms, position->slot};
+    settle_coverage(a);
+    return true;
+}
+
+bool follow_step(struct archiver *a)
+{
+    if (!a->attached || pending_full(&a->pending) || archiver_now() < a->follow_ms || !fetch(a, 0))
+        return false;
+    if (archiver_now() >= a->heard_ms + SILENCE_MS)
+        (void)read_position(a);
+    return archiver_now() >= a->follow_ms;
+}
+
+/* --- Writing ---------------------------------------------------------------------------------- */
+
+/* The catalog of the next chunk. It is valid until the next call. Returns whether it differs. */
+static bool next_catalog(struct archiver *a, struct archive_catalog *ret_catalog)
+{
+    static struct archive_base bases[ARCHIVE_BASES_MAX];
+    const struct verifier *verifier = &a->verifier;
+    uint64_t wall_ms = archiver_wall();
+    bool changed = a->upload.state == UPLOAD_READY;
+    *ret_catalog = a->history->catalog;
+    ret_catalog->bases = bases;
+    for (uint32_t i = 0; i < ret_catalog->bases_count; i++) {
+        bases[i] = a->history->catalog.bases[i];
+        for (uint32_t k = 0; k < verifier->ids_count; k++) {
+            if (verifier->ids[k] == bases[i].id) {
+                bases[i].verified_ms = wall_ms;
+                changed = true;
+            }
+        }
+    }
+    if (a->upload.state == UPLOAD_READY)
+        bases[ret_catalog->bases_count++] = a->upload.base;
+    uint64_t from_ms = wall_ms - min_u64(a->retain_ms, wall_ms);
+    return archive_expire(a->opened.archive, a->history, from_ms, ret_catalog) || changed;
+}
+
+static void note_written(struct archiver *a, bool catalog_changed)
+{
+    if (a->upload.state == UPLOAD_READY) {
+        archiver_log_base(a, "stored a base", &a->upload.base);
+        archiver_succeeded(a, ACTIVITY_BASE);
+        upload_end(a);
+    }
+    a->verifier.ids_count = 0;
+    if (catalog_changed)
+        a->collect_ms = 0;
+    if (a->history->catalog.bases_count == ARCHIVE_BASES_MAX)
+        a->attached = false;
+}
+
+bool flush_pending(struct archiver *a)
+{
+    char why[ERROR_MAX];
+    struct text error = text_of(why, sizeof why);
+    struct pending *pending = &a->pending;
+    struct archive_catalog catalog;
+    if (a->history == NULL || a->history->damage[0] != '\0')
+        return true;
+    upload_check_order(a);
+    bool changed = next_catalog(a, &catalog);
+    if (pending->count == 0 && pending->covered.wall_ms == 0 && !changed)
+        return true;
+    const struct archive_position end = {.written_ms = archiver_wall(),
+                                         .covered_ms = pending->covered.wall_ms,
+                                         .covered_slot = pending->covered.slot,
+                                         .revision = pending->revision,
+                                         .verified_ms = a->verifier.verified_ms};
+    enum archive_result result =
+        archive_append(a->opened.archive, a->history, pending->entries, pending->count, &end,
+                       changed ? &catalog : NULL, &error);
+    if (result == ARCHIVE_FAILED && archive_may_retry(a->opened.archive))
+        return archiver_failed(a, ACTIVITY_BUCKET, why);
+    if (result == ARCHIVE_FAILED) { /* the winner's chunk is damaged, so this history has ended */
+        (void)archiver_failed(a, ACTIVITY_BUCKET, why);
+        a->history = NULL;
+        a->loaded_ms = 0;
+    } else {
+        archiver_succeeded(a, ACTIVITY_BUCKET);
+    }
+    a->leads = result == ARCHIVE_OK;
+    if (a->leads) {
+        note_written(a, changed);
+    } else {
+        a->shown.conflicts++;
+        a->attached = false;
+        pending->awaited = (struct coverage){0};
+    }
+    a->flush_now = !a->leads && (a->upload.state == UPLOAD_READY || a->verifier.ids_count > 0);
+    a->flushed_ms = archiver_now();
+    arena_reset(&pending->arena);
+    pending->count = 0;
+    pending->size = 0;
+    pending->revision = 0;
+    pending->covered = (struct coverage){0};
+    archiver_show(a);
+    return true;
+}
+
+static bool flush_due(const struct archiver *a)
+{
+    const struct archive_base *base = newest_base(a->history);
+    uint64_t since_ms = archiver_now() - a->flushed_ms;
+    const struct archive_position *end = &a->history->end;
+    /* A base's time can be ahead of this host's clock. */
+    bool uncovered = base != NULL && end->covered_ms < base->time_ms;
+    if (a->flush_now || pending_full(&a->pending) || a->stop_wall_ms != 0)
+        return true;
+    return since_ms >= (a->pending.count > 0 || uncovered ? a->flush_ms : a->idle_ms);
+}
+
+void flush_step(struct archiver *a)
+{
+    if (a->history == NULL || !archiver_may_try(a, ACTIVITY_BUCKET) || !flush_due(a) ||
+        (!a->attached && a->pending.count == 0 && a->pending.covered.wall_ms == 0))
+        return;
+    uint64_t began_ms = archiver_now();
+    if (a->attached && read_position(a)) {
+        uint64_t until_ms = archiver_now() + CATCH_UP_MS;
+        while (a->pending.awaited.wall_ms != 0 && !pending_full(&a->pending) &&
+               archiver_now() < until_ms && fetch(a, PAUSE_MS))
+            continue;
+    }
+    if (!flush_pending(a))
+        return;
+    a->flushed_ms = began_ms; /* so that the duration of a flush does not add to the interval */
+    if (a->stop_wall_ms == 0 && began_ms >= a->loaded_ms + RELOAD_IDLES * a->idle_ms) {
+        a->attached = false;
+        a->loaded_ms = 0;
+    }
+}
+
+/* Not during a replay, which may be reading what has just expired. */
+void collect_step(struct archiver *a)
+{
+    char why[ERROR_MAX];
+    struct text error = text_of(why, sizeof why);
+    bool more;
+    if (!a->attached || !a->leads || a->verifier.child.group != 0 ||
+        archiver_now() < a->collect_ms || !archiver_may_try(a, ACTIVITY_RETENTION) ||
+        a->backoffs[ACTIVITY_BUCKET].delay_ms != 0)
+        return;
+    if (!archive_collect(a->opened.archive, a->history, COLLECT_PORTION, &more, &error)) {
+        (void)archiver_failed(a, ACTIVITY_RETENTION, why);
+        return;
+    }
+    archiver_succeeded(a, ACTIVITY_RETENTION);
+    a->collect_ms = archiver_now() + (more ? 0 : RELOAD_IDLES * a->idle_ms);
+}

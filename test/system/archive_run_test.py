@@ -1,0 +1,298 @@
+#!/usr/bin/python3
+"""`synod archive run` with a directory archive: coverage, failover, new histories, two archivers, retention and errors."""
+import glob
+import itertools
+import os
+import re
+import shutil
+import signal
+import subprocess
+import threading
+import time
+
+import archives
+import cluster
+import etcd_api as api
+import grpc
+
+
+def synod(run, *arguments):
+    return subprocess.run([run.binary, *arguments], text=True, capture_output=True, env=run.environment(), timeout=60, check=True).stdout
+
+
+def put(member, value=b"v"):
+    with api.Api(member.endpoint) as one:
+        return one.Put(api.PutRequest(key=b"k", value=value), timeout=30, wait_for_ready=True).header.revision
+
+
+class Load:
+    """Writes about `rate` keys a second, and notes when each revision was acknowledged."""
+
+    def __init__(self, member, rate, threads=1):
+        self.acknowledged, self.running = [], True
+        self.threads = [threading.Thread(target=self.write, args=(member, threads / rate), daemon=True) for _ in range(threads)]
+        for thread in self.threads:
+            thread.start()
+
+    def write(self, member, interval):
+        began = time.monotonic()
+        with api.Api(member.endpoint) as one:
+            for count in itertools.takewhile(lambda _: self.running, itertools.count()):
+                time.sleep(max(0.0, began + count * interval - time.monotonic()))
+                try:
+                    reply = one.Put(api.PutRequest(key=b"load/%d" % (count % 100), value=b"x" * 100), timeout=5)
+                    self.acknowledged.append((archives.now_ms(), reply.header.revision))
+                except grpc.RpcError:
+                    pass
+
+    def stop(self):
+        self.running = False
+        for thread in self.threads:
+            thread.join()
+
+
+def verifies(check, story, archive):
+    done = archive.command("verify")
+    check(f"{story}: the archive verifies", done.returncode == 0, done.stderr)
+
+
+def exported_revision(archive, *target):
+    path = os.path.join(archive.run.folder, f"{archive.name}-{archives.now_ms()}.db")
+    done = archive.command("export", *target, path)
+    if done.returncode != 0:
+        raise cluster.Failure(done.stderr)
+    return int(re.search(r'"revision": ?(\d+)', synod(archive.run, "snapshot", "status", "--json", path))[1])
+
+
+def failover_and_disaster(run, check):
+    made = run.cluster(name="three", proxied=True).start()
+    m1, m2, m3 = made.members
+    made.make_leader(m3)
+    archive = archives.Archive(run, "failover")
+    archiver = archive.follow([m1.endpoint], "--timeout=1s")
+    archive.wait_covered()
+    for other in m2, m3:
+        made.proxy.cut(m1.name, other.name)
+        made.proxy.cut(other.name, m1.name)
+    revision = put(m3)
+    history = archive.wait_covered()
+    check("it leaves a cut-off member for one that it has discovered, and covers no time without its writes",
+          history["history"] == 1 and exported_revision(archive, f"--slot={history['last_slot']}") == revision, history)
+    made.proxy.heal()
+    archiver.stop()
+
+    archiver = archive.follow([m2.endpoint, m3.endpoint], "--timeout=1s")
+    archive.wait_covered()
+    made.wait_ready()
+    m2.send(signal.SIGSTOP)
+    revision = put(m3)
+    check("it leaves a frozen member", archive.wait_covered()["revision"] >= revision)
+    m2.send(signal.SIGCONT)
+    archiver.stop()
+
+    archiver = archive.follow(made.endpoints, "--flush-interval=1s")
+    archive.wait_covered()
+    load = Load(m3, 1000, threads=8)
+    time.sleep(cluster.by_level(2.5, 3.5, 20) + run.random.random())
+    for member in made.members:
+        member.send(signal.SIGKILL)
+    archiver.kill()
+    load.stop()
+    history = archive.newest()
+    restored = exported_revision(archive, "--as-of=latest")
+    lost = [when for when, revision in load.acknowledged if revision > restored]
+    span_ms = max(lost, default=0) - min(lost, default=0)
+    check(f"all members and the archiver die after {len(load.acknowledged)} writes: {span_ms} ms of them are lost",
+          span_ms <= 3000 and len(lost) < len(load.acknowledged))
+    check("every write that was acknowledged by the covered time is restored", all(when >= history["to_ms"] for when in lost))
+    check.equal("all of that is one history with one base", (history["history"], len(history["bases"])), (1, 1))
+
+    m1.start("--force-new-cluster")
+    archiver = archive.follow(made.endpoints)
+    check.equal("--force-new-cluster: the history", archive.wait_covered()["history"], 2)
+    archiver.stop()
+
+
+def new_histories(run, check):
+    made = run.cluster(size=1, name="histories").start()
+    member = made.members[0]
+    archive = archives.Archive(run, "histories-archive")
+    backup = os.path.join(run.folder, "backup.db")
+    synod(run, "snapshot", "save", backup, "--endpoints", member.endpoint)
+    archivers = [archive.follow(made.endpoints) for _ in range(2)]
+
+    def after(story, number, prepare, writes=3):
+        """The archivers are frozen meanwhile, so that the new log can outgrow the archive."""
+        for archiver in archivers:
+            archiver.process.send_signal(signal.SIGSTOP)
+        member.stop()
+        prepare()
+        member.start()
+        made.wait_ready()
+        for _ in range(writes):
+            put(member, story.encode())
+        for archiver in archivers:
+            archiver.process.send_signal(signal.SIGCONT)
+        check.equal(f"{story}: the history", archive.wait_covered()["history"], number)
+
+    def restore():
+        shutil.rmtree(member.data)
+        synod(run, "snapshot", "restore", backup, "--data-dir", member.data, "--name", member.name,
+              "--initial-cluster", f"{member.name}={member.peer_url}", "--initial-advertise-peer-urls", member.peer_url,
+              "--initial-cluster-token", made.token)
+
+    archive.wait_covered()
+    after("a restart", 1, lambda: None)
+    after("wiped, with a shorter log", 2, lambda: shutil.rmtree(member.data), writes=1)
+    after("wiped, with a longer log", 3, lambda: shutil.rmtree(member.data), writes=30)
+    after("restored", 4, restore)
+    after("restored from the same file", 5, restore, writes=30)
+    cluster.wait_until("both archivers follow", lambda: all(one.metrics()["synod_archive_history"] == 5 for one in archivers))
+    check.equal("two archivers stop cleanly", [one.stop() for one in archivers], [0, 0])
+    check.equal("they began each history once", sum(one.log().count("began a new history") for one in archivers), 5)
+
+    member.stop()
+    member.start("--snapshot-count=10")
+    made.wait_ready()
+    for _ in range(150):
+        put(member, os.urandom(1 << 20))
+    archiver = archive.follow(made.endpoints)
+    history = archive.wait_covered()
+    check("a trimmed log begins a new history, and the log says why",
+          history["history"] == 6 and "trimmed" in archiver.log(), archiver.log())
+    check("its base has several pieces", history["bases"][0]["size"] > 32 << 20, history)
+    archiver.stop()
+    verifies(check, "six histories", archive)
+    made.stop()
+
+
+def kills(run, check, made):
+    archive = archives.Archive(run, "kills")
+    flags = "--base-every=1s", "--retain=15m"
+    load = Load(made.members[0], 100)
+    archivers = [archive.follow(made.endpoints, *flags) for _ in range(2)]
+    archive.wait_covered()
+    failures = []
+    for _ in range(count := cluster.by_level(3, 8, 50)):
+        time.sleep(run.random.uniform(0, 0.5))
+        archivers.pop(run.random.randrange(2)).kill()
+        archivers.append(archive.follow(made.endpoints, *flags))
+        if (done := archive.command("verify")).returncode != 0:
+            failures.append(done.stderr)
+    check.equal(f"the archive verifies after each of {count} kills of one of two archivers", failures, [])
+    load.stop()
+    history = archive.wait_covered()
+    check.equal("it has one history, with every write", (history["history"], exported_revision(archive, "--as-of=latest")),
+                (1, load.acknowledged[-1][1]))
+    for archiver in archivers:
+        archiver.stop()
+
+
+def retention(run, check, made):
+    archive = archives.Archive(run, "retention")
+    load = Load(made.members[0], 20)
+    archiver = archive.follow(made.endpoints, "--base-every=500ms", "--retain=1s")
+    first = archive.wait_covered()["bases"][0]
+
+    def objects(pattern):
+        return [path for path in glob.glob(f"{archive.location}/**", recursive=True) if pattern in path and os.path.isfile(path)]
+
+    check("a base has pieces", objects(first["id"]))
+    cluster.wait_until("the first base is removed", lambda: not objects(first["id"]))
+    history = archive.newest()
+    check("the window stays restorable from a verified base",
+          history["from_ms"] <= archives.now_ms() - 1000 and history["bases"][0]["verified_ms"] > 0, history)
+    archiver.stop()
+    load.stop()
+    verifies(check, "after retention", archive)
+
+    damaged = archive.newest()["bases"]
+    for base in damaged:
+        os.truncate(objects(base["id"])[0], 100)
+    archiver = archive.follow(made.endpoints, "--base-every=500ms", "--retain=1s")
+    archiver.wait_logged("verification failed")
+    cluster.wait_until("the damaged bases expire", lambda: not any(objects(base["id"]) for base in damaged))
+    check("a failed verification is counted", archiver.metrics()['synod_archive_failures_total{activity="verify"}'] >= 1)
+    archiver.stop()
+    verifies(check, "after damaged bases have expired", archive)
+
+
+def outage_and_signal(run, check, made):
+    member = made.members[0]
+    archive = archives.Archive(run, "outage")
+    archiver = archive.follow(made.endpoints)
+    cluster.wait_until("the first base is verified", lambda: archive.newest()["verified_ms"])
+    archiver.process.send_signal(signal.SIGSTOP)
+    folders = [path for path in glob.glob(archive.location + "/*") if os.path.isdir(path)]
+    for folder in folders:
+        os.rename(folder, folder + "-away")
+        os.symlink(archive.key_file, folder)
+    archiver.process.send_signal(signal.SIGCONT)
+    revision, written_ms = put(member), archives.now_ms()
+    cluster.wait_until("several failures", lambda: archiver.metrics()['synod_archive_failures_total{activity="bucket"}'] >= 3)
+    check("an outage stops the coverage", archiver.metrics()["synod_archive_covered_timestamp_seconds"] * 1000 < written_ms)
+    for folder in folders:
+        os.remove(folder)
+        os.rename(folder + "-away", folder)
+    history = archive.wait_covered()
+    check.equal("the history continues after it", (history["history"], history["revision"]), (1, revision))
+    check.equal("the outage and its end are logged once",
+                [archiver.log().count(words) for words in ("cannot access the archive", "accessible again")], [1, 1])
+    with open(os.path.join(cluster.ROOT, "doc/operations/metrics.md"), encoding="utf-8") as page, \
+            open(os.path.join(cluster.ROOT, "packaging/monitoring/archive-rules.yml"), encoding="utf-8") as rules:
+        served = {name.split("{")[0] for name in archiver.metrics()}
+        check.equal("metrics.md explains its metrics", set(re.findall(r"synod_archive_\w+", page.read())), served)
+        check.equal("the alerts use only those", set(re.findall(r"synod_archive_\w+", rules.read())) - served, set())
+    archiver.stop()
+
+    archiver = archive.follow(made.endpoints, "--flush-interval=1m")
+    archive.wait_covered()
+    revision, written_ms = put(member), archives.now_ms()
+    check.equal("SIGTERM: exit code", archiver.stop(), 0)
+    history = archive.newest()
+    check("it has covered the last write", history["to_ms"] >= written_ms and history["revision"] == revision, history)
+
+
+def errors_and_users(run, check, made):
+    member = made.members[0]
+    archive = archives.Archive(run, "users")
+
+    def refuses(story, code, words, *flags):
+        done = archive.command("run", "--endpoints", member.endpoint, *flags)
+        check(f"{story}: exit code {code} and the cause", done.returncode == code and words in done.stderr, done)
+
+    refuses("no key", 2, "--no-encryption", "--key-file=")
+    refuses("too many bases", 2, "raise --base-every", "--base-every=1m")
+    refuses("a metrics URL with TLS", 2, "--listen-metrics-url", "--listen-metrics-url=https://127.0.0.1:1")
+    for words in ("user add root:secret", "role add root", "user grant-role root root", "user add app:secret", "auth enable"):
+        synod(run, *words.split(), "--endpoints", member.endpoint)
+    refuses("no user", 1, "needs the root role")
+    refuses("a user without root", 1, "needs the root role", "--user=app:secret")
+    refuses("a wrong password", 1, "authentication failed", "--user=root:wrong")
+    refuses("a wrong key", 1, "key", "--key-file", archives.Archive(run, "other").key_file)
+    archiver = archive.follow(made.endpoints, "--user=root:secret")
+    archive.wait_covered()
+    synod(run, "user", "add", "root2:secret", "--endpoints", member.endpoint, "--user=root:secret")
+    member.stop()
+    member.start()
+    check.equal("root logs in again after the member's restart", archive.wait_covered()["history"], 1)
+    member.kill()
+    check.equal("SIGTERM without a cluster: exit code", archiver.stop(), 0)
+
+
+def test(run):
+    check = cluster.Checks()
+    made = run.cluster(size=1).start()
+    for story in outage_and_signal, retention, kills, errors_and_users:
+        if run.arguments.only in story.__name__:
+            story(run, check, made)
+    for story in new_histories, failover_and_disaster:
+        if run.arguments.only in story.__name__:
+            story(run, check)
+    check.finish()
+
+
+if __name__ == "__main__":
+    parser = cluster.parser(__doc__)
+    parser.add_argument("--only", default="", help="run only the parts whose names contain this")
+    cluster.main(test, parser.parse_args())

@@ -1,0 +1,82 @@
+"""Runs `synod archive` for tests."""
+from __future__ import annotations
+
+import json
+import os
+import subprocess
+import time
+from typing import Any
+
+import cluster
+
+
+def now_ms() -> int:
+    return int(time.time() * 1000)
+
+
+class Archive:
+    """An encrypted archive in the run's folder, or at `location` with the given --s3-* flags."""
+
+    def __init__(self, run: cluster.Run, name: str = "archive", location: str | None = None, flags: tuple[str, ...] = ()) -> None:
+        self.run, self.name = run, name
+        self.location = location or os.path.join(run.folder, name)
+        self.key_file = os.path.join(run.folder, f"{name}.key")
+        self.flags = ["--key-file", self.key_file, *flags]
+        self.started = 0
+        subprocess.run([run.binary, "archive", "keygen", self.key_file], check=True, stdout=subprocess.DEVNULL)
+
+    def command(self, action: str, *arguments: str) -> subprocess.CompletedProcess[str]:
+        return subprocess.run([self.run.binary, "archive", action, self.location, *self.flags, *arguments], text=True,
+                              capture_output=True, env=self.run.environment(), cwd=self.run.folder, timeout=300, check=False)
+
+    def histories(self) -> list[dict[str, Any]]:
+        """From `list --json`; none if the archive cannot be read yet."""
+        output = self.command("list", "--json").stdout
+        return list(json.loads(output)["histories"]) if output else []
+
+    def newest(self) -> dict[str, Any]:
+        return (self.histories() or [{"history": 0, "bases": [], "verified_ms": 0}])[-1]
+
+    def wait_covered(self, time_ms: int | None = None) -> dict[str, Any]:
+        """Returns the newest history once it reaches that time, by default the present."""
+        wanted = now_ms() + 1 if time_ms is None else time_ms
+        history: dict[str, Any] = cluster.wait_until(
+            f"{self.name} covers {wanted}", lambda: (found := self.newest()).get("to_ms", 0) >= wanted and found, pause=0.1)
+        return history
+
+    def follow(self, endpoints: list[str], *flags: str) -> Archiver:
+        return Archiver(self, endpoints, *flags)
+
+
+class Archiver:
+    """`synod archive run`. Unless the flags say otherwise, it flushes every 100 ms, and every 600 ms when idle."""
+
+    def __init__(self, archive: Archive, endpoints: list[str], *flags: str) -> None:
+        run = archive.run
+        archive.started += 1
+        self.archive = archive
+        self.log_path = os.path.join(run.folder, f"{archive.name}-{archive.started}.log")
+        self.url = f"http://127.0.0.1:{run.take_ports(1)[0]}"
+        with open(self.log_path, "wb") as log:
+            self.process = run.spawn([run.binary, "archive", "run", archive.location, *archive.flags, "--flush-interval=100ms",
+                                      "--endpoints", ",".join(endpoints), "--listen-metrics-url", self.url, *flags], stderr=log)
+
+    def log(self) -> str:
+        with open(self.log_path, encoding="utf-8") as file:
+            return file.read()
+
+    def wait_logged(self, words: str, times: int = 1) -> None:
+        cluster.wait_until(f"{self.log_path} says {words!r}", lambda: self.log().count(words) >= times)
+
+    def metrics(self) -> dict[str, float]:
+        lines = cluster.http_get(self.url + "/metrics", 30)[1].splitlines()
+        return {line.split()[0]: float(line.split()[1]) for line in lines if line.startswith("synod_")}
+
+    def stop(self) -> int:
+        """Makes it flush and exit. Returns the exit code."""
+        self.process.terminate()
+        return int(self.process.wait(60))
+
+    def kill(self) -> None:
+        self.process.kill()
+        self.process.wait()
