@@ -53,8 +53,8 @@ def test(run):
     subprocess.run(["cmake", "--install", os.path.dirname(run.binary), "--prefix", prefix], check=True,
                    stdout=subprocess.DEVNULL)
     named = output("grep", "-hom1", "-P", r"(^## |synod:)\K[\d.]+$", f"{share}/doc/synod/CHANGELOG.md",
-                   *glob.glob(f"{share}/synod/container/*.yaml"), f"{share}/doc/synod/examples/kubernetes/proxy.yaml")
-    check.equal("the changelog and the images have the program's version", named.split(), 4 * output(synod, "version").split()[1:])
+                   *glob.glob(f"{share}/synod/container/*.yaml"), *glob.glob(f"{share}/doc/synod/examples/kubernetes/*.yaml"))
+    check.equal("the changelog and the images have the program's version", named.split(), 5 * output(synod, "version").split()[1:])
     count, dead = dead_links(f"{share}/doc/synod")
     check(f"all {count} links of the installed manual work", count > 300 and not dead, dead)
     check.equal("mandoc has no complaint", output("mandoc", "-Tlint", "-Wwarning", *(
@@ -80,7 +80,7 @@ def test(run):
 
 
 def units(check, prefix, output):
-    paths = [f"{prefix}/lib/systemd/system/{name}.service" for name in ("synod", "synod-proxy")]
+    paths = [f"{prefix}/lib/systemd/system/{name}.service" for name in ("synod", "synod-proxy", "synod-archive")]
     output("sed", "-i", f"s|^ExecStart=|&{prefix}/bin/|", *paths)  # it is not where systemd looks
     for unit in paths:
         name = os.path.basename(unit)
@@ -91,6 +91,11 @@ def units(check, prefix, output):
     flags = re.findall(r"(?m)^  --([a-z-]+)", output("synod", "proxy", "--help"))
     check("each setting in synod-proxy.default is a flag of the proxy",
           variables and {name.lower().replace("_", "-") for name in variables} <= set(flags), variables)
+    variables = output("grep", "-oP", r"^#?SYNOD_(ARCHIVE_)?+\K(?!ARCHIVE)\w+(?==)", f"{prefix}/share/doc/synod/synod-archive.default").split()
+    used = output("grep", "-oP", r"- --\K[a-z0-9-]+", f"{prefix}/share/doc/synod/examples/kubernetes/archive.yaml").split()
+    flags = re.findall(r"(?m)^  --([a-z0-9-]+)", output("synod", "archive", "run", "--help"))
+    check("each setting in synod-archive.default and archive.yaml is a flag of the archiver",
+          variables and used and {name.lower().replace("_", "-") for name in variables + used} <= set(flags), variables + used)
 
 
 PYTHON = """import synod
