@@ -10,7 +10,9 @@ import threading
 import time
 
 import cluster
-from browser_api_test import Api, b64, raw, start
+import consul_cluster
+from archives import Archive
+from browser_api_test import Api, b64, raw
 from consul_dashboard_test import put
 from etcd_api import prefix_end
 
@@ -45,9 +47,9 @@ class Relay:
 
 
 class Undo:
-    def __init__(self, run, check, *flags):
+    def __init__(self, run, check, *flags, name="small"):
         self.run, self.check = run, check
-        self.member = start(run, 1, flags).members[0]
+        self.member = consul_cluster.Synod(run, 1, ["--bcrypt-cost", "4", *flags], name=name).start().members[0]
         self.api = Api(self.member)
 
     def shell(self, line, code=0, *texts, **environment):
@@ -181,36 +183,24 @@ def limits_and_permissions(undo):
 
 @contextlib.contextmanager
 def archiving(undo, name):
-    """Yields a function that returns the current time, once the archive covers it."""
-    undo.shell(f"synod archive keygen {name}.key")
-    flags = [os.path.join(undo.run.folder, name), "--key-file", os.path.join(undo.run.folder, f"{name}.key")]
-    with open(os.path.join(undo.run.folder, f"{name}.log"), "wb") as log:
-        archiver = undo.run.spawn([undo.run.binary, "archive", "run", *flags, "--endpoints", undo.member.endpoint,
-                                   "--flush-interval", "100ms"], stdout=log, stderr=log)
-
-    def covered():
-        def attempt():
-            moment = now()
-            undo.write({"elsewhere": moment})
-            time.sleep(0.4)
-            line = [undo.run.binary, "undo", "none/", "--from", *flags, "--as-of", moment, "--endpoints", undo.member.endpoint]
-            return subprocess.run(line, capture_output=True, check=False).returncode == 0 and moment
-        return cluster.wait_until("the archive covers the present", attempt)
-
-    yield covered
-    archiver.terminate()
-    archiver.wait()
+    """Archives the writes of the block, and none after it."""
+    archive = Archive(undo.run, name)
+    archiver = archive.follow([undo.member.endpoint])
+    archive.wait_covered()
+    yield
+    archive.wait_covered()
+    archiver.stop()
 
 
 def from_archive(undo, other):
     before = {f"big/{i:05}": f"value {i}" for i in range(10000)}
-    with archiving(undo, "keys") as covered:
+    with archiving(undo, "keys"):
         undo.write(before, 100)
-        then = covered()
+        then = now()
     undo.delete("big/")
     undo.compact()
     undo.shell(f"synod undo big/ --as-of {then}", 1, "--from ARCHIVE")
-    line = f"synod undo big/ --as-of {then} --from keys --key-file keys.key"
+    line = "synod undo big/ --as-of latest --from keys --key-file keys.key"
     command = undo.preview(line, "10,000 to restore")
     edits = {f"big/{i:05}": "edit" for i in range(0, 10000, 100)}
     undo.write(edits)
@@ -232,15 +222,14 @@ def from_archive(undo, other):
 def consul(undo):
     member = undo.member
     session = json.loads(put(member, "/v1/session/create").text)["ID"]
-    with archiving(undo, "consul") as covered:
+    with archiving(undo, "consul"):
         for key in ("changed?flags=7", "deleted", "edited", "flash", f"lock?acquire={session}", f"released?acquire={session}",
                     f"released?release={session}", f"semaphore?flags={SEMAPHORE_FLAGS}", *(f"many/{i}" for i in range(100))):
             put(member, f"/v1/kv/app/{key}", "old")
-        then = covered()
     member.http.delete("/v1/kv/app/?recurse")
     for key in ("changed", "deleted", "new"):
         put(member, f"/v1/kv/app/{key}", "bad")
-    command = undo.preview(f"synod undo app/ --consul --as-of {then} --from consul --key-file consul.key --delete-new",
+    command = undo.preview("synod undo app/ --consul --as-of latest --from consul --key-file consul.key --delete-new",
                            "102 to restore, 2 to change back, 1 to delete, 3 skipped", "flags 0 -> 7")
     for key in ("edited", "flash"):
         put(member, f"/v1/kv/app/{key}", "edit")
@@ -258,7 +247,9 @@ def test(run):
     small = Undo(run, check, "--max-txn-ops", "10", "--max-request-bytes", "20000")
     for part in (usage, preview_and_apply, quoting_and_matching, conflicts, races, limits_and_permissions):
         part(small)
-    #ARCHIVE
+    large = Undo(run, check, name="large")
+    from_archive(large, small)
+    consul(large)
     check.finish()
 
 
