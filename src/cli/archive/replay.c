@@ -52,7 +52,7 @@ static enum exit_code target_parse(const struct options *options, struct replay_
     else if (strcmp(options_string(options, "as-of"), "latest") == 0)
         ret_target->kind = TARGET_LATEST;
     else
-        code = usage_error(options, "--as-of takes only latest");
+        code = as_of_parse(options, &value);
     ret_target->value = value > 0 ? (uint64_t)value : 0;
     ret_target->history = (uint64_t)options_number(options, "history");
     return code;

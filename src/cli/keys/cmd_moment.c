@@ -130,17 +130,25 @@ static bool parse_time(const char *text, int64_t *ret_ms)
     return true;
 }
 
-enum exit_code revision_as_of(struct session *session, const struct options *options,
-                              int64_t *ret_revision)
+enum exit_code as_of_parse(const struct options *options, int64_t *ret_ms)
 {
-    Synod__V1__AsOfRequest request = SYNOD__V1__AS_OF_REQUEST__INIT;
     const char *text = options_string(options, "as-of");
-    if (!parse_time(text, &request.time_ms))
+    if (!parse_time(text, ret_ms))
         return usage_error(options,
                            "--as-of takes a time like 2026-12-24T18:00:00Z, 2026-12-24, "
                            "@1798135200, or an age like 10m or 1d, not \"%s\"",
                            text);
-    enum exit_code code = session_call(session, &rpc_as_of, &request.base);
+    return EXIT_CODE_OK;
+}
+
+enum exit_code revision_as_of(struct session *session, const struct options *options,
+                              int64_t *ret_revision)
+{
+    Synod__V1__AsOfRequest request = SYNOD__V1__AS_OF_REQUEST__INIT;
+    enum exit_code code = as_of_parse(options, &request.time_ms);
+    if (code != EXIT_CODE_OK)
+        return code;
+    code = session_call(session, &rpc_as_of, &request.base);
     const Synod__V1__MomentResponse *response = session_response(session);
     if (code == EXIT_CODE_OK)
         *ret_revision = response->revision;

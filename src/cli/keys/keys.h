@@ -40,6 +40,8 @@ extern const struct rpc_method rpc_moment;
 extern const struct option as_of_flags[];
 extern const struct option commit_wait_flags[];
 
+/* The time of --as-of, in milliseconds since 1970; or a usage error. */
+enum exit_code as_of_parse(const struct options *options, int64_t *ret_ms);
 /* Asks for the revision that --as-of means. Failures are printed, here and below. */
 enum exit_code revision_as_of(struct session *session, const struct options *options,
                               int64_t *ret_revision);

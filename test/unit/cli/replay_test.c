@@ -1,8 +1,10 @@
 /* Replays archives that are built slot by slot, with chosen clocks and coverage. */
 #include "cli/archive/replay.h"
 #include "cli/archive/walk.h"
+#include "service/kv/command.h"
 #include "service/shard/command.h"
 #include "test.h"
+#include "world/file_map.h"
 #include "world/real.h"
 
 #include <ftw.h>
@@ -10,6 +12,7 @@
 #include <unistd.h>
 
 #define CLUSTER 7
+#define DAY 86400U
 
 static char home[64], message[2048];
 static struct text error;
@@ -222,6 +225,22 @@ static void a_revision_inside_a_slot_gives_the_slot_before(void **state)
     REFUSES("--slot 5", "slot 5 is not covered");
 }
 
+static void an_export_does_not_depend_on_the_progress_of_a_compaction(void **state)
+{
+    (void)state;
+    struct bytes files[2];
+    puts_at(1001, 9);
+    batch(1002, 1, (struct command){COMMAND_COMPACT, .payload = COMPACT_PAYLOAD(.revision = 8)});
+    flush(1003);
+    assert_true(store_compacting(machine_store(member)));
+    for (int i = 0; i < 2; i++) { /* from the log, and then from a base */
+        EXPORTS("--slot 3", "revision 10");
+        assert_true(file_map("out.db", &files[i]));
+        add_base(1004 + (uint64_t)i);
+    }
+    assert_true(bytes_equal(files[0], files[1]));
+}
+
 static void two_histories_need_a_choice(void **state)
 {
     (void)state;
@@ -330,6 +349,44 @@ static void retention_is_not_damage(void **state)
     assert_non_null(strstr(message, "retention has removed objects of history 1"));
 }
 
+static void a_time_ends_at_a_later_batch_or_at_its_coverage(void **state)
+{
+    (void)state;
+    puts_at(1010, 1);
+    puts_at(1020, 1);
+    puts_at(1025, 1); /* sent after 1030, through a member whose clock is a little behind */
+    append(1035, 1005, 1, NULL);
+    append(1036, 1030, 3, NULL);
+    flush(1040);
+    EXPORTS("--as-of @1009.999", "slot 1,");
+    EXPORTS("--as-of @1010", "slot 2,");
+    EXPORTS("--as-of 1970-01-01T00:17:09.000Z", "slot 3,");
+    EXPORTS("--as-of @1040", "slot 4,");
+    REFUSES("--as-of @1040.001", "covers 1970-01-01T00:16:40.000Z to 1970-01-01T00:17:20.000Z");
+    REFUSES("--as-of @999.999", "is not covered");
+}
+
+static void a_wrong_clock_matters_only_at_the_cut(void **state)
+{
+    (void)state;
+    puts_at(1001 + 7 * DAY, 1);
+    flush(1010);
+    puts_at(500, 1);
+    flush(1020);
+    puts_at(500, 1);
+    puts_at(1022, 1);
+    apply(pending[0].entry); /* a duplicate */
+    puts_at(1028, 1);
+    flush(1030);
+    puts_at(1031 + 7 * DAY, 1);
+    flush(1040);
+    REFUSES("--as-of @1005", "slot 2 has the timestamp 1970-01-08T00:16:41.000Z; use --revision");
+    REFUSES("--as-of @1015", "slot 3 has the timestamp");
+    REFUSES("--as-of @1021", "--slot with a slot from 3 to 4");
+    EXPORTS("--as-of @1025", "slot 6,");
+    EXPORTS("--as-of latest", "slot 8,");
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, enter, leave)
 
 int main(void)
@@ -337,12 +394,15 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(a_snapshot_loads_in_pieces_of_any_size),
         TEST(a_revision_inside_a_slot_gives_the_slot_before),
+        TEST(an_export_does_not_depend_on_the_progress_of_a_compaction),
         TEST(two_histories_need_a_choice),
         TEST(a_wrong_digest_stops_the_replay),
         TEST(a_base_must_have_the_replayed_state),
         TEST(an_unknown_cluster_version_stops_the_replay),
         TEST(a_later_shard_move_needs_force),
         TEST(retention_is_not_damage),
+        TEST(a_time_ends_at_a_later_batch_or_at_its_coverage),
+        TEST(a_wrong_clock_matters_only_at_the_cut),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
