@@ -7,9 +7,12 @@
 #include "world/real.h"
 
 struct search {
-    struct walk walk;
+    struct archive *archive;
+    const struct archive_history *history;
+    struct text *error;
     const struct machine *exported;
     struct arena arena;
+    bool found;
 };
 
 /* Fails unless the exported state has given up the prefix too. */
@@ -18,26 +21,26 @@ static bool check_move(struct search *search, struct bytes prefix)
     struct shard known;
     if (shard_move_covering(search->exported, prefix, &known) && known.phase != SHARD_FROZEN)
         return true;
+    search->found = true;
     return text_fail(
-        search->walk.error,
+        search->error,
         "the prefix \"%.*s\" was moved to another shard later, so a cluster restored "
         "from this backup would be its second owner; add --force, and run `synod shard "
         "repair` before clients return",
         (int)prefix.size, (const char *)prefix.data);
 }
 
-/* A snapshot begins with a slice of each keyspace in turn, so the first piece has all records. */
+/* A snapshot begins with a slice of each keyspace in turn, so the first piece has the records,
+ * unless rows of many megabytes precede them. */
 static bool check_base(struct search *search, const struct archive_base *base)
 {
-    struct walk *walk = &search->walk;
     struct replay replay;
     struct bytes piece;
     struct shard move;
     replay_begin(&replay, true, NULL);
-    walk->failed =
-        !archive_read_piece(walk->archive, walk->history, base, 0, &piece, walk->error) ||
-        !replay_load(&replay, piece, walk->error);
-    bool good = !walk->failed;
+    bool good =
+        archive_read_piece(search->archive, search->history, base, 0, &piece, search->error) &&
+        replay_load(&replay, piece, search->error);
     for (uint32_t i = 0; good && shard_move_at(replay.machine, i, &move); i++)
         good = move.phase == SHARD_FROZEN || check_move(search, move.prefix);
     replay_end(&replay);
@@ -65,42 +68,46 @@ static bool check_entry(struct search *search, struct bytes entry)
 /* Searches what follows `slot`. */
 static bool check_history(struct search *search, uint64_t slot)
 {
-    struct walk *walk = &search->walk;
-    const struct archive_catalog *catalog = &walk->history->catalog;
-    walk->failed = walk->history->damage[0] != '\0';
-    if (walk->failed)
-        return text_fail(walk->error, "%s", walk->history->damage);
-    if (catalog->bases_count == 0)
-        return true; /* nothing of it can be restored, and its first slot is unknown */
-    const struct archive_base *base = &catalog->bases[catalog->bases_count - 1];
-    if (base->slot > slot && !check_base(search, base))
-        return false;
-    slot = max_u64(slot, base->slot);
-    if (slot + 1 >= walk->history->end.next_slot)
-        return true;
-    walk_from(walk, base->chunk);
-    for (const struct archive_entry *entry; (entry = walk_next(walk, slot)) != NULL; slot++) {
-        progress_show("Looking for later shard moves", slot - base->slot,
-                      walk->history->end.next_slot - base->slot);
-        if (!check_entry(search, entry->entry))
+    const struct archive_history *history = search->history;
+    const struct archive_catalog *catalog = &history->catalog;
+    uint64_t first = catalog->first_chunk;
+    if (history->damage[0] != '\0')
+        return text_fail(search->error, "%s", history->damage);
+    if (catalog->bases_count > 0) {
+        const struct archive_base *base = &catalog->bases[catalog->bases_count - 1];
+        if (base->slot > slot && !check_base(search, base))
             return false;
+        slot = max_u64(slot, base->slot);
+        first = base->chunk;
     }
-    return !walk->failed;
+    struct archive_reader reader = {.history = history, .next = first};
+    while (slot + 1 < history->end.next_slot && reader.next <= history->chunks) {
+        struct archive_chunk chunk;
+        progress_show("Looking for later shard moves", reader.next - first,
+                      history->chunks - first);
+        if (!archive_read_chunk(search->archive, &reader, &chunk, search->error))
+            return false;
+        for (uint32_t i = 0; i < chunk.entries_count; i++) {
+            if (chunk.first_slot + i > slot && !check_entry(search, chunk.entries[i].entry))
+                return false;
+        }
+    }
+    return true;
 }
 
 bool no_later_move(struct archive *archive, uint64_t number, const struct machine *exported,
                    struct text *error)
 {
-    struct search search = {.exported = exported};
+    struct search search = {.archive = archive, .error = error, .exported = exported};
     bool good = true;
     arena_init(&search.arena, mem_system());
     for (uint32_t i = 0; i < archive_histories_count(archive) && good; i++) {
         const struct archive_history *history = archive_history(archive, i);
-        search.walk = (struct walk){.archive = archive, .history = history, .error = error};
+        search.history = history;
         if (history->number >= number)
             good = check_history(&search, history->number == number ? machine_slot(exported) : 0);
     }
-    if (search.walk.failed)
+    if (!good && !search.found)
         text_add(error, "; the requested state is intact, but later shard moves cannot be ruled "
                         "out: add --force to export it anyway");
     arena_release(&search.arena);
