@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """Compares Synod with etcd, ZooKeeper, Redis, Consul and a bare HTTP/2 server on this machine.
 
-  script/bench                          every suite except large-store and large-catch-up
+  script/bench                          every suite except large-store, large-catch-up and archive
   script/bench load watch               only these
   script/bench --quick                  one short round each, to check the setup
   script/bench puts --etcd current      the three put loads, compared with a current etcd
@@ -19,6 +19,7 @@ import sys
 import time
 
 import systems
+import archive_suite
 import cluster
 import consul_suite
 import foreign
@@ -30,7 +31,7 @@ import suites
 from table import write_into
 
 SUITES = {suite.__name__: suite for suite in suites.SUITES + services.SUITES + consul_suite.SUITES + proxy_suite.SUITES}
-SUITES.update(large_suite.SUITES, overload=overload_suite.overload)
+SUITES.update(large_suite.SUITES, overload=overload_suite.overload, archive=archive_suite.archive)
 
 
 def parse():
@@ -41,7 +42,8 @@ def parse():
     parser.add_argument("--seconds", type=int, default=4, help="duration of each measurement (4)")
     parser.add_argument("--keys", type=int, default=1000000, help="keys in the memory and stall suites (1000000)")
     parser.add_argument("--megabytes", type=int, metavar="MB",
-                        help="data in large-store (30000), large-catch-up (3221), large-puts (1000) and large-gets (200)")
+                        help="data in large-store (30000), large-catch-up (3221), large-puts (1000), large-gets (200) and "
+                             "archive (1000)")
     parser.add_argument("--peers", default="etcd,zookeeper", help="systems to compare with: etcd,zookeeper, or none")
     parser.add_argument("--etcd", default="etcd", metavar="FILE",
                         help=f"the etcd server to compare with (etcd in PATH); current: build {foreign.ETCD} with Go")
@@ -72,7 +74,7 @@ def parse():
         options.rounds, options.seconds, options.keys = 1, 1, 50000
         options.megabytes = options.megabytes or 100
     options.peers = [name for name in options.peers.split(",") if name not in ("", "none")]
-    options.suites = options.suites or [name for name in SUITES if name not in large_suite.ONLY_BY_NAME]
+    options.suites = options.suites or [name for name in SUITES if name not in (*large_suite.ONLY_BY_NAME, "archive")]
     options.system, options.seed, options.keep = "synod", 1, False
     return options
 
