@@ -15,6 +15,7 @@ import sys
 import tarfile
 from typing import Any
 
+import archives
 import cluster
 import fixture
 import fixture_data
@@ -31,6 +32,7 @@ class Plan:
     features: tuple[str, ...]
     killed: bool = False
     backup: bool = False
+    archive: bool = False  # the fixture is an archive of the cluster, instead of its data directories
     imported: bool = False  # its data comes from `synod import`, and it goes through `synod recover` between the parts
     low: bool = False  # bootstrapped without compression, and so at cluster version 1
     flags: tuple[str, ...] = ()
@@ -59,6 +61,8 @@ PLANS = {
     "zstd": Plan(1, "multipaxos", ("keys",), low=True, flags=("--value-compression=on",)),
     "consul": Plan(1, "multipaxos", ("keys", "consul"), killed=True, backup=True, low=True),
     "shards": Plan(1, "raft", ("shards",), backup=True, low=True),
+    "archive": Plan(1, "multipaxos", SERVICES, archive=True),
+    "archive-consul": Plan(1, "raft", ("keys", "consul"), archive=True),
 }
 
 
@@ -123,6 +127,24 @@ def pack(d: Deployment, names: list[str]) -> None:
             archive.add(os.path.join(d.folder, name), name, filter=anonymous)
 
 
+def make_archive(d: Deployment, version: str, notes: fixture_data.Notes, names: list[str]) -> None:
+    """The first part is in the archive's base, and the second in its log. The answers come from a `snapshot save`."""
+    archive = archives.Archive(d.run, os.path.join(d.name, "archive"))
+    archiver = archive.follow(d.cluster.endpoints, *([f"--user=root:{fixture.PASSWORD}"] if d.authenticated else []))
+    archive.wait_covered()
+    write_part(d, "log", notes)
+    d.command("snapshot", "save", "backup.db", member=d.members[0])
+    archive.wait_covered()
+    archiver.stop()
+    d.stop()
+    backup = record_backup(d, version, {"answers": [names], "notes": notes})
+    backup["status"] = {"revision": backup["status"]["revision"]}  # the hash also covers the slot
+    expected = {"features": d.features, "notes": notes, "archive": True, "backup": backup}
+    with open(os.path.join(d.folder, "expected.json"), "w", encoding="ascii") as file:
+        json.dump(expected, file, indent=1)
+    pack(d, ["expected.json", "archive", "archive.key"])
+
+
 def make(run: cluster.Run, version: str, name: str, plan: Plan) -> None:
     d = Deployment(run, f"{version}-{name}", plan.size, list(plan.features))
     notes: fixture_data.Notes = {}
@@ -141,6 +163,9 @@ def make(run: cluster.Run, version: str, name: str, plan: Plan) -> None:
     if plan.imported:
         d.command("recover", "--force", d.members[0].data)
     d.start(f"--engine={plan.engine}", *plan.flags, fixture.NO_SNAPSHOT)
+    if plan.archive:
+        make_archive(d, version, notes, names)
+        return
     log_start = d.applied()
     write("log")
     expected = {"features": d.features, "notes": notes, "answers": [fixture_data.read(d, member, notes, names) for member in d.members]}

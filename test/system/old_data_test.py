@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Data directories and backups of earlier releases open whole, take writes, and survive restarts.
+"""Data directories, backups and archives of earlier releases open whole, take writes, and survive restarts.
 
 Every member must give the answers that the program which wrote the fixture gave. Unless the fixture predates rollback support,
 its file formats and its cluster version must stay as they are. make_fixtures.py writes the fixtures in test/system/data/.
@@ -108,6 +108,12 @@ def check_backup(d: Deployment, path: str, expected: dict[str, Any]) -> None:
     compare(d, "after a restart", notes, answers)
 
 
+def check_archive(d: Deployment, expected: dict[str, Any]) -> None:
+    d.command("archive", "verify", "archive", "--key-file=archive.key")
+    d.command("archive", "export", "archive", "--key-file=archive.key", "--as-of=latest", "backup.db")
+    check_backup(d, os.path.join(d.folder, "backup.db"), expected)
+
+
 def addresses_free(d: Deployment) -> bool:
     try:
         for member in d.members:
@@ -123,8 +129,12 @@ def check_fixture(run: cluster.Run, check: cluster.Checks, name: str) -> None:
     subprocess.run(["tar", "-xf", os.path.join(fixture.FOLDER, name + ".tar.xz"), "-C", folder], check=True)
     with open(os.path.join(folder, "expected.json"), encoding="ascii") as file:
         expected = json.load(file)
-    cases = [(name, len(expected["answers"]), lambda d: check_directories(d, expected))]
-    if "backup" in expected:
+    cases = []
+    if "answers" in expected:
+        cases.append((name, len(expected["answers"]), lambda d: check_directories(d, expected)))
+    if "archive" in expected:
+        cases.append((name, 1, lambda d: check_archive(d, expected)))
+    elif "backup" in expected:
         cases.append((name + "-backup", 1, lambda d: check_backup(d, os.path.join(folder, "backup.db"), expected)))
     for case, size, body in cases:
         d = Deployment(run, case, size, expected["features"])
