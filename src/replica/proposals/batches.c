@@ -210,7 +210,8 @@ bool proposals_would_fit(struct replica *r, struct request *const *requests,
 static bool open_is_full(const struct proposals *p, const struct write_summary *summary)
 {
     return p->open_count > 0 &&
-           (summary->large || blob_begun(&p->open) + p->open_saved >= p->batch_target ||
+           (summary->large ||
+            blob_begun(&p->open) + p->open_saved + p->open_copies >= p->batch_target ||
             p->open_count + summary->count >= BATCH_COMMANDS_MAX);
 }
 
@@ -391,7 +392,8 @@ bool proposals_admit(struct replica *r, struct sender sender, const struct comma
     uint64_t max = replica_backlog_max(r);
     if (batched_bytes(p) + q->root.bytes <= max && q->evictees.count == 0)
         return true;
-    uint64_t size = 0; /* an estimate, so that a refused write is never encoded */
+    /* An estimate, so that a refused write is never encoded. */
+    uint64_t size = operation_copies(machine_store(r->machine), commands, count);
     for (uint32_t i = 0; i < count; i++)
         size += command_cost(&commands[i]);
     if (bypasses_queues(p, sender, commands, count))
