@@ -42,6 +42,9 @@ const struct probe *probes_of(const struct replica *r, uint32_t index);
 bool probes_unheard_by(const struct replica *r, uint32_t index);
 /* Has the member at this index restarted too recently to be relied on? */
 bool probes_unsettled(const struct replica *r, uint32_t index);
+/* Has that member just ended a pause? It then reads old messages, and takes their senders for
+ * alive. */
+bool probes_just_resumed(const struct replica *r, uint32_t index);
 /* How often it has restarted in a row, each time soon after the last; 0 once it stays up. */
 uint32_t probes_restarts(const struct replica *r, uint32_t index);
 /* Has a link of that member shown that it could carry much more than the leader's links do? */

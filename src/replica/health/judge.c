@@ -43,7 +43,7 @@ struct survey {
     member_set voters;     /* that have their data */
     member_set sick;       /* after the last round */
     member_set candidates; /* that could be elected now */
-    member_set reliable;   /* those of them without a recent restart or a remembered cost */
+    member_set reliable;   /* those of them without a recent restart, pause or remembered cost */
     member_set reach[MEMBERS_MAX];
     int served[MEMBERS_MAX];           /* how many of those it could serve */
     uint64_t expected_ns[MEMBERS_MAX]; /* the cost of a candidate, judged by its recent past */
@@ -200,7 +200,8 @@ static void survey_take(struct replica *r, uint64_t now, struct survey *ret_surv
         record->recent_ns = max_u64(cost, record->recent_ns * 3 / 4);
         bool held = now < record->held_until;
         bool unsettled = probes_unsettled(r, i);
-        s->reliable |= (member_set)(candidate && !held && !unsettled) << i;
+        s->reliable |= (member_set)(candidate && !held && !unsettled && !probes_just_resumed(r, i))
+                       << i;
         s->expected_ns[i] =
             max_u64(record->recent_ns, held ? record->held_ns : 0) + (unsettled ? penalty(r) : 0);
     }

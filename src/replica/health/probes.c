@@ -43,7 +43,8 @@ struct probed_peer {
     uint64_t incarnation; /* that sent the last probe; 0: none came */
     uint64_t stamp;       /* of that probe, by the peer's clock */
     uint64_t arrived_ns;
-    uint64_t usual_ns; /* 0: no round trip is known */
+    uint64_t resumed_ns; /* when a probe last ended a silence */
+    uint64_t usual_ns;   /* 0: no round trip is known */
     uint64_t delay_ns;
     uint64_t started_ns; /* when its incarnation was first seen */
     uint64_t settled_ns; /* if it stays up until then, it is not in a restart loop */
@@ -116,6 +117,12 @@ bool probes_unsettled(const struct replica *r, uint32_t index)
     const struct probed_peer *peer = &r->probes->peers[index];
     return probes_restarts(r, index) > 1 ||
            (peer->restarts > 0 && replica_now(r) - peer->started_ns < SETTLE * health_period(r));
+}
+
+bool probes_just_resumed(const struct replica *r, uint32_t index)
+{
+    uint64_t resumed = r->probes->peers[index].resumed_ns;
+    return resumed != 0 && replica_now(r) - resumed < 2 * health_period(r);
 }
 
 uint32_t probes_restarts(const struct replica *r, uint32_t index)
@@ -354,6 +361,8 @@ void probes_on_message(struct replica *r, int index, const struct message *messa
     r->probes->of[index] = probe;
     if (peer->incarnation != message->incarnation)
         note_restart(peer, message->incarnation, now);
+    if (now - peer->arrived_ns > max_u64(health_period(r), probe.period_ns))
+        peer->resumed_ns = now;
     peer->stamp = message->id;
     peer->arrived_ns = now;
     if (message->echo <= r->alive_ns || message->echo > now)
