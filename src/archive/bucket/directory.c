@@ -45,7 +45,7 @@ static const char *remedy(int number)
     switch (number) {
     case ENOSPC:
     case EDQUOT:
-        return "; free space on that disk, or shorten --retain";
+        return "; free space on that disk, or enlarge it";
     case EROFS:
         return "; mount it read-write, or allow the path with ReadWritePaths= under systemd";
     case EACCES:
@@ -271,10 +271,10 @@ static int compare_names(const void *a, const void *b)
     return strcmp(*(const char *const *)a, *(const char *const *)b);
 }
 
-/* Returns 0, and leaves `name` empty if the entry is not ours. */
+/* Completes `name`, or empties it if the entry is not ours. */
 static int name_entry(DIR *folder, const struct dirent *entry, struct text *name)
 {
-    struct stat status = {.st_mode = DTTOIF(entry->d_type)};
+    struct stat status = {.st_mode = DTTOIF((mode_t)entry->d_type)};
     text_add(name, entry->d_name);
     if (name->truncated || !bucket_name_is_valid(name->data))
         status.st_mode = 0;
