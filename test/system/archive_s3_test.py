@@ -41,8 +41,8 @@ def fails(check, name, done, *texts):
           and not any(text in output for text in (SECRET[:12], TOKEN[:12], "\x9b")), f"{done.returncode}: {output}")
 
 
-def page(contents):
-    return 200, f"<ListBucketResult>{contents}<IsTruncated>true</IsTruncated></ListBucketResult>".encode()
+def page(contents, truncated="true"):
+    return 200, f"<ListBucketResult>{contents}<IsTruncated>{truncated}</IsTruncated></ListBucketResult>".encode()
 
 
 def errors(run, check):
@@ -120,6 +120,8 @@ def archiving(run, check, made):
     archiver.stop()
     chunks = sum(key.startswith(f"{PREFIX}/log/00000001/0") for key in server.objects)
     check("a list has all pages", chunks > s3_mock.PAGE and archive.newest()["chunks"] == chunks, str(list(server.objects)))
+    server.faults.update(LIST=[page("", "false")], GET=[None, error(500, "InternalError")])
+    check.equal("the empty list of a failing server is requested again", archive.newest().get("chunks"), chunks)
     done = archive.command("verify")
     check("the archive verifies", done.returncode == 0, done.stderr)
 

@@ -140,6 +140,7 @@ def outage(run, check, made, weed):
     check.equal("the archiver stops", archiver.stop(), 0)
     writer.stop()
     check("the archiver has switched members", other.endpoint in archiver.log(), archiver.log())
+    check("it has not mistaken the outage for a loss of objects", "retention has removed" not in archiver.log(), archiver.log())
     check.equal("no write has failed", writer.failures, [])
     check.equal("the history continues", len(archive.histories()), 1)
     for time_ms in sorted(set(times)):

@@ -29,8 +29,8 @@ class Server(http.server.ThreadingHTTPServer):
         self.users: dict[str, tuple[str, str | None]] = {}  # the secret and the session token, by key ID
         self.region = "us-east-1"
         self.conditional = True
-        # For the next requests of each kind: a response, "lost" (applied, but not answered), "cut" or "hang".
-        self.faults: dict[str, list[Response | str]] = {"GET": [], "PUT": [], "DELETE": [], "LIST": []}
+        # For the next requests of each kind: a response, "lost" (applied, but not answered), "cut", "hang" or None.
+        self.faults: dict[str, list[Response | str | None]] = {"GET": [], "PUT": [], "DELETE": [], "LIST": []}
         self.seen: list[tuple[str, str, str]] = []  # the kind, the Host field and the key ID
         self.lock = threading.Lock()
         threading.Thread(target=self.serve_forever, daemon=True).start()

@@ -319,10 +319,10 @@ enum bucket_result s3_send(struct s3_connection *connection, const struct s3_req
     uv_timer_start(&timer, on_tick, TICK_MS, TICK_MS);
     enum bucket_result result = BUCKET_FAILED;
     uint64_t began_ns = uv_hrtime();
-    unsigned attempts = 0;
+    connection->attempts = 0;
     int unresolved = 0;
     for (uint64_t pause_ns = PAUSE_FIRST_NS; !is_cancelled(connection);) {
-        attempts++;
+        connection->attempts++;
         unresolved = attempt(connection, request);
         result = result_of(connection, request);
         uint64_t now_ns = uv_hrtime();
@@ -346,8 +346,8 @@ enum bucket_result s3_send(struct s3_connection *connection, const struct s3_req
                                                                : "remove ";
     text_print(error, "cannot %s%s at %s", action, request->name == NULL ? "" : request->name,
                connection->settings.host);
-    if (attempts > 1)
-        text_print(error, " (%u attempts)", attempts);
+    if (connection->attempts > 1)
+        text_print(error, " (%u attempts)", connection->attempts);
     text_add(error, ": ");
     explain(connection, request, unresolved, error);
     return BUCKET_FAILED;

@@ -11,6 +11,7 @@ struct s3_connection {
     struct s3_settings settings;
     struct s3_document document; /* of the last response, unless that is an object */
     struct http_client http;     /* its `reply` is the last response */
+    unsigned attempts;           /* of the last request */
 
     /* Private. */
     struct s3_credentials credentials;

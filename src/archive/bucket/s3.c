@@ -115,8 +115,18 @@ static bool list(struct bucket *bucket, const struct bucket_listing *listing, st
             if (strcmp(name, listing->after) > 0 && !listing->visit(listing->owner, name))
                 return true;
         }
-        if (strcmp(page->truncated, "false") == 0)
+        bool complete = strcmp(page->truncated, "false") == 0;
+        if (complete && page->keys.size > 0)
             return true;
+        /* While its store is down, SeaweedFS answers with an empty list, but a GET fails. */
+        if (complete) {
+            const struct s3_request probe = {"GET", "list-check", .query = ""};
+            if (s3_send(connection, &probe, error) == BUCKET_FAILED)
+                return false;
+            if (connection->attempts == 1)
+                return true;
+            continue;
+        }
         if (page->token[0] == '\0' || strcmp(page->token, token) == 0)
             return bad_list(connection, "an incomplete list has no new continuation token", error);
         memcpy(token, page->token, sizeof token);
