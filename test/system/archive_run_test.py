@@ -166,6 +166,31 @@ def new_histories(run, check):
     made.stop()
 
 
+def forgotten_digests(run, check):
+    """A member keeps the digests of 65,536 slots. Further back, the archiver compares the last entry."""
+    made = run.cluster(size=1, name="forgotten", extra=["--unsafe-no-fsync", "--snapshot-count=1000000"]).start()
+    member = made.members[0]
+    archive = archives.Archive(run, "forgotten-archive")
+
+    def resume(writes):
+        run.spawn([run.binary, "bench", "put", f"--total={writes}", "--quiet", "--endpoints", member.endpoint],
+                  stdout=subprocess.DEVNULL).wait()
+        archiver = archive.follow(made.endpoints)
+        archive.wait_covered()
+        put(member)
+        archiver.stop()
+        return archive.newest()["history"], "log differs" in archiver.log()
+
+    resume(1)
+    member.stop()
+    shutil.rmtree(member.data)
+    made.start()
+    check.equal("without digests, a wiped cluster begins a new history", resume(67000), (2, True))
+    check.equal("and the same cluster continues it", resume(67000), (2, False))
+    verifies(check, "after a long pause", archive)
+    made.stop()
+
+
 def kills(run, check, made):
     archive = archives.Archive(run, "kills")
     flags = "--base-every=1s", "--retain=15m"
@@ -209,6 +234,7 @@ def retention(run, check, made):
     damaged = archive.newest()["bases"]
     for base in damaged:
         os.truncate(objects(base["id"])[0], 100)
+    put(made.members[0])
     archiver = archive.follow(made.endpoints, "--base-every=500ms", "--retain=1s")
     archiver.wait_logged("verification failed")
     cluster.wait_until("the damaged bases expire", lambda: not any(objects(base["id"]) for base in damaged))
@@ -286,7 +312,7 @@ def test(run):
     for story in outage_and_signal, retention, kills, errors_and_users:
         if run.arguments.only in story.__name__:
             story(run, check, made)
-    for story in new_histories, failover_and_disaster:
+    for story in new_histories, failover_and_disaster, *cluster.by_level([], [], [forgotten_digests]):
         if run.arguments.only in story.__name__:
             story(run, check)
     check.finish()

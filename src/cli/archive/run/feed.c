@@ -201,7 +201,7 @@ bool feed_base_begin(struct feed *feed, uint64_t min_slot)
 {
     Synod__V1__BaseRequest request = SYNOD__V1__BASE_REQUEST__INIT;
     request.min_slot = min_slot;
-    if (!log_in(feed) || !feed_connected(feed)) /* the token must last for the whole stream */
+    if (!log_in(feed)) /* the token may have expired */
         return false;
     stream_send(feed, &feed->base, &read_base, &request.base);
     return true;

@@ -8,7 +8,7 @@
 #define PAUSE_MS 75      /* between requests when caught up, so that a response has many entries */
 #define SILENCE_MS 2000  /* a member without entries for this long may be cut off */
 #define CATCH_UP_MS 1000 /* a flush waits this long for the slot of its read */
-#define RELOAD_IDLES 10  /* another archiver's new history is noticed within so many idle_ms */
+#define RELOAD_IDLES 60  /* another archiver's new history is noticed within so many idle_ms */
 #define COLLECT_PORTION 64 /* objects */
 
 static bool pending_full(const struct pending *pending)
@@ -61,7 +61,8 @@ static bool fetch(struct archiver *a, uint32_t wait_ms)
     }
     settle_coverage(a);
     bool behind = got->n_entries > 0 && got->applied_slot >= archiver_next_slot(a);
-    a->follow_ms = archiver_now() + (behind ? 0 : PAUSE_MS);
+    /* While the bucket is down, a request now and then makes the member keep its log. */
+    a->follow_ms = archiver_now() + (pending_full(pending) ? MINUTE_MS : behind ? 0 : PAUSE_MS);
     if (got->n_entries > 0)
         a->heard_ms = archiver_now();
     return true;
@@ -96,7 +97,7 @@ static bool read_position(struct archiver *a)
 
 bool follow_step(struct archiver *a)
 {
-    if (!a->attached || pending_full(&a->pending) || archiver_now() < a->follow_ms || !fetch(a, 0))
+    if (!a->attached || archiver_now() < a->follow_ms || !fetch(a, 0))
         return false;
     if (archiver_now() >= a->heard_ms + SILENCE_MS)
         (void)read_position(a);
@@ -182,6 +183,8 @@ bool flush_pending(struct archiver *a)
     }
     a->flush_now = !a->leads && (a->upload.state == UPLOAD_READY || a->verifier.ids_count > 0);
     a->flushed_ms = archiver_now();
+    if (pending_full(pending))
+        a->follow_ms = 0;
     arena_reset(&pending->arena);
     pending->count = 0;
     pending->size = 0;
@@ -196,8 +199,10 @@ static bool flush_due(const struct archiver *a)
     const struct archive_base *base = newest_base(a->history);
     uint64_t since_ms = archiver_now() - a->flushed_ms;
     const struct archive_position *end = &a->history->end;
-    /* A base's time can be ahead of this host's clock. */
-    bool uncovered = base != NULL && end->covered_ms < base->time_ms;
+    /* The last chunk's entries and base can be later than its read. */
+    bool uncovered = end->covered_slot + 1 < end->next_slot ||
+                     end->covered_ms <= a->batch_wall_ms ||
+                     (base != NULL && end->covered_ms < base->time_ms);
     if (a->flush_now || pending_full(&a->pending) || a->stop_wall_ms != 0)
         return true;
     return since_ms >= (a->pending.count > 0 || uncovered ? a->flush_ms : a->idle_ms);

@@ -36,6 +36,20 @@ static void fail(struct archiver *a, const char *why)
     upload_end(a);
 }
 
+/* The next attempt goes to another member. */
+static void blame_member(struct archiver *a, const char *why)
+{
+    bool connected = a->upload.epoch == a->feed.epoch && feed_connected(&a->feed);
+    if (connected)
+        (void)feed_leave(&a->feed, why);
+    fail(a, connected ? a->feed.why : why);
+}
+
+static bool may_write(const struct archiver *a)
+{
+    return archiver_may_try(a, ACTIVITY_BASE) && a->backoffs[ACTIVITY_BUCKET].delay_ms == 0;
+}
+
 void upload_check_order(struct archiver *a)
 {
     const struct archive_base *newest = newest_base(a->history);
@@ -140,7 +154,7 @@ static void transfer(struct archiver *a)
     struct upload *upload = &a->upload;
     bool begun = upload->base.size != 0;
     uint64_t now = archiver_now();
-    if (now >= upload->logged_ms + PROGRESS_MS && archiver_may_try(a, ACTIVITY_BASE)) {
+    if (now >= upload->logged_ms + PROGRESS_MS && may_write(a)) {
         upload->logged_ms = now;
         if (begun)
             archiver_log_base(a, "transferring a base", &upload->base);
@@ -148,16 +162,17 @@ static void transfer(struct archiver *a)
             archiver_log(a, LOG_INFO, "waiting for the member to write a snapshot", NULL, NULL);
     }
     if (upload->problem != NULL)
-        fail(a, upload->problem);
-    else if (piece_is_full(upload) && archiver_may_try(a, ACTIVITY_BASE))
+        blame_member(a, upload->problem);
+    else if (piece_is_full(upload) && may_write(a))
         write_piece(a);
     else if (piece_is_full(upload))
         return;
     else if (a->feed.base.done)
-        fail(a, a->feed.base.status.code != GRPC_OK ? a->feed.base.status.message
-                                                    : "the member ended the snapshot early");
+        blame_member(a, a->feed.base.status.code != GRPC_OK
+                            ? a->feed.base.status.message
+                            : "the member ended the snapshot early");
     else if (now >= upload->progress_ms + (begun ? RESPONSE_TIMEOUT_MS : SNAPSHOT_TIMEOUT_MS))
-        fail(a, "the member has stopped sending the snapshot");
+        blame_member(a, "the member has stopped sending the snapshot");
 }
 
 /* Reads the chunks back up to the base's slot, because another archiver may have written them. */
@@ -182,10 +197,8 @@ static void check(struct archiver *a)
         }
     }
     if (digests_differ(archived, upload->reported)) {
-        const char *problem = "the snapshot's digests differ from the archived log's; run `synod "
-                              "status` to see whether a member has diverged";
-        fail(a, problem);
-        (void)feed_leave(&a->feed, problem);
+        blame_member(a, "the snapshot's digests differ from the archived log's; run `synod "
+                        "status` to see whether a member has diverged");
         return;
     }
     upload->state = UPLOAD_READY;
@@ -205,8 +218,7 @@ void upload_step(struct archiver *a)
     if (!a->attached)
         return;
     upload_check_order(a);
-    if (upload->state == UPLOAD_NONE && a->leads && base_is_due(a) &&
-        archiver_may_try(a, ACTIVITY_BASE) && a->backoffs[ACTIVITY_BUCKET].delay_ms == 0)
+    if (upload->state == UPLOAD_NONE && a->leads && base_is_due(a) && may_write(a))
         begin(a);
     /* The next member is known to agree with the last one only as far as the log was fetched. */
     if (upload->state != UPLOAD_NONE && upload->epoch != a->feed.epoch &&

@@ -145,6 +145,8 @@ void verifier_step(struct archiver *a)
         return;
     }
     const struct archive_base *newest = a->attached && a->leads ? newest_base(a->history) : NULL;
+    if (newest != NULL && newest->verified_ms != 0)
+        verifier->failed = false; /* another archiver has verified it */
     if (newest == NULL || newest->verified_ms != 0 || verifier->ids_count > 0 ||
         a->history->end.covered_ms < newest->time_ms ||
         a->backoffs[ACTIVITY_BUCKET].delay_ms != 0 ||
