@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""A member and a proxy work under the restrictions of their packaged systemd units, which sandbox.py imitates.
+"""A member, a proxy and an archiver work under the restrictions of their packaged systemd units, which sandbox.py imitates.
 
 --suite also runs the main system tests that way, and --test any one of them. It needs root.
 """
@@ -13,10 +13,11 @@ import cluster
 import sandbox
 
 UNITS = {"serve": os.path.join(cluster.ROOT, "packaging/systemd/synod.service"),
-         "proxy": os.path.join(cluster.ROOT, "packaging/systemd/synod-proxy.service")}
+         "proxy": os.path.join(cluster.ROOT, "packaging/systemd/synod-proxy.service"),
+         "archive": os.path.join(cluster.ROOT, "packaging/systemd/synod-archive.service")}
 SUITE = ["stop_test", "tls_test", "grpc_semantics --set=front-threads=2", "kill_test", "members_test", "restore_test",
          "recover_test", "backup_test", "users_test", "gateway_test", "redis_test", "zookeeper_test", "zookeeper_sasl_test",
-         "consul_api_test", "consul_dns_test", "proxy_test", "proxy_security_test"]
+         "consul_api_test", "consul_dns_test", "proxy_test", "proxy_security_test", "archive_run_test --only=retention"]
 
 
 def restrictions_hold(run, check):
