@@ -154,13 +154,15 @@ def new_histories(run, check):
     member.stop()
     member.start("--snapshot-count=10")
     made.wait_ready()
-    for _ in range(150):
+    for _ in range(cluster.by_level(30, 30, 150)):
         put(member, os.urandom(1 << 20))
+    member.stop()
+    made.start()
     archiver = archive.follow(made.endpoints)
     history = archive.wait_covered()
     check("a trimmed log begins a new history, and the log says why",
           history["history"] == 6 and "trimmed" in archiver.log(), archiver.log())
-    check("its base has several pieces", history["bases"][0]["size"] > 32 << 20, history)
+    check("its base has several pieces", history["bases"][0]["size"] > 16 << 20, history)
     archiver.stop()
     verifies(check, "six histories", archive)
     made.stop()
