@@ -92,7 +92,7 @@ def units(check, prefix, output):
     check("each setting in synod-proxy.default is a flag of the proxy",
           variables and {name.lower().replace("_", "-") for name in variables} <= set(flags), variables)
     variables = output("grep", "-oP", r"^#?SYNOD_(ARCHIVE_)?+\K(?!ARCHIVE)\w+(?==)", f"{prefix}/share/doc/synod/synod-archive.default").split()
-    used = output("grep", "-oP", r"- --\K[a-z0-9-]+", f"{prefix}/share/doc/synod/examples/kubernetes/archive.yaml").split()
+    used = output("grep", "-oP", r" - --\K[a-z0-9-]+", f"{prefix}/share/doc/synod/examples/kubernetes/archive.yaml").split()
     flags = re.findall(r"(?m)^  --([a-z0-9-]+)", output("synod", "archive", "run", "--help"))
     check("each setting in synod-archive.default and archive.yaml is a flag of the archiver",
           variables and used and {name.lower().replace("_", "-") for name in variables + used} <= set(flags), variables + used)
