@@ -75,8 +75,13 @@ static bool verify_history(struct verification *v, struct walk *walk, struct ver
     }
     if (options_given(v->options, "from-base")) {
         uint64_t slot = (uint64_t)options_number(v->options, "from-base");
-        while (first < catalog->bases_count && catalog->bases[first].slot != slot)
-            first++;
+        first = catalog->bases_count;
+        /* An idle cluster's bases share a slot. The newest counts, because it may replace a damaged
+         * one. */
+        for (uint32_t i = 0; i < catalog->bases_count; i++) {
+            if (catalog->bases[i].slot == slot)
+                first = i;
+        }
         if (first == catalog->bases_count)
             return text_fail(walk->error,
                              "history %" PRIu64 " has no base at slot %" PRIu64
