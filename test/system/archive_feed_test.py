@@ -117,8 +117,7 @@ def limits(member, check):
         stream.requests.put(api.FollowRequest(slot=1 << 40, wait_ms=60000))
     member.stop(seconds=30)
     check("waiting streams end with the member", all(s.answer() == Code.UNAVAILABLE for s in streams[:STREAMS_MAX]))
-    member.start()
-    position(member)
+    member.cluster.start()
     follow = Stream(member.api.Follow)
     check("after a restart, the log before the snapshot is trimmed", follow.ask(api.FollowRequest(slot=1)).trimmed)
     follow.close()
@@ -176,7 +175,7 @@ def restore(run, member, check):
     subprocess.run([run.binary, "snapshot", "restore", backup, "--data-dir", member.data, "--name", member.name,
                     "--initial-cluster", f"{member.name}={member.advertised}", "--initial-advertise-peer-urls",
                     member.advertised], check=True, capture_output=True)
-    member.start()
+    member.cluster.start()
     check("a restore changes the generation", position(member).generation != before)
     slot, _ = read_base(member)
     got = Stream(member.api.Follow).ask(api.FollowRequest(slot=slot + 1, wait_ms=10000))
