@@ -479,16 +479,28 @@ def instructions(run, options):
     others = [member for member in system.members if member is not leader]
     generators.synod_bench(run, system, ("put", 10, 10), 60, "--total", "1000", "--keys", "1000",
                            "--sequential", "--warmup", "0s")
+
+    def measure(operation, shape, place, member, note=""):
+        count = 200 * shape[0] * shape[1] if shape[0] > 1 else 1000
+        used = systems.counted(system, lambda: generators.synod_bench(
+            run, system, (operation, *shape), 60, "--total", str(count), "--warmup", "0s",
+            "--endpoints", member.endpoint, "--keys", "1000"))
+        each = {name: total / count for name, total in used.items()}
+        table.add(load=f"{operation} {shape_name(*shape)}{note}", place=place, count=count,
+                  leader=each[leader.name], other=each[others[1].name],
+                  **({"asked": each[others[0].name]} if place == "follower" else {}))
+
     for operation, *shape in loads:
-        for place, member in (("leader", leader), ("follower", others[0])):
-            count = 200 * shape[0] * shape[1] if shape[0] > 1 else 1000
-            used = systems.counted(system, lambda: generators.synod_bench(
-                run, system, (operation, *shape), 60, "--total", str(count), "--warmup", "0s",
-                "--endpoints", member.endpoint, "--keys", "1000"))
-            each = {name: total / count for name, total in used.items()}
-            table.add(load=f"{operation} {shape_name(*shape)}", place=place, count=count,
-                      leader=each[leader.name], other=each[others[1].name],
-                      **({"asked": each[others[0].name]} if place == "follower" else {}))
+        measure(operation, shape, "leader", leader)
+        measure(operation, shape, "follower", others[0])
+    with open(os.path.join(run.folder, "archiver.log"), "w+b") as log:
+        archiver = run.spawn([run.binary, "archive", "run", os.path.join(run.folder, "archive"), "--no-encryption",
+                              "--endpoints", others[1].endpoint], stdout=log, stderr=log)
+        cluster.wait_until("the archiver has a base", lambda: b"stored a base" in os.pread(log.fileno(), 65536, 0))
+    for operation, *shape in loads[:2]:
+        measure(operation, shape, "leader", leader, ", archiver at the other follower")
+    archiver.terminate()
+    archiver.wait()
     system.stop()
     return [table]
 
