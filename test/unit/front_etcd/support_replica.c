@@ -3,6 +3,7 @@
 #include "front_etcd/support_replica.h"
 #include "libc_mem.h"
 #include "quorum/support_era.h"
+#include "replica/feed.h"
 #include "service/consul/local/consul.h"
 #include "service/stream/local/waiting.h"
 #include "service/znode/local/znodes.h"
@@ -548,4 +549,35 @@ bool replica_close_timestamp(struct replica *replica, struct request *request, u
 bool replica_commit_wait(struct replica *replica, struct request *request, uint64_t ms)
 {
     return replica_close_timestamp(replica, request, ms);
+}
+
+/* There is no log, so no feed opens. */
+struct feed *replica_feed_open(struct replica *replica, void *owner, feed_done_fn done)
+{
+    (void)replica, (void)owner, (void)done;
+    return NULL;
+}
+
+void replica_feed_close(struct feed *feed)
+{
+    (void)feed;
+}
+
+enum status replica_feed_follow(struct feed *feed, uint64_t slot, uint64_t keep_slot,
+                                uint64_t wait_ns)
+{
+    (void)feed, (void)slot, (void)keep_slot, (void)wait_ns;
+    return STATUS_STOPPED;
+}
+
+enum status replica_feed_base(struct feed *feed, uint64_t min_slot)
+{
+    (void)feed, (void)min_slot;
+    return STATUS_STOPPED;
+}
+
+uint64_t replica_generation(const struct replica *replica)
+{
+    (void)replica;
+    return 0;
 }
