@@ -86,10 +86,19 @@ class Holders:
         self.zookeeper("create", self.path, b"", jute.OPEN, 1)
         self.session = member.http.put("session/create", {"TTL": f"{TTL_S // 2}s"}).json()["ID"]  # Consul doubles it
 
+    def ping(self):
+        """As in ZooKeeper, a connection ends if a ping takes a third of the timeout, and the client resumes its session."""
+        with contextlib.suppress(OSError):
+            if self.zookeeper("ping") is not None:
+                return True
+        again = jute.Connection(self.member.zk_port, of=self.zookeeper, timeout=TTL_S * 1000)
+        self.zookeeper = again if again.session else self.zookeeper
+        return again.session != 0
+
     def renew(self):
         request = api.LeaseKeepAliveRequest(ID=self.lease)
         actions = [lambda: next(self.member.api.LeaseKeepAlive(iter([request]), timeout=60)).TTL > 0,
-                   lambda: self.zookeeper("ping") is not None,
+                   self.ping,
                    lambda: self.member.http.put(f"session/renew/{self.session}").status == 200]
         return [Repeater(lambda act=act: (contextlib.ExitStack(), act), 0.3) for act in actions]
 

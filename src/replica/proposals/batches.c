@@ -331,8 +331,9 @@ enum status proposals_add(struct replica *r, struct request *const *requests,
 {
     struct proposals *p = &r->proposals;
     struct write_summary summary = summarize(r, commands, count, large);
-    bool waits = !queues_idle(&p->queues) ||
-                 (p->batches_count >= BATCHES_INFLIGHT_MAX && open_is_full(p, &summary));
+    /* With a ninth batch closed, the open one is kept for the writes that bypass the queues. */
+    bool waits = !queues_idle(&p->queues) || p->batches_count > BATCHES_INFLIGHT_MAX ||
+                 (p->batches_count == BATCHES_INFLIGHT_MAX && open_is_full(p, &summary));
     if (waits && !bypasses_queues(p, requests[0]->sender, commands, count))
         return queue_add(r, requests, commands, &summary);
     if (waits && requests[0]->sender.connection != 0)

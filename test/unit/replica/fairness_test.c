@@ -224,6 +224,21 @@ static void renewals_overtake_unless_they_are_a_flood(void **state)
     finish();
 }
 
+/* Otherwise the batches would fill the backlog, and renewals would be refused. */
+static void bypassing_writes_do_not_turn_a_flood_into_batches(void **state)
+{
+    (void)state;
+    begin(10, 0);
+    for (uint32_t i = 0; i < 50; i++) {
+        put(1, 1, LARGE);
+        put(0, 0, SMALL);
+    }
+    assert_int_equal(proposals_pending(cluster_replica(cluster, via)), BATCHES_INFLIGHT_MAX + 1);
+    cluster_run(cluster, 10 * SECONDS);
+    assert_int_equal(count_with(STATUS_OK), 100);
+    finish();
+}
+
 static void the_members_own_writes_pass_a_full_backlog(void **state)
 {
     (void)state;
@@ -372,6 +387,7 @@ int main(void)
         cmocka_unit_test(a_small_write_does_not_wait_for_a_round_of_equal_floods),
         cmocka_unit_test(a_write_that_needs_an_empty_batch_gets_one),
         cmocka_unit_test(renewals_overtake_unless_they_are_a_flood),
+        cmocka_unit_test(bypassing_writes_do_not_turn_a_flood_into_batches),
         cmocka_unit_test(the_members_own_writes_pass_a_full_backlog),
         cmocka_unit_test(nothing_is_admitted_after_an_eviction_until_it_is_reported),
         cmocka_unit_test(a_queued_write_that_times_out_is_never_applied),
