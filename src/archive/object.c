@@ -46,10 +46,7 @@ uint64_t object_number(const char *name, const char *folder)
 bool object_damaged(struct archive *archive, const char *name, const char *how, struct text *error)
 {
     archive->may_retry = false;
-    return text_fail(error,
-                     "the object %s %s; restore it from a copy of the archive, or choose a time "
-                     "that does not need it",
-                     name, how);
+    return text_fail(error, "the object %s %s; restore it from a copy of the archive", name, how);
 }
 
 bool bucket_failed(struct archive *archive)

@@ -197,6 +197,10 @@ def check_refusals(run, archive, check, history, before_split):
     before = output_hash(run)
     refuses("a time after the coverage", last, as_of(history["to_ms"] + 1))
     refuses("a time before it", "is not covered", as_of(history["from_ms"] - 1))
+    refuses("a time that may yet be archived", "--as-of latest", as_of(history["to_ms"] + 1))
+    text = backup_test.tool(run, run.binary, "archive", "export", archive.location, *archive.flags, archive.key_file, "--as-of=latest",
+                            fails=True)
+    check("the key is not replaced", "it is the archive's key" in text, text)
     refuses("a wrong key", "key", "--as-of=latest", "--key-file", archives.Archive(run, "other").key_file)
     refuses("a time before the shard split", '"moved/" was moved', as_of(before_split))
     text = backup_test.tool(run, "prlimit", "--fsize=20000", run.binary, "archive", "export", archive.location, *archive.flags, "large.db",

@@ -206,10 +206,20 @@ static enum exit_code export_state(struct opened_archive *opened, const struct o
     return code;
 }
 
+static bool same_file(const char *a, const char *b)
+{
+    struct stat first;
+    struct stat second;
+    return stat(a, &first) == 0 && stat(b, &second) == 0 && first.st_dev == second.st_dev &&
+           first.st_ino == second.st_ino;
+}
+
 static enum exit_code run(struct options *options)
 {
     struct opened_archive opened;
     int fd = -1;
+    if (same_file(options->arguments[1], options_string(options, "key-file")))
+        return cannot_write(options->arguments[1], "it is the archive's key; choose another name");
     enum exit_code code = cli_archive_open(options, options->arguments[0], &opened);
     if (code == EXIT_CODE_OK)
         code = create_partial(options->arguments[1], &fd);

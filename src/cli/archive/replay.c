@@ -111,14 +111,28 @@ static void add_ranges(struct text *text, struct archive *archive,
         text_add(text, "; nothing can be restored yet: check that `synod archive run` is running");
 }
 
-/* The end of a damaged history is unknown, so it may be the latest one, or cover any target. */
+/* Does the target lie in a history after the one with this index? */
+static bool is_after(struct archive *archive, uint32_t index, const struct replay_target *target)
+{
+    uint64_t from;
+    uint64_t to;
+    while (++index < archive_histories_count(archive)) {
+        if (archive_covers(archive_history(archive, index), &from, &to) &&
+            (target->kind == TARGET_LATEST ||
+             (target->kind == TARGET_TIME && target->value >= from)))
+            return true;
+    }
+    return false;
+}
+
+/* The end of a damaged history is unknown, so it may cover any target until the next one begins. */
 static bool check_damage(struct archive *archive, const struct replay_target *target,
                          struct text *error)
 {
     for (uint32_t i = 0; i < archive_histories_count(archive); i++) {
         const struct archive_history *history = archive_history(archive, i);
         if (history->damage[0] != '\0' &&
-            (target->history == 0 ||
+            ((target->history == 0 && !is_after(archive, i, target)) ||
              (target->history == history->number && target->kind == TARGET_LATEST)))
             return text_fail(error,
                              "%s; to use what is intact, choose a history and a time from `synod "
@@ -134,6 +148,7 @@ choose_history(struct archive *archive, struct replay_target *target, struct tex
 {
     const struct archive_history *chosen = NULL;
     uint32_t count = 0;
+    uint64_t newest_ms = 0;
     if (!check_damage(archive, target, error))
         return NULL;
     for (uint32_t i = 0; i < archive_histories_count(archive); i++) {
@@ -143,6 +158,7 @@ choose_history(struct archive *archive, struct replay_target *target, struct tex
         if ((target->history != 0 && history->number != target->history) ||
             !history_range(history, target->kind, &from, &to))
             continue;
+        newest_ms = max_u64(newest_ms, to);
         if (target->kind == TARGET_LATEST && to >= target->value) {
             target->value = to;
             count = 0;
@@ -166,6 +182,8 @@ choose_history(struct archive *archive, struct replay_target *target, struct tex
     if (target->history != 0)
         text_print(error, " by history %" PRIu64, target->history);
     add_ranges(error, archive, target, count > 1);
+    if (count == 0 && target->kind == TARGET_TIME && target->value > newest_ms)
+        text_add(error, "; the archive trails by up to a minute, so wait, or use --as-of latest");
     return NULL;
 }
 
@@ -233,10 +251,14 @@ static bool find_covered_slot(struct walk *walk, uint64_t first, uint64_t time_m
         struct archive_reader reader = {.history = walk->history,
                                         .next = first + (last - first) / 2};
         struct archive_chunk chunk;
-        walk->failed = !archive_read_chunk(walk->archive, &reader, &chunk, walk->error);
-        if (walk->failed)
-            return false;
-        if (chunk.end.covered_ms < time_ms) {
+        if (!archive_read_chunk(walk->archive, &reader, &chunk, walk->error)) {
+            walk->failed = archive_may_retry(walk->archive);
+            if (walk->failed)
+                return false;
+            /* The time may precede the damage. If it does not, the replay reports it. */
+            text_cut(walk->error, 0);
+            last = reader.next;
+        } else if (chunk.end.covered_ms < time_ms) {
             first = chunk.number + 1;
         } else {
             last = chunk.number;

@@ -144,6 +144,9 @@ static bool read_chunk(struct walk *walk)
     walk->covered_ms = end->covered_ms;
     walk->index = 0;
     walk->failed = !archive_read_chunk(walk->archive, &walk->reader, &walk->chunk, walk->error);
+    if (walk->failed && walk->covered_ms != 0 && !archive_may_retry(walk->archive))
+        text_print(walk->error, ", or use a time up to %s or after the next base",
+                   format_utc(walk->covered_ms).text);
     return !walk->failed &&
            compare_at(walk, end->next_slot - 1, end->history_digest, end->state_digest);
 }

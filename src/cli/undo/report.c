@@ -196,7 +196,7 @@ static void print_counts(const struct undo *undo)
     }
     printf("%s already the same.\n", format_count(undo->compared - differing).text);
     if (undo->compared == 0)
-        puts("No key matches, now or at that time.");
+        puts("No key matches, now or at that time. Consul's keys need --consul and --from.");
     if (report->counts[UNDO_KEEP] > 0 && !undo->apply)
         puts("Add --delete-new to delete the new keys.");
     if (report->counts[UNDO_CONFLICT] > 0)

@@ -366,6 +366,21 @@ static void a_time_ends_at_a_later_batch_or_at_its_coverage(void **state)
     REFUSES("--as-of @999.999", "is not covered");
 }
 
+static void damage_leaves_earlier_times_restorable(void **state)
+{
+    (void)state;
+    for (uint64_t second = 1010; second < 1060; second += 10) {
+        puts_at(second - 1, 1);
+        flush(second);
+    }
+    char name[64];
+    snprintf(name, sizeof name, "log/00000001/%012" PRIu64, newest()->chunks - 2);
+    assert_true(bucket_remove(bucket, name, &error));
+    REFUSES("--as-of @1045", "is missing; restore it from a copy of the archive, or use a time up "
+                             "to 1970-01-01T00:17:00.000Z");
+    EXPORTS("--as-of @1020 --force", "slot 3,");
+}
+
 static void a_wrong_clock_matters_only_at_the_cut(void **state)
 {
     (void)state;
@@ -402,6 +417,7 @@ int main(void)
         TEST(a_later_shard_move_needs_force),
         TEST(retention_is_not_damage),
         TEST(a_time_ends_at_a_later_batch_or_at_its_coverage),
+        TEST(damage_leaves_earlier_times_restorable),
         TEST(a_wrong_clock_matters_only_at_the_cut),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
