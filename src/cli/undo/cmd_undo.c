@@ -49,6 +49,10 @@ static enum exit_code check_flags(const struct options *options)
 {
     static const char *const need_archive[] = {"consul", "slot", "history"};
     bool from = options_given(options, "from");
+    size_t patterns;
+    (void)options_list(options, "match", &patterns);
+    if (options_given(options, "match") && patterns == 0)
+        return usage_error(options, "--match needs a pattern; omit it to select all of PREFIX");
     if (options->arguments[0][0] == '\0' && !options_bool(options, "all-keys"))
         return usage_error(options, "an empty PREFIX selects every key: add --all-keys to confirm");
     for (size_t i = 0; !from && i < COUNT_OF(need_archive); i++) {

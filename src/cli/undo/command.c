@@ -1,29 +1,18 @@
 /* Builds the shell command that applies a preview: the user's flags, with fixed revisions. */
 #include "cli/undo/undo.h"
 
+#include "cli/top/top.h"
+
 #include <stdlib.h>
 
-#define PLAIN "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_./:@%+,-"
-
-/* Text that a terminal cannot show needs $'...', which bash, zsh and POSIX 2024 have. */
 static void print_word(FILE *out, struct bytes word)
 {
-    size_t plain = 0;
-    while (plain < word.size && strchr(PLAIN, word.data[plain]) != NULL)
-        plain++;
-    bool printable = bytes_printable(word);
-    bool quoted = plain < word.size || word.size == 0;
-    fputs(!quoted ? " " : printable ? " '" : " $'", out);
-    for (size_t i = 0; i < word.size; i++) {
-        uint8_t byte = word.data[i];
-        if (!printable && strchr(PLAIN, byte) == NULL)
-            fprintf(out, "\\%03o", byte);
-        else if (byte == '\'')
-            fputs("'\\''", out);
-        else
-            fputc(byte, out);
-    }
-    fputs(quoted ? "'" : "", out);
+    size_t capacity = 4 * word.size + sizeof "$''";
+    char *quoted = allocated(malloc(capacity));
+    struct text text = text_of(quoted, capacity);
+    top_quote(&text, "", word);
+    fprintf(out, " %s", quoted);
+    free(quoted);
 }
 
 static void print_flag(FILE *out, const struct options *options, const struct option *flag)
