@@ -119,7 +119,7 @@ def preview_and_apply(undo):
     command = undo.preview(f"synod undo a/ --as-of {then}", "restore  a/gone", "a/\\x1b[2J", "- port: \\x1b\n           + port: 80\n",
                            "2 to restore, 1 to change back, 1 new and kept, 2 skipped, 1 already", "had a lease", "cannot recognise locks")
     undo.check.equal("a preview writes nothing", undo.revision(), revision)
-    undo.shell(command, 0, "2 restored, 1 changed back")
+    undo.shell(f"unset SYNOD_ENDPOINTS; {command}", 0, "2 restored, 1 changed back")
     undo.shell(command, 0, "4 already the same")
     undo.check.equal("a small undo is one transaction, and repeating it writes nothing", undo.revision(), revision + 1)
     undo.holds("the keys are back", "a/", {**before, "a/new": "n", "a/leased": ""})
@@ -137,7 +137,8 @@ def quoting_and_matching(undo):
         undo.holds("only matching keys are restored", prefix, {prefix + "maps/shop/a": "v", prefix + "spaces/shop": "v"})
     revision = undo.write({"/registry/leases/x": "1"})
     undo.delete("/registry/")
-    undo.preview(f"synod undo /registry/ --revision {revision}", "include /registry/leases/")
+    undo.shell(undo.preview(f"unset SYNOD_ENDPOINTS; ETCDCTL_ENDPOINTS='ftp://x, {undo.member.endpoint}' "
+                            f"synod undo /registry/ --revision {revision}", "include /registry/leases/"), 0, "1 restored")
 
 
 def conflicts(undo):

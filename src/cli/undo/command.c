@@ -5,14 +5,22 @@
 
 #include <stdlib.h>
 
-static void print_word(FILE *out, struct bytes word)
+static void print_word(FILE *out, const char *before, struct bytes word)
 {
     size_t capacity = 4 * word.size + sizeof "$''";
     char *quoted = allocated(malloc(capacity));
     struct text text = text_of(quoted, capacity);
     top_quote(&text, "", word);
-    fprintf(out, " %s", quoted);
+    fprintf(out, "%s%s", before, quoted);
     free(quoted);
+}
+
+/* The session ignores an invalid entry of ETCDCTL_ENDPOINTS, but would refuse it in a flag. */
+static bool is_endpoint(const char *text)
+{
+    struct grpc_endpoint endpoint;
+    char error[400];
+    return grpc_endpoint_parse(text + strspn(text, " "), false, &endpoint, error, sizeof error);
 }
 
 static void print_flag(FILE *out, const struct options *options, const struct option *flag)
@@ -23,7 +31,10 @@ static void print_flag(FILE *out, const struct options *options, const struct op
         if (strcmp(flag->name, replaced[i]) == 0)
             return;
     }
-    if (options_source(options, flag->name) != OPTION_FROM_FLAG)
+    /* A variable may have been set for the preview only. The default may be another cluster. */
+    bool endpoints = strcmp(flag->name, "endpoints") == 0;
+    enum option_source source = options_source(options, flag->name);
+    if (source != OPTION_FROM_FLAG && !(endpoints && source == OPTION_FROM_ENV))
         return;
     if (flag->kind == OPTION_BOOL) {
         fprintf(out, " --%s%s", flag->name, options_bool(options, flag->name) ? "" : "=false");
@@ -34,11 +45,16 @@ static void print_flag(FILE *out, const struct options *options, const struct op
     size_t count = 1;
     if (flag->kind == OPTION_LIST)
         values = options_list(options, flag->name, &count);
-    for (size_t i = 0; i < count; i++) {
+    for (size_t i = 0, printed = 0; i < count; i++) {
         struct bytes value = bytes_text(values[i]);
-        fprintf(out, " --%s", flag->name);
+        if (endpoints && !is_endpoint(values[i]))
+            continue;
+        bool joined = endpoints && printed++ > 0;
+        if (!joined)
+            fprintf(out, " --%s", flag->name);
         /* --user may contain the password. */
-        print_word(out, strcmp(flag->name, "user") == 0 ? bytes_cut(&value, ':') : value);
+        print_word(out, joined ? "," : " ",
+                   strcmp(flag->name, "user") == 0 ? bytes_cut(&value, ':') : value);
     }
 }
 
@@ -51,7 +67,7 @@ char *undo_command(const struct undo *undo)
     FILE *out = allocated(open_memstream(&command, &size));
     fputs("synod undo", out);
     if (!like_flag)
-        print_word(out, bytes_text(undo->prefix));
+        print_word(out, " ", bytes_text(undo->prefix));
     for (size_t i = 0; i < OPTIONS_TABLES_MAX && tables[i] != NULL; i++) {
         for (const struct option *flag = tables[i]; flag->name != NULL; flag++)
             print_flag(out, undo->options, flag);
@@ -64,7 +80,7 @@ char *undo_command(const struct undo *undo)
     fprintf(out, " --unchanged-since %" PRIu64 " --apply%s", undo->unchanged_since,
             like_flag ? " --" : "");
     if (like_flag)
-        print_word(out, bytes_text(undo->prefix));
+        print_word(out, " ", bytes_text(undo->prefix));
     fclose(out);
     return allocated(command);
 }
