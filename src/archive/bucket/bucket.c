@@ -24,6 +24,11 @@ void bucket_close(struct bucket *bucket)
         bucket->backend->close(bucket);
 }
 
+bool bucket_refused(const struct bucket *bucket)
+{
+    return bucket->refused;
+}
+
 enum bucket_result bucket_get(struct bucket *bucket, const char *name, struct buffer *into,
                               struct text *error)
 {

@@ -34,6 +34,8 @@ enum bucket_result {
 struct bucket *bucket_open(const struct bucket_config *config, struct text *error);
 /* Accepts NULL. The loop of `net` must still exist. */
 void bucket_close(struct bucket *bucket);
+/* Did the last failure have a cause that waiting does not remove, such as wrong credentials? */
+bool bucket_refused(const struct bucket *bucket);
 
 /* Replaces the content of `into`. An object that is larger than its limit is a failure. */
 enum bucket_result bucket_get(struct bucket *bucket, const char *name, struct buffer *into,

@@ -340,6 +340,8 @@ enum bucket_result s3_send(struct s3_connection *connection, const struct s3_req
         uv_run(loop, UV_RUN_NOWAIT);
     if (result != BUCKET_FAILED)
         return result;
+    *connection->refused =
+        !is_cancelled(connection) && unresolved == 0 && !may_pass(connection, request);
     const char *action = request->name == NULL                 ? "list the objects"
                          : is_put(request)                     ? "write "
                          : strcmp(request->method, "GET") == 0 ? "read "

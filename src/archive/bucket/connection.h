@@ -11,6 +11,7 @@ struct s3_connection {
     struct s3_settings settings;
     struct s3_document document; /* of the last response, unless that is an object */
     struct http_client http;     /* its `reply` is the last response */
+    bool *refused;               /* the bucket's, which a failure sets */
     unsigned attempts;           /* of the last request */
 
     /* Private. */
@@ -29,7 +30,8 @@ struct s3_request {
     size_t reply_max;
 };
 
-/* `connection` must be zeroed, and must be closed even after a failure. It contacts no server. */
+/* `connection` must be zeroed except for `refused`, and must be closed even after a failure. It
+ * contacts no server. */
 bool s3_connection_open(struct s3_connection *connection, const struct bucket_config *config,
                         struct mem *mem, struct text *error);
 void s3_connection_close(struct s3_connection *connection);

@@ -60,8 +60,12 @@ static const char *remedy(int number)
 }
 
 /* Returns false. */
-static bool fail(struct text *error, const char *action, const char *path, int number)
+static bool fail(struct directory *directory, struct text *error, const char *action,
+                 const char *path, int number)
 {
+    directory->bucket.refused = number == EACCES || number == EPERM || number == EROFS ||
+                                number == EFBIG || number == EISDIR || number == EINVAL ||
+                                number == EIO;
     text_print(error, "cannot %s ", action);
     text_escaped(error, bytes_text(path));
     text_add(error, ": ");
@@ -70,11 +74,11 @@ static bool fail(struct text *error, const char *action, const char *path, int n
 }
 
 /* Something is only missing if the archive itself is there. */
-static bool check_root(const struct directory *directory, struct text *error)
+static bool check_root(struct directory *directory, struct text *error)
 {
     struct stat status;
     return stat(directory->root, &status) == 0 ||
-           fail(error, "open the archive", directory->root, errno);
+           fail(directory, error, "open the archive", directory->root, errno);
 }
 
 /* --- Reading ---------------------------------------------------------------------------------- */
@@ -113,7 +117,7 @@ static enum bucket_result get(struct bucket *bucket, const char *name, struct bu
         close(file);
     if (number == 0)
         return BUCKET_OK;
-    fail(error, "read", path, number);
+    fail(directory_of(bucket), error, "read", path, number);
     if (number == EFBIG)
         text_print(error, " (over %zu bytes), so it is damaged or not of this archive",
                    into->limit);
@@ -221,7 +225,7 @@ static int publish(const struct directory *directory, const char *temporary, cha
 static enum bucket_result create(struct bucket *bucket, const char *name, struct bytes content,
                                  struct text *error)
 {
-    const struct directory *directory = directory_of(bucket);
+    struct directory *directory = directory_of(bucket);
     char path[PATH_MAX], temporary[PATH_MAX];
     path_of(directory, name, path);
     path_of(directory, TEMPORARY "XXXXXX", temporary);
@@ -237,17 +241,17 @@ static enum bucket_result create(struct bucket *bucket, const char *name, struct
         number = sync_folders(path, directory->root_size - 1);
     if (number == 0)
         return existed ? BUCKET_EXISTS : BUCKET_OK;
-    fail(error, "write", path, number);
+    fail(directory, error, "write", path, number);
     return BUCKET_FAILED;
 }
 
 static bool remove_object(struct bucket *bucket, const char *name, struct text *error)
 {
-    const struct directory *directory = directory_of(bucket);
+    struct directory *directory = directory_of(bucket);
     char path[PATH_MAX];
     path_of(directory, name, path);
     if (unlink(path) != 0 && errno != ENOENT)
-        return fail(error, "remove", path, errno);
+        return fail(directory, error, "remove", path, errno);
     for (char *at; (at = strrchr(path + directory->root_size, '/')) != NULL;) {
         *at = '\0';
         if (rmdir(path) != 0 && errno != ENOENT)
@@ -340,7 +344,7 @@ static bool list(struct bucket *bucket, const struct bucket_listing *listing, st
             path_of(directory_of(bucket), name, path);
             levels[depth] = (struct level){0};
             int number = read_level(path, name, listing->after, &arena, &levels[depth++]);
-            ok = number == 0 || fail(error, "list", path, number);
+            ok = number == 0 || fail(directory_of(bucket), error, "list", path, number);
         } else if (!listing->visit(listing->owner, name)) {
             break;
         }
@@ -362,7 +366,7 @@ struct bucket *bucket_open_directory(const struct bucket_config *config, struct 
     static const struct bucket_backend backend = {close_directory, get, create, remove_object,
                                                   list};
     struct directory *directory = mem_zero(mem, sizeof *directory);
-    directory->bucket = (struct bucket){&backend, mem};
+    directory->bucket = (struct bucket){&backend, .mem = mem};
     struct text root = text_of(directory->root, sizeof directory->root);
     text_add(&root, config->location);
     if (root.data[root.size - 1] != '/')
@@ -372,7 +376,8 @@ struct bucket *bucket_open_directory(const struct bucket_config *config, struct 
     if (number == 0 && config->create)
         number = make_folders(directory->root, 0, true);
     if (number != 0)
-        fail(error, config->create ? "create the archive" : "open the archive", root.data, number);
+        fail(directory, error, config->create ? "create the archive" : "open the archive",
+             root.data, number);
     else if (check_root(directory, error))
         return &directory->bucket;
     close_directory(&directory->bucket);

@@ -82,6 +82,7 @@ static void decode_key(struct bytes key, bool encoded, struct buffer *into)
 static bool bad_list(const struct s3_connection *connection, const char *problem,
                      struct text *error)
 {
+    *connection->refused = true;
     return text_fail(error,
                      "cannot list the objects at %s: %s; use a server whose ListObjectsV2 "
                      "works like that of Amazon's general purpose buckets",
@@ -147,7 +148,8 @@ struct bucket *bucket_open_s3(const struct bucket_config *config, struct mem *me
 {
     static const struct bucket_backend backend = {close_s3, get, create, remove_object, list};
     struct s3 *s3 = mem_zero(mem, sizeof *s3);
-    s3->bucket = (struct bucket){&backend, mem};
+    s3->bucket = (struct bucket){&backend, .mem = mem};
+    s3->connection.refused = &s3->bucket.refused;
     if (s3_connection_open(&s3->connection, config, mem, error))
         return &s3->bucket;
     close_s3(&s3->bucket);

@@ -106,7 +106,11 @@ int cli_archive_write_key(const char *path)
 
 enum exit_code cli_archive_fail(const struct opened_archive *opened, const char *text)
 {
-    print_safely(stderr, "synod %s: %s: %s\n", opened->command, opened->location, text);
+    /* A URL that was not accepted may contain a password. */
+    if (opened->bucket == NULL && strstr(opened->location, ":/") != NULL)
+        print_safely(stderr, "synod %s: %s\n", opened->command, text);
+    else
+        print_safely(stderr, "synod %s: %s: %s\n", opened->command, opened->location, text);
     return EXIT_CODE_FAILED;
 }
 
@@ -142,6 +146,12 @@ enum exit_code cli_archive_open(const struct options *options, const char *locat
     return ret_opened->archive != NULL && archive_load(ret_opened->archive, &error)
                ? EXIT_CODE_OK
                : cli_archive_fail(ret_opened, why);
+}
+
+bool cli_archive_is_down(const struct opened_archive *opened)
+{
+    return opened->bucket != NULL && archive_may_retry(opened->archive) &&
+           !bucket_refused(opened->bucket);
 }
 
 void cli_archive_close(struct opened_archive *opened)
