@@ -21,7 +21,8 @@ static const struct options_spec spec = {
         "with the cluster's digests and with the later bases. It needs no cluster, and about as "
         "much\n"
         "memory as a member. It changes nothing. It cannot notice that the newest objects were\n"
-        "removed, so check the time that it prints.\n",
+        "removed, so check the time that it prints.\n"
+        "Exit codes: 0 verified, 1 failed, 2 usage error, 4 the bucket is down.\n",
     .examples = "  synod archive verify s3://bucket/prod --key-file backup.key\n",
     .arguments_min = 1,
     .arguments_max = 1,
@@ -131,9 +132,10 @@ static void print_history(const struct verified *verified)
 }
 
 /* Succeeds if the history does not exist, or no longer does. */
-static bool verify_numbered(struct verification *v, uint64_t number)
+static enum exit_code verify_numbered(struct verification *v, uint64_t number)
 {
     char why[WALK_ERROR_SIZE];
+    bool down = false;
     for (unsigned attempt = 0; attempt < WALK_ATTEMPTS; attempt++) {
         struct text error = text_of(why, sizeof why);
         struct walk walk = {.archive = v->opened.archive,
@@ -142,7 +144,7 @@ static bool verify_numbered(struct verification *v, uint64_t number)
                             .checks_values = true};
         struct verified verified;
         if (walk.history == NULL)
-            return true;
+            return EXIT_CODE_OK;
         bool good = verify_history(v, &walk, &verified);
         walk_end(&walk);
         if (good) {
@@ -151,13 +153,14 @@ static bool verify_numbered(struct verification *v, uint64_t number)
             if (!options_bool(v->options, "json"))
                 print_history(&verified);
             fflush(stdout);
-            return true;
+            return EXIT_CODE_OK;
         }
+        down = cli_archive_is_down(&v->opened);
         if (!walk.failed || !history_expired(&v->opened, walk.history))
             break;
     }
     (void)cli_archive_fail(&v->opened, why);
-    return false;
+    return down ? EXIT_CODE_UNREACHABLE : EXIT_CODE_FAILED;
 }
 
 static void print_json(const struct verification *v)
@@ -201,18 +204,20 @@ static enum exit_code verify(struct verification *v)
     uint32_t count = archive_histories_count(archive);
     uint64_t first = count > 0 ? archive_history(archive, 0)->number : 1;
     uint64_t last = count > 0 ? archive_history(archive, count - 1)->number : 0;
-    bool good = true;
+    enum exit_code code = EXIT_CODE_OK;
     bool restorable = false;
     if (options_given(v->options, "history"))
         first = last = (uint64_t)options_number(v->options, "history");
     if (first == last && history_numbered(archive, first) == NULL)
         return cli_archive_fail(&v->opened, "there is no such history; see `synod archive list`");
-    for (uint64_t number = first; number <= last; number++)
-        good &= verify_numbered(v, number);
+    for (uint64_t number = first; number <= last; number++) {
+        enum exit_code own = verify_numbered(v, number);
+        code = code != EXIT_CODE_OK ? code : own;
+    }
     for (uint32_t i = 0; i < v->count; i++)
         restorable |= v->histories[i].bases_count > 0;
-    if (!good)
-        return EXIT_CODE_FAILED;
+    if (code != EXIT_CODE_OK)
+        return code;
     if (!restorable)
         return cli_archive_fail(&v->opened, "nothing can be restored, because there is no base: "
                                             "check that `synod archive run` is running");
@@ -230,6 +235,8 @@ static enum exit_code run(struct options *options)
     enum exit_code code = cli_archive_open(options, options->arguments[0], &v.opened);
     if (code == EXIT_CODE_OK)
         code = verify(&v);
+    else if (cli_archive_is_down(&v.opened))
+        code = EXIT_CODE_UNREACHABLE;
     cli_archive_close(&v.opened);
     arena_release(&v.arena);
     return code;
