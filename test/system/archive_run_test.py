@@ -3,6 +3,7 @@
 import glob
 import itertools
 import os
+import pathlib
 import re
 import shutil
 import signal
@@ -123,17 +124,18 @@ def new_histories(run, check):
 
     def after(story, number, prepare, writes=3):
         """The archivers are frozen meanwhile, so that the new log can outgrow the archive."""
+        time.sleep(0.35)  # so that they have seen the old revision since their last flush
         for archiver in archivers:
             archiver.process.send_signal(signal.SIGSTOP)
         member.stop()
         prepare()
         member.start()
         made.wait_ready()
-        for _ in range(writes):
-            put(member, story.encode())
+        revision = max(put(member, story.encode()) for _ in range(writes))
         for archiver in archivers:
             archiver.process.send_signal(signal.SIGCONT)
-        check.equal(f"{story}: the history", archive.wait_covered()["history"], number)
+        history = archive.wait_covered()
+        check.equal(f"{story}: the history and its revision", (history["history"], history["revision"]), (number, revision))
 
     def restore():
         shutil.rmtree(member.data)
@@ -245,6 +247,76 @@ def retention(run, check, made):
     verifies(check, "after damaged bases have expired", archive)
 
 
+def outage_during_verification(run, check, made):
+    archive = archives.Archive(run, "interrupted")
+    archiver = archive.follow(made.endpoints)
+    base = cluster.wait_until("the first base is verified", lambda: (found := archive.newest())["verified_ms"] and found["bases"][0])
+    archiver.stop()
+    folder, = glob.glob(f"{archive.location}/base/*/*{base['id']}")
+    os.rename(folder, archive.location + "-away")
+    os.symlink(archive.key_file, folder)
+    check.equal("verify during an outage: exit code", archive.command("verify").returncode, 4)
+    put(made.members[0])
+    archiver = archive.follow(made.endpoints, "--base-every=1s", "--retain=15m")
+    archiver.wait_logged("verifying the archive", 2)
+    log = archiver.log()
+    os.remove(folder)
+    os.rename(archive.location + "-away", folder)
+    archiver.wait_logged("verified the archive")
+    check("an outage is retried, and is not a failed verification",
+          "cannot access the archive" in log and "verification failed" not in log, log)
+    archiver.stop()
+
+
+def wrong_clocks(run, check, made):
+    """While the file `ahead` exists, the archiver's clock is 90 s ahead."""
+    archive, ahead = archives.Archive(run, "clocks"), pathlib.Path(run.folder, "ahead")
+    subprocess.run(["cc", "-shared", "-fPIC", "-o", f"{ahead}.so", f"{cluster.ROOT}/test/system/bad_machine.c"], check=True)
+    variables = {"LD_PRELOAD": f"{ahead}.so", "BAD_CLOCK": str(ahead),
+                 "ASAN_OPTIONS": f"{os.environ.get('ASAN_OPTIONS', '')}:verify_asan_link_order=0"}
+    often = "--base-every=500ms", "--retain=80s"
+
+    def archive_until(words, times, *flags):
+        archiver = archive.follow(made.endpoints, *flags, variables=variables)
+        archiver.wait_logged(words, times)
+        archiver.stop()
+        return archive.newest()
+
+    archiver = archive.follow(made.endpoints, *often, variables=variables)
+    archiver.wait_logged("verified the archive", 2)
+    first = archive.newest()["bases"][0]["id"]
+    ahead.touch()
+    archiver.wait_logged("clock differs")
+    archiver.stop()
+    history = archive.newest()
+    check("a clock that jumps forward covers no future time, and expires nothing",
+          history["to_ms"] <= archives.now_ms() and history["bases"][0]["id"] == first, history)
+    history = archive_until("clock differs", 1, *often)
+    check("a clock that is ahead from the start expires nothing", history["bases"][0]["id"] == first, history)
+
+    archive = archives.Archive(run, "clock-back")
+    ahead.unlink()
+    archive_until("stored a base", 1)
+    ahead.touch()
+    before = archive_until("clock differs", 1)
+    ahead.unlink()
+    history = archive_until("stored a base", 1, *often)
+    check("after the clock has gone back, a base serves no time before its log",
+          history["bases"][-1]["time_ms"] >= before["to_ms"], history)
+
+
+def idle_after_a_write(run, check, made):
+    """An idle archiver flushes only at every sixth interval."""
+    archive = archives.Archive(run, "idle")
+    archiver = archive.follow(made.endpoints, "--flush-interval=1s")
+    cluster.wait_until("the first base is verified", lambda: archive.newest()["verified_ms"])
+    revision, written_ms = put(made.members[0]), archives.now_ms()
+    history = archive.wait_covered(written_ms)
+    check("a write that is followed by idleness is covered before the idle flush",
+          history["revision"] == revision and history["to_ms"] < written_ms + 5000, history)
+    archiver.stop()
+
+
 def outage_and_signal(run, check, made):
     member = made.members[0]
     archive = archives.Archive(run, "outage")
@@ -291,6 +363,10 @@ def errors_and_users(run, check, made):
 
     refuses("no key", 2, "--no-encryption", "--key-file=")
     refuses("too many bases", 2, "raise --base-every", "--base-every=1m")
+    refuses("months typed as minutes", 2, "m is minutes", "--retain=6m")
+    done = archives.Archive(run, "url", "http://user:hunter2@127.0.0.1/x").command("list")
+    check("the password in a mistaken URL is not shown",
+          done.returncode == 1 and "s3://" in done.stderr and "hunter2" not in done.stderr, done)
     refuses("a metrics URL with TLS", 2, "--listen-metrics-url", "--listen-metrics-url=https://127.0.0.1:1")
     for words in ("user add root:secret", "role add root", "user grant-role root root", "user add app:secret", "auth enable"):
         synod(run, *words.split(), "--endpoints", member.endpoint)
@@ -311,7 +387,7 @@ def errors_and_users(run, check, made):
 def test(run):
     check = cluster.Checks()
     made = run.cluster(size=1).start()
-    for story in outage_and_signal, retention, kills, errors_and_users:
+    for story in outage_and_signal, outage_during_verification, wrong_clocks, idle_after_a_write, retention, kills, errors_and_users:
         if run.arguments.only in story.__name__:
             story(run, check, made)
     for story in new_histories, failover_and_disaster, *cluster.by_level([], [], [forgotten_digests]):

@@ -92,6 +92,12 @@ def archiving(run, check, made):
     server, credentials = start_mock(), pathlib.Path(run.folder, "credentials")
     credentials.write_text(f"[default]\naws_access_key_id=first\naws_secret_access_key={SECRET}\naws_session_token={TOKEN}\n")
     archive = archives.Archive(run, "archive", LOCATION, (f"--s3-endpoint={server.url}", f"--s3-credentials-file={credentials}"))
+    for text, location, flags in [("create the bucket", "s3://other", ()), ("use --s3-region", LOCATION, ("--s3-region=eu-west-1",)),
+                                  ("check the access key ID", LOCATION, ())]:
+        users, server.users = server.users, {} if "key" in text else server.users
+        refused = archives.Archive(run, text.replace(" ", "-"), location, (*archive.flags[2:], *flags))
+        fails(check, f"the archiver does not start: {text}", refused.command("run", f"--endpoints={made.endpoints[0]}"), text)
+        server.users = users
     for foreign in ("history/", "history/\x01", "log/00000001/README"):
         server.objects[f"{PREFIX}/{foreign}"] = b""
     server.faults.update(GET=[(502, b"<html>"), "cut"], LIST=[(200, b"<ListBucketResult>"), error(500, "InternalError")])

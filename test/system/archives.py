@@ -44,14 +44,14 @@ class Archive:
             f"{self.name} covers {wanted}", lambda: (found := self.newest()).get("to_ms", 0) >= wanted and found, pause=0.1)
         return history
 
-    def follow(self, endpoints: list[str], *flags: str) -> Archiver:
-        return Archiver(self, endpoints, *flags)
+    def follow(self, endpoints: list[str], *flags: str, variables: dict[str, str] | None = None) -> Archiver:
+        return Archiver(self, endpoints, *flags, variables=variables)
 
 
 class Archiver:
     """`synod archive run`. Unless the flags say otherwise, it flushes every 100 ms, and every 600 ms when idle."""
 
-    def __init__(self, archive: Archive, endpoints: list[str], *flags: str) -> None:
+    def __init__(self, archive: Archive, endpoints: list[str], *flags: str, variables: dict[str, str] | None = None) -> None:
         run = archive.run
         archive.started += 1
         self.archive = archive
@@ -59,7 +59,8 @@ class Archiver:
         self.url = f"http://127.0.0.1:{run.take_ports(1)[0]}"
         with open(self.log_path, "wb") as log:
             self.process = run.spawn([run.binary, "archive", "run", archive.location, *archive.flags, "--flush-interval=100ms",
-                                      "--endpoints", ",".join(endpoints), "--listen-metrics-url", self.url, *flags], stderr=log)
+                                      "--endpoints", ",".join(endpoints), "--listen-metrics-url", self.url, *flags], stderr=log,
+                                     env={**run.environment(), **(variables or {})})
 
     def log(self) -> str:
         with open(self.log_path, encoding="utf-8") as file:

@@ -1,4 +1,4 @@
-/* Preloaded into a member by incident_test.py: its disk is slow while the file $BAD_DISK exists,
+/* Preloaded into a member or an archiver: its disk is slow while the file $BAD_DISK exists,
  * and its wall clock is ahead while $BAD_CLOCK does. */
 #include <stdbool.h>
 #include <stdlib.h>

@@ -114,6 +114,9 @@ struct archiver {
     uint64_t heard_ms;  /* when the member last showed that it is not cut off */
     uint64_t collect_ms;
     uint64_t batch_wall_ms; /* the latest timestamp of a batch */
+    /* These two plus the monotonic clock give a time; 0: unknown. */
+    uint64_t own_origin_ms;    /* this host's, without a jump that the member has not made */
+    uint64_t member_origin_ms; /* the member's */
     bool clock_warned;
     struct pending pending;
     struct upload upload;
@@ -136,6 +139,12 @@ static inline uint64_t archiver_now(void)
 static inline uint64_t archiver_wall(void)
 {
     return log_wall_us() / 1000;
+}
+
+/* 0: unknown. */
+static inline uint64_t archiver_member_time(const struct archiver *a)
+{
+    return a->member_origin_ms != 0 ? a->member_origin_ms + archiver_now() : 0;
 }
 
 /* The first slot that is neither archived nor pending. */
@@ -188,6 +197,11 @@ void attach_step(struct archiver *a);
 
 /* --- follow.c --------------------------------------------------------------------------------- */
 
+/* The time to record in the archive. Those times never decrease, so a wrong one in the future would
+ * claim coverage until then. A jump forward therefore counts only if the member's clock agrees. */
+uint64_t archiver_time(struct archiver *a);
+/* Call it right after the response. */
+void note_member_time(struct archiver *a, const Synod__V1__PositionResponse *position);
 /* Fetches entries if that is due. Returns whether more are waiting. */
 bool follow_step(struct archiver *a);
 /* Writes a chunk if that is due. */
@@ -201,7 +215,7 @@ void collect_step(struct archiver *a);
 void upload_step(struct archiver *a);
 /* Forgets the base that is in progress. Retention removes its pieces. */
 void upload_end(struct archiver *a);
-/* Ends the upload if another base was listed since it began. */
+/* Ends the upload if another base was listed since it began, or the history has become shorter. */
 void upload_check_order(struct archiver *a);
 /* Raises `*wall_ms` to the timestamp of the entry's batch. */
 void note_batch_time(struct bytes entry, uint64_t *wall_ms);

@@ -106,6 +106,8 @@ static void take_newest_history(struct archiver *a)
         upload_end(a);
         verifier_end(a);
         a->number = number;
+        a->pending.revision = 0;
+        a->pending.awaited = (struct coverage){0};
         a->leads = false;
         a->announced_epoch = a->doubt_epoch = 0;
     }
@@ -137,7 +139,7 @@ static void begin_history(struct archiver *a, const Synod__V1__PositionResponse 
                                            .history_digest = last.history_digest,
                                            .state_digest = last.state_digest,
                                            .revision = position->header->revision,
-                                           .written_ms = archiver_wall()};
+                                           .written_ms = archiver_time(a)};
     a->history = NULL;
     a->loaded_ms = 0;
     enum archive_result result = archive_begin(a->opened.archive, position->header->cluster_id,
@@ -179,6 +181,8 @@ void attach_step(struct archiver *a)
         return;
     const Synod__V1__PositionResponse *position =
         feed_connect(&a->feed) ? feed_position(&a->feed) : NULL;
+    if (position != NULL)
+        note_member_time(a, position);
     enum verdict verdict = position != NULL ? judge(a, position, &reason) : NO_ANSWER;
     if (verdict == BREAKS && a->stop_wall_ms == 0) {
         /* A login in `judge` would have replaced the response. */

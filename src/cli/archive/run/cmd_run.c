@@ -79,7 +79,7 @@ static void on_signal(uv_signal_t *handle, int number)
     struct process *process = handle->data;
     if (process->archiver.stop_wall_ms != 0)
         return;
-    process->archiver.stop_wall_ms = archiver_wall();
+    process->archiver.stop_wall_ms = archiver_time(&process->archiver);
     archiver_log(&process->archiver, LOG_INFO, "received signal; writing the last entries",
                  "signal", number == SIGINT ? "SIGINT" : "SIGTERM");
     serve_notify("STOPPING=1");
@@ -105,6 +105,12 @@ static enum exit_code configure(struct archiver *a, const struct options *option
         return usage_error(options, plain ? "--key-file and --no-encryption are mutually exclusive"
                                           : "an archive needs --key-file (create one with `synod "
                                             "archive keygen FILE`), or else --no-encryption");
+    /* Expiry cannot be undone, and "6m" is easily typed for six months. */
+    if (a->retain_ms < a->base_every_ms)
+        return usage_error(options,
+                           "--retain (%s) is shorter than --base-every (%s); check its unit (m is "
+                           "minutes, d is days), or lower --base-every",
+                           options_text(options, "retain"), options_text(options, "base-every"));
     if (a->retain_ms / a->base_every_ms > ARCHIVE_BASES_MAX - SPARE_BASES)
         return usage_error(options,
                            "--retain may be at most %u times --base-every; raise --base-every",
@@ -153,7 +159,7 @@ static enum exit_code open_archive(struct archiver *a, uv_loop_t *loop)
             archiver_succeeded(a, ACTIVITY_BUCKET);
             break;
         }
-        if (!archive_may_retry(NULL))
+        if (!cli_archive_is_down(opened))
             return cli_archive_fail(opened, why);
         (void)archiver_failed(a, ACTIVITY_BUCKET, why);
     }

@@ -68,6 +68,22 @@ static bool fetch(struct archiver *a, uint32_t wait_ms)
     return true;
 }
 
+uint64_t archiver_time(struct archiver *a)
+{
+    uint64_t now = archiver_now();
+    uint64_t wall_ms = archiver_wall();
+    uint64_t steady_ms = a->own_origin_ms + now;
+    if (a->own_origin_ms != 0 && wall_ms > max_u64(steady_ms, archiver_member_time(a)) + MINUTE_MS)
+        return steady_ms;
+    a->own_origin_ms = wall_ms - now;
+    return wall_ms;
+}
+
+void note_member_time(struct archiver *a, const Synod__V1__PositionResponse *position)
+{
+    a->member_origin_ms = (uint64_t)position->time_ms - archiver_now();
+}
+
 static void compare_clocks(struct archiver *a, int64_t theirs_ms, uint64_t before_ms)
 {
     uint64_t theirs = (uint64_t)theirs_ms;
@@ -82,11 +98,13 @@ static void compare_clocks(struct archiver *a, int64_t theirs_ms, uint64_t befor
 
 static bool read_position(struct archiver *a)
 {
-    uint64_t wall_ms = archiver_wall();
+    uint64_t before_ms = archiver_wall();
+    uint64_t wall_ms = archiver_time(a);
     const Synod__V1__PositionResponse *position = feed_position(&a->feed);
     if (position == NULL || !accept_header(a, position->header, position->generation))
         return detach(a);
-    compare_clocks(a, position->time_ms, wall_ms);
+    note_member_time(a, position);
+    compare_clocks(a, position->time_ms, before_ms);
     a->heard_ms = archiver_now();
     /* An archiver that lags would never reach a slot that is replaced at every flush. */
     if (a->pending.awaited.wall_ms == 0 || position->slot < archiver_next_slot(a))
@@ -111,7 +129,7 @@ static bool next_catalog(struct archiver *a, struct archive_catalog *ret_catalog
 {
     static struct archive_base bases[ARCHIVE_BASES_MAX];
     const struct verifier *verifier = &a->verifier;
-    uint64_t wall_ms = archiver_wall();
+    uint64_t wall_ms = archiver_time(a);
     bool changed = a->upload.state == UPLOAD_READY;
     *ret_catalog = a->history->catalog;
     ret_catalog->bases = bases;
@@ -126,7 +144,9 @@ static bool next_catalog(struct archiver *a, struct archive_catalog *ret_catalog
     }
     if (a->upload.state == UPLOAD_READY)
         bases[ret_catalog->bases_count++] = a->upload.base;
-    uint64_t from_ms = wall_ms - min_u64(a->retain_ms, wall_ms);
+    /* One wrong clock must not expire anything. */
+    uint64_t agreed_ms = min_u64(wall_ms, archiver_member_time(a));
+    uint64_t from_ms = agreed_ms - min_u64(a->retain_ms, agreed_ms);
     return archive_expire(a->opened.archive, a->history, from_ms, ret_catalog) || changed;
 }
 
@@ -156,7 +176,7 @@ bool flush_pending(struct archiver *a)
     bool changed = next_catalog(a, &catalog);
     if (pending->count == 0 && pending->covered.wall_ms == 0 && !changed)
         return true;
-    const struct archive_position end = {.written_ms = archiver_wall(),
+    const struct archive_position end = {.written_ms = archiver_time(a),
                                          .covered_ms = pending->covered.wall_ms,
                                          .covered_slot = pending->covered.slot,
                                          .revision = pending->revision,

@@ -53,7 +53,12 @@ static bool may_write(const struct archiver *a)
 void upload_check_order(struct archiver *a)
 {
     const struct archive_base *newest = newest_base(a->history);
-    if (a->upload.state != UPLOAD_NONE && (newest != NULL ? newest->id : 0) != a->upload.after_id)
+    const struct upload *upload = &a->upload;
+    bool shorter =
+        upload->base.chunk > a->history->chunks + 1 ||
+        (upload->state == UPLOAD_READY && upload->base.slot >= a->history->end.next_slot);
+    if (upload->state != UPLOAD_NONE &&
+        (shorter || (newest != NULL ? newest->id : 0) != upload->after_id))
         upload_end(a);
 }
 
@@ -75,7 +80,12 @@ static void note_first_response(struct archiver *a, const Synod__V1__BaseRespons
     upload->base.slot = response->slot;
     upload->base.size = response->size;
     upload->base.revision = response->header->revision;
-    upload->base.time_ms = max_u64(archiver_wall(), a->batch_wall_ms);
+    /* The member's clock stands for the batches that this process has not seen. */
+    uint64_t own_ms = archiver_time(a);
+    uint64_t member_ms = archiver_member_time(a);
+    upload->base.time_ms =
+        max_u64(max_u64(upload->base.time_ms, a->batch_wall_ms),
+                member_ms <= own_ms + MINUTE_MS ? max_u64(own_ms, member_ms) : own_ms);
     upload->reported = entry_of((struct bytes){0}, response->digests);
     snprintf(upload->base.release, sizeof upload->base.release, "%s", response->release);
 }
@@ -107,7 +117,7 @@ static void begin(struct archiver *a)
     struct upload *upload = &a->upload;
     *upload =
         (struct upload){.state = UPLOAD_RUNNING,
-                        .base = {.chunk = history->chunks + 1},
+                        .base = {.chunk = history->chunks + 1, .time_ms = history->end.written_ms},
                         .after_id = newest != NULL ? newest->id : 0,
                         .min_slot = history->end.next_slot - 1,
                         .epoch = a->feed.epoch,
@@ -205,10 +215,10 @@ static void check(struct archiver *a)
     a->flush_now = true;
 }
 
-static bool base_is_due(const struct archiver *a)
+static bool base_is_due(struct archiver *a)
 {
     const struct archive_base *newest = newest_base(a->history);
-    return newest == NULL || archiver_wall() >= newest->time_ms + a->base_every_ms ||
+    return newest == NULL || archiver_time(a) >= newest->time_ms + a->base_every_ms ||
            verifier_wants_base(a);
 }
 

@@ -70,6 +70,11 @@ static void fail(struct archiver *a, int code)
                  code < 0                ? "could not be started"
                  : code == 128 + SIGKILL ? "was killed; it needs as much memory as a member"
                                          : "gave no result");
+    if (code == EXIT_CODE_UNREACHABLE) { /* the replay starts again after the next chunk */
+        a->verifier.from_id = a->verifier.newest_id = 0;
+        (void)archiver_failed(a, ACTIVITY_BUCKET, why);
+        return;
+    }
     a->verifier.failed = true;
     (void)archiver_failed(a, ACTIVITY_VERIFY, why);
 }
