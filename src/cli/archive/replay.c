@@ -306,6 +306,29 @@ static bool replay_to_time(struct walk *walk, uint64_t time_ms, uint64_t last_sl
                      skewed_slot - 1, slot_of(walk));
 }
 
+/* The coverage ends the replay at `slot`. It came from a clock that was ahead if the next batch is
+ * much older than the target. What follows the slot is not needed, so damage there is no error. */
+static bool check_coverage(struct walk *walk, uint64_t time_ms, uint64_t slot)
+{
+    const struct archive_entry *entry;
+    struct batch_header batch = {.wall_ms = time_ms};
+    if (slot_of(walk) < slot)
+        return true;
+    for (uint64_t at = slot; (entry = walk_next(walk, at)) != NULL; at++) {
+        if (batch_header_load(entry->entry, &batch) == STATUS_OK &&
+            batch.sequence > machine_session(walk->replay.machine, batch.origin, batch.incarnation))
+            break;
+    }
+    text_cut(walk->error, 0);
+    walk->failed = false;
+    return entry == NULL || batch.wall_ms + SKEW_MAX_MS >= time_ms ||
+           text_fail(walk->error,
+                     "a member's clock differed from the archiver's by more than a minute, so the "
+                     "slot of %s is unknown: a write after slot %" PRIu64
+                     " has the timestamp %s; use --revision or --slot",
+                     format_utc(time_ms).text, slot, format_utc(batch.wall_ms).text);
+}
+
 static bool replay_history(struct walk *walk, const struct replay_target *target)
 {
     const struct archive_position *end = &walk->history->end;
@@ -318,7 +341,8 @@ static bool replay_history(struct walk *walk, const struct replay_target *target
         return walk_load(walk, base) &&
                walk_to(walk, target->kind == TARGET_SLOT ? slot : end->covered_slot);
     return find_covered_slot(walk, max_u64(base->chunk, 1), target->value, &slot) &&
-           walk_load(walk, base) && replay_to_time(walk, target->value, slot);
+           walk_load(walk, base) && replay_to_time(walk, target->value, slot) &&
+           check_coverage(walk, target->value, slot);
 }
 
 enum exit_code replay_to_target(struct opened_archive *opened, const struct options *options,

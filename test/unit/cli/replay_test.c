@@ -402,6 +402,18 @@ static void a_wrong_clock_matters_only_at_the_cut(void **state)
     EXPORTS("--as-of latest", "slot 8,");
 }
 
+static void coverage_of_the_future_gives_no_old_state(void **state)
+{
+    (void)state;
+    puts_at(1001, 1);
+    flush(1010);
+    flush(1020 + DAY); /* an archiver starts with its clock ahead */
+    puts_at(1030, 1);
+    flush(1040 + DAY);
+    REFUSES("--as-of @2000", "a write after slot 2 has the timestamp 1970-01-01T00:17:10.000Z");
+    EXPORTS("--as-of @1005", "slot 2,");
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, enter, leave)
 
 int main(void)
@@ -419,6 +431,7 @@ int main(void)
         TEST(a_time_ends_at_a_later_batch_or_at_its_coverage),
         TEST(damage_leaves_earlier_times_restorable),
         TEST(a_wrong_clock_matters_only_at_the_cut),
+        TEST(coverage_of_the_future_gives_no_old_state),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
