@@ -298,6 +298,15 @@ struct replica_status {
 };
 
 void replica_status(struct replica *replica, struct replica_status *ret_status);
+
+/* The part of the status that every response has. It is much cheaper than the whole. */
+struct replica_header {
+    uint64_t cluster;
+    uint64_t member;
+    uint64_t term;
+};
+
+struct replica_header replica_header(const struct replica *replica);
 uint64_t replica_now(const struct replica *replica);
 uint64_t replica_random(struct replica *replica);
 /* The current members, allocated in the arena. What a member has not published comes from the

@@ -79,11 +79,11 @@ static Etcdserverpb__ResponseHeader **header_of(ProtobufCMessage *message)
 
 ProtobufCMessage *with_header(struct call *call, ProtobufCMessage *message, int64_t revision)
 {
-    const struct replica_status *status = front_status(call->front);
+    struct replica_header own = replica_header(call->front->replica);
     Etcdserverpb__ResponseHeader *header = &etcd_of(call->front)->header;
-    header->cluster_id = status->cluster;
-    header->member_id = status->member;
-    header->raft_term = status->term;
+    header->cluster_id = own.cluster;
+    header->member_id = own.member;
+    header->raft_term = own.term;
     header->revision = revision;
     *header_of(message) = header;
     return message;

@@ -36,7 +36,8 @@ bool front_has_alarm(const struct front *front, uint64_t member, enum alarm_kind
 bool front_corrupt(struct front *front)
 {
     return front_readable(front) == STATUS_CORRUPT ||
-           front_has_alarm(front, front_status(front)->member, ALARM_CORRUPT);
+           (machine_alarmed(front_machine(front), ALARM_CORRUPT, 0) &&
+            front_has_alarm(front, replica_header(front->replica).member, ALARM_CORRUPT));
 }
 
 enum refusal front_admit(struct front *front, const struct command *command, size_t size)

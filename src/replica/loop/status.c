@@ -103,16 +103,23 @@ static void status_peers(const struct replica *r, const struct engine_status *en
     }
 }
 
+struct replica_header replica_header(const struct replica *r)
+{
+    uint64_t term = machine_term(r->machine); /* a new leader's term is not in the log yet */
+    return (struct replica_header){r->config.identity->cluster, members_id(r, r->self),
+                                   max_u64(r->loop->term, term)};
+}
+
 void replica_status(struct replica *r, struct replica_status *ret_status)
 {
     struct engine_status engine = replica_engine(r);
     bool led = r->leaderless_since == 0 || replica_coordinator(r) != NODE_NONE;
-    uint64_t term = machine_term(r->machine); /* a new leader's term is not in the log yet */
+    struct replica_header header = replica_header(r);
     *ret_status = (struct replica_status){
-        .cluster = r->config.identity->cluster,
-        .member = members_id(r, r->self),
+        .cluster = header.cluster,
+        .member = header.member,
         .leader = members_id(r, replica_coordinator(r)),
-        .term = max_u64(r->loop->term, term),
+        .term = header.term,
         .leading = replica_coordinator(r) == r->self,
         .serving = replica_serving(r) == STATUS_OK && replica_readable(r) == STATUS_OK,
         .installing = r->installing,

@@ -298,7 +298,7 @@ static uint32_t open_fill(struct replica *r, uint32_t most)
     struct proposals *p = &r->proposals;
     uint32_t moved = 0;
     p->overtaken = 0;
-    for (; moved < most; moved++) {
+    for (; moved < most && !queues_idle(&p->queues); moved++) {
         struct queued_write *write = queues_next(&p->queues);
         if (write == NULL || open_is_full(p, &write->summary))
             break;

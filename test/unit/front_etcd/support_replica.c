@@ -474,6 +474,12 @@ struct machine *replica_machine(const struct replica *replica)
     return replica->machine;
 }
 
+struct replica_header replica_header(const struct replica *replica)
+{
+    (void)replica;
+    return (struct replica_header){FAKE_CLUSTER, FAKE_MEMBER, 7};
+}
+
 void replica_status(struct replica *replica, struct replica_status *ret_status)
 {
     *ret_status = (struct replica_status){.votes = !replica->voteless,
