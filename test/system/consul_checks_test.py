@@ -45,7 +45,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
         else:
             statuses = mock.statuses.get(self.path, [200])
             self.send_response(statuses.pop(0) if len(statuses) > 1 else statuses[0])
-            self.send_header("Location", mock.location)
+            self.send_header("Location", mock.locations.get(self.path, "/"))
             self.send_header("Content-Length", "5")
             self.end_headers()
             self.wfile.write(b"hello")
@@ -65,7 +65,7 @@ class Mock(http.server.ThreadingHTTPServer):
         super().__init__((host, self.port), Handler)
         self.address = f"{host}:{self.port}"
         self.url = f"{'https' if tls else 'http'}://{self.address}"
-        self.statuses, self.requests, self.connections, self.location = {}, [], 0, "/"
+        self.statuses, self.requests, self.connections, self.locations = {}, [], 0, {}
         if tls:
             self.socket = tls.wrap_socket(self.socket, server_side=True, do_handshake_on_connect=False)
         threading.Thread(target=self.serve_forever, daemon=True).start()
@@ -138,7 +138,18 @@ def certificate(run):
 
 def outcomes(check, client, mock, secure, closed):
     mock.statuses.update({"/busy": [429], "/broken": [500]})
+    long = "/" + "x" * 2000
+    for path, status, location in [("/a/moved", 301, "../b/next"), ("/b/next", 307, long), ("/loop", 302, "/loop"), ("/ftp", 302, "ftp://a/"),
+                                   ("/away", 308, f"http://localhost:{mock.port}/arrived"), ("/to-tls", 302, secure.url)]:
+        mock.statuses[path], mock.locations[path] = [status], location
+    secret = {"Method": "POST", "Body": "ping", "Header": {"X-Secret": ["s"]}}
     cases = {
+        "moved": ({"HTTP": f"{mock.url}/a/moved", **secret}, "passing", f"HTTP POST {mock.url}/a/moved: 200 OK"),
+        "away": ({"HTTP": f"http://me:pw@{mock.address}/away", **secret}, "passing", "200 OK"),
+        "to-tls": ({"HTTP": f"{mock.url}/to-tls", "TLSServerName": "mock.test"}, "passing", "200 OK"),
+        "loop": ({"HTTP": f"{mock.url}/loop"}, "critical", "stopped after 10 redirects"),
+        "ftp": ({"HTTP": f"{mock.url}/ftp"}, "critical", "bad URL in a redirect"),
+        "unfollowed": ({"HTTP": f"{mock.url}/a/moved", "DisableRedirects": True}, "critical", "301 Moved"),
         "ok": ({"HTTP": f"{mock.url}/ok"}, "passing", f"HTTP GET {mock.url}/ok: 200 OK Output: hello"),
         "busy": ({"HTTP": f"{mock.url}/busy"}, "warning", "429 Too Many Requests Output: hello"),
         "broken": ({"HTTP": f"{mock.url}/broken", "Status": "passing"}, "critical", "500 Internal Server Error"),
@@ -169,6 +180,10 @@ def outcomes(check, client, mock, secure, closed):
                 (method, body, headers.get_all("Host"), headers.get_all("X-Two"), headers["Authorization"], headers["User-Agent"]),
                 ("POST", b"ping", ["virtual.test"], ["a", "b"], "Basic " + base64.b64encode(b"me:s@cret").decode(),
                  "Consul Health Check"))
+    check.equal("a redirect decides the method, and secrets stay with their host",
+                [(method, body, headers["X-Secret"], headers["Authorization"], headers["X-Synod-Health-Check"])
+                 for _, method, headers, body in (mock.seen(long)[0], mock.seen("/arrived")[0])],
+                [("GET", b"", "s", None, "1"), ("POST", b"ping", None, None, "1")])
     check.equal("one member probes a passing check", len(mock.seen("/once")), 1)
     mock.statuses["/once"] = [503]
     must_register(client, "long-interval", HTTP=f"{mock.url}/once", Interval="2h")
@@ -346,7 +361,9 @@ def guard(check, made, own, other, listed):
                                      ("localhost from afar", {"HTTP": f"http://localhost:{own.port}"}, "TTL check")]:
         reply = register(client, "refused", **definition)
         check(f"{what} is refused at registration", reply.status == 400 and remedy in reply.text, reply.text)
-    own.statuses["/moved"], own.location = [302], other.url
+    own.locations = {"/moved": other.url, "/to-name": f"http://other.test:{other.port}", "/to-listed": listed.url,
+                     "/to-loopback": f"http://127.0.0.1:{own.port}"}
+    own.statuses = {path: [302] for path in own.locations}
     number = int.from_bytes(socket.inet_aton(OTHER), "big")
     cases = {"the caller's address": ({"HTTP": own.url}, "passing", "200 OK"),
              "a name of the caller": ({"HTTP": f"http://own.test:{own.port}"}, "passing", "200 OK"),
@@ -355,7 +372,10 @@ def guard(check, made, own, other, listed):
              "another address as a number": ({"TCP": f"{number}:{other.port}"}, "critical", f"may not connect to {OTHER}"),
              "a name of both": ({"TCP": f"mixed.test:{other.port}"}, "critical", "connection refused"),
              "a name of loopback": ({"TCP": f"loop.test:{own.port}"}, "critical", "cannot connect to 127.0.0.1"),
-             "a redirect": ({"HTTP": f"{own.url}/moved"}, "critical", "redirects are not followed"),
+             "a redirect": ({"HTTP": f"{own.url}/moved"}, "critical", f"redirected to {other.address}: a check may not connect"),
+             "a redirect to a name": ({"HTTP": f"{own.url}/to-name"}, "critical", f"may not connect to {OTHER}"),
+             "a redirect to loopback": ({"HTTP": f"{own.url}/to-loopback"}, "critical", "cannot connect to 127.0.0.1"),
+             "a redirect to a listed network": ({"HTTP": f"{own.url}/to-listed"}, "passing", "200 OK"),
              "a lookup that hangs": ({"TCP": f"slow.test:{own.port}", "Timeout": "200ms"}, "critical", "resolving the host name")}
     for i, (definition, _, _) in enumerate(cases.values()):
         must_register(client, f"guard-{i}", **definition)

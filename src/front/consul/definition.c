@@ -145,6 +145,10 @@ static struct bytes decode_headers(struct decoder *d, json_t *object)
 {
     json_t *map = decode_field(d, object, "Header", JSON_OBJECT);
     struct packed list = {0};
+    if (decode_bool(d, object, "DisableRedirects")) {
+        packed_add(d, &list, bytes_text(CONSUL_PROBE_HEADER));
+        packed_add(d, &list, bytes_text(CONSUL_NO_REDIRECTS));
+    }
     for (const char **name = decode_names(d, map); *name != NULL; name++) {
         json_t *values = decode_as(d, json_object_get(map, *name), JSON_ARRAY, "each Header");
         for (size_t i = 0; i < json_array_size(values) && list.bytes.size <= CONSUL_TEXT_MAX; i++) {

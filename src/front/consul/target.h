@@ -14,6 +14,9 @@
 /* Marks the requests of probes. The API refuses such writes, because their address is a member's.
  */
 #define CONSUL_PROBE_HEADER "X-Synod-Health-Check"
+/* A definition stores DisableRedirects as that header with this value. Releases that follow no
+ * redirects just send it. */
+#define CONSUL_NO_REDIRECTS "no-redirects"
 
 /* An IPv4 address is stored as ::ffff:a.b.c.d. */
 struct consul_ip {

@@ -49,6 +49,8 @@ static void take_status_line(struct http_reply *reply, struct bytes line)
         (struct http_reply_header){(unsigned)code, .http_1_0 = bytes_is(version, "HTTP/1.0")};
     reply->part = HTTP_PART_FIELDS;
     buffer_clear(&reply->fields);
+    if (reply->options.preview && code / 100 == 3)
+        reply->line.limit = HTTP_REPLY_FIELDS_MAX - 8; /* for Location, which then fits `fields` */
 }
 
 /* A length may be repeated, in a list or in several fields, but only with the same value. */
@@ -67,7 +69,9 @@ static void take_field(struct http_reply *reply, struct bytes line)
 {
     struct bytes name = bytes_cut(&line, ':');
     struct bytes value = http_trim(line);
-    if (!reply->options.preview) {
+    bool first_location = reply->header.code / 100 == 3 && http_token_is(name, "location") &&
+                          reply->fields.size == 0 && !reply->line.failed;
+    if (!reply->options.preview || first_location) {
         buffer_sized(&reply->fields, name);
         buffer_sized(&reply->fields, value);
         require(reply, !reply->fields.failed, "the response's header exceeds 8 KiB");

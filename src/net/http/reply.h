@@ -34,7 +34,8 @@ enum http_reply_part {
 
 struct http_reply_options {
     size_t body_max;
-    /* Keep no header fields, and end successfully as soon as the body has `body_max` bytes. */
+    /* Keep no header field but the Location of a redirect, and end successfully as soon as the body
+     * has `body_max` bytes. */
     bool preview;
     bool head_request; /* the request's method was HEAD, so there is no body */
 };

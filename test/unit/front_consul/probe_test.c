@@ -1,5 +1,6 @@
 /* The parts of a probe that need no network: targets, the guard, requests and reports. */
 #include "front/consul/probe/policy.h"
+#include "front/consul/probe/redirect.h"
 #include "front/consul/probe/request.h"
 #include "test.h"
 
@@ -158,10 +159,50 @@ static void outputs_are_rate_limited(void **state)
     assert_false(probe_worth_reporting(&check, PROBE_ROLE_SECOND, &history, &report, 100));
 }
 
+static void locations_are_resolved(void **state)
+{
+    static const struct {
+        const char *location;
+        const char *url; /* NULL: it is refused */
+        bool keeps_headers;
+    } cases[] = {
+        {"g", "https://u:p@a/b/c/g", true},
+        {"g/?y#s", "https://u:p@a/b/c/g/?y", true},
+        {"/g//h", "https://u:p@a/g//h", true},
+        {"?y=a:b", "https://u:p@a/b/c/d?y=a:b", true},
+        {"#s", "https://u:p@a/b/c/d?q/r", true},
+        {".", "https://u:p@a/b/c/", true},
+        {"..", "https://u:p@a/b/", true},
+        {"../../../g", "https://u:p@a/g", true},
+        {"https://A:8/x/../y", "https://A:8/y", true},
+        {"//g", "https://g", false},
+        {"http://a?y", "http://a?y", false},
+        {"mailto:a", NULL, false},
+        {"http:", NULL, false},
+        {"/a\tb", NULL, false},
+    };
+    (void)state;
+    for (size_t i = 0; i < COUNT_OF(cases); i++) {
+        char storage[64];
+        struct buffer url = buffer_over(storage, sizeof storage);
+        struct consul_definition definition = {.type = CONSUL_CHECK_HTTP,
+                                               .target = bytes_text("https://u:p@a/b/c/d?q/r#f"),
+                                               .headers = bytes_text("\1k\1v")};
+        const char *problem =
+            redirect_follow(&definition, 302, bytes_text(cases[i].location), &url);
+        assert_int_equal(problem != NULL, cases[i].url == NULL);
+        if (problem == NULL) {
+            assert_true(bytes_is(definition.target, cases[i].url));
+            assert_int_equal(definition.headers.size > 0, cases[i].keeps_headers);
+        }
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(requests_follow_the_definition),
+        cmocka_unit_test(locations_are_resolved),
         cmocka_unit_test(malformed_targets_are_refused),
         cmocka_unit_test(the_guard_allows_the_origin_and_listed_networks),
         cmocka_unit_test(roles_follow_the_state),

@@ -1,10 +1,12 @@
 /* Runs one probe of an HTTP or TCP check: resolves the target, applies the address guard, and lets
- * the HTTP client (net/http/client.h) connect within the check's timeout.
+ * the HTTP client (net/http/client.h) connect within the check's timeout. A redirect repeats these
+ * steps.
  *
  * Invariant: the client connects only to `client.addresses`, and only `admit` adds to those. */
 #include "front/consul/probe/probe.h"
 
 #include "front/consul/probe/lookup.h"
+#include "front/consul/probe/redirect.h"
 #include "front/consul/probe/request.h"
 
 #include <ctype.h>
@@ -16,8 +18,11 @@ struct probe {
     struct probe_context *context;
     const struct probe_events *events;
     void *owner;
-    struct consul_definition definition; /* has only the type, timeout, origin and skip_verify */
-    uint8_t origin[CONSUL_NAME_MAX];
+    struct consul_definition definition; /* of the current request */
+    struct buffer stored;                /* holds the check's definition */
+    struct buffer url;                   /* holds the target after a redirect */
+    unsigned redirects;
+    bool redirecting;               /* the next request starts when the connection has closed */
     char server_name[NET_HOST_MAX]; /* the check's TLSServerName */
 
     struct lookup *lookup; /* NULL: none is running */
@@ -31,6 +36,7 @@ struct probe {
     bool delivered;
     struct probe_result result;
     size_t label_size;
+    size_t prefix_size; /* the label, and the host that a redirect has led to */
     struct text output; /* the label, followed by the outcome or the last failure */
     char output_storage[CONSUL_OUTPUT_MAX + 1];
 };
@@ -62,6 +68,8 @@ static void finish(struct probe *probe)
     struct mem *mem = probe->context->net.mem;
     timer_clear(probe->context->timers, &probe->timer);
     http_client_release(&probe->client);
+    buffer_release(&probe->stored);
+    buffer_release(&probe->url);
     deliver(probe);
     probe->events->ended(probe->owner); /* may free the context */
     mem_free(mem, probe, sizeof *probe);
@@ -84,10 +92,10 @@ static void decide_nothing(struct probe *probe)
     decide(probe, CONSUL_CRITICAL);
 }
 
-/* Returns the output, cut back to the label. */
+/* Returns the output, cut back to its prefix. */
 static struct text *outcome(struct probe *probe)
 {
-    text_cut(&probe->output, probe->label_size);
+    text_cut(&probe->output, probe->prefix_size);
     return &probe->output;
 }
 
@@ -97,15 +105,41 @@ static void fail(struct probe *probe, const char *problem)
     decide(probe, CONSUL_CRITICAL);
 }
 
+static void follow_redirect(struct probe *probe, struct bytes location)
+{
+    struct buffer url;
+    buffer_init(&url, probe->context->net.mem, CONSUL_KEY_MAX);
+    const char *problem =
+        redirect_follow(&probe->definition, probe->client.reply.status, location, &url);
+    buffer_release(&probe->url);
+    probe->url = url;
+    if (problem != NULL) {
+        text_print(outcome(probe), "bad URL in a redirect: %s", problem);
+        decide(probe, CONSUL_CRITICAL);
+    } else if (++probe->redirects == PROBE_REQUESTS_MAX) {
+        text_print(outcome(probe), "stopped after %u redirects", PROBE_REQUESTS_MAX);
+        decide(probe, CONSUL_CRITICAL);
+    } else {
+        probe->redirecting = true;
+        timer_clear(probe->context->timers, &probe->timer);
+        http_client_close(&probe->client);
+    }
+}
+
 /* As in Consul, a malformed or incomplete body does not invalidate the status. */
 static void decide_by_response(struct probe *probe)
 {
     const struct http_reply *reply = &probe->client.reply;
     unsigned status = reply->status;
+    struct bytes location;
+    if (redirect_is_followed(&probe->definition, status) &&
+        http_reply_field(reply, "Location", &location) && location.size > 0) {
+        follow_redirect(probe, location);
+        return;
+    }
+    probe->prefix_size = probe->label_size;
     struct text *output = outcome(probe);
     text_add(output, reply->status_text);
-    if (status / 100 == 3)
-        text_add(output, " (redirects are not followed; register the final URL)");
     text_add(output, " Output: ");
     text_bytes(output, buffer_bytes(&reply->body));
     decide(probe, status / 100 == 2 ? CONSUL_PASSING
@@ -140,11 +174,6 @@ static void on_done(struct http_client *client)
         fail(probe, client->error == UV_EOF ? "the connection was closed before a complete response"
                                             : client->why);
     }
-}
-
-static void on_closed(struct http_client *client)
-{
-    finish(container_of(client, struct probe, client));
 }
 
 /* If the guard allowed no address, its explanation is the output. */
@@ -225,7 +254,7 @@ static void find_addresses(struct probe *probe)
 {
     struct sockaddr_storage at;
     if (!net_address_numeric(&probe->client.address, &at)) {
-        set_timer(probe, probe->definition.timeout_ms);
+        set_timer(probe, probe->deadline_ms - min_u64(probe->deadline_ms, now_ms(probe)));
         probe->lookup =
             lookup_start(probe->context->net.loop, &probe->client.address, on_resolved, probe);
         return;
@@ -245,6 +274,7 @@ static const char *use_server_name(struct probe *probe, struct bytes name)
     bool valid = name.size < sizeof probe->server_name;
     for (size_t i = 0; i < name.size; i++)
         valid &= isalnum(name.data[i]) || (name.data[i] != 0 && strchr("-._:", name.data[i]));
+    probe->client.server_name = NULL;
     if (!probe->client.address.tls || name.size == 0)
         return NULL;
     (void)bytes_to_string(name, probe->server_name, sizeof probe->server_name);
@@ -261,18 +291,32 @@ static bool open_tls(struct probe_context *context, bool skip_verify)
                         &context->tls[skip_verify]) == STATUS_OK;
 }
 
-/* Returns NULL, or what is wrong with the definition. */
-static const char *prepare(struct probe *probe, const struct consul_definition *definition)
+static void write_prefix(struct probe *probe, const struct consul_target *target)
 {
+    if (probe->redirects == 0) {
+        struct text label = text_of(probe->output_storage, PROBE_LABEL_MAX);
+        probe_label(&probe->definition, target, &label);
+        probe->output.size = label.size;
+        probe->label_size = label.size + strlen(": ");
+    } else {
+        text_cut(&probe->output, probe->label_size);
+        text_add(&probe->output, "redirected to ");
+        net_address_text(&target->address, &probe->output);
+    }
+    text_add(&probe->output, ": ");
+    probe->prefix_size = probe->output.size;
+}
+
+/* Returns NULL, or what is wrong with the definition. */
+static const char *prepare(struct probe *probe)
+{
+    const struct consul_definition *definition = &probe->definition;
     struct consul_target target;
     const char *problem = consul_target_parse(definition, &target);
     if (problem != NULL)
         return problem;
-    struct text label = text_of(probe->output_storage, PROBE_LABEL_MAX);
-    probe_label(definition, &target, &label);
-    probe->output.size = label.size;
-    text_add(&probe->output, ": ");
-    probe->label_size = probe->output.size;
+    write_prefix(probe, &target);
+    probe->client.addresses_count = 0;
     probe->client.address = target.address;
     struct buffer fields;
     struct http_client_request request = {0}; /* a TCP check only connects */
@@ -286,19 +330,51 @@ static const char *prepare(struct probe *probe, const struct consul_definition *
     return problem;
 }
 
+static void start_request(struct probe *probe)
+{
+    const char *problem = prepare(probe);
+    if (problem != NULL) {
+        fail(probe, problem);
+    } else if (probe->client.address.tls &&
+               !open_tls(probe->context, probe->definition.skip_verify)) {
+        decide_nothing(probe);
+    } else {
+        uv_update_time(probe->context->net.loop); /* the time spent so far is not the target's */
+        if (probe->redirects == 0)
+            probe->deadline_ms = now_ms(probe) + probe->definition.timeout_ms;
+        find_addresses(probe);
+    }
+}
+
+static void on_closed(struct http_client *client)
+{
+    struct probe *probe = container_of(client, struct probe, client);
+    bool continues = probe->redirecting && !probe->decided;
+    probe->redirecting = false;
+    if (continues)
+        start_request(probe);
+    else
+        finish(probe);
+}
+
+/* The check's row may change while the probe runs. */
+static void copy_definition(struct probe *probe, struct consul_definition definition)
+{
+    buffer_init(&probe->stored, probe->context->net.mem, PROBE_FIELDS_MAX);
+    code_consul_definition(&(struct codec){.out = &probe->stored}, &definition);
+    code_consul_definition(&(struct codec){.in = reader_of(buffer_bytes(&probe->stored))},
+                           &probe->definition);
+    probe->definition.timeout_ms = min_u64(definition.timeout_ms, PROBE_TIMEOUT_MS_MAX);
+}
+
 struct probe *probe_start(struct probe_context *context, const struct consul_definition *definition,
                           const struct probe_events *events, void *owner)
 {
     struct probe *probe = mem_zero(context->net.mem, sizeof *probe);
-    struct bytes origin = definition->origin;
     probe->context = context;
     probe->events = events;
     probe->owner = owner;
-    probe->definition = (struct consul_definition){
-        .type = definition->type,
-        .timeout_ms = min_u64(definition->timeout_ms, PROBE_TIMEOUT_MS_MAX),
-        .origin = bytes_copy(probe->origin, bytes_take(&origin, sizeof probe->origin)),
-        .skip_verify = definition->skip_verify};
+    copy_definition(probe, *definition);
     probe->output = text_of(probe->output_storage, sizeof probe->output_storage);
     probe->client =
         (struct http_client){.net = &context->net,
@@ -308,16 +384,7 @@ struct probe *probe_start(struct probe_context *context, const struct consul_def
                              .on_done = on_done,
                              .on_closed = on_closed};
     timer_init(&probe->timer, on_timer);
-    const char *problem = prepare(probe, definition);
-    if (problem != NULL) {
-        fail(probe, problem);
-    } else if (probe->client.address.tls && !open_tls(context, definition->skip_verify)) {
-        decide_nothing(probe);
-    } else {
-        uv_update_time(context->net.loop); /* the time spent so far is not the target's */
-        probe->deadline_ms = now_ms(probe) + probe->definition.timeout_ms;
-        find_addresses(probe);
-    }
+    start_request(probe);
     return probe;
 }
 
