@@ -4,6 +4,7 @@
 
 #include "base/unicode.h"
 #include "front/consul/decode.h"
+#include "front/http/origin.h"
 
 #include <ctype.h>
 
@@ -244,6 +245,8 @@ void consul_dispatch(struct call *call, const struct route_request *request)
         respond(call, 400, NULL, NULL, BYTES_EMPTY);
         return;
     }
+    if (after_version(path).size > 0 && !http_admit_browser(call, request))
+        return;
     /* While the member is catching up, the router passes only the early endpoints. */
     if (front_readable(call->front) != STATUS_CATCHING_UP && !call_require_store(call))
         return;

@@ -3,9 +3,10 @@
  * It runs on the I/O thread. */
 #include "front/grpc/gateway.h"
 
+#include "front/http/origin.h"
+
 #include <ctype.h>
 #include <openssl/sha.h>
-#include <strings.h>
 
 #define MESSAGE_BYTES_MAX ((size_t)64 * 1024 * 1024)
 /* 3 bytes of JSON can become 200 bytes of memory, before the client is authenticated. */
@@ -43,49 +44,12 @@ static const struct method *route_find(const struct front *front, struct bytes p
 
 /* --- Origins -----------------------------------------------------------------------------------*/
 
-/* Any web page can post to every address that its visitor can reach. Only browsers send an Origin
- * header, and only this member's own dashboard is accepted.
- *
- * An origin that equals the Host header is not enough, because a foreign page can make its own name
- * resolve to this member (DNS rebinding). So the name must be one that no attacker controls. */
-
-static bool is_advertised(const struct front_config *config, const char *host)
-{
-    struct net_address address;
-    for (uint32_t i = 0; i < config->client_urls_count; i++) {
-        if (net_address_parse(config->client_urls[i], &address) == NULL &&
-            strcasecmp(address.host, host) == 0)
-            return true;
-    }
-    return false;
-}
-
+/* Only browsers send an Origin header, and they send it with every POST and WebSocket handshake. */
 static bool origin_allowed(const struct front_socket *socket, const struct http_request *request)
 {
-    const struct front_config *config = &socket->io->front->config;
-    char url[NET_HOST_MAX + 32];
-    struct text text = text_of(url, sizeof url);
-    struct net_address address;
-    struct sockaddr_storage numeric;
-    if (!request->has_origin)
-        return true;
-    text_bytes(&text, request->origin);
-    const char *host = strstr(url, "://");
-    if (host == NULL || !bytes_equal(bytes_text(host + 3), request->host))
-        return false;
-    if (net_address_parse(url, &address) != NULL)
-        text_add(&text, ":80"); /* a browser leaves out the usual port */
-    if (text.truncated || net_address_parse(url, &address) != NULL)
-        return false;
-    for (size_t i = 0; i < config->hosts_count; i++) {
-        if (strcasecmp(config->hosts[i], address.host) == 0)
-            return true; /* with either scheme: a proxy may terminate TLS */
-    }
-    if (address.tls != (socket->stream.secure != NULL))
-        return false;
-    /* Over TLS the browser has found the name in this member's certificate. */
-    return address.tls || net_address_numeric(&address, &numeric) ||
-           is_advertised(config, address.host);
+    return !request->has_origin ||
+           http_origin_allowed(&socket->io->front->config, socket->stream.secure != NULL,
+                               request->origin, request->host);
 }
 
 /* The dashboard sums the load of all members, so GATEWAY_SHARED_ROUTE also accepts an Origin that a

@@ -2,6 +2,8 @@
  * unlike the client and metrics ports, it shows sessions and paths without authentication. */
 #include "front/zookeeper/internal.h"
 
+#include "front/http/origin.h"
+
 /* A command's document, or the list of commands. The body is built in front->out. */
 static struct http_response answer_page(struct zk_front *front, struct bytes path)
 {
@@ -26,6 +28,8 @@ static struct http_response answer_page(struct zk_front *front, struct bytes pat
 static void on_request(struct call *call, const struct route_request *request)
 {
     struct zk_front *front = request->owner;
+    if (!http_admit_browser(call, request))
+        return;
     front->carrier = call->front;
     struct http_response response = answer_page(front, request->path);
     http_respond(call, &response);

@@ -1,0 +1,94 @@
+/* The guard against web pages of other sites (origin.h). */
+#include "front/http/origin.h"
+
+#include <strings.h>
+
+#define ORIGIN_MAX (NET_HOST_MAX + 32)
+
+static bool is_advertised(const struct front_config *config, const char *host)
+{
+    struct net_address address;
+    for (uint32_t i = 0; i < config->client_urls_count; i++) {
+        if (net_address_parse(config->client_urls[i], &address) == NULL &&
+            strcasecmp(address.host, host) == 0)
+            return true;
+    }
+    return false;
+}
+
+bool http_origin_allowed(const struct front_config *config, bool secure, struct bytes origin,
+                         struct bytes host)
+{
+    char url[ORIGIN_MAX];
+    struct text text = text_of(url, sizeof url);
+    struct net_address address;
+    struct sockaddr_storage numeric;
+    text_bytes(&text, origin);
+    const char *separator = strstr(url, "://");
+    if (separator == NULL || !bytes_equal(bytes_text(separator + 3), host))
+        return false;
+    if (net_address_parse(url, &address) != NULL)
+        text_add(&text, ":80"); /* a browser leaves out the usual port */
+    if (text.truncated || net_address_parse(url, &address) != NULL)
+        return false;
+    for (size_t i = 0; i < config->hosts_count; i++) {
+        if (strcasecmp(config->hosts[i], address.host) == 0)
+            return true; /* with either scheme: a proxy may terminate TLS */
+    }
+    if (address.tls != secure)
+        return false;
+    /* Over TLS the browser has found the name in this member's certificate. */
+    return address.tls || net_address_numeric(&address, &numeric) ||
+           is_advertised(config, address.host);
+}
+
+/* "Mozilla/" would also match PowerShell and some monitoring programs. */
+static bool names_browser_engine(const struct route_request *request)
+{
+    struct bytes agent;
+    (void)http_header_value(request, "User-Agent", &agent);
+    while (agent.size > 0) {
+        struct bytes product = bytes_cut(&agent, ' ');
+        if (bytes_begin(product, bytes_text("AppleWebKit/")) ||
+            bytes_begin(product, bytes_text("Gecko/")))
+            return true;
+    }
+    return false;
+}
+
+/* A GET has no Origin unless a script of another origin wants its response. Sec-Fetch-Site is sent
+ * only to TLS and loopback URLs, so a rebound page's GET shows nothing but its User-Agent. */
+static bool browser_allowed(const struct call *call, const struct route_request *request)
+{
+    const struct front_config *config = &call->front->config;
+    bool secure = call->stream.session->secure;
+    struct bytes host;
+    struct bytes value;
+    (void)http_header_value(request, "Host", &host);
+    if (http_header_value(request, "Origin", &value))
+        return http_origin_allowed(config, secure, value, host);
+    if (!http_header_value(request, "Sec-Fetch-Site", &value)) {
+        if (!names_browser_engine(request))
+            return true;
+    } else if (!bytes_is(value, "same-origin") && !bytes_is(value, "none")) {
+        (void)http_header_value(request, "Sec-Fetch-Dest", &value);
+        if (!bytes_is(value, "document")) /* another site may link here, but not embed */
+            return false;
+    }
+    char url[ORIGIN_MAX];
+    struct text origin = text_of(url, sizeof url);
+    text_add(&origin, secure ? "https://" : "http://");
+    text_bytes(&origin, host);
+    return http_origin_allowed(config, secure, bytes_text(url), host);
+}
+
+bool http_admit_browser(struct call *call, const struct route_request *request)
+{
+    bool allowed = browser_allowed(call, request);
+    if (!allowed)
+        http_respond_text(call, 403,
+                          "Synod refuses browser requests from other sites or under unknown host "
+                          "names. Open this member by its IP address, or add its host name to "
+                          "--host-whitelist.\n");
+    return allowed;
+}

@@ -1,0 +1,19 @@
+/* Keeps web pages of other sites away from the routes that expose or change data.
+ *
+ * Any page can send requests to every address that its visitor can reach. An origin that equals the
+ * Host header is not enough, because a page can make its own name resolve to this member (DNS
+ * rebinding). So the name must be one that no attacker controls. */
+#ifndef SYNOD_FRONT_HTTP_ORIGIN_H
+#define SYNOD_FRONT_HTTP_ORIGIN_H
+
+#include "front/http/router.h"
+
+/* Was the page with this Origin served by the listener that got this Host, under a trusted name?
+ * `secure`: the connection uses TLS. */
+bool http_origin_allowed(const struct front_config *config, bool secure, struct bytes origin,
+                         struct bytes host);
+/* Applies that rule to a browser's request, with or without an Origin header. Other clients always
+ * pass. False: the call has failed with status 403. */
+bool http_admit_browser(struct call *call, const struct route_request *request);
+
+#endif
