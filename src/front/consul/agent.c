@@ -2,6 +2,7 @@
 #include "front/consul/api.h"
 
 #include "front/consul/definition.h"
+#include "front/consul/elsewhere.h"
 #include "front/consul/encode.h"
 #include "front/consul/selection.h"
 
@@ -88,6 +89,27 @@ static void submit_removal(struct query *query, struct bytes service_id, struct 
                  respond_empty);
 }
 
+/* As in Consul, removing an unknown ID succeeds. But if another node has the ID, the client
+ * probably means that record, and must learn that it stays. */
+static void remove_unless_elsewhere(struct call *call)
+{
+    struct query *query = call->state;
+    enum id_kind kind =
+        strstr(query->endpoint->path, "check") != NULL ? ID_OF_CHECK : ID_OF_SERVICE;
+    if (!call_read_holds(call) || !call_require_store(call) || !query_identify(query))
+        return;
+    if (id_may_be_elsewhere(query, kind, query->name))
+        (void)query_fail_unknown(query, ERROR_404,
+                                 kind == ID_OF_CHECK
+                                     ? "Unknown check ID %q on this client's node"
+                                     : "Unknown service ID %q on this client's node",
+                                 kind, query->name);
+    else if (kind == ID_OF_CHECK)
+        submit_removal(query, BYTES_EMPTY, query->name);
+    else
+        submit_removal(query, query->name, BYTES_EMPTY);
+}
+
 /* Without an ID, the command would remove the whole node. */
 static void deregister_service(struct query *query, struct decoder *d)
 {
@@ -95,7 +117,7 @@ static void deregister_service(struct query *query, struct decoder *d)
     if (query->name.size == 0)
         (void)query_fail(query, ERROR_500, "ServiceID missing");
     else
-        submit_removal(query, query->name, BYTES_EMPTY);
+        call_when_fresh(query->call, remove_unless_elsewhere);
 }
 
 static void deregister_check(struct query *query, struct decoder *d)
@@ -104,7 +126,7 @@ static void deregister_check(struct query *query, struct decoder *d)
     if (query->name.size == 0)
         (void)query_fail(query, ERROR_500, "CheckID missing");
     else
-        submit_removal(query, BYTES_EMPTY, query->name);
+        call_when_fresh(query->call, remove_unless_elsewhere);
 }
 
 /* Maintenance is a critical check. The query names a service, or nothing for the node. */
@@ -217,7 +239,7 @@ static bool find_instance(struct query *query, const char *unknown,
     struct caller caller;
     if (!consul_instance(query_machine(query), query_caller(query, &caller)->name, query->name,
                          ret_instance))
-        return query_fail_with(query, ERROR_404, unknown, query->name);
+        return query_fail_unknown(query, ERROR_404, unknown, ID_OF_SERVICE, query->name);
     return query_sees(query, CONSUL_RESOURCE_SERVICE, ret_instance->name) || query_deny(query);
 }
 

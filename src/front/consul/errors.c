@@ -2,6 +2,7 @@
 #include "front/consul/api.h"
 
 #include "base/unicode.h"
+#include "front/consul/elsewhere.h"
 
 /* Clients retry after 500, but take 503 to mean that their lock is lost. */
 unsigned consul_status_of(enum grpc_code code)
@@ -194,10 +195,10 @@ void query_refuse(struct query *query, enum refusal refusal, struct bytes subjec
         (void)query_fail_with(query, ERROR_404, "Session id '%s' not found", query->name);
         break;
     case REFUSAL_CONSUL_NO_SERVICE:
-        (void)query_fail_with(query, maintenance ? ERROR_404 : ERROR_500,
-                              maintenance ? "No service registered with ID %q"
-                                          : "ServiceID %q does not exist",
-                              subject);
+        (void)query_fail_unknown(query, maintenance ? ERROR_404 : ERROR_500,
+                                 maintenance ? "No service registered with ID %q"
+                                             : "ServiceID %q does not exist",
+                                 ID_OF_SERVICE, subject);
         break;
     case REFUSAL_CONSUL_NO_CHECK:
         (void)query_fail_with(query, ERROR_500, "Missing check '%s' registration", subject);
@@ -206,7 +207,8 @@ void query_refuse(struct query *query, enum refusal refusal, struct bytes subjec
         (void)query_fail_with(query, ERROR_500, "Check '%s' is in critical state", subject);
         break;
     case REFUSAL_CONSUL_NO_TTL:
-        (void)query_fail_with(query, ERROR_500, "CheckID %q does not have associated TTL", subject);
+        (void)query_fail_unknown(query, ERROR_500, "CheckID %q does not have associated TTL",
+                                 ID_OF_CHECK, subject);
         break;
     case REFUSAL_CONSUL_RESERVED:
         (void)query_fail_with(query, ERROR_400, "Synod maintains the check %q of this node itself",

@@ -1,0 +1,73 @@
+/* Finds a service or check ID on the nodes of other callers (elsewhere.h). Clients that shared one
+ * Consul agent expect to reach each other's IDs, but here each address is a node of its own. */
+#include "front/consul/elsewhere.h"
+
+static bool caller_has_id(const struct query *query, enum id_kind kind, struct bytes id)
+{
+    struct caller caller;
+    struct consul_instance instance;
+    struct consul_check check;
+    struct bytes node = query_caller(query, &caller)->name;
+    return kind == ID_OF_CHECK ? consul_check(query_machine(query), node, id, &check)
+                               : consul_instance(query_machine(query), node, id, &instance);
+}
+
+static bool sees_id(const struct query *query, struct bytes node, enum id_kind kind,
+                    struct bytes id)
+{
+    struct consul_instance instance;
+    struct consul_check check;
+    if (kind == ID_OF_CHECK)
+        return consul_check(query_machine(query), node, id, &check) &&
+               query_sees_check(query, &check);
+    return consul_instance(query_machine(query), node, id, &instance) &&
+           query_sees(query, CONSUL_RESOURCE_SERVICE, instance.name);
+}
+
+static bool is_searchable(const struct query *query)
+{
+    return consul_totals(query_machine(query)).nodes <= ELSEWHERE_NODES_MAX;
+}
+
+/* Synod maintains the records of members, and every node's `serfHealth`. */
+static bool find_owner(const struct query *query, enum id_kind kind, struct bytes id,
+                       struct consul_node *ret_node)
+{
+    if ((kind == ID_OF_CHECK && bytes_is(id, CONSUL_NODE_CHECK)) || !is_searchable(query) ||
+        caller_has_id(query, kind, id))
+        return false;
+    struct consul_cursor cursor = consul_nodes(query_machine(query));
+    while (consul_nodes_next(&cursor, ret_node)) {
+        if (ret_node->member == 0 && sees_id(query, ret_node->name, kind, id))
+            return true;
+    }
+    return false;
+}
+
+bool id_may_be_elsewhere(const struct query *query, enum id_kind kind, struct bytes id)
+{
+    struct consul_node owner;
+    return is_searchable(query) ? find_owner(query, kind, id, &owner)
+                                : !caller_has_id(query, kind, id);
+}
+
+bool query_fail_unknown(struct query *query, enum grpc_code code, const char *format,
+                        enum id_kind kind, struct bytes id)
+{
+    struct buffer text = query_buffer(query);
+    struct consul_node owner;
+    struct caller caller;
+    consul_format(&text, format, id);
+    if (!bytes_begin(bytes_text(query->endpoint->path), bytes_text("agent/")) ||
+        !find_owner(query, kind, id, &owner))
+        return query_fail_buffer(query, code, &text);
+    if (query_sees(query, CONSUL_RESOURCE_NODE, owner.name))
+        consul_format(&text, ". The ID is registered on node %q", owner.name);
+    else
+        buffer_text(&text, ". The ID is registered on another node");
+    consul_format(&text,
+                  ", but this client is node %q. Send the request from the address or with the "
+                  "certificate that registered it, or remove it with /v1/catalog/deregister.",
+                  query_caller(query, &caller)->name);
+    return query_fail_buffer(query, code, &text);
+}
