@@ -25,7 +25,8 @@ def browsers(check, client, admin):
             ("a program by any name", named, 200),
             ("PowerShell by any name", {**named, **POWERSHELL}, 200),
             ("Node's fetch by any name", {**named, "Sec-Fetch-Mode": "cors"}, 200)]:
-        check.equal(what, [client.get("kv/kept", headers=headers).status, admin.get("/commands/ruok", headers=headers).status], [status] * 2)
+        replies = client.get("kv/kept", headers=headers), admin.get("/commands/ruok", headers=headers)
+        check.equal(what, [reply.status for reply in replies], [status] * 2)
     writes = [client.put("kv/planted", "v", headers=rebound), client.request("DELETE", "/%761/kv/kept", headers=rebound)]
     check.equal("a page changes nothing", ([reply.status for reply in writes], client.get("kv/?keys").json()), ([403, 403], ["kept"]))
 
@@ -38,7 +39,8 @@ def other_nodes(check, port):
                                  ("PUT", "check/pass/alive", 500), ("PUT", "service/maintenance/web?enable=false", 404),
                                  ("GET", "service/web", 404), ("GET", "health/service/id/web", 404)]:
         reply = other.request(method, f"agent/{path}")
-        check(f"{path} names both nodes", reply.status == status and '"127.0.0.2", but this client is node "127.0.0.3"' in reply.text, reply.text)
+        check(f"{path} names both nodes",
+              reply.status == status and '"127.0.0.2", but this client is node "127.0.0.3"' in reply.text, reply.text)
     check.equal("an unknown ID succeeds", [other.put(f"agent/{kind}/deregister/none").status for kind in ("service", "check")], [200, 200])
     other.put("agent/service/register", web)
     check.equal("a caller removes only its own instance",

@@ -129,7 +129,8 @@ class Generator:
         node, name = self.random.choice(list(EXTERNAL)), self.random.choice(SERVICES)
         service_id = f"ext-{name}"  # not in IDS: unlike Consul, Synod refuses to deregister an ID that only another node has
         if self.random.random() < 0.3:
-            return put("catalog/deregister", {"Node": node, **self.random.choice([{}, {"ServiceID": service_id}, {"CheckID": f"up:{name}"}])})
+            return put("catalog/deregister", {"Node": node,
+                                              **self.random.choice([{}, {"ServiceID": service_id}, {"CheckID": f"up:{name}"}])})
         check = {"CheckID": f"up:{name}", "Name": "up", "ServiceID": service_id, "Status": self.random.choice(STATUSES)}
         return put("catalog/register", {"Node": node, "Address": EXTERNAL[node],
                                         "Service": {"ID": service_id, "Service": name, **self.service_fields()}, **self.some(Check=check)})
