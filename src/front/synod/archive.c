@@ -33,8 +33,7 @@ static Synod__V1__SlotDigests digests_of(const struct call *call, uint64_t slot)
 static void call_position(struct call *call, const void *message)
 {
     (void)message;
-    if (!call_passes(call, access_role(call, bytes_text("root"))) ||
-        !call_passes(call, call_check_corrupt(call)))
+    if (!call_passes(call, access_root(call)) || !call_passes(call, call_check_corrupt(call)))
         return;
     uv_timeval64_t now = {0};
     (void)uv_gettimeofday(&now);
@@ -227,7 +226,7 @@ static void call_base(struct call *call, const void *message)
 }
 
 const struct method archive_methods[] = {
-    {"Position", NULL, ACCESS_USER, .waits = true, .fresh = true, .unlimited = true,
+    {"Position", NULL, ACCESS_ASKED, .waits = true, .fresh = true, .unlimited = true,
      .request = call_position},
     {"Follow", NULL, ACCESS_ROOT, .stream = true, .duplex = true, .request = call_follow,
      .over = call_over},
