@@ -9,8 +9,8 @@
 #include "front/http/router.h"
 #include "service/consul/local/consul.h"
 
-/* The release of Consul whose behavior the API follows. Clients choose features by it. */
-#define CONSUL_API_VERSION "1.7.3"
+/* Clients choose features by this version. It is the lowest on which Nomad places services. */
+#define CONSUL_API_VERSION "1.8.0"
 
 /* The IDs of the checks that mark maintenance. The second is followed by the service's ID. */
 #define CONSUL_NODE_MAINTENANCE "_node_maintenance"
@@ -52,6 +52,7 @@ struct caller {
 
 struct decoder;
 struct endpoint;
+struct filter;
 
 /* One request, from its arrival to its response. It is the state of its call. */
 struct query {
@@ -61,6 +62,9 @@ struct query {
     struct bytes name;       /* the decoded rest of the path after the endpoint's own */
     struct bytes parameters; /* not decoded */
     struct bytes body;       /* kept only for a transaction that reads */
+    struct filter *filter;   /* of ?filter, while `get` runs; otherwise NULL */
+    bool accepts_gzip;
+    bool prefers_text;
     bool has_token;
     uint8_t token_hash[CONSUL_TOKEN_HASH_SIZE];
 
@@ -112,6 +116,9 @@ extern const struct endpoint consul_catalog_endpoints[];
 extern const struct endpoint consul_health_endpoints[];
 extern const struct endpoint consul_status_endpoints[];
 
+/* status.c: redirects to this member's dashboard. */
+void consul_show_dashboard(struct call *call);
+
 /* dispatch.c: the handler of every route. */
 void consul_dispatch(struct call *call, const struct route_request *request);
 bool consul_needs_data(struct bytes raw_path);
@@ -153,6 +160,15 @@ void respond_success(struct query *query, const struct consul_result *result);
 /* The milliseconds for X-Consul-LastContact. */
 uint64_t query_last_contact_ms(const struct query *query);
 bool query_knows_leader(const struct query *query);
+
+/* --- negotiation.c ---------------------------------------------------------------------------- */
+
+/* Is this the first media type in the Accept header? */
+bool request_prefers(const struct route_request *request, const char *type);
+/* Remembers what the client accepts. */
+void query_negotiate(struct query *query, const struct route_request *request);
+/* Sends the response, compressed if the client accepts that and its size is suitable. */
+void query_send(struct query *query, const struct http_response *response);
 
 /* --- caller.c --------------------------------------------------------------------------------- */
 

@@ -4,8 +4,14 @@
 
 #include "front/consul/api.h"
 
-/* The `prepare` of every such read. It rejects ?filter, which would otherwise be ignored. */
+/* The `prepare` of every such read. */
 bool selection_prepare(struct query *query);
+/* Runs the endpoint's `get`, which omits what the user may not read, and then applies ?filter. */
+unsigned selection_render(struct query *query, struct json *out);
+/* For a response that has no records to filter: does the instance match ?filter? A filter could
+ * reveal the fields of a node, so the user must be allowed to read that. */
+bool matches_filter(const struct query *query, const struct consul_node *node,
+                    const struct consul_instance *instance);
 /* Does the node exist, with every ?node-meta=NAME:VALUE? */
 bool matches_node(const struct query *query, struct bytes name, struct consul_node *ret_node);
 /* The same, if the user may read the node. */

@@ -1,8 +1,12 @@
 /* The endpoints that describe the cluster and the caller, from this member's own knowledge. */
 #include "front/consul/api.h"
 
+#include "monitor/monitor.h"
+
 #define SERF_ALIVE 1u
 #define SERF_FAILED 4u
+#define MONITOR_UNAVAILABLE 2u
+#define TRAILING_SLOTS_MAX 250u /* Consul's default for MaxTrailingLogs */
 
 /* A member, as Consul would describe a server. */
 struct server {
@@ -13,6 +17,7 @@ struct server {
     bool leads;
     bool votes;
     bool alive;
+    uint64_t slot; /* the last that it has reported as chosen */
 };
 
 static struct server *list_servers(struct query *query, uint32_t *ret_count)
@@ -35,8 +40,16 @@ static struct server *list_servers(struct query *query, uint32_t *ret_count)
         server->leads = id == status->leader;
         server->votes = !replica_learns(front->replica, id);
         server->alive = id == status->member;
-        for (uint32_t k = 0; k < status->peers_count; k++)
-            server->alive |= status->peers[k].id == id && status->peers[k].up;
+        server->slot = status->slot_chosen;
+        for (uint32_t k = 0; k < status->peers_count; k++) {
+            const struct replica_peer *peer = &status->peers[k];
+            if (peer->id != id)
+                continue;
+            server->alive |= peer->up;
+            if (front->config.monitor != NULL)
+                server->slot -= min_u64(
+                    server->slot, monitor_peer_lag(front->config.monitor, peer, server->slot));
+        }
     }
     return servers;
 }
@@ -80,6 +93,63 @@ static unsigned get_configuration(struct query *query, struct json *out)
     }
     json_raw(out, NULL, "],\"Index\":0}");
     return 200;
+}
+
+/* As in Consul, the cluster is healthy if it has a leader and every server is healthy. The
+ * monitor's other warnings, such as a nearly full quota, do not count. */
+static unsigned get_health(struct query *query, struct json *out)
+{
+    uint32_t count;
+    const struct server *servers = list_servers(query, &count);
+    struct front *front = query->call->front;
+    const struct replica_status *status = front_status(front);
+    struct monitor_health health = {0};
+    if (front->config.monitor != NULL)
+        health = monitor_health(front->config.monitor);
+    bool healthy = status->leader != 0 && health.health != MONITOR_UNAVAILABLE &&
+                   health.members_differing == 0;
+    json_raw(out, NULL, "{\"Servers\":[");
+    for (const struct server *server = servers; server < servers + count; server++) {
+        bool current = server->alive && status->slot_chosen - server->slot <= TRAILING_SLOTS_MAX;
+        healthy &= current;
+        json_object_begin(out, NULL);
+        json_str(out, "ID", bytes_text(server->id));
+        json_str(out, "Name", server->member->name);
+        json_str(out, "Address", bytes_text(server->address));
+        json_str(out, "SerfStatus", bytes_text(server->alive ? "alive" : "failed"));
+        json_str(out, "Version", bytes_text(CONSUL_API_VERSION));
+        json_bool(out, "Leader", server->leads);
+        json_u64(out, "LastIndex", server->slot);
+        json_bool(out, "Healthy", current);
+        json_bool(out, "Voter", server->votes);
+        json_object_end(out);
+    }
+    json_array_end(out);
+    json_bool(out, "Healthy", healthy);
+    json_u64(out, "FailureTolerance", health.failures_tolerated);
+    json_object_end(out);
+    return healthy ? 200 : 429;
+}
+
+void consul_show_dashboard(struct call *call)
+{
+    struct front *front = call->front;
+    uint32_t count;
+    const struct command_member *members = replica_members(front->replica, &front->arena, &count);
+    for (const struct command_member *member = members; member < members + count; member++) {
+        for (uint32_t i = 0; i < member->client_urls_count; i++) {
+            struct bytes url = member->client_urls[i];
+            if (member->id != front_status(front)->member || !bytes_begin(url, bytes_text("http")))
+                continue;
+            const struct http_header headers[] = {{"Location", arena_string(&front->arena, url)},
+                                                  {0}};
+            http_respond(call, &(struct http_response){302, HTTP_TYPE_TEXT, headers, BYTES_EMPTY});
+            return;
+        }
+    }
+    call_fail_text(call, ERROR_404,
+                   "The dashboard is on the client port, but this member has not advertised an "
+                   "HTTP URL for it. See --advertise-client-urls.");
 }
 
 /* `port` is 0 for a client, which Consul would call a node. */
@@ -151,5 +221,6 @@ const struct endpoint consul_status_endpoints[] = {
     {"agent/self", .get = get_self, .local = true, .early = true},
     {"agent/members", .get = get_members, .local = true},
     {"operator/raft/configuration", .get = get_configuration, .local = true},
+    {"operator/autopilot/health", .get = get_health, .local = true},
     {0},
 };

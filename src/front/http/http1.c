@@ -63,6 +63,7 @@ static const char *status_phrase(uint64_t status)
 {
     static const char *const phrases[] = {[200] = "OK",
                                           [301] = "Moved Permanently",
+                                          [302] = "Found",
                                           [400] = "Bad Request",
                                           [401] = "Unauthorized",
                                           [403] = "Forbidden",
