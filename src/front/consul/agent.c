@@ -304,7 +304,8 @@ static unsigned finish_health(struct query *query, enum consul_health health, st
 {
     static const unsigned statuses[] = {200, 429, 503};
     struct bytes format;
-    query->plain_text = query_value(query, "format", &format) && bytes_is(format, "text");
+    query->plain_text =
+        query->prefers_text || (query_value(query, "format", &format) && bytes_is(format, "text"));
     if (query->plain_text) {
         buffer_clear(out->out);
         buffer_text(out->out, consul_health_names[health]);

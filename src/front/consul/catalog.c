@@ -43,7 +43,7 @@ static void encode_service(struct query *query, struct bytes name, struct json *
     size_t count = 0;
     bool any = false;
     for (struct consul_instance instance; consul_instances_next(&cursor, &instance);) {
-        if (!matches_node(query, instance.node, &node))
+        if (!matches_node(query, instance.node, &node) || !matches_filter(query, &node, &instance))
             continue;
         any = true;
         for (struct bytes tag; consul_list_next(&instance.tags, &tag);) {

@@ -169,6 +169,7 @@ static struct query *query_new(struct call *call, const struct route_request *re
     query->body = write_copy(&w, body);
     query->wait = (struct consul_wait){.topic = match->endpoint->topic, .name = query->name};
     query_take_token(query, request);
+    query_negotiate(query, request);
     return query;
 }
 
@@ -259,11 +260,10 @@ void consul_dispatch(struct call *call, const struct route_request *request)
         serve(call, request, &match);
     else if (match.lacks_slash)
         redirect(call, path, "/", request->query);
-    else if (bytes_is(path, "/"))
+    else if (bytes_is(path, "/") && !request_prefers(request, "text/html"))
         http_respond_text(call, 200, "Consul Agent");
-    else if (bytes_is(path, "/ui") || bytes_begin(path, bytes_text("/ui/")))
-        call_fail_text(call, ERROR_501,
-                       "Synod does not serve Consul's UI. Its dashboard is on the client port.");
+    else if (bytes_is(path, "/") || bytes_is(path, "/ui") || bytes_begin(path, bytes_text("/ui/")))
+        consul_show_dashboard(call);
     else
         respond_unknown(call, rest);
 }

@@ -3,6 +3,7 @@
 #include "front/consul/api.h"
 
 #include "front/consul/encode.h"
+#include "front/consul/selection.h"
 
 #define WAIT_DEFAULT_NS (300 * SECOND)
 #define WAIT_MAX_NS (600 * SECOND)
@@ -128,9 +129,8 @@ static void respond_with(struct query *query, unsigned status, const struct http
         encode_indented(&pretty, body);
         body = pretty.failed ? body : buffer_bytes(&pretty);
     }
-    http_respond(
-        query->call,
-        &(struct http_response){status, is_json ? HTTP_TYPE_JSON : HTTP_TYPE_TEXT, headers, body});
+    query_send(query, &(struct http_response){status, is_json ? HTTP_TYPE_JSON : HTTP_TYPE_TEXT,
+                                              headers, body});
     buffer_release(&pretty);
 }
 
@@ -184,7 +184,7 @@ static void render(struct query *query, uint64_t index)
         {0}};
     struct buffer out = query_buffer(query);
     struct json json = json_into(&out);
-    unsigned status = query->endpoint->get(query, &json);
+    unsigned status = selection_render(query, &json);
     if (out.failed)
         fail_response_size(query, &out);
     else if (!query->call->finished)

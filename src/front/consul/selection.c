@@ -1,6 +1,9 @@
 /* Filters and indexes that reads of the catalog and of health share. */
 #include "front/consul/selection.h"
 
+#include "front/consul/encode.h"
+#include "front/consul/filter.h"
+
 #define FILTERS_MAX 32u
 
 static size_t count_of(const struct query *query, const char *name)
@@ -11,18 +14,99 @@ static size_t count_of(const struct query *query, const char *name)
     return count;
 }
 
+/* The endpoints that have ?filter. The others ignore it, as in Consul. */
+static const struct filtered {
+    const char *path;
+    enum filter_subject subject;
+    bool by_endpoint;   /* its `get` calls matches_filter */
+    const char *within; /* see filter_apply */
+} filtered[] = {
+    {"agent/services", .subject = FILTER_INSTANCE},
+    {"agent/checks", .subject = FILTER_CHECK},
+    {"catalog/nodes", .subject = FILTER_NODE},
+    {"catalog/services", FILTER_FLAT_INSTANCE, .by_endpoint = true},
+    {"catalog/service/", .subject = FILTER_FLAT_INSTANCE},
+    {"catalog/node/", FILTER_INSTANCE, .within = "Services"},
+    {"catalog/node-services/", FILTER_INSTANCE, .within = "Services"},
+    {"health/service/", .subject = FILTER_HEALTH},
+    {"health/checks/", .subject = FILTER_CHECK},
+    {"health/node/", .subject = FILTER_CHECK},
+    {"health/state/", .subject = FILTER_CHECK},
+};
+
+/* NULL if the request has no filter. */
+static const struct filtered *find_filter(const struct query *query, struct bytes *ret_text)
+{
+    if (!query_value(query, "filter", ret_text) || ret_text->size == 0)
+        return NULL;
+    for (size_t i = 0; i < COUNT_OF(filtered); i++) {
+        if (strcmp(filtered[i].path, query->endpoint->path) == 0)
+            return &filtered[i];
+    }
+    return NULL;
+}
+
+/* NULL: the call has failed. A waiting query keeps only the text, so each response compiles it. */
+static struct filter *compile(struct query *query, const struct filtered *how, struct bytes text)
+{
+    struct buffer error = query_buffer(query);
+    buffer_text(&error, "Failed to create boolean expression evaluator: ");
+    struct filter *filter = filter_compile(query_arena(query), how->subject, text, &error);
+    if (filter == NULL)
+        (void)query_fail_buffer(query, ERROR_500, &error);
+    else
+        buffer_release(&error);
+    return filter;
+}
+
+unsigned selection_render(struct query *query, struct json *out)
+{
+    struct bytes text;
+    const struct filtered *how = find_filter(query, &text);
+    if (how == NULL)
+        return query->endpoint->get(query, out);
+    struct filter *filter = compile(query, how, text);
+    if (filter == NULL)
+        return 0;
+    query->filter = filter;
+    unsigned status = query->endpoint->get(query, out);
+    query->filter = NULL;
+    if (out->failed)
+        return status;
+    if (!how->by_endpoint)
+        filter_apply(filter, out->out, how->within);
+    if (filter_exhausted(filter))
+        return query_fail(query, ERROR_400,
+                          "The filter takes too long on this many records. Use fewer comparisons "
+                          "or a simpler pattern, or narrow the request with ?tag or ?node-meta.");
+    return status;
+}
+
+bool matches_filter(const struct query *query, const struct consul_node *node,
+                    const struct consul_instance *instance)
+{
+    if (query->filter == NULL)
+        return true;
+    if (filter_exhausted(query->filter) || !query_sees(query, CONSUL_RESOURCE_NODE, node->name))
+        return false;
+    struct buffer record = query_buffer(query);
+    struct json json = json_into(&record);
+    encode_flat_instance(&json, query, node, instance);
+    bool matches = !record.failed && filter_selects(query->filter, buffer_bytes(&record));
+    buffer_release(&record);
+    return matches;
+}
+
 bool selection_prepare(struct query *query)
 {
-    struct bytes filter;
+    struct bytes text;
+    const struct filtered *how = find_filter(query, &text);
     enum consul_topic topic = query->wait.topic;
     if (topic != CONSUL_TOPIC_SERVICE && topic != CONSUL_TOPIC_NODE)
         query->wait.name = BYTES_EMPTY;
     if (count_of(query, "tag") + count_of(query, "node-meta") > FILTERS_MAX)
         return query_fail(query, ERROR_400, "A request may have 32 ?tag and ?node-meta parameters");
-    return !query_value(query, "filter", &filter) || filter.size == 0 ||
-           query_fail(query, ERROR_501,
-                      "Synod does not implement ?filter expressions. Use ?tag, ?passing or "
-                      "?node-meta, or filter the result in the client.");
+    return how == NULL || compile(query, how, text) != NULL;
 }
 
 static bool map_has(struct bytes map, struct bytes name, struct bytes wanted)
