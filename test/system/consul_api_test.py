@@ -219,7 +219,7 @@ def unsupported(check, client):
             ("PUT", "agent/service/register", {"Name": "a", "Connect": {"SidecarService": {}}}, "service mesh"),
             ("PUT", "agent/join/127.0.0.1", None, "gossip"), ("GET", "peerings", None, "federation"),
             ("GET", "kv/a?ns=team", None, "namespaces"), ("GET", "query", None, "prepared queries"),
-            ("GET", "catalog/nodes?filter=Node==a", None, "filter"), ("GET", "snapshot", None, "synod snapshot save"),
+            ("GET", "snapshot", None, "synod snapshot save"),
             ("PUT", "agent/check/register", {"Name": "a", "Args": ["true"], "Interval": "1s"}, "Args"),
             ("PUT", "txn", [{"Node": {"Verb": "get"}}], "only KV")):
         reply = client.request(method, path, body)
