@@ -2,12 +2,14 @@
 #include "front/consul/decode.h"
 
 #include "base/long_integer.h"
+#include "front/grpc/json_text.h"
 
 #include <ctype.h>
 #include <stdlib.h>
 
 #define PARSE_FLAGS (JSON_DECODE_ANY | JSON_DISABLE_EOF_CHECK | JSON_ALLOW_NUL)
-#define ITEMS_MAX 1024u /* of a list or a map, which filters search for every record */
+#define ITEMS_MAX 1024u   /* of a list or a map, which filters search for every record */
+#define VALUES_MAX 65536u /* of a body; Jansson needs up to 250 bytes for each */
 
 struct decoder decoder_of(struct query *query, struct bytes body)
 {
@@ -25,12 +27,27 @@ void decode_fail(struct decoder *d, const char *name, const char *problem)
         snprintf(d->error, sizeof d->error, "%s %s", name, problem);
 }
 
+/* Only an object or an array holds more than one value. The parser ignores what follows it. */
+static size_t count_values(struct bytes body)
+{
+    struct json_scanner scanner = {0};
+    while (body.size > 0 && isspace(body.data[0]))
+        body = bytes_from(body, 1);
+    if (body.size > 0 && (body.data[0] == '{' || body.data[0] == '['))
+        (void)json_scan(&scanner, body);
+    return scanner.values;
+}
+
 json_t *decode_root(struct decoder *d, json_type type)
 {
     json_error_t error;
     struct bytes body = d->body;
     if (body.size == 0) {
         snprintf(d->error, sizeof d->error, "EOF");
+        return NULL;
+    }
+    if (count_values(body) > VALUES_MAX) {
+        decode_fail(d, "the body", "has more than 65,536 JSON values; send fewer");
         return NULL;
     }
     d->root = json_loadb((const char *)body.data, body.size, PARSE_FLAGS, &error);
