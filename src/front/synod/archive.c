@@ -33,7 +33,8 @@ static Synod__V1__SlotDigests digests_of(const struct call *call, uint64_t slot)
 static void call_position(struct call *call, const void *message)
 {
     (void)message;
-    if (!call_passes(call, access_root(call)) || !call_passes(call, call_check_corrupt(call)))
+    if (!call_passes(call, access_role(call, bytes_text("root"))) ||
+        !call_passes(call, call_check_corrupt(call)))
         return;
     uv_timeval64_t now = {0};
     (void)uv_gettimeofday(&now);
