@@ -69,12 +69,14 @@ struct query {
     uint8_t token_hash[CONSUL_TOKEN_HASH_SIZE];
 
     /* For reads. */
-    bool stale;            /* it uses the local state */
-    bool plain_text;       /* the response is not JSON */
-    bool hashed;           /* its index is presented as a content hash */
-    bool blocked;          /* it has waited for a change */
-    bool resuming;         /* it has asked for call_wake */
-    uint64_t max_stale_ns; /* 0: no limit */
+    bool stale;             /* it uses the local state */
+    bool plain_text;        /* the response is not JSON */
+    bool hashed;            /* its index is presented as a content hash */
+    bool blocked;           /* it has waited for a change */
+    bool resuming;          /* it has asked for call_wake */
+    uint64_t max_stale_ns;  /* 0: no limit */
+    struct bytes tags;      /* a list of the decoded ?tag parameters; see selection_prepare */
+    struct bytes node_meta; /* the same for ?node-meta */
     struct consul_wait wait;
     uint8_t uuid[CONSUL_UUID_SIZE]; /* of the session that it names */
 

@@ -97,6 +97,39 @@ bool matches_filter(const struct query *query, const struct consul_node *node,
     return matches;
 }
 
+static struct bytes write_values(struct writer *w, const struct query *query, const char *name)
+{
+    size_t start = writer_bytes(w).size;
+    for (struct bytes rest = query->parameters, value;
+         http_query_value(query_arena(query), &rest, name, &value);)
+        write_sized(w, value);
+    return bytes_from(writer_bytes(w), start);
+}
+
+/* Decodes ?tag and ?node-meta once, because every record is compared with them. The lists take the
+ * place of these parameters in the query's storage: each item is shorter than its parameter. */
+static void extract_selectors(struct query *query)
+{
+    size_t capacity = query->parameters.size;
+    struct writer w = writer_of(arena_alloc(query_arena(query), capacity), capacity);
+    size_t tags_size = write_values(&w, query, "tag").size;
+    size_t meta_size = write_values(&w, query, "node-meta").size;
+    for (struct bytes rest = query->parameters; rest.size > 0;) {
+        struct bytes parameter = bytes_cut(&rest, '&');
+        struct bytes value = parameter;
+        struct bytes name = bytes_cut(&value, '=');
+        if (bytes_is(name, "tag") || bytes_is(name, "node-meta"))
+            continue;
+        write_bytes(&w, parameter);
+        write_bytes(&w, bytes_text(rest.size > 0 ? "&" : ""));
+    }
+    ensure(!w.failed);
+    uint8_t *storage = query->storage + (query->parameters.data - query->storage);
+    query->parameters = bytes_copy(storage, writer_bytes(&w));
+    query->tags = bytes_take(&query->parameters, tags_size);
+    query->node_meta = bytes_take(&query->parameters, meta_size);
+}
+
 bool selection_prepare(struct query *query)
 {
     struct bytes text;
@@ -104,8 +137,11 @@ bool selection_prepare(struct query *query)
     enum consul_topic topic = query->wait.topic;
     if (topic != CONSUL_TOPIC_SERVICE && topic != CONSUL_TOPIC_NODE)
         query->wait.name = BYTES_EMPTY;
-    if (count_of(query, "tag") + count_of(query, "node-meta") > FILTERS_MAX)
+    size_t selectors = count_of(query, "tag") + count_of(query, "node-meta");
+    if (selectors > FILTERS_MAX)
         return query_fail(query, ERROR_400, "A request may have 32 ?tag and ?node-meta parameters");
+    if (selectors > 0)
+        extract_selectors(query);
     return how == NULL || compile(query, how, text) != NULL;
 }
 
@@ -118,21 +154,12 @@ static bool map_has(struct bytes map, struct bytes name, struct bytes wanted)
     return false;
 }
 
-/* A parameter is decoded again for each record, so it uses the arena of one step. */
-static bool next_value(const struct query *query, struct bytes *rest, const char *name,
-                       struct bytes *ret_value)
-{
-    struct arena *slice = &query->call->front->slice;
-    arena_reset(slice);
-    return http_query_value(slice, rest, name, ret_value);
-}
-
 bool matches_node(const struct query *query, struct bytes name, struct consul_node *ret_node)
 {
-    struct bytes rest = query->parameters;
+    struct bytes rest = query->node_meta;
     if (!consul_node(query_machine(query), name, ret_node))
         return false;
-    for (struct bytes pair; next_value(query, &rest, "node-meta", &pair);) {
+    for (struct bytes pair; consul_list_next(&rest, &pair);) {
         struct bytes key = bytes_cut(&pair, ':');
         if (!map_has(ret_node->meta, key, pair))
             return false;
@@ -148,8 +175,8 @@ bool selects_node(const struct query *query, struct bytes name, struct consul_no
 bool selects_instance(const struct query *query, const struct consul_instance *instance,
                       struct consul_node *ret_node)
 {
-    struct bytes rest = query->parameters;
-    for (struct bytes tag; next_value(query, &rest, "tag", &tag);) {
+    struct bytes rest = query->tags;
+    for (struct bytes tag; consul_list_next(&rest, &tag);) {
         if (!consul_list_has(instance->tags, tag))
             return false;
     }
