@@ -36,9 +36,17 @@ static struct bytes instance_ids(const struct mutation *m, struct bytes node)
     return writer_bytes(&w);
 }
 
+/* The record, health or checks of an instance, or of the node if `id` is empty, have changed. */
+static void notify_directory(const struct mutation *m, struct bytes node, struct bytes id)
+{
+    struct consul_event event = {CONSUL_TOPIC_INSTANCE, node, id, m->index};
+    machine_emit(m->machine, SERVICE_CONSUL, &event);
+}
+
 static void instance_touch(struct mutation *m, struct bytes node, struct bytes id)
 {
     struct consul_instance instance;
+    notify_directory(m, node, id);
     if (consul_instance(m->machine, node, id, &instance))
         service_touch(m, instance.name);
 }
@@ -58,6 +66,7 @@ void node_touch(struct mutation *m, struct bytes name, struct bytes service_id)
     if (consul_same_name(m->touched, name)) /* a command can change hundreds of its checks */
         return;
     m->touched = mutation_keep(m, name);
+    notify_directory(m, name, BYTES_EMPTY);
     struct bytes ids = instance_ids(m, name);
     for (struct bytes id; consul_list_next(&ids, &id);)
         instance_touch(m, name, id);
@@ -116,6 +125,7 @@ void node_remove(struct mutation *m, struct bytes name)
          cursor = consul_checks(m->machine, name), consul_checks_next(&cursor, &check);)
         check_remove(m, name, mutation_keep(m, check.id));
     mutation_delete(m, key_of_name(&key, ROW_NODE, name));
+    notify_directory(m, name, BYTES_EMPTY);
     mutation_announce(m, &m->indexes->nodes, CONSUL_TOPIC_NODES, BYTES_EMPTY);
     mutation_announce(m, NULL, CONSUL_TOPIC_NODE, name);
 }

@@ -164,6 +164,7 @@ enum consul_topic {
     CONSUL_TOPIC_CHECKS,   /* the record of any check */
     CONSUL_TOPIC_PROBE,    /* name: a node, and `check`; an HTTP or TCP check changed or is gone */
     CONSUL_TOPIC_PROBERS,  /* the members that can run probes */
+    CONSUL_TOPIC_INSTANCE, /* name: a node; `check`: the ID of an instance, or empty for the node */
 };
 
 struct consul_event {

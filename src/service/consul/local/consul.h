@@ -31,6 +31,11 @@ struct consul_wait_counts consul_wait_counts(const struct replica *replica);
  * may only take note. After a snapshot it gets CONSUL_TOPIC_ALL. */
 void consul_observe(struct replica *replica,
                     void (*observer)(void *owner, const struct consul_event *event), void *owner);
+/* The same for a second observer, which gets only CONSUL_TOPIC_ALL and CONSUL_TOPIC_INSTANCE. The
+ * latter goes to no other. */
+void consul_observe_instances(struct replica *replica,
+                              void (*observer)(void *owner, const struct consul_event *event),
+                              void *owner);
 
 /* From now on, keeps this member registered as a node with the service "consul". The first
  * heartbeat raises the cluster version. Call it at most once. The arguments are copied. */

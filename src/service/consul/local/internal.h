@@ -26,6 +26,8 @@ struct consul_part {
     /* Gets every change; see consul_observe. May be NULL. */
     void (*observer)(void *owner, const struct consul_event *event);
     void *observer_owner;
+    void (*instance_observer)(void *owner, const struct consul_event *event);
+    void *instance_observer_owner;
     struct heartbeat *heartbeat; /* NULL: this member does not serve the API */
 };
 

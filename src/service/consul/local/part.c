@@ -9,6 +9,14 @@ void consul_observe(struct replica *replica,
     consul_part_of(replica)->observer_owner = owner;
 }
 
+void consul_observe_instances(struct replica *replica,
+                              void (*observer)(void *owner, const struct consul_event *event),
+                              void *owner)
+{
+    consul_part_of(replica)->instance_observer = observer;
+    consul_part_of(replica)->instance_observer_owner = owner;
+}
+
 static void *open_part(struct replica *replica, const struct local_config *config)
 {
     struct mem *mem = replica_mem(replica);
@@ -42,6 +50,12 @@ static uint64_t deadline(const void *state)
 static void on_event(void *state, void *event)
 {
     struct consul_part *part = state;
+    enum consul_topic topic = ((const struct consul_event *)event)->topic;
+    if (part->instance_observer != NULL &&
+        (topic == CONSUL_TOPIC_INSTANCE || topic == CONSUL_TOPIC_ALL))
+        part->instance_observer(part->instance_observer_owner, event);
+    if (topic == CONSUL_TOPIC_INSTANCE)
+        return;
     waiters_on_event(part, event);
     if (part->observer != NULL)
         part->observer(part->observer_owner, event);
