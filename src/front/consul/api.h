@@ -3,6 +3,7 @@
 #define SYNOD_FRONT_CONSUL_API_H
 
 #include "base/json.h"
+#include "front/consul/directory.h"
 #include "front/consul/front.h"
 #include "front/consul/probe/prober.h"
 #include "front/consul/target.h"
@@ -41,6 +42,8 @@ struct consul_front {
     char too_large[192];         /* the response to a body that is not read at all */
     uint64_t requests[AREAS][2]; /* reads and writes */
 
+    struct directory *directory;
+    struct timer indexing;        /* runs while the directory is behind the state */
     struct consul_prober *prober; /* NULL until consul_front_start */
 };
 

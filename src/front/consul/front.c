@@ -48,7 +48,7 @@ static bool prepare_dns(struct consul_front *api, struct text *error)
 {
     if (api->config.dns_addresses_count == 0)
         return true;
-    api->dns = consul_dns_new(api->mem, &api->config, error);
+    api->dns = consul_dns_new(api->mem, &api->config, api->directory, error);
     return api->dns != NULL;
 }
 
@@ -58,6 +58,7 @@ struct consul_front *consul_front_new(struct mem *mem, const struct consul_confi
     struct consul_front *api = mem_zero(mem, sizeof *api);
     api->mem = mem;
     api->config = *config;
+    api->directory = directory_new(mem, hash_u64(uv_hrtime()));
     api->guard.member_address = api->address;
     if (!settings_valid(api, error) || !prepare_dns(api, error)) {
         consul_front_free(api);
@@ -151,11 +152,31 @@ static void choose_address(struct consul_front *api)
     arena_release(&arena);
 }
 
+static void on_indexing(struct timer *timer)
+{
+    struct consul_front *api = container_of(timer, struct consul_front, indexing);
+    /* The end of an installation brings CONSUL_TOPIC_ALL. */
+    if (front_readable(api->front) != STATUS_INSTALLING &&
+        directory_step(api->directory, front_machine(api->front)))
+        timer_set(front_timers(api->front), timer, 1);
+}
+
+static void on_change(void *owner, const struct consul_event *event)
+{
+    struct consul_front *api = owner;
+    directory_note(api->directory, event);
+    if (!heap_contains(&api->indexing.item))
+        timer_set(front_timers(api->front), &api->indexing, 1);
+}
+
 bool consul_front_open(struct consul_front *api, struct front *front, struct text *error)
 {
     if (api == NULL)
         return true;
     api->front = front;
+    timer_init(&api->indexing, on_indexing);
+    consul_observe_instances(front->replica, on_change, api);
+    on_change(api, &(struct consul_event){.topic = CONSUL_TOPIC_ALL});
     choose_address(api);
     return consul_dns_open(api->dns, front, error);
 }
@@ -183,6 +204,10 @@ void consul_front_stop(struct consul_front *api)
         return;
     consul_dns_stop(consul_front_dns(api));
     consul_prober_stop(api->prober);
+    if (api->front == NULL)
+        return;
+    consul_observe_instances(api->front->replica, NULL, NULL);
+    timer_clear(front_timers(api->front), &api->indexing);
 }
 
 void consul_front_free(struct consul_front *api)
@@ -191,5 +216,6 @@ void consul_front_free(struct consul_front *api)
         return;
     consul_dns_free(consul_front_dns(api));
     consul_prober_free(api->prober);
+    directory_free(api->directory);
     mem_free(api->mem, api, sizeof *api);
 }

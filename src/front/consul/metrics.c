@@ -18,17 +18,16 @@ static void write_requests(const struct consul_front *api, struct buffer *out)
     }
 }
 
-static void write_checks(const struct machine *machine, struct buffer *out)
+static void write_checks(const struct consul_front *api, const struct machine *machine,
+                         struct buffer *out)
 {
     const char *name = "synod_consul_checks";
-    uint64_t counts[CONSUL_CRITICAL + 1] = {0};
-    struct consul_cursor cursor = consul_checks(machine, BYTES_EMPTY);
-    for (struct consul_check check; consul_checks_next(&cursor, &check);)
-        counts[check.status]++;
     metric_header(out, METRIC_GAUGE, name, "Consul health checks, by status.");
-    for (unsigned status = 0; status < COUNT_OF(counts); status++)
-        metric_labelled(out, name, (double)counts[status], "status=\"%s\"",
+    for (enum consul_health status = CONSUL_PASSING; status <= CONSUL_CRITICAL; status++) {
+        struct directory_cursor checks = directory_checks(api->directory, machine, status);
+        metric_labelled(out, name, (double)(checks.end - checks.rank), "status=\"%s\"",
                         consul_health_names[status]);
+    }
 }
 
 void consul_metrics_write(struct front_protocol *protocol, struct front *front, struct buffer *out)
@@ -55,6 +54,6 @@ void consul_metrics_write(struct front_protocol *protocol, struct front *front, 
     metric_gauge(out, "synod_consul_services", "Services in the catalog.", totals.services);
     metric_gauge(out, "synod_consul_service_instances", "Service instances in the catalog.",
                  totals.instances);
-    write_checks(machine, out);
+    write_checks(api, machine, out);
     consul_prober_metrics(api->prober, out);
 }

@@ -1,6 +1,7 @@
 /* The DNS resolver, on a state machine without a network. */
 #include "front/consul/dns/resolver.h"
 
+#include "machine/state.h"
 #include "service/support_machine.h"
 
 #include <arpa/inet.h>
@@ -14,13 +15,23 @@
 static struct feed feed;
 static struct dns_zone zone;
 static struct prng prng;
+static struct directory *directory;
 static ns_msg reply;
 static size_t reply_size;
+
+static void on_event(void *owner, unsigned service, void *event)
+{
+    (void)owner;
+    if (service == SERVICE_CONSUL)
+        directory_note(directory, event);
+}
 
 static int setup(void **state)
 {
     (void)state;
     feed_init(&feed);
+    directory = directory_new(&feed.mem, 1);
+    feed.machine->events.on_service = on_event;
     feed_apply(&feed, &(struct command){.kind = COMMAND_CLUSTER_VERSION,
                                         .cluster_version = {CONSUL_CLUSTER_VERSION}});
     zone = (struct dns_zone){.datacenter = "dc1", .domain = "consul"};
@@ -31,6 +42,7 @@ static int setup(void **state)
 static int teardown(void **state)
 {
     (void)state;
+    directory_free(directory);
     feed_release(&feed);
     return 0;
 }
@@ -97,6 +109,7 @@ static ns_rcode ask_over(int transport, const char *name, ns_type type)
                               .edns_size = (uint16_t)(transport == TCP ? 0 : transport)};
     struct dns_resolver resolver = {.zone = &zone,
                                     .machine = feed.machine,
+                                    .directory = directory,
                                     .authority = {.users = machine_users(feed.machine),
                                                   .store = machine_store(feed.machine),
                                                   .arena = &feed.arena},
@@ -278,6 +291,57 @@ static void the_transport_limits_the_answer(void **state)
     expect_size(TCP, ns_t_a, 4093, false);
 }
 
+/* Each instance is first in about 1 of 10 answers, whatever its health. */
+static void answers_are_shuffled_evenly(void **state)
+{
+    unsigned firsts[20] = {0};
+    (void)state;
+    for (unsigned i = 0; i < COUNT_OF(firsts); i++) {
+        char address[32];
+        snprintf(address, sizeof address, "10.0.0.%u", i);
+        REGISTER(address, address, "web", .tag = "v1",
+                 .status = i < 2    ? CONSUL_PASSING
+                           : i < 10 ? CONSUL_WARNING
+                                    : CONSUL_CRITICAL);
+    }
+    for (unsigned round = 0; round < 2000; round++) {
+        ns_rr records[DNS_PLAIN_INSTANCES_MAX];
+        assert_int_equal(ask_over(PLAIN, "v1.web.service.consul", ns_t_a), ns_r_noerror);
+        for (int i = 0; i < (int)COUNT_OF(records); i++) {
+            assert_int_equal(ns_parserr(&reply, ns_s_an, i, &records[i]), 0);
+            for (int k = 0; k < i; k++)
+                assert_int_not_equal(records[i].rdata[3], records[k].rdata[3]);
+        }
+        firsts[records[0].rdata[3]]++;
+    }
+    for (unsigned i = 0; i < COUNT_OF(firsts); i++)
+        assert_in_range(firsts[i], i < 10 ? 150 : 0, i < 10 ? 250 : 0);
+}
+
+static void answers_follow_changes(void **state)
+{
+    (void)state;
+    REGISTER("n1", "10.0.0.1", "web", .tag = "old");
+    expect("old.web.service.consul", ns_t_a, "10.0.0.1");
+    REGISTER("n1", "10.0.0.1", "web", .tag = "new");
+    expect_absent("old.web.service.consul");
+    REGISTER("N1", "fd00::1", "other");
+    expect("new.web.service.consul", ns_t_aaaa, "fd00::1");
+    assert_int_equal(ask_over(TCP, "1.0.0.10.in-addr.arpa", ns_t_ptr), ns_r_servfail);
+    REGISTER("n1", "10.0.0.1", "web", .status = CONSUL_CRITICAL);
+    expect_absent("web.service.consul");
+    expect("1.0.0.10.in-addr.arpa", ns_t_ptr, "n1.node.dc1.consul");
+    feed.machine->events.on_service = NULL; /* a snapshot replaces the state without events */
+    REGISTER("n2", "10.0.0.2", "web");
+    directory_note(directory, &(struct consul_event){.topic = CONSUL_TOPIC_ALL});
+    expect("web.service.consul", ns_t_a, "10.0.0.2");
+    feed.machine->events.on_service = on_event;
+    (void)feed_apply(&feed, &(struct command){.kind = COMMAND_CONSUL_DEREGISTER,
+                                              .payload = CONSUL_PAYLOAD(.node_name = T("n2"))});
+    expect_absent("web.service.consul");
+    assert_int_equal(ask_over(TCP, "2.0.0.10.in-addr.arpa", ns_t_ptr), ns_r_servfail);
+}
+
 static void bad_queries_are_classified(void **state)
 {
     static const uint8_t valid[] = {0, 1, 0, 0, 0, 1, 0,  0, 0, 0, 0, 1, 1, 'a', 0,
@@ -365,6 +429,8 @@ int main(void)
         TEST(aliases_are_followed_within_the_domain),
         TEST(invalid_names_do_not_break_an_answer),
         TEST(the_transport_limits_the_answer),
+        TEST(answers_are_shuffled_evenly),
+        TEST(answers_follow_changes),
         TEST(bad_queries_are_classified),
         TEST(pointers_in_a_question_are_checked),
         TEST(names_are_compressed),

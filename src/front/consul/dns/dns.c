@@ -43,12 +43,13 @@ static bool make_urls(struct consul_dns *dns, struct text *error)
 }
 
 struct consul_dns *consul_dns_new(struct mem *mem, const struct consul_config *config,
-                                  struct text *error)
+                                  struct directory *directory, struct text *error)
 {
     struct consul_dns *dns = mem_zero(mem, sizeof *dns);
     dns->protocol = (struct front_protocol){.method = dns_tcp_method, .metrics = write_metrics};
     dns->mem = mem;
     dns->config = config;
+    dns->directory = directory;
     dns->zone = (struct dns_zone){.datacenter = config->datacenter, .domain = config->domain};
     dns->prng = prng_seed(uv_hrtime());
     arena_init(&dns->arena, mem);
@@ -147,8 +148,10 @@ struct bytes dns_respond(struct consul_dns *dns, struct bytes packet, bool over_
     struct dns_query query;
     if (!dns_query_parse(packet, &query))
         return BYTES_EMPTY;
-    struct dns_resolver resolver = {
-        .zone = &dns->zone, .authority = {.arena = &dns->arena}, .prng = &dns->prng};
+    struct dns_resolver resolver = {.zone = &dns->zone,
+                                    .directory = dns->directory,
+                                    .authority = {.arena = &dns->arena},
+                                    .prng = &dns->prng};
     ns_rcode rcode;
     resolver.refusal = admit(dns, &resolver);
     struct bytes response = dns_resolve(&resolver, &query, over_tcp, dns->response, &rcode);

@@ -7,11 +7,12 @@
 #include "front/server/server.h"
 
 struct consul_dns;
+struct directory;
 
 /* Borrows the configuration, whose datacenter and domain must be valid. Returns NULL if an address
  * is invalid, and `error` says which. */
 struct consul_dns *consul_dns_new(struct mem *mem, const struct consul_config *config,
-                                  struct text *error);
+                                  struct directory *directory, struct text *error);
 /* For front_config: the protocol for TCP, and one URL for each address. */
 struct front_protocol *consul_dns_protocol(struct consul_dns *dns);
 const char *const *consul_dns_urls(const struct consul_dns *dns);

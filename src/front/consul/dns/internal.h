@@ -19,6 +19,7 @@ struct consul_dns {
     struct mem *mem;
     const struct consul_config *config;
     struct front *front; /* NULL until consul_dns_open */
+    struct directory *directory;
     struct dns_zone zone;
     bool started;
     struct prng prng;

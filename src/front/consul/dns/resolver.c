@@ -119,10 +119,12 @@ static void add_txt(struct lookup *l, const struct dns_name *owner, struct bytes
 
 /* --- Services --------------------------------------------------------------------------------- */
 
-/* The instances of a service in random order. Health is examined only for those that are drawn. */
+/* The instances that are not critical, in random order: a Fisher-Yates shuffle that stores only the
+ * positions that it has changed, so its cost follows the number of instances drawn. */
 struct draw {
-    struct consul_instance *instances;
-    size_t count;
+    struct directory_matches matches;
+    uint64_t left;
+    struct map moved; /* from a position to a uint64_t: the index of the match that is now there */
 };
 
 struct drawn {
@@ -131,34 +133,41 @@ struct drawn {
     uint32_t weight;
 };
 
-static struct draw draw_begin(struct lookup *l, struct bytes service, struct bytes tag)
+/* The caller releases `moved`. */
+static struct draw draw_begin(struct lookup *l, struct bytes service, struct bytes tag,
+                              unsigned addresses)
 {
+    struct directory_search search = {service, tag, CONSUL_WARNING, addresses};
     struct draw draw = {0};
-    if (!may_read(l, CONSUL_RESOURCE_SERVICE, service))
-        return draw;
-    struct consul_cursor cursor = consul_instances(l->resolver->machine, service);
-    for (struct consul_instance instance; consul_instances_next(&cursor, &instance);) {
-        if (tag.size > 0 && !consul_list_has(instance.tags, tag))
-            continue;
-        draw.instances = arena_more(l->arena, draw.instances, draw.count, sizeof instance);
-        draw.instances[draw.count++] = instance;
-    }
+    if (may_read(l, CONSUL_RESOURCE_SERVICE, service))
+        draw.matches = directory_find(l->resolver->directory, l->resolver->machine, &search);
+    draw.left = draw.matches.count;
+    map_init(&draw.moved, l->arena->mem);
     return draw;
+}
+
+static uint64_t match_at(const struct draw *draw, uint64_t position)
+{
+    const uint64_t *moved = map_get(&draw->moved, position);
+    return moved != NULL ? *moved : position;
 }
 
 static bool draw_next(struct lookup *l, struct draw *draw, struct drawn *ret)
 {
     const struct machine *machine = l->resolver->machine;
-    while (draw->count > 0) {
-        size_t index = (size_t)prng_below(l->resolver->prng, draw->count);
-        ret->instance = draw->instances[index];
-        draw->instances[index] = draw->instances[--draw->count];
-        enum consul_health health = consul_instance_health(machine, &ret->instance);
-        ret->weight =
-            health == CONSUL_PASSING ? ret->instance.weight_passing : ret->instance.weight_warning;
-        if (health != CONSUL_CRITICAL && may_read(l, CONSUL_RESOURCE_NODE, ret->instance.node) &&
-            consul_node(machine, ret->instance.node, &ret->node))
-            return true;
+    while (draw->left > 0) {
+        uint64_t position = prng_below(l->resolver->prng, draw->left);
+        uint64_t index = match_at(draw, position);
+        uint64_t *last = arena_alloc(l->arena, sizeof *last);
+        *last = match_at(draw, --draw->left);
+        map_put(&draw->moved, position, last);
+        if (!directory_match(&draw->matches, index, &ret->instance) ||
+            !may_read(l, CONSUL_RESOURCE_NODE, ret->instance.node) ||
+            !consul_node(machine, ret->instance.node, &ret->node))
+            continue;
+        bool passing = consul_instance_health(machine, &ret->instance) == CONSUL_PASSING;
+        ret->weight = passing ? ret->instance.weight_passing : ret->instance.weight_warning;
+        return true;
     }
     return false;
 }
@@ -205,24 +214,27 @@ static void add_srv(struct lookup *l, const struct dns_name *owner, const struct
         remember_target(l, target);
 }
 
-/* A CNAME record excludes all others, so an address that is a name is used only if no instance has
- * an IP address of the requested type. */
-static bool look_up_service(struct lookup *l, const struct dns_name *owner, uint16_t type,
-                            const struct dns_subject *subject)
+/* The kinds of address that can give a record of this type. See `locate` for ADDRESS_SERVICE. */
+static unsigned addresses_for(uint16_t type)
 {
-    struct draw draw = draw_begin(l, subject->name, subject->tag);
+    if (type == ns_t_srv)
+        return ADDRESS_ANY & ~(1u << ADDRESS_INVALID);
+    unsigned kinds = (selects(type, ns_t_a) ? 1u << ADDRESS_V4 : 0) |
+                     (selects(type, ns_t_aaaa) ? 1u << ADDRESS_V6 : 0);
+    return kinds != 0 ? kinds | 1u << ADDRESS_SERVICE : 0;
+}
+
+/* Returns whether there was a record to add. */
+static bool add_instances(struct lookup *l, const struct dns_name *owner, uint16_t type,
+                          const struct dns_subject *subject)
+{
+    struct draw draw = draw_begin(l, subject->name, subject->tag, addresses_for(type));
     const uint16_t *count = &l->response.counts[l->section];
     uint32_t before = *count;
-    bool addresses = selects(type, ns_t_a) || type == ns_t_aaaa || type == ns_t_cname;
-    bool exists = false;
-    struct target named = {.has_ip = true};
     struct drawn drawn;
     while (!l->full && *count - before < l->instances_max && draw_next(l, &draw, &drawn)) {
         struct target target;
         bool own;
-        exists = true;
-        if (!addresses && type != ns_t_srv)
-            break;
         if (!locate(&drawn, owner, &target, &own))
             continue;
         if (type == ns_t_srv) {
@@ -231,12 +243,42 @@ static bool look_up_service(struct lookup *l, const struct dns_name *owner, uint
                 add_srv(l, owner, &drawn, &target);
         } else if (target.has_ip) {
             add_ip(l, owner, type, &target.ip);
-        } else {
-            named = target;
         }
     }
-    if (*count == before && !named.has_ip)
-        add_alias(l, owner, &named.name);
+    map_release(&draw.moved);
+    return l->full || *count > before;
+}
+
+/* Returns whether an instance has a host name. */
+static bool add_host_name(struct lookup *l, const struct dns_name *owner,
+                          const struct dns_subject *subject)
+{
+    struct draw draw =
+        draw_begin(l, subject->name, subject->tag, 1u << ADDRESS_SERVICE | 1u << ADDRESS_HOST);
+    struct drawn drawn;
+    struct target target;
+    bool own;
+    bool found = false;
+    while (!found && draw_next(l, &draw, &drawn))
+        found = locate(&drawn, owner, &target, &own) && !target.has_ip;
+    map_release(&draw.moved);
+    if (found)
+        add_alias(l, owner, &target.name);
+    return found;
+}
+
+/* A CNAME record excludes all others, so an address that is a name is used only if no instance has
+ * an IP address of the requested type. */
+static bool look_up_service(struct lookup *l, const struct dns_name *owner, uint16_t type,
+                            const struct dns_subject *subject)
+{
+    bool addresses = selects(type, ns_t_a) || type == ns_t_aaaa || type == ns_t_cname;
+    if (add_instances(l, owner, type, subject) || (addresses && add_host_name(l, owner, subject)))
+        return true;
+    struct draw draw = draw_begin(l, subject->name, subject->tag, ADDRESS_ANY);
+    struct drawn drawn;
+    bool exists = draw_next(l, &draw, &drawn);
+    map_release(&draw.moved);
     return exists;
 }
 
@@ -268,7 +310,7 @@ static bool look_up_node(struct lookup *l, const struct dns_name *owner, uint16_
 static void add_name_servers(struct lookup *l)
 {
     const struct dns_name *apex = &l->resolver->zone->apex;
-    struct draw draw = draw_begin(l, bytes_text(CONSUL_MEMBER_SERVICE), BYTES_EMPTY);
+    struct draw draw = draw_begin(l, bytes_text(CONSUL_MEMBER_SERVICE), BYTES_EMPTY, ADDRESS_ANY);
     struct drawn drawn;
     while (l->targets_count < NAME_SERVERS_MAX && draw_next(l, &draw, &drawn)) {
         struct target target;
@@ -278,6 +320,7 @@ static void add_name_servers(struct lookup *l)
         add(l, apex, ns_t_ns, dns_name_bytes(&target.name));
         remember_target(l, &target);
     }
+    map_release(&draw.moved);
 }
 
 static void look_up_apex(struct lookup *l, uint16_t type)
@@ -290,29 +333,19 @@ static void look_up_apex(struct lookup *l, uint16_t type)
         add_name_servers(l);
 }
 
-static bool is_address(struct bytes text, const struct consul_ip *ip)
-{
-    struct consul_ip parsed;
-    return consul_ip_parse(text, &parsed) && bytes_equal(dns_ip_bytes(&parsed), dns_ip_bytes(ip));
-}
-
 /* Finds a node with the address, or else a service. */
 static bool name_of_address(const struct lookup *l, const struct consul_ip *ip,
                             struct dns_name *ret_name)
 {
     const struct dns_zone *zone = l->resolver->zone;
-    struct consul_cursor cursor = consul_nodes(l->resolver->machine);
-    for (struct consul_node node; consul_nodes_next(&cursor, &node);) {
-        if (is_address(node.address, ip) && may_read(l, CONSUL_RESOURCE_NODE, node.name) &&
-            dns_zone_name(zone, node.name, "node", ret_name))
-            return true;
-    }
-    cursor = consul_instances(l->resolver->machine, BYTES_EMPTY);
-    for (struct consul_instance instance; consul_instances_next(&cursor, &instance);) {
-        if (is_address(instance.address, ip) &&
-            may_read(l, CONSUL_RESOURCE_SERVICE, instance.name) &&
-            may_read(l, CONSUL_RESOURCE_NODE, instance.node) &&
-            dns_zone_name(zone, instance.name, "service", ret_name))
+    struct directory_cursor cursor =
+        directory_residents(l->resolver->directory, l->resolver->machine, ip);
+    struct consul_instance instance;
+    for (struct bytes node; directory_residents_next(&cursor, &node, &instance);) {
+        if (may_read(l, CONSUL_RESOURCE_NODE, node) &&
+            (instance.name.size == 0 ? dns_zone_name(zone, node, "node", ret_name)
+                                     : may_read(l, CONSUL_RESOURCE_SERVICE, instance.name) &&
+                                           dns_zone_name(zone, instance.name, "service", ret_name)))
             return true;
     }
     return false;

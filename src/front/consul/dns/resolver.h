@@ -2,6 +2,7 @@
 #ifndef SYNOD_FRONT_CONSUL_DNS_RESOLVER_H
 #define SYNOD_FRONT_CONSUL_DNS_RESOLVER_H
 
+#include "front/consul/directory.h"
 #include "front/consul/dns/subject.h"
 
 /* A response over UDP without EDNS lists at most this many instances, as in Consul. */
@@ -12,6 +13,7 @@
 struct dns_resolver {
     const struct dns_zone *zone;
     const struct machine *machine;
+    struct directory *directory;
     struct authority authority; /* its arena also holds the resolver's temporary data */
     struct principal who;       /* sees only the services and nodes that it may read */
     struct prng *prng;
