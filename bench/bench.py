@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """Compares Synod with etcd, ZooKeeper, Redis, Consul and a bare HTTP/2 server on this machine.
 
-  script/bench                          every suite except large-store, large-catch-up and archive
+  script/bench                          every suite except large-store, large-catch-up, archive and consul-growth
   script/bench load watch               only these
   script/bench --quick                  one short round each, to check the setup
   script/bench puts --etcd current      the three put loads, compared with a current etcd
@@ -21,6 +21,7 @@ import time
 import systems
 import archive_suite
 import cluster
+import consul_growth_suite
 import consul_suite
 import foreign
 import large_suite
@@ -32,6 +33,7 @@ from table import write_into
 
 SUITES = {suite.__name__: suite for suite in suites.SUITES + services.SUITES + consul_suite.SUITES + proxy_suite.SUITES}
 SUITES.update(large_suite.SUITES, overload=overload_suite.overload, archive=archive_suite.archive)
+SUITES["consul-growth"] = consul_growth_suite.consul_growth_suite
 
 
 def parse():
@@ -74,7 +76,7 @@ def parse():
         options.rounds, options.seconds, options.keys = 1, 1, 50000
         options.megabytes = options.megabytes or 100
     options.peers = [name for name in options.peers.split(",") if name not in ("", "none")]
-    options.suites = options.suites or [name for name in SUITES if name not in (*large_suite.ONLY_BY_NAME, "archive")]
+    options.suites = options.suites or [name for name in SUITES if name not in (*large_suite.ONLY_BY_NAME, "archive", "consul-growth")]
     options.system, options.seed, options.keep = "synod", 1, False
     return options
 
