@@ -325,7 +325,7 @@ static unsigned get_health_by_name(struct query *query, struct json *out)
 {
     struct caller caller;
     struct consul_cursor cursor =
-        consul_node_instances(query_machine(query), query_caller(query, &caller)->name);
+        consul_instances_on(query_machine(query), query->name, query_caller(query, &caller)->name);
     enum consul_health worst = CONSUL_PASSING;
     bool found = false;
     if (!query_sees(query, CONSUL_RESOURCE_SERVICE, query->name))

@@ -2,6 +2,7 @@
  * only what the user may read. */
 #include "front/consul/api.h"
 
+#include "front/consul/candidates.h"
 #include "front/consul/definition.h"
 #include "front/consul/encode.h"
 #include "front/consul/selection.h"
@@ -18,9 +19,9 @@ static unsigned get_datacenters(struct query *query, struct json *out)
 
 static unsigned get_nodes(struct query *query, struct json *out)
 {
-    struct consul_cursor cursor = consul_nodes(query_machine(query));
+    struct candidates cursor = candidate_nodes(query);
     json_array_begin(out, NULL);
-    for (struct consul_node node; !out->failed && consul_nodes_next(&cursor, &node);) {
+    for (struct consul_node node; !out->failed && candidate_nodes_next(&cursor, &node);) {
         if (selects_node(query, node.name, &node))
             encode_node(out, query, &node);
     }
@@ -65,17 +66,30 @@ static void encode_service(struct query *query, struct bytes name, struct json *
     json_array_end(out);
 }
 
+/* The same if all instances are selected. */
+static void encode_whole_service(struct query *query, struct bytes name, struct json *out)
+{
+    struct directory_cursor tags =
+        directory_tags(query->api->directory, query_machine(query), name);
+    json_key(out, name);
+    json_array_begin(out, NULL);
+    for (struct bytes tag; directory_tags_next(&tags, &tag);)
+        json_str(out, NULL, tag);
+    json_array_end(out);
+}
+
+/* A service is spelled as in its first instance. */
 static unsigned get_services(struct query *query, struct json *out)
 {
-    struct consul_cursor cursor = consul_instances(query_machine(query), BYTES_EMPTY);
-    struct bytes last = BYTES_EMPTY;
+    struct directory_cursor names = directory_services(query->api->directory, query_machine(query));
+    bool whole = query->node_meta.size == 0 && !query_has(query, "filter");
     json_object_begin(out, NULL);
-    for (struct consul_instance instance;
-         !out->failed && consul_instances_next(&cursor, &instance);) {
-        if (!consul_same_name(instance.name, last) &&
-            query_sees(query, CONSUL_RESOURCE_SERVICE, instance.name))
-            encode_service(query, instance.name, out);
-        last = instance.name;
+    for (struct bytes name; !out->failed && directory_services_next(&names, &name);) {
+        struct consul_cursor cursor = consul_instances(query_machine(query), name);
+        struct consul_instance first;
+        if (consul_instances_next(&cursor, &first) &&
+            query_sees(query, CONSUL_RESOURCE_SERVICE, first.name))
+            (whole ? encode_whole_service : encode_service)(query, first.name, out);
     }
     json_object_end(out);
     return 200;
@@ -83,11 +97,11 @@ static unsigned get_services(struct query *query, struct json *out)
 
 static unsigned get_service(struct query *query, struct json *out)
 {
-    struct consul_cursor cursor = consul_instances(query_machine(query), query->name);
+    struct candidates cursor = candidate_instances(query, query->tags, CONSUL_CRITICAL);
     struct consul_node node;
     json_array_begin(out, NULL);
     for (struct consul_instance instance;
-         !out->failed && consul_instances_next(&cursor, &instance);) {
+         !out->failed && candidate_instances_next(&cursor, &instance);) {
         if (selects_instance(query, &instance, &node))
             encode_flat_instance(out, query, &node, &instance);
     }

@@ -8,6 +8,8 @@
 #include <ctype.h>
 
 #define STEP_OWNERS 64u
+#define PREFIXES_MAX 64u
+#define PREFIX_KEYS_MIN 256u /* a prefix with fewer keys is not remembered */
 #define NUMBER sizeof(uint64_t)
 
 /* The first byte of an entry's key. The comments give the rest. Names are in lower case, and names
@@ -29,8 +31,9 @@ struct directory {
     uint64_t serial; /* the last that an instance has got */
     bool outdated;   /* everything may have changed */
     struct keyspace *entries;
-    struct keyspace *owners;  /* node, ID (empty for a node): a list of its entries' keys */
-    struct keyspace *changed; /* the owners to index again */
+    struct keyspace *owners;   /* node, ID (empty for a node): a list of its entries' keys */
+    struct keyspace *changed;  /* the owners to index again */
+    struct keyspace *prefixes; /* of keys: the index of the last change under it */
     struct buffer key;
     struct buffer added; /* the list of the owner that is being indexed */
 };
@@ -43,7 +46,8 @@ struct directory *directory_new(struct mem *mem, uint64_t seed)
                             .outdated = true,
                             .entries = keyspace_new(mem),
                             .owners = keyspace_new(mem),
-                            .changed = keyspace_new(mem)};
+                            .changed = keyspace_new(mem),
+                            .prefixes = keyspace_new(mem)};
     buffer_init(&d->key, mem, SIZE_MAX / 2);
     buffer_init(&d->added, mem, SIZE_MAX / 2);
     return d;
@@ -54,6 +58,7 @@ void directory_free(struct directory *d)
     keyspace_free(d->entries);
     keyspace_free(d->owners);
     keyspace_free(d->changed);
+    keyspace_free(d->prefixes);
     buffer_release(&d->key);
     buffer_release(&d->added);
     mem_free(d->mem, d, sizeof *d);
@@ -220,8 +225,23 @@ static void mark(struct directory *d, struct bytes node, struct bytes id)
     keyspace_put(d->changed, buffer_bytes(&d->key), BYTES_EMPTY);
 }
 
+static void remember_prefix(struct directory *d, struct bytes prefix, uint64_t index)
+{
+    uint8_t value[NUMBER];
+    store_u64(value, index);
+    keyspace_put(d->prefixes, prefix, bytes_of(value, sizeof value));
+}
+
 void directory_note(struct directory *d, const struct consul_event *event)
 {
+    struct row row;
+    for (uint64_t i = 0; event->topic == CONSUL_TOPIC_KEY && keyspace_at(d->prefixes, i, &row);
+         i++) {
+        if (bytes_begin(event->name, row.key))
+            remember_prefix(d, row.key, event->index);
+    }
+    while (event->topic == CONSUL_TOPIC_ALL && keyspace_at(d->prefixes, 0, &row))
+        (void)keyspace_delete(d->prefixes, row.key);
     d->outdated |= event->topic == CONSUL_TOPIC_ALL;
     if (!d->outdated && event->topic == CONSUL_TOPIC_INSTANCE)
         mark(d, event->name, event->check);
@@ -410,4 +430,32 @@ bool directory_services_next(struct directory_cursor *cursor, struct bytes *ret_
     if (found)
         ret_name->size--;
     return found;
+}
+
+static bool is_large(const struct machine *machine, struct bytes prefix)
+{
+    struct consul_cursor cursor = consul_entries(machine, prefix);
+    unsigned count = 0;
+    for (struct consul_entry entry;
+         count < PREFIX_KEYS_MIN && consul_entries_next(&cursor, &entry);)
+        count++;
+    return count == PREFIX_KEYS_MIN;
+}
+
+/* A deletion leaves a tombstone with its index, or else raises the floor to that. */
+uint64_t directory_prefix_index(struct directory *d, const struct machine *machine,
+                                struct bytes prefix)
+{
+    struct bytes value;
+    struct row row;
+    if (prefix.size == 0 || !is_large(machine, prefix))
+        return consul_prefix_index(machine, prefix);
+    if (keyspace_get(d->prefixes, prefix, &value))
+        return max_u64(load_u64(value.data), consul_indexes(machine)->floor);
+    if (keyspace_rows(d->prefixes) == PREFIXES_MAX &&
+        keyspace_at(d->prefixes, hash_bytes(d->seed, prefix) % PREFIXES_MAX, &row))
+        (void)keyspace_delete(d->prefixes, row.key);
+    uint64_t index = consul_prefix_index(machine, prefix);
+    remember_prefix(d, prefix, index);
+    return index;
 }

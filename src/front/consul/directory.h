@@ -11,7 +11,7 @@ struct directory;
 /* The seed must be unknown to clients. */
 struct directory *directory_new(struct mem *mem, uint64_t seed);
 void directory_free(struct directory *d);
-/* Takes note of CONSUL_TOPIC_INSTANCE and CONSUL_TOPIC_ALL. It does not read the state. */
+/* Must get every event of the service. It does not read the state. */
 void directory_note(struct directory *d, const struct consul_event *event);
 /* Indexes some of the noted changes. Returns whether more are left. Every lookup first indexes all
  * that are left, so it is never behind the state. */
@@ -86,5 +86,10 @@ bool directory_tags_next(struct directory_cursor *cursor, struct bytes *ret_tag)
 /* The names of all services in lower case, sorted. */
 struct directory_cursor directory_services(struct directory *d, const struct machine *machine);
 bool directory_services_next(struct directory_cursor *cursor, struct bytes *ret_name);
+
+/* consul_prefix_index, which reads every key under the prefix. For a few large prefixes, this
+ * remembers the result and follows their changes. */
+uint64_t directory_prefix_index(struct directory *d, const struct machine *machine,
+                                struct bytes prefix);
 
 #endif

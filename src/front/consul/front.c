@@ -165,7 +165,8 @@ static void on_change(void *owner, const struct consul_event *event)
 {
     struct consul_front *api = owner;
     directory_note(api->directory, event);
-    if (!heap_contains(&api->indexing.item))
+    bool marks = event->topic == CONSUL_TOPIC_INSTANCE || event->topic == CONSUL_TOPIC_ALL;
+    if (marks && !heap_contains(&api->indexing.item))
         timer_set(front_timers(api->front), &api->indexing, 1);
 }
 

@@ -2,6 +2,7 @@
  * include only what the user may read. */
 #include "front/consul/api.h"
 
+#include "front/consul/candidates.h"
 #include "front/consul/encode.h"
 #include "front/consul/selection.h"
 
@@ -24,13 +25,14 @@ static bool prepare_service(struct query *query)
 static unsigned get_service(struct query *query, struct json *out)
 {
     const struct machine *machine = query_machine(query);
-    struct consul_cursor cursor = consul_instances(machine, query->name);
     struct consul_node node;
     bool passing;
     (void)read_passing(query, &passing);
+    struct candidates cursor =
+        candidate_instances(query, query->tags, passing ? CONSUL_PASSING : CONSUL_CRITICAL);
     json_array_begin(out, NULL);
     for (struct consul_instance instance;
-         !out->failed && consul_instances_next(&cursor, &instance);) {
+         !out->failed && candidate_instances_next(&cursor, &instance);) {
         if (!selects_instance(query, &instance, &node) ||
             (passing && consul_instance_health(machine, &instance) != CONSUL_PASSING))
             continue;
@@ -51,11 +53,11 @@ static unsigned get_service(struct query *query, struct json *out)
 static unsigned get_service_checks(struct query *query, struct json *out)
 {
     const struct machine *machine = query_machine(query);
-    struct consul_cursor cursor = consul_instances(machine, query->name);
+    struct candidates cursor = candidate_instances(query, BYTES_EMPTY, CONSUL_CRITICAL);
     struct consul_node node;
     json_array_begin(out, NULL);
     for (struct consul_instance instance;
-         !out->failed && consul_instances_next(&cursor, &instance);) {
+         !out->failed && candidate_instances_next(&cursor, &instance);) {
         if (query_sees(query, CONSUL_RESOURCE_SERVICE, instance.name) &&
             selects_node(query, instance.node, &node))
             encode_checks(out, query, consul_instance_checks(machine, node.name, instance.id));
@@ -68,10 +70,10 @@ static unsigned get_service_checks(struct query *query, struct json *out)
 static unsigned encode_selected(struct query *query, struct bytes node_name, struct bytes state,
                                 struct json *out)
 {
-    struct consul_cursor cursor = consul_checks(query_machine(query), node_name);
+    struct candidates cursor = candidate_checks(query, node_name, state);
     struct consul_node node;
     json_array_begin(out, NULL);
-    for (struct consul_check check; !out->failed && consul_checks_next(&cursor, &check);) {
+    for (struct consul_check check; !out->failed && candidate_checks_next(&cursor, &check);) {
         if ((bytes_is(state, "any") || bytes_is(state, consul_health_names[check.status])) &&
             query_sees_check(query, &check) && selects_node(query, check.node, &node))
             encode_check(out, query, &check);

@@ -24,8 +24,9 @@ static bool admits(struct query *query)
 
 static uint64_t index_of(const struct query *query)
 {
-    return query->wait.prefix ? consul_prefix_index(query_machine(query), query->name)
-                              : consul_key_index(query_machine(query), query->name);
+    const struct machine *machine = query_machine(query);
+    return query->wait.prefix ? directory_prefix_index(query->api->directory, machine, query->name)
+                              : consul_key_index(machine, query->name);
 }
 
 /* The key up to the end of the first separator after the prefix. */
@@ -36,6 +37,15 @@ static struct bytes cut_at(struct bytes key, size_t prefix_size, struct bytes se
                                : memmem(key.data + prefix_size, key.size - prefix_size,
                                         separator.data, separator.size);
     return found == NULL ? key : bytes_of(key.data, (size_t)(found - key.data) + separator.size);
+}
+
+/* The entries under the prefix that follow all keys in the folder. */
+static struct consul_cursor skip_folder(const struct query *query, struct bytes folder)
+{
+    uint8_t last[CONSUL_KEY_MAX];
+    memset(last, UINT8_MAX, sizeof last);
+    (void)bytes_copy(last, folder);
+    return consul_entries_after(query_machine(query), query->name, bytes_of(last, sizeof last));
 }
 
 static unsigned get_prefix(struct query *query, struct json *out)
@@ -49,7 +59,10 @@ static unsigned get_prefix(struct query *query, struct json *out)
     json_array_begin(out, NULL);
     for (struct consul_entry entry; !out->failed && consul_entries_next(&cursor, &entry);) {
         struct bytes name = names ? cut_at(entry.key, query->name.size, separator) : entry.key;
-        if (bytes_equal(name, last) || !query_sees(query, CONSUL_RESOURCE_KEY, entry.key))
+        bool listed = bytes_equal(name, last);
+        if (listed)
+            cursor = skip_folder(query, name);
+        if (listed || !query_sees(query, CONSUL_RESOURCE_KEY, entry.key))
             continue;
         if (names)
             json_str(out, NULL, name);

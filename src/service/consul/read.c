@@ -217,6 +217,14 @@ struct consul_cursor consul_instances(const struct machine *machine, struct byte
     return rows_named(machine, ROW_BY_SERVICE, name);
 }
 
+struct consul_cursor consul_instances_on(const struct machine *machine, struct bytes name,
+                                         struct bytes node)
+{
+    struct row_key key;
+    (void)key_of_name(&key, ROW_BY_SERVICE, name);
+    return rows_with_prefix(machine, key_name(&key, node));
+}
+
 struct consul_cursor consul_node_instances(const struct machine *machine, struct bytes node)
 {
     struct row_key key;

@@ -77,6 +77,9 @@ bool consul_instance(const struct machine *machine, struct bytes node, struct by
                      struct consul_instance *ret_instance);
 /* Those of one service, or all if `name` is empty; ordered by service, node and ID. */
 struct consul_cursor consul_instances(const struct machine *machine, struct bytes name);
+/* Those of one service on one node, ordered by ID. */
+struct consul_cursor consul_instances_on(const struct machine *machine, struct bytes name,
+                                         struct bytes node);
 /* Those on one node, ordered by ID. */
 struct consul_cursor consul_node_instances(const struct machine *machine, struct bytes node);
 bool consul_instances_next(struct consul_cursor *cursor, struct consul_instance *ret_instance);

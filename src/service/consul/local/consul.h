@@ -31,8 +31,7 @@ struct consul_wait_counts consul_wait_counts(const struct replica *replica);
  * may only take note. After a snapshot it gets CONSUL_TOPIC_ALL. */
 void consul_observe(struct replica *replica,
                     void (*observer)(void *owner, const struct consul_event *event), void *owner);
-/* The same for a second observer, which gets only CONSUL_TOPIC_ALL and CONSUL_TOPIC_INSTANCE. The
- * latter goes to no other. */
+/* The same for a second observer. Only this one also gets CONSUL_TOPIC_INSTANCE. */
 void consul_observe_instances(struct replica *replica,
                               void (*observer)(void *owner, const struct consul_event *event),
                               void *owner);

@@ -50,11 +50,9 @@ static uint64_t deadline(const void *state)
 static void on_event(void *state, void *event)
 {
     struct consul_part *part = state;
-    enum consul_topic topic = ((const struct consul_event *)event)->topic;
-    if (part->instance_observer != NULL &&
-        (topic == CONSUL_TOPIC_INSTANCE || topic == CONSUL_TOPIC_ALL))
+    if (part->instance_observer != NULL)
         part->instance_observer(part->instance_observer_owner, event);
-    if (topic == CONSUL_TOPIC_INSTANCE)
+    if (((const struct consul_event *)event)->topic == CONSUL_TOPIC_INSTANCE)
         return;
     waiters_on_event(part, event);
     if (part->observer != NULL)
