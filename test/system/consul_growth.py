@@ -26,7 +26,7 @@ READS = ["kv/big/0/0", "kv/missing", "kv/small/?recurse", "kv/?keys&separator=/"
          "catalog/node-services/small", "catalog/nodes?node-meta=rack:rare", "health/service/web?passing",
          "health/service/web?tag=rare", "health/service/web?node-meta=rack:rare", "health/checks/consul", "health/node/small",
          "health/state/passing", "agent/self", "agent/members", "agent/service/own", "agent/health/service/id/own",
-         "agent/health/service/name/own", "status/leader", "status/peers", "operator/raft/configuration"]
+         "agent/health/service/name/own", "agent/service/unknown", "status/leader", "status/peers", "operator/raft/configuration"]
 QUESTIONS = [("web.service.consul", "A", 1), ("web.service.consul", "AAAA", 28), ("web.service.consul", "SRV", 33),
              ("rare.web.service.consul", "A", 1), ("none.web.service.consul", "A", 1), ("small.node.consul", "A", 1),
              ("1.0.9.192.in-addr.arpa", "PTR", 12), ("9.9.9.192.in-addr.arpa", "PTR", 12), ("consul", "NS", 2)]
@@ -136,6 +136,7 @@ class Store:
                                                           put("catalog/deregister", {"Node": node, "ServiceID": "added"})),
             "agent register, deregister": lambda: (put("agent/service/register", {"Name": "web", "ID": "mine"}),
                                                    put("agent/service/deregister/mine")),
+            "agent deregister of an unknown ID": lambda: put("agent/service/deregister/unknown"),
             "check pass, fail": lambda: [put(f"agent/check/{verb}/service:own") for verb in ("pass", "fail")],
             "service maintenance": lambda: [put(f"agent/service/maintenance/own?enable={on}") for on in ("true", "false")]}
 

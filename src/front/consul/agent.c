@@ -98,7 +98,7 @@ static void remove_unless_elsewhere(struct call *call)
         strstr(query->endpoint->path, "check") != NULL ? ID_OF_CHECK : ID_OF_SERVICE;
     if (!call_read_holds(call) || !call_require_store(call) || !query_identify(query))
         return;
-    if (id_may_be_elsewhere(query, kind, query->name))
+    if (id_is_elsewhere(query, kind, query->name))
         (void)query_fail_unknown(query, ERROR_404,
                                  kind == ID_OF_CHECK
                                      ? "Unknown check ID %q on this client's node"

@@ -82,7 +82,7 @@ static void encode_whole_service(struct query *query, struct bytes name, struct 
 static unsigned get_services(struct query *query, struct json *out)
 {
     struct directory_cursor names = directory_services(query->api->directory, query_machine(query));
-    bool whole = query->node_meta.size == 0 && !query_has(query, "filter");
+    bool whole = query->node_meta.size == 0 && query->filter == NULL;
     json_object_begin(out, NULL);
     for (struct bytes name; !out->failed && directory_services_next(&names, &name);) {
         struct consul_cursor cursor = consul_instances(query_machine(query), name);

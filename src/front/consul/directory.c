@@ -17,6 +17,7 @@
 enum entry_type {
     ENTRY_ADDRESS = 'a', /* IP address, service (empty for a node), node, ID */
     ENTRY_CHECK = 'c',   /* status, node, ID */
+    ENTRY_ID = 'i',      /* hash of the ID of an instance or check, node */
     ENTRY_META = 'k',    /* hash of a pair of metadata, node */
     ENTRY_MATCH =
         'm', /* hash of service and tag, group (health and kind of address), serial number */
@@ -132,6 +133,13 @@ static void add_address(struct directory *d, struct bytes address, struct bytes 
     add_entry(d);
 }
 
+static void add_id(struct directory *d, struct bytes node, struct bytes id)
+{
+    begin_hashed_key(d, ENTRY_ID, id, BYTES_EMPTY);
+    append_name(d, node);
+    add_entry(d);
+}
+
 static enum address_kind kind_of(struct bytes address)
 {
     struct consul_ip ip;
@@ -162,6 +170,7 @@ static void add_instance(struct directory *d, const struct machine *machine,
     unsigned group = (unsigned)consul_instance_health(machine, instance) * ADDRESS_KINDS +
                      kind_of(instance->address.size > 0 ? instance->address : node->address);
     add_address(d, instance->address, instance->name, node->name, instance->id);
+    add_id(d, node->name, instance->id);
     begin_key(d, ENTRY_SERVICE);
     append_name(d, instance->name);
     add_entry(d);
@@ -211,6 +220,7 @@ static void index_owner(struct directory *d, const struct machine *machine, stru
         buffer_u8(&d->key, (uint8_t)check.status);
         append_record(d, name, check.id);
         add_entry(d);
+        add_id(d, name, check.id);
     }
     if (d->added.size > 0)
         keyspace_put(d->owners, owner, buffer_bytes(&d->added));
@@ -375,6 +385,14 @@ struct directory_cursor directory_nodes(struct directory *d, const struct machin
 {
     catch_up(d, machine);
     begin_hashed_key(d, ENTRY_META, key, value);
+    return entries_under(d, machine);
+}
+
+struct directory_cursor directory_nodes_with_id(struct directory *d, const struct machine *machine,
+                                                struct bytes id)
+{
+    catch_up(d, machine);
+    begin_hashed_key(d, ENTRY_ID, id, BYTES_EMPTY);
     return entries_under(d, machine);
 }
 

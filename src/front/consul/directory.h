@@ -74,6 +74,9 @@ bool directory_residents_next(struct directory_cursor *cursor, struct bytes *ret
 /* The nodes whose metadata has this pair, ignoring case; by their names in lower case. */
 struct directory_cursor directory_nodes(struct directory *d, const struct machine *machine,
                                         struct bytes key, struct bytes value);
+/* The same for the nodes that have an instance or a check with this ID. */
+struct directory_cursor directory_nodes_with_id(struct directory *d, const struct machine *machine,
+                                                struct bytes id);
 bool directory_nodes_next(struct directory_cursor *cursor, struct bytes *ret_name);
 /* The checks with this status, ordered by node and ID. There are `end - rank` of them. */
 struct directory_cursor directory_checks(struct directory *d, const struct machine *machine,

@@ -24,31 +24,26 @@ static bool sees_id(const struct query *query, struct bytes node, enum id_kind k
            query_sees(query, CONSUL_RESOURCE_SERVICE, instance.name);
 }
 
-static bool is_searchable(const struct query *query)
-{
-    return consul_totals(query_machine(query)).nodes <= ELSEWHERE_NODES_MAX;
-}
-
 /* Synod maintains the records of members, and every node's `serfHealth`. */
 static bool find_owner(const struct query *query, enum id_kind kind, struct bytes id,
                        struct consul_node *ret_node)
 {
-    if ((kind == ID_OF_CHECK && bytes_is(id, CONSUL_NODE_CHECK)) || !is_searchable(query) ||
-        caller_has_id(query, kind, id))
+    if ((kind == ID_OF_CHECK && bytes_is(id, CONSUL_NODE_CHECK)) || caller_has_id(query, kind, id))
         return false;
-    struct consul_cursor cursor = consul_nodes(query_machine(query));
-    while (consul_nodes_next(&cursor, ret_node)) {
-        if (ret_node->member == 0 && sees_id(query, ret_node->name, kind, id))
+    const struct machine *machine = query_machine(query);
+    struct directory_cursor nodes = directory_nodes_with_id(query->api->directory, machine, id);
+    for (struct bytes name; directory_nodes_next(&nodes, &name);) {
+        if (consul_node(machine, name, ret_node) && ret_node->member == 0 &&
+            sees_id(query, name, kind, id))
             return true;
     }
     return false;
 }
 
-bool id_may_be_elsewhere(const struct query *query, enum id_kind kind, struct bytes id)
+bool id_is_elsewhere(const struct query *query, enum id_kind kind, struct bytes id)
 {
     struct consul_node owner;
-    return is_searchable(query) ? find_owner(query, kind, id, &owner)
-                                : !caller_has_id(query, kind, id);
+    return find_owner(query, kind, id, &owner);
 }
 
 bool query_fail_unknown(struct query *query, enum grpc_code code, const char *format,

@@ -4,18 +4,14 @@
 
 #include "front/consul/api.h"
 
-/* No index leads from an ID to its nodes, so the search costs one lookup per node. It is skipped in
- * a catalog with more nodes than this. */
-#define ELSEWHERE_NODES_MAX 10000u
-
 enum id_kind {
     ID_OF_SERVICE,
     ID_OF_CHECK,
 };
 
-/* Does the caller's node lack the ID, while another node has it or the search was skipped? Records
- * that the user may not read do not count. */
-bool id_may_be_elsewhere(const struct query *query, enum id_kind kind, struct bytes id);
+/* Does the caller's node lack the ID, while another node has it? Records that the user may not read
+ * do not count. */
+bool id_is_elsewhere(const struct query *query, enum id_kind kind, struct bytes id);
 /* Like query_fail_with. If another node has the ID, the text also gives the cause and a remedy. */
 bool query_fail_unknown(struct query *query, enum grpc_code code, const char *format,
                         enum id_kind kind, struct bytes id);
