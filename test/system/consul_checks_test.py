@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Consul's health checks: HTTP, HTTPS, TCP and TTL; confirmation by a second member; and the guard.
+"""Consul's health checks: HTTP, HTTPS, TCP, gRPC and TTL; confirmation by a second member; and the guard.
 
 Every target is a mock that this test starts. The guard and bad links are tested only with addresses in network
 namespaces that the test creates, which have no route to anywhere else. Without namespaces that part is skipped.
@@ -10,6 +10,7 @@ import http.client
 import http.server
 import json
 import os
+import pathlib
 import re
 import resource
 import shutil
@@ -22,6 +23,7 @@ import time
 import cluster
 import consul_cluster
 import etcd_api
+import grpc
 
 CALLER, OTHER, LISTED = "10.77.0.1", "10.77.0.2", "10.78.0.1"
 RAW = {"/chunked": b"HTTP/1.1 103 Early Hints\r\n\r\nHTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n"
@@ -193,6 +195,45 @@ def outcomes(check, client, mock, secure, closed):
         client.put(f"agent/service/deregister/{name}")
 
 
+def grpc_server(run, statuses):
+    """Returns the server, and its plain and TLS addresses. `statuses` maps a service's name to its serving status."""
+    def answer(request, context):
+        if request[2:].decode() not in statuses:
+            context.abort(grpc.StatusCode.NOT_FOUND, "unknown service")
+        return bytes([8, statuses[request[2:].decode()]])
+    server = grpc.server(concurrent.futures.ThreadPoolExecutor(2), [grpc.method_handlers_generic_handler(
+        "grpc.health.v1.Health", {"Check": grpc.unary_unary_rpc_method_handler(answer)})])
+    plain, secure = (f"127.0.0.1:{port}" for port in run.take_ports(2))
+    pair = tuple(pathlib.Path(run.folder, name).read_bytes() for name in ("mock.key", "mock.crt"))
+    server.add_insecure_port(plain)
+    server.add_secure_port(secure, grpc.ssl_server_credentials([pair]))
+    server.start()
+    return server, plain, secure
+
+
+def grpc_outcomes(check, run, client, closed):
+    statuses = {"": 1, "a/b": 1, "down": 2}
+    server, plain, secure = grpc_server(run, statuses)
+    tls = {"GRPC": secure, "GRPCUseTLS": True}
+    cases = {"whole": ({"GRPC": plain}, "passing", f"gRPC check {plain}: success"),
+             "named": ({"GRPC": f"{plain}/a/b", "FailuresBeforeCritical": 2}, "passing", "success"),
+             "down": ({"GRPC": f"{plain}/down", "Status": "passing"}, "critical", "NOT_SERVING"),
+             "unknown": ({"GRPC": f"{plain}/none"}, "critical", "code = 5 desc = unknown service"),
+             "closed": ({"GRPC": closed}, "critical", "connection refused"),
+             "tls-named": ({**tls, "TLSServerName": "mock.test"}, "passing", "success"),
+             "tls-wrong-name": (tls, "critical", "certificate verification failed"),
+             "tls-unverified": ({**tls, "TLSSkipVerify": True}, "passing", "success")}
+    for name, (definition, _, _) in cases.items():
+        must_register(client, f"grpc-{name}", **definition)
+    check.equal("gRPC targets get their status and output",
+                {reaches(client, f"grpc-{name}", status, output)["Type"] for name, (_, status, output) in cases.items()}, {"grpc"})
+    statuses["a/b"] = 2
+    check("a gRPC check notices a failure", reaches(client, "grpc-named", "critical", "NOT_SERVING"))
+    for name in cases:
+        client.put(f"agent/service/deregister/grpc-{name}")
+    server.stop(0)
+
+
 def transition(client, name, fail):
     """Returns what a blocked query and a session tied to the check see after it has failed."""
     reaches(client, name, "passing")
@@ -289,7 +330,8 @@ def on_loopback(run, check, tls):
     client, mock, secure = made.members[0].http, Mock(run), Mock(run, tls=tls)
     closed = f"127.0.0.1:{run.take_ports(1)[0]}"
     cluster.side_by_side([lambda: outcomes(check, client, mock, secure, closed), lambda: transitions(check, client, mock),
-                          lambda: ttl(check, client), lambda: thresholds(check, client, mock), lambda: crowded(check, run)])
+                          lambda: ttl(check, client), lambda: thresholds(check, client, mock), lambda: crowded(check, run),
+                          lambda: grpc_outcomes(check, run, client, closed)])
     count = 40
     for i in range(count):
         must_register(client, f"many-{i}", HTTP=f"{mock.url}/many")
@@ -356,6 +398,7 @@ def guard(check, made, own, other, listed):
     client = made.members[0].http
     for what, definition, remedy in [("another address", {"HTTP": other.url}, "--consul-check-networks"),
                                      ("another address by TCP", {"TCP": other.address}, "--consul-check-networks"),
+                                     ("another address by gRPC", {"GRPC": other.address}, "--consul-check-networks"),
                                      ("its IPv6 form", {"TCP": f"[::ffff:{OTHER}]:{other.port}"}, "--consul-check-networks"),
                                      ("loopback from afar", {"TCP": f"127.0.0.1:{own.port}"}, "TTL check"),
                                      ("localhost from afar", {"HTTP": f"http://localhost:{own.port}"}, "TTL check")]:
@@ -370,6 +413,7 @@ def guard(check, made, own, other, listed):
              "a listed network": ({"HTTP": listed.url}, "passing", "200 OK"),
              "a name of another address": ({"HTTP": f"http://other.test:{other.port}"}, "critical", f"may not connect to {OTHER}"),
              "another address as a number": ({"TCP": f"{number}:{other.port}"}, "critical", f"may not connect to {OTHER}"),
+             "such a name by gRPC": ({"GRPC": f"other.test:{other.port}"}, "critical", f"may not connect to {OTHER}"),
              "a name of both": ({"TCP": f"mixed.test:{other.port}"}, "critical", "connection refused"),
              "a name of loopback": ({"TCP": f"loop.test:{own.port}"}, "critical", "cannot connect to 127.0.0.1"),
              "a redirect": ({"HTTP": f"{own.url}/moved"}, "critical", f"redirected to {other.address}: a check may not connect"),

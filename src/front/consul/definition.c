@@ -195,11 +195,12 @@ static bool target_allowed(struct query *query, struct consul_check *check)
     struct text why = text_of(storage, sizeof storage);
     const char *problem = consul_target_parse(definition, &target);
     if (problem != NULL)
-        return query_fail_with(query, ERROR_400,
-                               definition->type == CONSUL_CHECK_HTTP
-                                   ? "Invalid check: bad URL in HTTP: %s"
-                                   : "Invalid check: bad HOST:PORT in TCP: %s",
-                               bytes_text(problem));
+        return query_fail_with(
+            query, ERROR_400,
+            definition->type == CONSUL_CHECK_HTTP ? "Invalid check: bad URL in HTTP: %s"
+            : consul_is_grpc(definition)          ? "Invalid check: bad HOST:PORT in GRPC: %s"
+                                                  : "Invalid check: bad HOST:PORT in TCP: %s",
+            bytes_text(problem));
     if (!request_valid(definition))
         return query_fail(query, ERROR_400, "Invalid check: Method or Header is not valid in HTTP");
     const char *host = target.address.host;
@@ -215,25 +216,51 @@ static bool target_allowed(struct query *query, struct consul_check *check)
 
 static bool type_supported(struct decoder *d, json_t *object)
 {
-    static const char *const fields[] = {
-        "Args", "ScriptArgs", "Script", "DockerContainerID", "AliasNode", "AliasService",
-        "GRPC", "H2PING",     "UDP",    "OSService",         "TCPUseTLS"};
+    static const char *const fields[] = {"Args",      "ScriptArgs",   "Script", "DockerContainerID",
+                                         "AliasNode", "AliasService", "H2PING", "UDP",
+                                         "OSService", "TCPUseTLS"};
     for (size_t i = 0; i < COUNT_OF(fields); i++) {
         if (!is_empty(decode_find(object, fields[i])))
-            return query_fail_with(d->query, ERROR_501,
-                                   "Synod does not implement checks with %s. Use a TTL, HTTP or "
-                                   "TCP check.",
-                                   bytes_text(fields[i]));
+            return query_fail_with(
+                d->query, ERROR_501,
+                "Synod does not implement checks with %s. Use a TTL, HTTP, TCP or gRPC check.",
+                bytes_text(fields[i]));
     }
     return true;
+}
+
+/* target.h explains how a gRPC check is stored. */
+static void store_as_grpc(struct decoder *d, json_t *object, struct bytes address,
+                          struct consul_definition *definition)
+{
+    struct bytes scheme = bytes_text(decode_bool(d, object, "GRPCUseTLS") ? "grpcs://" : "grpc://");
+    size_t size = scheme.size + address.size;
+    struct writer w = writer_of(arena_alloc(query_arena(d->query), size), size);
+    write_bytes(&w, scheme);
+    write_bytes(&w, address);
+    definition->target = writer_bytes(&w);
+    definition->failures |= CONSUL_GRPC_FAILURES_OFFSET;
+}
+
+/* A gRPC check must not inherit an empty output from a check that it replaces (target.h). */
+static void give_first_output(const struct query *query, const struct consul_node *caller,
+                              struct consul_check *check)
+{
+    struct consul_check old;
+    check->output = bytes_text(CONSUL_GRPC_FIRST_OUTPUT);
+    if (consul_check(query_machine(query), caller->name, check->id, &old) && old.output.size == 0) {
+        check->status = old.status;
+        check->keeps_status = false;
+    }
 }
 
 static void decode_probe(struct decoder *d, json_t *object, struct consul_definition *definition)
 {
     struct bytes url = decode_string(d, object, "HTTP");
     struct bytes address = decode_string(d, object, "TCP");
+    struct bytes grpc = decode_string(d, object, "GRPC");
     uint64_t timeout_ms = decode_ms(d, object, "Timeout");
-    if (url.size == 0 && address.size == 0)
+    if (url.size == 0 && address.size == 0 && grpc.size == 0)
         return;
     definition->type = url.size > 0 ? CONSUL_CHECK_HTTP : CONSUL_CHECK_TCP;
     definition->target = url.size > 0 ? url : address;
@@ -245,6 +272,8 @@ static void decode_probe(struct decoder *d, json_t *object, struct consul_defini
     definition->body = decode_string(d, object, "Body");
     definition->server_name = decode_string(d, object, "TLSServerName");
     definition->skip_verify = decode_bool(d, object, "TLSSkipVerify");
+    if (definition->target.size == 0)
+        store_as_grpc(d, object, grpc, definition);
 }
 
 bool decode_check(struct decoder *d, json_t *object, const struct consul_node *caller,
@@ -281,5 +310,7 @@ bool decode_check(struct decoder *d, json_t *object, const struct consul_node *c
                           strstr(query->endpoint->path, "check") != NULL
                               ? "Bad check status"
                               : "Status for checks must 'passing', 'warning', 'critical'");
+    if (consul_is_grpc(definition))
+        give_first_output(query, caller, check);
     return !probed || target_allowed(query, check);
 }

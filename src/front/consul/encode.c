@@ -228,7 +228,7 @@ static const char *type_name(const struct consul_check *check)
     if (bytes_is(check->id, CONSUL_NODE_MAINTENANCE) ||
         bytes_begin(check->id, bytes_text(CONSUL_SERVICE_MAINTENANCE)))
         return "maintenance";
-    return names[check->definition.type];
+    return consul_is_grpc(&check->definition) ? "grpc" : names[check->definition.type];
 }
 
 /* The definition is not shown, as in Consul. Its URL and headers may have secrets. */

@@ -150,6 +150,14 @@ static const char *parse_authority(struct bytes text, struct net_address *addres
                                                                       : "the host name is too long";
 }
 
+bool consul_is_grpc(const struct consul_definition *definition)
+{
+    return definition->type == CONSUL_CHECK_TCP &&
+           definition->failures >= CONSUL_GRPC_FAILURES_OFFSET &&
+           (bytes_begin(definition->target, bytes_text("grpc://")) ||
+            bytes_begin(definition->target, bytes_text("grpcs://")));
+}
+
 const char *consul_target_parse(const struct consul_definition *definition,
                                 struct consul_target *ret_target)
 {
@@ -159,7 +167,11 @@ const char *consul_target_parse(const struct consul_definition *definition,
         if (rest.data[i] < ' ' || rest.data[i] == 0x7f)
             return "it has a control character";
     }
-    if (definition->type == CONSUL_CHECK_HTTP) {
+    if (consul_is_grpc(definition)) {
+        ret_target->address.tls = bytes_is(bytes_cut(&rest, ':'), "grpcs");
+        ret_target->path = bytes_from(rest, strlen("//"));
+        ret_target->authority = bytes_cut(&ret_target->path, '/');
+    } else if (definition->type == CONSUL_CHECK_HTTP) {
         struct bytes scheme = bytes_cut(&rest, ':');
         bool tls = consul_same_name(scheme, bytes_text("https"));
         if (!(tls || consul_same_name(scheme, bytes_text("http"))) ||

@@ -50,15 +50,26 @@ bool consul_guard_allows(const struct consul_guard *guard,
 void consul_guard_explain(const struct consul_definition *definition, const char *host,
                           struct text *text);
 
+/* A gRPC check is stored as a TCP check with the target grpc[s]://HOST:PORT[/SERVICE], so that the
+ * format of checks stays the same. A member without gRPC checks cannot parse that target, so its
+ * probes fail without a connection. It reports a failure of its own only if the check has no output
+ * or the threshold is reached. So the check starts with an output, and `failures` has an offset. */
+#define CONSUL_GRPC_FAILURES_OFFSET (UINT32_C(1) << 31)
+#define CONSUL_GRPC_FIRST_OUTPUT "The gRPC check has not run yet"
+/* Begins the output of a real probe, which replaces any other output at once. */
+#define CONSUL_GRPC_LABEL "gRPC check "
+
+bool consul_is_grpc(const struct consul_definition *definition);
+
 /* Borrows from the definition. */
 struct consul_target {
     struct net_address address; /* host, port and TLS */
     struct bytes authority;     /* HOST[:PORT] as it was written, for the Host header */
     struct bytes credentials;   /* USER:PASSWORD, still percent-encoded; or empty */
-    struct bytes path;          /* with the query; may be empty, or begin with the question mark */
+    struct bytes path; /* with the query; may be empty, or begin with "?". gRPC: the service. */
 };
 
-/* Parses the target of an HTTP or TCP check. Returns NULL, or what is wrong with it. */
+/* Parses the target of an HTTP, TCP or gRPC check. Returns NULL, or what is wrong with it. */
 const char *consul_target_parse(const struct consul_definition *definition,
                                 struct consul_target *ret_target);
 

@@ -77,14 +77,16 @@ static void on_lost(struct net_stream *stream, int error)
 static void on_connected(struct net_stream *stream)
 {
     struct http_client *client = client_of(stream);
-    if (client->request.size == 0) {
+    if (client->request.size == 0 && client->on_input == NULL) {
         finish(client, HTTP_OUTCOME_OK);
         return;
     }
     uv_buf_t request = net_vector(client->request.data, client->request.size);
     net_stream_tune(stream, KEEPALIVE_S);
     int error = net_stream_read(stream, true);
-    if (error == 0)
+    if (error == 0 && client->on_input != NULL)
+        client->on_input(client, BYTES_EMPTY);
+    else if (error == 0)
         error = net_stream_write(stream, &request, 1, true);
     if (error < 0)
         on_lost(stream, error);
@@ -100,6 +102,8 @@ static void on_read(struct net_stream *stream, struct bytes bytes)
     struct http_client *client = client_of(stream);
     if (!client->busy)
         net_stream_close(stream); /* these bytes answer no request */
+    else if (client->on_input != NULL)
+        client->on_input(client, bytes);
     else if (http_reply_feed(&client->reply, bytes))
         finish(client, client->reply.outcome);
 }

@@ -32,6 +32,9 @@ struct http_client {
     void (*on_attempt)(struct http_client *client); /* it is about to connect to an address */
     void (*on_done)(struct http_client *client);    /* `reply.outcome` is set */
     void (*on_closed)(struct http_client *client);  /* `open` is false; it may be released */
+    /* Set for another protocol, instead of a request. It gets no bytes when the connection is
+     * ready, and then all input. The owner writes to `stream`. `on_done` reports only failures. */
+    void (*on_input)(struct http_client *client, struct bytes input);
 
     /* The result, valid until the next request. */
     struct http_reply reply;

@@ -198,11 +198,32 @@ static void locations_are_resolved(void **state)
     }
 }
 
+/* A member without gRPC checks sees a TCP check, and takes `failures` as it is stored. */
+static void grpc_checks_are_inert_as_tcp_checks(void **state)
+{
+    struct consul_check check = {.output = bytes_text(CONSUL_GRPC_LABEL "h:1/a/b: success"),
+                                 .definition = {.type = CONSUL_CHECK_TCP,
+                                                .target = bytes_text("grpcs://h:1/a/b"),
+                                                .failures = CONSUL_GRPC_FAILURES_OFFSET + 2}};
+    struct consul_command report = {.member = SELF, .status = CONSUL_CRITICAL};
+    struct probe_history history = {.streak = 1, .failing = true};
+    struct consul_target target;
+    (void)state;
+    assert_null(consul_target_parse(&check.definition, &target));
+    assert_true(target.address.tls && target.address.port == 1 && bytes_is(target.path, "a/b"));
+    assert_false(probe_worth_reporting(&check, PROBE_ROLE_FIRST, &history, &report, 0));
+    history.streak = 2;
+    assert_true(probe_worth_reporting(&check, PROBE_ROLE_FIRST, &history, &report, 0));
+    check.definition.failures = 0;
+    assert_non_null(consul_target_parse(&check.definition, &target));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(requests_follow_the_definition),
         cmocka_unit_test(locations_are_resolved),
+        cmocka_unit_test(grpc_checks_are_inert_as_tcp_checks),
         cmocka_unit_test(malformed_targets_are_refused),
         cmocka_unit_test(the_guard_allows_the_origin_and_listed_networks),
         cmocka_unit_test(roles_follow_the_state),

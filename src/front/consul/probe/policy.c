@@ -3,6 +3,8 @@
  * replicated half of that protocol is check_apply_probe. */
 #include "front/consul/probe/policy.h"
 
+#include "front/consul/target.h"
+
 enum probe_role probe_role(const struct consul_check *check, struct consul_probers probers,
                            uint64_t self)
 {
@@ -10,6 +12,11 @@ enum probe_role probe_role(const struct consul_check *check, struct consul_probe
         return probers.second == 0 ? PROBE_ROLE_ONLY : PROBE_ROLE_FIRST;
     bool in_doubt = check->status == CONSUL_CRITICAL || check->suspect != 0;
     return probers.second == self && in_doubt ? PROBE_ROLE_SECOND : PROBE_ROLE_NONE;
+}
+
+bool probe_is_first(const struct consul_check *check)
+{
+    return check->output.size == 0 || bytes_is(check->output, CONSUL_GRPC_FIRST_OUTPUT);
 }
 
 bool probe_is_requested(const struct consul_check *check, uint64_t self)
@@ -30,9 +37,10 @@ bool probe_worth_reporting(const struct consul_check *check, enum probe_role rol
 {
     const struct consul_definition *definition = &check->definition;
     bool critical = check->status == CONSUL_CRITICAL;
-    bool settled =
-        check->output.size == 0 || /* the first result of a new check */
-        history->streak >= (history->failing ? definition->failures : definition->successes);
+    uint32_t failures =
+        definition->failures - (consul_is_grpc(definition) ? CONSUL_GRPC_FAILURES_OFFSET : 0);
+    bool settled = probe_is_first(check) ||
+                   history->streak >= (history->failing ? failures : definition->successes);
     if (role == PROBE_ROLE_NONE)
         return false;
     if (history->failing && !critical)
@@ -42,6 +50,8 @@ bool probe_worth_reporting(const struct consul_check *check, enum probe_role rol
         return settled;
     if (report->status != check->status || check->suspect != 0)
         return true;
+    if (consul_is_grpc(definition) && !bytes_begin(check->output, bytes_text(CONSUL_GRPC_LABEL)))
+        return bytes_begin(report->output, bytes_text(CONSUL_GRPC_LABEL));
     /* Only the first prober updates the output, or the two would take turns. */
     return role != PROBE_ROLE_SECOND && !bytes_equal(report->output, check->output) &&
            (check->output.size == 0 || now_ms >= history->output_ms);

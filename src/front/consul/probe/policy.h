@@ -9,7 +9,7 @@
 
 enum probe_role {
     PROBE_ROLE_NONE,
-    PROBE_ROLE_SECOND, /* only while the check is critical or suspected */
+    PROBE_ROLE_SECOND, /* only while the check is critical or suspected; for gRPC, always */
     PROBE_ROLE_FIRST,
     PROBE_ROLE_ONLY, /* the first, and there is no second */
 };
@@ -23,6 +23,8 @@ struct probe_history {
 
 enum probe_role probe_role(const struct consul_check *check, struct consul_probers probers,
                            uint64_t self);
+/* Is it still without a result? */
+bool probe_is_first(const struct consul_check *check);
 /* Has another member reported a failure that awaits confirmation? */
 bool probe_is_requested(const struct consul_check *check, uint64_t self);
 void probe_history_add(struct probe_history *history, enum consul_health status);

@@ -1,10 +1,11 @@
-/* Runs one probe of an HTTP or TCP check: resolves the target, applies the address guard, and lets
- * the HTTP client (net/http/client.h) connect within the check's timeout. A redirect repeats these
- * steps.
+/* Runs one probe of an HTTP, TCP or gRPC check: resolves the target, applies the address guard, and
+ * lets the HTTP client (net/http/client.h) connect within the check's timeout. A redirect repeats
+ * these steps.
  *
  * Invariant: the client connects only to `client.addresses`, and only `admit` adds to those. */
 #include "front/consul/probe/probe.h"
 
+#include "front/consul/probe/grpc_health.h"
 #include "front/consul/probe/lookup.h"
 #include "front/consul/probe/redirect.h"
 #include "front/consul/probe/request.h"
@@ -27,6 +28,7 @@ struct probe {
 
     struct lookup *lookup; /* NULL: none is running */
     struct http_client client;
+    struct grpc_health *grpc; /* NULL: it is no gRPC check */
 
     struct timer timer;
     uint64_t timer_ms; /* by uv_now, like the next */
@@ -68,6 +70,7 @@ static void finish(struct probe *probe)
     struct mem *mem = probe->context->net.mem;
     timer_clear(probe->context->timers, &probe->timer);
     http_client_release(&probe->client);
+    grpc_health_free(probe->grpc);
     buffer_release(&probe->stored);
     buffer_release(&probe->url);
     deliver(probe);
@@ -176,10 +179,34 @@ static void on_done(struct http_client *client)
     }
 }
 
+static void on_grpc_input(struct http_client *client, struct bytes input)
+{
+    struct probe *probe = container_of(client, struct probe, client);
+    struct buffer out;
+    if (input.size > 0 && grpc_health_feed(probe->grpc, input)) {
+        decide(probe, grpc_health_result(probe->grpc, outcome(probe)));
+        return;
+    }
+    if (client->stream.writing)
+        return; /* only acknowledgements can be due, and they may wait for the next input */
+    buffer_init(&out, probe->context->net.mem, PROBE_FIELDS_MAX);
+    grpc_health_output(probe->grpc, &out);
+    uv_buf_t vector = net_vector(out.data, out.size);
+    int error = out.size > 0 ? net_stream_write(&client->stream, &vector, 1, true) : 0;
+    buffer_release(&out);
+    if (error < 0)
+        http_client_abort(client, error);
+}
+
+static struct net_tls **tls_of(const struct probe *probe)
+{
+    return &probe->context->tls[probe->grpc != NULL][probe->definition.skip_verify];
+}
+
 /* If the guard allowed no address, its explanation is the output. */
 static void connect_admitted(struct probe *probe)
 {
-    probe->client.tls = probe->context->tls[probe->definition.skip_verify];
+    probe->client.tls = *tls_of(probe);
     if (probe->client.addresses_count > 0)
         http_client_send(&probe->client);
     else
@@ -282,13 +309,13 @@ static const char *use_server_name(struct probe *probe, struct bytes name)
     return valid ? NULL : "TLSServerName is not a valid host name";
 }
 
-static bool open_tls(struct probe_context *context, bool skip_verify)
+static bool open_tls(const struct probe *probe)
 {
     char storage[256];
     struct text error = text_of(storage, sizeof storage);
-    return context->tls[skip_verify] != NULL ||
-           net_tls_open(&(struct net_tls_config){.trusts_all = skip_verify}, &error,
-                        &context->tls[skip_verify]) == STATUS_OK;
+    const struct net_tls_config config = {.trusts_all = probe->definition.skip_verify,
+                                          .http2 = probe->grpc != NULL};
+    return *tls_of(probe) != NULL || net_tls_open(&config, &error, tls_of(probe)) == STATUS_OK;
 }
 
 static void write_prefix(struct probe *probe, const struct consul_target *target)
@@ -323,6 +350,10 @@ static const char *prepare(struct probe *probe)
     buffer_init(&fields, probe->context->net.mem, PROBE_FIELDS_MAX);
     if (definition->type == CONSUL_CHECK_HTTP)
         request = probe_request(definition, &target, &fields);
+    if (consul_is_grpc(definition)) {
+        probe->grpc = grpc_health_new(probe->context->net.mem, &target);
+        probe->client.on_input = on_grpc_input;
+    }
     http_client_set_request(&probe->client, &request);
     problem = fields.failed ? "the request is too large"
                             : use_server_name(probe, definition->server_name);
@@ -335,8 +366,7 @@ static void start_request(struct probe *probe)
     const char *problem = prepare(probe);
     if (problem != NULL) {
         fail(probe, problem);
-    } else if (probe->client.address.tls &&
-               !open_tls(probe->context, probe->definition.skip_verify)) {
+    } else if (probe->client.address.tls && !open_tls(probe)) {
         decide_nothing(probe);
     } else {
         uv_update_time(probe->context->net.loop); /* the time spent so far is not the target's */
@@ -399,7 +429,9 @@ void probe_cancel(struct probe *probe, bool stopping)
 
 void probe_context_release(struct probe_context *context)
 {
-    net_tls_close(context->tls[false]);
-    net_tls_close(context->tls[true]);
+    for (size_t i = 0; i < COUNT_OF(context->tls); i++) {
+        net_tls_close(context->tls[i][false]);
+        net_tls_close(context->tls[i][true]);
+    }
     net_loop_release(&context->net);
 }

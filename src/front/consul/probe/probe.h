@@ -1,4 +1,4 @@
-/* One probe of an HTTP or TCP check: lookup, guard, connection, request and response. */
+/* One probe of an HTTP, TCP or gRPC check: lookup, guard, connection, request and response. */
 #ifndef SYNOD_FRONT_CONSUL_PROBE_PROBE_H
 #define SYNOD_FRONT_CONSUL_PROBE_PROBE_H
 
@@ -12,7 +12,7 @@ struct probe_context {
     struct net_loop net;
     struct timers *timers;
     const struct consul_guard *guard;
-    struct net_tls *tls[2]; /* by `skip_verify`; opened on first use */
+    struct net_tls *tls[2][2]; /* by HTTP/2 and `skip_verify`; opened on first use */
     char input[16 * 1024];
 };
 

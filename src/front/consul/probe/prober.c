@@ -223,7 +223,14 @@ static enum probe_role load(const struct task *task, struct consul_check *ret_ch
     if (!consul_check(machine, task->node, task->id, ret_check) ||
         ret_check->definition.type < CONSUL_CHECK_HTTP)
         return PROBE_ROLE_NONE;
-    return probe_role(ret_check, consul_probers(machine, ret_check), task->prober->self);
+    const struct consul_definition *definition = &ret_check->definition;
+    struct bytes address = bytes_text(task->prober->context.guard->member_address);
+    enum probe_role role =
+        probe_role(ret_check, consul_probers(machine, ret_check), task->prober->self);
+    /* The assigned members may run a release without gRPC checks, so all others probe too. */
+    bool helps = role == PROBE_ROLE_NONE && consul_is_grpc(definition) &&
+                 (!definition->pinned || consul_at_origin(definition, address));
+    return helps ? PROBE_ROLE_SECOND : role;
 }
 
 /* --- Following the replicated state ----------------------------------------------------------- */
@@ -296,7 +303,7 @@ static void review(struct task *task)
     bool redefined = outdated && task->generation != 0;
     bool promoted = role >= PROBE_ROLE_FIRST && task->role < PROBE_ROLE_FIRST;
     bool requested = probe_is_requested(&check, prober->self);
-    bool blank = check.output.size == 0; /* it is new, or was registered again with a status */
+    bool blank = probe_is_first(&check); /* it is new, or was registered again with a status */
     uint64_t random = replica_random(prober->front->replica);
     if (outdated)
         adopt_definition(task, &check);

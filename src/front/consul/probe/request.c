@@ -89,7 +89,10 @@ void probe_label(const struct consul_definition *definition, const struct consul
     struct bytes credentials = target->credentials;
     const uint8_t *colon =
         credentials.size > 0 ? memchr(credentials.data, ':', credentials.size) : NULL;
-    if (definition->type == CONSUL_CHECK_TCP) {
+    if (consul_is_grpc(definition)) {
+        text_add(text, CONSUL_GRPC_LABEL);
+        url = bytes_from(url, (size_t)(target->authority.data - url.data));
+    } else if (definition->type == CONSUL_CHECK_TCP) {
         text_add(text, "TCP connect ");
     } else {
         text_add(text, "HTTP ");

@@ -13,7 +13,8 @@
  * definition's method and headers were validated when it was registered. */
 struct http_client_request probe_request(const struct consul_definition *definition,
                                          const struct consul_target *target, struct buffer *fields);
-/* Appends "HTTP GET URL", with the password hidden, or "TCP connect HOST:PORT". */
+/* Appends "HTTP GET URL", with the password hidden, "TCP connect HOST:PORT" or "gRPC check TARGET".
+ */
 void probe_label(const struct consul_definition *definition, const struct consul_target *target,
                  struct text *text);
 
