@@ -70,6 +70,7 @@ class Generator:
     def __init__(self, random):
         self.random = random
         self.registered = set()  # checks that may exist
+        self.last_external = None
 
     def some(self, **fields):
         return {name: value for name, value in fields.items() if self.random.random() < 0.5}
@@ -132,8 +133,20 @@ class Generator:
             return put("catalog/deregister", {"Node": node,
                                               **self.random.choice([{}, {"ServiceID": service_id}, {"CheckID": f"up:{name}"}])})
         check = {"CheckID": f"up:{name}", "Name": "up", "ServiceID": service_id, "Status": self.random.choice(STATUSES)}
-        return put("catalog/register", {"Node": node, "Address": EXTERNAL[node],
-                                        "Service": {"ID": service_id, "Service": name, **self.service_fields()}, **self.some(Check=check)})
+        self.last_external = {"Node": node, "Address": EXTERNAL[node], "NodeMeta": {"rack": "a"},
+                              "Service": {"ID": service_id, "Service": name, **self.service_fields()}, **self.some(Check=check)}
+        return put("catalog/register", self.last_external)
+
+    def amend_external(self):
+        """Repeats the last registration with at most one difference, so that no other change moves an index."""
+        body = self.last_external
+        if not body:
+            return self.external()
+        if "Check" in body and self.random.random() < 0.6:
+            body["Check"]["Output"] = self.random.choice(["", "81% full", "97% full"])
+        else:
+            body["NodeMeta"] = {"rack": self.random.choice("ab")}
+        return put("catalog/register", body)
 
     def create_session(self):
         """A session that ends when its check turns critical or is removed."""
@@ -142,7 +155,18 @@ class Generator:
 
     def write(self):
         return self.random.choice([self.register_service, self.register_service, self.register_check, self.update_check,
-                                   self.update_check, self.maintenance, self.deregister, self.external, self.create_session])()
+                                   self.update_check, self.maintenance, self.deregister, self.external, self.create_session,
+                                   self.external, self.amend_external, self.amend_external, self.amend_external])()
+
+    def watches(self):
+        """Every read of the catalog that blocks, with random parameters."""
+        choice = self.random.choice
+        name, node = choice(SERVICES), choice([NODE, *EXTERNAL])
+        meta, tag, passing = (choice([[], [each]]) for each in (f"node-meta=rack:{choice('ab')}", "tag=primary", "passing"))
+        return [target("catalog/nodes", meta), target("catalog/services", meta), target(f"catalog/service/{name}", meta + tag),
+                target(f"catalog/node/{node}"), target(f"catalog/node-services/{node}"), target(f"health/node/{node}"),
+                target(f"health/service/{name}", meta + tag + passing), target(f"health/checks/{name}", meta),
+                target(f"health/state/{choice(['any', 'any', *STATUSES])}", meta), target("session/list"), target(f"session/node/{NODE}")]
 
     def read(self):
         choice = self.random.choice

@@ -2,7 +2,7 @@
 """Sends the same random requests to Consul 1.7.3 and to Synod, and compares status, headers and body.
 
   kv       KV, session and transaction requests, valid and invalid, and blocking queries. All keys are compared after each write.
-  catalog  registrations and catalog and health reads, a tenth as many
+  catalog  registrations and catalog and health reads, a tenth as many. Blocking queries at Synod watch each write.
 
 Only the differences in ALLOWED are accepted, and the output counts them. Consul runs as one server, whose node is named 127.0.0.1
 like the caller's node in Synod. Each round of requests goes to another Synod member. --reference compares Consul with itself.
@@ -13,6 +13,8 @@ Not generated, because the two states would differ afterwards:
   - agent/check/register for an existing check. Synod keeps its status; Consul may keep or reset it.
   - A new reason for a service that is in maintenance. Synod stores it; Consul keeps the first.
 """
+import contextlib
+import os
 import re
 import time
 import urllib.parse
@@ -79,9 +81,9 @@ def decoder_text(d):
                                      for start in ("Request decode failed: ", "Failed to parse body: "))
 
 
-def missing_key_sleeps(d):
-    """A blocking query on a missing key or an empty prefix sleeps until a key appears; Consul also wakes it for other keys"""
-    return d.field == "woke" and d.theirs and d.consul["missing"]
+def distant_key_wakes_nothing(d):
+    """A query on missing keys wakes for the nearest keys; Consul also wakes it if a distant key splits or merges their radix node"""
+    return d.field == "woke" and d.theirs and d.consul["missing"] and not d.consul["near"]
 
 
 def deleted_tree_index(d):
@@ -91,7 +93,7 @@ def deleted_tree_index(d):
     prefix = urllib.parse.unquote(d.request.target.removeprefix("/v1/kv/").partition("?")[0])
     indexes = [index for deleted, index in d.pair.deleted_trees if prefix != deleted and prefix.startswith(deleted)]
     if d.field == "woke":
-        return d.ours and not d.consul["missing"] and indexes
+        return indexes and (d.theirs if d.consul["missing"] else d.ours)
     return d.field == "x-consul-index" and d.ours in indexes
 
 
@@ -149,7 +151,7 @@ def escapes_in_errors(d):
     return d.field == "What" and d.pair.indexes.match_text(d.theirs.replace(r"\u2028", r"\xe2\x80\xa8"), d.ours)
 
 
-ALLOWED = [lock_index_is_kept, stored_index_is_reported, more_operations, get_or_empty, missing_key_sleeps, deleted_tree_index,
+ALLOWED = [lock_index_is_kept, stored_index_is_reported, more_operations, get_or_empty, distant_key_wakes_nothing, deleted_tree_index,
            too_large_text, decoder_text, token_is_not_echoed, empty_key_first, error_order, headers_of_errors, http_texts,
            escapes_in_errors, no_lost_wakeup, current_service_tags]
 
@@ -169,16 +171,22 @@ def compare_blocking(pair, generator, member):
                        for each, seen in zip(pair.connections, before)]
         blocked.append((request, before, connections))
     wait_for_queries(len(blocked))
+    entries = pair.entries
     same = pair.ask(generator.write())
+    changed = [key for key in {*entries, *pair.entries} if entries.get(key) != pair.entries.get(key)]
     for request, before, connections in blocked:
         now = pair.fetch(request)
         missing = before[0]["status"] == now[0]["status"] == 404
-        due = [new["x-consul-index"] > old["x-consul-index"] and not missing for old, new in zip(before, now)]
-        woke = [bool(answered([connection], 10 if rose else 0)) for connection, rose in zip(connections, due)]
+        name = urllib.parse.unquote(request.target.removeprefix("/v1/kv/").partition("?")[0])
+        shared = max((os.path.commonprefix([name, key]) for key in entries), key=len, default="")
+        near = any(key.startswith(shared) for key in changed)
+        theirs, ours = (new["x-consul-index"] > old["x-consul-index"] for old, new in zip(before, now))
+        ours = bool(answered(connections[1:], 10 if ours and (near or not missing) else 0))
+        woke = [bool(answered(connections[:1], 10 if theirs and (ours or near or not missing) else 0)), ours]
         if all(woke):
             pair.compare(request, *(pair.view(request, connection.receive()) for connection in connections))
         else:
-            pair.compare(request, *({"status": now[0]["status"], "missing": missing, "woke": each} for each in woke))
+            pair.compare(request, *({"status": now[0]["status"], "missing": missing, "near": near, "woke": each} for each in woke))
         pair.statuses["blocking, woken" if woke[0] else "blocking, not woken"] += 1
         for connection in connections:
             connection.close()
@@ -203,35 +211,51 @@ def kv_round(run, pair, member, number, count):
 
 
 def catalog_views(pair, request):
-    """Both responses, reduced to the compared fields, and Synod's index."""
+    """Both responses, reduced to the compared fields."""
     views = pair.fetch(request)
-    index = views[1].get("x-consul-index")
     for view in views:
         view["has an index"] = view.pop("x-consul-index", 0) > 0
         if "json" in view:
             view["json"] = consul_catalog_requests.compared(request.target.removeprefix("/v1/").partition("?")[0], view["json"])
-    return *views, index
+    return views
 
 
-def catalog_round(run, pair, count, seen):
-    """`seen` holds Synod's last result and index of each read: a result must not change unless its index rises."""
+def indexed_body(response):
+    """Without the output of TTL checks, which moves no index by itself. Consul's agents hold it back for minutes."""
+    return re.sub(rb'"Output":"[^"]*"(?=,"ServiceID":[^{}]*"Type":"ttl")', b"", response.body)
+
+
+@contextlib.contextmanager
+def watching(pair, targets):
+    """Blocks reads at Synod around a write. No index may fall. If a body changes, its index must rise and its query must wake."""
+    synod = pair.connections[1]
+    before = [synod.request("GET", target) for target in targets]
+    waiting = [Connection(synod.port).send("GET", f"{target}{'&' if '?' in target else '?'}index={old.index}")
+               for target, old in zip(targets, before)]
+    yield
+    for target, old, connection in zip(targets, before, waiting):
+        new = synod.request("GET", target)
+        changed = indexed_body(new) != indexed_body(old)
+        follows = new.index > old.index and bool(answered([connection], 10)) if changed else new.index >= old.index
+        pair.compare(Request("GET", target), *({"status": 200, "index and query follow the body": each} for each in (True, follows)))
+        pair.statuses["watched, changed" if changed else "watched, unchanged"] += 1
+        connection.close()
+
+
+def catalog_round(run, pair, count):
     generator = consul_catalog_requests.Generator(run.random)
     for sent in range(1, count + 1):
         request = generator.write() if run.random.random() < 0.4 else generator.read()
-        consul, synod, index = catalog_views(pair, request)
-        pair.statuses[consul["status"]] += 1
         if request.method == "PUT":
             pair.last_write = request
+        watched = request.method == "PUT" and not run.arguments.reference  # in Consul, the index of a removed node falls
+        with watching(pair, generator.watches() if watched else []):
+            consul, synod = catalog_views(pair, request)
+        pair.statuses[consul["status"]] += 1
         same = pair.compare(request, consul, synod)
-        if index and not run.arguments.reference:  # in Consul, the index of catalog/node falls when the node is removed
-            result = re.sub(r"'Output': '[^']*'", "", str(synod))  # a new output alone moves no index
-            before, earlier = seen.get(request.target, (result, index))
-            pair.compare(request, {"status": 200, "index follows the result": True},
-                         {"status": 200, "index follows the result": index > earlier or result == before})
-            seen[request.target] = result, index
         for path in ("agent/services", "agent/checks", "session/list") if request.method == "PUT" else ():
             state = Request("GET", f"/v1/{path}")
-            same &= pair.compare(state, *catalog_views(pair, state)[:2])
+            same &= pair.compare(state, *catalog_views(pair, state))
         if not same:
             break
     for request in generator.clear():
@@ -260,7 +284,7 @@ def test(run):
     consul = start_consul(run, "consul").members[0]
     members = (start_consul(run, "other") if options.reference else consul_cluster.Synod(run, options.members).start()).members
     for mode in options.mode or ("kv", "catalog"):
-        pair, sent, number, seen = Pair(ALLOWED), 0, 0, {}
+        pair, sent, number = Pair(ALLOWED), 0, 0
         wanted = options.requests if mode == "kv" else max(ROUND, options.requests // 10)
         pair.connect([consul.consul_port, members[0].consul_port])
         if mode == "catalog":  # Synod removes a node that owns nothing; Consul's agent is always a node
@@ -269,7 +293,7 @@ def test(run):
             member = members[number % len(members)]
             pair.connect([consul.consul_port, member.consul_port])
             count, number = min(ROUND, wanted - sent), number + 1
-            sent += kv_round(run, pair, member, number, count) if mode == "kv" else catalog_round(run, pair, count, seen)
+            sent += kv_round(run, pair, member, number, count) if mode == "kv" else catalog_round(run, pair, count)
         pair.clear()
         summarize(pair, check, mode, sent)
     check.finish()

@@ -173,6 +173,14 @@ static bool decode_manual_check(struct decoder *d, json_t *object, struct consul
                       "Status for checks must 'passing', 'warning', 'critical'");
 }
 
+/* A registration moves the indexes if it changes a check's definition, but not for a new output or
+ * a new spelling of the node. A manual check has no timeout, so that field holds a hash of both. */
+static void stamp_definition(struct consul_check *check, struct bytes node)
+{
+    uint64_t hash = hash_bytes(hash_bytes(0, node), check->output);
+    check->definition.timeout_ms = 1 + hash % (CONSUL_DURATION_MS_MAX - 1);
+}
+
 static void put_register(struct query *query, struct decoder *d)
 {
     json_t *root = decode_root(d, JSON_OBJECT);
@@ -199,6 +207,7 @@ static void put_register(struct query *query, struct decoder *d)
     for (uint32_t i = 0; i < list.count; i++) {
         if (!decode_manual_check(d, list.objects[i], &list.checks[i]))
             return;
+        stamp_definition(&list.checks[i], node.name);
     }
     command.checks = list.checks;
     command.checks_count = list.count;

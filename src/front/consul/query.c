@@ -204,8 +204,24 @@ static bool should_block(const struct query *query, uint64_t index)
 {
     uint64_t seen = query->wait.index;
     bool lost = index < seen && seen < consul_indexes(query_machine(query))->bump;
-    return index <= seen && !lost &&
+    return (query->hashed ? index == seen : index <= seen) && !lost &&
            replica_now(query->call->front->replica) < query->wait.until_ns;
+}
+
+/* A missing key or an empty prefix reports the index of all keys. As in Consul, its query wakes for
+ * the keys that share the longest prefix with it. Clients that poll several prefixes in turn, such
+ * as Spring Cloud Consul, rely on that. */
+static struct consul_wait wait_of(const struct query *query, uint64_t index)
+{
+    const struct machine *machine = query_machine(query);
+    struct consul_wait wait = query->wait;
+    struct consul_entry entry;
+    if (wait.topic == CONSUL_TOPIC_KEY && index >= consul_indexes(machine)->keys &&
+        (wait.prefix || !consul_entry(machine, wait.name, &entry))) {
+        wait.name = consul_shared_prefix(machine, wait.name);
+        wait.prefix = true;
+    }
+    return wait;
 }
 
 static void on_waited(struct call *call)
@@ -237,7 +253,8 @@ static void answer(struct query *query)
     }
     if (!query->stale)
         call_listen(call, true);
-    consul_wait(call->front->replica, call_then(call, on_waited), &query->wait);
+    struct consul_wait wait = wait_of(query, index);
+    consul_wait(call->front->replica, call_then(call, on_waited), &wait);
 }
 
 /* One change can wake thousands of queries. The server spreads woken calls over loop iterations. */

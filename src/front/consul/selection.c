@@ -137,6 +137,10 @@ bool selection_prepare(struct query *query)
     enum consul_topic topic = query->wait.topic;
     if (topic != CONSUL_TOPIC_SERVICE && topic != CONSUL_TOPIC_NODE)
         query->wait.name = BYTES_EMPTY;
+    /* A list that selects by node also waits for the events that name a node. */
+    query->wait.prefix = (topic == CONSUL_TOPIC_CHECKS && query_has(query, "node-meta")) ||
+                         (topic == CONSUL_TOPIC_SERVICES &&
+                          (query_has(query, "node-meta") || query_has(query, "filter")));
     size_t selectors = count_of(query, "tag") + count_of(query, "node-meta");
     if (selectors > FILTERS_MAX)
         return query_fail(query, ERROR_400, "A request may have 32 ?tag and ?node-meta parameters");
@@ -187,6 +191,7 @@ bool selects_instance(const struct query *query, const struct consul_instance *i
 uint64_t selection_index(const struct query *query)
 {
     const struct machine *machine = query_machine(query);
+    uint64_t nodes = query->wait.prefix ? consul_indexes(machine)->nodes : 0;
     switch (query->wait.topic) {
     case CONSUL_TOPIC_SERVICE:
         return consul_service_index(machine, query->name);
@@ -195,8 +200,8 @@ uint64_t selection_index(const struct query *query)
     case CONSUL_TOPIC_NODES:
         return consul_indexes(machine)->nodes;
     case CONSUL_TOPIC_SERVICES:
-        return consul_indexes(machine)->services;
+        return max_u64(consul_indexes(machine)->services, nodes);
     default:
-        return consul_indexes(machine)->checks;
+        return max_u64(consul_indexes(machine)->checks, nodes);
     }
 }

@@ -91,6 +91,10 @@ void node_put(struct mutation *m, struct consul_node node)
     node_store(m, &node);
     mutation_announce(m, &m->indexes->nodes, CONSUL_TOPIC_NODES, BYTES_EMPTY);
     node_touch(m, name, BYTES_EMPTY);
+    if (exists) { /* for lists that select by node */
+        mutation_announce(m, NULL, CONSUL_TOPIC_SERVICES, name);
+        mutation_announce(m, NULL, CONSUL_TOPIC_CHECKS, name);
+    }
 }
 
 /* A node that is named by a certificate follows its client to a new address. */

@@ -45,8 +45,8 @@ static void notify_probers(const struct mutation *m, const struct consul_check *
     machine_emit(m->machine, SERVICE_CONSUL, &event);
 }
 
-/* Stores a new version of a check. `old` is zeroed if there was none. As in Consul, a new output
- * alone does not move an index. */
+/* Stores a new version of a check. `old` is zeroed if there was none. A new output alone moves no
+ * index, and existing logs depend on that. A new definition does. */
 static void check_store(struct mutation *m, const struct consul_check *old,
                         struct consul_check check)
 {

@@ -160,8 +160,8 @@ enum consul_topic {
     CONSUL_TOPIC_SERVICE,  /* name: the service; its instances, their nodes or their checks */
     CONSUL_TOPIC_NODE,     /* name: the node; it, its services or its checks */
     CONSUL_TOPIC_NODES,    /* the record of any node */
-    CONSUL_TOPIC_SERVICES, /* the record of any instance */
-    CONSUL_TOPIC_CHECKS,   /* the record of any check */
+    CONSUL_TOPIC_SERVICES, /* the record of any instance; with a name, that of this node */
+    CONSUL_TOPIC_CHECKS,   /* the record of any check; with a name, that of this node */
     CONSUL_TOPIC_PROBE,    /* name: a node, and `check`; an HTTP or TCP check changed or is gone */
     CONSUL_TOPIC_PROBERS,  /* the members that can run probes */
     CONSUL_TOPIC_INSTANCE, /* name: a node; `check`: the ID of an instance, or empty for the node */

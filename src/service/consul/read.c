@@ -122,6 +122,19 @@ uint64_t consul_key_index(const struct machine *machine, struct bytes key)
     return consul_entry(machine, key, &entry) ? entry.modify_index : consul_indexes(machine)->keys;
 }
 
+struct bytes consul_shared_prefix(const struct machine *machine, struct bytes name)
+{
+    size_t shared = 0;
+    for (size_t most = min_u64(name.size, CONSUL_KEY_MAX); shared < most;) {
+        size_t middle = most - (most - shared) / 2;
+        if (consul_entries(machine, bytes_of(name.data, middle)).more)
+            shared = middle;
+        else
+            most = middle - 1;
+    }
+    return bytes_of(name.data, shared);
+}
+
 uint64_t consul_delete_index(const struct machine *machine, struct bytes key)
 {
     struct row_key row;

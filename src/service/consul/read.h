@@ -26,6 +26,8 @@ uint64_t consul_key_index(const struct machine *machine, struct bytes key);
 uint64_t consul_prefix_index(const struct machine *machine, struct bytes prefix);
 uint64_t consul_service_index(const struct machine *machine, struct bytes name);
 uint64_t consul_node_index(const struct machine *machine, struct bytes name);
+/* The longest beginning of `name` that an existing key shares. */
+struct bytes consul_shared_prefix(const struct machine *machine, struct bytes name);
 /* The index of the key's last deletion; 0 if it has no tombstone. */
 uint64_t consul_delete_index(const struct machine *machine, struct bytes key);
 
