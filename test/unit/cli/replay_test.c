@@ -51,7 +51,8 @@ static void batch(uint64_t time, uint32_t count, struct command command)
 
 static void puts_at(uint64_t time, uint32_t count)
 {
-    batch(time, count, (struct command){COMMAND_PUT, .put = {bytes_text("k"), bytes_text("v")}});
+    batch(time, count,
+          (struct command){COMMAND_PUT, .put = {.key = bytes_text("k"), .value = bytes_text("v")}});
 }
 
 static void append(uint64_t written, uint64_t covered, uint64_t covered_slot,
@@ -305,10 +306,10 @@ static void a_later_shard_move_needs_force(void **state)
                          .ticket = bytes_text("0123456789abcdef"),
                          .number = 1,
                          .endpoints = bytes_text("http://127.0.0.1:1")};
-    batch(1001, 1, (struct command){COMMAND_SHARD_FREEZE, .payload = SHARD_PAYLOAD(move)});
+    batch(1001, 1, (struct command){COMMAND_SHARD_FREEZE, .payload = SHARD_PAYLOAD(.shard = move)});
     flush(1002);
     EXPORTS("--slot 1", "slot 1");
-    batch(1003, 1, (struct command){COMMAND_SHARD_COMMIT, .payload = SHARD_PAYLOAD(move)});
+    batch(1003, 1, (struct command){COMMAND_SHARD_COMMIT, .payload = SHARD_PAYLOAD(.shard = move)});
     flush(1004);
     for (int i = 0; i < 2; i++) { /* in the log, and then in a later base */
         REFUSES("--slot 2", "the prefix \"p/\" was moved to another shard later");
