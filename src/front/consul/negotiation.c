@@ -40,8 +40,12 @@ void query_negotiate(struct query *query, const struct route_request *request)
 {
     struct bytes value;
     query->prefers_text = request_prefers(request, "text/plain");
+    /* Go clients accept gzip by default, and compressing stored values makes a read up to 14 times
+     * as costly. Records of the catalog compress for less than it costs to encode them. */
+    bool has_values =
+        query->endpoint == consul_kv_endpoints || query->endpoint == consul_txn_endpoints;
     query->accepts_gzip =
-        http_header_value(request, "Accept-Encoding", &value) && accepts_gzip(value);
+        !has_values && http_header_value(request, "Accept-Encoding", &value) && accepts_gzip(value);
 }
 
 /* Empty if the result would not be smaller. */
