@@ -94,12 +94,17 @@ def negotiation(check, member):
     plain = client.get("catalog/service/web?pretty")
     packed = client.get("catalog/service/web?pretty", headers={"Accept-Encoding": "br, gzip;q=0.5"})
     check.equal("gzip", (packed.headers["Content-Encoding"], gzip.decompress(packed.body), packed.index), ("gzip", plain.body, plain.index))
-    for path, accepted in (("catalog/service/web?pretty", "gzip;q=0"), ("status/leader", "gzip")):
+    client.put("kv/large", "a" * 10000).json()
+    reply = client.put("txn", [{"KV": {"Verb": "get", "Key": "large"}}], headers={"Accept-Encoding": "gzip"})
+    check.equal("no gzip for a transaction", (reply.status, reply.headers["Content-Encoding"]), (200, None))
+    for path, accepted in (("catalog/service/web?pretty", "gzip;q=0"), ("status/leader", "gzip"), ("kv/large", "gzip")):
         check.equal(f"no gzip for {path}", client.get(path, headers={"Accept-Encoding": accepted}).headers["Content-Encoding"], None)
     check.equal("Accept: text/plain", client.get("agent/health/service/id/own", headers={"Accept": "text/plain"}).text, "critical")
-    check.equal("browsers reach the dashboard", [client.get(path, headers={"Accept": "text/html"}).headers["Location"]
+    browser = {"Accept": "text/html,application/xhtml+xml,*/*"}
+    check.equal("browsers reach the dashboard", [client.get(path, headers=browser).headers["Location"]
                                                  for path in ("/", "/ui", "/ui/dc1/services")], [member.client_url] * 3)
-    check.equal("other clients still get the greeting", client.get("/").text, "Consul Agent")
+    for accept in ("*/*", "text/html, image/gif, image/jpeg, *; q=.2, */*; q=.2"):  # the second is Java's default
+        check.equal(f"the greeting for Accept: {accept}", client.get("/", headers={"Accept": accept}).text, "Consul Agent")
 
 
 def autopilot(made):

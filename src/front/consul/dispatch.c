@@ -8,6 +8,9 @@
 
 #include <ctype.h>
 
+/* Browsers start Accept with this. Java's HttpURLConnection also puts text/html first. */
+#define BROWSER_ACCEPT "text/html,application/xhtml+xml"
+
 static const struct endpoint *const tables[AREAS] = {
     [AREA_KV] = consul_kv_endpoints,           [AREA_TXN] = consul_txn_endpoints,
     [AREA_SESSION] = consul_session_endpoints, [AREA_AGENT] = consul_agent_endpoints,
@@ -260,7 +263,7 @@ void consul_dispatch(struct call *call, const struct route_request *request)
         serve(call, request, &match);
     else if (match.lacks_slash)
         redirect(call, path, "/", request->query);
-    else if (bytes_is(path, "/") && !request_prefers(request, "text/html"))
+    else if (bytes_is(path, "/") && !request_prefers(request, BROWSER_ACCEPT))
         http_respond_text(call, 200, "Consul Agent");
     else if (bytes_is(path, "/") || bytes_is(path, "/ui") || bytes_begin(path, bytes_text("/ui/")))
         consul_show_dashboard(call);
