@@ -9,9 +9,11 @@
  * or too large is a finding. */
 #include "front/consul/dns/internal.h"
 
+#include "front/consul/directory.h"
 #include "raw_rig.h"
 
 static struct consul_dns *dns;
+static struct directory *directory;
 static struct request requests[64];
 static size_t requests_count;
 
@@ -20,7 +22,8 @@ static struct front_protocol *open_dns(struct mem *mem)
     static const struct consul_config config = {.datacenter = "dc1", .domain = "consul"};
     char storage[256];
     struct text error = text_of(storage, sizeof storage);
-    dns = consul_dns_new(mem, &config, &error);
+    directory = directory_new(mem, 1);
+    dns = consul_dns_new(mem, &config, directory, &error);
     dns->prng = prng_seed(1);
     requests_count = 0;
     return consul_dns_protocol(dns);
@@ -32,6 +35,7 @@ static void free_dns(struct front_protocol *protocol)
     for (size_t i = 0; i < requests_count; i++)
         replica_cancel(&requests[i]);
     consul_dns_free(dns);
+    directory_free(directory);
 }
 
 static void check_message(struct bytes response)
@@ -89,6 +93,7 @@ static void on_registered(struct request *request, enum status status, const str
     (void)request;
     (void)status;
     (void)result;
+    directory_note(directory, &(struct consul_event){.topic = CONSUL_TOPIC_ALL});
 }
 
 static void register_instance(struct bytes text)

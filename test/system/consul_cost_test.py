@@ -52,9 +52,20 @@ def agreement(check, store):
                     (changed, ["big/0/", "big/1/", "big/2/"] + ["big/new"] * (method == "PUT")))
 
 
+def many_checks(check, store):
+    """The index entries of this one instance exceed the largest row."""
+    node = "n" * 500
+    for batch in range(66):
+        store.put("catalog/register", {"Node": node, "Address": "127.0.0.9", "Service": {"ID": "w", "Service": "w"}, "Checks": [
+            {"CheckID": f"{batch}-{i}-" + "x" * 1100, "Name": "c", "ServiceID": "w", "Status": "passing"} for i in range(255)]})
+    check("an instance with 16,830 checks is listed", "w" in store.call("GET", "catalog/services").json())
+    store.put("catalog/deregister", {"Node": node})
+    check("and removed", "w" not in store.call("GET", "catalog/services").json())
+
+
 def test(run):
     check, store = cluster.Checks(), consul_growth.Store(run, "one critical service")
-    for part in (growth, padding, agreement):
+    for part in (growth, padding, agreement, many_checks):
         part(check, store)
     check.finish()
 

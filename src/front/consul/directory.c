@@ -10,6 +10,7 @@
 #define STEP_OWNERS 64u
 #define PREFIXES_MAX 64u
 #define PREFIX_KEYS_MIN 256u /* a prefix with fewer keys is not remembered */
+#define PART_SIZE 65536u     /* an instance may have more checks than one row can list */
 #define NUMBER sizeof(uint64_t)
 
 /* The first byte of an entry's key. The comments give the rest. Names are in lower case, and names
@@ -32,7 +33,7 @@ struct directory {
     uint64_t serial; /* the last that an instance has got */
     bool outdated;   /* everything may have changed */
     struct keyspace *entries;
-    struct keyspace *owners;   /* node, ID (empty for a node): a list of its entries' keys */
+    struct keyspace *owners;   /* node, ID (empty for a node), offset: a list of entries' keys */
     struct keyspace *changed;  /* the owners to index again */
     struct keyspace *prefixes; /* of keys: the index of the last change under it */
     struct buffer key;
@@ -198,6 +199,28 @@ static void add_node(struct directory *d, const struct consul_node *node)
     }
 }
 
+static void remove_entries(struct directory *d, struct bytes owner)
+{
+    for (struct row row; keyspace_seek(d->owners, owner, &row) && bytes_begin(row.key, owner);) {
+        for (struct bytes rest = row.value, key; consul_list_next(&rest, &key);)
+            count_entry(d, key, false);
+        (void)keyspace_delete(d->owners, row.key);
+    }
+}
+
+static void store_added(struct directory *d, struct bytes owner)
+{
+    for (struct bytes rest = buffer_bytes(&d->added), key; rest.size > 0;) {
+        struct bytes part = rest;
+        while (part.size - rest.size < PART_SIZE && consul_list_next(&rest, &key))
+            continue;
+        buffer_clear(&d->key);
+        buffer_append(&d->key, owner);
+        buffer_u64(&d->key, d->added.size - part.size);
+        keyspace_put(d->owners, buffer_bytes(&d->key), bytes_of(part.data, part.size - rest.size));
+    }
+}
+
 static void index_owner(struct directory *d, const struct machine *machine, struct bytes owner)
 {
     struct bytes rest = owner;
@@ -205,9 +228,7 @@ static void index_owner(struct directory *d, const struct machine *machine, stru
     struct bytes id = bytes_cut(&rest, '\0');
     struct consul_node node;
     struct consul_instance instance;
-    (void)keyspace_get(d->owners, owner, &rest);
-    for (struct bytes key; consul_list_next(&rest, &key);)
-        count_entry(d, key, false);
+    remove_entries(d, owner);
     buffer_clear(&d->added);
     bool exists = consul_node(machine, name, &node);
     if (exists && id.size == 0)
@@ -222,10 +243,7 @@ static void index_owner(struct directory *d, const struct machine *machine, stru
         add_entry(d);
         add_id(d, name, check.id);
     }
-    if (d->added.size > 0)
-        keyspace_put(d->owners, owner, buffer_bytes(&d->added));
-    else
-        (void)keyspace_delete(d->owners, owner);
+    store_added(d, owner);
 }
 
 static void mark(struct directory *d, struct bytes node, struct bytes id)
@@ -262,7 +280,7 @@ static void mark_all(struct directory *d, const struct machine *machine)
 {
     struct row row;
     for (bool more = keyspace_at(d->owners, 0, &row); more; more = keyspace_next(&row))
-        keyspace_put(d->changed, row.key, BYTES_EMPTY);
+        keyspace_put(d->changed, bytes_of(row.key.data, row.key.size - NUMBER), BYTES_EMPTY);
     struct consul_cursor nodes = consul_nodes(machine);
     for (struct consul_node node; consul_nodes_next(&nodes, &node);) {
         struct consul_cursor instances = consul_node_instances(machine, node.name);
