@@ -258,7 +258,7 @@ const struct option serve_flags[] = {
     {"consul-domain", OPTION_STRING, .preset = "consul", .hint = "DOMAIN",
      .help = "domain of DNS names for services and nodes"},
     {"consul-check-networks", OPTION_LIST, .hint = "CIDR,...",
-     .help = "networks that HTTP and TCP checks may connect to, besides the address that "
+     .help = "networks that health checks may connect to, besides the address that "
              "registered them; use the same on all members"},
     {"consul-default-user", OPTION_STRING, .hint = "USER",
      .help = "while authentication is enabled, the user for DNS and for requests without a token "

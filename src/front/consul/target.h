@@ -1,4 +1,4 @@
-/* The targets of HTTP and TCP checks, and the guard that decides where a member may connect.
+/* The targets of health checks, and the guard that decides where a member may connect.
  *
  * Checks let a client make members open connections. A member therefore connects only to the
  * address that registered the check, to networks that the operator has listed, and to its own

@@ -1,5 +1,5 @@
-/* Schedules the probes of Consul's HTTP and TCP checks. It keeps a task for each check that this
- * member probes, and reads the check itself from the replicated state whenever it needs it.
+/* Schedules the probes of Consul's HTTP, TCP and gRPC checks. It keeps a task for each check that
+ * this member probes, and reads the check itself from the replicated state whenever it needs it.
  *
  * A task waits for its timer, then in a lane (a queue with a concurrency limit), and then for its
  * probe and any report. Only then is the timer set again, so the probes of a check never

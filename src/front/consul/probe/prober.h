@@ -1,5 +1,5 @@
-/* Runs the HTTP and TCP checks that are assigned to this member. See README.md. Every function but
- * consul_prober_start does nothing for NULL. */
+/* Runs the HTTP, TCP and gRPC checks that are assigned to this member. See README.md. Every
+ * function but consul_prober_start does nothing for NULL. */
 #ifndef SYNOD_FRONT_CONSUL_PROBE_PROBER_H
 #define SYNOD_FRONT_CONSUL_PROBE_PROBER_H
 
