@@ -42,16 +42,22 @@ def call(member, method, **fields):
     return getattr(member.api, method)(api.MESSAGES[api.METHODS[method][1]](**fields), timeout=60, wait_for_ready=True)
 
 
-def metric(member, name):
+def metrics(member, *names):
+    """All values come from one response, because a follower may apply a write between two."""
     _, body = cluster.http_get(member.client_url + "/metrics", 30)
     text = body.decode() if isinstance(body, bytes) else body
-    [line] = [line for line in text.splitlines() if line.startswith(name + " ")]
-    return float(line.split()[1])
+    values = dict(line.rsplit(" ", 1) for line in text.splitlines() if line.startswith(names))
+    return [float(values[name]) for name in names]
+
+
+def metric(member, name):
+    return metrics(member, name)[0]
 
 
 def ratio(member):
     cluster.wait_until(f"an empty backlog at {member.name}", lambda: metric(member, BACKLOG) == 0)
-    return metric(member, LOGICAL) / metric(member, PHYSICAL)
+    logical, physical = metrics(member, LOGICAL, PHYSICAL)
+    return logical / physical
 
 
 def synod(run, *words):
@@ -254,7 +260,7 @@ def existing_cluster(run, check, old):
     install(one, run.binary, "--value-compression", "on")
     cluster.wait_until("a warning that names the old member", lambda: f"upgrade {three.name} first" in one.log_tail(1000))
     revisions += write(three, range(8, 12))
-    check("with an old member, the flag waits", ratio(one) == 1 and has_edition(three, 11))
+    check.equal("with an old member, the flag waits", (ratio(one), has_edition(three, 11)), (1, True))
     install(three, run.binary)
     cluster.wait_until("compression on every member", lambda: all(metric(member, ENABLED) for member in made.members))
     check("then the existing values shrink", all(ratio(member) > 8 for member in made.members), [ratio(m) for m in made.members])
