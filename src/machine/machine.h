@@ -206,6 +206,10 @@ struct machine_loader;
 struct machine_loader *machine_load(struct machine *machine, uint16_t cluster_version);
 enum status machine_load_piece(struct machine_loader *loader, struct bytes piece) MUST_CHECK;
 enum status machine_load_end(struct machine_loader *loader) MUST_CHECK;
+/* Before the first piece: skips the store and all keyspaces but this one, which is a service's. The
+ * machine is then only good for reading that keyspace, once machine_load_needs_rows is false. */
+void machine_load_only(struct machine_loader *loader, unsigned keyspace);
+bool machine_load_needs_rows(const struct machine_loader *loader);
 
 /* Saves what a backup contains besides etcd's data: the clock and the keyspaces of services. The
  * saver produces exactly `*ret_size` bytes. Returns NULL and 0 if the clock and those keyspaces are

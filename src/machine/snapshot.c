@@ -177,6 +177,7 @@ struct machine_loader {
     uint16_t cluster_version;   /* the highest cluster version that is accepted */
     bool begun;                 /* the first record was read */
     uint64_t rows;              /* still expected; the store's records follow */
+    unsigned only;              /* the keyspace of machine_load_only; 0: everything is loaded */
     enum status status;         /* the first error */
 };
 
@@ -196,6 +197,16 @@ struct machine_loader *machine_load(struct machine *machine, uint16_t cluster_ve
     loader->cluster_version = cluster_version;
     loader->store = store_load(machine->store);
     return loader;
+}
+
+void machine_load_only(struct machine_loader *loader, unsigned keyspace)
+{
+    loader->only = keyspace;
+}
+
+bool machine_load_needs_rows(const struct machine_loader *loader)
+{
+    return !loader->begun || loader->rows > 0;
 }
 
 static enum status load_first(struct machine_loader *loader, struct reader *r)
@@ -225,24 +236,26 @@ static enum status load_row(struct machine_loader *loader, struct reader *r)
     if (r->failed || kind != RECORD_ROW || id >= loader->machine->keyspaces_count ||
         key.size == 0 || key.size + value.size >= KEYSPACE_ROW_MAX)
         return STATUS_INVALID;
+    loader->rows--;
+    if (loader->only != 0 && id != loader->only)
+        return STATUS_OK;
     struct keyspace *keyspace = loader->machine->keyspaces[id];
     uint64_t before = keyspace_rows(keyspace);
     keyspace_put(keyspace, key, value);
-    loader->rows--;
     return keyspace_rows(keyspace) > before ? STATUS_OK : STATUS_INVALID; /* a duplicate key */
 }
 
 enum status machine_load_piece(struct machine_loader *loader, struct bytes piece)
 {
     struct reader r;
-    while (loader->status == STATUS_OK && (!loader->begun || loader->rows > 0) &&
+    while (loader->status == STATUS_OK && machine_load_needs_rows(loader) &&
            store_next_record(&loader->record, &piece, &r)) {
         loader->status = loader->begun ? load_row(loader, &r) : load_first(loader, &r);
         loader->begun = true;
     }
     if (loader->record.failed)
         loader->status = STATUS_INVALID;
-    if (loader->status == STATUS_OK && piece.size > 0)
+    if (loader->status == STATUS_OK && piece.size > 0 && loader->only == 0)
         loader->status =
             loader->store != NULL ? store_load_piece(loader->store, piece) : STATUS_INVALID;
     return loader->status;

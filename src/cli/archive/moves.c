@@ -30,17 +30,23 @@ static bool check_move(struct search *search, struct bytes prefix)
         (int)prefix.size, (const char *)prefix.data);
 }
 
-/* A snapshot begins with a slice of each keyspace in turn, so the first piece has the records,
- * unless rows of many megabytes precede them. */
+/* The rows of all keyspaces are interleaved, and precede the store. */
 static bool check_base(struct search *search, const struct archive_base *base)
 {
     struct replay replay;
     struct bytes piece;
     struct shard move;
     replay_begin(&replay, true, NULL);
-    bool good =
-        archive_read_piece(search->archive, search->history, base, 0, &piece, search->error) &&
-        replay_load(&replay, piece, search->error);
+    machine_load_only(replay.loader, KEYSPACE_SHARD);
+    bool good = true;
+    for (uint64_t i = 0; good && machine_load_needs_rows(replay.loader); i++) {
+        progress_show("Looking for later shard moves", i * ARCHIVE_PIECE_SIZE, base->size);
+        good =
+            (i * ARCHIVE_PIECE_SIZE < base->size ||
+             text_fail(search->error, "the newest base is truncated")) &&
+            archive_read_piece(search->archive, search->history, base, i, &piece, search->error) &&
+            replay_load(&replay, piece, search->error);
+    }
     for (uint32_t i = 0; good && shard_move_at(replay.machine, i, &move); i++)
         good = move.phase == SHARD_FROZEN || check_move(search, move.prefix);
     replay_end(&replay);

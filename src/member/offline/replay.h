@@ -8,10 +8,10 @@
 #include "journal/format.h"
 
 struct replay {
-    struct machine *machine; /* the caller may take it, and set this to NULL */
+    struct machine *machine;       /* the caller may take it, and set this to NULL */
+    struct machine_loader *loader; /* until replay_load_end */
 
     /* Private. */
-    struct machine_loader *loader;
     struct snapshot_check check;
     struct buffer partial; /* a block that continues in the next piece */
 };

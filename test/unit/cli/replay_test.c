@@ -73,21 +73,21 @@ static void flush(uint64_t time)
     append(time, time, machine_slot(member), NULL);
 }
 
-/* The snapshot file, with blocks of at most 50 bytes. */
+/* The snapshot file, with blocks of at most 50 bytes unless it is large. */
 static struct bytes snapshot(void)
 {
     struct buffer content;
-    struct buffer file = buffer_over(arena_alloc(&arena, 8192), 8192);
     struct snapshot_sums sums;
     struct machine_saver *saver = machine_save(member);
-    buffer_init(&content, mem_system(), 4096);
+    buffer_init(&content, mem_system(), 2 * ARCHIVE_PIECE_SIZE);
     while (machine_save_next(saver, &content))
         continue;
     machine_save_end(saver);
+    struct buffer file = buffer_over(arena_alloc(&arena, content.size + 8192), content.size + 8192);
     snapshot_header_encode(&(struct snapshot_header){CLUSTER, machine_slot(member), .era = 1},
                            buffer_extend(&file, SNAPSHOT_HEADER_SIZE), &sums);
     for (struct bytes left = buffer_bytes(&content); left.size > 0;) {
-        struct bytes block = bytes_take(&left, 50);
+        struct bytes block = bytes_take(&left, content.size <= 4096 ? 50 : SNAPSHOT_BLOCK_MAX);
         snapshot_block_encode(block, buffer_extend(&file, SNAPSHOT_BLOCK_HEADER_SIZE), &sums);
         buffer_append(&file, block);
     }
@@ -109,7 +109,9 @@ static void add_base(uint64_t time)
         newest()->chunks + 1, time * 1000, store_revision(machine_store(member)),
         .release = "9.9.9"};
     catalog.bases = bases;
-    assert_true(archive_write_piece(archive, newest(), base, 0, file, &error));
+    for (uint64_t i = 0; file.size > 0; i++)
+        assert_true(archive_write_piece(archive, newest(), base, i,
+                                        bytes_take(&file, ARCHIVE_PIECE_SIZE), &error));
     append(time, time, machine_slot(member), &catalog);
 }
 
@@ -318,6 +320,13 @@ static void a_later_shard_move_needs_force(void **state)
         apply(BYTES_EMPTY);
         add_base(1005 + (uint64_t)i);
     }
+    /* This row pushes the record out of the base's first piece. */
+    keyspace_put(machine_keyspace(member, KEYSPACE_FIRST_SERVICE), bytes_text("large"),
+                 bytes_of(arena_zero(&arena, ARCHIVE_PIECE_SIZE), ARCHIVE_PIECE_SIZE));
+    apply(BYTES_EMPTY);
+    add_base(1007);
+    REFUSES("--slot 2", "the prefix \"p/\" was moved to another shard later");
+    EXPORTS("--slot 3", "slot 3");
 }
 
 static enum exit_code replay_after_retention(struct options *options)
