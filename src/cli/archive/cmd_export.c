@@ -123,12 +123,11 @@ static const char *write_backup(struct backup *backup, int fd, uint64_t *ret_siz
 static enum exit_code write_file(struct machine *machine, int fd, const char *path,
                                  uint64_t *ret_size)
 {
-    char name[sizeof partial];
     struct backup *backup = backup_begin(machine, machine_term(machine), mem_system());
     const char *failure =
         backup != NULL ? write_backup(backup, fd, ret_size) : "OpenSSL has no SHA-256";
     backup_end(backup);
-    if (failure == NULL && rename_durably(memcpy(name, partial, sizeof name), path) != 0)
+    if (failure == NULL && (rename(partial, path) != 0 || !sync_parent(path)))
         failure = strerror(errno);
     if (failure != NULL)
         return cannot_write(path, failure);

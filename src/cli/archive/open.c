@@ -1,10 +1,11 @@
 /* The flags that name an archive's key and bucket, and the key file. */
 #include "cli/archive/archive.h"
 
+#include "cli/backup/backup.h"
+
 #include <ctype.h>
 #include <errno.h>
 #include <fcntl.h>
-#include <libgen.h>
 #include <openssl/crypto.h>
 #include <openssl/rand.h>
 #include <stdlib.h>
@@ -67,17 +68,6 @@ static bool key_read(const char *path, struct opened_archive *opened)
             "\" and 64 hexadecimal digits; use the file that `synod archive keygen` wrote\n",
             opened->command, path);
     return opened->encrypted;
-}
-
-static bool sync_parent(const char *path)
-{
-    char *copy = allocated(strdup(path));
-    int directory = open(dirname(copy), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    bool synced = directory < 0 || fsync(directory) == 0 || errno == EINVAL;
-    if (directory >= 0)
-        close(directory);
-    free(copy);
-    return synced;
 }
 
 int cli_archive_write_key(const char *path)

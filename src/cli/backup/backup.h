@@ -16,8 +16,7 @@
 /* Downloads from the first endpoint that responds. The file gets its name only when it is complete
  * and synced. Prints errors, and progress on a terminal. */
 enum exit_code snapshot_save(const struct options *options, const char *path, uint64_t *ret_size);
-/* rename(), and a sync of the new name, after which older backups may be deleted. Both paths are in
- * one directory. Overwrites the string `from`. */
-int rename_durably(char *from, const char *to);
+/* Makes a file's new name durable. On failure errno gives the cause. */
+bool sync_parent(const char *path);
 
 #endif

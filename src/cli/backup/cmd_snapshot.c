@@ -112,16 +112,16 @@ static enum exit_code receive(struct session *session, struct saver *saver)
 }
 
 /* Some file systems cannot sync a directory, which is no reason to fail. */
-int rename_durably(char *from, const char *to)
+bool sync_parent(const char *path)
 {
-    if (rename(from, to) != 0)
-        return -1;
-    int directory = open(dirname(from), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    if (directory >= 0) {
-        (void)fsync(directory);
+    char *copy = allocated(strdup(path));
+    int directory = open(dirname(copy), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    bool synced = directory < 0 || fsync(directory) == 0 || errno == EINVAL || errno == ENOTSUP ||
+                  errno == EBADF;
+    if (directory >= 0)
         close(directory);
-    }
-    return 0;
+    free(copy);
+    return synced;
 }
 
 static enum exit_code save_file(struct session *session, const char *path, uint64_t *ret_size)
@@ -139,8 +139,8 @@ static enum exit_code save_file(struct session *session, const char *path, uint6
         saver.error = errno;
     } else {
         code = receive(session, &saver);
-        if (code == EXIT_CODE_OK &&
-            (fflush(saver.file) != 0 || fsync(fd) != 0 || rename_durably(beside, path) != 0))
+        if (code == EXIT_CODE_OK && (fflush(saver.file) != 0 || fsync(fd) != 0 ||
+                                     rename(beside, path) != 0 || !sync_parent(path)))
             saver.error = errno;
         fclose(saver.file);
         if (code != EXIT_CODE_OK || saver.error != 0)

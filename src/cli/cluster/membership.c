@@ -2,6 +2,7 @@
  * URLs come from the server, so they are quoted before they are printed for a shell. */
 #include "cli/cluster/cluster.h"
 
+#include "cli/top/top.h"
 #include "quorum/quorum.h"
 
 #include <stdlib.h>
@@ -224,46 +225,12 @@ void serve_command_release(struct serve_command *command)
         free(command->values[i]);
 }
 
-/* $'...', in which the shell turns the escapes back into bytes. */
-static void print_dollar_quoted(FILE *out, struct bytes rest)
-{
-    fputs("$'", out);
-    while (rest.size > 0) {
-        const uint8_t *quote = memchr(rest.data, '\'', rest.size);
-        print_escaped(out, bytes_cut(&rest, '\''));
-        fputs(quote != NULL ? "\\'" : "", out);
-    }
-    fputc('\'', out);
-}
-
-static void print_word(FILE *out, const char *word)
-{
-    static const char plain[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789"
-                                "-_.,:/=@%+[]";
-    if (word[0] != '\0' && word[strspn(word, plain)] == '\0') {
-        fputs(word, out);
-        return;
-    }
-    if (!bytes_printable(bytes_text(word))) {
-        print_dollar_quoted(out, bytes_text(word));
-        return;
-    }
-    fputc('\'', out);
-    for (; *word != '\0'; word++) {
-        if (*word == '\'')
-            fputs("'\\''", out);
-        else
-            fputc(*word, out);
-    }
-    fputc('\'', out);
-}
-
 void serve_command_print(const struct serve_command *command, FILE *out)
 {
     fputs("  synod serve", out);
     for (size_t i = 0; i < SERVE_FLAGS; i++) {
         fprintf(out, "%s--%s ", i == 0 ? " " : " \\\n      ", command->names[i]);
-        print_word(out, command->values[i]);
+        top_print_quoted(out, "", bytes_text(command->values[i]));
     }
     fputc('\n', out);
 }

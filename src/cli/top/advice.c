@@ -4,6 +4,7 @@
 #include "cli/top/top.h"
 
 #include <ctype.h>
+#include <stdlib.h>
 
 #define DOMINANT_SHARE 0.5
 /* A lighter client is not what slows a cluster down, even if it is the only one. */
@@ -18,9 +19,9 @@ static bool is_plain(struct bytes word)
 {
     for (size_t i = 0; i < word.size; i++)
         if (!isalnum(word.data[i]) &&
-            (word.data[i] == 0 || strchr("_-./:,@", word.data[i]) == NULL))
+            (word.data[i] == 0 || strchr("_-./:,@=%+", word.data[i]) == NULL))
             return false;
-    return word.size > 0;
+    return word.size > 0 && word.data[0] != '='; /* zsh expands a leading one */
 }
 
 void top_quote(struct text *text, const char *before, struct bytes word)
@@ -38,6 +39,16 @@ void top_quote(struct text *text, const char *before, struct bytes word)
             text_bytes(text, bytes_of(&c, 1));
     }
     text_add(text, quote);
+}
+
+void top_print_quoted(FILE *out, const char *before, struct bytes word)
+{
+    size_t capacity = 4 * word.size + sizeof "$''";
+    char *quoted = allocated(malloc(capacity));
+    struct text text = text_of(quoted, capacity);
+    top_quote(&text, "", word);
+    fprintf(out, "%s%s", before, quoted);
+    free(quoted);
 }
 
 /* `synod limit` would take --user without a password as the user to limit. */

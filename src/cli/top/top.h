@@ -95,6 +95,7 @@ void top_advise(const struct top_load *load, const struct options *options,
                 struct top_advice *ret_advice);
 /* Appends `before`, and the bytes quoted for a shell, without control characters. */
 void top_quote(struct text *text, const char *before, struct bytes word);
+void top_print_quoted(FILE *out, const char *before, struct bytes word);
 /* Appends "synod" and the words, after a variable for the login if that came from a flag. */
 void top_add_command(struct text *text, const struct session *session,
                      const struct options *options, const char *words);

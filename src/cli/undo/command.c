@@ -5,16 +5,6 @@
 
 #include <stdlib.h>
 
-static void print_word(FILE *out, const char *before, struct bytes word)
-{
-    size_t capacity = 4 * word.size + sizeof "$''";
-    char *quoted = allocated(malloc(capacity));
-    struct text text = text_of(quoted, capacity);
-    top_quote(&text, "", word);
-    fprintf(out, "%s%s", before, quoted);
-    free(quoted);
-}
-
 /* The session ignores an invalid entry of ETCDCTL_ENDPOINTS, but would refuse it in a flag. */
 static bool is_endpoint(const char *text)
 {
@@ -53,8 +43,8 @@ static void print_flag(FILE *out, const struct options *options, const struct op
         if (!joined)
             fprintf(out, " --%s", flag->name);
         /* --user may contain the password. */
-        print_word(out, joined ? "," : " ",
-                   strcmp(flag->name, "user") == 0 ? bytes_cut(&value, ':') : value);
+        top_print_quoted(out, joined ? "," : " ",
+                         strcmp(flag->name, "user") == 0 ? bytes_cut(&value, ':') : value);
     }
 }
 
@@ -67,7 +57,7 @@ char *undo_command(const struct undo *undo)
     FILE *out = allocated(open_memstream(&command, &size));
     fputs("synod undo", out);
     if (!like_flag)
-        print_word(out, " ", bytes_text(undo->prefix));
+        top_print_quoted(out, " ", bytes_text(undo->prefix));
     for (size_t i = 0; i < OPTIONS_TABLES_MAX && tables[i] != NULL; i++) {
         for (const struct option *flag = tables[i]; flag->name != NULL; flag++)
             print_flag(out, undo->options, flag);
@@ -80,7 +70,7 @@ char *undo_command(const struct undo *undo)
     fprintf(out, " --unchanged-since %" PRIu64 " --apply%s", undo->unchanged_since,
             like_flag ? " --" : "");
     if (like_flag)
-        print_word(out, " ", bytes_text(undo->prefix));
+        top_print_quoted(out, " ", bytes_text(undo->prefix));
     fclose(out);
     return allocated(command);
 }

@@ -143,8 +143,8 @@ static void the_command_that_starts_a_new_member_is_complete(void **state)
     started_with(
         &cluster, 4, "it's", "http://[::1]:1",
         "  synod serve --name 'it'\\''s' \\\n"
-        "      --listen-client-urls http://[::1]:1 \\\n"
-        "      --advertise-client-urls http://[::1]:1 \\\n"
+        "      --listen-client-urls 'http://[::1]:1' \\\n"
+        "      --advertise-client-urls 'http://[::1]:1' \\\n"
         "      --listen-peer-urls http://0.0.0.0:2380 \\\n"
         "      --initial-advertise-peer-urls http://m5.example:2380 \\\n"
         "      --initial-cluster 'a4=http://10.0.0.4:2380,it'\\''s=http://m5.example:2380' "

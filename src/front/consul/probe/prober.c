@@ -499,12 +499,13 @@ void consul_prober_metrics(const struct consul_prober *prober, struct buffer *ou
     const char *name = "synod_consul_probes_total";
     if (prober == NULL)
         return;
-    metric_header(out, METRIC_COUNTER, name, "This member's probes of HTTP and TCP checks.");
+    metric_header(out, METRIC_COUNTER, name, "This member's probes of HTTP, TCP and gRPC checks.");
     for (unsigned i = 0; i < COUNT_OF(results); i++)
         metric_labelled(out, name, (double)prober->results[i], "result=\"%s\"", results[i]);
     metric_sample(out, name, "result=\"inconclusive\"", (double)prober->inconclusive);
     metric_gauge(out, "synod_consul_checks_assigned",
-                 "HTTP and TCP checks of which this member is the first prober.", prober->assigned);
+                 "HTTP, TCP and gRPC checks of which this member is the first prober.",
+                 prober->assigned);
     metric_gauge(out, "synod_consul_probes_waiting",
                  "Probes that are due, but wait because too many are running.", prober->waiting);
 }
