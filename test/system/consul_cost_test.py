@@ -28,6 +28,19 @@ def padding(check, store):
         check.equal(f"a body with {count} objects", (reply.status, "65,536" in reply.text), (status, status == 400))
 
 
+def byte_arrays(check, store):
+    """The bytes of a transaction's values do not count as JSON values."""
+    client = store.member.http
+    for field, count, value in (("Value", 1, bytes(range(256)) * 400), ("value", 100, bytes(range(100)) * 10)):
+        reply = client.put("txn", [{"KV": {"Verb": "set", "Key": f"bytes/{n}", field: [*value, n]}} for n in range(count)])
+        check(f"{count} arrays of {len(value)} bytes are stored",
+              client.get(f"kv/bytes/{count - 1}?raw").body == bytes([*value, count - 1]), reply.text[:200])
+    for end in ("256]", "-1]", "1.5]", "01]", "1 2]", "{}]", "]", "1"):
+        reply = client.put("txn", '[{"KV":{"Verb":"set","Key":"bytes/0","Value":[' + "0," * 70000 + end + "}}]")
+        check.equal(f"an array that ends with {end}", reply.status, 400)
+    client.delete("kv/bytes/?recurse")
+
+
 def agreement(check, store):
     def get(path):
         return store.call("GET", path).json()
@@ -65,7 +78,7 @@ def many_checks(check, store):
 
 def test(run):
     check, store = cluster.Checks(), consul_growth.Store(run, "one critical service")
-    for part in (growth, padding, agreement, many_checks):
+    for part in (growth, padding, byte_arrays, agreement, many_checks):
         part(check, store)
     check.finish()
 

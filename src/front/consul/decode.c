@@ -38,6 +38,58 @@ static size_t count_values(struct bytes body)
     return scanner.values;
 }
 
+static uint8_t take_after_spaces(struct bytes *text)
+{
+    while (text->size > 0 && isspace(text->data[0]))
+        *text = bytes_from(*text, 1);
+    return text->size > 0 ? bytes_take(text, 1).data[0] : 0;
+}
+
+/* Takes a colon and a nonempty array of bytes from the text, or nothing. */
+static bool take_byte_array(struct bytes *text, struct buffer *bytes)
+{
+    struct bytes rest = *text;
+    uint8_t next = take_after_spaces(&rest);
+    if (next != ':' || take_after_spaces(&rest) != '[')
+        return false;
+    buffer_clear(bytes);
+    do {
+        unsigned value = (unsigned)take_after_spaces(&rest) - '0';
+        if (value > 9)
+            return false;
+        while (value > 0 && value <= UINT8_MAX && rest.size > 0 && isdigit(rest.data[0]))
+            value = 10 * value + bytes_take(&rest, 1).data[0] - '0';
+        next = take_after_spaces(&rest);
+        if (value > UINT8_MAX || (next != ',' && next != ']'))
+            return false;
+        buffer_u8(bytes, (uint8_t)value);
+    } while (next == ',');
+    *text = rest;
+    return true;
+}
+
+/* Rewrites each Value that is an array of bytes as base64, which Jansson holds as one value. */
+static struct bytes pack_byte_arrays(struct arena *arena, struct bytes body)
+{
+    const struct bytes name = bytes_text("\"Value\"");
+    struct buffer out = buffer_over(arena_alloc(arena, 2 * body.size), 2 * body.size);
+    struct buffer bytes = buffer_over(arena_alloc(arena, body.size), body.size);
+    struct json_scanner scanner = {0};
+    while (body.size > 0) {
+        bool named = !scanner.in_string && body.size >= name.size &&
+                     consul_same_name(bytes_of(body.data, name.size), name);
+        struct bytes part = bytes_take(&body, named ? name.size : 1);
+        (void)json_scan(&scanner, part);
+        buffer_append(&out, part);
+        if (named && take_byte_array(&body, &bytes)) {
+            struct json json = json_into(&out);
+            buffer_u8(&out, ':');
+            json_base64(&json, NULL, buffer_bytes(&bytes));
+        }
+    }
+    return buffer_bytes(&out);
+}
+
 json_t *decode_root(struct decoder *d, json_type type)
 {
     json_error_t error;
@@ -46,7 +98,12 @@ json_t *decode_root(struct decoder *d, json_type type)
         snprintf(d->error, sizeof d->error, "EOF");
         return NULL;
     }
-    if (count_values(body) > VALUES_MAX) {
+    size_t values = count_values(body);
+    if (values > VALUES_MAX && type == JSON_ARRAY) { /* a transaction */
+        body = pack_byte_arrays(query_arena(d->query), body);
+        values = count_values(body);
+    }
+    if (values > VALUES_MAX) {
         decode_fail(d, "the body", "has more than 65,536 JSON values; send fewer");
         return NULL;
     }
