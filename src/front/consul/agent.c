@@ -1,82 +1,60 @@
 /* /v1/agent: the services and checks of the caller's own node, at any member. */
 #include "front/consul/api.h"
 
+#include "front/consul/agent_node.h"
 #include "front/consul/definition.h"
 #include "front/consul/elsewhere.h"
 #include "front/consul/encode.h"
 #include "front/consul/selection.h"
 
-/* Joins three parts in the request's arena. */
-static struct bytes joined(struct query *query, const char *before, struct bytes middle,
-                           const char *after)
+/* --- Registering ------------------------------------------------------------------------------ */
+
+/* On an agent's node, the command's `agent` flag would skip the permission for the node. */
+static void submit_registration(struct query *query, const struct consul_node *node,
+                                const struct consul_instance *instance, struct consul_check *checks,
+                                uint32_t count)
 {
-    size_t size = strlen(before) + middle.size + strlen(after);
-    struct writer w = writer_of(arena_alloc(query_arena(query), size), size);
-    write_bytes(&w, bytes_text(before));
-    write_bytes(&w, middle);
-    write_bytes(&w, bytes_text(after));
-    return writer_bytes(&w);
+    bool direct = query->agent_node.size == 0;
+    for (uint32_t i = 0; i < count && !direct; i++)
+        checks[i].definition = agent_stored_definition(&checks[i].definition);
+    query_submit(
+        query, COMMAND_CONSUL_REGISTER,
+        &(struct consul_command){.node = node,
+                                 .agent = direct,
+                                 .keeps_node = !direct,
+                                 .instance = instance,
+                                 .checks = checks,
+                                 .checks_count = count,
+                                 .replaces_checks =
+                                     instance != NULL &&
+                                     consul_replaces_checks(query_arena(query), query->parameters)},
+        respond_empty);
 }
 
-/* --- Registering ------------------------------------------------------------------------------ */
+bool consul_replaces_checks(struct arena *arena, struct bytes parameters)
+{
+    struct bytes value;
+    return http_query_value(arena, &parameters, "replace-existing-checks", &value) &&
+           (value.size == 0 || bytes_is(value, "true"));
+}
 
 static void register_service(struct query *query, struct decoder *d)
 {
-    json_t *root = decode_root(d, JSON_OBJECT);
     struct caller caller;
+    const struct consul_node *node = query_caller(query, &caller);
     struct consul_instance instance;
     struct check_list list;
-    struct bytes replaces;
-    struct consul_command command = {
-        .node = query_caller(query, &caller), .agent = true, .instance = &instance};
-    if (!decode_check_list(d, root, &list) || !decode_instance(d, root, "Name", &instance))
-        return;
-    for (uint32_t i = 0; i < list.count; i++) {
-        struct consul_check *check = &list.checks[i];
-        char suffix[16] = "";
-        if (list.count > 1)
-            snprintf(suffix, sizeof suffix, ":%u", i + 1);
-        check->id = decode_string(d, list.objects[i], "CheckID");
-        check->name = decode_string(d, list.objects[i], "Name");
-        check->service_id = instance.id;
-        if (check->id.size == 0)
-            check->id = joined(query, "service:", instance.id, suffix);
-        if (check->name.size == 0)
-            check->name = joined(query, "Service '", instance.name, "' check");
-        if (!decode_check(d, list.objects[i], command.node, check))
-            return;
-    }
-    command.checks = list.checks;
-    command.checks_count = list.count;
-    command.replaces_checks = query_value(query, "replace-existing-checks", &replaces) &&
-                              (replaces.size == 0 || bytes_is(replaces, "true"));
-    query_submit(query, COMMAND_CONSUL_REGISTER, &command, respond_empty);
-}
-
-static void submit_check(struct query *query, const struct consul_node *node,
-                         const struct consul_check *check)
-{
-    query_submit(
-        query, COMMAND_CONSUL_REGISTER,
-        &(struct consul_command){.node = node, .agent = true, .checks = check, .checks_count = 1},
-        respond_empty);
+    if (decode_service_registration(d, decode_root(d, JSON_OBJECT), node, &instance, &list))
+        submit_registration(query, node, &instance, list.checks, list.count);
 }
 
 static void register_check(struct query *query, struct decoder *d)
 {
-    json_t *root = decode_root(d, JSON_OBJECT);
     struct caller caller;
     const struct consul_node *node = query_caller(query, &caller);
-    struct consul_check check = {.id = decode_string(d, root, "ID"),
-                                 .name = decode_string(d, root, "Name"),
-                                 .service_id = decode_string(d, root, "ServiceID")};
-    check.id = check.id.size > 0 ? check.id : check.name;
-    if (!decode_done(d))
-        return;
-    if (check.name.size == 0)
-        (void)query_fail(query, ERROR_400, "Missing check name");
-    else if (decode_check(d, root, node, &check))
-        submit_check(query, node, &check);
+    struct consul_check check;
+    if (decode_check_registration(d, decode_root(d, JSON_OBJECT), node, &check))
+        submit_registration(query, node, NULL, &check, 1);
 }
 
 static void submit_removal(struct query *query, struct bytes service_id, struct bytes check_id)
@@ -90,7 +68,8 @@ static void submit_removal(struct query *query, struct bytes service_id, struct 
 }
 
 /* As in Consul, removing an unknown ID succeeds. But if another node has the ID, the client
- * probably means that record, and must learn that it stays. */
+ * probably means that record, and must learn that it stays. An agent must learn that no
+ * permission was checked. */
 static void remove_unless_elsewhere(struct call *call)
 {
     struct query *query = call->state;
@@ -98,7 +77,12 @@ static void remove_unless_elsewhere(struct call *call)
         strstr(query->endpoint->path, "check") != NULL ? ID_OF_CHECK : ID_OF_SERVICE;
     if (!call_read_holds(call) || !call_require_store(call) || !query_identify(query))
         return;
-    if (id_is_elsewhere(query, kind, query->name))
+    bool by_agent = query->agent_node.size > 0;
+    if (by_agent && kind == ID_OF_CHECK && consul_is_liveness(query->name))
+        query_refuse(query, REFUSAL_CONSUL_RESERVED, query->name);
+    else if (by_agent && !caller_has_id(query, kind, query->name))
+        (void)query_fail(query, ERROR_409, "The agent's node does not have this ID");
+    else if (id_is_elsewhere(query, kind, query->name))
         (void)query_fail_unknown(query, ERROR_404,
                                  kind == ID_OF_CHECK
                                      ? "Unknown check ID %q on this client's node"
@@ -135,24 +119,23 @@ static void set_maintenance(struct query *query, struct decoder *d)
     bool of_node = query->name.size == 0;
     struct consul_check check = {
         .id = of_node ? bytes_text(CONSUL_NODE_MAINTENANCE)
-                      : joined(query, CONSUL_SERVICE_MAINTENANCE, query->name, ""),
+                      : decode_joined(d, CONSUL_SERVICE_MAINTENANCE, query->name, ""),
         .name = bytes_text(of_node ? "Node Maintenance Mode" : "Service Maintenance Mode"),
         .service_id = query->name,
         .status = CONSUL_CRITICAL};
     struct caller caller;
     struct bytes value;
     bool enable;
-    (void)d;
     if (!query_value(query, "reason", &check.notes) || check.notes.size == 0)
-        check.notes = joined(query, "Maintenance mode is enabled for this ",
-                             bytes_text(of_node ? "node" : "service"),
-                             ", but no reason was provided. This is a default message.");
+        check.notes = decode_joined(d, "Maintenance mode is enabled for this ",
+                                    bytes_text(of_node ? "node" : "service"),
+                                    ", but no reason was provided. This is a default message.");
     if (!query_value(query, "enable", &value))
         (void)query_fail(query, ERROR_400, "Missing value for enable");
     else if (!consul_parse_bool(value, &enable))
         (void)query_fail_with(query, ERROR_400, "Invalid value for enable: %q", value);
     else if (enable)
-        submit_check(query, query_caller(query, &caller), &check);
+        submit_registration(query, query_caller(query, &caller), NULL, &check, 1);
     else
         submit_removal(query, query->name, check.id);
 }
@@ -162,6 +145,13 @@ static void set_maintenance(struct query *query, struct decoder *d)
 static void report(struct query *query, enum consul_health status, struct bytes output)
 {
     struct caller caller;
+    struct consul_check check;
+    if (query->agent_node.size > 0 &&
+        consul_check(query_machine(query), query->agent_node, query->name, &check) &&
+        (consul_is_liveness(check.id) || agent_runs_check(&check.definition))) {
+        query_refuse(query, REFUSAL_CONSUL_NO_TTL, query->name);
+        return;
+    }
     query_submit(query, COMMAND_CONSUL_CHECK_UPDATE,
                  &(struct consul_command){.node_name = query_caller(query, &caller)->name,
                                           .id = query->name,
@@ -223,7 +213,7 @@ static unsigned get_checks(struct query *query, struct json *out)
         consul_checks(query_machine(query), query_caller(query, &caller)->name);
     json_object_begin(out, NULL);
     for (struct consul_check check; !out->failed && consul_checks_next(&cursor, &check);) {
-        if (bytes_is(check.id, CONSUL_NODE_CHECK) || !query_sees_check(query, &check))
+        if (consul_is_liveness(check.id) || !query_sees_check(query, &check))
             continue;
         json_key(out, check.id);
         encode_check(out, query, &check);
@@ -359,5 +349,13 @@ const struct endpoint consul_agent_endpoints[] = {
     {"agent/check/update/", .put = report_by_body},
     {"agent/health/service/id/", "Missing serviceID", .get = get_health_by_id},
     {"agent/health/service/name/", "Missing service Name", .get = get_health_by_name},
+    {"agent/leave", .put = agent_node_leave},
+    {"agent/reload", .put = agent_node_reload},
+    {"agent/force-leave/", "Missing node name", .put = agent_node_force_leave},
+    {"synod/renew", .put = agent_node_renew, .reads_by_put = true},
+    {"synod/contents", .get = agent_node_contents, .local = true},
+    {"synod/report", .put = agent_node_report},
+    {"synod/deregister", .put = agent_node_deregister},
+    {"synod/dns", .put = agent_node_dns},
     {0},
 };

@@ -34,7 +34,7 @@ struct consul_front {
     struct http_route routes[3];
     struct mem *mem;
     struct consul_config config;
-    struct consul_dns *dns;      /* NULL without --listen-consul-dns */
+    struct consul_dns *dns;
     struct front *front;         /* NULL until consul_front_open */
     struct consul_guard guard;   /* its `member_address` is `address` */
     char address[NET_HOST_MAX];  /* of this member's machine: an IP address if one is known */
@@ -63,6 +63,7 @@ struct query {
     struct call *call;
     const struct endpoint *endpoint;
     struct bytes name;       /* the decoded rest of the path after the endpoint's own */
+    struct bytes agent_node; /* the node of the agent that sent it; empty: a direct client */
     struct bytes parameters; /* not decoded */
     struct bytes body;       /* kept only for a transaction that reads */
     struct filter *filter;   /* of ?filter, while `get` runs; otherwise NULL */
@@ -121,6 +122,9 @@ extern const struct endpoint consul_catalog_endpoints[];
 extern const struct endpoint consul_health_endpoints[];
 extern const struct endpoint consul_status_endpoints[];
 
+/* agent.c: does a registration have ?replace-existing-checks? */
+bool consul_replaces_checks(struct arena *arena, struct bytes parameters);
+
 /* status.c: redirects to this member's dashboard. */
 void consul_show_dashboard(struct call *call);
 
@@ -147,6 +151,8 @@ bool query_has(const struct query *query, const char *name);
 /* Go's notations of a boolean, and of a duration. */
 bool consul_parse_bool(struct bytes text, bool *ret_value);
 bool consul_parse_duration(struct bytes text, int64_t *ret_ns);
+/* How long a query blocks, given its ?wait. */
+uint64_t consul_wait_ns(int64_t requested);
 /* Reads the parameters for consistency and blocking. False: the call has failed. */
 bool query_read_options(struct query *query);
 /* Runs the endpoint's `get` on a state that is recent enough, after blocking if requested. */
@@ -177,6 +183,8 @@ void query_send(struct query *query, const struct http_response *response);
 
 /* --- caller.c --------------------------------------------------------------------------------- */
 
+/* The token of a request; empty if it has none. */
+struct bytes request_token(struct arena *arena, const struct route_request *request);
 /* Remembers the request's token. */
 void query_take_token(struct query *query, const struct route_request *request);
 /* Determines the user on the current state. False: the call has failed. */
@@ -185,6 +193,9 @@ struct authority query_authority(const struct query *query);
 /* May the user read it? */
 bool query_sees(const struct query *query, enum consul_resource resource, struct bytes name);
 bool query_sees_check(const struct query *query, const struct consul_check *check);
+/* The client's address, and the TaggedAddresses of a node that has only that address. */
+struct bytes caller_address(const struct query *query);
+struct bytes caller_tagged_addresses(struct arena *arena, struct bytes address);
 /* The result borrows from `storage`, the connection and the arena. */
 const struct consul_node *query_caller(const struct query *query, struct caller *storage);
 
@@ -195,9 +206,12 @@ const struct consul_node *query_caller(const struct query *query, struct caller 
 #define ERROR_401 GRPC_UNAUTHENTICATED
 #define ERROR_403 GRPC_PERMISSION_DENIED
 #define ERROR_404 GRPC_NOT_FOUND
+#define ERROR_409 GRPC_ABORTED
 #define ERROR_413 GRPC_OUT_OF_RANGE
 #define ERROR_500 GRPC_FAILED_PRECONDITION
 #define ERROR_501 GRPC_UNIMPLEMENTED
+
+#define CONSUL_RESERVED_ERROR "Synod maintains the check %q of this node itself"
 
 extern const struct error_texts consul_errors;
 unsigned consul_status_of(enum grpc_code code);

@@ -1,15 +1,18 @@
 /* Identifies the sender of a request: the user that its token belongs to, and its node.
  *
- * Synod has no Consul agents. Instead, each client machine is a node of the catalog, named after
- * its client certificate or else its address. */
+ * An agent names its node. Any other client machine is a node of the catalog too, named after its
+ * client certificate or else its address. */
 #include "front/consul/api.h"
+
+#include "front/consul/agent_node.h"
 
 #include <openssl/sha.h>
 
-void query_take_token(struct query *query, const struct route_request *request)
+struct bytes request_token(struct arena *arena, const struct route_request *request)
 {
     struct bytes token;
-    if ((!query_value(query, "token", &token) || token.size == 0) &&
+    struct bytes parameters = request->query;
+    if ((!http_query_value(arena, &parameters, "token", &token) || token.size == 0) &&
         (!http_header_value(request, "X-Consul-Token", &token) || token.size == 0) &&
         http_header_value(request, "Authorization", &token)) {
         if (!consul_same_name(bytes_cut(&token, ' '), bytes_text("Bearer")))
@@ -17,6 +20,12 @@ void query_take_token(struct query *query, const struct route_request *request)
         while (bytes_begin(token, bytes_text(" ")))
             token = bytes_from(token, 1);
     }
+    return token;
+}
+
+void query_take_token(struct query *query, const struct route_request *request)
+{
+    struct bytes token = request_token(query_arena(query), request);
     query->has_token = token.size > 0 && !bytes_is(token, "anonymous");
     if (query->has_token)
         (void)SHA256(token.data, token.size, query->token_hash);
@@ -64,7 +73,7 @@ bool query_sees_check(const struct query *query, const struct consul_check *chec
 
 /* A client on this member's machine stands for that machine, so it is the same node whether it asks
  * here through the loopback interface, or another member through the network. */
-static struct bytes caller_address(const struct query *query)
+struct bytes caller_address(const struct query *query)
 {
     struct bytes remote = bytes_text(query->call->stream.session->remote);
     struct bytes own = bytes_text(query->api->address);
@@ -89,7 +98,7 @@ static struct bytes address_as_name(struct arena *arena, struct bytes address)
     return bytes_text(name.data);
 }
 
-static struct bytes tagged_addresses(struct arena *arena, struct bytes address)
+struct bytes caller_tagged_addresses(struct arena *arena, struct bytes address)
 {
     static const char *const names[][2] = {
         {"lan", "lan"}, {"lan_ipv6", "lan_ipv4"}, {"wan", "wan"}, {"wan_ipv6", "wan_ipv4"}};
@@ -104,8 +113,8 @@ static struct bytes tagged_addresses(struct arena *arena, struct bytes address)
     return writer_bytes(&w);
 }
 
-/* A client whose name is that of a member's node gets a suffix, and keeps it while it owns
- * something. The ID, which follows from the plain name, shows whose node that is. */
+/* A client whose name is that of a member's or an agent's node gets a suffix, and keeps it while it
+ * owns something. The ID, which follows from the plain name, shows whose node that is. */
 static struct bytes distinct_name(const struct query *query, struct bytes name, struct bytes id)
 {
     struct consul_node node;
@@ -114,7 +123,7 @@ static struct bytes distinct_name(const struct query *query, struct bytes name, 
     text_bytes(&text, bytes_of(name.data, min_u64(name.size, CONSUL_NAME_MAX / 2)));
     text_add(&text, "-client");
     bool taken = consul_node(query_machine(query), name, &node)
-                     ? node.member != 0
+                     ? node.member != 0 || agent_liveness(query_machine(query), name) != AGENT_NONE
                      : consul_node(query_machine(query), bytes_text(suffixed), &node) &&
                            !node.external && bytes_equal(node.id, id);
     return taken ? bytes_text(suffixed) : name;
@@ -122,6 +131,15 @@ static struct bytes distinct_name(const struct query *query, struct bytes name, 
 
 const struct consul_node *query_caller(const struct query *query, struct caller *storage)
 {
+    if (query->agent_node.size > 0) {
+        struct consul_node stored;
+        (void)consul_node(query_machine(query), query->agent_node, &stored);
+        storage->node = (struct consul_node){.name = query->agent_node,
+                                             .id = stored.id,
+                                             .address = stored.address,
+                                             .meta = stored.meta};
+        return &storage->node;
+    }
     struct bytes address = caller_address(query);
     struct bytes name = query->call->stream.session->certified;
     uint8_t uuid[CONSUL_UUID_SIZE];
@@ -130,10 +148,10 @@ const struct consul_node *query_caller(const struct query *query, struct caller 
     store_u64(uuid, hash_bytes(1, name));
     store_u64(uuid + 8, hash_bytes(2, name));
     struct bytes id = consul_uuid_format(uuid, storage->id);
-    storage->node =
-        (struct consul_node){.name = distinct_name(query, name, id),
-                             .id = id,
-                             .address = address,
-                             .tagged_addresses = tagged_addresses(query_arena(query), address)};
+    storage->node = (struct consul_node){.name = distinct_name(query, name, id),
+                                         .id = id,
+                                         .address = address,
+                                         .tagged_addresses =
+                                             caller_tagged_addresses(query_arena(query), address)};
     return &storage->node;
 }

@@ -13,7 +13,7 @@
 
 struct decoder decoder_of(struct query *query, struct bytes body)
 {
-    return (struct decoder){.query = query, .body = body};
+    return (struct decoder){.query = query, .arena = query_arena(query), .body = body};
 }
 
 void decoder_release(struct decoder *d)
@@ -100,7 +100,7 @@ json_t *decode_root(struct decoder *d, json_type type)
     }
     size_t values = count_values(body);
     if (values > VALUES_MAX && type == JSON_ARRAY) { /* a transaction */
-        body = pack_byte_arrays(query_arena(d->query), body);
+        body = pack_byte_arrays(d->arena, body);
         values = count_values(body);
     }
     if (values > VALUES_MAX) {
@@ -109,7 +109,7 @@ json_t *decode_root(struct decoder *d, json_type type)
     }
     d->root = json_loadb((const char *)body.data, body.size, PARSE_FLAGS, &error);
     if (d->root == NULL && json_error_code(&error) == json_error_numeric_overflow) {
-        body = quote_long_integers(query_arena(d->query), body);
+        body = quote_long_integers(d->arena, body);
         d->root = json_loadb((const char *)body.data, body.size, PARSE_FLAGS, &error);
     }
     if (d->root == NULL)
@@ -117,24 +117,41 @@ json_t *decode_root(struct decoder *d, json_type type)
     return decode_as(d, d->root, type, "the body");
 }
 
+bool decode_refuse_with(struct decoder *d, enum grpc_code code, const char *format,
+                        struct bytes value)
+{
+    if (d->query != NULL)
+        return query_fail_with(d->query, code, format, value);
+    char storage[sizeof d->error - 1];
+    struct buffer text = buffer_over(storage, sizeof storage);
+    consul_format(&text, format, value);
+    (void)bytes_to_string(buffer_bytes(&text), d->error, sizeof d->error);
+    d->code = code;
+    return false;
+}
+
+bool decode_refuse(struct decoder *d, enum grpc_code code, const char *text)
+{
+    return decode_refuse_with(d, code, "%s", bytes_text(text));
+}
+
 bool decode_ok(struct decoder *d, const char *prefix)
 {
+    char text[2 * sizeof d->error];
     if (d->error[0] == '\0')
         return true;
-    struct buffer text = query_buffer(d->query);
-    buffer_text(&text, prefix);
-    consul_format(&text, "%s", bytes_text(d->error));
-    return query_fail_buffer(d->query, ERROR_400, &text);
+    snprintf(text, sizeof text, "%s%s", prefix, d->error);
+    return decode_refuse(d, ERROR_400, text);
 }
 
 bool decode_done(struct decoder *d)
 {
-    return decode_ok(d, "Request decode failed: ");
+    return decode_ok(d, d->query != NULL || d->body.size > 0 ? "Request decode failed: " : "");
 }
 
 /* --- Fields ----------------------------------------------------------------------------------- */
 
-static bool names_match(const char *given, const char *name)
+bool decode_names_match(const char *given, const char *name)
 {
     for (;; given++, name++) {
         while (*given == '_')
@@ -150,7 +167,7 @@ json_t *decode_find(json_t *object, const char *name)
 {
     json_t *last = NULL;
     for (void *at = json_object_iter(object); at != NULL; at = json_object_iter_next(object, at)) {
-        if (names_match(json_object_iter_key(at), name))
+        if (decode_names_match(json_object_iter_key(at), name))
             last = json_object_iter_value(at);
     }
     return last;
@@ -181,7 +198,7 @@ struct bytes decode_string(struct decoder *d, json_t *object, const char *name)
 
 static struct bytes decode_byte_array(struct decoder *d, const json_t *array, const char *name)
 {
-    uint8_t *bytes = arena_alloc(query_arena(d->query), json_array_size(array));
+    uint8_t *bytes = arena_alloc(d->arena, json_array_size(array));
     for (size_t i = 0; i < json_array_size(array); i++) {
         const json_t *item = json_array_get(array, i);
         bytes[i] = (uint8_t)json_integer_value(item);
@@ -197,8 +214,8 @@ struct bytes decode_base64(struct decoder *d, json_t *object, const char *name)
     if (json_is_array(decode_find(object, name)))
         return decode_byte_array(d, decode_find(object, name), name);
     struct bytes text = decode_string(d, object, name);
-    uint8_t *letters = arena_alloc(query_arena(d->query), text.size);
-    struct buffer out = buffer_over(arena_alloc(query_arena(d->query), text.size), text.size);
+    uint8_t *letters = arena_alloc(d->arena, text.size);
+    struct buffer out = buffer_over(arena_alloc(d->arena, text.size), text.size);
     size_t size = 0;
     bool standard = true;
     for (size_t i = 0; i < text.size; i++) {
@@ -285,7 +302,7 @@ void packed_add(struct decoder *d, struct packed *list, struct bytes item)
     uint8_t *data = (uint8_t *)list->bytes.data;
     if (data == NULL || needed > list->capacity) {
         list->capacity = 2 * needed;
-        data = arena_alloc(query_arena(d->query), list->capacity);
+        data = arena_alloc(d->arena, list->capacity);
         (void)bytes_copy(data, list->bytes);
     }
     size += store_varint(data + size, item.size);
@@ -311,8 +328,8 @@ static int compare_names(const void *a, const void *b)
 const char **decode_names(struct decoder *d, json_t *object)
 {
     size_t count = 0;
-    const char **names = (const char **)arena_zero(query_arena(d->query),
-                                                   (json_object_size(object) + 1) * sizeof *names);
+    const char **names =
+        (const char **)arena_zero(d->arena, (json_object_size(object) + 1) * sizeof *names);
     for (void *at = json_object_iter(object); at != NULL; at = json_object_iter_next(object, at))
         names[count++] = json_object_iter_key(at);
     qsort((void *)names, count, sizeof *names, compare_names);

@@ -12,7 +12,9 @@
 #include <jansson.h>
 
 struct decoder {
-    struct query *query;
+    struct query *query; /* NULL in an agent, which reads `code` and `error` after a failure */
+    struct arena *arena;
+    enum grpc_code code;
     struct bytes body;
     json_t *root;
     char error[256]; /* empty: none */
@@ -24,11 +26,16 @@ void decoder_release(struct decoder *d);
 json_t *decode_root(struct decoder *d, json_type type);
 /* Records an error about a field, unless there is one already. */
 void decode_fail(struct decoder *d, const char *name, const char *problem);
+/* Like query_fail_with and query_fail, but they also work without a query. */
+bool decode_refuse_with(struct decoder *d, enum grpc_code code, const char *format,
+                        struct bytes value);
+bool decode_refuse(struct decoder *d, enum grpc_code code, const char *text);
 /* False: there was an error, and the call has failed with `prefix` before its text. */
 bool decode_ok(struct decoder *d, const char *prefix);
 /* The same with Consul's usual prefix. */
 bool decode_done(struct decoder *d);
 
+bool decode_names_match(const char *given, const char *name);
 /* The field, even if it is null. `object` may be NULL, here and below. */
 json_t *decode_find(json_t *object, const char *name);
 /* `value` if it has this type, and NULL if it is null. `name` is for the error. */

@@ -2,13 +2,37 @@
  * and error texts. */
 #include "front/consul/definition.h"
 
+#include "front/consul/agent_node.h"
 #include "front/consul/encode.h"
 
 #include <ctype.h>
 
 #define INTERVAL_MS_MIN 1000u
 #define TIMEOUT_MS_DEFAULT 10000u
+#define SCRIPT_TIMEOUT_MS_DEFAULT 30000u
 #define DEREGISTER_MS_MIN 60000u
+
+/* An agent runs its checks itself, and applies its own address guard. */
+static bool is_for_agent(const struct decoder *d)
+{
+    return d->query == NULL || d->query->agent_node.size > 0;
+}
+
+static bool refuse_size(struct decoder *d)
+{
+    return decode_refuse(d, ERROR_400, consul_errors.of_refusal(REFUSAL_CONSUL_INVALID).text);
+}
+
+struct bytes decode_joined(struct decoder *d, const char *before, struct bytes middle,
+                           const char *after)
+{
+    size_t size = strlen(before) + middle.size + strlen(after);
+    struct writer w = writer_of(arena_alloc(d->arena, size), size);
+    write_bytes(&w, bytes_text(before));
+    write_bytes(&w, middle);
+    write_bytes(&w, bytes_text(after));
+    return writer_bytes(&w);
+}
 
 /* Clients send every field, most of them empty. */
 static bool is_empty(json_t *value)
@@ -32,10 +56,10 @@ bool decode_check_list(struct decoder *d, json_t *object, struct check_list *ret
     json_t *one = decode_field(d, object, "Check", JSON_OBJECT);
     json_t *many = decode_field(d, object, "Checks", JSON_ARRAY);
     size_t most = json_array_size(many) + 1;
-    struct arena *arena = query_arena(d->query);
+    struct arena *arena = d->arena;
     if (most > CONSUL_CHECKS_MAX)
-        return query_fail(d->query, ERROR_413,
-                          "A registration may have 255 checks. Register the others separately.");
+        return decode_refuse(d, ERROR_413,
+                             "A registration may have 255 checks. Register the others separately.");
     *ret_list = (struct check_list){(json_t **)arena_zero(arena, most * sizeof(json_t *)),
                                     arena_zero(arena, most * sizeof(struct consul_check)), 0};
     if (!is_empty(one))
@@ -120,17 +144,18 @@ bool decode_instance(struct decoder *d, json_t *object, const char *name_field,
     if (!decode_done(d))
         return false;
     if (instance.name.size == 0)
-        return agent ? query_fail(d->query, ERROR_400, "Missing service name")
-                     : query_fail(d->query, ERROR_500, "Must provide service name with ID");
+        return agent ? decode_refuse(d, ERROR_400, "Missing service name")
+                     : decode_refuse(d, ERROR_500, "Must provide service name with ID");
     if (consul_ip_parse(instance.address, &ip) && consul_ip_is_unspecified(&ip))
-        return query_fail(d->query, agent ? ERROR_400 : ERROR_500, "Invalid service address");
+        return decode_refuse(d, agent ? ERROR_400 : ERROR_500, "Invalid service address");
     if (!consul_instance_valid(&instance))
-        return call_passes(d->query->call, REFUSAL_CONSUL_INVALID);
+        return refuse_size(d);
     if (instance.weight_passing == 0)
-        return query_fail(d->query, ERROR_400, "Invalid Weights: Passing must be greater than 0");
-    return !mesh || query_fail(d->query, ERROR_501,
-                               "Synod does not implement Consul's service mesh (Connect). Register "
-                               "the service without Kind and Connect.");
+        return decode_refuse(d, ERROR_400, "Invalid Weights: Passing must be greater than 0");
+    return !mesh ||
+           decode_refuse(d, ERROR_501,
+                         "Synod does not implement Consul's service mesh (Connect). Register "
+                         "the service without Kind and Connect.");
 }
 
 /* --- Checks ----------------------------------------------------------------------------------- */
@@ -185,33 +210,33 @@ static bool request_valid(const struct consul_definition *definition)
 }
 
 /* Only IP addresses are checked here. A host name is checked each time that it is resolved. */
-static bool target_allowed(struct query *query, struct consul_check *check)
+static bool target_allowed(struct decoder *d, struct consul_check *check)
 {
     struct consul_definition *definition = &check->definition;
-    const struct consul_guard *guard = &query->api->guard;
     struct consul_target target;
     struct consul_ip ip;
     char storage[1024];
     struct text why = text_of(storage, sizeof storage);
     const char *problem = consul_target_parse(definition, &target);
     if (problem != NULL)
-        return query_fail_with(
-            query, ERROR_400,
+        return decode_refuse_with(
+            d, ERROR_400,
             definition->type == CONSUL_CHECK_HTTP ? "Invalid check: bad URL in HTTP: %s"
             : consul_is_grpc(definition)          ? "Invalid check: bad HOST:PORT in GRPC: %s"
                                                   : "Invalid check: bad HOST:PORT in TCP: %s",
             bytes_text(problem));
     if (!request_valid(definition))
-        return query_fail(query, ERROR_400, "Invalid check: Method or Header is not valid in HTTP");
+        return decode_refuse(d, ERROR_400, "Invalid check: Method or Header is not valid in HTTP");
     const char *host = target.address.host;
-    if (!consul_ip_parse(bytes_text(strcmp(host, "localhost") == 0 ? "127.0.0.1" : host), &ip))
+    if (is_for_agent(d) ||
+        !consul_ip_parse(bytes_text(strcmp(host, "localhost") == 0 ? "127.0.0.1" : host), &ip))
         return true;
     definition->pinned = consul_ip_is_loopback(&ip);
-    if (consul_guard_allows(guard, definition, &ip) ||
-        (definition->pinned && consul_probers(query_machine(query), check).first != 0))
+    if (consul_guard_allows(&d->query->api->guard, definition, &ip) ||
+        (definition->pinned && consul_probers(query_machine(d->query), check).first != 0))
         return true;
-    consul_guard_explain(definition, host, &why);
-    return query_fail_with(query, ERROR_400, "Invalid check: %s", bytes_text(storage));
+    consul_guard_explain(&d->query->api->guard, definition, host, &why);
+    return decode_refuse_with(d, ERROR_400, "Invalid check: %s", bytes_text(storage));
 }
 
 static bool type_supported(struct decoder *d, json_t *object)
@@ -219,10 +244,11 @@ static bool type_supported(struct decoder *d, json_t *object)
     static const char *const fields[] = {"Args",      "ScriptArgs",   "Script", "DockerContainerID",
                                          "AliasNode", "AliasService", "H2PING", "UDP",
                                          "OSService", "TCPUseTLS"};
-    for (size_t i = 0; i < COUNT_OF(fields); i++) {
+    const size_t script_fields = 2;
+    for (size_t i = is_for_agent(d) ? script_fields : 0; i < COUNT_OF(fields); i++) {
         if (!is_empty(decode_find(object, fields[i])))
-            return query_fail_with(
-                d->query, ERROR_501,
+            return decode_refuse_with(
+                d, ERROR_501,
                 "Synod does not implement checks with %s. Use a TTL, HTTP, TCP or gRPC check.",
                 bytes_text(fields[i]));
     }
@@ -235,7 +261,7 @@ static void store_as_grpc(struct decoder *d, json_t *object, struct bytes addres
 {
     struct bytes scheme = bytes_text(decode_bool(d, object, "GRPCUseTLS") ? "grpcs://" : "grpc://");
     size_t size = scheme.size + address.size;
-    struct writer w = writer_of(arena_alloc(query_arena(d->query), size), size);
+    struct writer w = writer_of(arena_alloc(d->arena, size), size);
     write_bytes(&w, scheme);
     write_bytes(&w, address);
     definition->target = writer_bytes(&w);
@@ -260,13 +286,22 @@ static void decode_probe(struct decoder *d, json_t *object, struct consul_defini
     struct bytes address = decode_string(d, object, "TCP");
     struct bytes grpc = decode_string(d, object, "GRPC");
     uint64_t timeout_ms = decode_ms(d, object, "Timeout");
-    if (url.size == 0 && address.size == 0 && grpc.size == 0)
+    struct bytes script =
+        decode_list(d, object, is_empty(decode_find(object, "Args")) ? "ScriptArgs" : "Args");
+    if (url.size == 0 && address.size == 0 && grpc.size == 0 && script.size == 0)
         return;
-    definition->type = url.size > 0 ? CONSUL_CHECK_HTTP : CONSUL_CHECK_TCP;
-    definition->target = url.size > 0 ? url : address;
-    definition->timeout_ms = timeout_ms > 0 ? timeout_ms : TIMEOUT_MS_DEFAULT;
+    definition->timeout_ms = timeout_ms > 0    ? timeout_ms
+                             : script.size > 0 ? SCRIPT_TIMEOUT_MS_DEFAULT
+                                               : TIMEOUT_MS_DEFAULT;
     definition->successes = (uint32_t)decode_number(d, object, "SuccessBeforePassing", UINT32_MAX);
     definition->failures = (uint32_t)decode_number(d, object, "FailuresBeforeCritical", UINT32_MAX);
+    if (script.size > 0) {
+        definition->type = CONSUL_CHECK_SCRIPT;
+        definition->body = script;
+        return;
+    }
+    definition->type = url.size > 0 ? CONSUL_CHECK_HTTP : CONSUL_CHECK_TCP;
+    definition->target = url.size > 0 ? url : address;
     definition->method = decode_string(d, object, "Method");
     definition->headers = decode_headers(d, object);
     definition->body = decode_string(d, object, "Body");
@@ -276,10 +311,10 @@ static void decode_probe(struct decoder *d, json_t *object, struct consul_defini
         store_as_grpc(d, object, grpc, definition);
 }
 
-bool decode_check(struct decoder *d, json_t *object, const struct consul_node *caller,
-                  struct consul_check *check)
+/* Fills in the definition, the notes and the status. `bad_status` is the error for the latter. */
+static bool decode_check(struct decoder *d, json_t *object, const struct consul_node *caller,
+                         const char *bad_status, struct consul_check *check)
 {
-    struct query *query = d->query;
     struct consul_definition *definition = &check->definition;
     struct bytes status = decode_string(d, object, "Status");
     uint64_t ttl_ms = decode_ms(d, object, "TTL");
@@ -298,19 +333,60 @@ bool decode_check(struct decoder *d, json_t *object, const struct consul_node *c
     if (!decode_done(d) || !type_supported(d, object))
         return false;
     if (interval_ms > 0 && ttl_ms > 0)
-        return query_fail(query, ERROR_400,
-                          "Invalid check: Interval and TTL cannot both be specified");
+        return decode_refuse(d, ERROR_400,
+                             "Invalid check: Interval and TTL cannot both be specified");
     if (probed && interval_ms == 0)
-        return query_fail(query, ERROR_400,
-                          "Invalid check: Interval must be > 0 for Script, HTTP, or TCP checks");
+        return decode_refuse(d, ERROR_400,
+                             "Invalid check: Interval must be > 0 for Script, HTTP, or TCP checks");
     if (!probed && ttl_ms == 0)
-        return query_fail(query, ERROR_400, "Invalid check: TTL must be > 0 for TTL checks");
+        return decode_refuse(d, ERROR_400, "Invalid check: TTL must be > 0 for TTL checks");
     if (status.size > 0 && !consul_health_parse(status, &check->status))
-        return query_fail(query, ERROR_400,
-                          strstr(query->endpoint->path, "check") != NULL
-                              ? "Bad check status"
-                              : "Status for checks must 'passing', 'warning', 'critical'");
-    if (consul_is_grpc(definition))
-        give_first_output(query, caller, check);
-    return !probed || target_allowed(query, check);
+        return decode_refuse(d, ERROR_400, bad_status);
+    if (is_for_agent(d) && consul_is_liveness(check->id))
+        return decode_refuse_with(d, ERROR_400, CONSUL_RESERVED_ERROR, check->id);
+    if (consul_is_grpc(definition) && !is_for_agent(d))
+        give_first_output(d->query, caller, check);
+    return (definition->target.size == 0 || target_allowed(d, check)) &&
+           (consul_check_valid(check) || refuse_size(d));
+}
+
+/* --- Registrations ---------------------------------------------------------------------------- */
+
+bool decode_service_registration(struct decoder *d, json_t *root, const struct consul_node *caller,
+                                 struct consul_instance *ret_instance, struct check_list *ret_list)
+{
+    if (!decode_check_list(d, root, ret_list) || !decode_instance(d, root, "Name", ret_instance))
+        return false;
+    for (uint32_t i = 0; i < ret_list->count; i++) {
+        struct consul_check *check = &ret_list->checks[i];
+        json_t *object = ret_list->objects[i];
+        char suffix[16] = "";
+        if (ret_list->count > 1)
+            snprintf(suffix, sizeof suffix, ":%u", i + 1);
+        check->id = decode_string(d, object, "CheckID");
+        check->name = decode_string(d, object, "Name");
+        check->service_id = ret_instance->id;
+        if (check->id.size == 0)
+            check->id = decode_joined(d, "service:", ret_instance->id, suffix);
+        if (check->name.size == 0)
+            check->name = decode_joined(d, "Service '", ret_instance->name, "' check");
+        if (!decode_check(d, object, caller,
+                          "Status for checks must 'passing', 'warning', 'critical'", check))
+            return false;
+    }
+    return true;
+}
+
+bool decode_check_registration(struct decoder *d, json_t *root, const struct consul_node *caller,
+                               struct consul_check *ret_check)
+{
+    *ret_check = (struct consul_check){.id = decode_string(d, root, "ID"),
+                                       .name = decode_string(d, root, "Name"),
+                                       .service_id = decode_string(d, root, "ServiceID")};
+    ret_check->id = ret_check->id.size > 0 ? ret_check->id : ret_check->name;
+    if (!decode_done(d))
+        return false;
+    if (ret_check->name.size == 0)
+        return decode_refuse(d, ERROR_400, "Missing check name");
+    return decode_check(d, root, caller, "Bad check status", ret_check);
 }

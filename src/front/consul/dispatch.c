@@ -3,6 +3,7 @@
 #include "front/consul/api.h"
 
 #include "base/unicode.h"
+#include "front/consul/agent_node.h"
 #include "front/consul/decode.h"
 #include "front/http/origin.h"
 
@@ -26,8 +27,8 @@ static const struct unsupported {
     {"connect config discovery-chain agent/connect catalog/connect health/connect health/ingress "
      "catalog/gateway-services exported-services",
      "Synod does not implement Consul's service mesh (Connect)."},
-    {"agent/join agent/leave agent/force-leave operator/keyring operator/segment coordinate event",
-     "Synod has no gossip and no agents, so it does not implement joining, keyrings, coordinates "
+    {"agent/join operator/keyring operator/segment coordinate event",
+     "Synod has no gossip, so it does not implement joining, keyrings, coordinates "
      "or events. Manage members with `synod member`."},
     {"peering operator/area namespace partition",
      "Synod does not implement WAN federation, peering, namespaces or partitions."},
@@ -37,8 +38,6 @@ static const struct unsupported {
     {"snapshot",
      "Synod does not implement Consul's snapshots. Use `synod snapshot save`, or `consul kv "
      "export` for the keys alone."},
-    {"agent/reload",
-     "Synod has no agent configuration to reload. Use `consul services register FILE`."},
     {"operator agent/monitor agent/metrics agent/host internal",
      "Synod does not implement this endpoint. Use `synod status`, `synod member`, or "
      "/metrics on the client port."},
@@ -107,6 +106,7 @@ struct match {
     enum consul_area area;
     struct bytes name;
     bool lacks_slash;
+    struct bytes agent_node;
 };
 
 /* The first match counts, so a table lists longer paths first. */
@@ -118,7 +118,7 @@ static struct match find_endpoint(struct bytes path)
             struct bytes own = bytes_text(at->path);
             bool named = own.data[own.size - 1] == '/';
             if (named ? bytes_begin(path, own) : bytes_equal(path, own))
-                return (struct match){at, area, bytes_from(path, own.size), false};
+                return (struct match){at, area, .name = bytes_from(path, own.size)};
             almost.lacks_slash |= named && bytes_equal(path, bytes_of(own.data, own.size - 1));
         }
     }
@@ -161,13 +161,14 @@ static struct query *query_new(struct call *call, const struct route_request *re
                                const struct match *match)
 {
     struct bytes body = match->endpoint->reads_by_put ? request->body : BYTES_EMPTY;
-    size_t size = match->name.size + request->query.size + body.size;
+    size_t size = match->name.size + match->agent_node.size + request->query.size + body.size;
     struct query *query = call_state(call, sizeof *query + size);
     struct writer w = writer_of(query->storage, size);
     query->api = request->owner;
     query->call = call;
     query->endpoint = match->endpoint;
     query->name = write_copy(&w, match->name);
+    query->agent_node = write_copy(&w, match->agent_node);
     query->parameters = write_copy(&w, request->query);
     query->body = write_copy(&w, body);
     query->wait = (struct consul_wait){.topic = match->endpoint->topic, .name = query->name};
@@ -214,7 +215,7 @@ static void serve(struct call *call, const struct route_request *request, const 
                call->stream.began_ns);
     if (match->area == AREA_KV) /* other paths may end with a session ID */
         meter_key(call, &call->meter, LOAD_CONSUL, query->name);
-    if (reads && !query_read_options(query))
+    if (!agent_node_admit(query) || (reads && !query_read_options(query)))
         return;
     if (query->name.size == 0 && endpoint->missing != NULL) {
         (void)query_fail(query, ERROR_400, endpoint->missing);
@@ -236,6 +237,14 @@ static struct bytes after_version(struct bytes path)
     return bytes_begin(path, bytes_text(version)) ? bytes_from(path, strlen(version)) : BYTES_EMPTY;
 }
 
+static struct bytes take_agent_node(struct bytes *path)
+{
+    if (!bytes_begin(*path, bytes_text(AGENT_PATH_PREFIX)))
+        return BYTES_EMPTY;
+    struct bytes rest = *path = bytes_from(*path, strlen(AGENT_PATH_PREFIX));
+    return bytes_take(path, bytes_cut(&rest, '/').size);
+}
+
 bool consul_needs_data(struct bytes raw_path)
 {
     const struct endpoint *endpoint = find_endpoint(after_version(raw_path)).endpoint;
@@ -245,7 +254,8 @@ bool consul_needs_data(struct bytes raw_path)
 void consul_dispatch(struct call *call, const struct route_request *request)
 {
     struct bytes path = request->path;
-    if (!is_printable(path)) {
+    struct bytes agent_node = take_agent_node(&path);
+    if (!is_printable(request->path)) {
         respond(call, 400, NULL, NULL, BYTES_EMPTY);
         return;
     }
@@ -257,6 +267,7 @@ void consul_dispatch(struct call *call, const struct route_request *request)
     struct bytes clean = clean_path(&call->front->arena, path);
     struct bytes rest = after_version(path);
     struct match match = find_endpoint(rest);
+    match.agent_node = agent_node;
     if (!bytes_equal(clean, path))
         redirect(call, clean, "", request->query);
     else if (match.endpoint != NULL)

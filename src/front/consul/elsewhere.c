@@ -2,7 +2,7 @@
  * Consul agent expect to reach each other's IDs, but here each address is a node of its own. */
 #include "front/consul/elsewhere.h"
 
-static bool caller_has_id(const struct query *query, enum id_kind kind, struct bytes id)
+bool caller_has_id(const struct query *query, enum id_kind kind, struct bytes id)
 {
     struct caller caller;
     struct consul_instance instance;
@@ -28,7 +28,8 @@ static bool sees_id(const struct query *query, struct bytes node, enum id_kind k
 static bool find_owner(const struct query *query, enum id_kind kind, struct bytes id,
                        struct consul_node *ret_node)
 {
-    if ((kind == ID_OF_CHECK && bytes_is(id, CONSUL_NODE_CHECK)) || caller_has_id(query, kind, id))
+    if (query->agent_node.size > 0 || (kind == ID_OF_CHECK && bytes_is(id, CONSUL_NODE_CHECK)) ||
+        caller_has_id(query, kind, id))
         return false;
     const struct machine *machine = query_machine(query);
     struct directory_cursor nodes = directory_nodes_with_id(query->api->directory, machine, id);

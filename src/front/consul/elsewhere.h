@@ -16,4 +16,6 @@ bool id_is_elsewhere(const struct query *query, enum id_kind kind, struct bytes 
 bool query_fail_unknown(struct query *query, enum grpc_code code, const char *format,
                         enum id_kind kind, struct bytes id);
 
+bool caller_has_id(const struct query *query, enum id_kind kind, struct bytes id);
+
 #endif

@@ -2,6 +2,8 @@
  * 1.7 returns, and indents responses for ?pretty. */
 #include "front/consul/encode.h"
 
+#include "front/consul/agent_node.h"
+
 const char *const consul_health_names[CONSUL_CRITICAL + 1] = {"passing", "warning", "critical"};
 
 bool consul_health_parse(struct bytes name, enum consul_health *ret_health)
@@ -31,7 +33,7 @@ static void encode_list(struct json *out, const char *name, struct bytes list)
 }
 
 /* Consul writes some empty maps as null. */
-static void encode_map(struct json *out, const char *name, struct bytes map, const char *empty)
+void encode_map(struct json *out, const char *name, struct bytes map, const char *empty)
 {
     json_raw(out, name, map.size > 0 ? "{" : empty);
     if (map.size == 0)
@@ -100,6 +102,11 @@ void encode_entry(struct json *out, const struct consul_entry *entry)
     end_record(out, entry->create_index, entry->modify_index);
 }
 
+static struct bytes shown_check_id(struct bytes id)
+{
+    return consul_is_liveness(id) ? bytes_text(CONSUL_NODE_CHECK) : id;
+}
+
 void encode_session(struct json *out, const struct consul_session *session)
 {
     struct bytes checks = session->service_checks;
@@ -110,7 +117,10 @@ void encode_session(struct json *out, const struct consul_session *session)
     json_u64(out, "LockDelay", session->lock_delay_ns);
     json_str(out, "Behavior", bytes_text(session->deletes ? "delete" : "release"));
     json_str(out, "TTL", session->ttl);
-    encode_list(out, "NodeChecks", session->node_checks);
+    json_array_begin(out, "NodeChecks");
+    for (struct bytes rest = session->node_checks, id; consul_list_next(&rest, &id);)
+        json_str(out, NULL, shown_check_id(id));
+    json_array_end(out);
     json_raw(out, "ServiceChecks", checks.size > 0 ? "[" : "null");
     for (struct bytes id; consul_list_next(&checks, &id);) {
         json_object_begin(out, NULL);
@@ -223,7 +233,7 @@ void encode_flat_instance(struct json *out, const struct query *query,
 static const char *type_name(const struct consul_check *check)
 {
     static const char *const names[] = {"", "ttl", "http", "tcp"};
-    if (bytes_is(check->id, CONSUL_NODE_CHECK))
+    if (consul_is_liveness(check->id))
         return "";
     if (bytes_is(check->id, CONSUL_NODE_MAINTENANCE) ||
         bytes_begin(check->id, bytes_text(CONSUL_SERVICE_MAINTENANCE)))
@@ -238,15 +248,17 @@ void encode_check(struct json *out, const struct query *query, const struct cons
     (void)consul_instance(query_machine(query), check->node, check->service_id, &instance);
     json_object_begin(out, NULL);
     json_str(out, "Node", check->node);
-    json_str(out, "CheckID", check->id);
+    json_str(out, "CheckID", shown_check_id(check->id));
     json_str(out, "Name", check->name);
     json_str(out, "Status", bytes_text(consul_health_names[check->status]));
     json_str(out, "Notes", check->notes);
-    json_str(out, "Output", check->output);
+    json_str(out, "Output", agent_shown_output(check));
     json_str(out, "ServiceID", check->service_id);
     json_str(out, "ServiceName", instance.name);
     encode_list(out, "ServiceTags", instance.tags);
-    json_str(out, "Type", bytes_text(type_name(check)));
+    json_str(out, "Type",
+             agent_runs_check(&check->definition) ? check->definition.method
+                                                  : bytes_text(type_name(check)));
     json_raw(out, NULL, "\"Definition\":{}");
     end_record(out, check->create_index, check->modify_index);
 }

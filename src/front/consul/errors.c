@@ -172,7 +172,7 @@ bool query_deny(struct query *query)
 {
     const char *path = query->endpoint->path;
     const char *needed = strncmp(path, "kv", 2) == 0 || strcmp(path, "txn") == 0 ? "the key"
-                         : strcmp(path, "session/create") == 0
+                         : strcmp(path, "session/create") == 0 && query->agent_node.size == 0
                              ? "any key, or _consul/session/NODE for another node"
                          : strncmp(path, "session", 7) == 0
                              ? "_consul/session/NODE"
@@ -211,8 +211,7 @@ void query_refuse(struct query *query, enum refusal refusal, struct bytes subjec
                                  ID_OF_CHECK, subject);
         break;
     case REFUSAL_CONSUL_RESERVED:
-        (void)query_fail_with(query, ERROR_400, "Synod maintains the check %q of this node itself",
-                              subject);
+        (void)query_fail_with(query, ERROR_400, CONSUL_RESERVED_ERROR, subject);
         break;
     default:
         call_refuse(query->call, refusal);

@@ -34,20 +34,13 @@ static bool settings_valid(struct consul_front *api, struct text *error)
                                            : !name_valid(config->advertised, "-_.")))
         return text_fail(error, "--advertise-consul-address takes the IP address or host name of "
                                 "this machine, without a port");
-    for (size_t i = 0; i < config->check_networks_count; i++) {
-        if (!consul_guard_add(&api->guard, config->check_networks[i]))
-            return text_fail(error,
-                             "--consul-check-networks takes up to %u networks such as 10.0.0.0/8 "
-                             "or fd00::/8, but not \"%s\"",
-                             CONSUL_NETWORKS_MAX, config->check_networks[i]);
-    }
-    return true;
+    return consul_guard_add_all(&api->guard, config->check_networks, config->check_networks_count,
+                                error);
 }
 
+/* Agents send their DNS queries over HTTP, so a member without a DNS listener needs this too. */
 static bool prepare_dns(struct consul_front *api, struct text *error)
 {
-    if (api->config.dns_addresses_count == 0)
-        return true;
     api->dns = consul_dns_new(api->mem, &api->config, api->directory, error);
     return api->dns != NULL;
 }

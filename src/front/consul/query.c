@@ -63,6 +63,11 @@ static bool read_consistency(struct query *query)
     return true;
 }
 
+uint64_t consul_wait_ns(int64_t requested)
+{
+    return requested > 0 ? min_u64((uint64_t)requested, WAIT_MAX_NS) : WAIT_DEFAULT_NS;
+}
+
 /* Unlike Consul, this adds no jitter, because some clients allow for very little. */
 bool query_read_options(struct query *query)
 {
@@ -81,8 +86,7 @@ bool query_read_options(struct query *query)
         if (!reader_done(&r))
             return query_fail(query, ERROR_400, "Invalid index");
     }
-    query->wait.until_ns = replica_now(query->call->front->replica) +
-                           (wait > 0 ? min_u64((uint64_t)wait, WAIT_MAX_NS) : WAIT_DEFAULT_NS);
+    query->wait.until_ns = replica_now(query->call->front->replica) + consul_wait_ns(wait);
     return true;
 }
 

@@ -1,6 +1,7 @@
 /* /v1/session: creates, renews, destroys and lists Consul's sessions, which hold locks on keys. */
 #include "front/consul/api.h"
 
+#include "front/consul/agent_node.h"
 #include "front/consul/decode.h"
 #include "front/consul/encode.h"
 
@@ -64,15 +65,18 @@ static bool list_has(struct bytes list, struct bytes wanted)
 }
 
 /* Naming either list, even an empty one, replaces the default. */
-static struct bytes decode_node_checks(struct decoder *d, json_t *root)
+static struct bytes decode_node_checks(struct decoder *d, json_t *root, struct bytes node)
 {
+    bool has_agent = agent_liveness(query_machine(d->query), node) != AGENT_NONE;
+    struct bytes liveness = bytes_text(has_agent ? CONSUL_AGENT_CHECK : CONSUL_NODE_CHECK);
     struct bytes lists[] = {decode_list(d, root, "NodeChecks"), decode_list(d, root, "Checks")};
     struct packed checks = {0};
     size_t count = 0;
     if (decode_find(root, "NodeChecks") == NULL && decode_find(root, "Checks") == NULL)
-        packed_add(d, &checks, bytes_text(CONSUL_NODE_CHECK));
+        packed_add(d, &checks, liveness);
     for (size_t i = 0; i < COUNT_OF(lists); i++) {
         for (struct bytes id; consul_list_next(&lists[i], &id) && ++count <= CONSUL_CHECKS_MAX;) {
+            id = bytes_is(id, CONSUL_NODE_CHECK) ? liveness : id;
             if (!list_has(checks.bytes, id))
                 packed_add(d, &checks, id);
         }
@@ -109,17 +113,17 @@ static void create(struct query *query, struct decoder *d)
     json_t *root = d->body.size > 0 ? decode_root(d, JSON_OBJECT) : NULL;
     json_t *node = decode_field(d, root, "Node", JSON_STRING);
     struct bytes behavior = decode_string(d, root, "Behavior");
+    struct caller caller;
+    const struct consul_node *own = query_caller(query, &caller);
+    struct consul_node named = {.name = node != NULL ? json_bytes(node) : own->name};
+    bool agent = query->agent_node.size == 0 && consul_same_name(named.name, own->name);
     struct consul_session session = {.id = query_uuid(query),
                                      .name = decode_string(d, root, "Name"),
                                      .ttl = decode_string(d, root, "TTL"),
-                                     .node_checks = decode_node_checks(d, root),
+                                     .node_checks = decode_node_checks(d, root, named.name),
                                      .service_checks = decode_service_checks(d, root),
                                      .lock_delay_ns = decode_lock_delay(d, root),
                                      .deletes = bytes_is(behavior, "delete")};
-    struct caller caller;
-    struct consul_node named = {.name = json_bytes(node)};
-    const struct consul_node *own = query_caller(query, &caller);
-    bool agent = node == NULL || consul_same_name(named.name, own->name);
     if (!decode_done(d))
         return;
     if (node != NULL && named.name.size == 0)

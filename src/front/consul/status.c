@@ -1,6 +1,8 @@
 /* The endpoints that describe the cluster and the caller, from this member's own knowledge. */
 #include "front/consul/api.h"
 
+#include "front/consul/agent_node.h"
+#include "front/consul/encode.h"
 #include "monitor/monitor.h"
 
 #define SERF_ALIVE 1u
@@ -171,6 +173,20 @@ static void encode_member(struct query *query, const struct consul_node *node, u
              "\"DelegateMax\":5,\"DelegateCur\":4}");
 }
 
+static void encode_agents(struct query *query, struct json *out)
+{
+    const struct machine *machine = query_machine(query);
+    struct directory_cursor names =
+        directory_nodes_with_id(query->api->directory, machine, bytes_text(CONSUL_AGENT_CHECK));
+    struct consul_node node;
+    for (struct bytes name; !out->failed && directory_nodes_next(&names, &name);) {
+        enum agent_liveness liveness = agent_liveness(machine, name);
+        if (liveness != AGENT_NONE && query_sees(query, CONSUL_RESOURCE_NODE, name) &&
+            consul_node(machine, name, &node))
+            encode_member(query, &node, 0, liveness == AGENT_ALIVE, out);
+    }
+}
+
 /* Clients expect an IP address. The catalog has one if the peer URL has a name. */
 static unsigned get_members(struct query *query, struct json *out)
 {
@@ -187,6 +203,8 @@ static unsigned get_members(struct query *query, struct json *out)
                                         .member = server->member->id};
         encode_member(query, &node, server->peer.port, server->alive, out);
     }
+    if (!query_has(query, "wan"))
+        encode_agents(query, out);
     json_array_end(out);
     return 200;
 }
@@ -196,6 +214,8 @@ static unsigned get_self(struct query *query, struct json *out)
     struct caller caller;
     const struct consul_node *node = query_caller(query, &caller);
     struct bytes datacenter = bytes_text(query->api->config.datacenter);
+    if (query->agent_node.size > 0 && !query_sees(query, CONSUL_RESOURCE_NODE, node->name))
+        return query_deny(query);
     json_raw(out, NULL, "{\"Config\":{");
     json_str(out, "Datacenter", datacenter);
     json_str(out, "PrimaryDatacenter", datacenter);
@@ -211,7 +231,9 @@ static unsigned get_self(struct query *query, struct json *out)
     json_raw(out, NULL, "\"ConnectEnabled\":false},\"Coord\":null");
     json_key(out, bytes_text("Member"));
     encode_member(query, node, 0, true, out);
-    json_raw(out, NULL, "\"Stats\":{\"synod\":{\"version\":\"" SYNOD_VERSION "\"}},\"Meta\":{}}");
+    json_raw(out, NULL, "\"Stats\":{\"synod\":{\"version\":\"" SYNOD_VERSION "\"}}");
+    encode_map(out, "Meta", node->meta, "{}");
+    json_object_end(out);
     return 200;
 }
 

@@ -4,6 +4,7 @@
 
 #include <arpa/inet.h>
 #include <ctype.h>
+#include <unistd.h>
 
 #define V4_OFFSET 12u
 
@@ -64,6 +65,19 @@ bool consul_guard_add(struct consul_guard *guard, const char *network)
     return true;
 }
 
+bool consul_guard_add_all(struct consul_guard *guard, const char *const *networks, size_t count,
+                          struct text *error)
+{
+    for (size_t i = 0; i < count; i++) {
+        if (!consul_guard_add(guard, networks[i]))
+            return text_fail(error,
+                             "--consul-check-networks takes up to %u networks such as 10.0.0.0/8 "
+                             "or fd00::/8, but not \"%s\"",
+                             CONSUL_NETWORKS_MAX, networks[i]);
+    }
+    return true;
+}
+
 /* An IPv6 network such as ::/0 does not include IPv4 addresses. */
 static bool in_network(const struct consul_network *network, const struct consul_ip *ip)
 {
@@ -83,25 +97,51 @@ static bool consul_guard_lists(const struct consul_guard *guard, const struct co
     return false;
 }
 
+/* The route to a local address starts at that address. Connecting a UDP socket sends nothing. */
+static bool is_local(const struct consul_ip *ip)
+{
+    struct sockaddr_in v4 = {.sin_family = AF_INET, .sin_port = htons(1)};
+    struct sockaddr_in6 v6 = {.sin6_family = AF_INET6, .sin6_port = htons(1)};
+    struct sockaddr *at = consul_ip_is_v4(ip) ? (struct sockaddr *)&v4 : (struct sockaddr *)&v6;
+    socklen_t size = consul_ip_is_v4(ip) ? sizeof v4 : sizeof v6;
+    struct consul_ip source;
+    memcpy(&v4.sin_addr, ip->bytes + sizeof *ip - sizeof v4.sin_addr, sizeof v4.sin_addr);
+    memcpy(&v6.sin6_addr, ip->bytes, sizeof *ip);
+    int fd = socket(at->sa_family, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+    if (fd < 0)
+        return false;
+    bool routed = connect(fd, at, size) == 0 && getsockname(fd, at, &size) == 0;
+    (void)close(fd);
+    return routed && consul_ip_of(at, &source) && memcmp(&source, ip, sizeof *ip) == 0;
+}
+
 /* No listed network opens a member's loopback addresses, where services trust their clients. */
 bool consul_guard_allows(const struct consul_guard *guard,
                          const struct consul_definition *definition, const struct consul_ip *ip)
 {
     struct consul_ip origin;
+    if (guard->member_address == NULL && (consul_ip_is_loopback(ip) || is_local(ip)))
+        return true;
     if (consul_ip_is_loopback(ip))
         return consul_at_origin(definition, bytes_text(guard->member_address));
     return consul_guard_lists(guard, ip) || (consul_ip_parse(definition->origin, &origin) &&
                                              memcmp(&origin, ip, sizeof origin) == 0);
 }
 
-void consul_guard_explain(const struct consul_definition *definition, const char *host,
+void consul_guard_explain(const struct consul_guard *guard,
+                          const struct consul_definition *definition, const char *host,
                           struct text *text)
 {
     struct consul_ip ip;
     int size = (int)definition->origin.size;
     const char *origin = size > 0 ? (const char *)definition->origin.data : "";
-    if (strcmp(host, "localhost") == 0 ||
-        (consul_ip_parse(bytes_text(host), &ip) && consul_ip_is_loopback(&ip)))
+    if (guard->member_address == NULL)
+        text_print(text,
+                   "a check may not connect to %s, which is not on this machine; add its network "
+                   "to the agent's --consul-check-networks",
+                   host);
+    else if (strcmp(host, "localhost") == 0 ||
+             (consul_ip_parse(bytes_text(host), &ip) && consul_ip_is_loopback(&ip)))
         text_print(text,
                    "Synod's members run the checks, so a check cannot connect to %s on the "
                    "caller's machine; use the caller's address %.*s, or a TTL check",

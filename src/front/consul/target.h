@@ -37,17 +37,21 @@ struct consul_guard {
         unsigned bits; /* of its 128 */
     } networks[CONSUL_NETWORKS_MAX];
     size_t networks_count;
-    const char *member_address;
+    const char *member_address; /* NULL in an agent, which may reach all addresses of its machine */
 };
 
 /* Adds a network in CIDR notation, or one address. False: it is malformed, or there are too many.
  */
 bool consul_guard_add(struct consul_guard *guard, const char *network);
+/* Adds the values of --consul-check-networks. */
+bool consul_guard_add_all(struct consul_guard *guard, const char *const *networks, size_t count,
+                          struct text *error);
 /* May this member connect to the address for the check? */
 bool consul_guard_allows(const struct consul_guard *guard,
                          const struct consul_definition *definition, const struct consul_ip *ip);
 /* Appends why a connection to `host` is not allowed, and the remedy. */
-void consul_guard_explain(const struct consul_definition *definition, const char *host,
+void consul_guard_explain(const struct consul_guard *guard,
+                          const struct consul_definition *definition, const char *host,
                           struct text *text);
 
 /* A gRPC check is stored as a TCP check with the target grpc[s]://HOST:PORT[/SERVICE], so that the

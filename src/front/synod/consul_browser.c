@@ -96,6 +96,20 @@ static void call_services(struct call *call, const void *message)
     send_page(&page, &reply);
 }
 
+static void describe_liveness(const struct page *page, const struct consul_node *node,
+                              Synod__V1__ConsulNodeSummary *row)
+{
+    struct consul_check check;
+    bool renews = consul_check(
+        page->machine, node->name,
+        bytes_text(node->member != 0 ? CONSUL_NODE_CHECK : CONSUL_AGENT_CHECK), &check);
+    row->kind = node->member != 0 ? "member"
+                : renews          ? "agent"
+                : node->external  ? "external"
+                                  : "client";
+    row->failed = renews && check.status == CONSUL_CRITICAL;
+}
+
 static void call_nodes(struct call *call, const void *message)
 {
     struct page page = listing_of(call, message);
@@ -111,6 +125,7 @@ static void call_nodes(struct call *call, const void *message)
             message_new(page.arena, &synod__v1__consul_node_summary__descriptor);
         row->name = message_data(node.name);
         row->address = message_data(node.address);
+        describe_liveness(&page, &node, row);
         row->instances = message_new(page.arena, &synod__v1__consul_health_counts__descriptor);
         struct consul_cursor own = consul_node_instances(page.machine, node.name);
         struct consul_instance instance;

@@ -65,6 +65,8 @@ static void on_lost(struct net_stream *stream, int error)
         snprintf(client->why, sizeof client->why, "%s", net_loop_why(stream->net, error));
     }
     client->own_fault |= !stream->answered && is_own_fault(client, error);
+    if (client->at_most_once && stream->answered)
+        client->addresses_tried = client->addresses_count;
     if (!client->busy || !stream->answered || (client->reused && silent))
         net_stream_close(stream); /* on_closed continues the request, if there is one */
     else if (error == UV_EOF && http_reply_ends_at_close(&client->reply))

@@ -27,6 +27,7 @@ struct http_client {
     struct sockaddr_storage addresses[NET_ADDRESSES_MAX]; /* tried in order, until one accepts */
     uint32_t addresses_count;
     struct http_reply_options options; /* the client sets `head_request` */
+    bool at_most_once;                 /* a request that may have arrived is never sent again */
     uv_buf_t read_buffer; /* for http_client_send; the clients of a loop may share it */
     /* Optional callbacks. Only the first can run inside a call to this module. */
     void (*on_attempt)(struct http_client *client); /* it is about to connect to an address */
@@ -58,8 +59,8 @@ void http_request_write(const struct http_client_request *request, struct buffer
 
 /* Copies the next request, and discards the last result. */
 void http_client_set_request(struct http_client *client, const struct http_client_request *request);
-/* Starts that request. It must be safe to repeat: if a reused connection fails before the first
- * byte of the response, it is sent once more on a new one. */
+/* Starts that request. Without `at_most_once`, it must be safe to repeat: if a reused connection
+ * fails before the first byte of the response, it is sent once more on a new one. */
 void http_client_send(struct http_client *client);
 /* Treats the connection as failed with this libuv error, such as UV_ETIMEDOUT. If the current
  * address has not accepted yet, the next one is tried. `on_done` may run before this returns. */

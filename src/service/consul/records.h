@@ -15,6 +15,9 @@
 #define CONSUL_DURATION_MS_MAX (UINT64_C(1) << 44)
 
 #define CONSUL_NODE_CHECK "serfHealth"
+/* The TTL check that `synod agent` renews. Clients see it as CONSUL_NODE_CHECK, but to the state
+ * machine it is an ordinary check, so a full quota does not refuse its renewal. */
+#define CONSUL_AGENT_CHECK "serfHealth:agent"
 #define CONSUL_MEMBER_SERVICE "consul"
 
 /* A list of strings is packed into one span, each string as by buffer_sized. A map is a list of

@@ -94,6 +94,12 @@ void consul_dns_start(struct consul_dns *dns)
         dns->started = true;
 }
 
+void consul_dns_forward(struct consul_dns *dns, dns_forward_fn *forward, void *owner)
+{
+    dns->forward = forward;
+    dns->forward_owner = owner;
+}
+
 void consul_dns_stop(struct consul_dns *dns)
 {
     if (dns != NULL)
@@ -127,23 +133,25 @@ static void log_refusal(struct consul_dns *dns)
 }
 
 /* Sets the state and the user for a query, or returns why there are none. */
-static ns_rcode admit(struct consul_dns *dns, struct dns_resolver *resolver)
+static ns_rcode admit(struct consul_dns *dns, struct bytes user, struct dns_resolver *resolver)
 {
     if (!dns->started || front_readable(dns->front) != STATUS_OK || front_corrupt(dns->front))
         return ns_r_servfail;
     const struct users *users = front_users(dns->front);
-    const char *user = dns->config->default_user;
+    if (user.size == 0 && dns->config->default_user != NULL)
+        user = bytes_text(dns->config->default_user);
     resolver->machine = front_machine(dns->front);
     resolver->authority.users = users;
     resolver->authority.store = front_store(dns->front);
-    resolver->who = (struct principal){bytes_text(user != NULL ? user : ""), users->revision};
+    resolver->who = (struct principal){user, users->revision};
     if (!users->enabled || users_find(users, resolver->who.name) != NULL)
         return ns_r_noerror;
     log_refusal(dns);
     return ns_r_refused;
 }
 
-struct bytes dns_respond(struct consul_dns *dns, struct bytes packet, bool over_tcp)
+struct bytes consul_dns_answer(struct consul_dns *dns, struct bytes packet, bool over_tcp,
+                               struct bytes user)
 {
     struct dns_query query;
     if (!dns_query_parse(packet, &query))
@@ -153,9 +161,17 @@ struct bytes dns_respond(struct consul_dns *dns, struct bytes packet, bool over_
                                     .authority = {.arena = &dns->arena},
                                     .prng = &dns->prng};
     ns_rcode rcode;
-    resolver.refusal = admit(dns, &resolver);
+    resolver.refusal = admit(dns, user, &resolver);
     struct bytes response = dns_resolve(&resolver, &query, over_tcp, dns->response, &rcode);
     arena_reset(&dns->arena);
     dns->responses[rcode]++;
     return response;
+}
+
+void dns_serve(struct consul_dns *dns, struct bytes packet, struct dns_pending *pending)
+{
+    if (dns->forward != NULL)
+        dns->forward(dns->forward_owner, packet, pending);
+    else
+        pending->reply(pending, consul_dns_answer(dns, packet, pending->over_tcp, BYTES_EMPTY));
 }

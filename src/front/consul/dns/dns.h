@@ -1,4 +1,4 @@
-/* Consul's DNS interface, over UDP and TCP. See README.md. Every function but consul_dns_new does
+/* Consul's DNS interface, over UDP and TCP. See README.md. The functions that open and stop it do
  * nothing for NULL. */
 #ifndef SYNOD_FRONT_CONSUL_DNS_DNS_H
 #define SYNOD_FRONT_CONSUL_DNS_DNS_H
@@ -20,6 +20,22 @@ const char *const *consul_dns_urls(const struct consul_dns *dns);
 bool consul_dns_open(struct consul_dns *dns, struct front *front, struct text *error);
 /* The member has caught up with its cluster. Until then, queries get SERVFAIL. */
 void consul_dns_start(struct consul_dns *dns);
+/* Returns the response, which is valid until the next call; empty if the packet gets none. An empty
+ * `user` stands for --consul-default-user. */
+struct bytes consul_dns_answer(struct consul_dns *dns, struct bytes packet, bool over_tcp,
+                               struct bytes user);
+
+/* A query that waits for its response. */
+struct dns_pending {
+    bool over_tcp;
+    /* Must be called exactly once, and frees the struct. An empty response is not sent. */
+    void (*reply)(struct dns_pending *pending, struct bytes response);
+};
+
+typedef void dns_forward_fn(void *owner, struct bytes packet, struct dns_pending *pending);
+/* For an agent, instead of consul_dns_start: passes every query to `forward`. */
+void consul_dns_forward(struct consul_dns *dns, dns_forward_fn *forward, void *owner);
+
 /* Right before front_close, also if consul_dns_open has failed. */
 void consul_dns_stop(struct consul_dns *dns);
 /* After the server has closed. */

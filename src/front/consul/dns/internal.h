@@ -22,6 +22,8 @@ struct consul_dns {
     struct directory *directory;
     struct dns_zone zone;
     bool started;
+    dns_forward_fn *forward; /* NULL on a member */
+    void *forward_owner;
     struct prng prng;
     struct arena arena;   /* reset after each query */
     uint64_t next_log_ms; /* no refusal is logged before this time */
@@ -33,8 +35,8 @@ struct consul_dns {
     uint8_t response[DNS_RESPONSE_MAX];
 };
 
-/* Returns the response, which is valid until the next call; empty if the packet gets none. */
-struct bytes dns_respond(struct consul_dns *dns, struct bytes packet, bool over_tcp);
+/* Answers the query now, or forwards it. */
+void dns_serve(struct consul_dns *dns, struct bytes packet, struct dns_pending *pending);
 
 /* tcp.c */
 extern const struct method dns_tcp_method;

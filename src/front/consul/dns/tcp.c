@@ -13,6 +13,13 @@ struct connection {
     size_t answered;     /* bytes at the start of `input` */
     struct timer idle;
     bool expired;
+    struct question *question; /* the one that is being answered; or NULL */
+};
+
+struct question {
+    struct dns_pending pending;
+    struct mem *mem;
+    struct connection *connection; /* NULL: it has closed */
 };
 
 static void on_idle(struct timer *timer)
@@ -54,16 +61,19 @@ static void await_input(struct connection *c)
         call_resume(c->call);
 }
 
-static void answer(struct connection *c, struct bytes query)
+static void reply(struct dns_pending *pending, struct bytes response)
 {
+    struct question *question = container_of(pending, struct question, pending);
+    struct connection *c = question->connection;
+    mem_free(question->mem, question, sizeof *question);
+    if (c == NULL)
+        return;
     struct call *call = c->call;
-    struct consul_dns *dns = container_of(call_method(call), struct consul_dns, protocol.method);
-    struct bytes response = dns_respond(dns, query, true);
+    c->question = NULL;
     if (response.size == 0) {
         call_finish(call);
         return;
     }
-    c->answered += LENGTH_SIZE + query.size;
     timer_set(front_timers(call->front), &c->idle, IDLE_MS);
     uint8_t *space = call_extend(call, LENGTH_SIZE + response.size);
     if (space == NULL)
@@ -74,11 +84,22 @@ static void answer(struct connection *c, struct bytes query)
     call_wake(call);
 }
 
+static void answer(struct connection *c, struct bytes query)
+{
+    struct consul_dns *dns = container_of(call_method(c->call), struct consul_dns, protocol.method);
+    c->answered += LENGTH_SIZE + query.size;
+    c->question = mem_alloc(dns->mem, sizeof *c->question);
+    *c->question = (struct question){{true, reply}, dns->mem, c};
+    dns_serve(dns, query, &c->question->pending);
+}
+
 static void on_woken(struct call *call)
 {
     struct connection *c = call->state;
     struct bytes rest = bytes_from(buffer_bytes(&c->input), c->answered);
     size_t size = rest.size >= LENGTH_SIZE ? ns_get16(rest.data) : 0;
+    if (c->question != NULL)
+        return;
     if (c->expired || size > DNS_QUERY_MAX) {
         call_log_limit(call, c->expired ? LIMIT_IDLE : LIMIT_REQUEST_SIZE);
         call_finish(call);
@@ -92,6 +113,8 @@ static void on_woken(struct call *call)
 static void on_over(struct call *call)
 {
     struct connection *c = call->state;
+    if (c->question != NULL)
+        c->question->connection = NULL;
     timer_clear(front_timers(call->front), &c->idle);
     (void)call_hold_input(call, 0, c->input.size);
     buffer_release(&c->input);

@@ -34,29 +34,46 @@ static void respond_from_destination(struct msghdr *message)
     }
 }
 
+struct datagram {
+    struct dns_pending pending;
+    struct dns_socket *udp;
+    struct msghdr message;
+    struct sockaddr_storage client;
+    _Alignas(struct cmsghdr) uint8_t control[CMSG_SPACE(sizeof(struct in6_pktinfo))];
+};
+
+static void reply(struct dns_pending *pending, struct bytes response)
+{
+    struct datagram *d = container_of(pending, struct datagram, pending);
+    struct iovec data = {(void *)response.data, response.size};
+    d->message.msg_iov = &data;
+    if (response.size > 0) {
+        respond_from_destination(&d->message);
+        (void)sendmsg(d->udp->fd, &d->message, 0);
+    }
+    mem_free(d->udp->dns->mem, d, sizeof *d);
+}
+
 /* False: no datagram is waiting. */
 static bool serve_one(struct dns_socket *udp)
 {
     uint8_t packet[DNS_QUERY_MAX + 1]; /* one more, so that the parser sees an oversized query */
-    _Alignas(struct cmsghdr) uint8_t control[CMSG_SPACE(sizeof(struct in6_pktinfo))] = {0};
-    struct sockaddr_storage client;
     struct iovec data = {packet, sizeof packet};
-    struct msghdr message = {.msg_name = &client,
-                             .msg_namelen = sizeof client,
-                             .msg_iov = &data,
-                             .msg_iovlen = 1,
-                             .msg_control = control,
-                             .msg_controllen = sizeof control};
-    ssize_t size = recvmsg(udp->fd, &message, 0);
+    struct datagram *d = mem_alloc(udp->dns->mem, sizeof *d);
+    *d = (struct datagram){.pending.reply = reply,
+                           .udp = udp,
+                           .message = {.msg_name = &d->client,
+                                       .msg_namelen = sizeof d->client,
+                                       .msg_iov = &data,
+                                       .msg_iovlen = 1,
+                                       .msg_control = d->control,
+                                       .msg_controllen = sizeof d->control}};
+    ssize_t size = recvmsg(udp->fd, &d->message, 0);
     if (size < 0)
-        return false;
-    struct bytes response = dns_respond(udp->dns, bytes_of(packet, (size_t)size), false);
-    if (response.size == 0)
-        return true;
-    data = (struct iovec){udp->dns->response, response.size};
-    respond_from_destination(&message);
-    (void)sendmsg(udp->fd, &message, 0);
-    return true;
+        reply(&d->pending, BYTES_EMPTY);
+    else
+        dns_serve(udp->dns, bytes_of(packet, (size_t)size), &d->pending);
+    return size >= 0;
 }
 
 static void on_readable(uv_poll_t *poll, int status, int events)

@@ -255,7 +255,7 @@ static void admit(struct probe *probe, const struct sockaddr_storage *address)
         return;
     }
     (void)uv_ip_name(at, name, sizeof name);
-    consul_guard_explain(&probe->definition, name, outcome(probe));
+    consul_guard_explain(probe->context->guard, &probe->definition, name, outcome(probe));
 }
 
 static void on_resolved(void *owner, const struct lookup_result *result)

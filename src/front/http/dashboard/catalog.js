@@ -31,6 +31,8 @@ tabs.services = {
 
 tabs.nodes = {
   title: "Nodes", needs: "consul", empty: "No nodes found.",
-  list: prefix => consulList("nodes", prefix, ["Node", "Passing", "Warning", "Critical"], row =>
-    [make("span", {}, preview(row.name, 160), make("div", {}, make("small", {}, preview(row.address)))), ...healthCells(row.instances)]),
+  list: prefix => consulList("nodes", prefix, ["Node", "Type", "Passing", "Warning", "Critical"], row =>
+    [make("span", {}, preview(row.name, 160), make("div", {}, make("small", {}, preview(row.address)))),
+      ["member", "agent"].includes(row.kind) ? pill(row.failed ? LOOKS.critical : LOOKS.passing, `${row.kind}, ${row.failed ? "failed" : "alive"}`) : row.kind,
+      ...healthCells(row.instances)]),
 };

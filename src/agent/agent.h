@@ -1,0 +1,52 @@
+/* The agent: serves Consul's HTTP API and DNS to the programs of one machine, keeps that machine's
+ * node alive in the catalog, and runs its health checks. It has no replica. See README.md. */
+#ifndef SYNOD_AGENT_AGENT_H
+#define SYNOD_AGENT_AGENT_H
+
+#include "net/net.h"
+#include "world/log.h"
+
+#include <jansson.h>
+
+#define AGENT_MEMBERS_MAX 32U
+#define AGENT_LISTENERS_MAX 8U /* of HTTP, and of DNS */
+
+struct agent_strings {
+    const char *const *of;
+    size_t count;
+};
+
+/* Everything that it points to is borrowed until agent_run returns. */
+struct agent_config {
+    struct log *log;
+    struct agent_strings members;      /* http:// or https:// URLs of their Consul ports */
+    struct net_tls_config members_tls; /* for https:// */
+    struct agent_strings listen_http;  /* http://HOST:PORT or unix:///PATH */
+    struct agent_strings listen_dns;   /* HOST:PORT; may be empty */
+    struct agent_strings check_networks;
+    struct agent_strings hosts; /* accepted in Host, besides localhost and IP addresses */
+    const char *node;
+    const char *address;       /* NULL: the address from which the agent reaches a member */
+    const char *datacenter;    /* the members must have this one; NULL: any */
+    json_t *node_meta;         /* an object of strings, or NULL */
+    const char *data_dir;      /* created if it is missing */
+    const char *token;         /* for the node, and for files that name none; may be NULL */
+    const char *default_token; /* for callers without one, and for DNS; may be NULL */
+    bool script_checks;
+
+    /* Reads the service files, at the start and for each reload. Returns a new array, or NULL after
+     * writing `error`. Each element is an object with these fields:
+     *   "Service" or "Check"  a body for agent/service/register or agent/check/register
+     *   "Source"              FILE:LINE, for errors
+     *   "Token"               optional */
+    json_t *(*load)(void *owner, struct text *error);
+    /* Called once, when the agent listens. May be NULL. */
+    void (*listening)(void *owner);
+    void *owner;
+};
+
+/* Runs until SIGTERM, SIGINT or `consul leave`, and reloads on SIGHUP. If it cannot start, `error`
+ * has the cause, and the status is INVALID for malformed settings or definitions. */
+enum status agent_run(const struct agent_config *config, struct text *error) MUST_CHECK;
+
+#endif

@@ -1,0 +1,227 @@
+/* The local ports: admits HTTP requests and DNS queries, and relays them to a member. */
+#include "agent/internal.h"
+
+#include "front/consul/dns/message.h"
+#include "front/http/origin.h"
+
+#define DNS_TIMEOUT_MS 4000U /* resolvers wait for 5 s */
+
+/* --- HTTP ------------------------------------------------------------------------------------- */
+
+void caller_respond(struct call *call, const struct answer *answer)
+{
+    static const char *const names[] = {"X-Consul-Index",
+                                        "X-Consul-KnownLeader",
+                                        "X-Consul-LastContact",
+                                        "X-Consul-Effective-Consistency",
+                                        "X-Consul-ContentHash",
+                                        "Content-Encoding",
+                                        "Content-Security-Policy",
+                                        "Vary",
+                                        "Location",
+                                        "Allow",
+                                        "Retry-After"};
+    struct http_header headers[COUNT_OF(names) + 1] = {{0}};
+    struct http_response response = {answer->status, HTTP_TYPE_TEXT, headers, answer->body};
+    struct arena arena;
+    struct bytes value;
+    arena_init(&arena, call->front->mem);
+    if (answer->reply != NULL && http_reply_field(answer->reply, "Content-Type", &value))
+        response.type = arena_string(&arena, value);
+    for (size_t i = 0, count = 0; answer->reply != NULL && i < COUNT_OF(names); i++) {
+        if (http_reply_field(answer->reply, names[i], &value))
+            headers[count++] = (struct http_header){names[i], arena_string(&arena, value)};
+    }
+    http_respond(call, &response);
+    arena_release(&arena);
+}
+
+static void on_answer(void *owner, const struct answer *answer)
+{
+    struct call *call = owner;
+    ((struct relay *)call->state)->request = NULL;
+    caller_respond(call, answer);
+}
+
+static void on_over(struct call *call)
+{
+    struct relay *relay = call->state;
+    agent_request_free(relay->request);
+    if (relay->change != NULL)
+        change_detach(relay->change);
+    (void)call_hold_input(call, 0, call->input_held);
+}
+
+static bool is_below(const struct route_request *request, const char *prefix)
+{
+    return bytes_begin(request->path, bytes_text(prefix));
+}
+
+/* A web page can make its own name resolve to 127.0.0.1. */
+static bool host_is_trusted(const struct call *call, const struct route_request *request)
+{
+    char url[NET_HOST_MAX + 32];
+    struct text origin = text_of(url, sizeof url);
+    struct bytes host;
+    if (!http_header_value(request, "Host", &host) || strcmp(request->remote, NET_PEER_LOCAL) == 0)
+        return true;
+    text_add(&origin, "http://");
+    text_bytes(&origin, host);
+    return http_origin_allowed(&call->front->config, false, bytes_text(url), host);
+}
+
+/* False: the call has its response. */
+static bool admit(struct call *call, const struct route_request *request, struct bytes token)
+{
+    if (!host_is_trusted(call, request))
+        http_respond_text(call, 403,
+                          "The agent refuses requests under unknown host names. Use localhost or "
+                          "an IP address, or add the name to --host-whitelist.");
+    else if (!bytes_is(request->method, "GET") &&
+             http_header_value(request, CONSUL_PROBE_HEADER, &(struct bytes){0}))
+        http_respond_text(call, 403, "A health check may not write to Consul's API");
+    else if (is_below(request, "/v1/synod/"))
+        http_respond_text(call, 400, "This is an agent. Give --join the addresses of members.");
+    else if (!token_is_valid(token))
+        http_respond_text(call, 400, AGENT_TOKEN_RULE);
+    else
+        return http_admit_browser(call, request);
+    return false;
+}
+
+/* 0 if the read does not block, or if the member will refuse its ?wait. */
+static uint64_t wait_ms_of(struct arena *arena, struct bytes query)
+{
+    struct bytes value;
+    int64_t ns = 0;
+    if ((!http_query_has(query, "index", NULL) && !http_query_has(query, "hash", NULL)) ||
+        (http_query_value(arena, &query, "wait", &value) && value.size > 0 &&
+         !consul_parse_duration(value, &ns)))
+        return 0;
+    return (consul_wait_ns(ns) + MILLISECOND - 1) / MILLISECOND;
+}
+
+/* Operators need the state of the cluster most when it has no quorum. */
+static bool allows_stale(const struct route_request *request)
+{
+    return http_query_has(request->query, "stale", NULL) ||
+           http_query_has(request->query, "cached", NULL) || !is_below(request, "/v1/") ||
+           is_below(request, "/v1/status/") || is_below(request, "/v1/operator/") ||
+           is_below(request, "/v1/agent/members");
+}
+
+static struct bytes forwarded_fields(struct arena *arena, const struct route_request *request)
+{
+    static const char *const names[] = {"Accept", "Accept-Encoding"};
+    size_t capacity = request->headers.size + 16;
+    struct text fields = text_of(arena_alloc(arena, capacity), capacity);
+    for (size_t i = 0; i < COUNT_OF(names); i++) {
+        struct bytes value;
+        if (http_header_value(request, names[i], &value))
+            text_print(&fields, "%s: %s\r\n", names[i], arena_string(arena, value));
+    }
+    return bytes_text(fields.data);
+}
+
+/* A backup does not fit in the agent's memory. */
+static void redirect_to_member(struct call *call, const struct route_request *request,
+                               const struct upstream *upstream)
+{
+    char url[2 * HTTP_HEADER_MAX];
+    struct text location = text_of(url, sizeof url);
+    const struct http_header headers[] = {{"Location", url}, {0}};
+    text_add(&location, upstream->address.tls ? "https://" : "http://");
+    net_address_text(&upstream->address, &location);
+    text_add(&location, "/v1/snapshot?");
+    text_bytes(&location, request->query);
+    http_respond(call, &(struct http_response){307, HTTP_TYPE_TEXT, headers,
+                                               bytes_text("Download the snapshot from a member.")});
+}
+
+static void on_request(struct call *call, const struct route_request *request)
+{
+    struct agent *agent = request->owner;
+    struct arena *arena = &call->front->arena;
+    struct bytes token = request_token(arena, request);
+    bool reads = bytes_is(request->method, "GET");
+    if (!admit(call, request, token))
+        return;
+    if (reads && bytes_is(request->path, "/v1/snapshot") && agent->liveness.current != NULL) {
+        redirect_to_member(call, request, agent->liveness.current);
+        return;
+    }
+    const struct message message = {
+        .method = request->method,
+        .path = request->raw_path,
+        .query = request->query,
+        .token = token.size > 0 ? token : optional_text(agent->config.default_token),
+        .fields = forwarded_fields(arena, request),
+        .body = request->body,
+        .for_node = (is_below(request, "/v1/agent/") && !is_below(request, "/v1/agent/members")) ||
+                    is_below(request, "/v1/session/create"),
+        .repeatable = reads || is_below(request, "/v1/session/renew/"),
+        .stale = reads && allows_stale(request),
+        .wait_ms = reads ? wait_ms_of(arena, request->query) : 0};
+    struct relay *relay = call_state(call, sizeof *relay);
+    if (!call_hold_input(call, request->body.size, 0)) {
+        call_fault(call, FAULT_OVERLOADED);
+    } else if (!change_accept(agent, call, request->path, &message)) {
+        relay->request = agent_request_new(agent, &message, on_answer, call);
+        agent_request_start(relay->request);
+    }
+}
+
+#define ROUTE .path = "*", .handle = on_request, .decodes_path = true, .over = on_over
+
+const struct http_route agent_routes[] = {
+    {.method = "GET", ROUTE, .waits = true},
+    {ROUTE, .body_max = AGENT_REQUEST_MAX,
+     .too_large = "Request body is too large for the agent, max size: 17 MiB."},
+    {0},
+};
+
+/* --- DNS -------------------------------------------------------------------------------------- */
+
+static void reply_without_records(struct agent *agent, struct bytes packet,
+                                  struct dns_pending *pending, ns_rcode rcode)
+{
+    uint8_t storage[NS_PACKETSZ];
+    struct dns_query query;
+    struct dns_response response;
+    if (!dns_query_parse(packet, &query)) {
+        pending->reply(pending, BYTES_EMPTY);
+        return;
+    }
+    dns_response_begin(&response, &query, agent->mem, 0, storage, sizeof storage);
+    pending->reply(pending, dns_response_end(&response, rcode));
+}
+
+static void on_dns_answer(void *owner, const struct answer *answer)
+{
+    struct dns_pending *pending = owner;
+    answer->agent->dns_queries--;
+    if (answer->status == 200 && answer->body.size <= DNS_RESPONSE_MAX)
+        pending->reply(pending, answer->body);
+    else
+        reply_without_records(answer->agent, answer->message->body, pending,
+                              answer->status == 403 ? ns_r_refused : ns_r_servfail);
+}
+
+void agent_forward_dns(void *owner, struct bytes packet, struct dns_pending *pending)
+{
+    struct agent *agent = owner;
+    const struct message message = {.method = bytes_text("PUT"),
+                                    .path = bytes_text("/v1/synod/dns"),
+                                    .query = bytes_text(pending->over_tcp ? "tcp" : ""),
+                                    .token = optional_text(agent->config.default_token),
+                                    .body = packet,
+                                    .repeatable = true,
+                                    .stale = true,
+                                    .timeout_ms = DNS_TIMEOUT_MS};
+    if (agent->dns_queries == AGENT_DNS_QUERIES_MAX) {
+        reply_without_records(agent, packet, pending, ns_r_servfail);
+        return;
+    }
+    agent->dns_queries++;
+    agent_request_start(agent_request_new(agent, &message, on_dns_answer, pending));
+}

@@ -1,0 +1,109 @@
+/* Runs each check at its interval, and decides which results the catalog gets. */
+#include "agent/internal.h"
+
+#include "front/consul/encode.h"
+#include "front/consul/probe/policy.h"
+
+#define CROWDED_RETRY_MS 100U
+#define FIRST_RUN_SPREAD_MS 500U
+
+/* It outlives its check until the last probe has ended. */
+struct runner {
+    struct agent *agent;
+    struct entry *check; /* NULL: it has been stopped */
+    struct timer timer;
+    struct probe_history history;
+    struct probe *probe;
+    struct script *script;
+    bool decided; /* the running probe has delivered its result */
+};
+
+/* A first result skips the thresholds. A check that has passed before the agent's restart keeps
+ * them, because a critical check ends sessions. */
+static void on_result(void *owner, const struct probe_result *result)
+{
+    struct runner *runner = owner;
+    struct entry *check = runner->check;
+    runner->decided = true;
+    if (check == NULL || result->inconclusive)
+        return;
+    bool first = !check->measured && (!check->observed || check->status == CONSUL_CRITICAL);
+    const struct consul_check known = {.status = check->status,
+                                       .definition = check->definition,
+                                       .output = first || check->output.size > 0
+                                                     ? buffer_bytes(&check->output)
+                                                     : bytes_text("none")};
+    const struct consul_command report = {.status = result->status, .output = result->output};
+    probe_history_add(&runner->history, result->status);
+    if (!first &&
+        !probe_worth_reporting(&known, PROBE_ROLE_ONLY, &runner->history, &report, agent_now()))
+        return;
+    if (first || check->status != result->status)
+        agent_log(runner->agent, result->status == CONSUL_PASSING ? LOG_INFO : LOG_WARN,
+                  "a check has a new status", "check", "%s is %s", (const char *)check->id.data,
+                  consul_health_names[result->status]);
+    runner->history.output_ms = agent_now() + PROBE_OUTPUT_PERIOD_MS;
+    check->status = result->status;
+    buffer_clear(&check->output);
+    buffer_append(&check->output, result->output);
+    check->measured = check->unreported = true;
+    sync_wake(runner->agent);
+}
+
+static void on_ended(void *owner)
+{
+    struct runner *runner = owner;
+    struct agent *agent = runner->agent;
+    agent->probes_running--;
+    runner->probe = NULL;
+    runner->script = NULL;
+    if (runner->check == NULL)
+        mem_free(agent->mem, runner, sizeof *runner);
+    else
+        timer_set(agent->probes.timers, &runner->timer, runner->check->definition.interval_ms);
+}
+
+static void on_due(struct timer *timer)
+{
+    static const struct probe_events events = {on_result, on_ended};
+    struct runner *runner = container_of(timer, struct runner, timer);
+    struct agent *agent = runner->agent;
+    if (agent->probes_running == AGENT_PROBES_MAX) {
+        timer_set(agent->probes.timers, timer, CROWDED_RETRY_MS);
+        return;
+    }
+    agent->probes_running++;
+    runner->decided = false;
+    if (entry_is_script(runner->check))
+        runner->script = script_start(&agent->probes, &runner->check->definition, &events, runner);
+    else
+        runner->probe = probe_start(&agent->probes, &runner->check->definition, &events, runner);
+}
+
+void check_start(struct agent *agent, struct entry *check)
+{
+    if (check->kind != ENTRY_CHECK || check->definition.type == CONSUL_CHECK_TTL ||
+        check->runner != NULL || check->removed || agent->stop_ms != 0)
+        return;
+    struct runner *runner = check->runner = mem_zero(agent->mem, sizeof *runner);
+    runner->agent = agent;
+    runner->check = check;
+    timer_init(&runner->timer, on_due);
+    timer_set(agent->probes.timers, &runner->timer, hash_bytes(0, check->id) % FIRST_RUN_SPREAD_MS);
+}
+
+void check_stop(struct entry *check)
+{
+    struct runner *runner = check->runner;
+    if (runner == NULL)
+        return;
+    check->runner = NULL;
+    runner->check = NULL;
+    timer_clear(runner->agent->probes.timers, &runner->timer);
+    if (runner->script != NULL)
+        script_cancel(runner->script);
+    else if (runner->probe == NULL)
+        mem_free(runner->agent->mem, runner, sizeof *runner);
+    else if (!runner->decided)
+        probe_cancel(runner->probe, false);
+}

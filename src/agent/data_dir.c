@@ -1,0 +1,161 @@
+/* The agent's data directory. README.md describes its two files. Each is replaced atomically, and
+ * only its owner may read it, because registrations include tokens. */
+#include "agent/internal.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdlib.h>
+#include <sys/file.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#define ID_FILE "node-id"
+#define REGISTRY_FILE "registrations.json"
+#define PARTIAL_FILE "partial"
+#define REGISTRY_VERSION 1
+
+/* Returns 0 or an errno value. */
+static int replace_file(int directory, const char *name, struct bytes rest)
+{
+    int fd = openat(directory, PARTIAL_FILE, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW,
+                    0600);
+    if (fd < 0)
+        return errno;
+    for (ssize_t size; rest.size > 0 && (size = write(fd, rest.data, rest.size)) >= 0;)
+        rest = bytes_from(rest, (size_t)size);
+    bool durable = rest.size == 0 && fsync(fd) == 0 &&
+                   renameat(directory, PARTIAL_FILE, directory, name) == 0 && fsync(directory) == 0;
+    int error = durable ? 0 : errno;
+    (void)close(fd);
+    return error;
+}
+
+static bool fail_file(const struct agent *agent, const char *name, int number, struct text *error)
+{
+    return text_fail(
+        error, "cannot use %s/%s: %s; check the disk and the permissions, or change --data-dir",
+        agent->config.data_dir, name, uv_strerror(-number));
+}
+
+static bool read_id(struct agent *agent, struct text *error)
+{
+    uint8_t uuid[CONSUL_UUID_SIZE];
+    int fd = openat(agent->data_dir, ID_FILE, O_RDONLY | O_CLOEXEC);
+    if (fd < 0) {
+        int number = errno != ENOENT ? errno : -uv_random(NULL, NULL, uuid, sizeof uuid, 0, NULL);
+        if (number == 0)
+            number = replace_file(agent->data_dir, ID_FILE, consul_uuid_format(uuid, agent->id));
+        return number == 0 || fail_file(agent, ID_FILE, number, error);
+    }
+    bool valid =
+        read(fd, agent->id, CONSUL_UUID_TEXT) > 0 && consul_uuid_parse(bytes_text(agent->id), uuid);
+    (void)close(fd);
+    return valid ||
+           text_fail(error, "%s/" ID_FILE " does not hold a UUID; remove it to get a new node ID",
+                     agent->config.data_dir);
+}
+
+static bool read_registry(struct agent *agent, struct text *error)
+{
+    char storage[512];
+    struct text problem = text_of(storage, sizeof storage);
+    json_error_t syntax;
+    struct list batch;
+    int fd = openat(agent->data_dir, REGISTRY_FILE, O_RDONLY | O_CLOEXEC);
+    FILE *file = fd >= 0 ? fdopen(fd, "r") : NULL;
+    if (file == NULL)
+        return errno == ENOENT || fail_file(agent, REGISTRY_FILE, errno, error);
+    json_t *root = json_loadf(file, JSON_ALLOW_NUL, &syntax);
+    (void)fclose(file);
+    list_init(&batch);
+    if (root == NULL)
+        text_print(&problem, "invalid JSON at byte %d", syntax.position);
+    else if (number_field(root, "Version") != REGISTRY_VERSION)
+        text_add(&problem, "a newer release may have written it");
+    else if (entries_decode_all(agent, json_object_get(root, "Records"), &batch, &problem))
+        registry_merge(agent, &batch, false);
+    entries_free(agent, &batch);
+    json_decref(root);
+    agent->unsaved = false;
+    return problem.size == 0 ||
+           text_fail(error,
+                     "cannot read %s/" REGISTRY_FILE
+                     ": %s; remove it, and make the applications register again",
+                     agent->config.data_dir, storage);
+}
+
+/* Creates the parents too. */
+static int make_directories(const char *path)
+{
+    char prefix[PATH_MAX];
+    for (const char *slash = path; *slash != '\0' && (slash = strchr(slash + 1, '/')) != NULL;) {
+        if (bytes_to_string(bytes_of(path, (size_t)(slash - path)), prefix, sizeof prefix))
+            (void)mkdir(prefix, 0755);
+    }
+    return mkdir(path, 0700);
+}
+
+bool agent_data_open(struct agent *agent, struct text *error)
+{
+    const char *path = agent->config.data_dir;
+    if (make_directories(path) != 0 && errno != EEXIST)
+        return fail_file(agent, "", errno, error);
+    agent->data_dir = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (agent->data_dir < 0)
+        return fail_file(agent, "", errno, error);
+    if (flock(agent->data_dir, LOCK_EX | LOCK_NB) != 0)
+        return text_fail(error, "another process uses %s; stop it, or change --data-dir", path);
+    return read_id(agent, error) && read_registry(agent, error);
+}
+
+/* --- Saving ----------------------------------------------------------------------------------- */
+
+struct save {
+    uv_work_t work;
+    struct agent *agent;
+    char *text;
+    int error;
+    void (*done)(void *owner, const char *problem);
+    void *owner;
+};
+
+static void write_registry(uv_work_t *work)
+{
+    struct save *save = container_of(work, struct save, work);
+    save->error = save->text != NULL
+                      ? replace_file(save->agent->data_dir, REGISTRY_FILE, bytes_text(save->text))
+                      : ENOMEM;
+}
+
+static void on_written(uv_work_t *work, int status)
+{
+    struct save *save = container_of(work, struct save, work);
+    struct agent *agent = save->agent;
+    char storage[1024];
+    struct text problem = text_of(storage, sizeof storage);
+    (void)status;
+    if (save->error != 0) {
+        agent->unsaved = true;
+        text_add(&problem, "The change is in effect, but a restart of the agent would undo it: ");
+        (void)fail_file(agent, REGISTRY_FILE, save->error, &problem);
+        agent_log(agent, LOG_ERROR, "cannot save the registrations", "error", "%s", storage);
+    }
+    save->done(save->owner, save->error != 0 ? storage : NULL);
+    free(save->text);
+    mem_free(agent->mem, save, sizeof *save);
+}
+
+void agent_data_save(struct agent *agent, void (*done)(void *owner, const char *problem),
+                     void *owner)
+{
+    json_t *records = json_array();
+    list_each (at, &agent->entries)
+        json_array_append(records, entry_of(at)->record);
+    json_t *root = json_pack("{si so}", "Version", REGISTRY_VERSION, "Records", records);
+    struct save *save = mem_alloc(agent->mem, sizeof *save);
+    *save = (struct save){
+        .agent = agent, .text = json_dumps(root, JSON_COMPACT), .done = done, .owner = owner};
+    json_decref(root);
+    agent->unsaved = false;
+    (void)uv_queue_work(&agent->loop, &save->work, write_registry, on_written);
+}

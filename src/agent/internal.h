@@ -1,0 +1,217 @@
+/* What the files of the agent share. All of it runs on one thread. Times are in milliseconds of
+ * agent_now. */
+#ifndef SYNOD_AGENT_INTERNAL_H
+#define SYNOD_AGENT_INTERNAL_H
+
+#include "agent/agent.h"
+#include "agent/registry.h"
+#include "front/consul/agent_node.h"
+#include "net/http/client.h"
+
+#define AGENT_REQUEST_MAX ((size_t)17 * 1024 * 1024)
+#define AGENT_RESPONSES_MAX ((size_t)256 * 1024 * 1024) /* of all that are being received */
+#define AGENT_DNS_QUERIES_MAX 256U
+#define AGENT_PROBES_MAX 256U
+#define AGENT_TOKEN_MAX 4096U
+#define AGENT_TOKEN_RULE "A token may have up to 4,096 printable ASCII characters"
+#define AGENT_PATIENCE_MS 1000U /* after this time without a response, another member is tried */
+
+/* One address of an entry of --join. A host name has NET_ADDRESSES_MAX of these in a row. */
+struct upstream {
+    struct agent *agent;
+    struct net_address address;
+    struct sockaddr_storage at; /* AF_UNSPEC: unused */
+    bool resolving;
+    bool down;            /* it has not responded since a connection to it failed */
+    struct link *renewal; /* in progress; or NULL */
+    uint64_t renewal_ms;  /* when that was sent */
+};
+
+struct liveness {
+    struct upstream *current; /* it has acknowledged the last renewal; NULL: it has failed since */
+    size_t cursor;            /* the last member that was tried */
+    uint64_t attempt_ms;      /* when that was */
+    uint64_t next_ms;
+    uint64_t acknowledged_ms; /* when the last acknowledged renewal was sent; 0: there is none */
+    uint64_t fence_ms;
+    uint64_t serving_ms; /* when the fence was last lifted */
+    unsigned failures;   /* since that renewal */
+    bool fenced;
+    char problem[512]; /* the cause of the last failure */
+};
+
+struct sync {
+    struct timer timer;
+    bool busy; /* a request or a save is in progress */
+    bool callers_next;
+    struct entry *entry; /* that the request concerns; or NULL */
+    json_t *strays;      /* the node's contents, without what the registry has */
+    uint64_t index;      /* of those contents */
+    uint64_t restore_index;
+    uint64_t compare_ms;
+    uint64_t save_ms;    /* a failed save is not repeated before this time */
+    uint64_t warning_ms; /* no refusal is logged before this time */
+};
+
+struct agent {
+    struct agent_config config;
+    struct mem *mem;
+    uv_loop_t loop;
+    struct front *front;
+    struct http_router router;
+    struct consul_dns *dns;
+    struct probe_context probes; /* its loop and buffer also serve the connections to members */
+    struct net_tls *tls;
+    char node[CONSUL_NAME_MAX];
+    char id[CONSUL_UUID_TEXT + 1];
+    char address[NET_HOST_MAX]; /* empty until it is known */
+    int data_dir;
+    struct upstream upstreams[AGENT_MEMBERS_MAX * NET_ADDRESSES_MAX];
+    size_t upstreams_count;
+    uint64_t resolved_ms;
+    struct list idle_links;
+    unsigned idle_count;
+    struct list requests;
+    struct list changes; /* of callers, which wait for their turn */
+    struct list entries; /* the registry */
+    struct liveness liveness;
+    struct sync sync;
+    unsigned dns_queries;
+    unsigned probes_running;
+    bool unsaved;     /* the registry differs from its file */
+    bool reload_due;  /* after SIGHUP */
+    uint64_t stop_ms; /* when it began to stop; 0: it is running */
+};
+
+/* --- agent.c ---------------------------------------------------------------------------------- */
+
+/* It keeps running while the machine is suspended, as the members' timers do. */
+uint64_t agent_now(void);
+/* Logs with one field, which `format` describes. */
+void agent_log(struct agent *agent, enum log_level level, const char *message, const char *key,
+               const char *format, ...) PRINTF_LIKE(5);
+void agent_stop(struct agent *agent);
+
+/* --- link.c: connections to members ----------------------------------------------------------- */
+
+struct message {
+    struct bytes method;
+    struct bytes path; /* percent-encoded, like the query */
+    struct bytes query;
+    struct bytes token;
+    struct bytes fields; /* further header lines */
+    struct bytes body;
+    bool for_node;       /* it gets AGENT_PATH_PREFIX */
+    bool repeatable;     /* it may be sent again after a failure */
+    bool stale;          /* any member may answer, even while the agent is fenced */
+    uint64_t wait_ms;    /* of a blocking query; otherwise 0 */
+    uint64_t timeout_ms; /* beyond that; 0: the default */
+};
+
+typedef void link_done_fn(void *owner, const struct http_client *client);
+
+bool links_open(struct agent *agent, struct text *error);
+void links_tick(struct agent *agent);
+/* Calls `done` once, and never before it returns. */
+struct link *link_send(struct upstream *upstream, const struct message *message, link_done_fn *done,
+                       void *owner);
+const struct http_client *link_client(const struct link *link);
+/* Closes it without `done`, and sets the pointer to NULL. Accepts a pointer to NULL. */
+void link_abandon(struct link **link);
+/* Can it be the value of a header? */
+bool token_is_valid(struct bytes token);
+/* Returns the prefix followed by the percent-encoded text. */
+struct bytes url_with(struct arena *arena, const char *prefix, struct bytes text);
+
+static inline struct bytes optional_text(const char *text)
+{
+    return text != NULL ? bytes_text(text) : BYTES_EMPTY;
+}
+
+static inline uint64_t number_field(const json_t *object, const char *name)
+{
+    return (uint64_t)json_integer_value(json_object_get(object, name));
+}
+
+/* --- liveness.c: renewals and fencing --------------------------------------------------------- */
+
+void liveness_open(struct agent *agent);
+void liveness_tick(struct agent *agent);
+/* Reads the clock, so it is right even directly after the process was frozen. */
+bool liveness_fenced(const struct agent *agent);
+/* Renews soon, to find out whether the current member works. */
+void liveness_verify(struct agent *agent);
+void liveness_member_lost(struct upstream *upstream);
+
+/* --- request.c: requests that survive a failover ---------------------------------------------- */
+
+/* A member's response, or status 500 and the agent's own explanation. */
+struct answer {
+    unsigned status;
+    struct bytes body;
+    const struct http_reply *reply; /* NULL if it is the agent's */
+    const struct message *message;  /* that it answers */
+    struct agent *agent;
+};
+
+typedef void answer_fn(void *owner, const struct answer *answer);
+
+/* Copies the message. */
+struct agent_request *agent_request_new(struct agent *agent, const struct message *message,
+                                        answer_fn *done, void *owner);
+const struct message *agent_request_message(const struct agent_request *request);
+/* Calls `done` once, possibly before it returns, and then frees the request. */
+void agent_request_start(struct agent_request *request);
+/* Cancels a request whose `done` has not been called. Accepts NULL. */
+void agent_request_free(struct agent_request *request);
+/* Sends, moves or fails requests, as the clock and the current member require. */
+void agent_requests_advance(struct agent *agent);
+
+/* --- callers.c, changes.c: the local ports ---------------------------------------------------- */
+
+/* The state of a caller's call. */
+struct relay {
+    struct agent_request *request; /* NULL after its answer, and for a change */
+    struct change *change;
+};
+
+extern const struct http_route agent_routes[];
+dns_forward_fn agent_forward_dns;
+void caller_respond(struct call *call, const struct answer *answer);
+/* Takes the request if it changes the agent's own state. */
+bool change_accept(struct agent *agent, struct call *call, struct bytes path,
+                   const struct message *message);
+/* Its caller has gone. */
+void change_detach(struct change *change);
+/* Starts the oldest change, which ends with sync_resume. */
+void change_start(struct agent *agent);
+
+/* --- sync.c: makes the catalog match the registry --------------------------------------------- */
+
+void sync_open(struct agent *agent);
+/* There may be work. */
+void sync_wake(struct agent *agent);
+/* The step in progress has ended. */
+void sync_resume(struct agent *agent);
+
+/* --- data_dir.c ------------------------------------------------------------------------------- */
+
+/* Locks the directory, and reads the node's ID and the registry. */
+bool agent_data_open(struct agent *agent, struct text *error);
+/* Saves the registry on another thread. `problem` is NULL on success. One save may run at a time.
+ */
+void agent_data_save(struct agent *agent, void (*done)(void *owner, const char *problem),
+                     void *owner);
+
+/* --- checks.c, script.c ----------------------------------------------------------------------- */
+
+/* Runs the check at its interval, if it is of a kind that runs. Repeating either is harmless. */
+void check_start(struct agent *agent, struct entry *check);
+void check_stop(struct entry *check);
+/* Like probe_start and probe_cancel. */
+struct script *script_start(struct probe_context *context,
+                            const struct consul_definition *definition,
+                            const struct probe_events *events, void *owner);
+void script_cancel(struct script *script);
+
+#endif

@@ -1,0 +1,238 @@
+/* Connections to members: resolves their names, and keeps idle connections for reuse. */
+#include "agent/internal.h"
+
+#include "front/consul/probe/lookup.h"
+
+#include <ctype.h>
+
+#define IDLE_LINKS_MAX 64U
+#define IDLE_MS 10000U /* far below the time after which a member closes a connection */
+#define RESOLVE_MS 60000U
+
+struct link {
+    struct http_client client;
+    struct upstream *upstream;
+    struct list idle;
+    uint64_t idle_ms;
+    link_done_fn *done;
+    void *owner;
+};
+
+/* --- Addresses -------------------------------------------------------------------------------- */
+
+static bool same_address(const struct sockaddr_storage *a, const struct sockaddr_storage *b)
+{
+    return bytes_equal(bytes_of(a, sizeof(struct sockaddr_in6)),
+                       bytes_of(b, sizeof(struct sockaddr_in6)));
+}
+
+static struct upstream *with_address(struct upstream *group, const struct sockaddr_storage *at)
+{
+    for (size_t i = 0; i < NET_ADDRESSES_MAX; i++) {
+        if (same_address(&group[i].at, at))
+            return &group[i];
+    }
+    return NULL;
+}
+
+/* An address keeps its position. The one in use stays until it fails. */
+static void on_resolved(void *owner, const struct lookup_result *result)
+{
+    static const struct sockaddr_storage unused = {0};
+    struct upstream *group = owner;
+    struct liveness *liveness = &group->agent->liveness;
+    group->resolving = false;
+    if (result->problem != NULL) {
+        if (liveness->failures == 0)
+            snprintf(liveness->problem, sizeof liveness->problem, "cannot resolve %s: %s",
+                     group->address.host, result->problem);
+        return;
+    }
+    for (struct upstream *upstream = group; upstream < group + NET_ADDRESSES_MAX; upstream++) {
+        bool stays = upstream == liveness->current;
+        for (uint32_t i = 0; i < result->count; i++)
+            stays |= same_address(&upstream->at, &result->addresses[i]);
+        if (!stays) {
+            link_abandon(&upstream->renewal);
+            upstream->at = unused;
+        }
+    }
+    for (uint32_t i = 0; i < result->count; i++) {
+        struct upstream *vacant = with_address(group, &unused);
+        if (vacant != NULL && with_address(group, &result->addresses[i]) == NULL)
+            vacant->at = result->addresses[i];
+    }
+}
+
+static void resolve_names(struct agent *agent)
+{
+    agent->resolved_ms = agent_now();
+    for (size_t i = 0; i < agent->upstreams_count; i += NET_ADDRESSES_MAX) {
+        struct upstream *group = &agent->upstreams[i];
+        struct sockaddr_storage numeric;
+        if (net_address_numeric(&group->address, &numeric)) {
+            group->at = numeric;
+        } else if (!group->resolving) {
+            group->resolving = true;
+            (void)lookup_start(&agent->loop, &group->address, on_resolved, group);
+        }
+    }
+}
+
+bool links_open(struct agent *agent, struct text *error)
+{
+    struct agent_strings urls = agent->config.members;
+    bool tls = false;
+    if (urls.count == 0 || urls.count > AGENT_MEMBERS_MAX)
+        return text_fail(error, "--join takes 1 to %u members, such as 10.0.0.1:8500",
+                         AGENT_MEMBERS_MAX);
+    for (size_t i = 0; i < urls.count; i++) {
+        struct upstream upstream = {.agent = agent};
+        const char *problem = net_address_parse(urls.of[i], &upstream.address);
+        if (problem != NULL)
+            return text_fail(error, "--join: \"%s\" is not an address such as 10.0.0.1:8500: %s",
+                             urls.of[i], problem);
+        tls |= upstream.address.tls;
+        for (size_t k = 0; k < NET_ADDRESSES_MAX; k++)
+            agent->upstreams[agent->upstreams_count++] = upstream;
+    }
+    if (tls && net_tls_open(&agent->config.members_tls, error, &agent->tls) != STATUS_OK)
+        return false;
+    resolve_names(agent);
+    return true;
+}
+
+/* --- Connections ------------------------------------------------------------------------------ */
+
+static void leave_pool(struct link *link)
+{
+    link->upstream->agent->idle_count -= !list_empty(&link->idle);
+    list_remove(&link->idle);
+}
+
+static void on_closed(struct http_client *client)
+{
+    struct link *link = container_of(client, struct link, client);
+    leave_pool(link);
+    http_client_release(client);
+    mem_free(client->net->mem, link, sizeof *link);
+}
+
+static void on_done(struct http_client *client)
+{
+    struct link *link = container_of(client, struct link, client);
+    struct agent *agent = link->upstream->agent;
+    link->done(link->owner, client);
+    if (!client->open || client->stream.closing || agent->idle_count == IDLE_LINKS_MAX) {
+        http_client_close(client);
+        return;
+    }
+    http_client_set_request(client, &(struct http_client_request){0}); /* frees both bodies */
+    link->idle_ms = agent_now();
+    list_push(&agent->idle_links, &link->idle);
+    agent->idle_count++;
+}
+
+/* Takes the connection that was used last, so that the others expire. */
+static struct link *link_to(struct upstream *upstream)
+{
+    struct agent *agent = upstream->agent;
+    for (struct list *at = agent->idle_links.prev; at != &agent->idle_links; at = at->prev) {
+        struct link *link = container_of(at, struct link, idle);
+        if (link->upstream == upstream && !link->client.stream.closing &&
+            same_address(link->client.addresses, &upstream->at)) {
+            leave_pool(link);
+            return link;
+        }
+    }
+    struct link *link = mem_zero(agent->mem, sizeof *link);
+    link->upstream = upstream;
+    link->client = (struct http_client){
+        .net = &agent->probes.net,
+        .address = upstream->address,
+        .tls = agent->tls,
+        .addresses = {upstream->at},
+        .addresses_count = 1,
+        .options.body_max = AGENT_RESPONSES_MAX,
+        .read_buffer = net_vector(agent->probes.input, sizeof agent->probes.input),
+        .on_done = on_done,
+        .on_closed = on_closed};
+    list_init(&link->idle);
+    return link;
+}
+
+struct link *link_send(struct upstream *upstream, const struct message *message, link_done_fn *done,
+                       void *owner)
+{
+    char storage[2][4 * HTTP_HEADER_MAX];
+    struct text target = text_of(storage[0], sizeof storage[0]);
+    struct text fields = text_of(storage[1], sizeof storage[1]);
+    struct link *link = link_to(upstream);
+    if (message->for_node)
+        text_print(&target, AGENT_PATH_PREFIX "%s", upstream->agent->node);
+    text_bytes(&target, message->path);
+    text_add(&target, message->query.size > 0 ? "?" : "");
+    if (message->wait_ms > 0) /* the first of two parameters counts */
+        text_print(&target, "wait=%" PRIu64 "ms&", message->wait_ms);
+    text_bytes(&target, message->query);
+    text_bytes(&fields, message->fields);
+    if (message->token.size > 0)
+        text_print(&fields, "X-Consul-Token: %.*s\r\n", (int)message->token.size,
+                   (const char *)message->token.data);
+    link->done = done;
+    link->owner = owner;
+    link->client.at_most_once = !message->repeatable;
+    http_client_set_request(&link->client,
+                            &(struct http_client_request){.method = message->method,
+                                                          .target = bytes_text(target.data),
+                                                          .fields = bytes_text(fields.data),
+                                                          .body = message->body});
+    http_client_send(&link->client);
+    return link;
+}
+
+const struct http_client *link_client(const struct link *link)
+{
+    return &link->client;
+}
+
+void link_abandon(struct link **link)
+{
+    if (*link != NULL)
+        http_client_close(&(*link)->client);
+    *link = NULL;
+}
+
+void links_tick(struct agent *agent)
+{
+    uint64_t now = agent_now();
+    list_each (at, &agent->idle_links) {
+        struct link *link = container_of(at, struct link, idle);
+        if (link->upstream->down || now >= link->idle_ms + IDLE_MS)
+            http_client_close(&link->client);
+    }
+    if (now >=
+        agent->resolved_ms + (agent->liveness.current != NULL ? RESOLVE_MS : AGENT_PATIENCE_MS))
+        resolve_names(agent);
+}
+
+/* --- Callers' text in requests ---------------------------------------------------------------- */
+
+bool token_is_valid(struct bytes token)
+{
+    for (size_t i = 0; i < token.size; i++) {
+        if (token.data[i] < ' ' || token.data[i] > '~')
+            return false;
+    }
+    return token.size <= AGENT_TOKEN_MAX;
+}
+
+struct bytes url_with(struct arena *arena, const char *prefix, struct bytes text)
+{
+    size_t capacity = strlen(prefix) + 3 * text.size + 1;
+    struct text url = text_of(arena_alloc(arena, capacity), capacity);
+    text_add(&url, prefix);
+    for (size_t i = 0; i < text.size; i++)
+        text_print(&url, isalnum(text.data[i]) ? "%c" : "%%%02X", text.data[i]);
+    return bytes_text(url.data);
+}

@@ -1,0 +1,232 @@
+/* Renews the node, chooses the member that gets the requests, and fences the agent.
+ *
+ * Invariant: the agent passes on no consistent response later than FENCE_MS after it sent its last
+ * acknowledged renewal. The members fail the node no earlier than AGENT_TTL_MS after that. */
+#include "agent/internal.h"
+
+#include <stdlib.h>
+
+#define RENEW_MS 3000U
+#define FENCE_MS 7000U
+#define VERIFY_MS 100U /* the least time before an additional renewal */
+#define RETRY_MS 250U  /* after every member has failed */
+
+_Static_assert(FENCE_MS < AGENT_TTL_MS, "lock holders must learn of a failure before others do");
+
+bool liveness_fenced(const struct agent *agent)
+{
+    return agent_now() >= agent->liveness.fence_ms;
+}
+
+static void enforce_fence(struct agent *agent)
+{
+    struct liveness *l = &agent->liveness;
+    if (l->fenced || !liveness_fenced(agent))
+        return;
+    l->fenced = true;
+    l->current = NULL;
+    if (agent->stop_ms == 0)
+        agent_log(
+            agent, LOG_ERROR,
+            "cannot renew the node; serving only DNS and stale reads until a renewal succeeds",
+            "reason", "%s", l->problem);
+    agent_requests_advance(agent);
+}
+
+static void set_problem(struct upstream *upstream, struct bytes reason)
+{
+    struct liveness *l = &upstream->agent->liveness;
+    struct text problem = text_of(l->problem, sizeof l->problem);
+    net_address_text(&upstream->address, &problem);
+    text_add(&problem, ": ");
+    text_bytes(&problem, reason);
+}
+
+static void on_failed(struct upstream *upstream, struct bytes reason)
+{
+    struct agent *agent = upstream->agent;
+    struct liveness *l = &agent->liveness;
+    if (l->current != upstream && upstream->renewal_ms < l->acknowledged_ms)
+        return; /* another member has taken over */
+    set_problem(upstream, reason);
+    if (l->failures++ == 0)
+        agent_log(agent, LOG_WARN, "a renewal has failed; trying the next member", "reason", "%s",
+                  l->problem);
+    if (l->current == upstream)
+        l->current = NULL;
+    l->next_ms = l->failures < agent->config.members.count
+                     ? 0
+                     : agent_now() + (l->fenced ? AGENT_PATIENCE_MS : RETRY_MS);
+}
+
+static void on_acknowledged(struct upstream *upstream, const json_t *node)
+{
+    struct agent *agent = upstream->agent;
+    struct liveness *l = &agent->liveness;
+    if (upstream->renewal_ms < l->acknowledged_ms || agent_now() >= upstream->renewal_ms + FENCE_MS)
+        return;
+    if (agent->address[0] == '\0')
+        (void)bytes_to_string(json_bytes(json_object_get(node, "Address")), agent->address,
+                              sizeof agent->address);
+    if (l->current != upstream)
+        agent_log(agent, LOG_INFO,
+                  l->fenced || l->acknowledged_ms == 0 ? "joined the cluster"
+                                                       : "switched to a member",
+                  "connection", "node %s at %s, through %s:%u", agent->node, agent->address,
+                  upstream->address.host, upstream->address.port);
+    if (l->current != upstream || number_field(node, "Index") != agent->sync.index)
+        agent->sync.compare_ms = 0;
+    if (l->fenced)
+        l->serving_ms = agent_now();
+    l->current = upstream;
+    l->acknowledged_ms = upstream->renewal_ms;
+    l->fence_ms = upstream->renewal_ms + FENCE_MS;
+    l->next_ms = upstream->renewal_ms + RENEW_MS;
+    l->failures = 0;
+    l->fenced = false;
+    set_problem(upstream, bytes_text("no response in time"));
+    sync_wake(agent);
+}
+
+/* The node is not this agent's, so its sessions may already have ended. */
+static void on_rejected(struct upstream *upstream, struct bytes reason)
+{
+    on_failed(upstream, reason);
+    if (upstream->renewal_ms >= upstream->agent->liveness.acknowledged_ms)
+        upstream->agent->liveness.fence_ms = 0;
+}
+
+static void add_suffix(struct agent *agent)
+{
+    struct liveness *l = &agent->liveness;
+    size_t size = strlen(agent->node);
+    snprintf(agent->node + size, sizeof agent->node - size, AGENT_NAME_SUFFIX);
+    for (size_t i = 0; i < agent->upstreams_count; i++)
+        link_abandon(&agent->upstreams[i].renewal);
+    if (l->acknowledged_ms != 0)
+        l->fence_ms = 0; /* nothing renews the former node */
+    l->next_ms = l->attempt_ms + VERIFY_MS;
+}
+
+static void on_response(void *owner, const struct http_client *client)
+{
+    struct upstream *upstream = owner;
+    struct agent *agent = upstream->agent;
+    struct bytes body = buffer_bytes(&client->reply.body);
+    unsigned status = client->reply.status;
+    json_t *node = json_loadb((const char *)body.data, body.size, 0, NULL);
+    json_t *id = json_object_get(node, "ID");
+    upstream->renewal = NULL;
+    upstream->down = client->reply.outcome != HTTP_OUTCOME_OK;
+    enforce_fence(agent); /* before a renewal can hide that the deadline has passed */
+    if (upstream->down)
+        on_failed(upstream,
+                  bytes_text(client->reply.problem != NULL ? client->reply.problem : client->why));
+    else if (status == 404 || (status == 200 && id == NULL))
+        on_failed(upstream, bytes_text("this server does not support agents; upgrade the member, "
+                                       "and join the port of its --listen-consul-urls"));
+    else if (status == AGENT_STATUS_ADD_SUFFIX)
+        add_suffix(agent);
+    else if (status == 409)
+        on_rejected(upstream, body);
+    else if (status != 200)
+        on_failed(upstream, body);
+    else if (!bytes_is(json_bytes(id), agent->id))
+        on_rejected(upstream, bytes_text("another agent has taken this node name; see --node"));
+    else
+        on_acknowledged(upstream, node);
+    json_decref(node);
+    liveness_tick(agent);
+    agent_requests_advance(agent);
+}
+
+/* An unanswered renewal stays open while others are tried, because the whole cluster may be slow.
+ */
+static struct upstream *next_upstream(struct agent *agent)
+{
+    struct liveness *l = &agent->liveness;
+    if (l->current != NULL && l->current->renewal == NULL)
+        return l->current;
+    for (size_t i = 1; i <= agent->upstreams_count; i++) {
+        struct upstream *upstream = &agent->upstreams[(l->cursor + i) % agent->upstreams_count];
+        if (upstream->at.ss_family != AF_UNSPEC && upstream->renewal == NULL)
+            return upstream;
+    }
+    return NULL;
+}
+
+static void renew(struct agent *agent, struct upstream *upstream)
+{
+    struct liveness *l = &agent->liveness;
+    json_t *node =
+        json_pack("{ss ss ss* sO*}", "ID", agent->id, "Address", agent->address, "Datacenter",
+                  agent->config.datacenter, "NodeMeta", agent->config.node_meta);
+    char *body = json_dumps(node, JSON_COMPACT);
+    const struct message message = {.method = bytes_text("PUT"),
+                                    .path = bytes_text("/v1/synod/renew"),
+                                    .token = optional_text(agent->config.token),
+                                    .body = optional_text(body),
+                                    .for_node = true,
+                                    .repeatable = true};
+    l->cursor = (size_t)(upstream - agent->upstreams);
+    l->attempt_ms = upstream->renewal_ms = agent_now();
+    /* Two silent members of five must leave time for a third. */
+    l->next_ms =
+        l->attempt_ms + (upstream == l->current ? AGENT_PATIENCE_MS : AGENT_PATIENCE_MS / 2);
+    upstream->renewal = link_send(upstream, &message, on_response, upstream);
+    free(body);
+    json_decref(node);
+}
+
+void liveness_tick(struct agent *agent)
+{
+    uint64_t now = agent_now();
+    enforce_fence(agent);
+    for (size_t i = 0; i < agent->upstreams_count; i++) {
+        struct upstream *upstream = &agent->upstreams[i];
+        if (upstream->renewal == NULL)
+            continue;
+        /* The kernel repeats a lost connection attempt at growing intervals. A new one is faster.
+         */
+        bool connected = link_client(upstream->renewal)->stream.answered;
+        if (now >= upstream->renewal_ms + (connected ? FENCE_MS : 2 * AGENT_PATIENCE_MS)) {
+            link_abandon(&upstream->renewal);
+            upstream->down |= !connected;
+            on_failed(upstream,
+                      bytes_text(connected
+                                     ? "no response in time; check the quorum with `synod status`"
+                                     : "the connection timed out"));
+        }
+    }
+    struct upstream *next =
+        now >= agent->liveness.next_ms && agent->stop_ms == 0 ? next_upstream(agent) : NULL;
+    if (next != NULL)
+        renew(agent, next);
+}
+
+void liveness_verify(struct agent *agent)
+{
+    struct liveness *l = &agent->liveness;
+    if (l->current != NULL && l->current->renewal == NULL)
+        l->next_ms = min_u64(l->next_ms, l->attempt_ms + VERIFY_MS);
+}
+
+void liveness_member_lost(struct upstream *upstream)
+{
+    struct liveness *l = &upstream->agent->liveness;
+    upstream->down = true;
+    if (l->current != upstream)
+        return;
+    l->current = NULL;
+    l->next_ms = 0;
+}
+
+/* Until the first renewal, requests wait as they do during a failover. */
+void liveness_open(struct agent *agent)
+{
+    struct liveness *l = &agent->liveness;
+    l->cursor = (size_t)(hash_u64(uv_hrtime()) % agent->upstreams_count);
+    l->fence_ms = agent_now() + FENCE_MS;
+    snprintf(l->problem, sizeof l->problem, "no member has responded; check --join");
+    liveness_tick(agent);
+}

@@ -1,0 +1,83 @@
+/* The registry: the services and checks that the agent's node should have. */
+#ifndef SYNOD_AGENT_REGISTRY_H
+#define SYNOD_AGENT_REGISTRY_H
+
+#include "front/consul/definition.h"
+#include "front/consul/probe/probe.h"
+
+#define REGISTRY_ENTRIES_MAX 4096U
+#define REGISTRY_BYTES_MAX ((size_t)16 * 1024 * 1024) /* as JSON */
+
+struct agent;
+
+enum entry_kind {
+    ENTRY_SERVICE,
+    ENTRY_CHECK,
+    ENTRY_MAINTENANCE, /* a check too; its body has ID, ServiceID and Reason */
+};
+
+/* The field of a record that holds its body. */
+extern const char *const entry_kind_names[];
+
+/* One service without its checks, or one check. */
+struct entry {
+    struct list link;
+    enum entry_kind kind;
+    json_t *record; /* in the form of agent_config.load; owns the next three */
+    json_t *body;
+    struct bytes id;
+    struct bytes service_id; /* of a check; empty if it belongs to the node */
+    size_t size;             /* of the record as JSON */
+    uint64_t digest;
+    bool from_file;
+    bool registered; /* the catalog has it */
+    bool removed;    /* it stays only until its token has deregistered it */
+    bool postponed;  /* nothing is sent for it until the next comparison with the catalog */
+
+    /* For checks. */
+    struct consul_definition definition;
+    struct buffer definition_storage;
+    struct runner *runner; /* NULL: it is not running */
+    enum consul_health status;
+    struct buffer output;
+    bool observed;     /* the status has been read from the catalog at least once */
+    bool measured;     /* the status is the result of a probe */
+    bool unreported;   /* the catalog lacks the status or the output */
+    uint64_t index;    /* the check's ModifyIndex */
+    uint64_t index_ms; /* when that was first seen */
+};
+
+static inline struct entry *entry_of(struct list *link)
+{
+    return container_of(link, struct entry, link);
+}
+
+/* Validates a record, and appends its entries to `batch`. False: the decoder has the error. */
+bool entries_decode(struct agent *agent, struct decoder *d, json_t *record, struct list *batch);
+/* The same for an array of records. */
+bool entries_decode_all(struct agent *agent, json_t *records, struct list *batch,
+                        struct text *error);
+bool entry_is_script(const struct entry *entry);
+bool entry_has_check(const struct entry *service, const struct entry *check);
+/* Checks and maintenance share one namespace. Returns NULL if the ID is unknown. */
+struct entry *entries_find(struct list *entries, enum entry_kind kind, struct bytes id);
+void entries_free(struct agent *agent, struct list *entries);
+/* The token that registered it. */
+struct bytes entry_token(const struct agent *agent, const struct entry *entry);
+/* Sets a field of a body, and overrides any other spelling of its name. */
+void body_set(json_t *body, const char *name, struct bytes value);
+
+/* Returns NULL, or why the registry cannot take the batch. */
+const char *registry_refusal(struct agent *agent, struct list *batch);
+/* Moves the batch into the registry. A check that is replaced passes on its status. */
+void registry_merge(struct agent *agent, struct list *batch, bool registered);
+/* Forgets an entry that has left the catalog, and the checks of a service. Accepts NULL. */
+void registry_forget(struct agent *agent, struct entry *entry);
+/* Makes the agent deregister the entry, and the checks of a service. */
+void registry_remove(struct agent *agent, struct entry *entry);
+/* Replaces all entries from files. After a failure, nothing has changed. */
+bool registry_load_files(struct agent *agent, struct text *error);
+/* The same, and logs the outcome. */
+bool registry_reload(struct agent *agent, struct text *error);
+
+#endif

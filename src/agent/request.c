@@ -1,0 +1,214 @@
+/* Sends a request to the current member. After a failover, a read is repeated at the next one.
+ *
+ * Invariant: a message that is not `repeatable` is written to at most one connection. */
+#include "agent/internal.h"
+
+#define TIMEOUT_MS 30000U
+#define LOSSES_MAX 8U
+#define ABANDON_MS 3000U /* how long a write waits for a member that is no longer the current one  \
+                          */
+
+struct agent_request {
+    struct agent *agent;
+    struct list item;
+    struct message message;
+    answer_fn *done;
+    void *owner;
+    struct link *link;         /* NULL: it waits for a member */
+    struct upstream *upstream; /* of the last attempt; NULL: there was none */
+    struct upstream *erred;    /* the last member that responded with status 500 */
+    uint64_t erred_ms;
+    uint64_t started_ms;
+    uint64_t sent_ms;
+    unsigned losses;
+    size_t size;
+    uint8_t storage[];
+};
+
+struct agent_request *agent_request_new(struct agent *agent, const struct message *message,
+                                        answer_fn *done, void *owner)
+{
+    struct message copy = *message;
+    struct bytes *parts[] = {&copy.method, &copy.path,   &copy.query,
+                             &copy.token,  &copy.fields, &copy.body};
+    size_t size = 0;
+    for (size_t i = 0; i < COUNT_OF(parts); i++)
+        size += parts[i]->size;
+    struct agent_request *request = mem_alloc(agent->mem, sizeof *request + size);
+    *request = (struct agent_request){.agent = agent, .done = done, .owner = owner, .size = size};
+    struct writer w = writer_of(request->storage, size);
+    for (size_t i = 0; i < COUNT_OF(parts); i++)
+        *parts[i] = write_copy(&w, *parts[i]);
+    copy.timeout_ms = copy.timeout_ms > 0 ? copy.timeout_ms : TIMEOUT_MS;
+    request->message = copy;
+    list_init(&request->item);
+    return request;
+}
+
+const struct message *agent_request_message(const struct agent_request *request)
+{
+    return &request->message;
+}
+
+void agent_request_free(struct agent_request *request)
+{
+    if (request == NULL)
+        return;
+    link_abandon(&request->link);
+    list_remove(&request->item);
+    mem_free(request->agent->mem, request, sizeof *request + request->size);
+}
+
+static void finish(struct agent_request *request, struct answer answer)
+{
+    list_remove(&request->item);
+    answer.agent = request->agent;
+    answer.message = &request->message;
+    request->done(request->owner, &answer);
+    agent_request_free(request);
+}
+
+static void fail(struct agent_request *request, const char *what, const char *why)
+{
+    char text[1024];
+    bool unknown = request->upstream != NULL && !request->message.repeatable;
+    snprintf(text, sizeof text, "%s (%s).%s", what, why,
+             unknown ? " The write may still take effect." : "");
+    finish(request, (struct answer){.status = 500, .body = bytes_text(text)});
+}
+
+static bool is_fenced(const struct agent_request *request)
+{
+    return !request->message.stale && liveness_fenced(request->agent);
+}
+
+/* Clients recognize the first three words. */
+static void fail_fenced(struct agent_request *request)
+{
+    fail(request, "No cluster leader has confirmed this agent's node",
+         request->agent->liveness.problem);
+}
+
+static void on_lost(struct agent_request *request, const struct http_client *client)
+{
+    struct agent *agent = request->agent;
+    if (client->reply.outcome == HTTP_OUTCOME_TOO_LARGE) {
+        fail(request, "The response is too large for the agent", "request fewer keys at once");
+        return;
+    }
+    if (!client->own_fault)
+        liveness_member_lost(request->upstream);
+    if (!client->stream.answered)
+        request->upstream = NULL;
+    if (client->own_fault || ++request->losses == LOSSES_MAX ||
+        (client->stream.answered && !request->message.repeatable))
+        fail(request, "The agent's connection to a member has failed", client->why);
+    liveness_tick(agent);
+}
+
+/* Status 500 can mean that the member is stopping or cut off. The next renewal shows that. */
+static void on_response(void *owner, const struct http_client *client)
+{
+    struct agent_request *request = owner;
+    const struct http_reply *reply = &client->reply;
+    request->link = NULL;
+    if (is_fenced(request)) {
+        fail_fenced(request);
+        return;
+    }
+    if (reply->outcome != HTTP_OUTCOME_OK) {
+        on_lost(request, client);
+    } else if (reply->status == 500 && request->message.repeatable &&
+               request->erred != request->upstream) {
+        request->erred = request->upstream;
+        request->erred_ms = agent_now();
+        liveness_verify(request->agent);
+    } else {
+        finish(request, (struct answer){reply->status, buffer_bytes(&reply->body), .reply = reply});
+    }
+}
+
+/* NULL: the request must wait. Without a current member, a stale read tries the others in turn. */
+static struct upstream *choose(struct agent_request *request)
+{
+    struct agent *agent = request->agent;
+    struct liveness *l = &agent->liveness;
+    if (l->current != NULL && l->current == request->erred &&
+        l->acknowledged_ms < request->erred_ms) {
+        liveness_verify(agent);
+        return NULL;
+    }
+    if (l->current != NULL || !request->message.stale)
+        return l->current;
+    for (size_t i = 0; i < agent->upstreams_count; i++) {
+        struct upstream *upstream = &agent->upstreams[i];
+        if (upstream->at.ss_family != AF_UNSPEC && !upstream->down)
+            return upstream;
+    }
+    return NULL;
+}
+
+/* A blocking query that is repeated waits only for the rest of its time. */
+static void send_to(struct agent_request *request, struct upstream *upstream, uint64_t now)
+{
+    struct message message = request->message;
+    if (message.wait_ms > 0)
+        message.wait_ms -= min_u64(message.wait_ms - 1, now - request->started_ms);
+    request->upstream = upstream;
+    request->sent_ms = now;
+    request->link = link_send(upstream, &message, on_response, request);
+}
+
+static void advance(struct agent_request *request)
+{
+    struct agent *agent = request->agent;
+    const struct message *message = &request->message;
+    uint64_t now = agent_now();
+    bool sent = request->link != NULL && link_client(request->link)->stream.answered;
+    bool slow = request->link != NULL && message->wait_ms == 0 &&
+                now >= request->sent_ms + AGENT_PATIENCE_MS &&
+                link_client(request->link)->reply.received == 0;
+    if (slow && agent->liveness.acknowledged_ms <= request->sent_ms)
+        liveness_verify(agent);
+    if (slow && message->stale && agent->liveness.current == NULL)
+        request->upstream->down = true;
+    struct upstream *upstream = choose(request);
+    bool moves = upstream != NULL && (request->link == NULL || upstream != request->upstream);
+    if (is_fenced(request) ||
+        (upstream == NULL && request->link == NULL && liveness_fenced(agent))) {
+        fail_fenced(request);
+    } else if (moves && (!sent || message->repeatable)) {
+        link_abandon(&request->link);
+        send_to(request, upstream, now);
+    } else if (now >= request->started_ms + message->wait_ms + message->timeout_ms ||
+               (moves && now >= request->sent_ms + ABANDON_MS)) {
+        fail(request, "No cluster leader answered in time", "see `synod status`");
+    }
+}
+
+void agent_request_start(struct agent_request *request)
+{
+    request->started_ms = agent_now();
+    list_push(&request->agent->requests, &request->item);
+    advance(request);
+}
+
+/* An answer can cancel or start other requests. */
+void agent_requests_advance(struct agent *agent)
+{
+    struct list rest;
+    size_t received = 0;
+    list_init(&rest);
+    list_splice(&rest, &agent->requests);
+    while (!list_empty(&rest)) {
+        struct agent_request *request = container_of(rest.next, struct agent_request, item);
+        size_t size = request->link != NULL ? link_client(request->link)->reply.body.size : 0;
+        list_move(&agent->requests, &request->item);
+        if (received + size > AGENT_RESPONSES_MAX) {
+            fail(request, "The agent is receiving too many large responses", "try again");
+        } else {
+            received += size;
+            advance(request);
+        }
+    }
+}

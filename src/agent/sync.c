@@ -1,0 +1,349 @@
+/* Anti-entropy: makes the node in the catalog match the registry, and reports checks' results.
+ *
+ * Invariant: one step runs at a time, and only a step adds or frees entries. A caller's change is a
+ * step too, so a repair never undoes it. A write that takes effect after its step has timed out
+ * moves the node's index, which starts another comparison. */
+#include "agent/internal.h"
+
+#include "front/consul/encode.h"
+
+#include <stdlib.h>
+
+#define COMPARE_MS 30000U
+#define RETRY_MS 5000U
+#define WARNING_MS 10000U
+
+void sync_wake(struct agent *agent)
+{
+    if (!agent->sync.busy && !heap_contains(&agent->sync.timer.item))
+        timer_set(agent->probes.timers, &agent->sync.timer, 0);
+}
+
+void sync_resume(struct agent *agent)
+{
+    agent->sync.busy = false;
+    agent->sync.entry = NULL;
+    sync_wake(agent);
+}
+
+static void put(struct agent *agent, struct message message, answer_fn *done)
+{
+    const struct entry *entry = agent->sync.entry;
+    message.method = bytes_text("PUT");
+    message.token = entry != NULL ? entry_token(agent, entry) : optional_text(agent->config.token);
+    message.for_node = true;
+    agent_request_start(agent_request_new(agent, &message, done, agent));
+}
+
+/* Ends the step. */
+static bool succeeded(struct agent *agent, const struct answer *answer)
+{
+    struct sync *sync = &agent->sync;
+    struct entry *entry = sync->entry;
+    sync_resume(agent);
+    if (answer->status == 200)
+        return true;
+    if (entry != NULL)
+        entry->postponed = true;
+    sync->compare_ms = min_u64(sync->compare_ms, agent_now() + RETRY_MS);
+    if (answer->reply != NULL && agent_now() >= sync->warning_ms) {
+        char storage[1024];
+        struct text reason = text_of(storage, sizeof storage);
+        text_bytes(&reason, entry != NULL ? entry->id : answer->message->query);
+        text_print(&reason, ": status %u: ", answer->status);
+        text_bytes(&reason, answer->body);
+        agent_log(agent, LOG_WARN, "cannot update the catalog; trying again later", "reason", "%s",
+                  storage);
+        sync->warning_ms = agent_now() + WARNING_MS;
+    }
+    return false;
+}
+
+/* --- Comparing -------------------------------------------------------------------------------- */
+
+/* DeregisterCriticalServiceAfter. Applications cannot report while the agent is fenced, so that
+ * time does not count. */
+static void reap_if_due(struct agent *agent, const struct entry *check)
+{
+    uint64_t limit = check->definition.deregister_ms;
+    if (limit == 0 || check->removed ||
+        agent_now() < max_u64(check->index_ms, agent->liveness.serving_ms) + limit)
+        return;
+    struct entry *service = entries_find(&agent->entries, ENTRY_SERVICE, check->service_id);
+    if (service == NULL)
+        return;
+    agent_log(agent, LOG_INFO, "deregistering a service that has been critical for too long",
+              "service", "%s", (const char *)service->id.data);
+    registry_remove(agent, service);
+}
+
+/* The catalog has the status of a TTL check, and of any check after the agent's restart. But after
+ * a restore, what the agent has last seen is newer. */
+static void compare_status(struct agent *agent, struct entry *check, const json_t *stored,
+                           bool restored)
+{
+    enum consul_health status =
+        (enum consul_health)min_u64(number_field(stored, "Status"), CONSUL_CRITICAL);
+    if (check->measured || (restored && check->observed))
+        check->unreported |= status != check->status || (restored && check->measured);
+    else
+        check->status = status;
+    check->observed = true;
+    if (check->index != number_field(stored, "Index"))
+        check->index_ms = agent_now();
+    check->index = number_field(stored, "Index");
+    if (status == CONSUL_CRITICAL && check->status == CONSUL_CRITICAL)
+        reap_if_due(agent, check);
+}
+
+static json_t *strays_of(const struct agent *agent, enum entry_kind kind)
+{
+    return json_object_get(agent->sync.strays, kind == ENTRY_SERVICE ? "Services" : "Checks");
+}
+
+static void on_contents(void *owner, const struct answer *answer)
+{
+    struct agent *agent = owner;
+    struct sync *sync = &agent->sync;
+    if (!succeeded(agent, answer))
+        return;
+    json_decref(sync->strays);
+    sync->strays = json_loadb((const char *)answer->body.data, answer->body.size, 0, NULL);
+    bool restored = sync->restore_index != number_field(sync->strays, "RestoreIndex") ||
+                    sync->index > number_field(sync->strays, "Index");
+    sync->index = number_field(sync->strays, "Index");
+    sync->restore_index = number_field(sync->strays, "RestoreIndex");
+    list_each (at, &agent->entries) {
+        struct entry *entry = entry_of(at);
+        const char *id = (const char *)entry->id.data;
+        const json_t *stored = json_object_get(strays_of(agent, entry->kind), id);
+        entry->postponed = false;
+        entry->registered = stored != NULL && (entry->kind == ENTRY_MAINTENANCE ||
+                                               entry->digest == number_field(stored, "Digest"));
+        if (stored != NULL && entry->kind == ENTRY_CHECK) {
+            compare_status(agent, entry, stored, restored);
+            check_start(agent, entry);
+        }
+        json_object_del(strays_of(agent, entry->kind), id);
+    }
+}
+
+static void compare(struct agent *agent)
+{
+    const struct message message = {.method = bytes_text("GET"),
+                                    .path = bytes_text("/v1/synod/contents"),
+                                    .token = optional_text(agent->config.token),
+                                    .for_node = true,
+                                    .repeatable = true};
+    agent->sync.compare_ms = agent_now() + COMPARE_MS;
+    agent_request_start(agent_request_new(agent, &message, on_contents, agent));
+}
+
+/* --- Writing ---------------------------------------------------------------------------------- */
+
+static void on_registered(void *owner, const struct answer *answer)
+{
+    struct agent *agent = owner;
+    struct entry *entry = agent->sync.entry;
+    if (!succeeded(agent, answer))
+        return;
+    entry->registered = true;
+    entry->unreported = entry->measured;
+    check_start(agent, entry);
+}
+
+/* A check that the catalog has lost returns with its last status. */
+static json_t *check_body(const struct entry *check)
+{
+    json_t *body = json_copy(check->body);
+    body_set(body, "Status", bytes_text(consul_health_names[check->status]));
+    return body;
+}
+
+/* Without its checks, a service would be healthy for a moment. */
+static json_t *service_body(struct agent *agent, const struct entry *service)
+{
+    json_t *body = json_copy(service->body);
+    json_t *checks = json_array();
+    list_each (at, &agent->entries) {
+        const struct entry *check = entry_of(at);
+        if (check->kind == ENTRY_CHECK && entry_has_check(service, check) && !check->registered &&
+            !check->removed && json_array_size(checks) < CONSUL_CHECKS_MAX - 1)
+            json_array_append_new(checks, check_body(check));
+    }
+    json_object_set_new(body, "Checks", checks);
+    return body;
+}
+
+static void register_entry(struct agent *agent, struct arena *arena, const struct entry *entry)
+{
+    if (entry->kind == ENTRY_MAINTENANCE) {
+        put(agent,
+            (struct message){.path = url_with(arena,
+                                              entry->service_id.size > 0
+                                                  ? "/v1/agent/service/maintenance/"
+                                                  : "/v1/agent/maintenance",
+                                              entry->service_id),
+                             .query = url_with(arena, "enable=true&reason=",
+                                               json_bytes(json_object_get(entry->body, "Reason")))},
+            on_registered);
+        return;
+    }
+    bool is_service = entry->kind == ENTRY_SERVICE;
+    json_t *body = is_service ? service_body(agent, entry) : check_body(entry);
+    char *text = json_dumps(body, JSON_COMPACT);
+    put(agent,
+        (struct message){.path = bytes_text(is_service ? "/v1/agent/service/register"
+                                                       : "/v1/agent/check/register"),
+                         .body = optional_text(text)},
+        on_registered);
+    free(text);
+    json_decref(body);
+}
+
+static void on_reported(void *owner, const struct answer *answer)
+{
+    struct agent *agent = owner;
+    struct entry *check = agent->sync.entry;
+    if (!succeeded(agent, answer))
+        check->unreported = check->measured;
+}
+
+static void report(struct agent *agent, struct arena *arena, struct entry *check)
+{
+    char storage[8 * CONSUL_OUTPUT_MAX];
+    struct buffer body = buffer_over(storage, sizeof storage);
+    struct json json = json_into(&body);
+    json_object_begin(&json, NULL);
+    json_str(&json, "Status", bytes_text(consul_health_names[check->status]));
+    json_str(&json, "Output", buffer_bytes(&check->output));
+    json_object_end(&json);
+    check->unreported = false;
+    list_move(&agent->entries, &check->link); /* a flapping check must not starve the others */
+    put(agent,
+        (struct message){.path = bytes_text("/v1/synod/report"),
+                         .query = url_with(arena, "check=", check->id),
+                         .body = buffer_bytes(&body)},
+        on_reported);
+}
+
+/* If the entry's token has been revoked, the record becomes a stray for the agent's own token. */
+static void on_deregistered(void *owner, const struct answer *answer)
+{
+    struct agent *agent = owner;
+    struct entry *entry = agent->sync.entry;
+    if (succeeded(agent, answer) || answer->status == 403)
+        registry_forget(agent, entry);
+}
+
+static void deregister(struct agent *agent, struct arena *arena, enum entry_kind kind,
+                       struct bytes id)
+{
+    put(agent,
+        (struct message){.path = bytes_text("/v1/synod/deregister"),
+                         .query =
+                             url_with(arena, kind == ENTRY_SERVICE ? "service=" : "check=", id)},
+        on_deregistered);
+}
+
+/* --- Choosing the next step ------------------------------------------------------------------- */
+
+/* The checks of a service leave with it, and cannot be registered before it. */
+static bool waits_for_service(struct agent *agent, const struct entry *check)
+{
+    const struct entry *service = entries_find(&agent->entries, ENTRY_SERVICE, check->service_id);
+    return service != NULL && (service->removed || (!service->registered && !check->registered));
+}
+
+static bool repair_entry(struct agent *agent, struct arena *arena, enum entry_kind kind)
+{
+    list_each (at, &agent->entries) {
+        struct entry *entry = entry_of(at);
+        if (entry->kind != kind || entry->postponed ||
+            (entry->registered && !entry->removed && !entry->unreported))
+            continue;
+        entry->postponed = waits_for_service(agent, entry);
+        if (entry->postponed)
+            continue;
+        agent->sync.entry = entry;
+        if (entry->removed)
+            deregister(agent, arena, kind, entry->id);
+        else if (!entry->registered)
+            register_entry(agent, arena, entry);
+        else
+            report(agent, arena, entry);
+        return true;
+    }
+    return false;
+}
+
+static bool remove_stray(struct agent *agent, struct arena *arena, enum entry_kind kind)
+{
+    json_t *strays = strays_of(agent, kind);
+    while (json_object_size(strays) > 0) {
+        const char *id =
+            arena_string(arena, bytes_text(json_object_iter_key(json_object_iter(strays))));
+        json_object_del(strays, id);
+        if (entries_find(&agent->entries, kind, bytes_text(id)) == NULL) {
+            deregister(agent, arena, kind, bytes_text(id));
+            return true;
+        }
+    }
+    return false;
+}
+
+/* A comparison waits for the repairs of the last one, or refused entries could starve the rest. */
+static bool start_repair(struct agent *agent)
+{
+    struct arena arena;
+    if (agent->liveness.current == NULL || agent->stop_ms != 0)
+        return false;
+    arena_init(&arena, agent->mem);
+    bool started = repair_entry(agent, &arena, ENTRY_SERVICE) ||
+                   repair_entry(agent, &arena, ENTRY_MAINTENANCE) ||
+                   remove_stray(agent, &arena, ENTRY_SERVICE) ||
+                   repair_entry(agent, &arena, ENTRY_CHECK) ||
+                   remove_stray(agent, &arena, ENTRY_CHECK);
+    arena_release(&arena);
+    if (started || agent_now() < agent->sync.compare_ms)
+        return started;
+    compare(agent);
+    return true;
+}
+
+static void on_saved(void *owner, const char *problem)
+{
+    struct agent *agent = owner;
+    if (problem != NULL)
+        agent->sync.save_ms = agent_now() + COMPARE_MS;
+    sync_resume(agent);
+}
+
+/* Callers and repairs take turns. */
+static void step(struct timer *timer)
+{
+    struct agent *agent = container_of(timer, struct agent, sync.timer);
+    struct sync *sync = &agent->sync;
+    bool callers_wait = !list_empty(&agent->changes);
+    if (agent->reload_due) {
+        char storage[1024];
+        struct text error = text_of(storage, sizeof storage);
+        agent->reload_due = false;
+        (void)registry_reload(agent, &error);
+    }
+    sync->busy = true;
+    sync->callers_next = !sync->callers_next;
+    if (!(callers_wait && sync->callers_next) && start_repair(agent))
+        return;
+    if (callers_wait)
+        change_start(agent);
+    else if (agent->unsaved && agent_now() >= sync->save_ms)
+        agent_data_save(agent, on_saved, agent);
+    else
+        sync->busy = false;
+}
+
+void sync_open(struct agent *agent)
+{
+    timer_init(&agent->sync.timer, step);
+}
