@@ -184,7 +184,7 @@ static bool decode_change(struct change *change, struct decoder *d, const struct
 }
 
 /* A change is decoded only now, because a parsed body is much larger than its text. */
-void change_start(struct agent *agent)
+void changes_start_next(struct agent *agent)
 {
     struct change *change = container_of(agent->changes.next, struct change, item);
     struct agent_request *request = change->request;

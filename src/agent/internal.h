@@ -184,7 +184,7 @@ bool change_accept(struct agent *agent, struct call *call, struct bytes path,
 /* Its caller has gone. */
 void change_detach(struct change *change);
 /* Starts the oldest change, which ends with sync_resume. */
-void change_start(struct agent *agent);
+void changes_start_next(struct agent *agent);
 
 /* --- sync.c: makes the catalog match the registry --------------------------------------------- */
 

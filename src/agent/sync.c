@@ -336,7 +336,7 @@ static void step(struct timer *timer)
     if (!(callers_wait && sync->callers_next) && start_repair(agent))
         return;
     if (callers_wait)
-        change_start(agent);
+        changes_start_next(agent);
     else if (agent->unsaved && agent_now() >= sync->save_ms)
         agent_data_save(agent, on_saved, agent);
     else
