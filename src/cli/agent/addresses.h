@@ -1,0 +1,14 @@
+/* Turns the agent's flags, in Synod's or Consul's spelling, into addresses. */
+#ifndef SYNOD_CLI_AGENT_ADDRESSES_H
+#define SYNOD_CLI_AGENT_ADDRESSES_H
+
+#include "agent/agent.h"
+#include "terminal/terminal.h"
+
+/* Why one value of a flag cannot be used, or NULL. Flags that take no address have no problem. */
+const char *agent_address_problem(const char *flag, const char *value);
+/* Sets the members, the listeners and the advertised address. */
+bool agent_addresses(const struct options *options, struct arena *arena,
+                     struct agent_config *config, struct text *error);
+
+#endif

@@ -1,0 +1,230 @@
+/* synod agent: runs the agent (src/agent) as a process, with its flags, files and tokens. */
+#include "cli/agent/addresses.h"
+#include "cli/agent/dev.h"
+#include "cli/cli.h"
+#include "cli/serve/serve.h"
+
+static const char *log_level_choice(size_t i)
+{
+    static const char *const levels[] = {"debug", "info", "warn", "error", NULL};
+    return levels[i];
+}
+
+static const char *log_format_choice(size_t i)
+{
+    static const char *const formats[] = {[LOG_JSON] = "json", [LOG_CONSOLE] = "console", NULL};
+    return formats[i];
+}
+
+static const struct option flags[] = {
+    {"join", OPTION_LIST, .group = "The cluster", .hint = "HOST[:PORT],...",
+     .help = "the members' Consul HTTP addresses or URLs; the default port is 8500"},
+    {"dev", OPTION_BOOL, .help = "run a single member with temporary data, instead of --join"},
+    {"consul-datacenter", OPTION_STRING, .alias = "datacenter", .hint = "NAME",
+     .help = "join only members of this datacenter (default: any)"},
+    {"token-file", OPTION_STRING, .hint = "FILE",
+     .help = "token for this node, and for service files that name none"},
+    {"default-token-file", OPTION_STRING, .hint = "FILE",
+     .help = "token for DNS, and for requests without one"},
+    {"cacert", OPTION_STRING, .hint = "FILE",
+     .help = "TLS: verify members with this CA bundle (default: the system's CAs); with it or "
+             "--cert, addresses in --join default to https://"},
+    {"cert", OPTION_STRING, .hint = "FILE", .help = "TLS: certificate to present to members"},
+    {"key", OPTION_STRING, .hint = "FILE", .help = "TLS: private key of --cert"},
+    {"node", OPTION_STRING, .group = "This node", .hint = "NAME",
+     .help = "its name in the catalog (default: the host name)"},
+    {"advertise-consul-address", OPTION_STRING, .alias = "advertise", .hint = "HOST",
+     .help = "its address in the catalog (default: the address from which it reaches a member)"},
+    {"node-meta", OPTION_LIST, .hint = "KEY:VALUE,...", .help = "its metadata in the catalog"},
+    {"data-dir", OPTION_STRING, .preset = "agent.synod", .hint = "DIR",
+     .help = "directory for the node's ID and registrations"},
+    {"config-dir", OPTION_LIST, .group = "Services and checks", .hint = "DIR",
+     .help = "read Consul's *.json and *.hcl files from this directory, in lexical order; "
+             "repeatable"},
+    {"config-file", OPTION_LIST, .hint = "FILE",
+     .help = "read this file, after the directories; repeatable"},
+    {"consul-check-networks", OPTION_LIST, .hint = "CIDR,...",
+     .help = "networks that health checks may connect to, besides this machine"},
+    {"enable-local-script-checks", OPTION_BOOL, .alias = "enable-script-checks",
+     .help = "run the script checks in configuration files; the HTTP API never accepts them"},
+    {"listen-consul-urls", OPTION_LIST, .group = "Clients", .preset = "http://127.0.0.1:8500",
+     .hint = "URL,...", .help = "URLs for Consul's HTTP API"},
+    {"listen-consul-dns", OPTION_LIST, .preset = "127.0.0.1:8600", .hint = "HOST:PORT,...",
+     .help = "addresses for DNS, over UDP and TCP; empty disables DNS"},
+    {"host-whitelist", OPTION_LIST, .hint = "HOST,...",
+     .help = "names that clients may use for the agent, besides localhost and IP addresses"},
+    {"log-level", OPTION_STRING, .group = "Monitoring", .preset = "info", .hint = "LEVEL",
+     .choice = log_level_choice, .help = "the least severe messages to log"},
+    {"log-format", OPTION_STRING, .preset = "json", .hint = "FORMAT", .choice = log_format_choice,
+     .help = "format of log lines"},
+    {"retry-join", OPTION_LIST, .group = "Consul's flags (those above take precedence)",
+     .hint = "HOST,...", .help = "like --join, but the port of HOST:PORT is replaced by 8500"},
+    {"bind", OPTION_STRING, .hint = "HOST", .help = "like --advertise-consul-address"},
+    {"client", OPTION_STRING, .preset = "127.0.0.1", .hint = "HOST",
+     .help = "addresses for HTTP and DNS, separated by spaces"},
+    {"http-port", OPTION_NUMBER, .preset = "8500", .minimum = 1, .maximum = UINT16_MAX,
+     .hint = "PORT", .help = "port for HTTP"},
+    {"dns-port", OPTION_NUMBER, .preset = "8600", .minimum = -1, .maximum = UINT16_MAX,
+     .hint = "PORT", .help = "port for DNS; -1 disables DNS"},
+    {.name = NULL},
+};
+
+static const struct options_spec spec = {
+    .command = "agent",
+    .summary = "serve Consul's clients on this machine, in place of a Consul client agent",
+    .description =
+        "Serves Consul's HTTP API and DNS locally, and forwards them to a member, with failover.\n"
+        "It registers this machine as a node, and runs its health checks. If the machine dies,\n"
+        "its services leave DNS and its locks are released.\n"
+        "\n"
+        "It reads Consul's configuration files; flags take precedence over their settings.\n"
+        "SIGHUP or consul reload reads the services and checks again.\n"
+        "\n"
+        "Exit codes: 0 after SIGTERM, SIGINT or consul leave, 1 cannot start or continue,\n"
+        "2 usage or an invalid file.\n",
+    .examples = "  synod agent --dev\n"
+                "  synod agent --join 10.0.0.1,10.0.0.2,10.0.0.3 --config-dir /etc/consul.d\n",
+    .env_prefix = "SYNOD_",
+    .tables = {flags},
+};
+
+struct process {
+    struct options *options;
+    struct arena arena;
+    struct log log;
+    struct agent_config config;
+    char host[NET_HOST_MAX];
+};
+
+static struct agent_strings strings_of(const struct options *options, const char *flag)
+{
+    struct agent_strings strings;
+    strings.of = options_list(options, flag, &strings.count);
+    return strings;
+}
+
+static unsigned choice_of(const struct options *options, const char *flag)
+{
+    uint32_t bit = choice_bit(options_flag(options, flag)->choice, options_string(options, flag));
+    return (unsigned)__builtin_ctz(bit);
+}
+
+static json_t *on_load(void *owner, struct text *error)
+{
+    (void)owner;
+    (void)error;
+    return json_array();
+}
+
+static void on_listening(void *owner)
+{
+    (void)owner;
+    serve_notify("READY=1");
+}
+
+/* Leaves *token as it is if the flag is not set. False after a message. */
+static bool read_token(struct process *process, const char *flag, const char **token)
+{
+    const char *path = options_file(process->options, flag);
+    if (path == NULL)
+        return true;
+    char *secret = arena_alloc(&process->arena, TOKEN_MAX + 1);
+    *token = secret;
+    return token_file_read(path, spec.command, secret);
+}
+
+static bool add_node_meta(struct process *process, struct text *error)
+{
+    struct agent_strings pairs = strings_of(process->options, "node-meta");
+    for (size_t i = 0; i < pairs.count; i++) {
+        char *value = arena_string(&process->arena, bytes_text(pairs.of[i]));
+        const char *key = strsep(&value, ":");
+        if (json_object_set_new(process->config.node_meta, key, json_string(value)) != 0)
+            return text_fail(error, "invalid value \"%s\" for --node-meta: must be KEY:VALUE",
+                             pairs.of[i]);
+    }
+    return true;
+}
+
+static bool apply_flags(struct process *process, struct text *error)
+{
+    const struct options *options = process->options;
+    struct agent_config *config = &process->config;
+    const char *node = options_file(options, "node");
+    (void)gethostname(process->host, sizeof process->host - 1);
+    process->log.level = (enum log_level)choice_of(options, "log-level");
+    config->node = node != NULL ? node : process->host;
+    config->datacenter = options_file(options, "consul-datacenter");
+    config->data_dir = options_string(options, "data-dir");
+    config->check_networks = strings_of(options, "consul-check-networks");
+    config->hosts = strings_of(options, "host-whitelist");
+    config->script_checks = options_bool(options, "enable-local-script-checks");
+    config->members_tls = (struct net_tls_config){.trusted = options_file(options, "cacert"),
+                                                  .certificate = options_file(options, "cert"),
+                                                  .key = options_file(options, "key")};
+    if ((config->members_tls.certificate == NULL) != (config->members_tls.key == NULL))
+        return text_fail(error, "--cert and --key must be set together");
+    return add_node_meta(process, error) &&
+           agent_addresses(options, &process->arena, config, error);
+}
+
+static enum exit_code run_agent(const struct agent_config *config, struct text *error)
+{
+    enum status status = agent_run(config, error);
+    if (status == STATUS_INVALID)
+        return EXIT_CODE_USAGE;
+    return status == STATUS_OK ? EXIT_CODE_OK : EXIT_CODE_FAILED;
+}
+
+static enum exit_code run_with_member(const struct process *process, struct text *error)
+{
+    struct dev_member member = {0};
+    struct agent_config config = process->config;
+    const char *url = member.url;
+    config.members = (struct agent_strings){&url, 1};
+    config.data_dir = member.directory;
+    enum exit_code code = dev_member_start(&member, process->options, error)
+                              ? run_agent(&config, error)
+                              : EXIT_CODE_FAILED;
+    if (dev_member_stop(&member) || code != EXIT_CODE_OK)
+        return code;
+    text_add(error, "the member of --dev has exited");
+    return EXIT_CODE_FAILED;
+}
+
+static enum exit_code configure_and_run(struct process *process, struct text *error)
+{
+    struct agent_config *config = &process->config;
+    if (!apply_flags(process, error) || !read_token(process, "token-file", &config->token) ||
+        !read_token(process, "default-token-file", &config->default_token))
+        return EXIT_CODE_USAGE;
+    panic_hook_install(process->log.format);
+    (void)signal(SIGPIPE, SIG_IGN);
+    (void)raise_descriptor_limit();
+    return options_bool(process->options, "dev") ? run_with_member(process, error)
+                                                 : run_agent(config, error);
+}
+
+static enum exit_code run(struct options *options)
+{
+    char buffer[2048];
+    struct text error = text_of(buffer, sizeof buffer);
+    struct process process = {.options = options,
+                              .log = {.fd = STDERR_FILENO,
+                                      .level = (enum log_level)choice_of(options, "log-level"),
+                                      .format = (enum log_format)choice_of(options, "log-format")},
+                              .config = {.log = &process.log,
+                                         .node_meta = allocated(json_object()),
+                                         .load = on_load,
+                                         .listening = on_listening,
+                                         .owner = &process}};
+    arena_init(&process.arena, mem_system());
+    enum exit_code code = configure_and_run(&process, &error);
+    if (code != EXIT_CODE_OK && error.size > 0)
+        print_safely(stderr, "synod agent: %s\n", buffer);
+    json_decref(process.config.node_meta);
+    arena_release(&process.arena);
+    return code;
+}
+
+const struct subcommand cmd_agent = {&spec, .run = run};
