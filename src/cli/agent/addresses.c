@@ -35,7 +35,7 @@ const char *agent_address_problem(const char *flag, const char *value)
 {
     bool joins = strcmp(flag, "join") == 0 || strcmp(flag, "retry-join") == 0;
     if (!joins && strcmp(flag, "bind") != 0 && strcmp(flag, "client") != 0 &&
-        strcmp(flag, "advertise-consul-address") != 0)
+        strstr(flag, "-address") == NULL)
         return NULL;
     if (strstr(value, "{{") != NULL)
         return "address templates are not supported; give the address itself";
@@ -60,7 +60,8 @@ static bool set_members(const struct options *options, struct arena *arena,
     size_t count;
     const char *const *values = options_list(options, flag, &count);
     if (options_bool(options, "dev"))
-        return count == 0 || text_fail(error, "--dev runs its own member; remove --%s", flag);
+        return count == 0 || options_source(options, flag) == OPTION_FROM_CALLER ||
+               text_fail(error, "--dev runs its own member; remove --%s", flag);
     if (count == 0 || count > AGENT_MEMBERS_MAX)
         return text_fail(error, "name 1 to %u members with --join HOST,..., or use --dev",
                          AGENT_MEMBERS_MAX);
@@ -79,9 +80,10 @@ static bool set_members(const struct options *options, struct arena *arena,
     return true;
 }
 
-/* Unless `flag` is given, there is a listener on each address of --client. */
+/* Unless `flag` is given, there is a listener on each of `hosts`, or else on those of --client. */
 static struct agent_strings listeners(const struct options *options, struct arena *arena,
-                                      const char *flag, const char *scheme, int64_t port)
+                                      const char *flag, const char *scheme, const char *hosts,
+                                      int64_t port)
 {
     struct agent_strings list = {0};
     const char **urls = NULL;
@@ -89,21 +91,22 @@ static struct agent_strings listeners(const struct options *options, struct aren
         list.of = options_list(options, flag, &list.count);
         return list;
     }
-    char *rest = arena_string(arena, bytes_text(options_string(options, "client")));
+    char *rest =
+        arena_string(arena, bytes_text(hosts != NULL ? hosts : options_string(options, "client")));
     for (const char *host; port > 0 && (host = strsep(&rest, " ,")) != NULL;) {
         if (host[0] == '\0')
             continue;
         struct text url = text_of(arena_alloc(arena, URL_MAX), URL_MAX);
         text_print(&url, is_ipv6(host) ? "%s[%s]:%d" : "%s%s:%d", scheme, host, (int)port);
         urls = (const char **)arena_more(arena, (void *)urls, list.count, sizeof *urls);
-        urls[list.count++] = url.data;
+        urls[list.count++] = strncmp(host, "unix://", 7) == 0 ? host : url.data;
     }
     list.of = urls;
     return list;
 }
 
-bool agent_addresses(const struct options *options, struct arena *arena,
-                     struct agent_config *config, struct text *error)
+bool agent_addresses(const struct options *options, const struct agent_files *files,
+                     struct arena *arena, struct agent_config *config, struct text *error)
 {
     const char *flag = options_file(options, "advertise-consul-address") != NULL
                            ? "advertise-consul-address"
@@ -112,9 +115,11 @@ bool agent_addresses(const struct options *options, struct arena *arena,
     bool wildcard = address[strspn(address, "0.:[]")] == '\0';
     config->address = wildcard ? NULL : address;
     config->listen_http = listeners(options, arena, "listen-consul-urls", "http://",
+                                    agent_files_setting(files, "http-addresses"),
                                     options_number(options, "http-port"));
     config->listen_dns =
-        listeners(options, arena, "listen-consul-dns", "", options_number(options, "dns-port"));
+        listeners(options, arena, "listen-consul-dns", "",
+                  agent_files_setting(files, "dns-addresses"), options_number(options, "dns-port"));
     return value_valid(flag, address, error) &&
            value_valid("client", options_string(options, "client"), error) &&
            set_members(options, arena, config, error);

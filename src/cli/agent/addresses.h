@@ -3,12 +3,12 @@
 #define SYNOD_CLI_AGENT_ADDRESSES_H
 
 #include "agent/agent.h"
-#include "terminal/terminal.h"
+#include "cli/agent/files.h"
 
 /* Why one value of a flag cannot be used, or NULL. Flags that take no address have no problem. */
 const char *agent_address_problem(const char *flag, const char *value);
 /* Sets the members, the listeners and the advertised address. */
-bool agent_addresses(const struct options *options, struct arena *arena,
-                     struct agent_config *config, struct text *error);
+bool agent_addresses(const struct options *options, const struct agent_files *files,
+                     struct arena *arena, struct agent_config *config, struct text *error);
 
 #endif

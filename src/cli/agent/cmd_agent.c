@@ -93,6 +93,7 @@ struct process {
     struct arena arena;
     struct log log;
     struct agent_config config;
+    struct agent_files files; /* as read at the start */
     char host[NET_HOST_MAX];
 };
 
@@ -109,11 +110,40 @@ static unsigned choice_of(const struct options *options, const char *flag)
     return (unsigned)__builtin_ctz(bit);
 }
 
+/* As in Consul, a definition without a token uses the files' registration token, or else their
+ * default token. --token-file takes precedence over both. */
+static json_t *take_definitions(const struct process *process, struct agent_files *files)
+{
+    json_t *definitions = files->definitions;
+    const char *token = agent_files_setting(&process->files, "files-token");
+    token = token != NULL ? token : agent_files_setting(&process->files, "default-token");
+    files->definitions = NULL;
+    if (token == NULL || options_file(process->options, "token-file") != NULL)
+        return definitions;
+    for (size_t i = 0; i < json_array_size(definitions); i++) {
+        json_t *entry = json_array_get(definitions, i);
+        if (json_object_get(entry, "Token") == NULL)
+            json_object_set_new(entry, "Token", json_string(token));
+    }
+    return definitions;
+}
+
 static json_t *on_load(void *owner, struct text *error)
 {
-    (void)owner;
-    (void)error;
-    return json_array();
+    struct process *process = owner;
+    if (process->files.definitions != NULL)
+        return take_definitions(process, &process->files);
+    struct agent_files files = agent_files_new(&process->log);
+    bool valid = agent_files_read(&files, process->options, error);
+    if (valid && !(json_equal(files.settings, process->files.settings) &&
+                   json_equal(files.node_meta, process->files.node_meta)))
+        log_write(&process->log, LOG_WARN, "cli/agent",
+                  "a reload applies only services and checks; restart the agent to apply the "
+                  "changed settings",
+                  "");
+    json_t *definitions = valid ? take_definitions(process, &files) : NULL;
+    agent_files_release(&files);
+    return definitions;
 }
 
 static void on_listening(void *owner)
@@ -146,6 +176,30 @@ static bool add_node_meta(struct process *process, struct text *error)
     return true;
 }
 
+/* A setting from a file applies only where its flag is not given. */
+static bool apply_files(struct process *process, struct text *error)
+{
+    struct agent_files *files = &process->files;
+    struct options *options = process->options;
+    if (!agent_files_read(files, options, error))
+        return false;
+    for (const struct option *flag = flags; flag->name != NULL; flag++) {
+        char problem[256];
+        const char *value = agent_files_setting(files, flag->name);
+        if (value == NULL && flag->alias != NULL)
+            value = agent_files_setting(files, flag->alias);
+        if (value != NULL && !options_given(options, flag->name) &&
+            !options_set(options, flag->name, value, problem, sizeof problem))
+            return text_fail(error, "the files' value for --%s %s", flag->name, problem);
+    }
+    process->config.token = agent_files_setting(files, "token");
+    process->config.default_token = agent_files_setting(files, "default-token");
+    if (process->config.token == NULL) /* as in Consul */
+        process->config.token = process->config.default_token;
+    json_object_update(process->config.node_meta, files->node_meta);
+    return true;
+}
+
 static bool apply_flags(struct process *process, struct text *error)
 {
     const struct options *options = process->options;
@@ -165,7 +219,7 @@ static bool apply_flags(struct process *process, struct text *error)
     if ((config->members_tls.certificate == NULL) != (config->members_tls.key == NULL))
         return text_fail(error, "--cert and --key must be set together");
     return add_node_meta(process, error) &&
-           agent_addresses(options, &process->arena, config, error);
+           agent_addresses(options, &process->files, &process->arena, config, error);
 }
 
 static enum exit_code run_agent(const struct agent_config *config, struct text *error)
@@ -195,7 +249,8 @@ static enum exit_code run_with_member(const struct process *process, struct text
 static enum exit_code configure_and_run(struct process *process, struct text *error)
 {
     struct agent_config *config = &process->config;
-    if (!apply_flags(process, error) || !read_token(process, "token-file", &config->token) ||
+    if (!apply_files(process, error) || !apply_flags(process, error) ||
+        !read_token(process, "token-file", &config->token) ||
         !read_token(process, "default-token-file", &config->default_token))
         return EXIT_CODE_USAGE;
     panic_hook_install(process->log.format);
@@ -218,11 +273,13 @@ static enum exit_code run(struct options *options)
                                          .load = on_load,
                                          .listening = on_listening,
                                          .owner = &process}};
+    process.files = agent_files_new(&process.log);
     arena_init(&process.arena, mem_system());
     enum exit_code code = configure_and_run(&process, &error);
     if (code != EXIT_CODE_OK && error.size > 0)
         print_safely(stderr, "synod agent: %s\n", buffer);
     json_decref(process.config.node_meta);
+    agent_files_release(&process.files);
     arena_release(&process.arena);
     return code;
 }
