@@ -80,17 +80,18 @@ def test(run):
 
 
 def units(check, prefix, output):
-    paths = [f"{prefix}/lib/systemd/system/{name}.service" for name in ("synod", "synod-proxy", "synod-archive")]
+    paths = [f"{prefix}/lib/systemd/system/{name}.service" for name in ("synod", "synod-proxy", "synod-archive", "synod-agent")]
     output("sed", "-i", f"s|^ExecStart=|&{prefix}/bin/|", *paths)  # it is not where systemd looks
     for unit in paths:
         name = os.path.basename(unit)
         check.equal(f"systemd accepts {name}", re.findall(".*synod.*", output("systemd-analyze", "verify", "--man=no", unit)), [])
         exposure = re.search(r"exposure level .*: ([\d.]+)", output("systemd-analyze", "security", "--offline=yes", unit))[1]
         check(f"its exposure is {exposure} of 10", float(exposure) < 2)
-    variables = output("grep", "-oP", r"^#?SYNOD_\K\w+(?==)", f"{prefix}/share/doc/synod/synod-proxy.default").split()
-    flags = re.findall(r"(?m)^  --([a-z-]+)", output("synod", "proxy", "--help"))
-    check("each setting in synod-proxy.default is a flag of the proxy",
-          variables and {name.lower().replace("_", "-") for name in variables} <= set(flags), variables)
+    for command in "proxy", "agent":
+        variables = output("grep", "-oP", r"^#?SYNOD_\K\w+(?==)", f"{prefix}/share/doc/synod/synod-{command}.default").split()
+        flags = re.findall(r"(?m)^  --([a-z-]+)", output("synod", command, "--help"))
+        check(f"each setting in synod-{command}.default is a flag of the {command}",
+              variables and {name.lower().replace("_", "-") for name in variables} <= set(flags), variables)
     variables = output("grep", "-oP", r"^#?SYNOD_(ARCHIVE_)?+\K(?!ARCHIVE)\w+(?==)", f"{prefix}/share/doc/synod/synod-archive.default").split()
     used = output("grep", "-oP", r" - --\K[a-z0-9-]+", f"{prefix}/share/doc/synod/examples/kubernetes/archive.yaml").split()
     flags = re.findall(r"(?m)^  --([a-z0-9-]+)", output("synod", "archive", "run", "--help"))

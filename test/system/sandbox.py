@@ -21,7 +21,7 @@ Unit = dict[str, list[str]]
 # Settings that restrict nothing, or nothing that this file could imitate.
 IGNORED = {"Type", "TimeoutStartSec", "Environment", "EnvironmentFile", "ExecStart", "LimitNOFILE", "Restart", "RestartSec",
            "RestartPreventExitStatus", "WatchdogSec", "StateDirectoryMode", "LogsDirectoryMode", "RemoveIPC",
-           "SystemCallErrorNumber", "OOMScoreAdjust", "OOMPolicy", "KillMode"}
+           "SystemCallErrorNumber", "OOMScoreAdjust", "OOMPolicy", "KillMode", "ExecReload"}
 # Settings whose value is read. A unit with a setting in none of these tables is rejected.
 READ = {"UMask", "ProcSubset", "ProtectProc", "InaccessiblePaths", "RestrictAddressFamilies", "SystemCallFilter",
         "StateDirectory", "RuntimeDirectory", "LogsDirectory"}

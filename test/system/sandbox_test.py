@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""A member, a proxy and an archiver work under the restrictions of their packaged systemd units, which sandbox.py imitates.
+"""A member, a proxy, an agent and an archiver work under the restrictions of their packaged systemd units, which sandbox.py imitates.
 
 --suite also runs the main system tests that way, and --test any one of them. It needs root.
 """
@@ -14,10 +14,12 @@ import sandbox
 
 UNITS = {"serve": os.path.join(cluster.ROOT, "packaging/systemd/synod.service"),
          "proxy": os.path.join(cluster.ROOT, "packaging/systemd/synod-proxy.service"),
+         "agent": os.path.join(cluster.ROOT, "packaging/systemd/synod-agent.service"),
          "archive": os.path.join(cluster.ROOT, "packaging/systemd/synod-archive.service")}
 SUITE = ["stop_test", "tls_test", "grpc_semantics --set=front-threads=2", "kill_test", "members_test", "restore_test",
          "recover_test", "backup_test", "users_test", "gateway_test", "redis_test", "zookeeper_test", "zookeeper_sasl_test",
-         "consul_api_test", "consul_dns_test", "proxy_test", "proxy_security_test", "archive_run_test --only=retention"]
+         "consul_api_test", "consul_dns_test", "proxy_test", "proxy_security_test", "archive_run_test --only=retention",
+         "agent_files_test"]
 
 
 def restrictions_hold(run, check):
