@@ -22,13 +22,13 @@ struct upstream {
     struct net_address address;
     struct sockaddr_storage at; /* AF_UNSPEC: unused */
     bool resolving;
-    bool down;            /* it has not responded since a connection to it failed */
     struct link *renewal; /* in progress; or NULL */
     uint64_t renewal_ms;  /* when that was sent */
 };
 
 struct liveness {
     struct upstream *current; /* it has acknowledged the last renewal; NULL: it has failed since */
+    size_t fallback;          /* the member for stale reads while there is no current one */
     size_t cursor;            /* the last member that was tried */
     uint64_t attempt_ms;      /* when that was */
     uint64_t next_ms;

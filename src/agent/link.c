@@ -208,7 +208,7 @@ void links_tick(struct agent *agent)
     uint64_t now = agent_now();
     list_each (at, &agent->idle_links) {
         struct link *link = container_of(at, struct link, idle);
-        if (link->upstream->down || now >= link->idle_ms + IDLE_MS)
+        if (now >= link->idle_ms + IDLE_MS)
             http_client_close(&link->client);
     }
     if (now >=

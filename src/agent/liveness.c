@@ -79,6 +79,7 @@ static void on_acknowledged(struct upstream *upstream, const json_t *node)
     if (l->fenced)
         l->serving_ms = agent_now();
     l->current = upstream;
+    l->fallback = (size_t)(upstream - agent->upstreams);
     l->acknowledged_ms = upstream->renewal_ms;
     l->fence_ms = upstream->renewal_ms + FENCE_MS;
     l->next_ms = upstream->renewal_ms + RENEW_MS;
@@ -117,9 +118,8 @@ static void on_response(void *owner, const struct http_client *client)
     json_t *node = json_loadb((const char *)body.data, body.size, 0, NULL);
     json_t *id = json_object_get(node, "ID");
     upstream->renewal = NULL;
-    upstream->down = client->reply.outcome != HTTP_OUTCOME_OK;
     enforce_fence(agent); /* before a renewal can hide that the deadline has passed */
-    if (upstream->down)
+    if (client->reply.outcome != HTTP_OUTCOME_OK)
         on_failed(upstream,
                   bytes_text(client->reply.problem != NULL ? client->reply.problem : client->why));
     else if (status == 404 || (status == 200 && id == NULL))
@@ -191,7 +191,6 @@ void liveness_tick(struct agent *agent)
         bool connected = link_client(upstream->renewal)->stream.answered;
         if (now >= upstream->renewal_ms + (connected ? FENCE_MS : 2 * AGENT_PATIENCE_MS)) {
             link_abandon(&upstream->renewal);
-            upstream->down |= !connected;
             on_failed(upstream,
                       bytes_text(connected
                                      ? "no response in time; check the quorum with `synod status`"
@@ -214,7 +213,8 @@ void liveness_verify(struct agent *agent)
 void liveness_member_lost(struct upstream *upstream)
 {
     struct liveness *l = &upstream->agent->liveness;
-    upstream->down = true;
+    if (upstream == &upstream->agent->upstreams[l->fallback])
+        l->fallback = (l->fallback + 1) % upstream->agent->upstreams_count;
     if (l->current != upstream)
         return;
     l->current = NULL;

@@ -5,8 +5,9 @@
 
 #define TIMEOUT_MS 30000U
 #define LOSSES_MAX 8U
-#define ABANDON_MS 3000U /* how long a write waits for a member that is no longer the current one  \
-                          */
+#define ABANDON_MS                                                                                 \
+    3000U /* how long a write waits for a member that is no longer the current one                 \
+           */
 
 struct agent_request {
     struct agent *agent;
@@ -141,9 +142,9 @@ static struct upstream *choose(struct agent_request *request)
     if (l->current != NULL || !request->message.stale)
         return l->current;
     for (size_t i = 0; i < agent->upstreams_count; i++) {
-        struct upstream *upstream = &agent->upstreams[i];
-        if (upstream->at.ss_family != AF_UNSPEC && !upstream->down)
-            return upstream;
+        if (agent->upstreams[l->fallback].at.ss_family != AF_UNSPEC)
+            return &agent->upstreams[l->fallback];
+        l->fallback = (l->fallback + 1) % agent->upstreams_count;
     }
     return NULL;
 }
@@ -165,17 +166,16 @@ static void advance(struct agent_request *request)
     const struct message *message = &request->message;
     uint64_t now = agent_now();
     bool sent = request->link != NULL && link_client(request->link)->stream.answered;
-    bool slow = request->link != NULL && message->wait_ms == 0 &&
+    bool slow = request->link != NULL && (message->wait_ms == 0 || !sent) &&
                 now >= request->sent_ms + AGENT_PATIENCE_MS &&
                 link_client(request->link)->reply.received == 0;
     if (slow && agent->liveness.acknowledged_ms <= request->sent_ms)
         liveness_verify(agent);
     if (slow && message->stale && agent->liveness.current == NULL)
-        request->upstream->down = true;
+        liveness_member_lost(request->upstream);
     struct upstream *upstream = choose(request);
     bool moves = upstream != NULL && (request->link == NULL || upstream != request->upstream);
-    if (is_fenced(request) ||
-        (upstream == NULL && request->link == NULL && liveness_fenced(agent))) {
+    if (is_fenced(request)) {
         fail_fenced(request);
     } else if (moves && (!sent || message->repeatable)) {
         link_abandon(&request->link);
