@@ -227,11 +227,14 @@ def test(run):
             part(run, check, member)
         except cluster.Unavailable as reason:
             cluster.skip_part(str(reason))
-    dev(run, check, "agent", signal.SIGINT, 0)
-    dev(run, check, "agent", signal.SIGKILL, -signal.SIGKILL)
-    dev(run, check, "member", signal.SIGKILL, 1)
+    if not run.arguments.no_dev:
+        dev(run, check, "agent", signal.SIGINT, 0)
+        dev(run, check, "agent", signal.SIGKILL, -signal.SIGKILL)
+        dev(run, check, "member", signal.SIGKILL, 1)
     check.finish()
 
 
 if __name__ == "__main__":
-    cluster.main(test, cluster.parser(__doc__).parse_args())
+    parser = cluster.parser(__doc__)
+    parser.add_argument("--no-dev", action="store_true", help="leave out --dev, for which the systemd unit is not made")
+    cluster.main(test, parser.parse_args())

@@ -19,7 +19,7 @@ UNITS = {"serve": os.path.join(cluster.ROOT, "packaging/systemd/synod.service"),
 SUITE = ["stop_test", "tls_test", "grpc_semantics --set=front-threads=2", "kill_test", "members_test", "restore_test",
          "recover_test", "backup_test", "users_test", "gateway_test", "redis_test", "zookeeper_test", "zookeeper_sasl_test",
          "consul_api_test", "consul_dns_test", "proxy_test", "proxy_security_test", "archive_run_test --only=retention",
-         "agent_files_test"]
+         "agent_files_test --no-dev"]
 
 
 def restrictions_hold(run, check):
