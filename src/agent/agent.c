@@ -217,6 +217,8 @@ enum status agent_run(const struct agent_config *config, struct text *error)
     (void)uv_timer_start(&process.tick, on_tick, TICK_MS, TICK_MS);
     sync_open(agent);
     liveness_open(agent);
+    for (size_t i = 0; i < config->listen_http.count + config->listen_dns.count; i++)
+        agent_log(agent, LOG_INFO, "listening", "url", "%s", process.urls[i]);
     if (config->listening != NULL)
         config->listening(config->owner);
     (void)uv_run(&agent->loop, UV_RUN_DEFAULT);

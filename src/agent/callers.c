@@ -4,6 +4,7 @@
 #include "front/consul/dns/message.h"
 #include "front/http/origin.h"
 
+#define DNS_WARNING_MS 60000U
 #define DNS_TIMEOUT_MS 4000U /* resolvers wait for 5 s */
 
 /* --- HTTP ------------------------------------------------------------------------------------- */
@@ -199,11 +200,17 @@ static void reply_without_records(struct agent *agent, struct bytes packet,
 static void on_dns_answer(void *owner, const struct answer *answer)
 {
     struct dns_pending *pending = owner;
-    answer->agent->dns_queries--;
+    struct agent *agent = answer->agent;
+    agent->dns_queries--;
+    if (answer->status == 403 && agent_now() >= agent->dns_warning_ms) {
+        agent->dns_warning_ms = agent_now() + DNS_WARNING_MS;
+        agent_log(agent, LOG_WARN, "the members refuse DNS queries; check --default-token-file",
+                  "reason", "%.*s", (int)answer->body.size, (const char *)answer->body.data);
+    }
     if (answer->status == 200 && answer->body.size <= DNS_RESPONSE_MAX)
         pending->reply(pending, answer->body);
     else
-        reply_without_records(answer->agent, answer->message->body, pending,
+        reply_without_records(agent, answer->message->body, pending,
                               answer->status == 403 ? ns_r_refused : ns_r_servfail);
 }
 

@@ -78,7 +78,8 @@ static void apply_registration(struct change *change)
     struct agent *agent = change->agent;
     list_each (at, &agent->entries) {
         struct entry *check = entry_of(at);
-        if (change->replaces_checks && entry_has_check(entry_of(change->batch.next), check) &&
+        if (change->replaces_checks && (check->registered || !check->from_file) &&
+            entry_has_check(entry_of(change->batch.next), check) &&
             entries_find(&change->batch, check->kind, check->id) == NULL)
             registry_forget(agent, check);
     }

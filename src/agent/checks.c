@@ -40,8 +40,9 @@ static void on_result(void *owner, const struct probe_result *result)
         return;
     if (first || check->status != result->status)
         agent_log(runner->agent, result->status == CONSUL_PASSING ? LOG_INFO : LOG_WARN,
-                  "a check has a new status", "check", "%s is %s", (const char *)check->id.data,
-                  consul_health_names[result->status]);
+                  "a check has a new status", "check", "%s is %s: %.*s",
+                  (const char *)check->id.data, consul_health_names[result->status],
+                  (int)min_u64(result->output.size, 256), (const char *)result->output.data);
     runner->history.output_ms = agent_now() + PROBE_OUTPUT_PERIOD_MS;
     check->status = result->status;
     buffer_clear(&check->output);
@@ -80,10 +81,14 @@ static void on_due(struct timer *timer)
         runner->probe = probe_start(&agent->probes, &runner->check->definition, &events, runner);
 }
 
+static bool is_run_by_agent(const struct entry *entry)
+{
+    return entry->kind == ENTRY_CHECK && entry->definition.type != CONSUL_CHECK_TTL;
+}
+
 void check_start(struct agent *agent, struct entry *check)
 {
-    if (check->kind != ENTRY_CHECK || check->definition.type == CONSUL_CHECK_TTL ||
-        check->runner != NULL || check->removed || agent->stop_ms != 0)
+    if (!is_run_by_agent(check) || check->runner != NULL || check->removed || agent->stop_ms != 0)
         return;
     struct runner *runner = check->runner = mem_zero(agent->mem, sizeof *runner);
     runner->agent = agent;
@@ -106,4 +111,15 @@ void check_stop(struct entry *check)
         mem_free(runner->agent->mem, runner, sizeof *runner);
     else if (!runner->decided)
         probe_cancel(runner->probe, false);
+}
+
+void checks_reset(struct agent *agent)
+{
+    list_each (at, &agent->entries) {
+        struct entry *check = entry_of(at);
+        if (is_run_by_agent(check) && !check->measured) {
+            check->status = CONSUL_CRITICAL;
+            check->outdated = true;
+        }
+    }
 }

@@ -75,6 +75,10 @@ static bool read_registry(struct agent *agent, struct text *error)
     else if (entries_decode_all(agent, json_object_get(root, "Records"), &batch, &problem))
         registry_merge(agent, &batch, false);
     entries_free(agent, &batch);
+    list_each (at, &agent->entries) {
+        if (!entry_of(at)->from_file) /* the initial status that a caller gave is outdated */
+            entry_of(at)->status = CONSUL_CRITICAL;
+    }
     json_decref(root);
     agent->unsaved = false;
     return problem.size == 0 ||

@@ -22,6 +22,7 @@ struct upstream {
     struct net_address address;
     struct sockaddr_storage at; /* AF_UNSPEC: unused */
     bool resolving;
+    bool unresolved;      /* the last lookup has failed, which was logged */
     struct link *renewal; /* in progress; or NULL */
     uint64_t renewal_ms;  /* when that was sent */
 };
@@ -77,6 +78,7 @@ struct agent {
     struct liveness liveness;
     struct sync sync;
     unsigned dns_queries;
+    uint64_t dns_warning_ms; /* no refusal is logged before this time */
     unsigned probes_running;
     bool unsaved;     /* the registry differs from its file */
     bool reload_due;  /* after SIGHUP */
@@ -208,6 +210,8 @@ void agent_data_save(struct agent *agent, void (*done)(void *owner, const char *
 /* Runs the check at its interval, if it is of a kind that runs. Repeating either is harmless. */
 void check_start(struct agent *agent, struct entry *check);
 void check_stop(struct entry *check);
+/* The node had failed, so checks that have not run since the agent started are critical. */
+void checks_reset(struct agent *agent);
 /* Like probe_start and probe_cancel. */
 struct script *script_start(struct probe_context *context,
                             const struct consul_definition *definition,

@@ -42,7 +42,11 @@ static void on_resolved(void *owner, const struct lookup_result *result)
     struct upstream *group = owner;
     struct liveness *liveness = &group->agent->liveness;
     group->resolving = false;
-    if (result->problem != NULL) {
+    if (result->problem != NULL && !group->unresolved)
+        agent_log(group->agent, LOG_WARN, "cannot resolve a name in --join", "reason", "%s: %s",
+                  group->address.host, result->problem);
+    group->unresolved = result->problem != NULL;
+    if (group->unresolved) {
         if (liveness->failures == 0)
             snprintf(liveness->problem, sizeof liveness->problem, "cannot resolve %s: %s",
                      group->address.host, result->problem);

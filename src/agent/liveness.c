@@ -33,11 +33,21 @@ static void enforce_fence(struct agent *agent)
     agent_requests_advance(agent);
 }
 
+/* A host name may have several addresses. */
+static void describe(const struct upstream *upstream, struct text *text)
+{
+    char ip[INET6_ADDRSTRLEN];
+    net_address_text(&upstream->address, text);
+    if (uv_ip_name((const struct sockaddr *)&upstream->at, ip, sizeof ip) == 0 &&
+        strcmp(ip, upstream->address.host) != 0)
+        text_print(text, " at %s", ip);
+}
+
 static void set_problem(struct upstream *upstream, struct bytes reason)
 {
     struct liveness *l = &upstream->agent->liveness;
     struct text problem = text_of(l->problem, sizeof l->problem);
-    net_address_text(&upstream->address, &problem);
+    describe(upstream, &problem);
     text_add(&problem, ": ");
     text_bytes(&problem, reason);
 }
@@ -50,7 +60,7 @@ static void on_failed(struct upstream *upstream, struct bytes reason)
         return; /* another member has taken over */
     set_problem(upstream, reason);
     if (l->failures++ == 0)
-        agent_log(agent, LOG_WARN, "a renewal has failed; trying the next member", "reason", "%s",
+        agent_log(agent, LOG_WARN, "a member has not confirmed the node; retrying", "reason", "%s",
                   l->problem);
     if (l->current == upstream)
         l->current = NULL;
@@ -63,17 +73,21 @@ static void on_acknowledged(struct upstream *upstream, const json_t *node)
 {
     struct agent *agent = upstream->agent;
     struct liveness *l = &agent->liveness;
+    if (json_is_true(json_object_get(node, "HadFailed")))
+        checks_reset(agent);
     if (upstream->renewal_ms < l->acknowledged_ms || agent_now() >= upstream->renewal_ms + FENCE_MS)
         return;
     if (agent->address[0] == '\0')
         (void)bytes_to_string(json_bytes(json_object_get(node, "Address")), agent->address,
                               sizeof agent->address);
+    char storage[2 * NET_HOST_MAX];
+    struct text member = text_of(storage, sizeof storage);
+    describe(upstream, &member);
     if (l->current != upstream)
         agent_log(agent, LOG_INFO,
                   l->fenced || l->acknowledged_ms == 0 ? "joined the cluster"
                                                        : "switched to a member",
-                  "connection", "node %s at %s, through %s:%u", agent->node, agent->address,
-                  upstream->address.host, upstream->address.port);
+                  "connection", "node %s at %s, through %s", agent->node, agent->address, storage);
     if (l->current != upstream || number_field(node, "Index") != agent->sync.index)
         agent->sync.compare_ms = 0;
     if (l->fenced)
@@ -109,6 +123,28 @@ static void add_suffix(struct agent *agent)
     l->next_ms = l->attempt_ms + VERIFY_MS;
 }
 
+static void on_error(struct upstream *upstream, const struct http_client *client)
+{
+    const struct http_reply *reply = &client->reply;
+    char storage[512];
+    struct text reason = text_of(storage, sizeof storage);
+    if (reply->outcome != HTTP_OUTCOME_OK) {
+        text_add(&reason, reply->problem != NULL ? reply->problem : client->why);
+        if (client->stream.answered && upstream->agent->liveness.acknowledged_ms == 0)
+            text_print(&reason,
+                       "; check that the member's --listen-consul-urls has this port with %s://",
+                       upstream->address.tls ? "https" : "http");
+    } else if (reply->status == 404 || reply->status == 200) {
+        text_add(&reason, "this server does not support agents; join a Synod member at the port of "
+                          "its --listen-consul-urls, and upgrade it if it is older than the agent");
+    } else {
+        struct bytes body = buffer_bytes(&reply->body);
+        text_bytes(&reason, bytes_cut(&body, '\n'));
+        text_add(&reason, reply->status == 403 ? "; check the agent's --token-file" : "");
+    }
+    on_failed(upstream, bytes_text(storage));
+}
+
 static void on_response(void *owner, const struct http_client *client)
 {
     struct upstream *upstream = owner;
@@ -119,18 +155,12 @@ static void on_response(void *owner, const struct http_client *client)
     json_t *id = json_object_get(node, "ID");
     upstream->renewal = NULL;
     enforce_fence(agent); /* before a renewal can hide that the deadline has passed */
-    if (client->reply.outcome != HTTP_OUTCOME_OK)
-        on_failed(upstream,
-                  bytes_text(client->reply.problem != NULL ? client->reply.problem : client->why));
-    else if (status == 404 || (status == 200 && id == NULL))
-        on_failed(upstream, bytes_text("this server does not support agents; upgrade the member, "
-                                       "and join the port of its --listen-consul-urls"));
-    else if (status == AGENT_STATUS_ADD_SUFFIX)
+    if (client->reply.outcome == HTTP_OUTCOME_OK && status == AGENT_STATUS_ADD_SUFFIX)
         add_suffix(agent);
     else if (status == 409)
         on_rejected(upstream, body);
-    else if (status != 200)
-        on_failed(upstream, body);
+    else if (status != 200 || id == NULL)
+        on_error(upstream, client);
     else if (!bytes_is(json_bytes(id), agent->id))
         on_rejected(upstream, bytes_text("another agent has taken this node name; see --node"));
     else

@@ -1,6 +1,9 @@
 /* Decodes registrations into entries, with the members' own decoder, and keeps them in a list. */
 #include "agent/internal.h"
 
+#define DEPTH_MAX 16U
+#define VALUE_COST 32U /* a parsed value is much larger than its text */
+
 const char *const entry_kind_names[] = {"Service", "Check", "Maintenance"};
 
 /* --- Entries ---------------------------------------------------------------------------------- */
@@ -22,6 +25,20 @@ void body_set(json_t *body, const char *name, struct bytes value)
     json_object_set_new(body, name, string);
 }
 
+/* Unknown fields are kept, so they may be nested arbitrarily. Returns more than REGISTRY_BYTES_MAX
+ * if the depth exceeds DEPTH_MAX. */
+static size_t values_cost(json_t *value, unsigned depth)
+{
+    size_t cost = VALUE_COST;
+    if (depth > DEPTH_MAX)
+        return REGISTRY_BYTES_MAX;
+    for (size_t i = 0; i < json_array_size(value); i++)
+        cost += values_cost(json_array_get(value, i), depth + 1);
+    for (void *at = json_object_iter(value); at != NULL; at = json_object_iter_next(value, at))
+        cost += values_cost(json_object_iter_value(at), depth + 1);
+    return cost;
+}
+
 /* Takes the reference to `body`. The token and the source are those of `origin`. */
 static struct entry *entry_add(struct agent *agent, enum entry_kind kind, json_t *body,
                                json_t *origin, struct list *batch)
@@ -35,7 +52,7 @@ static struct entry *entry_add(struct agent *agent, enum entry_kind kind, json_t
     entry->id = json_bytes(json_object_get(body, "ID"));
     if (kind != ENTRY_SERVICE)
         entry->service_id = json_bytes(json_object_get(body, "ServiceID"));
-    entry->size = json_dumpb(entry->record, NULL, 0, JSON_COMPACT);
+    entry->size = json_dumpb(entry->record, NULL, 0, JSON_COMPACT) + values_cost(body, 0);
     entry->from_file = source != NULL;
     buffer_init(&entry->definition_storage, agent->mem, AGENT_REQUEST_MAX);
     buffer_init(&entry->output, agent->mem, CONSUL_OUTPUT_MAX);
@@ -72,6 +89,8 @@ bool entries_decode(struct agent *agent, struct decoder *d, json_t *record, stru
     struct check_list list;
     if (!token_is_valid(decode_string(d, record, "Token")))
         return decode_refuse(d, ERROR_400, AGENT_TOKEN_RULE);
+    if (values_cost(record, 0) > REGISTRY_BYTES_MAX)
+        return decode_refuse(d, ERROR_400, "A definition may have 16 levels of nesting");
     if (maintenance != NULL) {
         if (!consul_name_valid(decode_string(d, maintenance, "ID"), CONSUL_CHECK_ID_MAX))
             return decode_refuse(d, ERROR_400, "Invalid service ID");
@@ -168,6 +187,7 @@ static struct entry *merge_one(struct agent *agent, struct entry *entry)
     if (old != NULL) {
         entry->status = old->status;
         entry->observed = old->observed;
+        entry->outdated = old->outdated;
         entry_free(agent, old);
     }
     list_move(&agent->entries, &entry->link);
@@ -181,7 +201,7 @@ void registry_merge(struct agent *agent, struct list *batch, bool registered)
     list_each (at, batch) {
         struct entry *entry = merge_one(agent, entry_of(at));
         if (registered) {
-            entry->registered = true;
+            entry->registered = entry->reportable = true;
             entry->postponed = false;
             check_start(agent, entry);
         }
@@ -199,8 +219,14 @@ void registry_forget(struct agent *agent, struct entry *entry)
         return;
     list_remove(&entry->link);
     list_each (at, &agent->entries) {
-        if (entry_has_check(entry, entry_of(at)))
-            entry_free(agent, entry_of(at));
+        struct entry *check = entry_of(at);
+        if (!entry_has_check(entry, check))
+            continue;
+        check_stop(check);
+        check->registered = check->reportable = check->measured = false;
+        check->status = CONSUL_CRITICAL;
+        if (!check->from_file || entry->from_file) /* otherwise it waits for the service's return */
+            entry_free(agent, check);
     }
     entry_free(agent, entry);
     agent->unsaved = true;
@@ -258,10 +284,16 @@ static bool files_are_consistent(struct agent *agent, struct list *batch, struct
             continue;
         const struct entry *service =
             entries_find(&agent->entries, ENTRY_SERVICE, entry->service_id);
-        if (service == NULL || service->from_file || service->removed)
+        if (service != NULL && !service->from_file && !service->removed)
+            continue;
+        /* At the start this is no error, because registering the service needs a running agent. */
+        if (agent->front != NULL)
             return text_fail(error,
                              "%s: the check's service_id is not the ID of a service on this agent",
                              source_of(entry->record));
+        agent_log(agent, LOG_WARN,
+                  "a check waits until a service with its service_id is registered", "file", "%s",
+                  source_of(entry->record));
     }
     return true;
 }

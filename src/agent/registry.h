@@ -6,7 +6,7 @@
 #include "front/consul/probe/probe.h"
 
 #define REGISTRY_ENTRIES_MAX 4096U
-#define REGISTRY_BYTES_MAX ((size_t)16 * 1024 * 1024) /* as JSON */
+#define REGISTRY_BYTES_MAX ((size_t)16 * 1024 * 1024) /* see entry.size */
 
 struct agent;
 
@@ -27,12 +27,12 @@ struct entry {
     json_t *body;
     struct bytes id;
     struct bytes service_id; /* of a check; empty if it belongs to the node */
-    size_t size;             /* of the record as JSON */
+    size_t size;             /* of the record as JSON, plus a charge for each value */
     uint64_t digest;
     bool from_file;
-    bool registered; /* the catalog has it */
+    bool registered; /* the catalog has it, with this definition */
     bool removed;    /* it stays only until its token has deregistered it */
-    bool postponed;  /* nothing is sent for it until the next comparison with the catalog */
+    bool postponed;  /* it is not registered or removed before the next comparison */
 
     /* For checks. */
     struct consul_definition definition;
@@ -40,6 +40,10 @@ struct entry {
     struct runner *runner; /* NULL: it is not running */
     enum consul_health status;
     struct buffer output;
+    bool reportable;   /* the catalog has the ID, and has not refused a report since the last
+                          comparison */
+    bool denied;       /* its token may no longer report */
+    bool outdated;     /* the stored status is from before the node failed */
     bool observed;     /* the status has been read from the catalog at least once */
     bool measured;     /* the status is the result of a probe */
     bool unreported;   /* the catalog lacks the status or the output */

@@ -86,7 +86,8 @@ static bool is_fenced(const struct agent_request *request)
 /* Clients recognize the first three words. */
 static void fail_fenced(struct agent_request *request)
 {
-    fail(request, "No cluster leader has confirmed this agent's node",
+    fail(request,
+         "No cluster leader has confirmed this agent's node; see `synod status` and the last error",
          request->agent->liveness.problem);
 }
 

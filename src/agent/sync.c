@@ -30,7 +30,9 @@ static void put(struct agent *agent, struct message message, answer_fn *done)
 {
     const struct entry *entry = agent->sync.entry;
     message.method = bytes_text("PUT");
-    message.token = entry != NULL ? entry_token(agent, entry) : optional_text(agent->config.token);
+    if (message.token.size == 0)
+        message.token =
+            entry != NULL ? entry_token(agent, entry) : optional_text(agent->config.token);
     message.for_node = true;
     agent_request_start(agent_request_new(agent, &message, done, agent));
 }
@@ -84,7 +86,7 @@ static void compare_status(struct agent *agent, struct entry *check, const json_
 {
     enum consul_health status =
         (enum consul_health)min_u64(number_field(stored, "Status"), CONSUL_CRITICAL);
-    if (check->measured || (restored && check->observed))
+    if (check->measured || check->outdated || (restored && check->observed))
         check->unreported |= status != check->status || (restored && check->measured);
     else
         check->status = status;
@@ -118,6 +120,7 @@ static void on_contents(void *owner, const struct answer *answer)
         const char *id = (const char *)entry->id.data;
         const json_t *stored = json_object_get(strays_of(agent, entry->kind), id);
         entry->postponed = false;
+        entry->reportable = stored != NULL;
         entry->registered = stored != NULL && (entry->kind == ENTRY_MAINTENANCE ||
                                                entry->digest == number_field(stored, "Digest"));
         if (stored != NULL && entry->kind == ENTRY_CHECK) {
@@ -147,14 +150,17 @@ static void on_registered(void *owner, const struct answer *answer)
     struct entry *entry = agent->sync.entry;
     if (!succeeded(agent, answer))
         return;
-    entry->registered = true;
+    entry->registered = entry->reportable = true;
     entry->unreported = entry->measured;
     check_start(agent, entry);
 }
 
-/* A check that the catalog has lost returns with its last status. */
+/* A check that the catalog has lost returns with its last status. Maintenance is a critical TTL
+ * check until its own request follows. */
 static json_t *check_body(const struct entry *check)
 {
+    if (check->kind == ENTRY_MAINTENANCE)
+        return json_pack("{ss ss}", "CheckID", (const char *)check->id.data, "TTL", "1h");
     json_t *body = json_copy(check->body);
     body_set(body, "Status", bytes_text(consul_health_names[check->status]));
     return body;
@@ -167,8 +173,8 @@ static json_t *service_body(struct agent *agent, const struct entry *service)
     json_t *checks = json_array();
     list_each (at, &agent->entries) {
         const struct entry *check = entry_of(at);
-        if (check->kind == ENTRY_CHECK && entry_has_check(service, check) && !check->registered &&
-            !check->removed && json_array_size(checks) < CONSUL_CHECKS_MAX - 1)
+        if (entry_has_check(service, check) && !check->registered && !check->removed &&
+            json_array_size(checks) < CONSUL_CHECKS_MAX - 1)
             json_array_append_new(checks, check_body(check));
     }
     json_object_set_new(body, "Checks", checks);
@@ -205,10 +211,13 @@ static void on_reported(void *owner, const struct answer *answer)
 {
     struct agent *agent = owner;
     struct entry *check = agent->sync.entry;
-    if (!succeeded(agent, answer))
-        check->unreported = check->measured;
+    check->denied = answer->status == 403 && !check->denied;
+    check->reportable = succeeded(agent, answer);
+    check->unreported |= !check->reportable && check->measured;
 }
 
+/* A failure that the check's token may not report is sent with the agent's, or a dead service would
+ * stay in DNS. */
 static void report(struct agent *agent, struct arena *arena, struct entry *check)
 {
     char storage[8 * CONSUL_OUTPUT_MAX];
@@ -223,6 +232,9 @@ static void report(struct agent *agent, struct arena *arena, struct entry *check
     put(agent,
         (struct message){.path = bytes_text("/v1/synod/report"),
                          .query = url_with(arena, "check=", check->id),
+                         .token = optional_text(check->denied && check->status != CONSUL_PASSING
+                                                    ? agent->config.token
+                                                    : NULL),
                          .body = buffer_bytes(&body)},
         on_reported);
 }
@@ -252,26 +264,39 @@ static void deregister(struct agent *agent, struct arena *arena, enum entry_kind
 static bool waits_for_service(struct agent *agent, const struct entry *check)
 {
     const struct entry *service = entries_find(&agent->entries, ENTRY_SERVICE, check->service_id);
-    return service != NULL && (service->removed || (!service->registered && !check->registered));
+    if (service == NULL)
+        return check->service_id.size > 0 && !check->removed;
+    return service->removed || (!service->registered && !check->reportable);
 }
 
-static bool repair_entry(struct agent *agent, struct arena *arena, enum entry_kind kind)
+/* The node's own checks come first, because they decide whether its services are healthy. */
+enum stage {
+    STAGE_NODE_CHECKS,
+    STAGE_SERVICES,
+    STAGE_SERVICE_CHECKS,
+};
+
+/* A check is reported even if the catalog refuses its new definition. */
+static bool repair_entry(struct agent *agent, struct arena *arena, enum stage stage)
 {
     list_each (at, &agent->entries) {
         struct entry *entry = entry_of(at);
-        if (entry->kind != kind || entry->postponed ||
-            (entry->registered && !entry->removed && !entry->unreported))
+        if (stage != (entry->kind == ENTRY_SERVICE ? STAGE_SERVICES
+                      : entry->service_id.size > 0 ? STAGE_SERVICE_CHECKS
+                                                   : STAGE_NODE_CHECKS))
             continue;
-        entry->postponed = waits_for_service(agent, entry);
-        if (entry->postponed)
+        bool differs = entry->removed || !entry->registered;
+        entry->postponed = entry->postponed || (differs && waits_for_service(agent, entry));
+        bool repairs = differs && !entry->postponed;
+        if (!repairs && !(entry->unreported && entry->reportable))
             continue;
         agent->sync.entry = entry;
-        if (entry->removed)
-            deregister(agent, arena, kind, entry->id);
-        else if (!entry->registered)
-            register_entry(agent, arena, entry);
-        else
+        if (!repairs)
             report(agent, arena, entry);
+        else if (entry->removed)
+            deregister(agent, arena, entry->kind, entry->id);
+        else
+            register_entry(agent, arena, entry);
         return true;
     }
     return false;
@@ -285,6 +310,9 @@ static bool remove_stray(struct agent *agent, struct arena *arena, enum entry_ki
             arena_string(arena, bytes_text(json_object_iter_key(json_object_iter(strays))));
         json_object_del(strays, id);
         if (entries_find(&agent->entries, kind, bytes_text(id)) == NULL) {
+            agent_log(agent, LOG_INFO,
+                      "removing a record that was not registered through this agent",
+                      kind == ENTRY_SERVICE ? "service" : "check", "%s", id);
             deregister(agent, arena, kind, bytes_text(id));
             return true;
         }
@@ -299,10 +327,10 @@ static bool start_repair(struct agent *agent)
     if (agent->liveness.current == NULL || agent->stop_ms != 0)
         return false;
     arena_init(&arena, agent->mem);
-    bool started = repair_entry(agent, &arena, ENTRY_SERVICE) ||
-                   repair_entry(agent, &arena, ENTRY_MAINTENANCE) ||
+    bool started = repair_entry(agent, &arena, STAGE_NODE_CHECKS) ||
+                   repair_entry(agent, &arena, STAGE_SERVICES) ||
                    remove_stray(agent, &arena, ENTRY_SERVICE) ||
-                   repair_entry(agent, &arena, ENTRY_CHECK) ||
+                   repair_entry(agent, &arena, STAGE_SERVICE_CHECKS) ||
                    remove_stray(agent, &arena, ENTRY_CHECK);
     arena_release(&arena);
     if (started || agent_now() < agent->sync.compare_ms)

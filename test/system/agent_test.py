@@ -111,6 +111,7 @@ def registrations(run, check):
             ("agent/check/register", {"Name": "s", "Args": ["true"], "Interval": "1s"}, {}, 500),
             ("agent/check/register", "null", {}, 400), ("agent/service/register", "{", {}, 400),
             ("agent/service/register", "", {}, 400), ("agent/service/maintenance/%ff?enable=true", None, {}, 400),
+            ("agent/service/register", '{"Name": "deep", "x": ' + "[" * 40 + "]" * 40 + "}", {}, 400),
             ("agent/service/deregister/unknown", None, {}, 200), ("agent/force-leave/m1-client", None, {}, 500),
             ("kv/a?token=a%0d%0aX:y", "", {}, 400), ("kv/a", "", {"Host": "rebound.example"}, 403),
             ("kv/a", "", {"Origin": "http://other.example"}, 403), ("kv/a", "", {"X-Synod-Health-Check": "1"}, 403)]:
@@ -121,6 +122,8 @@ def registrations(run, check):
     agent.wait_checks({**healthy, "_service_maintenance:web": "critical"})
     check.equal("a node that was removed returns whole",
                 agent.http.get("agent/checks").json()["_service_maintenance:web"]["Notes"], "a & b")
+    check.equal("and its service was never without maintenance",
+                len({c["CreateIndex"] for c in agent.http.get("health/checks/web").json()}), 1)
     agent.http.put("agent/service/maintenance/web?enable=false")
     agent.register("web", Port=80, Check=tcp)
     for name in ("stray", "web"):
@@ -128,9 +131,18 @@ def registrations(run, check):
     wait_until("the repair", lambda: {k: s["Port"] for k, s in agent.http.get("agent/services").json().items()} == {"web": 80})
     server.close()
     agent.wait_checks({"service:web": "critical"})
+    agent.register("web", Check=TTL_CHECK)
     check.equal("leaving removes the node and ends the agent",
                 (agent.http.put("agent/leave").status, agent.process.wait(60), direct.get("catalog/node/m1-client").json()),
                 (200, 0, None))
+    agent.start().wait_checks({"service:web": "critical"})  # its initial status is long outdated
+    agent.stop()
+    direct.put("catalog/register", {"Node": "db", "Address": "10.0.0.8", "Service": {"Service": "db"}})
+    Agent(made, "db").spawn().logs("A node without an agent")
+    for name in ("127.0.0.1", "127.0.0.1-client"):
+        Agent(made, name).start()
+    check.equal("a direct client never gets an agent's node", direct.get("agent/self").json()["Config"]["NodeName"],
+                "127.0.0.1-client-client")
     (agent.home / "registrations.json").write_text("{")
     check("a damaged file stops the start", agent.spawn().logs("remove it").process.wait(60) != 0)
 
@@ -187,6 +199,21 @@ def freezing(run, check):
                 (200, None))
 
 
+def reboot(run, check):
+    made = members(run, "reboot")
+    orphan = pathlib.Path(made.folder, "orphan.json")
+    orphan.write_text(json.dumps({"check": {"name": "extra", "service_id": "web", "ttl": "1h"}}))
+    agent = Agent(made, "host", "--config-file", orphan).start()
+    server, tcp = listener()
+    agent.register("web", Check={**tcp, "FailuresBeforeCritical": 1000})
+    agent.wait_checks({"service:web": "passing", "extra": "critical"})
+    agent.stop()
+    server.close()
+    agent.wait_checks({"serfHealth": "critical", "service:web": "passing", "extra": "critical"})
+    agent.start().wait_checks({"service:web": "critical", "extra": "critical"})
+    check.equal("a service that died with its node stays out of DNS", agent.dig("web.service.consul"), "")
+
+
 def quota(run, check):
     made = members(run, "quota", extra=["--quota-backend-bytes", "1000000", "--value-compression", "off"])
     agent = Agent(made, "host").start()
@@ -198,7 +225,9 @@ def quota(run, check):
     agent.start()
     wait_until("a full quota", lambda: "quota" in agent.http.put(f"kv/{uuid.uuid4()}", "x" * 100000).text)
     agent.stop(signal.SIGKILL)
-    agent.flags = ("--advertise-consul-address", "10.0.0.9")
+    changed = pathlib.Path(made.folder, "web.json")
+    changed.write_text(json.dumps({"service": {"name": "web", "port": 1, "check": {**tcp, "notes": "refused by the quota"}}}))
+    agent.flags = ("--advertise-consul-address", "10.0.0.9", "--config-file", changed)
     agent.start()
     time.sleep(cluster.by_level(12, 12, 60))
     check.equal("restarts and a full quota end no session", [s["ID"] for s in agent.http.get("session/list").json()], [session])
@@ -266,8 +295,15 @@ def permissions(run, check):
     agent.stop()
     root.put("catalog/deregister", {"Node": "host", "ServiceID": "web"})
     agent.flags += ("--default-token-file", f"{made.folder}/guest")
-    agent.start().wait_checks({"service:db": "passing", "service:web": "passing"})
-    check.equal("it uses the default token", agent.dig("web.service.consul"), "127.0.0.1")
+    agent.start().wait_checks({"service:db": "passing", "service:web": "critical"})
+    check.equal("it uses the default token", agent.dig("db.service.consul"), "127.0.0.1")
+    server, tcp = listener()
+    agent.http.token = tokens["web"]
+    agent.register("web", Check={**tcp, "CheckID": "tcp"})
+    agent.wait_checks({"service:db": "passing", "tcp": "passing"})
+    admin("user", "delete", "web", "--user", "root:password")
+    server.close()
+    agent.wait_checks({"service:db": "passing", "tcp": "critical"})
 
 
 def reaping(run, check):
@@ -295,7 +331,7 @@ def rollback(run, check):
             if number < 2:
                 wait_until("the agent skips the older member", lambda member=member: agent.member() is not member)
         agent.logs("cannot renew the node")
-        check("after a rollback the agent says why it is fenced", "upgrade the member" in agent.http.get("kv/a").text)
+        check("after a rollback the agent says why it is fenced", "upgrade" in agent.http.get("kv/a").text)
         wait_until("its services fail", lambda: member.http.get("health/service/web0?passing").json() == [])
         check("old and new members have agreed on the state", "Healthy" in Admin(run, member)("status"))
 
@@ -327,7 +363,7 @@ def thousand(run, check):
                 f"{cluster.cpu_seconds(agent.process.pid)} s, {cluster.resident_bytes(agent.process.pid) / 2**20:.1f} MiB")
 
 
-USUAL = [registrations, failover, freezing, quota, restoring, permissions]
+USUAL = [registrations, failover, freezing, reboot, quota, restoring, permissions]
 PARTS = {part.__name__: part for part in [*USUAL, reaping, rollback, thousand]}
 
 

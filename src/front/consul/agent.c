@@ -136,6 +136,9 @@ static void set_maintenance(struct query *query, struct decoder *d)
         (void)query_fail_with(query, ERROR_400, "Invalid value for enable: %q", value);
     else if (enable)
         submit_registration(query, query_caller(query, &caller), NULL, &check, 1);
+    else if (query->agent_node.size > 0 && !caller_has_id(query, ID_OF_CHECK, check.id) &&
+             (of_node || caller_has_id(query, ID_OF_SERVICE, query->name)))
+        (void)query_fail(query, ERROR_409, "Maintenance is not enabled");
     else
         submit_removal(query, query->name, check.id);
 }

@@ -130,6 +130,7 @@ static void on_renewed(struct query *query, const struct consul_result *result)
     (void)consul_node(query_machine(query), query->agent_node, &node);
     json_object_begin(&json, NULL);
     json_str(&json, "ID", node.id);
+    json_bool(&json, "HadFailed", query->agent_failed);
     json_str(&json, "Address", node.address);
     json_u64(&json, "Index", consul_node_index(query_machine(query), query->agent_node));
     json_object_end(&json);
@@ -159,12 +160,16 @@ static void renew_node(struct query *query, const struct consul_node *node)
         .name = bytes_text("Serf Health Status"),
         .output = bytes_text(ALIVE_OUTPUT),
         .definition = {.type = CONSUL_CHECK_TTL, .interval_ms = AGENT_TTL_MS}};
+    /* A node without an ID may stand for another machine, whose services the agent would remove. */
+    bool adoptable = stored.id.size == 0 && (liveness != AGENT_NONE || stored.address.size == 0 ||
+                                             bytes_equal(stored.address, node->address));
+    query->agent_failed = liveness == AGENT_FAILED;
     if (own && liveness != AGENT_NONE && (current || machine_alarmed(machine, ALARM_NO_SPACE, 0)))
         query_submit(query, COMMAND_CONSUL_CHECK_UPDATE,
                      &(struct consul_command){
                          .node_name = node->name, .id = check.id, .output = check.output},
                      on_renewed);
-    else if (own || stored.id.size == 0)
+    else if (own || adoptable)
         query_submit(query, COMMAND_CONSUL_REGISTER,
                      &(struct consul_command){.node = node, .checks = &check, .checks_count = 1},
                      on_renewed);
@@ -301,13 +306,14 @@ static void force_leave_when_fresh(struct call *call)
         query_submit(query, COMMAND_CONSUL_DEREGISTER,
                      &(struct consul_command){.node_name = query->name}, respond_empty);
     else
-        (void)query_fail_with(query, ERROR_500,
-                              liveness == AGENT_ALIVE
-                                  ? "The agent of node %q is alive. Run `consul leave` there, or "
-                                    "wait until the node has failed."
-                                  : "agent: No node found with name '%s'. To remove a member, use "
-                                    "`synod member remove`.",
-                              query->name);
+        (void)query_fail_with(
+            query, ERROR_500,
+            liveness == AGENT_ALIVE
+                ? "The agent of node %q is alive. Run `consul leave` there, or "
+                  "wait until the node has failed."
+                : "agent: No node found with name '%s' among the agents. To remove a member, use "
+                  "`synod member remove`.",
+            query->name);
 }
 
 void agent_node_force_leave(struct query *query, struct decoder *body)

@@ -121,7 +121,10 @@ static struct bytes distinct_name(const struct query *query, struct bytes name, 
     char *suffixed = arena_alloc(query_arena(query), CONSUL_NAME_MAX);
     struct text text = text_of(suffixed, CONSUL_NAME_MAX);
     text_bytes(&text, bytes_of(name.data, min_u64(name.size, CONSUL_NAME_MAX / 2)));
-    text_add(&text, "-client");
+    do
+        text_add(&text, AGENT_NAME_SUFFIX);
+    while (!text.truncated &&
+           agent_liveness(query_machine(query), bytes_text(suffixed)) != AGENT_NONE);
     bool taken = consul_node(query_machine(query), name, &node)
                      ? node.member != 0 || agent_liveness(query_machine(query), name) != AGENT_NONE
                      : consul_node(query_machine(query), bytes_text(suffixed), &node) &&

@@ -342,7 +342,7 @@ static bool decode_check(struct decoder *d, json_t *object, const struct consul_
         return decode_refuse(d, ERROR_400, "Invalid check: TTL must be > 0 for TTL checks");
     if (status.size > 0 && !consul_health_parse(status, &check->status))
         return decode_refuse(d, ERROR_400, bad_status);
-    if (is_for_agent(d) && consul_is_liveness(check->id))
+    if (is_for_agent(d) ? consul_is_liveness(check->id) : bytes_is(check->id, CONSUL_AGENT_CHECK))
         return decode_refuse_with(d, ERROR_400, CONSUL_RESERVED_ERROR, check->id);
     if (consul_is_grpc(definition) && !is_for_agent(d))
         give_first_output(d->query, caller, check);
