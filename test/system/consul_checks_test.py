@@ -6,14 +6,11 @@ namespaces that the test creates, which have no route to anywhere else. Without 
 """
 import base64
 import concurrent.futures
-import http.client
 import http.server
-import json
 import os
 import pathlib
 import re
 import resource
-import shutil
 import socket
 import ssl
 import subprocess
@@ -22,10 +19,11 @@ import time
 
 import cluster
 import consul_cluster
-import etcd_api
+import consul_network
 import grpc
+from consul_network import shell
 
-CALLER, OTHER, LISTED = "10.77.0.1", "10.77.0.2", "10.78.0.1"
+CALLER, OTHER, LISTED = consul_network.HUB, "10.77.0.2", "10.78.0.1"
 RAW = {"/chunked": b"HTTP/1.1 103 Early Hints\r\n\r\nHTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n"
                    b"3\r\none\r\n4\r\n two\r\n0\r\n\r\n",
        "/until-close": b"HTTP/1.0 200 OK\r\n\r\nto the end",
@@ -341,57 +339,22 @@ def on_loopback(run, check, tls):
     shutdown(check, made, made.living()[0].http, mock, mock.url)
 
 
-def shell(script):
-    subprocess.run(["sh", "-ec", script], check=True)
-
-
-class FarClient(consul_cluster.Client):
-    def __init__(self, host, port):
-        super().__init__(port)
-        self.host = host
-
-    def request(self, method, path, body=None, headers=None, timeout=30):
-        connection = http.client.HTTPConnection(self.host, self.port, timeout, (CALLER, 0))
-        try:
-            connection.request(method, f"/v1/{path}", body and json.dumps(body))
-            reply = connection.getresponse()
-            return consul_cluster.Reply(reply.status, reply.headers, reply.read())
-        except OSError as error:
-            return consul_cluster.Reply(0, http.client.HTTPMessage(), repr(error).encode())
-        finally:
-            connection.close()
-
-
 def build_network(run):
     """This namespace is the caller's machine. Its name server never answers."""
     files = {"hosts": f"{CALLER} own.test mixed.test\n{OTHER} other.test mixed.test\n127.0.0.1 loop.test\n",
              "resolv.conf": f"nameserver {CALLER}\noptions timeout:30\n", "nsswitch.conf": "hosts: files dns\n"}
-    for name, text in files.items():
-        with open(os.path.join(run.folder, name), "w", encoding="ascii") as file:
-            file.write(text)
-        shell(f"mount --bind '{file.name}' /etc/{name}")
-    shell(f"""mount -t tmpfs none /run; ip link add hub up type bridge
-              for address in {CALLER} {OTHER} {LISTED}; do ip address add $address/24 dev hub; done""")
+    consul_network.build(run, files)
+    shell(f"for address in {OTHER} {LISTED}; do ip address add $address/24 dev hub; done")
     names = socket.socket(type=socket.SOCK_DGRAM)
     names.bind((CALLER, 53))
     return names
 
 
 def far_cluster(run):
-    made = consul_cluster.Synod(run, extra=["--consul-check-networks", "10.78.0.0/24"], name="far")
-    for number, member in enumerate(made.members, 11):
-        host, name = f"10.77.0.{number}", member.name
-        shell(f"""ip netns add {name}; ip link add v{number} up master hub type veth peer eth0 netns {name}
-                  ip -n {name} address add {host}/24 dev eth0; ip -n {name} link set eth0 up; ip -n {name} link set lo up
-                  ip -n {name} route add 10.78.0.0/24 dev eth0""")
-        member.endpoint, member.consul_address = f"{host}:{member.client_port}", f"{host}:{member.consul_port}"
-        member.client_url = f"http://{member.endpoint}"
-        member.peer_url = member.advertised = f"http://{host}:{member.peer_port}"
-        member.api, member.http = etcd_api.Api(member.endpoint), FarClient(host, member.consul_port)
+    made = consul_network.Synod(run, extra=["--consul-check-networks", "10.78.0.0/24"], name="far")
     for member in made.members:
-        made.server = ["ip", "netns", "exec", member.name, *run.server]
-        member.start()
-    return made.wait_ready()
+        shell(f"ip -n {member.name} route add 10.78.0.0/24 dev eth0")
+    return made.start()
 
 
 def guard(check, made, own, other, listed):
@@ -461,12 +424,6 @@ def in_network(run, check):
         check.equal("no member has connected to the other address", other.connections, 0)
 
 
-def namespaces_work():
-    script = "mount -t tmpfs none /run; ip netns add trial; ip link add hub type bridge; ip link add type veth"
-    return os.geteuid() == 0 and shutil.which("ip") and shutil.which("unshare") and subprocess.run(
-        ["unshare", "--net", "--mount", "sh", "-ec", script], capture_output=True, check=False).returncode == 0
-
-
 def test(run):
     check = cluster.Checks()
     isolated = "SYNOD_TEST_UNSHARED" in os.environ
@@ -482,6 +439,6 @@ def test(run):
 
 if __name__ == "__main__":
     arguments = cluster.parser(__doc__).parse_args()
-    if namespaces_work():
+    if consul_network.available():
         cluster.in_namespaces("--net", "--mount")
     cluster.main(test, arguments)

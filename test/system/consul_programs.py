@@ -19,6 +19,8 @@ OPENTOFU = "1.11.5"
 PROMETHEUS = "2.34.0"  # Debian's build lacks consul_sd_configs
 TRAEFIK = "3.7.1"
 VAULT = "2.0.1"
+NOMAD = "1.11.3"
+RABBITMQ = "4.2.5"
 CONSUL_TEMPLATE = "0.41.1"
 PATRONI = "4.1.5"
 PATRONI_LIBRARIES = "py-consul==1.8.0 psycopg2-binary==2.9.10"
@@ -27,15 +29,19 @@ PATRONI_LIBRARIES = "py-consul==1.8.0 psycopg2-binary==2.9.10"
 def environment(run, **more):
     """An environment without the user's settings for these programs, and with their update checks disabled."""
     kept = {name: value for name, value in run.environment().items()
-            if not name.startswith(("CONSUL_", "VAULT_", "TF_", "TOFU_", "TRAEFIK_", "PATRONI", "PG", "OTEL_", "XDG_"))}
+            if not name.startswith(("CONSUL_", "VAULT_", "TF_", "TOFU_", "TRAEFIK_", "PATRONI", "PG", "OTEL_", "XDG_",
+                                    "NOMAD_", "DOCKER_", "RABBITMQ_", "SPRING_"))}
     return {**kept, "HOME": run.folder, "CHECKPOINT_DISABLE": "1", **more}
 
 
 def has_version(path, version, argument):
     if not os.access(path, os.X_OK):
         return False
-    if glob.glob(f"../conda-meta/{os.path.basename(path)}-{version}-*.json", root_dir=os.path.dirname(os.path.realpath(path))):
+    if any(glob.glob(f"../conda-meta/{os.path.basename(path)}-{version}-*.json", root_dir=os.path.dirname(one))
+           for one in (path, os.path.realpath(path))):
         return True  # conda-forge's Prometheus does not print its version
+    if argument is None:
+        return False
     done = subprocess.run([path, argument], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False,
                           timeout=120, env={**os.environ, "CHECKPOINT_DISABLE": "1"})
     return re.search(rf"(?<![\d.]){re.escape(version)}(?![\d.])", done.stdout) is not None
@@ -44,7 +50,8 @@ def has_version(path, version, argument):
 @functools.cache
 @cluster.exclusively("consul-programs")
 def find(program, version, argument, tool, install):
-    """`argument` makes the program print its version. `install` is a shell command that uses `tool` to create env/bin/PROGRAM."""
+    """`argument` makes the program print its version; with None, only a conda package is accepted.
+    `install` is a shell command that uses `tool` to create env/bin/PROGRAM."""
     installed = os.path.join(cluster.ROOT, "build/foreign", program, "env/bin", program)
     for path in (installed, *(os.path.join(folder, program) for folder in os.get_exec_path())):
         if has_version(path, version, argument):
@@ -81,6 +88,14 @@ def traefik():
 
 def vault():
     return from_conda_forge("vault", VAULT)
+
+
+def nomad():
+    return from_conda_forge("nomad", NOMAD, None)  # it must not run outside a network namespace
+
+
+def rabbitmq():
+    return from_conda_forge("rabbitmq-server", RABBITMQ, None)  # any argument would start a broker
 
 
 def consul_template():
