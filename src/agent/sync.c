@@ -160,7 +160,8 @@ static void on_registered(void *owner, const struct answer *answer)
 static json_t *check_body(const struct entry *check)
 {
     if (check->kind == ENTRY_MAINTENANCE)
-        return json_pack("{ss ss}", "CheckID", (const char *)check->id.data, "TTL", "1h");
+        return json_pack("{ss ss sO*}", "CheckID", (const char *)check->id.data, "TTL", "1h",
+                         "Notes", json_object_get(check->body, "Reason"));
     json_t *body = json_copy(check->body);
     body_set(body, "Status", bytes_text(consul_health_names[check->status]));
     return body;

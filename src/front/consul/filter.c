@@ -352,7 +352,7 @@ static void parse_operator(struct parser *p, struct term *term)
         if (term->negated || take(p, operators[term->operation][0]))
             return;
     }
-    expected(p, "==, !=, in, contains, matches, is empty, or one of these with not");
+    expected(p, "an operator (==, !=, [not] in, [not] contains, [not] matches, is [not] empty)");
 }
 
 static struct term *parse_comparison(struct parser *p)

@@ -29,10 +29,11 @@ tabs.services = {
     [opener(`service:${name}`, preview(name, 160), () => servicePanel(name), atob(name)), ...healthCells(instances)]),
 };
 
+const nodeKind = ({kind, failed}) => ["member", "agent"].includes(kind)
+  ? pill(failed ? LOOKS.critical : LOOKS.passing, `${kind}, ${failed ? "failed" : "alive"}`) : make("small", {}, kind);
+
 tabs.nodes = {
   title: "Nodes", needs: "consul", empty: "No nodes found.",
-  list: prefix => consulList("nodes", prefix, ["Node", "Type", "Passing", "Warning", "Critical"], row =>
-    [make("span", {}, preview(row.name, 160), make("div", {}, make("small", {}, preview(row.address)))),
-      ["member", "agent"].includes(row.kind) ? pill(row.failed ? LOOKS.critical : LOOKS.passing, `${row.kind}, ${row.failed ? "failed" : "alive"}`) : row.kind,
-      ...healthCells(row.instances)]),
+  list: prefix => consulList("nodes", prefix, ["Node", "Passing", "Warning", "Critical"], row =>
+    [make("span", {}, preview(row.name, 160), make("div", {}, make("small", {}, preview(row.address)), " ", nodeKind(row))), ...healthCells(row.instances)]),
 };
