@@ -153,7 +153,7 @@ if(SYNOD_KERBEROS AND GSSAPI_FOUND) # only the headers: the library is loaded at
     target_compile_definitions(synod_front_zookeeper PRIVATE HAVE_KERBEROS)
     target_compile_options(synod_front_zookeeper PRIVATE ${GSSAPI_CFLAGS})
 endif()
-synod_module(front_consul src/front/consul synod_front_grpc)
+synod_module(front_consul src/front/consul synod_front_etcd)
 target_link_libraries(synod_front_consul PUBLIC ${RESOLV_LIBRARIES})
 synod_module(member src/member synod_front_consul synod_front_zookeeper synod_front_redis synod_front_synod synod_compress synod_world)
 synod_module(client src/client synod_net synod_proto PkgConfig::NGHTTP2) # libsynod for others is made in packaging/

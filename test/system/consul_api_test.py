@@ -189,7 +189,10 @@ def transports(run, check):
     large = os.path.join(run.folder, "large")
     with open(large, "wb") as file:
         file.write(bytes(8 << 20))
+    check.equal("a snapshot does not bypass TLS", member.http.get("snapshot").status, 403)
     for option, version in (("--http1.1", "1.1"), ("--http2", "2")):
+        check.equal(f"HTTP/{version}: a snapshot", curl(option, "snapshot", "-o", f"{large}.snap"), (f"{version} 200", ""))
+        check.equal(f"HTTP/{version}: a restore", curl(option, "snapshot", "-T", large)[0], f"{version} 501")
         check.equal(f"HTTP/{version}: a write", curl(option, "kv/a", "-XPUT", "-d", version), (f"{version} 200", "true"))
         check.equal(f"HTTP/{version}: a read that waits", curl(option, "kv/a?raw&index=999&wait=50ms"), (f"{version} 200", version))
         check.equal(f"HTTP/{version}: an error", curl(option, "kv/a?dc=x"), (f"{version} 500", "No path to datacenter"))
@@ -219,7 +222,7 @@ def unsupported(check, client):
             ("PUT", "agent/service/register", {"Name": "a", "Connect": {"SidecarService": {}}}, "service mesh"),
             ("PUT", "agent/join/127.0.0.1", None, "gossip"), ("GET", "peerings", None, "federation"),
             ("GET", "kv/a?ns=team", None, "namespaces"), ("GET", "query", None, "prepared queries"),
-            ("GET", "snapshot", None, "synod snapshot save"),
+            ("PUT", "snapshot", None, "synod snapshot restore"),
             ("PUT", "agent/check/register", {"Name": "a", "Args": ["true"], "Interval": "1s"}, "Args"),
             ("PUT", "txn", [{"Node": {"Verb": "get"}}], "only KV")):
         reply = client.request(method, path, body)

@@ -19,4 +19,8 @@ enum exit_code snapshot_save(const struct options *options, const char *path, ui
 /* Makes a file's new name durable. On failure errno gives the cause. */
 bool sync_parent(const char *path);
 
+/* unwrap.c. If the file with these bytes comes from `consul snapshot save`, points `bytes` at the
+ * backup in it. Returns NULL, or what is wrong. The caller frees `*ret_memory` if it was set. */
+const char *unwrap_backup(const char *path, struct bytes *bytes, void **ret_memory);
+
 #endif

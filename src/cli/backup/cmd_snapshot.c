@@ -270,7 +270,7 @@ static enum exit_code restore(const struct database *database, const struct opti
     return EXIT_CODE_OK;
 }
 
-/* The file stays mapped until the program ends. */
+/* The file stays in memory until the program ends. */
 static enum exit_code with_file(const struct options *options)
 {
     const char *verb = options->arguments[0];
@@ -285,6 +285,10 @@ static enum exit_code with_file(const struct options *options)
         print_safely(stderr, "synod snapshot: %s: %s\n", path, strerror(errno));
         return EXIT_CODE_FAILED;
     }
+    static void *unwrapped;
+    const char *problem = unwrap_backup(path, &bytes, &unwrapped);
+    if (problem != NULL)
+        return complain(path, problem);
     if (database_open(bytes, unchecked, &error, &database) != STATUS_OK)
         return complain(path, why);
     if (strcmp(verb, "status") == 0)

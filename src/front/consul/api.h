@@ -84,6 +84,7 @@ struct query {
     struct bytes node_meta; /* the same for ?node-meta */
     struct consul_wait wait;
     uint8_t uuid[CONSUL_UUID_SIZE]; /* of the session that it names */
+    struct consul_snapshot *snapshot;
 
     /* For writes: sends the response, unless the command was refused. */
     void (*applied)(struct query *query, const struct consul_result *result);

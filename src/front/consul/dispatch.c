@@ -35,9 +35,6 @@ static const struct unsupported {
     {"query", "Synod does not implement prepared queries. Use /v1/health/service/NAME or DNS."},
     {"acl agent/token", "Synod does not implement Consul's ACL API. Manage tokens with `synod user "
                         "token`, and permissions with `synod role`."},
-    {"snapshot",
-     "Synod does not implement Consul's snapshots. Use `synod snapshot save`, or `consul kv "
-     "export` for the keys alone."},
     {"operator agent/monitor agent/metrics agent/host internal",
      "Synod does not implement this endpoint. Use `synod status`, `synod member`, or "
      "/metrics on the client port."},

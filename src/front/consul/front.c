@@ -2,6 +2,7 @@
 #include "front/consul/api.h"
 
 #include "front/consul/metrics.h"
+#include "front/consul/snapshot.h"
 #include "front/grpc/grpc.h"
 
 #include <ctype.h>
@@ -72,6 +73,7 @@ struct consul_front *consul_front_new(struct mem *mem, const struct consul_confi
     api->routes[1].body_max = (size_t)max_u64(config->value_bytes_max, BODY_BYTES_MAX);
     api->routes[1].too_large = api->too_large;
     http_router_init(&api->router, http_transports);
+    http_router_add(&api->router, consul_snapshot_routes, api);
     http_router_add(&api->router, api->routes, api);
     api->router.status_of = consul_status_of;
     api->router.exact_errors = true;

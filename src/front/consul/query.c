@@ -191,7 +191,7 @@ static void render(struct query *query, uint64_t index)
     unsigned status = selection_render(query, &json);
     if (out.failed)
         fail_response_size(query, &out);
-    else if (!query->call->finished)
+    else if (!query->call->finished && query->snapshot == NULL) /* a snapshot is streamed */
         respond_with(query, status,
                      index != 0                      ? headers
                      : query->endpoint->reads_by_put ? headers + 1

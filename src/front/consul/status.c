@@ -3,6 +3,7 @@
 
 #include "front/consul/agent_node.h"
 #include "front/consul/encode.h"
+#include "front/consul/snapshot.h"
 #include "monitor/monitor.h"
 
 #define SERF_ALIVE 1u
@@ -244,5 +245,6 @@ const struct endpoint consul_status_endpoints[] = {
     {"agent/members", .get = get_members, .local = true},
     {"operator/raft/configuration", .get = get_configuration, .local = true},
     {"operator/autopilot/health", .get = get_health, .local = true},
+    {"snapshot", .get = consul_snapshot_get, .put = consul_snapshot_put},
     {0},
 };

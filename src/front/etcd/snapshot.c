@@ -3,20 +3,13 @@
  * Compaction waits for a snapshot in progress. So a client that stops reading is cut off, and the
  * replica cancels a backup that keeps the store above its quota. */
 #include "front/etcd/backup.h"
+#include "front/etcd/download.h"
 #include "front/etcd/handler.h"
 
 #define SNAPSHOTS_MAX 4U
 #define STALL_MS 60000
 #define BLOB_SIZE ((size_t)32 * 1024)
 #define PIECES_PER_WAKE 4U
-
-struct download {
-    struct call *call;
-    struct timer stall;
-    struct backup *backup;
-    struct buffer piece; /* of the file, on its way to the client */
-    uint64_t sent;
-};
 
 static void send_blob(struct call *call, struct bytes blob, uint64_t left)
 {
@@ -28,28 +21,28 @@ static void send_blob(struct call *call, struct bytes blob, uint64_t left)
     call_send(call, &reply.base, BYTES_EMPTY);
 }
 
-static void send_piece(struct download *download, bool last)
+static void send_piece(struct backup_stream *download, bool last)
 {
     struct bytes piece = buffer_bytes(&download->piece);
     uint8_t sum[DATABASE_SUM_SIZE];
     while (piece.size > 0) {
         struct bytes blob = bytes_take(&piece, BLOB_SIZE);
         download->sent += blob.size;
-        send_blob(download->call, blob,
-                  backup_size(download->backup) - download->sent + sizeof sum);
+        download->send(download->call, blob,
+                       backup_size(download->backup) - download->sent + sizeof sum);
     }
     buffer_clear(&download->piece);
     if (last) {
         backup_sum(download->backup, sum);
-        send_blob(download->call, bytes_of(sum, sizeof sum), 0);
+        download->send(download->call, bytes_of(sum, sizeof sum), 0);
         call_finish(download->call);
     }
 }
 
 /* Builds pieces until the output buffer is full. */
-static void call_snapshot_woken(struct call *call)
+void backup_stream_continue(struct backup_stream *download)
 {
-    struct download *download = call->state;
+    struct call *call = download->call;
     for (unsigned i = 0; i < PIECES_PER_WAKE && !call->finished && call_await_space(call); i++) {
         enum backup_state state = backup_next(download->backup, &download->piece);
         if (state == BACKUP_CANCELLED)
@@ -70,19 +63,20 @@ static void call_snapshot_woken(struct call *call)
 
 static void on_stall(struct timer *timer)
 {
-    call_fail(container_of(timer, struct download, stall)->call, failure_of_status(STATUS_TIMEOUT));
+    call_fail(container_of(timer, struct backup_stream, stall)->call,
+              failure_of_status(STATUS_TIMEOUT));
 }
 
-static void call_snapshot(struct call *call, struct bytes message)
+void backup_stream_begin(struct backup_stream *download, struct call *call,
+                         backup_stream_send_fn *send)
 {
-    (void)message;
     struct front *front = call->front;
     if (etcd_of(front)->snapshots >= SNAPSHOTS_MAX) {
         call_fail(call, failure_too_many_requests);
         return;
     }
     etcd_of(front)->snapshots++;
-    struct download *download = call_state(call, sizeof *download);
+    download->send = send;
     download->call = call;
     timer_init(&download->stall, on_stall);
     buffer_init(&download->piece, front->mem, INT32_MAX);
@@ -94,13 +88,31 @@ static void call_snapshot(struct call *call, struct bytes message)
     call_wake(call);
 }
 
-static void call_snapshot_over(struct call *call)
+void backup_stream_end(struct backup_stream *download)
 {
-    struct download *download = call->state;
+    struct call *call = download->call;
+    if (call == NULL)
+        return;
     etcd_of(call->front)->snapshots--;
     timer_clear(front_timers(call->front), &download->stall);
     backup_end(download->backup);
     buffer_release(&download->piece);
+}
+
+static void call_snapshot(struct call *call, struct bytes message)
+{
+    (void)message;
+    backup_stream_begin(call_state(call, sizeof(struct backup_stream)), call, send_blob);
+}
+
+static void call_snapshot_woken(struct call *call)
+{
+    backup_stream_continue(call->state);
+}
+
+static void call_snapshot_over(struct call *call)
+{
+    backup_stream_end(call->state);
 }
 
 const struct method snapshot_methods[] = {

@@ -279,8 +279,9 @@ static struct bytes feed_route(struct rpc *rpc, struct bytes input)
 {
     if (input.size > rpc->body_left) {
         const struct http_route *route = rpc->call.stream.context;
+        enum grpc_code code = route->unimplemented ? GRPC_UNIMPLEMENTED : GRPC_OUT_OF_RANGE;
         if (route->too_large != NULL)
-            stream_fail(&rpc->call.stream, (struct failure){GRPC_OUT_OF_RANGE, route->too_large});
+            stream_fail(&rpc->call.stream, (struct failure){code, route->too_large});
         else
             rpc_reject(rpc, "413");
         input_release(rpc);

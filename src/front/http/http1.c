@@ -322,7 +322,7 @@ static void reject_body(struct http1 *http, const struct http_route *route,
                         const struct http_request *request, size_t header_size)
 {
     uint64_t arrived = min_u64(http->input.size - header_size, request->body_size);
-    reject(http, LIMITS, 413, route->too_large);
+    reject(http, LIMITS, route->unimplemented ? 501 : 413, route->too_large);
     http->discard_left = request->chunked ? UINT64_MAX : request->body_size - arrived;
     timer_clear(&http->socket->io->timers, &http->socket->timer); /* set_timeout bounds the wait */
 }

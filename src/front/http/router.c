@@ -126,7 +126,7 @@ void http_encode_header(struct buffer *out, const struct http_response *response
         encode_field(out, at->name, at->value);
 }
 
-void http_respond(struct call *call, const struct http_response *response)
+void http_respond_header(struct call *call, const struct http_response *response)
 {
     struct buffer header;
     buffer_init(&header, call->front->mem, RESPONSE_HEADER_MAX);
@@ -135,6 +135,11 @@ void http_respond(struct call *call, const struct http_response *response)
         call_fail_text(call, GRPC_INTERNAL, "the response headers exceed 64 KiB");
     call_metadata(call, buffer_bytes(&header));
     buffer_release(&header);
+}
+
+void http_respond(struct call *call, const struct http_response *response)
+{
+    http_respond_header(call, response);
     call_write(call, response->body);
     call_finish(call);
 }

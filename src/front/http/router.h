@@ -56,6 +56,7 @@ struct http_route {
     /* The response to a body above `body_max`, for clients that act on its text. The body is then
      * read and dropped, so that a client that is still sending gets the response. May be NULL. */
     const char *too_large;
+    bool unimplemented; /* `too_large` has status 501, because a smaller body would not help */
 };
 
 /* The routes of a listener. Pass `&router->protocol` in front_config.listen_protocols. */
@@ -90,6 +91,8 @@ bool http_query_value(struct arena *arena, struct bytes *query, const char *name
 
 /* Sends the response and ends the call. Copies everything. Does nothing if the call has ended. */
 void http_respond(struct call *call, const struct http_response *response);
+/* Sends only the header. The handler writes `body.size` bytes, and then finishes the call. */
+void http_respond_header(struct call *call, const struct http_response *response);
 void http_respond_text(struct call *call, unsigned status, const char *text);
 /* The HTTP status for a call that failed with this code. */
 unsigned http_status_of(enum grpc_code code);
