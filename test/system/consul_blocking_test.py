@@ -41,6 +41,8 @@ class Watchers:
 
 
 def fill(client, count):
+    client.put("kv/config/retired/greeting", "first").json()
+    client.delete("kv/config/?recurse").json()
     for first in range(0, count, 100):
         client.put("txn", [{"KV": {"Verb": "set", "Key": f"idle/{n}", "Value": "YQ=="}} for n in range(first, first + 100)]).json()
     for key in ("hot", "tree/a", "doomed", "about", "nearby", "config/orders/greeting"):
@@ -51,7 +53,7 @@ def check_wakeups(watchers, writer, check):
     writer.put("kv/unrelated", "x").json()
     watchers.expect("a write to another key")
     writer.put("kv/config/orders/greeting", "second").json()
-    watchers.expect("a write to the nearest key", "an empty prefix", "a missing neighbor")
+    watchers.expect("a write to the nearest key", "an empty prefix", "an emptied prefix", "a missing neighbor")
     writer.put("kv/hot", "first").json()
     watchers.expect("a write that changes nothing")
     writer.put("kv/hot", "second").json()
@@ -108,6 +110,7 @@ def test(run):
                                ("the deleted key", "kv/doomed", 20), ("the sessions", "session/list", 20),
                                ("the service", "health/service/web", 20), ("another service", "health/service/db", 20),
                                ("a missing key", "kv/never", 20), ("another prefix", "kv/idle/1?keys", 20),
+                               ("an emptied prefix", "kv/config/retired/?recurse", 20),
                                ("an empty prefix", "kv/config/application/?recurse", 20), ("a missing neighbor", "kv/config/other", 20)):
         watchers.add(name, [path] * copies)
     check_wakeups(watchers, leader.http, check)

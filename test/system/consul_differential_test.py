@@ -86,15 +86,16 @@ def distant_key_wakes_nothing(d):
     return d.field == "woke" and d.theirs and d.consul["missing"] and not d.consul["near"]
 
 
-def deleted_tree_index(d):
-    """A prefix that the deletion of a shorter prefix empties gets that index and wakes; Consul gives another index and may not wake"""
+def emptied_prefix(d):
+    """An emptied prefix has the index of all keys and wakes for the nearest keys; in Consul, only once it has no tombstones"""
     if d.consul["status"] != 404 or not re.search("[?&](recurse|keys)", d.request.target):
         return False
     prefix = urllib.parse.unquote(d.request.target.removeprefix("/v1/kv/").partition("?")[0])
-    indexes = [index for deleted, index in d.pair.deleted_trees if prefix != deleted and prefix.startswith(deleted)]
+    if not any(key.startswith(prefix) for key in d.pair.used_keys):
+        return False
     if d.field == "woke":
-        return indexes and (d.theirs if d.consul["missing"] else d.ours)
-    return d.field == "x-consul-index" and d.ours in indexes
+        return d.ours and d.consul["near"]
+    return d.field == "x-consul-index" and d.ours == d.pair.our_index
 
 
 def no_lost_wakeup(d):
@@ -151,7 +152,7 @@ def escapes_in_errors(d):
     return d.field == "What" and d.pair.indexes.match_text(d.theirs.replace(r"\u2028", r"\xe2\x80\xa8"), d.ours)
 
 
-ALLOWED = [lock_index_is_kept, stored_index_is_reported, more_operations, get_or_empty, distant_key_wakes_nothing, deleted_tree_index,
+ALLOWED = [lock_index_is_kept, stored_index_is_reported, more_operations, get_or_empty, distant_key_wakes_nothing, emptied_prefix,
            too_large_text, decoder_text, token_is_not_echoed, empty_key_first, error_order, headers_of_errors, http_texts,
            escapes_in_errors, no_lost_wakeup, current_service_tags]
 

@@ -76,7 +76,7 @@ class Pair:
         self.ids, self.names = [], {}  # the two IDs of each session; the placeholder of each ID
         self.entries, self.our_entries, self.sessions = {}, {}, []  # the state at the last read_state()
         self.last_write = Request("", "")
-        self.deleted_trees = []  # the prefix of each recursive deletion, and Synod's index after it
+        self.used_keys, self.our_index = set(), 0  # every key that was written; Synod's index of all keys
         self.accepted, self.statuses = collections.Counter(), collections.Counter()
         self.failures = collections.Counter()
 
@@ -203,8 +203,9 @@ class Pair:
         request = Request("GET", "/v1/kv/?recurse", b"", self.last_write.operations)
         consul, synod = self.fetch(request)
         same &= self.compare(request, consul, synod)
-        self.deleted_trees += [(op["Key"], synod.get("x-consul-index")) for op in request.operations if op["Verb"] == "delete-tree"]
+        self.our_index = synod.get("x-consul-index")
         self.entries, self.our_entries = ({entry["Key"]: entry for entry in each.get("json", [])} for each in (consul, synod))
+        self.used_keys.update(self.entries, (op["Key"] for op in request.operations if op["Verb"] in ("set", "cas", "lock")))
         return same
 
     def clear(self):
@@ -214,4 +215,4 @@ class Pair:
             for session in connection.request("GET", "/v1/session/list").json():
                 connection.request("PUT", f"/v1/session/destroy/{session['ID']}")
         self.last_write = Request("DELETE", "/v1/kv/?recurse")
-        self.entries, self.our_entries, self.sessions, self.deleted_trees = {}, {}, [], []
+        self.entries, self.our_entries, self.sessions = {}, {}, []

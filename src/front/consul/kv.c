@@ -22,9 +22,14 @@ static bool admits(struct query *query)
            query_deny(query);
 }
 
+/* An emptied prefix is like one that never had keys, so it wakes for the nearest keys. In Consul
+ * that holds at once if a shorter prefix was deleted, and otherwise when the tombstones expire.
+ * Synod's tombstones record neither the deleted prefix nor a time. */
 static uint64_t index_of(const struct query *query)
 {
     const struct machine *machine = query_machine(query);
+    if (query->wait.prefix && !consul_entries(machine, query->name).more)
+        return consul_indexes(machine)->keys;
     return query->wait.prefix ? directory_prefix_index(query->api->directory, machine, query->name)
                               : consul_key_index(machine, query->name);
 }
