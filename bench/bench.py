@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """Compares Synod with etcd, ZooKeeper, Redis, Consul and a bare HTTP/2 server on this machine.
 
-  script/bench                          every suite except large-store, large-catch-up, archive and consul-growth
+  script/bench                          every suite except large-store, large-catch-up, archive, consul-growth and kubernetes
   script/bench load watch               only these
   script/bench --quick                  one short round each, to check the setup
   script/bench puts --etcd current      the three put loads, compared with a current etcd
@@ -24,7 +24,9 @@ import cluster
 import consul_growth_suite
 import consul_suite
 import foreign
+import kubernetes_suite
 import large_suite
+import lists_suite
 import overload_suite
 import proxy_suite
 import services
@@ -33,6 +35,7 @@ from table import write_into
 
 SUITES = {suite.__name__: suite for suite in suites.SUITES + services.SUITES + consul_suite.SUITES + proxy_suite.SUITES}
 SUITES.update(large_suite.SUITES, overload=overload_suite.overload, archive=archive_suite.archive)
+SUITES.update(lists=lists_suite.lists, kubernetes=kubernetes_suite.kubernetes)
 SUITES["consul-growth"] = consul_growth_suite.consul_growth_suite
 
 
@@ -44,13 +47,15 @@ def parse():
     parser.add_argument("--seconds", type=int, default=4, help="duration of each measurement (4)")
     parser.add_argument("--keys", type=int, default=1000000, help="keys in the memory and stall suites (1000000)")
     parser.add_argument("--megabytes", type=int, metavar="MB",
-                        help="data in large-store (30000), large-catch-up (3221), large-puts (1000), large-gets (200) and "
+                        help="data in large-store (30000), large-catch-up (3221), large-puts (1000), large-gets, lists and "
+                             "kubernetes (200), and "
                              "archive (1000)")
     parser.add_argument("--peers", default="etcd,zookeeper", help="systems to compare with: etcd,zookeeper, or none")
     parser.add_argument("--etcd", default="etcd", metavar="FILE",
                         help=f"the etcd server to compare with (etcd in PATH); current: build {foreign.ETCD} with Go")
     parser.add_argument("--quick", action="store_true", help="one round of 1 s with 50,000 keys or 100 MB")
     parser.add_argument("--binary", help="path of synod (build/release/synod)")
+    parser.add_argument("--baseline", metavar="FILE", type=os.path.abspath, help="another build of synod, for the lists suite")
     parser.add_argument("--engine", help="synod's consensus engine")
     parser.add_argument("--set", action="append", default=[], metavar="FLAG=VALUE",
                         help="a flag of synod serve, for every member; may be repeated")
@@ -76,7 +81,7 @@ def parse():
         options.rounds, options.seconds, options.keys = 1, 1, 50000
         options.megabytes = options.megabytes or 100
     options.peers = [name for name in options.peers.split(",") if name not in ("", "none")]
-    options.suites = options.suites or [name for name in SUITES if name not in (*large_suite.ONLY_BY_NAME, "archive", "consul-growth")]
+    options.suites = options.suites or [name for name in SUITES if name not in (*large_suite.ONLY_BY_NAME, "archive", "consul-growth", "kubernetes")]
     options.system, options.seed, options.keep = "synod", 1, False
     return options
 

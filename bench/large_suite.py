@@ -422,11 +422,11 @@ def large_gets(run: cluster.Run, options: argparse.Namespace) -> list[Table]:
 class Secured(systems.EtcdLike):
     """Mutual TLS between members and for the load. The harness keeps its plaintext port for health checks."""
 
-    def __init__(self, run: cluster.Run, name: str, authority: Authority, extra: list[str]) -> None:
+    def __init__(self, run: cluster.Run, name: str, authority: Authority, extra: list[str], binary: str | None = None) -> None:
         self.urls = [f"https://127.0.0.1:{port}" for port in run.take_ports(3)]
         super().__init__(run, name, extra=[*extra, *peer_flags(authority, "member"), "--client-cert-auth",
                                            "--trusted-ca-file", authority.path, "--cert-file", authority.file("member"),
-                                           "--key-file", authority.file("member", "key")])
+                                           "--key-file", authority.file("member", "key")], binary=binary)
 
     def launch(self) -> None:
         for member in self.members:

@@ -52,10 +52,10 @@ class System:
 class EtcdLike(System):
     """Synod, or etcd: they take the same flags."""
 
-    def __init__(self, run, name, size=3, extra=(), wrapper=()):
+    def __init__(self, run, name, size=3, extra=(), wrapper=(), binary=None):
         self.run = run
         self.name = name
-        server = [shutil.which(run.arguments.etcd)] if name == "etcd" else [*wrapper, *run.server]
+        server = [shutil.which(run.arguments.etcd)] if name == "etcd" else [*wrapper, binary or run.server[0], *run.server[1:]]
         run.systems_started += 1
         self.cluster = run.cluster(size=size, extra=extra, server=server,
                                    name=f"{name}-{run.systems_started}")

@@ -134,7 +134,7 @@ class Kubernetes:
             return None
 
     def insist(self, method, path, body=None):
-        return cluster.wait_until(f"{method} {path}", lambda: self.attempt(method, path, body), 300, 1)
+        return cluster.wait_until(f"{method} {path}", lambda: self.attempt(method, path, body), 300, 0.2)
 
     def objects(self, path):
         return {item["metadata"]["name"]: item for item in json.loads(self.insist("GET", path))["items"]}

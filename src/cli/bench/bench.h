@@ -67,9 +67,10 @@ struct bench_config {
     bool serializable;
     bool fill;
     uint64_t reads_percent; /* of a mixed load */
-    uint64_t span;          /* keys in a range */
-    size_t watchers;        /* 0 in other loads */
-    size_t watch_streams;   /* on each connection */
+    bool range_stream;
+    uint64_t span;        /* keys in a range */
+    size_t watchers;      /* 0 in other loads */
+    size_t watch_streams; /* on each connection */
     int64_t ttl;
     bool quiet;
 };

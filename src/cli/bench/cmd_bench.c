@@ -54,6 +54,7 @@ static const struct option read_flags[] = {
     {"fill", OPTION_BOOL, .help = "write every key once before measuring"},
     {"span", OPTION_NUMBER, .preset = "100", .minimum = 1, .maximum = MILLION,
      .help = "range: keys per response"},
+    {"range-stream", OPTION_BOOL, .help = "range: use RangeStream, which needs Synod or etcd 3.7"},
     {"reads", OPTION_NUMBER, .preset = "90", .maximum = 100, .hint = "PERCENT",
      .help = "mixed: percentage of requests that are reads"},
     {.name = NULL},
@@ -163,6 +164,7 @@ static enum exit_code read_config(const struct options *options, struct bench_co
     config->sequential = options_bool(options, "sequential");
     config->fill = options_bool(options, "fill");
     config->reads_percent = (uint64_t)options_number(options, "reads");
+    config->range_stream = options_bool(options, "range-stream");
     config->span = (uint64_t)options_number(options, "span");
     config->watchers =
         config->kind == BENCH_WATCH ? (size_t)options_number(options, "watchers") : 0;

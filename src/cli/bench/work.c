@@ -92,8 +92,16 @@ static bool start_put(struct bench *bench, struct bench_worker *worker)
     return start(worker, SERIES_WRITE, &rpc_put, &request.base);
 }
 
+/* Assembling a large response would cost the generator as much as it costs the server to send. */
+static void discard(struct grpc_call *call, struct bytes bytes)
+{
+    (void)call;
+    (void)bytes;
+}
+
 static bool start_read(struct bench *bench, struct bench_worker *worker)
 {
+    static const struct rpc_method streamed = {.path = "/etcdserverpb.KV/RangeStream"};
     Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
     uint8_t key[BENCH_KEY_MAX];
     uint8_t end[BENCH_KEY_MAX];
@@ -104,7 +112,9 @@ static bool start_read(struct bench *bench, struct bench_worker *worker)
         request.range_end = key_of(bench, index + bench->config.span, end);
         request.limit = (int64_t)bench->config.span;
     }
-    return start(worker, SERIES_READ, &rpc_range, &request.base);
+    worker->call.on_bytes = discard;
+    return start(worker, SERIES_READ, bench->config.range_stream ? &streamed : &rpc_range,
+                 &request.base);
 }
 
 /* --- Leases ----------------------------------------------------------------------------------- */
