@@ -76,6 +76,8 @@ def other_files(run, check, admin, path):
 
 
 def permissions(check, admin):
+    admin("put", "private", "x")
+    check.equal("without authentication, Consul's port does not expose etcd keys", admin.member.http.get("snapshot").status, 403)
     admin.add_user("root")
     admin.add_user("reader", ("readwrite", ""))
     secrets = [None, "wrong", *(admin.add_token(user)["secret"] for user in ("reader", "root"))]

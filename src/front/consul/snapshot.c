@@ -6,6 +6,8 @@
 #include "front/consul/snapshot.h"
 
 #include "front/etcd/download.h"
+#include "service/stream/command.h"
+#include "service/znode/command.h"
 
 #include <openssl/evp.h>
 #include <openssl/sha.h>
@@ -162,6 +164,14 @@ static void send_blob(struct call *call, struct bytes blob, uint64_t left)
         send_end(s);
 }
 
+/* The other protocols' ports may be protected by a firewall or by ZooKeeper's ACLs. */
+static bool has_other_data(struct machine *machine)
+{
+    return store_revision(machine_store(machine)) > 1 ||
+           keyspace_rows(machine_keyspace(machine, KEYSPACE_STREAMS)) > 0 ||
+           keyspace_rows(machine_keyspace(machine, KEYSPACE_ZNODES)) > 0;
+}
+
 /* A backup has the data of all protocols, and password hashes. Without authentication, client
  * certificates may be all that protects those. */
 static bool may_download(struct query *query)
@@ -173,6 +183,11 @@ static bool may_download(struct query *query)
                query_fail(query, ERROR_403,
                           "Permission denied: a snapshot needs the token of a user with the role "
                           "root (see `synod user token add`)");
+    if (has_other_data(query_machine(query)))
+        return query_fail(query, ERROR_403,
+                          "Permission denied: a snapshot would expose the data of etcd, ZooKeeper "
+                          "or Redis clients on this port. Use `synod snapshot save`, or enable "
+                          "authentication and send a root token.");
     return call->front->config.tls == NULL || call->stream.session->secure ||
            query_fail(
                query, ERROR_403,
