@@ -91,10 +91,12 @@ def measure(system: systems.EtcdLike, keys: int, client: list[str]) -> dict[str,
 
     spent = generators.Spent(system)
     report = generators.synod_bench(run, system, ("watch", 10, 4), seconds, *PODS, "--keys", str(WATCHED_KEYS), "--watchers",
-                                    str(WATCHED_KEYS * WATCHERS_PER_KEY), "--total", str(keys // 2), "--warmup", "0s", *client, whole=True)
+                                    str(WATCHED_KEYS * WATCHERS_PER_KEY), "--total", str(keys // 2), "--warmup", "0s",
+                                    "--rate", "1000000", *client, whole=True)
     if report["events"] != report["events_expected"]:
         raise cluster.Failure(f"{system.name} delivered {report['events']} of {report['events_expected']} events")
-    found["watch events"] = generators.figures(report["operations"]["event"], spent, 1)
+    found["watch events"] = {name: figure for name, figure in generators.figures(report["operations"]["event"], spent, 1).items()
+                             if not name.endswith("_ms")}  # latencies would count from a schedule that no system can keep
     return found
 
 

@@ -1,7 +1,7 @@
 /* The store's data types: key-value pairs, key ranges, queries and watch events. They are plain
  * structs that borrow their bytes from the store until the next command is applied or the loop
  * iteration ends. A value that had to be decompressed is in the reader's arena. A reader that asks
- * only for sizes gets values whose `data` is NULL. */
+ * only for sizes gets values whose `data` is NULL, and may read them with store_copy_value. */
 #ifndef SYNOD_STORE_KV_H
 #define SYNOD_STORE_KV_H
 
@@ -15,7 +15,8 @@ struct kv {
     int64_t create_revision;
     int64_t mod_revision;
     int64_t version;
-    int64_t lease; /* 0: none */
+    int64_t lease;                /* 0: none */
+    const struct version *source; /* for store_copy_value; NULL if it is not from the store */
 };
 
 enum value_form {
@@ -103,6 +104,7 @@ enum event_kind {
 struct event {
     enum event_kind kind;
     bool has_previous; /* asked for, and there was one that is not compacted */
+    uint32_t sub;      /* order within the revision */
     struct kv kv;
     struct kv previous;
 };

@@ -31,6 +31,10 @@ bool range_walk_possible(const struct range_query *query);
  * it lasts. KEY_EMPTY, INVALID_SORT, COMPACTED, FUTURE_REVISION or NONE. */
 enum refusal range_walk_begin(const struct store *store, const struct range_query *query,
                               struct range_walk *ret_walk);
+/* Optional, directly after range_walk_begin. A walk at a past revision visits its whole range to
+ * count it, whatever its limit. This derives the count from the changes since then, if there are at
+ * most `changes_max`. */
+void range_walk_count(const struct store *store, struct range_walk *walk, uint32_t changes_max);
 /* Returns the next pairs in the arena. Visits at most `keys_max` keys, and returns about
  * `bytes_max` bytes of keys and values. Afterwards walk->from is borrowed from the store, so the
  * caller must copy it before yielding. COMPACTED or NONE. */

@@ -49,6 +49,12 @@ uint64_t store_count(const struct store *store, const struct key_range *range);
 /* The current version of one key; false if it does not exist. Without an arena, the value has only
  * its size. */
 bool store_get(const struct store *store, struct bytes key, struct arena *arena, struct kv *ret_kv);
+/* The logical value: borrowed from the version, or in the arena. Without an arena, only its size.
+ */
+struct bytes store_value(const struct store *store, const struct version *v, struct arena *arena);
+/* Writes the value of a pair that was read with only its size, and is still borrowed. This saves a
+ * copy of a compressed value. */
+void store_copy_value(const struct store *store, const struct kv *kv, uint8_t *out);
 /* The size that the quota counts: the bytes of keys, versions, leases and the index, plus a
  * reserved tombstone for every live key. So deletions always fit, and compaction frees more than
  * they used. */

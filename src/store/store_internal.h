@@ -89,9 +89,6 @@ void store_delete_key(struct store *store, struct key *key, bool keep_lease);
 uint64_t version_cost(const struct version *version);
 uint64_t key_cost(const struct key *key);
 
-/* The logical value: borrowed from the version, or in the arena. Without an arena, only its size.
- */
-struct bytes store_value(const struct store *store, const struct version *v, struct arena *arena);
 /* Whether a compressed value matches its checksum. Unless it is sealed, this decompresses and seals
  * it and its bases, and adds their sizes to `*decompressed`. */
 bool value_verify(const struct store *store, const struct version *v,

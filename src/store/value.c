@@ -120,6 +120,16 @@ void value_report_old_damage(const struct store *store, const struct version *v)
         host->on_old_damage(host->owner, key_bytes(v->key), v->mod);
 }
 
+static void read_compressed(const struct store *store, const struct version *v, uint8_t *out)
+{
+    if (decompress_version(store, v, out, false) && matches(v, out))
+        return;
+    if (value_loaded_damaged(store, v))
+        value_report_old_damage(store, v);
+    store_report_damage(store, v->mod);
+    memset(out, 0, version_value_size(v));
+}
+
 struct bytes store_value(const struct store *store, const struct version *v, struct arena *arena)
 {
     size_t size = version_value_size(v);
@@ -128,14 +138,16 @@ struct bytes store_value(const struct store *store, const struct version *v, str
     if (v->form == VALUE_PLAIN)
         return version_stored(v);
     uint8_t *out = arena_alloc(arena, size);
-    struct bytes value = bytes_of(out, size);
-    if (decompress_version(store, v, out, false) && matches(v, out))
-        return value;
-    if (value_loaded_damaged(store, v))
-        value_report_old_damage(store, v);
-    store_report_damage(store, v->mod);
-    memset(out, 0, size);
-    return value;
+    read_compressed(store, v, out);
+    return bytes_of(out, size);
+}
+
+void store_copy_value(const struct store *store, const struct kv *kv, uint8_t *out)
+{
+    if (kv->source->form == VALUE_PLAIN)
+        (void)bytes_copy(out, version_stored(kv->source));
+    else
+        read_compressed(store, kv->source, out);
 }
 
 struct kv store_kv(const struct store *store, const struct version *v, struct arena *arena)

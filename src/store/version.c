@@ -156,7 +156,8 @@ bool version_is_as_loaded(const struct version *version)
 
 struct kv version_kv(const struct version *version)
 {
-    struct kv kv = {.key = key_bytes(version->key), .mod_revision = version->mod};
+    struct kv kv = {
+        .key = key_bytes(version->key), .mod_revision = version->mod, .source = version};
     if (version_tombstone(version))
         return kv;
     bool rewrite = version->flags & VERSION_REWRITE;

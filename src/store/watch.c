@@ -121,7 +121,6 @@ struct watch_pull {
     const struct store *store;
     const struct watcher *watcher;
     struct arena *arena;
-    bool sizes_only;
     struct event *events;
     uint32_t count;
     uint64_t bytes;
@@ -135,10 +134,11 @@ static void pull_add(struct watch_pull *pull, const struct version *v)
 {
     pull->events = arena_more(pull->arena, pull->events, pull->count, sizeof *pull->events);
     struct event *event = &pull->events[pull->count++];
-    struct arena *values = pull->sizes_only || pull->watcher->sizes_only ? NULL : pull->arena;
+    struct arena *values = pull->watcher->sizes_only ? NULL : pull->arena;
     const struct version *before = v->prev;
     *event = (struct event){.kind = version_tombstone(v) ? EVENT_DELETE : EVENT_PUT,
                             .has_previous = pull->watcher->previous && version_lives(before),
+                            .sub = v->sub,
                             .kv = store_kv(pull->store, v, values)};
     if (event->has_previous)
         event->previous = store_kv(pull->store, before, values);
@@ -270,8 +270,7 @@ enum watch_state watch_part(const struct store *store, const struct watcher *wat
     *ret_batch = (struct watch_batch){.revision = position->revision};
     if (watch_overtaken(store, watcher))
         return WATCH_COMPACTED;
-    struct watch_pull pull = {
-        .store = store, .watcher = watcher, .arena = arena, .sizes_only = position->sizes_only};
+    struct watch_pull pull = {.store = store, .watcher = watcher, .arena = arena};
     struct history_position at = history_seek(&store->history, position->revision, position->sub);
     pull_revision(&pull, &store->history, &at, position, bytes_max);
     ret_batch->events = pull.events;

@@ -19,7 +19,7 @@ struct watch_spec {
     bool no_put;
     bool no_delete;
     bool previous;     /* fill event.previous */
-    bool sizes_only;   /* of values, for an owner that does not read them */
+    bool sizes_only;   /* of values, for an owner that reads them later or never */
     const void *owner; /* `owner_size` bytes (at most WATCH_OWNER_MAX), which are copied */
     size_t owner_size;
     /* Called from store_commit or watch_open when an idle watcher becomes ready; `owner` is the
@@ -65,8 +65,7 @@ enum watch_state watch_next(const struct store *store, struct watcher *watcher, 
 struct watch_position {
     int64_t revision;
     uint32_t sub;
-    bool done;       /* the end of the revision was reached */
-    bool sizes_only; /* of values, for measuring a response */
+    bool done; /* the end of the revision was reached */
 };
 
 /* The next events of a large revision: about `bytes_max` of keys and values, from a few thousand

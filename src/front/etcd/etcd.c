@@ -73,13 +73,13 @@ struct etcd *etcd_open(struct front *front)
     struct etcd *etcd = mem_zero(front->mem, sizeof *etcd);
     etcd->front = front;
     etcdserverpb__response_header__init(&etcd->header);
-    watch_events_init(&etcd->watch_events, front->mem);
+    watch_cache_init(&etcd->watch_cache, front->mem);
     return etcd;
 }
 
 void etcd_free(struct front *front)
 {
     struct etcd *etcd = etcd_of(front);
-    watch_events_release(&etcd->watch_events);
+    watch_cache_release(&etcd->watch_cache);
     mem_free(front->mem, etcd, sizeof *etcd);
 }

@@ -16,6 +16,13 @@
 #include <synod_barrier.pb-c.h>
 #include <synod_lock.pb-c.h>
 
+/* --- pair.c ------------------------------------------------------------------------------------*/
+
+/* The size of a pair as a field of a message, with a number below 16. */
+size_t pair_size(const struct kv *kv);
+/* Writes that field, and returns its end. The pair must still be borrowed from the store. */
+uint8_t *pair_write(const struct store *store, const struct kv *kv, unsigned field, uint8_t *at);
+
 /* --- watch_events.c ----------------------------------------------------------------------------*/
 
 struct watch_events {
@@ -24,11 +31,17 @@ struct watch_events {
     struct buffer encoded; /* repeated `events` fields of a WatchResponse */
 };
 
-void watch_events_init(struct watch_events *events, struct mem *mem);
-void watch_events_release(struct watch_events *events);
-/* Encodes the batch, unless it is the one already held. Returns false if it is too large for a
- * message. */
-bool watch_events_hold(struct watch_events *events, const struct watch_batch *batch);
+struct watch_cache {
+    struct watch_events batches[64]; /* by the revision of their first event */
+    size_t size;                     /* of their buffers */
+};
+
+void watch_cache_init(struct watch_cache *cache, struct mem *mem);
+void watch_cache_release(struct watch_cache *cache);
+/* Encodes the batch, unless the cache has it. The result is valid until the next call. NULL: it is
+ * too large for a message. */
+const struct watch_events *watch_cache_get(struct watch_cache *cache, const struct store *store,
+                                           const struct watch_batch *batch);
 /* The size that the batch would have when encoded. */
 uint64_t watch_events_size(const struct watch_batch *batch);
 /* The encoding of the events from `from` up to, but excluding, `to`. */
@@ -49,7 +62,7 @@ enum read_kind {
 struct etcd {
     struct front *front;
     Etcdserverpb__ResponseHeader header; /* of the message that is being sent */
-    struct watch_events watch_events;
+    struct watch_cache watch_cache;
     uint32_t snapshots;      /* being sent */
     uint32_t space_walks;    /* running now (front/synod/space.c) */
     uint64_t watches;        /* open now */

@@ -15,7 +15,8 @@
 #define AT_ONCE ((uint64_t)FRONT_OUTPUT_HIGH)
 #define SLICE_KEYS 1024U /* looked at in one slice */
 #define SLICES_PER_WAKE 4U
-#define KVS_TAG ((2U << 3) | 2U)      /* RangeResponse.kvs, length-delimited */
+#define COUNTED_CHANGES_MAX 8192U
+#define KVS_FIELD 2U                  /* RangeResponse.kvs */
 #define RESPONSE_TAG ((1U << 3) | 2U) /* RangeStreamResponse.range_response */
 
 enum range_phase {
@@ -68,7 +69,7 @@ static enum refusal slice_take(struct front *front, struct range *range, uint64_
     enum refusal refusal;
     arena_reset(&front->slice);
     struct range_query *query = range->order == NULL ? &range->walk.query : &range->order->query;
-    query->sizes_only = range->phase == RANGE_MEASURING;
+    query->sizes_only = true;
     if (range->order == NULL) {
         refusal = range_walk_next(store, &range->walk, &front->slice, SLICE_KEYS, bytes_max,
                                   &ret_slice->kvs, &ret_slice->count);
@@ -78,12 +79,8 @@ static enum refusal slice_take(struct front *front, struct range *range, uint64_
         range->walk.done = range->at == range->order->count;
     }
     ret_slice->size = 0;
-    for (uint32_t i = 0; refusal == REFUSAL_NONE && i < ret_slice->count; i++) {
-        Mvccpb__KeyValue message;
-        message_kv(&message, &ret_slice->kvs[i]);
-        size_t packed = protobuf_c_message_get_packed_size(&message.base);
-        ret_slice->size += 1 + varint_size(packed) + packed;
-    }
+    for (uint32_t i = 0; refusal == REFUSAL_NONE && i < ret_slice->count; i++)
+        ret_slice->size += pair_size(&ret_slice->kvs[i]);
     return refusal;
 }
 
@@ -93,13 +90,8 @@ static void slice_write(struct call *call, const struct slice *slice)
     uint8_t *at = slice->size == 0 ? NULL : call_extend(call, slice->size);
     if (at == NULL)
         return;
-    for (uint32_t i = 0; i < slice->count; i++) {
-        Mvccpb__KeyValue message;
-        message_kv(&message, &slice->kvs[i]);
-        *at++ = KVS_TAG;
-        at += store_varint(at, protobuf_c_message_get_packed_size(&message.base));
-        at += protobuf_c_message_pack(&message.base, at);
-    }
+    for (uint32_t i = 0; i < slice->count; i++)
+        at = pair_write(front_store(call->front), &slice->kvs[i], KVS_FIELD, at);
     call_push(call);
 }
 
@@ -203,8 +195,8 @@ static void range_step(struct call *call, struct range *range)
         range_sort_slice(call, range);
         return;
     }
-    if (!call_passes(call,
-                     slice_take(call->front, range, measuring ? UINT64_MAX : OUTPUT_PIECE, &slice)))
+    if (!call_passes(call, slice_take(call->front, range,
+                                      measuring ? UINT64_MAX : call_piece_size(call), &slice)))
         return;
     /* The walk's position is borrowed from the store only until the loop iteration ends. */
     buffer_clear(&range->from);
@@ -226,7 +218,8 @@ static void call_range_woken(struct call *call)
     if (range->phase == RANGE_WAITING)
         return;
     for (unsigned i = 0; i < SLICES_PER_WAKE; i++) {
-        if (call->finished || !call_await_space(call))
+        /* Appending to a piece would copy it. */
+        if (call->finished || !call_await_space(call) || call_output_waiting(call) >= OUTPUT_PIECE)
             return; /* continues when the output has drained */
         range_step(call, range);
     }
@@ -252,6 +245,8 @@ static void range_walk(struct call *call, struct range *range)
     enum refusal refusal;
     if (range_walk_possible(&range->query)) {
         refusal = range_walk_begin(store, &range->query, &range->walk);
+        if (refusal == REFUSAL_NONE)
+            range_walk_count(store, &range->walk, COUNTED_CHANGES_MAX);
         range->phase = phase_of_pairs(call);
     } else {
         range->order = mem_zero(front->mem, sizeof *range->order);
@@ -286,11 +281,28 @@ bool read_stands(struct call *call, bool serializable)
     return true;
 }
 
+/* The values of several keys are read last, so a range that proves too large has wasted little. */
+static enum refusal read_at_once(struct front *front, const struct range_query *query,
+                                 struct range_result *ret_result)
+{
+    const struct store *store = front_store(front);
+    struct range_query sizes = *query;
+    uint64_t budget = AT_ONCE;
+    sizes.sizes_only = !key_range_single(&query->range) && query->target == SORT_KEY;
+    enum refusal refusal = store_range_within(store, &sizes, &front->arena, &budget, ret_result);
+    for (uint32_t i = 0; sizes.sizes_only && refusal == REFUSAL_NONE && i < ret_result->kvs_count;
+         i++) {
+        struct kv *kv = &ret_result->kvs[i];
+        if (kv->value.size > 0)
+            kv->value = store_value(store, kv->source, &front->arena);
+    }
+    return refusal;
+}
+
 static void range_answer(struct call *call, const struct range_query *query)
 {
     struct front *front = call->front;
     struct result result = {.kind = COMMAND_RANGE};
-    uint64_t budget = AT_ONCE;
     enum refusal refusal = access_range(call, &query->range);
     if (refusal == REFUSAL_NONE)
         refusal = call_fence_range(call, &query->range);
@@ -299,8 +311,7 @@ static void range_answer(struct call *call, const struct range_query *query)
     if (refusal == REFUSAL_NONE && (call_method(call)->stream || !call_can_write(call)))
         refusal = REFUSAL_READS_TOO_MUCH;
     if (refusal == REFUSAL_NONE)
-        refusal =
-            store_range_within(front_store(front), query, &front->arena, &budget, &result.range);
+        refusal = read_at_once(front, query, &result.range);
     if (!read_stands(call, query->serializable))
         return;
     if (refusal == REFUSAL_READS_TOO_MUCH)

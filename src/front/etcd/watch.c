@@ -111,14 +111,16 @@ static void send_encoded(struct watch *watch, int64_t revision, struct bytes eve
 static const struct watch_events *encode_events(struct call *call, const struct watch_batch *batch)
 {
     struct etcd *etcd = etcd_of(call->front);
-    if (!watch_events_hold(&etcd->watch_events, batch)) {
+    const struct watch_events *events =
+        watch_cache_get(&etcd->watch_cache, front_store(call->front), batch);
+    if (events == NULL) {
         call_refuse(call, REFUSAL_READS_TOO_MUCH);
         return NULL;
     }
     etcd->events += batch->count;
     if (batch->count > 0)
         meter_key(call, &call->meter, LOAD_ETCD, batch->events[0].kv.key);
-    return &etcd->watch_events;
+    return events;
 }
 
 static void send_events(struct watch *watch, const struct watch_batch *batch)
@@ -179,7 +181,6 @@ static void large_step(struct call *call, struct watch_large *large)
     struct watch_batch batch;
     uint64_t bytes_max = large->measured ? OUTPUT_PIECE : UINT64_MAX;
     arena_reset(&front->slice);
-    large->position.sizes_only = !large->measured;
     if (watch_part(front_store(front), watcher_of(large->watch), &large->position, &front->slice,
                    bytes_max, &batch) == WATCH_COMPACTED) {
         call_fail(call, failure_not_taken); /* in the middle of a message; the client retries */
@@ -402,6 +403,7 @@ static struct watch_spec watch_spec_of(const Etcdserverpb__WatchCreateRequest *r
         .range = {message_bytes(request->key), message_bytes(request->range_end)},
         .start_revision = request->start_revision,
         .previous = request->prev_kv,
+        .sizes_only = true, /* the values are read when they are encoded */
         .on_ready = on_ready,
     };
     if (spec.range.key.size == 0)

@@ -1,37 +1,47 @@
 /* Encodes watch events once for all watches that read the same batch.
  *
- * Watches of one key or range pull the same batches one after another. So the last batch is cached
- * in encoded form until a watch pulls different events.
+ * Watches of one key or range pull the same batches at about the same time, without their values.
+ * So recent batches are cached in encoded form, and each value is decompressed once.
  *
- * Invariant: the cache is used only for identical events. An event is identified by the address of
- * its key and its revision. No revision changes a key twice, and a key that reuses a freed key's
- * address has only later revisions. */
+ * Invariant: the cache is used only for identical events. An event is identified by its position in
+ * the history, which is the same on all members, and so also after a snapshot is installed. */
 #include "front/etcd/handler.h"
 
 #define EVENTS_TAG ((11U << 3) | 2U) /* WatchResponse.events, length-delimited */
-/* Larger buffers are not reused, because few watches read a batch of that size. */
-#define MARKS_KEPT ((size_t)32 * 1024)
-#define ENCODED_KEPT ((size_t)1024 * 1024)
+#define EVENT_KV 2U
+#define EVENT_PREV_KV 3U
+#define DELETE_TYPE "\x08\x01" /* Event.type = DELETE */
+/* A cache that has grown beyond this is emptied before it takes another batch. */
+#define CACHE_BYTES_MAX ((size_t)2 * 1024 * 1024)
 
 struct event_mark {
-    const uint8_t *key;
     int64_t revision;
+    uint32_t sub;
     uint32_t end; /* the offset at which its encoding ends */
-    bool deleted;
     bool previous;
 };
 
-void watch_events_init(struct watch_events *events, struct mem *mem)
+void watch_cache_init(struct watch_cache *cache, struct mem *mem)
 {
-    *events = (struct watch_events){.count = 0};
-    buffer_init(&events->marks, mem, SIZE_MAX / 2);
-    buffer_init(&events->encoded, mem, INT32_MAX);
+    *cache = (struct watch_cache){.size = 0};
+    for (size_t i = 0; i < COUNT_OF(cache->batches); i++) {
+        buffer_init(&cache->batches[i].marks, mem, SIZE_MAX / 2);
+        buffer_init(&cache->batches[i].encoded, mem, INT32_MAX);
+    }
 }
 
-void watch_events_release(struct watch_events *events)
+static void evict(struct watch_cache *cache, struct watch_events *events)
 {
+    cache->size -= events->marks.capacity + events->encoded.capacity;
+    events->count = 0;
     buffer_release(&events->marks);
     buffer_release(&events->encoded);
+}
+
+void watch_cache_release(struct watch_cache *cache)
+{
+    for (size_t i = 0; i < COUNT_OF(cache->batches); i++)
+        evict(cache, &cache->batches[i]);
 }
 
 static const struct event_mark *marks_of(const struct watch_events *events)
@@ -39,87 +49,68 @@ static const struct event_mark *marks_of(const struct watch_events *events)
     return (const void *)events->marks.data;
 }
 
-static struct event_mark mark_of(const struct event *event)
-{
-    return (struct event_mark){.key = event->kv.key.data,
-                               .revision = event->kv.mod_revision,
-                               .deleted = event->kind == EVENT_DELETE,
-                               .previous = event->has_previous};
-}
-
 static bool held(const struct watch_events *events, const struct watch_batch *batch)
 {
     if (events->count != batch->count)
         return false;
     for (uint32_t i = 0; i < batch->count; i++) {
-        struct event_mark mark = mark_of(&batch->events[i]);
-        const struct event_mark *ours = &marks_of(events)[i];
-        if (mark.key != ours->key || mark.revision != ours->revision ||
-            mark.deleted != ours->deleted || mark.previous != ours->previous)
+        const struct event *event = &batch->events[i];
+        const struct event_mark *mark = &marks_of(events)[i];
+        if (mark->revision != event->kv.mod_revision || mark->sub != event->sub ||
+            mark->previous != event->has_previous)
             return false;
     }
     return true;
 }
 
-struct event_message {
-    Mvccpb__Event event;
-    Mvccpb__KeyValue kv;
-    Mvccpb__KeyValue previous;
-};
-
-/* Fills in the message; returns its size. */
-static size_t message_of(struct event_message *message, const struct event *event)
+static size_t event_size(const struct event *event)
 {
-    mvccpb__event__init(&message->event);
-    if (event->kind == EVENT_DELETE)
-        message->event.type = MVCCPB__EVENT__EVENT_TYPE__DELETE;
-    message_kv(&message->kv, &event->kv);
-    message->event.kv = &message->kv;
-    if (event->has_previous) {
-        message_kv(&message->previous, &event->previous);
-        message->event.prev_kv = &message->previous;
-    }
-    return protobuf_c_message_get_packed_size(&message->event.base);
+    return (event->kind == EVENT_DELETE ? strlen(DELETE_TYPE) : 0) + pair_size(&event->kv) +
+           (event->has_previous ? pair_size(&event->previous) : 0);
 }
 
-static void encode(struct buffer *into, const struct event *event)
+static uint8_t *event_write(const struct store *store, const struct event *event, uint8_t *at)
 {
-    struct event_message message;
-    size_t size = message_of(&message, event);
-    buffer_varint(into, EVENTS_TAG);
-    buffer_varint(into, size);
-    uint8_t *at = buffer_extend(into, size);
-    if (at != NULL)
-        (void)protobuf_c_message_pack(&message.event.base, at);
+    *at++ = EVENTS_TAG;
+    at += store_varint(at, event_size(event));
+    if (event->kind == EVENT_DELETE)
+        at += bytes_copy(at, bytes_text(DELETE_TYPE)).size;
+    at = pair_write(store, &event->kv, EVENT_KV, at);
+    return event->has_previous ? pair_write(store, &event->previous, EVENT_PREV_KV, at) : at;
 }
 
 uint64_t watch_events_size(const struct watch_batch *batch)
 {
     uint64_t sum = 0;
     for (uint32_t i = 0; i < batch->count; i++) {
-        struct event_message message;
-        size_t size = message_of(&message, &batch->events[i]);
-        sum += varint_size(EVENTS_TAG) + varint_size(size) + size;
+        size_t size = event_size(&batch->events[i]);
+        sum += 1 + varint_size(size) + size;
     }
     return sum;
 }
 
-bool watch_events_hold(struct watch_events *events, const struct watch_batch *batch)
+const struct watch_events *watch_cache_get(struct watch_cache *cache, const struct store *store,
+                                           const struct watch_batch *batch)
 {
-    if (held(events, batch))
-        return true;
-    if (events->marks.capacity > MARKS_KEPT || events->encoded.capacity > ENCODED_KEPT)
-        watch_events_release(events);
-    buffer_clear(&events->marks);
-    buffer_clear(&events->encoded);
-    for (uint32_t i = 0; i < batch->count; i++) {
-        struct event_mark mark = mark_of(&batch->events[i]);
-        encode(&events->encoded, &batch->events[i]);
-        mark.end = (uint32_t)events->encoded.size;
+    uint64_t first = batch->count > 0 ? (uint64_t)batch->events[0].kv.mod_revision : 0;
+    struct watch_events *events = &cache->batches[first % COUNT_OF(cache->batches)];
+    if (held(events, batch) && events->encoded.data != NULL)
+        return events;
+    evict(cache, events);
+    if (cache->size > CACHE_BYTES_MAX)
+        watch_cache_release(cache);
+    uint8_t *at = buffer_extend(&events->encoded, watch_events_size(batch));
+    if (at == NULL)
+        return NULL;
+    for (const struct event *event = batch->events; events->count < batch->count;
+         events->count++, event++) {
+        at = event_write(store, event, at);
+        const struct event_mark mark = {event->kv.mod_revision, event->sub,
+                                        (uint32_t)(at - events->encoded.data), event->has_previous};
         buffer_append(&events->marks, bytes_of(&mark, sizeof mark));
     }
-    events->count = events->encoded.failed ? 0 : batch->count;
-    return !events->encoded.failed;
+    cache->size += events->marks.capacity + events->encoded.capacity;
+    return events;
 }
 
 struct bytes watch_events_encoded(const struct watch_events *events, uint32_t from, uint32_t to)

@@ -204,7 +204,10 @@ size_t call_output_waiting(const struct call *call);
 size_t call_output_unread(const struct call *call);
 /* Is there capacity for another piece? */
 bool call_can_write(const struct call *call);
-/* The same. If there is none, the call is woken when there is. */
+/* The size for a piece that leaves in one write to the socket: at least OUTPUT_PIECE, and more if
+ * the connection has the capacity. */
+size_t call_piece_size(const struct call *call);
+/* Like call_can_write. If there is none, the call is woken when there is. */
 bool call_await_space(struct call *call);
 /* The call holds `more` bytes more and `less` bytes less until its client reads. If both are 0, it
  * records that the client has read something. */

@@ -98,6 +98,14 @@ bool call_can_write(const struct call *call)
            connection_has_space(call);
 }
 
+/* The margin is for the last value, which may exceed the size. */
+size_t call_piece_size(const struct call *call)
+{
+    size_t large = FRONT_OUTPUT_HIGH - OUTPUT_PIECE / 2;
+    return call->stream.session->output_bytes + large <= connection_share(call) ? large
+                                                                                : OUTPUT_PIECE;
+}
+
 bool call_await_space(struct call *call)
 {
     if (call_can_write(call))

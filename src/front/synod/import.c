@@ -107,7 +107,7 @@ static void call_copy(struct call *call, const void *message)
                                  kv->create_revision,
                                  kv->mod_revision,
                                  kv->version,
-                                 kv->lease};
+                                 .lease = kv->lease};
     }
     for (size_t i = 0; i < request->n_leases; i++)
         leases[i] =

@@ -139,7 +139,7 @@ static void lock_keys_are_limited_but_imports_are_not(void **state)
     fake_replica_apply(rig->replica,
                        &(struct command){COMMAND_LEASE_GRANT, .payload = LEASE_PAYLOAD(1, 9)});
     assert_int_equal(rig_call(rig, "/synod.v1.Lock/Acquire", &lock.base)->grpc_status, REFUSED);
-    const struct kv change = {T("a/3"), T("x"), 4, 4, 1, 0};
+    const struct kv change = {T("a/3"), T("x"), 4, 4, 1, .lease = 0};
     const struct command copy = {
         COMMAND_COPY,
         .payload = COPY_PAYLOAD(.after = 3, .upto = 4, .changes = &change, .changes_count = 1)};

@@ -295,7 +295,7 @@ static void a_target_continues_from_the_commit_and_serves_only_its_keys(void **s
     struct feed *feed = *state;
     struct store *store = machine_store(feed->machine);
     struct shard move = move_of("b/");
-    struct kv kv = {bytes_text("b/1"), bytes_text("v"), 5, 9, 3, 0};
+    struct kv kv = {bytes_text("b/1"), bytes_text("v"), 5, 9, 3, .lease = 0};
     move.local_keys = bytes_text("\001b");
     assert_int_equal(step(feed, COMMAND_SHARD_RECEIVE, move), NONE);
     assert_int_equal(

@@ -655,6 +655,7 @@ static void random_walk(struct fixture *f)
     assert_int_equal(range_walk_begin(f->store, &query, &walk), refusal);
     if (refusal != REFUSAL_NONE)
         return;
+    range_walk_count(f->store, &walk, (uint32_t)store_revision(f->store) % 3 * 20);
     struct buffer from;
     buffer_init(&from, &f->mem, 4096);
     uint32_t at = 0;

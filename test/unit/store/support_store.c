@@ -169,7 +169,7 @@ enum refusal model_range(const struct model *model, const struct range_query *qu
             !bound_holds(event->create, query->min_create_revision, query->max_create_revision))
             continue;
         kvs[count++] = (struct kv){model_key(i),    event->value,  event->create,
-                                   event->revision, event->number, event->lease};
+                                   event->revision, event->number, .lease = event->lease};
     }
     bool unfiltered = query->min_mod_revision == 0 && query->max_mod_revision == 0 &&
                       query->min_create_revision == 0 && query->max_create_revision == 0;

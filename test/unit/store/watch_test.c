@@ -112,7 +112,7 @@ static void assert_event(const struct fixture *f, const struct watching *w, size
     const struct model_event *expected = &f->model.events[at];
     assert_int_equal(event->kind, expected->tombstone ? EVENT_DELETE : EVENT_PUT);
     struct kv kv = {model_key(expected->key), expected->value,  expected->create,
-                    expected->revision,       expected->number, expected->lease};
+                    expected->revision,       expected->number, .lease = expected->lease};
     assert_kv_equal(&event->kv, &kv);
     const struct model_event *before = event_before(&f->model, at);
     if (w->spec.previous && before != NULL && expected->revision > f->model.compacted)
