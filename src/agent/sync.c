@@ -212,7 +212,9 @@ static void on_reported(void *owner, const struct answer *answer)
 {
     struct agent *agent = owner;
     struct entry *check = agent->sync.entry;
-    check->denied = answer->status == 403 && !check->denied;
+    bool own_token = bytes_equal(answer->message->token, entry_token(agent, check));
+    if (answer->status == 403 || (own_token && answer->status == 200))
+        check->denied = own_token && answer->status == 403;
     check->reportable = succeeded(agent, answer);
     check->unreported |= !check->reportable && check->measured;
 }

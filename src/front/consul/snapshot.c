@@ -183,9 +183,10 @@ static bool may_download(struct query *query)
                query_fail(query, ERROR_403,
                           "Permission denied: a snapshot needs the token of a user with the role "
                           "root (see `synod user token add`)");
-    if (has_other_data(query_machine(query)))
+    if (authority.users->users_count > 0 || has_other_data(query_machine(query)))
         return query_fail(query, ERROR_403,
-                          "Permission denied: a snapshot would expose the data of etcd, ZooKeeper "
+                          "Permission denied: a snapshot would expose password hashes, or the data "
+                          "of etcd, ZooKeeper "
                           "or Redis clients on this port. Use `synod snapshot save`, or enable "
                           "authentication and send a root token.");
     return call->front->config.tls == NULL || call->stream.session->secure ||
