@@ -51,17 +51,14 @@ def write_all(kube: Kubernetes, count: int, method: str, request: Callable[[int]
     cluster.side_by_side([functools.partial(write, first) for first in range(WRITERS)], 7200)
 
 
-def list_all(kube: Kubernetes, store: Storage, count: int) -> None:
+def list_all(kube: Kubernetes) -> None:
     """A list at an exact revision bypasses the watch cache. No pod has the label, so the client has nothing to decode."""
-    def sent() -> float:
-        return float(sum(store.metric(member, "etcd_network_client_grpc_sent_bytes_total") for member in store.members))
-    before = sent()
     version = json.loads(kube.insist("GET", PODS + "?limit=1"))["metadata"]["resourceVersion"]
     kube.insist("GET", f"{PODS}?limit=500&labelSelector=absent&resourceVersion={version}&resourceVersionMatch=Exact")
-    size = (sent() - before) / count
-    cluster.say(f"  the store sent {size:,.0f} bytes per pod")
-    if size < large_suite.VALUE / 2:
-        raise cluster.Failure("the list was not read from the store")
+
+
+def sent_bytes(store: Storage) -> float:
+    return float(sum(store.metric(member, "etcd_network_client_grpc_sent_bytes_total") for member in store.members))
 
 
 def restart(kube: Kubernetes) -> None:
@@ -79,15 +76,18 @@ def measure(run: cluster.Run, name: str, programs: str, count: int, table: Table
     steps: dict[str, Callable[[], None]] = {
         "create": lambda: write_all(kube, count, "POST", lambda number: (PODS, pod(number))),
         "update": lambda: write_all(kube, count, "PATCH", lambda number: (f"{PODS}/pod-{number:06}", {"metadata": {"labels": {"v": "2"}}})),
-        "list past the cache": lambda: list_all(kube, store, count),
+        "list past the cache": lambda: list_all(kube),
         "restart until ready": lambda: restart(kube)}
     for step, work in steps.items():
+        sent = sent_bytes(store)
         began, store_cpu = time.monotonic(), sum(map(cluster.cpu_seconds, pids))
         server_cpu = {kube.server.pid: cluster.cpu_seconds(kube.server.pid)}
         work()
         table.add(step=step, system=name, seconds=time.monotonic() - began, cpu=sum(map(cluster.cpu_seconds, pids)) - store_cpu,
                   server=cluster.cpu_seconds(kube.server.pid) - server_cpu.get(kube.server.pid, 0),
                   memory=max(map(cluster.resident_bytes, pids)) / 2**20)
+        if sent_bytes(store) - sent < count * large_suite.VALUE / 2:
+            raise cluster.Failure(f"{step}: the API server has not read the pods from the store")
         cluster.say(f"  {step}, {name}: {table.rows[-1]['seconds']:.1f} s")
     table.rows.sort(key=lambda row: list(steps).index(row["step"]))
     kube.server.kill()

@@ -55,7 +55,9 @@ def bare_socket(run: cluster.Run, clients: int, authority: Authority | None) -> 
         space, pages, began = bytearray(256 * 1024), 0, time.monotonic()
         while time.monotonic() < began + run.arguments.seconds:
             for key, _ in ready.select():
-                left[key.data] -= key.data.recv_into(space)
+                goal = max(0, left[key.data] - len(space))  # TLS returns one record at a time
+                while left[key.data] > goal:
+                    left[key.data] -= key.data.recv_into(space)
                 if left[key.data] == 0:
                     pages, left[key.data] = pages + 1, PAGE * VALUE
                     key.data.send(b"?")
@@ -72,6 +74,9 @@ def measure(system: systems.EtcdLike, keys: int, client: list[str]) -> dict[str,
     generators.fill(run, system, ["--keys", str(keys), "--timeout", "60s", *PODS, *client])
     large_suite.await_compression(system)
     os.sync()
+    stored = generators.run_tool(run, [run.binary, "get", "bench/", "--prefix", "--count-only", "--endpoints", system.endpoints, *client])
+    if str(keys) not in stored.replace(",", ""):
+        raise cluster.Failure(f"{system.name} does not have {keys} pods: {stored}")
     found = {f"pages, {count} x 1": generators.synod_bench(run, system, ("range", count, 1), seconds, *pages) for count in CLIENTS}
     try:
         found["RangeStream, 8 x 1"] = generators.synod_bench(run, system, ("range", 8, 1), seconds, *pages, "--range-stream")
