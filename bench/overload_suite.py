@@ -38,8 +38,8 @@ def one_round(run: cluster.Run, name: str, extra: list[str], seconds: int) -> di
     flooder.send_signal(signal.SIGINT)
     flood = result(flooder)
     system.stop()
-    return {"errors": small["errors"], "p50_ms": small["p50_us"] / 1000, "p99_ms": small["p99_us"] / 1000,
-            "flood": flood["per_second"]}
+    return {"errors": small["errors"], "flood": flood["per_second"],
+            **({"p50_ms": small["p50_us"] / 1000, "p99_ms": small["p99_us"] / 1000} if small["done"] else {})}
 
 
 def overload(run: cluster.Run, options: argparse.Namespace) -> list[Table]:

@@ -106,7 +106,8 @@ def page(visit):
     visit.act("to-data")
     for tab, pattern in (("consul-keys", rf"<b>lock locked\s+{MARKUP}.*app/\s+2 keys"),
                          ("consul-sessions", rf"{MARKUP}\\x1b\[2J\\u\{{202e.*never\s+<b>lock and 1 more"),
-                         ("services", r"consul\s+3\s+0\s+0\s+web\s+1\s+1\s+1"), ("nodes", rf"127.0.0.1\s+client\s+1\s+1\s+1\s+{MARKUP}.*member, alive")):
+                         ("services", r"consul\s+3\s+0\s+0\s+web\s+1\s+1\s+1"),
+                         ("nodes", rf"127.0.0.1\s+client\s+1\s+1\s+1\s+{MARKUP}.*member, alive")):
         visit.act(f"tab-{tab}")
         visit.sees(f"{tab} are listed as text", "#rows", pattern)
         visit.widths(tab)
