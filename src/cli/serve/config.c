@@ -14,6 +14,8 @@
 #define DEPTH_MAX 4 /* of sections; YAML aliases may form a cycle */
 #define KEY_MAX 256
 #define VALUE_MAX 32768
+#define NODE_COST 64                        /* in bytes, besides its text */
+#define ALIAS_COST_MAX ((size_t)256 * 1024) /* nested aliases expand exponentially */
 
 struct reading {
     struct options *options;
@@ -21,6 +23,7 @@ struct reading {
     const char *path;
     struct text *ignored;
     struct text *error;
+    size_t budget; /* enough to visit each node once, plus ALIAS_COST_MAX */
 };
 
 /* Key prefixes, and the flag prefixes that replace them; the first match wins. */
@@ -56,6 +59,18 @@ static bool ignore(struct reading *r, const char *before, const char *name)
     return true;
 }
 
+static size_t cost_of(const yaml_node_t *node)
+{
+    return NODE_COST + (node->type == YAML_SCALAR_NODE ? node->data.scalar.length : 0);
+}
+
+static const yaml_node_t *visit(struct reading *r, int index)
+{
+    const yaml_node_t *node = yaml_document_get_node(&r->document, index);
+    r->budget -= min_u64(r->budget, cost_of(node));
+    return node;
+}
+
 /* NULL: it is not a scalar. YAML's null is empty. */
 static const char *scalar_of(const yaml_node_t *node)
 {
@@ -75,7 +90,7 @@ static bool value_of(struct reading *r, const yaml_node_t *node, struct text *va
         return node->type == YAML_SCALAR_NODE;
     for (yaml_node_item_t *at = node->data.sequence.items.start; at < node->data.sequence.items.top;
          at++) {
-        const char *part = scalar_of(yaml_document_get_node(&r->document, *at));
+        const char *part = scalar_of(visit(r, *at));
         if (part == NULL)
             return false;
         text_print(value, "%s%s", value->size > 0 ? "," : "", part);
@@ -152,7 +167,7 @@ static bool read_merged(struct reading *r, const char *section, const yaml_node_
     bool good = true;
     for (yaml_node_item_t *at = node->data.sequence.items.top;
          good && at > node->data.sequence.items.start; at--)
-        good = read_section(r, section, yaml_document_get_node(&r->document, at[-1]), depth);
+        good = read_section(r, section, visit(r, at[-1]), depth);
     return good;
 }
 
@@ -165,10 +180,13 @@ static bool read_section(struct reading *r, const char *section, const yaml_node
     bool good = true;
     for (yaml_node_pair_t *at = node->data.mapping.pairs.start;
          good && at < node->data.mapping.pairs.top; at++) {
-        const char *name = scalar_of(yaml_document_get_node(&r->document, at->key));
-        const yaml_node_t *value = yaml_document_get_node(&r->document, at->value);
+        const char *name = scalar_of(visit(r, at->key));
+        const yaml_node_t *value = visit(r, at->value);
         char buffer[KEY_MAX];
         struct text key = text_of(buffer, sizeof buffer);
+        if (r->budget == 0)
+            return complain(r, value->start_mark, "aliases",
+                            "expand to too many settings: replace them with their values");
         if (name == NULL)
             return complain(r, value->start_mark, "expected", "a name before the colon");
         text_add(&key, section);
@@ -226,6 +244,9 @@ static bool read_file(struct serve *s)
     bool good = yaml_parser_load(&parser, &r.document);
     if (good) {
         const yaml_node_t *root = yaml_document_get_root_node(&r.document);
+        r.budget = ALIAS_COST_MAX;
+        for (const yaml_node_t *at = r.document.nodes.start; at < r.document.nodes.top; at++)
+            r.budget += cost_of(at);
         forget_flags(&r);
         good = root == NULL || read_section(&r, "", root, 0);
         yaml_document_delete(&r.document);
