@@ -119,10 +119,16 @@ if(SYNOD_FUZZ)
                 add_executable(${stem} ${target})
                 target_include_directories(${stem} PRIVATE ${CMAKE_CURRENT_SOURCE_DIR}/unit)
                 target_compile_options(${stem} PRIVATE -Wno-missing-prototypes)
-                target_link_libraries(${stem} PRIVATE synod_${module} synod_sim synod_world
+                target_link_libraries(${stem} PRIVATE synod_${module} synod_world
+                    $<$<NOT:$<STREQUAL:${module},cli>>:synod_sim> # their symbols collide
                     $<$<STREQUAL:${module},front_etcd>:synod_front_synod>)
                 target_link_options(${stem} PRIVATE -fsanitize=fuzzer)
             endif()
         endforeach()
     endforeach()
+    target_link_libraries(service_compression_fuzz PRIVATE synod_compress)
+    target_link_libraries(replica_catchup_fuzz PRIVATE synod_plan)
+    target_link_options(cli_sources_fuzz PRIVATE -Wl,--wrap=http_client_fetch,--wrap=import_fail,--wrap=uv_sleep)
+    target_link_options(proxy_relay_fuzz PRIVATE
+        -Wl,--wrap=connect,--wrap=grpc_lookup_start,--wrap=clock_gettime,--wrap=front_open)
 endif()
