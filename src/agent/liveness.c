@@ -188,9 +188,9 @@ static struct upstream *next_upstream(struct agent *agent)
 static void renew(struct agent *agent, struct upstream *upstream)
 {
     struct liveness *l = &agent->liveness;
-    json_t *node =
-        json_pack("{ss ss ss* sO*}", "ID", agent->id, "Address", agent->address, "Datacenter",
-                  agent->config.datacenter, "NodeMeta", agent->config.node_meta);
+    json_t *node = json_pack("{sb ss ss ss* sO*}", "Starting", l->acknowledged_ms == 0, "ID",
+                             agent->id, "Address", agent->address, "Datacenter",
+                             agent->config.datacenter, "NodeMeta", agent->config.node_meta);
     char *body = json_dumps(node, JSON_COMPACT);
     const struct message message = {.method = bytes_text("PUT"),
                                     .path = bytes_text("/v1/synod/renew"),

@@ -213,6 +213,8 @@ def reboot(run, check):
     agent.stop()
     server.close()
     agent.wait_checks({"serfHealth": "critical", "service:web": "passing", "extra": "critical"})
+    lost = {"ID": (agent.home / "node-id").read_text(), "Starting": True}  # a renewal whose response the agent misses
+    made.members[0].http.put("synod/node/host/v1/synod/renew", lost).json()
     agent.start().wait_checks({"service:web": "critical", "extra": "critical"})
     check.equal("a service that died with its node stays out of DNS", agent.dig("web.service.consul"), "")
 

@@ -6,6 +6,9 @@
 
 #define NEVER_MS (UINT64_C(100) * 365 * 24 * 3600 * 1000)
 #define ALIVE_OUTPUT "Agent alive and reachable"
+/* Stays until the agent has received a response, so that it learns of the failure after a lost one.
+ */
+#define REVIVED_OUTPUT "Agent alive again"
 #define DIGEST_MASK ((UINT64_C(1) << 53) - 1) /* exact in every JSON parser */
 
 /* --- Records ---------------------------------------------------------------------------------- */
@@ -26,8 +29,10 @@ bool consul_is_liveness(struct bytes check_id)
 
 struct bytes agent_shown_output(const struct consul_check *check)
 {
-    bool failed = check->status == CONSUL_CRITICAL && bytes_is(check->id, CONSUL_AGENT_CHECK);
-    return failed ? bytes_text("Agent not live or unreachable") : check->output;
+    if (!bytes_is(check->id, CONSUL_AGENT_CHECK))
+        return check->output;
+    return bytes_text(check->status == CONSUL_CRITICAL ? "Agent not live or unreachable"
+                                                       : ALIVE_OUTPUT);
 }
 
 struct consul_definition agent_stored_definition(const struct consul_definition *definition)
@@ -146,7 +151,7 @@ static void on_replaced(struct query *query, const struct consul_result *result)
 }
 
 /* A new address or metadata waits while the quota is full, so that the node stays alive. */
-static void renew_node(struct query *query, const struct consul_node *node)
+static void renew_node(struct query *query, const struct consul_node *node, bool starting)
 {
     const struct machine *machine = query_machine(query);
     enum agent_liveness liveness = agent_liveness(machine, node->name);
@@ -155,15 +160,19 @@ static void renew_node(struct query *query, const struct consul_node *node)
     bool own = bytes_equal(stored.id, node->id);
     bool current =
         bytes_equal(stored.address, node->address) && bytes_equal(stored.meta, node->meta);
+    struct consul_check last;
+    (void)consul_check(machine, node->name, bytes_text(CONSUL_AGENT_CHECK), &last);
+    query->agent_failed =
+        starting && (liveness == AGENT_FAILED || bytes_is(last.output, REVIVED_OUTPUT));
     const struct consul_check check = {
         .id = bytes_text(CONSUL_AGENT_CHECK),
         .name = bytes_text("Serf Health Status"),
-        .output = bytes_text(ALIVE_OUTPUT),
+        .output = bytes_text(query->agent_failed ? REVIVED_OUTPUT : ALIVE_OUTPUT),
         .definition = {.type = CONSUL_CHECK_TTL, .interval_ms = AGENT_TTL_MS}};
     /* A node without an ID may stand for another machine, whose services the agent would remove. */
     bool adoptable = stored.id.size == 0 && (liveness != AGENT_NONE || stored.address.size == 0 ||
                                              bytes_equal(stored.address, node->address));
-    query->agent_failed = liveness == AGENT_FAILED;
+
     if (own && liveness != AGENT_NONE && (current || machine_alarmed(machine, ALARM_NO_SPACE, 0)))
         query_submit(query, COMMAND_CONSUL_CHECK_UPDATE,
                      &(struct consul_command){
@@ -190,6 +199,7 @@ static void decode_renewal(struct query *query, struct decoder *d)
 {
     json_t *root = decode_root(d, JSON_OBJECT);
     struct bytes datacenter = decode_string(d, root, "Datacenter");
+    bool starting = decode_bool(d, root, "Starting");
     struct bytes own_datacenter = bytes_text(query->api->config.datacenter);
     struct consul_node node = {.name = query->agent_node,
                                .id = decode_string(d, root, "ID"),
@@ -209,7 +219,7 @@ static void decode_renewal(struct query *query, struct decoder *d)
     else if (needs_suffix(query, decode_joined(d, "", node.name, AGENT_NAME_SUFFIX), node.id))
         http_respond_text(query->call, AGENT_STATUS_ADD_SUFFIX, "A member has this name.");
     else if (may_write_node(query, node.name))
-        renew_node(query, &node);
+        renew_node(query, &node, starting);
 }
 
 static void renew_when_fresh(struct call *call)

@@ -67,7 +67,7 @@ struct query {
     struct bytes parameters; /* not decoded */
     struct bytes body;       /* kept only for a transaction that reads */
     struct filter *filter;   /* of ?filter, while `get` runs; otherwise NULL */
-    bool agent_failed;       /* that node had failed before this renewal */
+    bool agent_failed;       /* that node had failed before its agent started */
     bool accepts_gzip;
     bool prefers_text;
     bool has_token;
