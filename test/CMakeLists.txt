@@ -132,3 +132,7 @@ if(SYNOD_FUZZ)
     target_link_options(proxy_relay_fuzz PRIVATE
         -Wl,--wrap=connect,--wrap=grpc_lookup_start,--wrap=clock_gettime,--wrap=front_open)
 endif()
+
+if(SYNOD_SANITIZE STREQUAL "thread")
+    target_sources(synod PRIVATE system/tsan_close.c)
+endif()
