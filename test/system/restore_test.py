@@ -43,6 +43,12 @@ def says(member, words):
     return words in member.log_tail(400)
 
 
+def recoveries(member):
+    """A member recovers its vote from its peers' reports, or through the log if those are slow."""
+    log = member.log_tail(400)
+    return log.count("it has its vote back") + log.count("the log gives this member its vote")
+
+
 def flip(path, at):
     """One bit of a file."""
     with open(path, "r+b") as file:
@@ -54,7 +60,7 @@ def flip(path, at):
 
 def votes(made, check, member, story):
     """With one of the others dead, writes go on only if this member has a vote."""
-    cluster.wait_until(f"{member.name} has its vote", lambda: says(member, "it has its vote back"))
+    cluster.wait_until(f"{member.name} has its vote", lambda: recoveries(member))
     other = next(m for m in made.members if m is not member)
     other.kill()
     cluster.wait_until("a leader", made.leader_now)
@@ -132,9 +138,10 @@ def one_lost(run, check):
     votes(made, check, m2, "a lost disk")
     m2.kill()
     shutil.rmtree(os.path.join(m2.data, "log"))
+    before = recoveries(m2)
     m2.start()
     made.wait_ready()
-    cluster.wait_until("again", lambda: m2.log_tail(400).count("it has its vote back") == 2)
+    cluster.wait_until("again", lambda: recoveries(m2) > before)
     check("so it does when only its log is gone", True)
     made.stop()
 
