@@ -113,6 +113,17 @@ def failover_and_disaster(run, check):
     check.equal("--force-new-cluster: the history", archive.wait_covered()["history"], 2)
     archiver.stop()
 
+    archiver = archive.follow([m1.endpoint], "--flush-interval=1s")
+    archive.wait_covered()
+    load = Load(m1, 100)
+    time.sleep(1.8)
+    m1.send(signal.SIGKILL)
+    load.stop()
+    archiver.stop()
+    check.equal("only the cluster dies: `latest` includes the writes after the last covered time",
+                exported_revision(archive, "--as-of=latest"),
+                exported_revision(archive, "--history=2", f"--slot={archive.newest()['last_slot']}"))
+
 
 def new_histories(run, check):
     made = run.cluster(size=1, name="histories").start()

@@ -13,8 +13,8 @@
 const struct option replay_flags[] = {
     {"as-of", OPTION_STRING, .group = "Point in time", .hint = "TIME",
      .help = "the state at this time: 2026-12-24T18:00:00.5Z (or +01:00; local time without a "
-             "zone), @SECONDS since 1970, an age such as 10m, or latest for the newest covered "
-             "time"},
+             "zone), @SECONDS since 1970, an age such as 10m, or latest for every archived "
+             "write"},
     {"revision", OPTION_NUMBER, .hint = "N", .maximum = INT64_MAX,
      .help = "the state right after this revision"},
     {"slot", OPTION_NUMBER, .hint = "N", .maximum = INT64_MAX,
@@ -336,6 +336,9 @@ static bool replay_history(struct walk *walk, const struct replay_target *target
     uint64_t slot = target->value;
     if (target->kind == TARGET_REVISION)
         return walk_load(walk, base) && replay_to_revision(walk, target->value);
+    /* Entries after the last coverage are committed too, and may be all that is left of them. */
+    if (target->kind == TARGET_LATEST)
+        return walk_load(walk, base) && walk_to(walk, end->next_slot - 1);
     /* The end of the coverage needs no timestamps, so a wrong clock cannot prevent a restore. */
     if (target->kind == TARGET_SLOT || target->value == end->covered_ms)
         return walk_load(walk, base) &&

@@ -14,7 +14,8 @@ struct replayed {
     uint64_t cluster;
     uint64_t slot;
     int64_t revision;
-    /* The time of --as-of. For the other flags, the timestamp of the newest write; 0: unknown. */
+    /* The time of --as-of, which for `latest` is the newest covered time. For the other flags, the
+     * timestamp of the newest write; 0: unknown. */
     uint64_t time_ms;
 };
 
