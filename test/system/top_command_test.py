@@ -84,7 +84,7 @@ def filling(run, check):
     words = subprocess.run(["bash", "-c", 'synod() { printf "%s\\0" "$@"; }; ' + text.splitlines()[-1]],
                            capture_output=True, check=True).stdout
     check.equal("half of the quota leads to a limit, which a shell passes on exactly", words.split(b"\0")[:6],
-                [b"limit", b"set", b"--prefix", HOSTILE, b"--space", b"1MiB"])
+                [b"limit", b"set", b"--prefix", HOSTILE, b"--space", b"586KiB"])
     check("and to no word of an alarm", "alarm" not in text, text)
 
     def refused():
@@ -97,6 +97,8 @@ def filling(run, check):
 
     put(member, b"more", os.urandom(900000), status=429)
     cluster.wait_until("the alarm is raised", lambda: "NOSPACE" in synod(run, member, "alarm", "list").stdout)
+    text = synod(run, member, "put", "k", "v").stderr
+    check("a refused put names the next step", "space exceeded" in text and "`synod status`" in text, text)
     for state in ("live data", "history"):
         text = advice()
         check(f"under NOSPACE, {state} leads to disarming",

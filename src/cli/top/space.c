@@ -127,7 +127,10 @@ static void print_advice(const struct session *session, bool mostly_history,
         return;
     top_add_command(&command, session, options, "limit set --prefix");
     top_quote(&command, " ", prefix);
-    text_print(&command, " --space %" PRIu64 "MiB", (fitting_size(space, largest) >> 20) + 1);
+    /* Rounding up to a whole MiB would give away much of a small quota. */
+    bool small = space->quota_bytes < (16U << 20);
+    text_print(&command, " --space %" PRIu64 "%s",
+               (fitting_size(space, largest) >> (small ? 10 : 20)) + 1, small ? "KiB" : "MiB");
     print_step("To keep the largest prefix from filling the store:", &command, options);
 }
 
