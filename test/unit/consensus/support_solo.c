@@ -37,11 +37,16 @@ static void solo_boot(struct solo *s)
 
 struct solo *solo_new(uint32_t members)
 {
+    return solo_of(&engine_raft, members);
+}
+
+struct solo *solo_of(const struct engine_ops *ops, uint32_t members)
+{
     static const struct host_user user = {.send = solo_send, .effect = solo_effect};
     struct solo *s = calloc(1, sizeof *s);
     panic_set_hook(solo_panic);
     s->mem.resize = libc_resize;
-    engine_host_init(&s->host, &engine_raft, 1, &user, s);
+    engine_host_init(&s->host, ops, 1, &user, s);
     s->fx = s->host.fx;
     s->now = 1000 * MS;
     s->configuration.count = members;

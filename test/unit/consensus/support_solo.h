@@ -18,6 +18,8 @@ struct solo {
 
 /* A member that was started on an empty disk. */
 struct solo *solo_new(uint32_t members);
+/* The same for another engine than Raft. Do not use `p`, solo_wait or Raft's messages with it. */
+struct solo *solo_of(const struct engine_ops *ops, uint32_t members);
 void solo_free(struct solo *s);
 void solo_step(struct solo *s, struct input input);
 /* Everything that was written is durable. */

@@ -107,6 +107,36 @@ static void a_batch_that_the_disk_put_elsewhere_is_damage(void **state)
     host_release(&host);
 }
 
+static void assert_refused(enum status status, const char *cause)
+{
+    assert_int_equal(host_open(&host), status);
+    assert_non_null(strstr(host.error, cause));
+}
+
+static void a_segment_that_does_not_fit_its_header_is_refused_with_the_cause(void **state)
+{
+    (void)state;
+    uint8_t file[32768 + 512] = {0};
+    struct segment_header header;
+    host_small_log(&host, 22);
+    assert_int_equal(fake_size(&host.disk, FIRST_LOG), 32768);
+    fake_get(&host.disk, FIRST_LOG, file, 32768);
+    assert_int_equal(segment_header_decode(bytes_of(file, sizeof file), &header), STATUS_OK);
+    fake_put(&host.disk, FIRST_LOG, file, sizeof file);
+    assert_refused(STATUS_CORRUPT, "the file size does not match");
+
+    header.number++;
+    segment_header_encode(&header, file);
+    fake_put(&host.disk, FIRST_LOG, file, 32768);
+    assert_refused(STATUS_CORRUPT, "the file was renamed");
+
+    header.version++;
+    segment_header_encode(&header, file);
+    fake_put(&host.disk, FIRST_LOG, file, 32768);
+    assert_refused(STATUS_UNSUPPORTED, "a newer version of synod");
+    host_release(&host);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -114,6 +144,7 @@ int main(void)
         cmocka_unit_test(every_flipped_byte_of_a_segment_header_is_refused),
         cmocka_unit_test(a_sector_that_was_zeroed_is_damage_unless_it_is_the_tail),
         cmocka_unit_test(a_batch_that_the_disk_put_elsewhere_is_damage),
+        cmocka_unit_test(a_segment_that_does_not_fit_its_header_is_refused_with_the_cause),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

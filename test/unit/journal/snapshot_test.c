@@ -518,6 +518,32 @@ static void reading_a_snapshot_that_is_gone_says_so(void **state)
     finish();
 }
 
+static void change_header(uint64_t at, uint8_t value)
+{
+    uint8_t *header = fake_at(&disk, name_50, 0);
+    header[at] = value;
+    store_u32(header + SNAPSHOT_HEADER_SIZE - 4,
+              crc32c(0, bytes_of(header, SNAPSHOT_HEADER_SIZE - 4)));
+}
+
+static void an_older_snapshot_does_not_replace_one_of_a_newer_release(void **state)
+{
+    (void)state;
+    const uint64_t version_at = 8;
+    const uint64_t mark_size_at = 32;
+    struct snapshot_info info;
+    start(49);
+    write_whole(40, 600);
+    write_whole(50, 700);
+    change_header(version_at, SNAPSHOT_VERSION + 1);
+    assert_int_equal(newest(&info), STATUS_UNSUPPORTED);
+    change_header(version_at, SNAPSHOT_VERSION);
+    change_header(mark_size_at, SNAPSHOT_MARK_MAX + 1);
+    assert_int_equal(newest(&info), STATUS_OK);
+    assert_int_equal(info.slot, 40);
+    finish();
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -535,6 +561,7 @@ int main(void)
         cmocka_unit_test(a_snapshot_that_its_owner_rejects_is_not_published),
         cmocka_unit_test(a_transfer_can_be_cancelled_at_any_step),
         cmocka_unit_test(reading_a_snapshot_that_is_gone_says_so),
+        cmocka_unit_test(an_older_snapshot_does_not_replace_one_of_a_newer_release),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

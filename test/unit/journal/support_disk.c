@@ -74,7 +74,8 @@ static enum status first_half(struct fake_disk *disk, struct disk_job *job)
 static enum status second_half(struct fake_disk *disk, enum disk_queue queue, struct disk_job *job)
 {
     bool syncs = job->op == DISK_SYNC || (job->op == DISK_WRITE && job->sync);
-    bool fails = syncs && strikes(disk, &disk->fail_sync);
+    bool fails = (syncs && strikes(disk, &disk->fail_sync)) ||
+                 (job->op == DISK_SYNC_DIRECTORY && strikes(disk, &disk->fail_directory_sync));
     disk->files.faults.error = fails ? 1000000 : 0;
     job->status = disk_finish(&disk->files, queue, job);
     disk->files.faults.error = 0;

@@ -34,6 +34,7 @@ struct fake_disk {
      * none. */
     uint32_t fail_write;
     uint32_t fail_sync;
+    uint32_t fail_directory_sync;
     uint32_t fail_create;
     bool sticky;
     /* The process dies in the middle of the n-th synchronous job from now on: it and all later ones

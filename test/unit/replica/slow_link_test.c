@@ -403,6 +403,29 @@ static void a_slow_transfer_keeps_the_old_state_until_it_ends(void **state)
     finish(&s);
 }
 
+static void a_full_disk_frees_the_log_that_was_kept_for_a_transfer(void **state)
+{
+    (void)state;
+    struct scene s = miss_a_snapshot(0);
+    uint32_t source = download_a_third(&s);
+    const struct replica *r = cluster_replica(s.c, source);
+    uint64_t slot = download(&s)->slot;
+    s.sim->options.safety_ns = 0; /* only chunks are slow */
+    put(&s, s.leader, 160, 16000);
+    assert_true(r->snapshot.slot > slot);
+    assert_in_range(journal_first_slot(r->journal), 1, slot + 1);
+    cluster_fill_disk(s.c, source, true);
+    for (uint32_t i = 0; i < 500 && !journal_full(r->journal); i++) {
+        cluster_put(s.c, s.leader);
+        cluster_run(s.c, 5 * MS);
+    }
+    cluster_run(s.c, SECONDS);
+    assert_true(journal_first_slot(r->journal) > slot + 1);
+    cluster_fill_disk(s.c, source, false);
+    catch_up(&s, cluster_slot(s.c, s.leader), 300);
+    finish(&s);
+}
+
 int main(void)
 {
     int failed = 0;
@@ -421,6 +444,7 @@ int main(void)
         cmocka_unit_test(a_source_replaces_its_damaged_snapshot),
         cmocka_unit_test(a_member_keeps_its_vote_during_a_fast_transfer),
         cmocka_unit_test(a_slow_transfer_keeps_the_old_state_until_it_ends),
+        cmocka_unit_test(a_full_disk_frees_the_log_that_was_kept_for_a_transfer),
     };
     for (uint32_t i = 0; engines_all[i] != NULL; i++) {
         cluster_use_engine(engines_all[i]);

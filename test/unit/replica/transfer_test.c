@@ -113,6 +113,20 @@ static void it_has_failed_when_another_one_leads(void **state)
     cluster_free(c);
 }
 
+static void it_times_out_if_the_successor_never_answers(void **state)
+{
+    (void)state;
+    struct move move;
+    uint32_t leader;
+    struct cluster *c = ask(4, 3, &leader, &move);
+    cluster_crash(c, move.target, false);
+    begin(&move, leader);
+    run_until_done(&move, 60 * SEC);
+    assert_int_equal(move.status, STATUS_TIMEOUT);
+    assert_true(leads(c, leader));
+    cluster_free(c);
+}
+
 int main(void)
 {
     int failed = 0;
@@ -120,6 +134,7 @@ int main(void)
         cmocka_unit_test(it_is_done_when_the_successor_leads),
         cmocka_unit_test(it_is_tried_again_when_the_successor_did_not_answer),
         cmocka_unit_test(it_has_failed_when_another_one_leads),
+        cmocka_unit_test(it_times_out_if_the_successor_never_answers),
     };
     for (uint32_t i = 0; engines_all[i] != NULL; i++) {
         cluster_use_engine(engines_all[i]);

@@ -378,6 +378,39 @@ static void users_of_a_backup_are_those_of_a_new_machine(void **state)
     feed_release(&feed);
 }
 
+static void assert_first_readable(struct feed *feed, const char *from, const char *key,
+                                  const char *end)
+{
+    struct authority authority = authority_of(feed);
+    struct principal who = {bytes_text("u1"), UINT64_MAX};
+    struct key_range range;
+    assert_int_equal(authorize_first_readable(&authority, &who, bytes_text(from), &range),
+                     key != NULL);
+    if (key != NULL)
+        assert_true(bytes_equal(range.key, bytes_text(key)) &&
+                    bytes_equal(range.end, bytes_text(end)));
+}
+
+static void the_first_readable_range_skips_what_may_only_be_written(void **state)
+{
+    (void)state;
+    struct feed feed;
+    make_users(&feed);
+    change_range(&feed, ROLES_GRANT, "a", "b", PERMISSION_WRITE);
+    change_range(&feed, ROLES_GRANT, "c", "e", PERMISSION_READ);
+    change_range(&feed, ROLES_GRANT, "f", "g", PERMISSION_BOTH);
+    change_name(&feed, USERS_ENABLE, "", "");
+    assert_first_readable(&feed, "a", "c", "e");
+    assert_first_readable(&feed, "d", "d", "e");
+    assert_first_readable(&feed, "e", "f", "g");
+    assert_first_readable(&feed, "g", NULL, NULL);
+    struct authority authority = authority_of(&feed);
+    struct key_range range;
+    assert_false(authorize_first_readable(&authority, &(struct principal){bytes_text("nobody"), 1},
+                                          bytes_text("a"), &range));
+    feed_release(&feed);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -389,6 +422,7 @@ int main(void)
         cmocka_unit_test(a_key_that_was_copied_onto_a_lease_counts),
         cmocka_unit_test(who_does_not_say_who_he_is_may_do_nothing),
         cmocka_unit_test(users_of_a_backup_are_those_of_a_new_machine),
+        cmocka_unit_test(the_first_readable_range_skips_what_may_only_be_written),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

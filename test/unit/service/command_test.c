@@ -1,5 +1,6 @@
 /* Commands as bytes: what goes in comes out, every cut is noticed, damage is harmless; and what is
  * refused before anything is replicated. */
+#include "machine/service.h"
 #include "service/support_machine.h"
 
 #include <stdlib.h>
@@ -282,6 +283,26 @@ static void the_cost_of_a_transaction_is_that_of_its_dearer_branch(void **state)
     assert_false(command_txn_read_only(&nested.txn));
 }
 
+static void an_unknown_kind_of_command_is_refused_by_every_cluster_version(void **state)
+{
+    (void)state;
+    const struct command unknown = {.kind = (enum command_kind)0xfe};
+    assert_int_equal(command_check(&unknown, 128), REFUSAL_UNKNOWN_COMMAND);
+    assert_int_equal(command_cluster_version(&unknown), UINT16_MAX);
+    assert_int_equal(command_cost(&unknown), 0);
+}
+
+static void a_value_in_the_audit_log_is_cut_by_its_escaped_size(void **state)
+{
+    (void)state;
+    static const uint8_t zeros[1000];
+    char line[4096];
+    struct text fields = text_of(line, sizeof line);
+    describe_value(&fields, bytes_of(zeros, sizeof zeros));
+    assert_in_range(fields.size, 100, 302);
+    assert_string_equal(line + fields.size - 7, "\\u0000\"");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -294,6 +315,8 @@ int main(void)
         cmocka_unit_test(many_long_keys_are_not_searched_for_duplicates),
         cmocka_unit_test(what_is_malformed_is_refused_with_the_reason),
         cmocka_unit_test(the_cost_of_a_transaction_is_that_of_its_dearer_branch),
+        cmocka_unit_test(an_unknown_kind_of_command_is_refused_by_every_cluster_version),
+        cmocka_unit_test(a_value_in_the_audit_log_is_cut_by_its_escaped_size),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

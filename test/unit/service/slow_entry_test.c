@@ -139,6 +139,12 @@ static void few_keys_with_large_values_are_slow(void **state)
     assert_false(query_is_slow(&feed, lock_owner));
     assert_false(query_is_slow(&feed, (struct range_query){.keys_only = true}));
     assert_true(query_is_slow(&feed, (struct range_query){0}));
+    assert_true(query_is_slow(&feed, (struct range_query){.limit = 1, .target = SORT_VALUE}));
+    struct compare compare = {.range = all.delete.range, .target = COMPARE_VALUE};
+    struct command guarded = {COMMAND_TXN, .txn = {.compares = &compare, .compares_count = 1}};
+    assert_true(is_slow(&feed, &guarded, 0));
+    compare.target = COMPARE_VERSION;
+    assert_false(is_slow(&feed, &guarded, 0));
     assert_true(is_slow(&feed, &all, 0));
     assert_false(is_slow(&feed, &few, 0));
     feed_release(&feed);
@@ -161,6 +167,8 @@ static void deleting_a_large_consul_tree_is_slow(void **state)
     op = (struct consul_op){CONSUL_DELETE_TREE, .key = bytes_text("k")};
     assert_true(is_slow(&feed, &command, 0));
     op.key = BYTES_EMPTY;
+    assert_true(is_slow(&feed, &command, 0));
+    op.key = bytes_text("\xff"); /* this prefix has no end, so all keys count */
     assert_true(is_slow(&feed, &command, 0));
     op.key = bytes_text("k100");
     assert_false(is_slow(&feed, &command, 0));

@@ -104,6 +104,8 @@ static void a_revision_keeps_its_hash_for_ten_compactions(void **state)
     for (int round = 1; round < 11; round++)
         assert_int_equal(hash_at_once(b.store, revisions[round]), hashes[round]);
     assert_int_equal(store_hash_begin(b.store, revisions[0], &hasher), REFUSAL_COMPACTED);
+    assert_int_equal(store_hash_begin(b.store, revisions[10] + 1, &hasher),
+                     REFUSAL_FUTURE_REVISION);
     store_free(b.store);
 }
 

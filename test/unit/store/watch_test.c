@@ -548,6 +548,54 @@ static void the_tree_of_ranges_is_balanced_whatever_is_watched(void **state)
     fixture_release(&f);
 }
 
+static struct watcher *watch_from(struct fixture *f, struct key_range range, int64_t revision)
+{
+    struct watching *self = &f->watching[0];
+    struct watch_spec spec = {.range = range,
+                              .start_revision = revision,
+                              .owner = &self,
+                              .owner_size = sizeof(void *),
+                              .on_ready = on_ready};
+    return self->watcher = watch_open(f->store, &spec);
+}
+
+static void a_key_with_very_many_versions_is_read_in_order(void **state)
+{
+    (void)state;
+    struct fixture f;
+    struct watch_batch batch;
+    int64_t next = 2;
+    fixture_init(&f, 0);
+    for (int i = 0; i < 10000; i++)
+        put_text(f.store, "hot", "x");
+    struct watcher *watcher = watch_from(&f, (struct key_range){.key = bytes_text("hot")}, next);
+    while (watch_next(f.store, watcher, &f.arena, UINT64_MAX, 1000, &batch) != WATCH_IDLE) {
+        for (uint32_t i = 0; i < batch.count; i++)
+            assert_int_equal(batch.events[i].kv.mod_revision, next++);
+    }
+    assert_int_equal(next, 10002);
+    fixture_release(&f);
+}
+
+static void a_compaction_ends_a_revision_that_is_being_read_in_parts(void **state)
+{
+    (void)state;
+    struct fixture f;
+    struct watch_batch batch;
+    fixture_init(&f, 0);
+    struct watch_position position = {.revision = change_many(&f, 10000, false)};
+    struct watcher *watcher =
+        watch_from(&f, (struct key_range){bytes_text("many"), bytes_text("n")}, position.revision);
+    assert_int_equal(watch_next(f.store, watcher, &f.arena, UINT64_MAX, 9, &batch), WATCH_LARGE);
+    assert_int_equal(watch_part(f.store, watcher, &position, &f.arena, 1000, &batch), WATCH_EVENTS);
+    assert_int_equal(store_compact(f.store, put_text(f.store, "later", "x")), REFUSAL_NONE);
+    while (store_work(f.store, 100))
+        continue;
+    assert_int_equal(watch_part(f.store, watcher, &position, &f.arena, 1000, &batch),
+                     WATCH_COMPACTED);
+    fixture_release(&f);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -559,6 +607,8 @@ int main(void)
         cmocka_unit_test(a_revision_with_very_many_changes_is_read_in_parts),
         cmocka_unit_test(only_watchers_of_the_changed_key_are_woken_among_many),
         cmocka_unit_test(the_tree_of_ranges_is_balanced_whatever_is_watched),
+        cmocka_unit_test(a_key_with_very_many_versions_is_read_in_order),
+        cmocka_unit_test(a_compaction_ends_a_revision_that_is_being_read_in_parts),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
