@@ -256,7 +256,7 @@ def unused_addresses(run, check):
         done = subprocess.run([run.binary, *words.split(), "--endpoints", url, "--timeout=30s"], env=run.environment(),
                               capture_output=True, text=True, timeout=60, check=False)
         # The exit code of status also reflects the disk, which other tests share.
-        check(f"{words} succeeds", done.returncode == 0 or "Degraded: m1 has a slow disk," in done.stdout, done)
+        check(f"{words} succeeds", done.returncode == int("Degraded: m1 has a slow disk," in done.stdout), done)
         if words == "defrag":
             check("and warns of the other address", "warning: skipped an address" in done.stderr, done)
     name_means("::1", "127.0.0.1")

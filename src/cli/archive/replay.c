@@ -13,7 +13,7 @@
 const struct option replay_flags[] = {
     {"as-of", OPTION_STRING, .group = "Point in time", .hint = "TIME",
      .help = "the state at this time: 2026-12-24T18:00:00.5Z (or +01:00; local time without a "
-             "zone), @SECONDS since 1970, an age such as 10m, or latest for every archived "
+             "zone), @SECONDS since 1970, an age such as 10m, or latest for the last archived "
              "write"},
     {"revision", OPTION_NUMBER, .hint = "N", .maximum = INT64_MAX,
      .help = "the state right after this revision"},
@@ -140,6 +140,21 @@ static bool check_damage(struct archive *archive, const struct replay_target *ta
                              history->damage);
     }
     return true;
+}
+
+/* The cluster may have failed before the first coverage of its newest history. */
+static void warn_of_uncovered_history(struct archive *archive)
+{
+    uint32_t count = archive_histories_count(archive);
+    const struct archive_history *newest = count > 0 ? archive_history(archive, count - 1) : NULL;
+    uint64_t from;
+    uint64_t to;
+    if (newest != NULL && !archive_covers(newest, &from, &to) &&
+        history_range(newest, TARGET_SLOT, &from, &to))
+        fprintf(stderr,
+                "warning: skipping the newest history, which covers no time yet; to use it, pass "
+                "--history %" PRIu64 " --slot %" PRIu64 " instead of --as-of\n",
+                newest->number, to);
 }
 
 /* Gives TARGET_LATEST its value. */
@@ -356,6 +371,8 @@ enum exit_code replay_to_target(struct opened_archive *opened, const struct opti
     enum exit_code code = target_parse(options, &target);
     if (code != EXIT_CODE_OK)
         return code;
+    if (target.kind == TARGET_LATEST && target.history == 0)
+        warn_of_uncovered_history(opened->archive);
     for (unsigned attempt = 0; attempt < WALK_ATTEMPTS; attempt++) {
         struct text error = text_of(why, sizeof why);
         struct walk walk = {.archive = opened->archive, .error = &error};

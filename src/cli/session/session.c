@@ -200,8 +200,7 @@ void session_print_error(const struct session *session, const struct grpc_status
                      grpc_code_name((unsigned)status->code));
     /* The server must send etcd's message, which has no remedy. */
     if (strcmp(status->message, "etcdserver: mvcc: database space exceeded") == 0)
-        fputs("The store has reached its quota. Run `synod status` for the steps to free space.\n",
-              stderr);
+        fputs("The store or a member's disk is full. Run `synod status` for the remedy.\n", stderr);
 }
 
 const struct synod_reply *session_wait(struct session *session, struct synod_task *task)

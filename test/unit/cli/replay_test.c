@@ -96,7 +96,7 @@ static struct bytes snapshot(void)
     return buffer_bytes(&file);
 }
 
-static void add_base(uint64_t time)
+static void add_base_covered(uint64_t time, uint64_t covered)
 {
     struct archive_base bases[4];
     struct bytes file = snapshot();
@@ -112,7 +112,12 @@ static void add_base(uint64_t time)
     for (uint64_t i = 0; file.size > 0; i++)
         assert_true(archive_write_piece(archive, newest(), base, i,
                                         bytes_take(&file, ARCHIVE_PIECE_SIZE), &error));
-    append(time, time, machine_slot(member), &catalog);
+    append(time, covered, machine_slot(member), &catalog);
+}
+
+static void add_base(uint64_t time)
+{
+    add_base_covered(time, time);
 }
 
 static void begin_history(uint64_t time)
@@ -257,6 +262,27 @@ static void two_histories_need_a_choice(void **state)
     EXPORTS("--as-of latest", "revision 7 (history 2");
     EXPORTS("--as-of latest --history 1", "revision 2 (history 1");
     REFUSES("--as-of latest --history 3", "no time is covered by history 3");
+}
+
+static void latest_includes_the_writes_after_the_covered_time(void **state)
+{
+    (void)state;
+    puts_at(1001, 1);
+    flush(1002);
+    puts_at(1003, 2);
+    append(1004, 0, 0, NULL);
+    EXPORTS("--as-of @1002", "revision 2 (history 1");
+    EXPORTS("--as-of latest", "revision 4 (history 1");
+    assert_null(strstr(message, "warning"));
+
+    struct archive_position start = {machine_slot(member) + 1, .written_ms = 1010000};
+    assert_int_equal(archive_begin(archive, CLUSTER, 1, &start, &error), ARCHIVE_OK);
+    add_base_covered(1010, 0);
+    puts_at(1011, 1);
+    append(1012, 0, 0, NULL);
+    EXPORTS("--as-of latest", "revision 4 (history 1");
+    assert_non_null(strstr(message, "pass --history 2 --slot 4"));
+    EXPORTS("--history 2 --slot 4", "revision 5 (history 2");
 }
 
 static void a_wrong_digest_stops_the_replay(void **state)
@@ -433,6 +459,7 @@ int main(void)
         TEST(a_revision_inside_a_slot_gives_the_slot_before),
         TEST(an_export_does_not_depend_on_the_progress_of_a_compaction),
         TEST(two_histories_need_a_choice),
+        TEST(latest_includes_the_writes_after_the_covered_time),
         TEST(a_wrong_digest_stops_the_replay),
         TEST(a_base_must_have_the_replayed_state),
         TEST(an_unknown_cluster_version_stops_the_replay),
