@@ -51,6 +51,14 @@ def test(run):
     check.equal("a new commit is not green", release("--table")[:2], (1, 0))
     status, calls, text = release("test")
     check("until its tests pass", (status, calls) == (0, 1) and f"| test | {second} |" in text and f"| sim | {first} |" in text, text)
+    write(root / "fix", "again")
+    third = commit()
+    check.equal("a stage runs again on a new commit", release("planted", FAILS="BUG_25")[:2], (1, 2))
+    write(root / "fix", "once more")
+    fourth = commit()
+    status, calls, text = release("--keep")
+    check("--keep repeats only the tests and the failed step", (status, calls) == (0, 2) and f"| planted | {third}, {fourth} |" in text,
+          text)
     check.finish()
 
 
