@@ -56,6 +56,9 @@ def moved_directories(run, check):
         m2.data += "-renamed"
         m2.start()
         check("the override is needed once, and a rename needs none", put(m2, b"k", b"three") > 0)
+        m2.stop()
+        m2.start("--data-dir-moved")
+        check("a forgotten override is reported", says(m2, "--data-dir-moved has no effect"), m2.log_tail())
         made.stop()
 
 

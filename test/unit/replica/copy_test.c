@@ -1,4 +1,6 @@
 /* Data directories that were copied file by file: old copies must not vote, moved ones must. */
+#include "base/crc32c.h"
+#include "replica/small_file.h"
 #include "replica/storage/storage.h"
 #include "replica/support_cluster.h"
 #include "test.h"
@@ -190,6 +192,50 @@ static void a_removed_member_on_a_copy_ends(void **state)
     cluster_free(c);
 }
 
+static void on_written(void *owner, enum status status)
+{
+    *(enum status *)owner = status;
+}
+
+/* Restarts member 0 with a file "origin" without a birth time, while it cannot be confirmed. The
+ * simulated disk reports the inode number 0 for every file. */
+static bool votes_with_origin(uint64_t inode, uint32_t damage)
+{
+    struct cluster *c = running(10, 3, 3);
+    struct replica *r = cluster_replica(c, 0);
+    uint8_t contents[28] = "SYNODOR1";
+    store_u64(contents + 8, inode);
+    store_u32(contents + 24, crc32c(0, bytes_of(contents, 24)) ^ damage);
+    struct small_file file = {"origin", .contents = bytes_of(contents, sizeof contents)};
+    enum status written = STATUS_BUSY;
+    small_file_write_later(r->world, r->mem, &file, on_written, &written);
+    cluster_run(c, SECOND);
+    assert_int_equal(written, STATUS_OK);
+    cluster_crash(c, 2, false);
+    cluster_crash(c, 0, false);
+    cluster_restart(c, 0);
+    cluster_run(c, 5 * SECOND);
+    bool votes = cluster_votes(c, 0);
+    cluster_restart(c, 2);
+    cluster_run(c, 5 * SECOND);
+    assert_true(cluster_votes(c, 0));
+    finish(c);
+    return votes;
+}
+
+static void without_birth_times_the_inode_number_reveals_a_copy(void **state)
+{
+    (void)state;
+    assert_true(votes_with_origin(0, 0));
+    assert_false(votes_with_origin(7, 0));
+}
+
+static void a_damaged_origin_file_counts_as_a_copy(void **state)
+{
+    (void)state;
+    assert_false(votes_with_origin(0, 1));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -202,6 +248,8 @@ int main(void)
         cmocka_unit_test(all_directories_can_be_moved),
         cmocka_unit_test(a_move_needs_no_override_while_the_others_have_a_quorum),
         cmocka_unit_test(the_override_is_needed_once_while_another_voter_is_dead),
+        cmocka_unit_test(without_birth_times_the_inode_number_reveals_a_copy),
+        cmocka_unit_test(a_damaged_origin_file_counts_as_a_copy),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -175,6 +175,22 @@ static void a_peer_tells_whose_directory_it_is(void **state)
     assert_true(identity_equal(&wanted, &found));
 }
 
+static void a_long_name_is_not_cut_inside_a_character(void **state)
+{
+    (void)state;
+    static struct identity found;
+    for (size_t shift = 0; shift < 3; shift++) {
+        struct identity identity = sample();
+        struct text name = text_of(identity.members[0].name, sizeof identity.members[0].name);
+        text_bytes(&name, bytes_of("nn", shift));
+        for (int i = 0; i < 80; i++)
+            text_add(&name, "\xe2\x82\xac");
+        assert_int_equal(round_trip(&identity, &found), 4);
+        assert_int_equal((strcspn(found.members[0].name, "~") - shift) % 3, 0);
+        assert_true(identity_same_name(found.members[0].name, name.data));
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -183,6 +199,7 @@ int main(void)
         cmocka_unit_test(peers_are_asked_only_about_a_new_name_or_an_unknown_cluster),
         cmocka_unit_test(a_peer_tells_whose_directory_it_is),
         cmocka_unit_test(members_of_another_generation_are_strangers),
+        cmocka_unit_test(a_long_name_is_not_cut_inside_a_character),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

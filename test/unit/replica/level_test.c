@@ -152,6 +152,22 @@ static void who_knows_too_little_takes_no_snapshot(void **state)
     go_back_too_late(20);
 }
 
+static void an_older_release_does_not_start_from_a_newer_snapshot(void **state)
+{
+    (void)state;
+    struct cluster *c = begin(2, 20);
+    for (uint32_t i = 0; i < 3; i++)
+        upgrade(c, i);
+    assert_int_equal(raise(c, 0), STATUS_OK);
+    write_through(c, 0, 50);
+    cluster_run(c, SEC);
+    cluster_install(c, 2, OLD);
+    assert_false(cluster_alive(c, 2));
+    cluster_install(c, 2, NEW);
+    assert_true(cluster_alive(c, 2));
+    finish(c);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -160,6 +176,7 @@ int main(void)
         cmocka_unit_test(who_has_lost_its_disk_does_not_call_the_others_old),
         cmocka_unit_test(who_knows_too_little_ends_where_the_log_says_so),
         cmocka_unit_test(who_knows_too_little_takes_no_snapshot),
+        cmocka_unit_test(an_older_release_does_not_start_from_a_newer_snapshot),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
