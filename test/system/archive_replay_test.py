@@ -266,5 +266,7 @@ if __name__ == "__main__":
     parser.add_argument("--damages", type=int, default=200, help="how many damaged archives are tried")
     parser.add_argument("--current", action="store_true", help=f"restore with etcdutl {foreign.ETCD}, which needs Go")
     arguments = parser.parse_args(sys.argv[1:])
+    if arguments.current:
+        foreign.prefetch(foreign.etcd, foreign.etcdutl)
     fixture.isolate_network()
     cluster.main(test, arguments)

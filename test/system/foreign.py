@@ -27,12 +27,23 @@ def make(name, tools, fetch, build="true"):
     os.makedirs(folder, exist_ok=True)
     if os.path.isdir(os.path.join(SOURCES, name)):
         shutil.copytree(os.path.join(SOURCES, name), folder, dirs_exist_ok=True)
+    if "SYNOD_TEST_UNSHARED" in os.environ:  # no registry can be reached from there: see prefetch
+        fetch = "true"
     for command, problem in ((fetch, cluster.Unavailable), (build, cluster.Failure)):
         done = subprocess.run(command, shell=True, cwd=folder, text=True, check=False,
                               stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
         if done.returncode != 0:
             raise problem(f"`{command}` failed: {done.stdout.strip()[-1500:]}")
     return folder
+
+
+def prefetch(*programs):
+    """Builds the programs. A test must call this before it enters a network namespace."""
+    try:
+        for program in programs:
+            program()
+    except cluster.Unavailable as missing:
+        cluster.skip(missing)
 
 
 def go_program(name, module, version, package=None):

@@ -328,5 +328,7 @@ if __name__ == "__main__":
     parser = cluster.parser(__doc__)
     parser.add_argument("--current", action="store_true", help=f"restore with etcdutl {foreign.ETCD}, which needs Go")
     arguments = parser.parse_args(sys.argv[1:])
+    if arguments.current:
+        foreign.prefetch(foreign.etcd, foreign.etcdutl)
     cluster.in_namespaces("--mount", "--net")
     cluster.main(test, arguments)
