@@ -405,6 +405,20 @@ static void a_malformed_probe_is_dropped(void **state)
     finish(&s);
 }
 
+static void late_answers_during_a_slow_apply_do_not_count_against_the_leader(void **state)
+{
+    struct scene s = begin(3);
+    (void)state;
+    for (uint32_t i = 0; i < 3; i++)
+        health_on_slow_apply(cluster_replica(s.c, i), 15 * SECONDS);
+    sicken(&s, s.first, SICK_SLOW_DISK, 900 * MS);
+    run(&s, s.next, 15);
+    assert_int_equal(s.changes, 0);
+    run(&s, s.next, 15);
+    assert_int_equal(s.changes, 1);
+    finish(&s);
+}
+
 int main(void)
 {
     int failed = 0;
@@ -430,6 +444,7 @@ int main(void)
         cmocka_unit_test(a_distant_leader_stays),
         cmocka_unit_test(jitter_below_the_distance_of_a_voter_is_no_sickness),
         cmocka_unit_test(a_malformed_probe_is_dropped),
+        cmocka_unit_test(late_answers_during_a_slow_apply_do_not_count_against_the_leader),
     };
     for (uint32_t i = 0; engines_all[i] != NULL; i++) {
         cluster_use_engine(engines_all[i]);
