@@ -58,19 +58,23 @@ def records(run, member):
 
 
 @contextlib.contextmanager
-def held_before(run, arguments, lines):
-    """Runs a mover that blocks when it prints the line after that many, because its pipe is full. The pipe is in packet
-    mode, so it holds a fixed number of writes. Yields a function that lets it go on, and returns how it ended."""
+def held_before(run, arguments, state):
+    """Runs a mover that blocks when it first reports that state, because its pipe is full. The pipe is in packet
+    mode, so each read makes room for one line. Yields a function that lets it go on, and returns how it ended."""
     reader, writer = os.pipe2(os.O_DIRECT)
     slots = fcntl.fcntl(writer, fcntl.F_GETPIPE_SZ) // os.sysconf("SC_PAGE_SIZE")
-    for _ in range(slots - lines):
+    for _ in range(slots):
         os.write(writer, b"\n")
     process = run.spawn([run.binary, *arguments], stdout=writer, stderr=subprocess.PIPE, text=True)
     os.close(writer)
 
-    def blocked():
+    def blocked_line():
         with open(f"/proc/{process.pid}/syscall", encoding="ascii") as file:
-            return file.read().split()[1:2] == ["0x1"]  # the first argument of write()
+            call = file.read().split()
+        if call[1:2] != ["0x1"]:  # the first argument of write()
+            return b""
+        with open(f"/proc/{process.pid}/mem", "rb") as memory:
+            return os.pread(memory.fileno(), int(call[3], 16), int(call[2], 16))
 
     def resume(number=None):
         if number is not None:
@@ -80,15 +84,16 @@ def held_before(run, arguments, lines):
         output = cluster.in_time(lambda: b"".join(iter(lambda: os.read(reader, 65536), b"")))
         return subprocess.CompletedProcess(arguments, process.wait(60), output.decode().lstrip(), process.stderr.read())
 
-    cluster.wait_until("the mover blocks on its output", blocked)
+    # A slow mover also prints progress lines, so their number is not known.
+    while f'"state":"{state}"'.encode() not in cluster.wait_until("the mover blocks on its output", blocked_line, pause=0.002):
+        os.read(reader, 65536)
     try:
         yield resume
     finally:
         os.close(reader)
 
 
-# The lines that a mover has printed before each of these.
-COMPARING, FREEZING, FROZEN, COMMITTED = 1, 2, 3, 4
+COMPARING, FREEZING, FROZEN, COMMITTED = "comparing", "freezing", "frozen", "committed"
 
 
 def put(member, key, value=b"v", lease=0):
