@@ -107,7 +107,10 @@ def snapshots(run, check, stored, count, put):
         time.sleep(0.2)
         cluster.wait_until("no snapshot is being written", lambda: not glob.glob(os.path.join(member.data, "snap", "*.tmp")), 120)
     failed = bench(member, keys, keys)
+    # The load may take fewer than `count` entries. Its first snapshot is not a cost of the small puts.
+    failed += bench(member, count, 1000, size=256, streams=1, prefix="small/")
     settle()
+    check("snapshots: the load has a snapshot", bool(glob.glob(os.path.join(member.data, "snap", "*.snap"))))
     before = figure(member, "io", "wchar")
     failed += bench(member, put // (KEY + 256), 1000, size=256, streams=2, prefix="small/")
     settle()
