@@ -58,6 +58,7 @@ def moved_directories(run, check):
         check("the override is needed once, and a rename needs none", put(m2, b"k", b"three") > 0)
         m2.stop()
         m2.start("--data-dir-moved")
+        put(m2, b"k", b"four")
         check("a forgotten override is reported", says(m2, "--data-dir-moved has no effect"), m2.log_tail())
         made.stop()
 
