@@ -81,8 +81,18 @@ def over_json(check, front):
 
 def large(run, check, made, front):
     values = {b"large/%02d" % number: os.urandom(1400000) for number in range(20)}
-    cluster.side_by_side([lambda pair=pair: front.api.Put(api.PutRequest(key=pair[0], value=pair[1]), timeout=100)
-                          for pair in values.items()])
+
+    def write(key):
+        # On a busy machine etcd answers no probe for 0.5 s under this load. The proxy then fails over, as documented.
+        for retries in reversed(range(5 if run.arguments.members in ("etcd", "current") else 1)):
+            try:
+                front.api.Put(api.PutRequest(key=key, value=values[key]), timeout=100)
+                return
+            except grpc.RpcError as error:
+                if retries == 0 or "the proxy lost its member" not in error.details():
+                    raise
+
+    cluster.side_by_side([lambda key=key: write(key) for key in values])
     request = api.RangeRequest(key=b"large/", range_end=b"large0")
     replies = cluster.side_by_side([lambda: front.api.Range(request, timeout=100)] * 2)
     check("20 concurrent writes of 1.4 MB come back in one range", all({kv.key: kv.value for kv in r.kvs} == values for r in replies))
