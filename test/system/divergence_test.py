@@ -166,9 +166,10 @@ def altered_value(scene):
         with contextlib.suppress(FileNotFoundError):
             return any(b"one hundred" in path.read_bytes() for path in pathlib.Path(m2.data, "snap").glob("*.snap"))
     cluster.wait_until("m2 has a snapshot", in_a_snapshot)
-    m2.stop()
-    m3.stop()
+    for member in (m2, m3, m1):
+        member.stop()
     alter_snapshot(m2, b"one hundred", b"two hundred")
+    m1.start("--snapshot-count", "100000000")  # a later snapshot of a peer could repair m2
     m2.start("--snapshot-count", "100000000", *fronts.flags)
     cluster.wait_until("two findings", lambda: [one["kind"] for one in scene.verdict()["findings"]].count("differs") == 2)
     output = " ".join(scene.synod("status")[1].split())
@@ -182,7 +183,7 @@ def altered_value(scene):
     subscriber = socket.create_connection(("127.0.0.1", fronts.redis_port), timeout=60)
     subscriber.sendall(b"SUBSCRIBE news\r\n")
     subscriber.recv(4096)
-    m3.start()
+    m3.start("--snapshot-count", "100000000")
     blocked = cluster.http_get(fronts.consul_url + "/v1/kv/probe?stale&index=1000000&wait=10m", 60)
     scene.check("with a majority against it, m2 ends a blocking query", blocked[0] == 500 and "differs" in blocked[1], blocked)
     watcher.join(60)
@@ -203,7 +204,7 @@ def altered_value(scene):
         scene.check.equal(f"{words[0]} goes to the next endpoint, unless all have diverged", codes, [0, 1])
     scene.check.equal("the others stay healthy", [m.healthy() for m in scene.members], [True, False, True])
 
-    for member in (m1, m3):  # so that m2 is not repaired by a snapshot
+    for member in (m1, m3):
         member.stop()
         member.start("--snapshot-count", "100000000")
     put(m1, b"restarted")
