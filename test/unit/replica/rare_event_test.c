@@ -105,17 +105,15 @@ static void the_rank_of_an_unknown_member_cannot_be_changed(void **state)
 
 struct call {
     struct request request;
-    uint32_t finished; /* 1 for the first call that has finished, and so on */
+    bool finished;
     enum refusal refusal;
 };
-
-static uint32_t calls_finished;
 
 static void on_done(struct request *request, enum status status, const struct result *result)
 {
     struct call *call = container_of(request, struct call, request);
     assert_int_equal(status, STATUS_OK);
-    call->finished = ++calls_finished;
+    call->finished = true;
     call->refusal = result != NULL ? result->refusal : REFUSAL_NONE;
 }
 
@@ -133,7 +131,7 @@ static enum refusal add_learner(struct cluster *c, struct replica *r, const char
     struct member_change change = {MEMBER_ADD_LEARNER, .peer_urls = urls, .peer_urls_count = 1};
     replica_change_member(r, request_of(&call), &change);
     cluster_run(c, 2 * SECOND);
-    assert_true(call.finished > 0);
+    assert_true(call.finished);
     return call.refusal;
 }
 
@@ -181,9 +179,9 @@ static void commit_waits_end_in_the_order_of_their_times(void **state)
     assert_true(replica_commit_wait(r, request_of(&late), now_ms + 2000));
     assert_true(replica_commit_wait(r, request_of(&early), now_ms + 100));
     cluster_run(c, SECOND);
-    assert_true(early.finished > 0 && late.finished == 0);
+    assert_true(early.finished && !late.finished);
     cluster_run(c, 2 * SECOND);
-    assert_true(late.finished > 0);
+    assert_true(late.finished);
     cluster_free(c);
 }
 
