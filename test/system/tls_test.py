@@ -226,7 +226,9 @@ def impostor(run, check, authority, foreign):
     third.stop()
     third.start(*peer_flags(authority, "peer"))
     made.wait_ready()
-    check("with a good one it is let in", third.healthy())
+    # The last founder lets the cluster raise its version. A write waits for that election; /health would report it.
+    third.api.Put(api.PutRequest(key=b"joined", value=b"1"), timeout=30)
+    check.equal("with a good one it is let in", made.members[0].api.Range(api.RangeRequest(key=b"joined"), timeout=30).count, 1)
     made.stop()
 
 
