@@ -14,6 +14,7 @@ STUB = """#!/bin/sh
 echo "$*" >> build/calls
 case "$*" in
 *"${FAILS:-none}"*) echo "1 passed, 1 failed, 0 skipped"; exit 1 ;;
+*"${INTERRUPTS:-none}"*) kill -INT 0 ;;
 *"${SKIPS:-none}"*) echo "skipped system: it needs a tool"; echo "0 passed, 0 failed, 1 skipped" ;;
 *) echo "2 passed, 0 failed, 0 skipped" ;;
 esac
@@ -35,8 +36,8 @@ def test(run):
 
     def release(*arguments, **variables):
         write(root / "build/calls", "")
-        done = subprocess.run([root / "script/release", *arguments], env={**os.environ, **variables}, capture_output=True, text=True,
-                              check=False)
+        done = subprocess.run(["env", "--default-signal=INT", root / "script/release", *arguments], env={**os.environ, **variables},
+                              capture_output=True, text=True, check=False, start_new_session=True)
         return done.returncode, len((root / "build/calls").read_text().splitlines()), done.stdout + done.stderr
 
     first = commit()
@@ -59,6 +60,12 @@ def test(run):
     status, calls, text = release("--keep")
     check("--keep repeats only the tests and the failed step", (status, calls) == (0, 2) and f"| planted | {third}, {fourth} |" in text,
           text)
+    write(root / "fix", "a late one")
+    commit()
+    status, _, text = release("test", "planted", INTERRUPTS="BUG_1")
+    check("an interrupted stage does not show its earlier result", status == 1 and "incomplete: 2 of 2 steps left" in text, text)
+    status, _, text = release("planted", SKIPS="BUG_25")
+    check("a step that skipped all its tests is not green", status == 1 and "not run: all tests were skipped in" in text, text)
     check.finish()
 
 
