@@ -1,6 +1,7 @@
 /* A leader that another member clearly outdoes is replaced, once. Load, distance and faults that
  * all members share replace no leader. */
 #include "replica/health/health.h"
+#include "replica/loop/loop.h"
 #include "replica/recovery/state.h"
 #include "replica/support_cluster.h"
 #include "sim/internal.h"
@@ -409,8 +410,11 @@ static void late_answers_during_a_slow_apply_do_not_count_against_the_leader(voi
 {
     struct scene s = begin(3);
     (void)state;
-    for (uint32_t i = 0; i < 3; i++)
-        health_on_slow_apply(cluster_replica(s.c, i), 15 * SECONDS);
+    for (uint32_t i = 0; i < 3; i++) {
+        struct replica *r = cluster_replica(s.c, i);
+        r->loop->slow.applying_ns = 6500 * MS; /* excuses late answers for 15 seconds */
+        slow_after_step(r);
+    }
     sicken(&s, s.first, SICK_SLOW_DISK, 900 * MS);
     run(&s, s.next, 15);
     assert_int_equal(s.changes, 0);
