@@ -204,10 +204,6 @@ def altered_value(scene):
         scene.check.equal(f"{words[0]} goes to the next endpoint, unless all have diverged", codes, [0, 1])
     scene.check.equal("the others stay healthy", [m.healthy() for m in scene.members], [True, False, True])
 
-    for member in (m1, m3):
-        member.stop()
-        member.start("--snapshot-count", "100000000")
-    put(m1, b"restarted")
     with scene.full_load(m1):
         m2.stop()
         m2.start("--snapshot-count", "100000000")

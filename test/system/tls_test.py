@@ -226,7 +226,7 @@ def impostor(run, check, authority, foreign):
     third.stop()
     third.start(*peer_flags(authority, "peer"))
     made.wait_ready()
-    # The last founder lets the cluster raise its version. A write waits for that election; /health would report it.
+    # When the last initial member connects, the cluster raises its version. A write waits for that election; /health reports it.
     third.api.Put(api.PutRequest(key=b"joined", value=b"1"), timeout=30)
     check.equal("with a good one it is let in", made.members[0].api.Range(api.RangeRequest(key=b"joined"), timeout=30).count, 1)
     made.stop()

@@ -30,11 +30,11 @@ static void a_snapshot_with_an_impossible_record_is_refused(void **state)
     assert_int_equal(load(&feed, snapshot), STATUS_OK);
     size_t row = 4 + (size_t)load_u32(snapshot.data);
     /* Of the first record: the size and the kind. Of the row: the kind, keyspace and key size. */
-    const size_t places[] = {3, 4, row + 4, row + 5, row + 6};
-    for (size_t i = 0; i < COUNT_OF(places); i++) {
-        feed.buffer.data[places[i]] ^= 0x80;
+    const size_t offsets[] = {3, 4, row + 4, row + 5, row + 6};
+    for (size_t i = 0; i < COUNT_OF(offsets); i++) {
+        feed.buffer.data[offsets[i]] ^= 0x80;
         assert_int_equal(load(&feed, snapshot), STATUS_INVALID);
-        feed.buffer.data[places[i]] ^= 0x80;
+        feed.buffer.data[offsets[i]] ^= 0x80;
     }
     feed_release(&feed);
 }
