@@ -1,10 +1,6 @@
 # test/unit/<module>/<name>_test.c becomes the program <module>_<name>_test, linked with its module alone.
 set(modules base bolt quorum consensus store service journal replica net world monitor front_http front_etcd
     front_redis front_zookeeper front_consul member client proxy archive terminal cli check sim explore)
-set(timeout 300)
-if(CMAKE_CROSSCOMPILING) # an emulator is about 10 times slower
-    set(timeout 3000)
-endif()
 foreach(module ${modules})
     file(GLOB tests CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/unit/${module}/*_test.c)
     file(GLOB support CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/unit/${module}/support_*.c)
@@ -47,12 +43,10 @@ foreach(module ${modules})
         # A test's own lines take longer to optimise than to run.
         target_compile_options(${module}_${stem} PRIVATE -O0 -U_FORTIFY_SOURCE)
         add_test(NAME unit.${module}.${stem} COMMAND ${module}_${stem})
-        set_tests_properties(unit.${module}.${stem} PROPERTIES TIMEOUT ${timeout})
         # Once more with the connection on another lane than the core's.
         if(module STREQUAL front_etcd)
             add_test(NAME unit.${module}.${stem}.mailboxes COMMAND ${module}_${stem})
-            set_tests_properties(unit.${module}.${stem}.mailboxes PROPERTIES TIMEOUT ${timeout}
-                ENVIRONMENT SYNOD_TEST_MAILBOXES=1)
+            set_tests_properties(unit.${module}.${stem}.mailboxes PROPERTIES ENVIRONMENT SYNOD_TEST_MAILBOXES=1)
         endif()
     endforeach()
 endforeach()

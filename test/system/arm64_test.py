@@ -141,7 +141,7 @@ def unit(run, check):
     with cluster.exclusively("arm64"):
         output(run, "cmake", "--build", BUILD, "-j2", seconds=7200)
     report = output(run, "env", "SYNOD_TEST_LEVEL=quick", "ctest", "--test-dir", BUILD, "-j2", "-R", r"^unit\.",
-                    "--output-on-failure", "--no-tests=error", "--output-log", "ctest.log", seconds=7200)
+                    "--timeout", "3000", "--output-on-failure", "--no-tests=error", "--output-log", "ctest.log", seconds=7200)
     check(re.search(r".*tests passed.*", report)[0], "100% tests passed" in report)
 
 
