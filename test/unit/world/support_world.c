@@ -9,6 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
+#include <sys/un.h>
 #include <unistd.h>
 
 #define TEST_PATIENCE_NS UINT64_C(60000000000)
@@ -34,19 +35,39 @@ void test_directory_remove(const char *path)
     nftw(path, remove_one, 16, FTW_DEPTH | FTW_PHYS);
 }
 
+#define PORT_BLOCKS 8u
+#define BLOCK_PORTS (TEST_PORT_COUNT / PORT_BLOCKS)
+
+/* Test programs run in parallel, and a port stays unbound for a while after it was picked. So each
+ * process takes its own block of ports, by holding an abstract socket name until it exits. */
+static unsigned reserve_port_block(void)
+{
+    int file = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    for (unsigned i = 0; i < PORT_BLOCKS; i++) {
+        unsigned block = ((unsigned)getpid() + i) % PORT_BLOCKS;
+        struct sockaddr_un address = {.sun_family = AF_UNIX};
+        snprintf(address.sun_path + 1, sizeof address.sun_path - 1, "synod-test-ports-%u", block);
+        if (bind(file, (struct sockaddr *)&address, sizeof address) == 0)
+            return TEST_PORT_FIRST + block * BLOCK_PORTS;
+    }
+    fail_msg("no free block of ports; run at most %u test programs at once", PORT_BLOCKS);
+    return 0;
+}
+
 /* Below the range that the system gives to clients: there, a connect to a port where nobody listens
  * can meet itself. */
 uint16_t test_port_pick(void)
 {
-    static unsigned next;
-    if (next == 0)
-        next = (unsigned)getpid();
-    for (unsigned i = 0; i < TEST_PORT_COUNT; i++) {
+    static unsigned first, next;
+    if (first == 0)
+        first = reserve_port_block();
+    for (unsigned i = 0; i < BLOCK_PORTS; i++) {
         struct sockaddr_in address = {.sin_family = AF_INET};
-        uint16_t port = (uint16_t)(TEST_PORT_FIRST + next++ * 7 % TEST_PORT_COUNT);
+        uint16_t port = (uint16_t)(first + next++ % BLOCK_PORTS);
         address.sin_port = htons(port);
         address.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
         int file = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+        (void)setsockopt(file, SOL_SOCKET, SO_REUSEADDR, &(int){1}, sizeof(int)); /* as a member */
         int bound = bind(file, (struct sockaddr *)&address, sizeof address);
         close(file);
         if (bound == 0)
