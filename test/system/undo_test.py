@@ -100,6 +100,7 @@ def now():
 def usage(undo):
     for line, text in (("a/", "either --as-of"), ("a/ --as-of 1m --revision 1", "either --as-of"), ("'' --as-of 1m", "--all-keys"),
                        ("a/ --as-of 1m --consul", "needs --from"), ("a/ --slot 1", "needs --from"), ("a/ --as-of soon", "takes a time"),
+                       ("a/ --as-of latest", "needs --from"),
                        ("a/ --revision 1 --match ''", "needs a pattern")):
         undo.shell(f"synod undo {line}", 2, text)
     undo.shell("synod undo a/ --revision 999999", 1, "future revision")

@@ -28,10 +28,12 @@ static const struct option flags[] = {
              "0.2.0"},
     {"value-compression", OPTION_STRING, .preset = "auto", .hint = "MODE",
      .choice = compression_mode_name,
-     .help = "compress values while restoring, which needs less memory and rules out a rollback to "
-             "release 0.3.0. "
-             "auto: if the backup has at least 256 MiB. on and lz4: always. A restore always uses "
-             "Zstandard. Use the same mode for all members"},
+     .help =
+         "compress values while restoring, which needs less memory and rules out a rollback to "
+         "release 0.3.0. "
+         "auto: if the backup has at least 256 MiB. on and lz4: always. Restored values always use "
+         "Zstandard; later writes follow the flag of synod serve. Use the same mode for all "
+         "members"},
     {"skip-hash-check", OPTION_BOOL, .help = "accept a file whose checksum is wrong or missing"},
     {.name = NULL},
 };
@@ -54,7 +56,8 @@ static const struct options_spec spec = {
         "           the new cluster, then start them with synod serve --data-dir. If clients have "
         "seen\n"
         "           later revisions, add --bump-revision 1000000000 "
-        "--mark-compacted.\n" SESSION_EXIT_HELP,
+        "--mark-compacted. Add another\n"
+        "           1000000000 for each restore since the snapshot was taken.\n" SESSION_EXIT_HELP,
     .examples = "  synod snapshot save backup.db\n"
                 "  synod snapshot save /backup/$(date +%F).db --endpoints 10.0.0.2:2379\n"
                 "  synod snapshot status backup.db\n"

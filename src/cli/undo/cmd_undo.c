@@ -1,6 +1,8 @@
 /* synod undo: the flags, and the choice of the earlier state. */
 #include "cli/undo/undo.h"
 
+#include <string.h>
+
 static const struct option flags[] = {
     {"apply", OPTION_BOOL, .group = "Changes",
      .help = "write the changes; the default is a preview"},
@@ -61,6 +63,9 @@ static enum exit_code check_flags(const struct options *options)
     }
     if (!from && options_given(options, "as-of") == options_given(options, "revision"))
         return usage_error(options, "specify either --as-of TIME or --revision REVISION");
+    if (!from && options_given(options, "as-of") &&
+        strcmp(options_string(options, "as-of"), "latest") == 0)
+        return usage_error(options, "--as-of latest needs --from ARCHIVE");
     if (!from && options_given(options, "revision") && options_number(options, "revision") < 1)
         return usage_error(options, "--revision must be 1 or higher");
     return EXIT_CODE_OK;

@@ -126,8 +126,8 @@ struct key_range shard_range(struct bytes prefix, uint8_t buffer[FENCE_PREFIX_MA
 /* Printed by every command that returns a cluster to an earlier state. That state cannot show
  * whether a prefix was moved later. */
 #define SHARD_FORGOTTEN_WARNING                                                                    \
-    "later shard splits are forgotten, which gives a moved prefix two owners; "                    \
-    "if this cluster was split since, run `synod shard repair` before clients return"
+    "if you have used `synod shard split` on this cluster, run `synod shard repair` before "       \
+    "clients return: later splits are forgotten, which gives a moved prefix two owners"
 
 /* Does a cluster serve all of the prefix? `own` is its record as a target, and `move` the phase of
  * its move that covers the prefix. The phase is NONE if there is no such record. */
