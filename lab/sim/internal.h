@@ -195,6 +195,8 @@ struct nemesis {
     uint64_t quiet_slot;
     uint64_t partition; /* number of the latest partition */
     bool partitioned;   /* it is still in effect */
+    /* When the last job of a slow disk ends. Healing does not shorten a job that has begun. */
+    uint64_t slow_jobs_end;
 };
 
 /* --- sick.c ---------------------------------------------------------------------------------- */

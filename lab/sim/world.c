@@ -174,7 +174,11 @@ static uint64_t disk_time(struct sim_member *m, const struct disk_job *job)
     uint64_t took = mean / 4 + draw_exponential(&sim->streams[STREAM_DISK], mean);
     if (syncs && m->sickness == SICK_SLOW_DISK)
         return took + m->severity;
-    return sim->now < m->disk_slow_until ? 100 * took : took;
+    if (sim->now >= m->disk_slow_until)
+        return took;
+    took *= 100;
+    sim->nemesis.slow_jobs_end = max_u64(sim->nemesis.slow_jobs_end, sim->now + took);
+    return took;
 }
 
 static void queue_start(struct sim_member *m, uint64_t queue)

@@ -30,17 +30,17 @@ bool move_over(const struct move *move)
     return move->stage == STAGE_OVER;
 }
 
-static bool recovered(const struct move *move)
+static bool recovered(const struct move *move, enum side side)
 {
-    return move->sims[TARGET]->nemesis.phase >= PHASE_QUIET &&
-           (from_etcd(move) || move->sims[SOURCE]->nemesis.phase >= PHASE_QUIET);
+    const struct nemesis *nemesis = &move->sims[side]->nemesis;
+    return nemesis->phase >= PHASE_QUIET && move_now(move) >= nemesis->slow_jobs_end;
 }
 
 static bool stage_done(const struct move *move)
 {
     switch (move->stage) {
     case STAGE_FAULTS:
-        return recovered(move);
+        return recovered(move, TARGET) && (from_etcd(move) || recovered(move, SOURCE));
     case STAGE_ORPHANED:
         return move->probed;
     case STAGE_FINISH:

@@ -79,6 +79,16 @@ static void the_replay_command_names_the_move(void **state)
     assert_string_equal(strstr(room, " --move"), " --move etcd --seed 7 --set movers=0");
 }
 
+/* The only member of the source begins a sync of 12 s just before the faults end. */
+static void the_deadline_for_writes_starts_after_the_last_slow_sync(void **state)
+{
+    (void)state;
+    struct sim_options options = options_of(MOVE_SPLIT, 208160005518);
+    struct sim_result result;
+    sim_run(&options, &result);
+    assert_false(result.failed);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -86,6 +96,7 @@ int main(void)
         cmocka_unit_test(imports_complete_through_faults),
         cmocka_unit_test(a_prefix_that_nobody_writes_fails_by_liveness),
         cmocka_unit_test(the_replay_command_names_the_move),
+        cmocka_unit_test(the_deadline_for_writes_starts_after_the_last_slow_sync),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
