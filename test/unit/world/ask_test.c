@@ -181,6 +181,7 @@ static int listen_as_member(struct asker *asker)
     struct sockaddr_in address = {.sin_family = AF_INET, .sin_port = htons(asker->net.ports[1])};
     address.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
     int listener = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    (void)setsockopt(listener, SOL_SOCKET, SO_REUSEADDR, &(int){1}, sizeof(int));
     assert_int_equal(bind(listener, (struct sockaddr *)&address, sizeof address), 0);
     assert_int_equal(listen(listener, 8), 0);
     return listener;

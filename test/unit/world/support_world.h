@@ -46,6 +46,7 @@ struct net {
 /* A fresh directory under the system's temporary one; test_directory_remove takes it away. */
 void test_directory_make(char ret_path[64]);
 void test_directory_remove(const char *path);
+/* The port may have connections in TIME_WAIT, so bind it with SO_REUSEADDR. */
 uint16_t test_port_pick(void);
 
 void net_init(struct net *net);
