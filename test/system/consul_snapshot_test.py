@@ -33,9 +33,11 @@ def round_trip(run, check, admin, path):
     made = consul_cluster.Synod(run, 1, name="restored")
     member = made.members[0]
     admin("snapshot", "restore", path, "--data-dir", member.data, "--name", member.name, "--initial-cluster",
-          f"{member.name}={member.peer_url}", "--initial-advertise-peer-urls", member.peer_url)
+          f"{member.name}={member.peer_url}", "--initial-advertise-peer-urls", member.peer_url,
+          "--bump-revision", "1000", "--mark-compacted")
     made.start()
     check("the restored member has the values", all(member.http.get(f"kv/{n}?raw").body == VALUE for n in range(VALUES)))
+    check.equal("its raised revision does not count as etcd data", member.http.get("snapshot").status, 200)
 
 
 def slow_readers(check, member):
@@ -78,6 +80,8 @@ def other_files(run, check, admin, path):
 def permissions(check, admin):
     admin("put", "private", "x")
     check.equal("without authentication, Consul's port does not expose etcd keys", admin.member.http.get("snapshot").status, 403)
+    admin("del", "private")
+    check.equal("nor their history", admin.member.http.get("snapshot").status, 403)
     admin.add_user("root")
     admin.add_user("reader", ("readwrite", ""))
     secrets = [None, "wrong", *(admin.add_token(user)["secret"] for user in ("reader", "root"))]

@@ -167,7 +167,9 @@ static void send_blob(struct call *call, struct bytes blob, uint64_t left)
 /* The other protocols' ports may be protected by a firewall or by ZooKeeper's ACLs. */
 static bool has_other_data(struct machine *machine)
 {
-    return store_revision(machine_store(machine)) > 1 ||
+    const struct store *store = machine_store(machine);
+    bool has_history = store_size(store) > store_size_in_use(store);
+    return store_keys(store) > 0 || has_history ||
            keyspace_rows(machine_keyspace(machine, KEYSPACE_STREAMS)) > 0 ||
            keyspace_rows(machine_keyspace(machine, KEYSPACE_ZNODES)) > 0;
 }
