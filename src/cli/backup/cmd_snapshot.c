@@ -29,11 +29,9 @@ static const struct option flags[] = {
     {"value-compression", OPTION_STRING, .preset = "auto", .hint = "MODE",
      .choice = compression_mode_name,
      .help = "compress values while restoring, which needs less memory and rules out a rollback to "
-             "release 0.3.0. "
-             "auto: if the backup has at least 256 MiB. on and lz4: always. This command "
-             "compresses only with "
-             "Zstandard; later writes follow the flag of synod serve. Use the same mode for all "
-             "members"},
+             "release 0.3.0. auto: if the backup has at least 256 MiB. on and lz4: always. This "
+             "command compresses only with Zstandard; later writes follow the flag of synod serve. "
+             "Use the same mode for all members"},
     {"skip-hash-check", OPTION_BOOL, .help = "accept a file whose checksum is wrong or missing"},
     {.name = NULL},
 };
