@@ -1,7 +1,8 @@
 /* The Consul service as a row of the service table: its command types, costs and timers. */
 #include "service/consul/mutation.h"
 
-/* After a restore or a forced recovery, the index skips every value that clients may have seen. */
+/* After a restore or a forced recovery, the index skips the values that clients may have seen. Two
+ * restores of one backup start from the same index. */
 #define INDEX_BUMP (UINT64_C(1) << 32)
 #define RECORD_COST 512u /* for the fixed fields, and the rows that refer to a record */
 #define LINK_COST (KEYSPACE_ROW_OVERHEAD + 24u)
