@@ -183,10 +183,12 @@ static bool has_own_address(const struct replica *r, const struct identity *foun
 
 /* An answer lists the initial members and the current ones, and no two current ones share an
  * address. The entry that added the successor was chosen after the removal, so the cluster no
- * longer needs this member's log. */
+ * longer needs this member's log. An initial member that is listed at another address may have been
+ * moved or removed, and only the refusals of its peers tell which. */
 static bool shows_removal(const struct replica *r, const struct identity *found)
 {
-    return identity_member(found, r->self) == NULL || has_own_address(r, found, r->self);
+    return identity_member(found, r->self) == NULL || has_own_address(r, found, r->self) ||
+           removal_evident(r);
 }
 
 /* A member that waits for a bootstrap has no data to lose, even if its log was damaged meanwhile,

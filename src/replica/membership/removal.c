@@ -16,6 +16,8 @@ struct removal {
     member_set refused;  /* peers that do not know this member */
     uint64_t refused_ns; /* since when */
     uint64_t leave_ns;   /* a member that may have been replaced does not exit before */
+    uint64_t doubted_ns; /* when any peer first refused this initial member, or 0 */
+    bool evident;
     bool left;
 };
 
@@ -27,6 +29,23 @@ void removal_init(struct replica *r)
 bool removal_done(const struct replica *r)
 {
     return r->removal->left;
+}
+
+bool removal_evident(const struct replica *r)
+{
+    return r->removal->evident;
+}
+
+/* Every identity lists the initial members, so a peer refuses one only after it has applied the
+ * removal, or for a moment while it starts. */
+static void record_evidence(struct replica *r)
+{
+    struct removal *m = r->removal;
+    if (identity_initial_index(r->config.identity, r->self) < 0)
+        return;
+    if (m->doubted_ns == 0)
+        m->doubted_ns = replica_now(r);
+    m->evident = replica_now(r) - m->doubted_ns >= REFUSED_NS;
 }
 
 static void leave(struct replica *r)
@@ -50,9 +69,12 @@ void removal_on_refused(void *owner, uint16_t node)
 {
     struct replica *r = owner;
     struct removal *m = r->removal;
+    if (!r->started || r->failed)
+        return;
+    record_evidence(r);
     int index = members_index(r, node);
     bool joining = members_outside(r) && !members_removed(r, r->self);
-    if (index < 0 || joining || !r->started || r->failed || metadata_of(r, node).incarnation == 0)
+    if (index < 0 || joining || metadata_of(r, node).incarnation == 0)
         return; /* the peer may not have learned yet that this member joins */
     if (m->refused == 0)
         m->refused_ns = replica_now(r);
@@ -65,6 +87,8 @@ void removal_on_refused(void *owner, uint16_t node)
 void removal_reset(struct replica *r)
 {
     r->removal->refused = 0;
+    r->removal->doubted_ns = 0;
+    r->removal->evident = false;
 }
 
 /* The next node after `after` that this member knows of, wrapping around. */

@@ -173,6 +173,49 @@ static void a_voter_takes_a_later_identity_only_if_it_was_removed(void **state)
     cluster_free(c);
 }
 
+static void refuse(struct cluster *c, uint32_t member, uint16_t by, uint64_t after_ns)
+{
+    cluster_run(c, after_ns);
+    removal_on_refused(cluster_replica(c, member), by);
+}
+
+/* The answer lists a removed initial member too, here at the address from before its move. One
+ * refusing peer is no quorum, and it may have joined since. */
+static void a_moved_initial_member_learns_of_its_removal_from_refusals(void **state)
+{
+    (void)state;
+    struct cluster *c = running(7, 2, 2);
+    struct replica *r = cluster_replica(c, 0);
+    r->config.rejoins = true;
+    r->config.peer_url = "http://moved:0";
+    refuse(c, 0, 9, 0);
+    refuse(c, 0, 9, 4 * SECOND);
+    assert_int_equal(told(r, 10, r->config.peer_url), 0);
+    removal_reset(r);
+    refuse(c, 0, 9, 2 * SECOND);
+    assert_int_equal(told(r, 10, r->config.peer_url), 0);
+    refuse(c, 0, 9, 5 * SECOND);
+    assert_int_equal(told(r, 10, "http://elsewhere:0"), 0);
+    assert_int_equal(told(r, 10, r->config.peer_url), 10);
+    assert_false(removal_done(r));
+    cluster_free(c);
+}
+
+/* A peer that is behind, or runs on an old copy, does not know a member that was added later. */
+static void refusals_do_not_prove_the_removal_of_a_later_member(void **state)
+{
+    (void)state;
+    struct cluster *c = running(8, 2, 1);
+    cluster_add(c, 0, 1);
+    struct replica *r = cluster_replica(c, 1);
+    r->config.rejoins = true;
+    r->config.peer_url = "http://former:0";
+    refuse(c, 1, 1, 0);
+    refuse(c, 1, 1, 6 * SECOND);
+    assert_int_equal(told(r, 3, r->config.peer_url), 0);
+    cluster_free(c);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -182,6 +225,8 @@ int main(void)
         cmocka_unit_test(a_plain_address_never_replaces_one_with_tls),
         cmocka_unit_test(a_voter_takes_a_later_identity_only_if_it_was_removed),
         cmocka_unit_test(only_a_joining_member_takes_a_later_identity_at_its_address),
+        cmocka_unit_test(a_moved_initial_member_learns_of_its_removal_from_refusals),
+        cmocka_unit_test(refusals_do_not_prove_the_removal_of_a_later_member),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
