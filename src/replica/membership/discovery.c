@@ -157,16 +157,16 @@ static void ask_next(struct replica *r)
     const struct replica_config *config = &r->config;
     const struct configuration *configuration = &r->era.configuration;
     uint32_t index = r->discovery->asked++ % (config->seeds_count + configuration->count);
-    struct bytes own = recorded_url(r, r->self);
+    struct bytes recorded = recorded_url(r, r->self);
+    struct bytes own = config->peer_url != NULL ? bytes_text(config->peer_url) : recorded;
     struct bytes url =
         index < config->seeds_count
             ? bytes_text(config->seeds[index])
             : recorded_url(r, configuration->members[index - config->seeds_count].node);
     char copy[IDENTITY_URL_MAX];
-    if (url.size > 0 && !bytes_equal(url, own) && !drops_tls(own, url) &&
+    if (url.size > 0 && !bytes_equal(url, own) && !drops_tls(recorded, url) &&
         bytes_to_string(url, copy, sizeof copy))
-        r->world->ops->ask(r->world, copy,
-                           config->peer_url != NULL ? bytes_text(config->peer_url) : own);
+        r->world->ops->ask(r->world, copy, own);
 }
 
 /* Does the peer's answer give this member's address to that node? The address comes from the flags:
@@ -184,11 +184,12 @@ static bool has_own_address(const struct replica *r, const struct identity *foun
 /* An answer lists the initial members and the current ones, and no two current ones share an
  * address. The entry that added the successor was chosen after the removal, so the cluster no
  * longer needs this member's log. An initial member that is listed at another address may have been
- * moved or removed, and only the refusals of its peers tell which. */
+ * moved or removed, and only the refusals of its peers tell which. A node that its own log has
+ * assigned was added before the removal, and so is not its successor. */
 static bool shows_removal(const struct replica *r, const struct identity *found)
 {
     return identity_member(found, r->self) == NULL || has_own_address(r, found, r->self) ||
-           removal_evident(r);
+           (removal_evident(r) && found->self > r->era.node_last);
 }
 
 /* A member that waits for a bootstrap has no data to lose, even if its log was damaged meanwhile,

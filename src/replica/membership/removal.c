@@ -37,7 +37,7 @@ bool removal_evident(const struct replica *r)
 }
 
 /* Every identity lists the initial members, so a peer refuses one only after it has applied the
- * removal, or for a moment while it starts. */
+ * removal. The delay is a safety margin, because the member gives up its data. */
 static void record_evidence(struct replica *r)
 {
     struct removal *m = r->removal;

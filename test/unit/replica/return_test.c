@@ -198,6 +198,8 @@ static void a_moved_initial_member_learns_of_its_removal_from_refusals(void **st
     assert_int_equal(told(r, 10, "http://elsewhere:0"), 0);
     assert_int_equal(told(r, 10, r->config.peer_url), 10);
     assert_false(removal_done(r));
+    r->era.node_last = 10; /* then the answer may be older than the removal */
+    assert_int_equal(told(r, 10, r->config.peer_url), 0);
     cluster_free(c);
 }
 
@@ -216,6 +218,36 @@ static void refusals_do_not_prove_the_removal_of_a_later_member(void **state)
     cluster_free(c);
 }
 
+static uint32_t asked_former, asked_current;
+
+static void count_questions(struct world *world, const char *url, struct bytes question)
+{
+    (void)world;
+    (void)question;
+    asked_former += strcmp(url, "http://m1:0") == 0;
+    asked_current += strcmp(url, "http://moved:0") == 0;
+}
+
+/* A peer may have taken the former address. */
+static void a_moved_member_asks_at_its_former_address_and_not_at_its_own(void **state)
+{
+    (void)state;
+    static const char *const seeds[] = {"http://m1:0", "http://moved:0"};
+    struct cluster *c = running(9, 2, 2);
+    cluster_crash(c, 1, false);
+    struct replica *r = cluster_replica(c, 0);
+    struct world_ops ops = *r->world->ops;
+    ops.ask = count_questions;
+    r->world->ops = &ops;
+    r->config.peer_url = seeds[1];
+    r->config.seeds = seeds;
+    r->config.seeds_count = 2;
+    cluster_run(c, 5 * SECOND);
+    assert_true(asked_former > 0);
+    assert_int_equal(asked_current, 0);
+    cluster_free(c);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -227,6 +259,7 @@ int main(void)
         cmocka_unit_test(only_a_joining_member_takes_a_later_identity_at_its_address),
         cmocka_unit_test(a_moved_initial_member_learns_of_its_removal_from_refusals),
         cmocka_unit_test(refusals_do_not_prove_the_removal_of_a_later_member),
+        cmocka_unit_test(a_moved_member_asks_at_its_former_address_and_not_at_its_own),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
