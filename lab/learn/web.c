@@ -53,7 +53,6 @@ int learn_serve(const struct course *course, uint16_t port)
     learn_json(course, out);
     fclose(out);
     page.data = (const uint8_t *)json;
-    signal(SIGPIPE, SIG_IGN);
     printf("Open http://127.0.0.1:%u/ in a browser. Ctrl-C ends this.\n",
            ntohs(((struct sockaddr_in *)&at)->sin_port));
     fflush(stdout);

@@ -70,6 +70,7 @@ struct net_stream {
     bool closing;
 };
 
+/* From here on, the process ignores SIGPIPE: a broken connection is an error of its write. */
 void net_loop_init(struct net_loop *net, uv_loop_t *loop, struct mem *mem);
 /* Call this after all its streams are closed. */
 void net_loop_release(struct net_loop *net);

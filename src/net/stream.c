@@ -5,6 +5,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <signal.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/un.h>
@@ -12,6 +13,7 @@
 
 void net_loop_init(struct net_loop *net, uv_loop_t *loop, struct mem *mem)
 {
+    (void)signal(SIGPIPE, SIG_IGN);
     *net = (struct net_loop){.loop = loop, .mem = mem};
 }
 

@@ -3,7 +3,6 @@
 #include "base/unicode.h"
 
 #include <openssl/evp.h>
-#include <signal.h>
 #include <sys/ioctl.h>
 #include <time.h>
 
@@ -31,7 +30,6 @@ bool s3_connection_open(struct s3_connection *connection, const struct bucket_co
         int number = uv_loop_init(&connection->own_loop);
         if (number != 0)
             return text_fail(error, "cannot create an event loop: %s", uv_strerror(number));
-        signal(SIGPIPE, SIG_IGN); /* a broken connection is an error of its write */
         http->net = &connection->own_net;
         net_loop_init(http->net, &connection->own_loop, mem);
     }

@@ -42,6 +42,17 @@ static void bytes_travel_over_a_file(void **state)
     pair_talk(pair);
 }
 
+static void a_write_to_a_broken_connection_fails_without_a_signal(void **state)
+{
+    struct pair *pair = *state;
+    const struct sockaddr_storage at = pair_listen(pair, false);
+    uv_os_fd_t descriptor;
+    pair_connect(pair, &at);
+    assert_int_equal(uv_fileno((uv_handle_t *)&pair->client.stream.handle, &descriptor), 0);
+    assert_int_equal(shutdown(descriptor, SHUT_WR), 0);
+    assert_int_equal(side_say(&pair->client, "late"), UV_EPIPE);
+}
+
 static uint8_t *large_make(void)
 {
     uint8_t *large = malloc(LARGE);
@@ -193,6 +204,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(bytes_travel_over_tcp),
         TEST(bytes_travel_over_a_file),
+        TEST(a_write_to_a_broken_connection_fails_without_a_signal),
         TEST(what_the_system_does_not_take_waits_in_place),
         TEST(what_the_system_does_not_take_waits_in_a_copy),
         TEST(a_stream_that_is_closed_has_nothing_more_to_say),

@@ -69,7 +69,7 @@ static void side_init(struct side *side, struct pair *pair)
 void pair_init(struct pair *pair)
 {
     memset(pair, 0, sizeof *pair);
-    (void)signal(SIGPIPE, SIG_IGN); /* as every program that has streams */
+    (void)signal(SIGPIPE, SIG_DFL);
     memcpy(pair->folder, "/tmp/synod-net-XXXXXX", sizeof "/tmp/synod-net-XXXXXX");
     assert_non_null(mkdtemp(pair->folder));
     assert_int_equal(uv_loop_init(&pair->loop), 0);
