@@ -61,6 +61,8 @@ struct replica {
     bool engine_started;
     bool ready;         /* on_ready was called */
     bool awaits_return; /* it was removed, and keeps running only to be added again */
+    /* Refusals prove that it was removed. The cluster may still need its log. */
+    bool removal_evident;
     bool stopping;
     bool failed; /* or halted, or retired: the loop no longer runs */
     bool diverged;

@@ -189,7 +189,7 @@ static bool has_own_address(const struct replica *r, const struct identity *foun
 static bool shows_removal(const struct replica *r, const struct identity *found)
 {
     return identity_member(found, r->self) == NULL || has_own_address(r, found, r->self) ||
-           (removal_evident(r) && found->self > r->era.node_last);
+           (r->removal_evident && found->self > r->era.node_last);
 }
 
 /* A member that waits for a bootstrap has no data to lose, even if its log was damaged meanwhile,

@@ -63,8 +63,6 @@ void removal_init(struct replica *r);
 void removal_on_refused(void *owner, uint16_t node);
 /* Forgets the refusals, after a link has come up or the configuration has changed. */
 void removal_reset(struct replica *r);
-/* Do the refusals prove that this member was removed? The cluster may still need its log. */
-bool removal_evident(const struct replica *r);
 /* Has the member announced that it was removed and can exit? */
 bool removal_done(const struct replica *r);
 /* Once per heartbeat. */

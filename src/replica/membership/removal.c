@@ -17,7 +17,6 @@ struct removal {
     uint64_t refused_ns; /* since when */
     uint64_t leave_ns;   /* a member that may have been replaced does not exit before */
     uint64_t doubted_ns; /* when any peer first refused this initial member, or 0 */
-    bool evident;
     bool left;
 };
 
@@ -31,11 +30,6 @@ bool removal_done(const struct replica *r)
     return r->removal->left;
 }
 
-bool removal_evident(const struct replica *r)
-{
-    return r->removal->evident;
-}
-
 /* Every identity lists the initial members, so a peer refuses one only after it has applied the
  * removal. The delay is a safety margin, because the member gives up its data. */
 static void record_evidence(struct replica *r)
@@ -45,7 +39,7 @@ static void record_evidence(struct replica *r)
         return;
     if (m->doubted_ns == 0)
         m->doubted_ns = replica_now(r);
-    m->evident = replica_now(r) - m->doubted_ns >= REFUSED_NS;
+    r->removal_evident = replica_now(r) - m->doubted_ns >= REFUSED_NS;
 }
 
 static void leave(struct replica *r)
@@ -88,7 +82,7 @@ void removal_reset(struct replica *r)
 {
     r->removal->refused = 0;
     r->removal->doubted_ns = 0;
-    r->removal->evident = false;
+    r->removal_evident = false;
 }
 
 /* The next node after `after` that this member knows of, wrapping around. */
