@@ -155,8 +155,8 @@ def fill_and_empty(made, disks, victims, role, prober):
         prober.must_write(others)
     for other in others if not decide else []:
         must_refuse(other)
-    for victim in victims if not others else []:
-        victim.api.Range(api.RangeRequest(key=b"a"), timeout=20)
+    if not others:
+        must_read(victims)
     for victim in victims:
         disks[victim.name].empty()
     cluster.wait_until("they take writes again", lambda: all_say(ROOM), 60)
@@ -164,6 +164,21 @@ def fill_and_empty(made, disks, victims, role, prober):
     prober.write_through_each()
     rest = "the others served" if decide else "the third refused writes" if others else "served reads"
     cluster.say(f"  full, {role} {' '.join(v.name for v in victims)}: lived, and {rest}")
+
+
+def must_read(members):
+    """All disks are full. A member may have needed a new segment before the others did, and then it is behind."""
+    refusing = []
+    for member in members:
+        began = time.monotonic()
+        try:
+            member.api.Range(api.RangeRequest(key=b"a"), timeout=20)
+        except grpc.RpcError as error:
+            at_once = error.code() == grpc.StatusCode.UNAVAILABLE and time.monotonic() - began < 1
+            applied = {one: one.status(20).raftAppliedIndex for one in members}
+            refusing.append(member.name)
+            if not at_once or applied[member] == max(applied.values()) or 2 * len(refusing) >= len(members):
+                raise cluster.Failure(f"{refusing} serve no reads, at {list(applied.values())}: {error.details()}") from error
 
 
 def must_refuse(member):
