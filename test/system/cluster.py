@@ -500,8 +500,11 @@ def in_namespaces(*kinds):
     """Starts this program anew in namespaces of its own, as unshare(1) names them; returns there."""
     if "SYNOD_TEST_UNSHARED" in os.environ:
         return
-    if os.geteuid() != 0 or subprocess.run(["unshare", *kinds, "true"], capture_output=True, check=False).returncode != 0:
-        skip("it needs root and permission to create namespaces")
+    if os.geteuid() != 0:
+        skip("it needs root to create namespaces")
+    trial = subprocess.run(["unshare", *kinds, "true"], capture_output=True, text=True, check=False)
+    if trial.returncode != 0:
+        skip(f"it cannot create namespaces here: {trial.stderr.strip()}")
     os.environ["SYNOD_TEST_UNSHARED"] = "1"
     os.execvp("unshare", ["unshare", *kinds, sys.executable, *sys.argv])
 

@@ -174,7 +174,7 @@ def must_read(members):
         try:
             member.api.Range(api.RangeRequest(key=b"a"), timeout=20)
         except grpc.RpcError as error:
-            at_once = error.code() == grpc.StatusCode.UNAVAILABLE and time.monotonic() - began < 1
+            at_once = error.details() == "etcdserver: request timed out" and time.monotonic() - began < 1
             applied = {one: one.status(20).raftAppliedIndex for one in members}
             refusing.append(member.name)
             if not at_once or applied[member] == max(applied.values()) or 2 * len(refusing) >= len(members):

@@ -126,7 +126,7 @@ exec {binary} "$@"
 def make_groups(names):
     """Control groups with little memory: the beginning of their paths; None: not here."""
     for top, limit in (("/sys/fs/cgroup/memory", "memory.limit_in_bytes"), ("/sys/fs/cgroup", "memory.max")):
-        begin = f"{top}/synod-limits-{os.getpid()}"
+        begin = f"{top}/synod-limits-{os.urandom(4).hex()}"
         try:
             for name in names:
                 os.mkdir(f"{begin}-{name}")

@@ -137,7 +137,7 @@ def under_load(run, check):
                              and line.endswith("}") for event in json.loads(line)["Events"]][:len(events)],
                             [event.kv.mod_revision for event in events])
     check("etcdctl watch saw no gap or repeat", not gap, gap)
-    keyless = set(granted[:-1]) - {granted[i % given.leases] for i in range(given.keys) if not 10 <= i < 20}  # see populate
+    keyless = set(granted[:-1]) - {granted[i % given.leases] for i in range(max(given.keys, 150)) if not 10 <= i < 20}  # see populate
     check.equal("the leases with keys have moved, and so has the proxy's one without keys",
                 set(granted) - shards.leases(front.api), keyless)
     check.equal("with its TTL", shards.renew(front.api, granted[0]), 3600)
