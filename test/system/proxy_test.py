@@ -4,6 +4,7 @@
 The scenes of grpc_semantics.py and the requests of gateway_test.py run against two equal clusters, one directly and one
 through a proxy. The answers must be the same.
 """
+import contextlib
 import difflib
 import json
 import os
@@ -79,25 +80,27 @@ def over_json(check, front):
     check("a deadline ends the wait for it", transports.post(front, "lock/lock", lock, {"Grpc-Timeout": "200m"})[0] in (500, 504))
 
 
+def under_load(run, step):
+    """Runs a step that loads the member. On a busy machine, etcd may take over 0.5 s to answer a probe, and the proxy then
+    fails over as documented. So the step gets five attempts with etcd members, and one with Synod members."""
+    for retries in reversed(range(5 if proxy_members.are_etcd(run) else 1)):
+        try:
+            return step()
+        except grpc.RpcError as error:
+            if retries == 0 or "the proxy lost its member" not in error.details():
+                raise
+            cluster.say(f"repeating a step: {error.details()}")
+
+
 def large(run, check, made, front):
     values = {b"large/%02d" % number: os.urandom(1400000) for number in range(20)}
-
-    def write(key):
-        # On a busy machine etcd answers no probe for 0.5 s under this load. The proxy then fails over, as documented.
-        for retries in reversed(range(5 if run.arguments.members in ("etcd", "current") else 1)):
-            try:
-                front.api.Put(api.PutRequest(key=key, value=values[key]), timeout=100)
-                return
-            except grpc.RpcError as error:
-                if retries == 0 or "the proxy lost its member" not in error.details():
-                    raise
-
-    cluster.side_by_side([lambda key=key: write(key) for key in values])
+    puts = [api.PutRequest(key=key, value=value) for key, value in values.items()]
+    cluster.side_by_side([lambda put=put: under_load(run, lambda: front.api.Put(put, timeout=100)) for put in puts])
     request = api.RangeRequest(key=b"large/", range_end=b"large0")
-    replies = cluster.side_by_side([lambda: front.api.Range(request, timeout=100)] * 2)
+    replies = cluster.side_by_side([lambda: under_load(run, lambda: front.api.Range(request, timeout=100))] * 2)
     check("20 concurrent writes of 1.4 MB come back in one range", all({kv.key: kv.value for kv in r.kvs} == values for r in replies))
     if run.arguments.members != "etcd":  # 3.4 has no RangeStream
-        parts = list(front.api.RangeStream(request, timeout=100))
+        parts = under_load(run, lambda: list(front.api.RangeStream(request, timeout=100)))
         check("and in a range stream", [(kv.key, kv.value) for part in parts for kv in part.range_response.kvs] == list(values.items()))
     for size in (1700000, 8 * MIB):
         request = api.PutRequest(key=b"large/no", value=bytes(size))
@@ -110,13 +113,13 @@ def large(run, check, made, front):
 def many_streams(check, made, front):
     """More watches than one HTTP/2 connection usually allows. Each must be released at the member when its client leaves."""
     cluster.wait_until("earlier watches to end", lambda: sum(made.watches(i) for i in range(3)) == 0)
-    clients = [api.Api(front.endpoint) for _ in range(15)]
-    streams = [proxy_members.watch(client, b"many") for client in clients for _ in range(80)]
-    check(f"{len(streams)} watch streams are open at once", all(next(stream).created for stream in streams))
-    revision = front.api.Put(api.PutRequest(key=b"many"), timeout=30).header.revision
-    check("each gets the event", all(next(stream).events[0].kv.mod_revision == revision for stream in streams))
-    for client in clients:
-        client.close()
+    key = b"many/" + os.urandom(8)  # the put of an earlier attempt may still commit
+    with contextlib.ExitStack() as stack:
+        clients = [stack.enter_context(api.Api(front.endpoint)) for _ in range(15)]
+        streams = [proxy_members.watch(client, key) for client in clients for _ in range(80)]
+        check(f"{len(streams)} watch streams are open at once", all(next(stream).created for stream in streams))
+        revision = front.api.Put(api.PutRequest(key=key), timeout=30).header.revision
+        check("each gets the event", all(next(stream).events[0].kv.mod_revision == revision for stream in streams))
     cluster.wait_until("the members to release the watches", lambda: sum(made.watches(i) for i in range(3)) == 0)
 
 
@@ -303,7 +306,7 @@ def test(run):
     front = Proxy(run, made.endpoints).start()
     check.equal("it starts with the first endpoint", front.active(), made.endpoints[0])
     same_answers(run, check, made, front)
-    many_streams(check, made, front)
+    under_load(run, lambda: many_streams(check, made, front))
     over_json(check, front)
     large(run, check, made, front)
     membership(run, check, made, front)
