@@ -106,13 +106,13 @@ void gate_clear(struct replica *r)
         gate_release(r, container_of(at, struct held_message, link));
 }
 
+/* gate_send() checks the order, so the two ends cover every message. This runs after each simulated
+ * event, and a slow disk makes the list long. */
 void gate_check(const struct replica *r)
 {
-    uint64_t lsn =
-        journal_durable(r->journal) + 1; /* a message whose records are durable has left */
-    list_each (at, &r->gate) {
-        const struct held_message *held = container_of(at, struct held_message, link);
-        ensure(held->lsn >= lsn && held->lsn <= journal_last(r->journal));
-        lsn = held->lsn;
-    }
+    if (list_empty(&r->gate))
+        return;
+    ensure(container_of(r->gate.next, struct held_message, link)->lsn >
+           journal_durable(r->journal));
+    ensure(container_of(r->gate.prev, struct held_message, link)->lsn <= journal_last(r->journal));
 }
