@@ -5,6 +5,7 @@ A member receives a snapshot over a 10 Mbit/s link that pauses for 3 s in every 
 1.2 times the snapshot's size. Then a write that takes longer than the election timeout crosses slow links.
 """
 import glob
+import itertools
 import os
 import re
 import shutil
@@ -97,12 +98,15 @@ def receive_snapshot(run, made, check):
 
 
 def write_large_value(run, check):
-    """In a new cluster: after a bulk transfer, the proxy's socket buffers would take the whole value at once."""
-    made = run.cluster(3, name="large", proxied=True).start()
-    leader = made.leader()
+    """In a new cluster: after a bulk transfer, the proxy's socket buffers would take the whole value at once.
+
+    All links are equally slow. If the followers had a faster one, they would rightly replace the leader after 4 s.
+    """
+    made = run.cluster(3, name="large", proxied=True)
+    for source, sink in itertools.permutations(made.members, 2):
+        made.proxy.slow(source.name, sink.name, rate=500000)
+    leader = made.start().leader()
     value = os.urandom(1400000)
-    for other in made.members:
-        made.proxy.slow(leader.name, other.name, rate=500000)
     before, term = bytes_sent([leader]), leader.status(30).raftTerm
     leader.api.Put(api.PutRequest(key=b"large", value=value), timeout=60)
     sent = bytes_sent([leader]) - before
