@@ -1,3 +1,10 @@
+# lld links these programs in less than half of the time.
+include(CheckLinkerFlag)
+check_linker_flag(C -fuse-ld=lld HAVE_LLD)
+if(HAVE_LLD AND NOT CMAKE_CROSSCOMPILING)
+    add_link_options(-fuse-ld=lld)
+endif()
+
 # test/unit/<module>/<name>_test.c becomes the program <module>_<name>_test, linked with its module alone.
 set(modules base bolt quorum consensus store service journal replica net world monitor front_http front_etcd
     front_redis front_zookeeper front_consul member client proxy archive terminal cli check sim explore)
