@@ -38,7 +38,7 @@ def copy_project(run):
     for name, body in TESTS.items():
         write(f"{root}/test/system/{name}.py",
               f"import cluster\ndef test(run):\n    {body}\ncluster.main(test, cluster.parser('').parse_args())\n")
-    write(f"{root}/test/system/runs.txt", "".join(f"normal {name}\n" for name in TESTS) + "nightly passes --engine\n")
+    write(f"{root}/test/system/runs.txt", "".join(f"normal {name}\n" for name in TESTS) + "nightly passes --engine\nslow passes\n")
     return root
 
 
@@ -60,6 +60,8 @@ def test(run):
                  "skipped system: skips: not here", "skipped system: unavailable: no such program"])
     for arguments, wanted in ((["--match", "skips"], (0, "0 passed, 0 failed, 1 skipped")),
                               (["--match", "nothing"], (1, "0 passed, 1 failed, 0 skipped")),
+                              (["--slow", "--match", "passes"], (0, "2 passed, 0 failed, 0 skipped")),
+                              (["--nightly", "--match", "^slow"], (0, "1 passed, 0 failed, 0 skipped")),
                               (["--nightly", "--match", "^nightly"], (0, "2 passed, 0 failed, 0 skipped")),
                               (["--nightly", "--once", "--match", "^nightly"], (0, "1 passed, 0 failed, 0 skipped"))):
         status, lines = script_test(*arguments)

@@ -409,7 +409,9 @@ static void with_seeds(void **state)
     const char *one = getenv("SYNOD_FORK_SEED");
     const char *many = getenv("SYNOD_FORK_SEEDS");
     const char *level = getenv("SYNOD_TEST_LEVEL");
-    uint64_t seeds = level != NULL && strcmp(level, "quick") == 0 ? SEEDS / 5 : SEEDS;
+    uint64_t seeds = level != NULL && (strcmp(level, "quick") == 0 || strcmp(level, "normal") == 0)
+                         ? SEEDS / 5
+                         : SEEDS;
     uint64_t first = one != NULL ? strtoull(one, NULL, 10) : 1;
     uint64_t count = many != NULL ? strtoull(many, NULL, 10) : one != NULL ? 1 : seeds;
     for (uint64_t seed = first; seed < first + count; seed++) {

@@ -13,11 +13,12 @@
 #endif
 #define SECONDS UINT64_C(1000000000)
 
+/* The sim suite runs the seeds in between. */
 static void seeds_pass_and_do_the_same_again(void **state)
 {
     (void)state;
     for (uint32_t e = 0; engines_all[e] != NULL; e++) {
-        for (uint64_t seed = 1; seed <= SEEDS; seed++) {
+        for (uint64_t seed = 10; seed <= SEEDS; seed += 10) {
             struct sim_options options;
             struct sim_result first;
             struct sim_result second;
@@ -26,8 +27,6 @@ static void seeds_pass_and_do_the_same_again(void **state)
             if (first.failed)
                 fail_msg("%s, seed %llu: %s: %s", engines_all[e]->name, (unsigned long long)seed,
                          first.oracle, first.violation);
-            if (seed % 10 != 0)
-                continue;
             sim_run(&options, &second);
             assert_int_equal(first.hash, second.hash);
             assert_int_equal(first.events, second.events);
