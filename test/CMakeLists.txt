@@ -1,7 +1,7 @@
-# lld links these programs in less than half of the time.
+# lld links these programs in less than half of the time, but cannot read gcc's LTO objects.
 include(CheckLinkerFlag)
 check_linker_flag(C -fuse-ld=lld HAVE_LLD)
-if(HAVE_LLD AND NOT CMAKE_CROSSCOMPILING)
+if(HAVE_LLD AND NOT CMAKE_CROSSCOMPILING AND NOT CMAKE_INTERPROCEDURAL_OPTIMIZATION)
     add_link_options(-fuse-ld=lld)
 endif()
 

@@ -358,7 +358,7 @@ static void writes_keep_their_order_and_refused_ones_are_not_applied(void **stat
 {
     (void)state;
     uint32_t refused = 0;
-    for (uint64_t seed = 1, seeds = effort(10); seed <= seeds; seed++) {
+    for (uint64_t seed = 1, seeds = 5 * effort(2); seed <= seeds; seed++) {
         struct prng prng = prng_seed(seed);
         cluster_use_engine(engines_all[seed % 5]);
         begin(seed, (uint32_t)prng_below(&prng, 3));
