@@ -369,6 +369,20 @@ static void who_needs_no_consent_gives_its_successor_time(void **state)
     assert_true(election_ask(&s.e, &s.my));
 }
 
+static void a_pre_candidate_wakes_when_the_lease_that_it_granted_ends(void **state)
+{
+    (void)state;
+    struct stage s;
+    stage_init(&s, 3);
+    local_hear_all(&s.my);
+    assert_true(election_ask(&s.e, &s.my));
+    s.e.tick_at = TIME_NEVER;
+    assert_int_equal(read_lease_grant(&s.lease, s.my.now, 2, MS), MS);
+    assert_int_equal(election_wake(&s.e, &s.my, &s.lease), s.lease.granted_until);
+    s.my.now = s.lease.granted_until;
+    assert_int_equal(election_wake(&s.e, &s.my, &s.lease), s.e.deadline);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -391,6 +405,7 @@ int main(void)
         cmocka_unit_test(a_leader_without_a_quorum_gives_up_at_the_second_tick),
         cmocka_unit_test(it_hands_over_to_whoever_has_come_furthest),
         cmocka_unit_test(who_needs_no_consent_gives_its_successor_time),
+        cmocka_unit_test(a_pre_candidate_wakes_when_the_lease_that_it_granted_ends),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

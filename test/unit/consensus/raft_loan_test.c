@@ -141,6 +141,33 @@ static void what_a_leader_counts_on_is_replaced_in_a_new_term(void **state)
     solo_free(s);
 }
 
+static void a_repair_cannot_make_the_term_overflow(void **state)
+{
+    (void)state;
+    struct solo *s = without_leader(5, 2);
+    solo_append(s, 3, HEADER_NUMBER_MAX, 3, 1, 1);
+    solo_wait(s, A_WHILE);
+    solo_message(s, 2, loan(3, 2, 3, 2));
+    assert_int_equal(term_log_term(&s->p->history, 3), 1);
+    assert_int_equal(s->p->term, HEADER_NUMBER_MAX);
+    solo_free(s);
+}
+
+static void a_repair_stops_at_the_end_of_the_window(void **state)
+{
+    (void)state;
+    struct solo *s = without_leader(5, 2);
+    uint64_t capacity = s->p->log.capacity;
+    for (uint64_t slot = 4; slot <= capacity; slot++)
+        solo_message(s, 2, loan(slot, 1, slot, 1));
+    struct raft_message beyond = loan(capacity + 1, 1, capacity + 1, 1);
+    beyond.delivered_upto = beyond.slot;
+    solo_message(s, 2, beyond);
+    assert_int_equal(s->p->log.last, capacity);
+    assert_true(s->p->history.commit <= capacity);
+    solo_free(s);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -149,6 +176,8 @@ int main(void)
         cmocka_unit_test(what_is_known_to_be_chosen_stays),
         cmocka_unit_test(who_got_what_it_lacked_asks_again_soon),
         cmocka_unit_test(what_a_leader_counts_on_is_replaced_in_a_new_term),
+        cmocka_unit_test(a_repair_cannot_make_the_term_overflow),
+        cmocka_unit_test(a_repair_stops_at_the_end_of_the_window),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

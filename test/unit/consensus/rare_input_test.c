@@ -1,4 +1,5 @@
 /* Inputs that healthy peers, intact logs and a punctual host never give an engine. */
+#include "consensus/fastpaxos/fastpaxos.h"
 #include "consensus/mencius/mencius.h"
 #include "consensus/support_solo.h"
 #include "test.h"
@@ -228,6 +229,48 @@ static void single_decree_paxos_refuses_what_it_cannot_do(void **state)
     solo_free(s);
 }
 
+static void single_decree_paxos_takes_no_promise_from_a_malformed_record(void **state)
+{
+    (void)state;
+    struct solo *s = solo_of(&engine_paxos, 3);
+    give(s, (struct input){.kind = INPUT_PROPOSE}, 8);
+    solo_restart(s, 1, 0, 0);
+    assert_false(ballot_is_zero(status_of(s).ballot));
+    s->host.log[0].header_size--;
+    solo_restart(s, 1, 0, 0);
+    assert_true(ballot_is_zero(status_of(s).ballot));
+    solo_free(s);
+}
+
+static void only_the_coordinator_may_announce_a_chosen_value(void **state)
+{
+    (void)state;
+    struct solo *s = solo_of(&engine_fastpaxos, 3);
+    const struct multipaxos_message chosen = {MESSAGE_CHOSEN, .id = 2, .ballot = of_second,
+                                              .slot = 1};
+    receive(s, 2, (struct multipaxos_message){MESSAGE_ACCEPT, .ballot = of_second, .slot = 1}, 8);
+    receive(s, 2, chosen, 0);
+    assert_int_equal(status_of(s).counters.dropped, 0);
+    receive(s, 3, chosen, 0);
+    assert_int_equal(status_of(s).counters.dropped, 1);
+    solo_free(s);
+}
+
+static void a_direct_ack_that_overtakes_its_entry_changes_the_fingerprint(void **state)
+{
+    (void)state;
+    struct solo *s = solo_of(&engine_multipaxos, 3);
+    struct multipaxos_message accepted = {MESSAGE_ACCEPTED, .ballot = of_second, .slot = 1};
+    s->config.direct_acks = true;
+    solo_restart(s, 0, 0, 0);
+    receive(s, 3, accepted, 0);
+    uint64_t before = engine_multipaxos.fingerprint(s->host.engine);
+    accepted.slot++;
+    receive(s, 3, accepted, 0);
+    assert_int_not_equal(engine_multipaxos.fingerprint(s->host.engine), before);
+    solo_free(s);
+}
+
 /* --- More work than one step's effects can hold ----------------------------------------------- */
 
 #define MANY (3 * EFFECTS_MAX)
@@ -313,6 +356,17 @@ static void a_leader_resends_many_proposals_in_several_steps(void **state)
         sent += solo_count(s, EFFECT_SEND_EARLY);
     }
     assert_in_range(sent, MANY, MANY + 10);
+
+    /* Slots that are delivered between two steps are not resent. */
+    solo_durable(s);
+    for (accepted.slot = MANY + 1; accepted.slot > 2; accepted.slot--)
+        receive(s, 2, accepted, 0);
+    solo_step(s, (struct input){INPUT_PEER, .from = 3, .up = true});
+    receive(s, 2, accepted, 0);
+    for (sent = 0; engine_multipaxos.wake(p) <= s->now; sent += solo_count(s, EFFECT_SEND_EARLY))
+        solo_step(s, (struct input){.kind = INPUT_TIME});
+    assert_int_equal(p->log.delivered_upto, MANY + 1);
+    assert_true(sent <= 10);
     solo_free(s);
 }
 
@@ -334,6 +388,9 @@ int main(void)
         cmocka_unit_test(a_large_commit_is_delivered_in_several_steps),
         cmocka_unit_test(a_new_leader_does_not_propose_slots_that_it_delivers_meanwhile),
         cmocka_unit_test(a_leader_resends_many_proposals_in_several_steps),
+        cmocka_unit_test(single_decree_paxos_takes_no_promise_from_a_malformed_record),
+        cmocka_unit_test(only_the_coordinator_may_announce_a_chosen_value),
+        cmocka_unit_test(a_direct_ack_that_overtakes_its_entry_changes_the_fingerprint),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -186,6 +186,23 @@ static void there_is_an_end_to_what_waits(void **state)
     assert_int_equal(last_effect()->token, READS_MAX);
 }
 
+static void the_fingerprint_covers_only_pending_reads(void **state)
+{
+    (void)state;
+    static const uint64_t tokens[][2] = {{1, 2}, {3, 2}, {1, 3}}; /* answered, pending */
+    uint64_t hashes[COUNT_OF(tokens)];
+    for (size_t i = 0; i < COUNT_OF(tokens); i++) {
+        struct stage s;
+        stage_init(&s, true);
+        ask(&s, tokens[i][0]);
+        ask(&s, tokens[i][1]);
+        hear(&s, 2, (struct read_index_message){.kind = READ_ACK, .id = sent.message[0].id});
+        hashes[i] = read_index_fold(&s.reads, &s.my, 0);
+    }
+    assert_int_equal(hashes[0], hashes[1]);
+    assert_int_not_equal(hashes[0], hashes[2]);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -195,6 +212,7 @@ int main(void)
         cmocka_unit_test(a_follower_asks_its_leader_again_and_then_gives_up),
         cmocka_unit_test(a_change_of_leader_starts_reads_over),
         cmocka_unit_test(there_is_an_end_to_what_waits),
+        cmocka_unit_test(the_fingerprint_covers_only_pending_reads),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,6 +1,7 @@
 /* Zab against peers that say anything: well-formed messages with numbers near the member's own,
  * which reach far more of it than random bytes do. Its invariants are checked after every step. */
 #include "consensus/support_scenario.h"
+#include "consensus/support_solo.h"
 #include "consensus/zab/zab.h"
 #include "test.h"
 
@@ -88,11 +89,77 @@ static void a_member_that_delivered_something_else_does_not_hold_up_discovery(vo
     cluster_free(c);
 }
 
+static void receive(struct solo *s, uint16_t from, struct zab_header header)
+{
+    uint8_t buffer[HEADER_SIZE_MAX];
+    struct bytes encoded = header_encode(&zab_messages, &header, buffer);
+    solo_step(s, (struct input){INPUT_MESSAGE, .from = from, .header = encoded});
+}
+
+/* A candidate for epoch 2 that was sent the first `slots` of node 2's long history. */
+static struct solo *pulling(uint64_t slots)
+{
+    struct solo *s = solo_of(&engine_zab, 3);
+    struct zab_header header = {ZAB_ACKEPOCH, .epoch = 2, .current = 1, .slot = 999,
+                                .slot_epoch = 1};
+    receive(s, 2, (struct zab_header){ZAB_TRANSFER_NOW, ZAB_FLAG_LEADING, .epoch = 1});
+    solo_durable(s);
+    receive(s, 2, header);
+    header.kind = ZAB_HISTORY;
+    for (header.slot = 1; header.slot <= slots; header.slot++) {
+        header.prev_epoch = header.slot > 1;
+        receive(s, 2, header);
+    }
+    return s;
+}
+
+static void a_candidate_pulls_no_more_than_its_window_holds(void **state)
+{
+    (void)state;
+    struct solo *s = pulling(200);
+    const struct zab *z = s->host.engine;
+    assert_int_equal(z->log.last, z->log.capacity);
+    assert_int_equal(z->pulled_upto, z->log.capacity);
+    solo_free(s);
+}
+
+static void only_the_source_of_the_history_prolongs_discovery(void **state)
+{
+    (void)state;
+    struct solo *s = pulling(1);
+    const struct zab *z = s->host.engine;
+    uint64_t deadline = z->election.deadline;
+    s->now = deadline - MS;
+    solo_step(s, (struct input){INPUT_HEARD, .from = 3});
+    assert_int_equal(z->election.deadline, deadline);
+    solo_step(s, (struct input){INPUT_HEARD, .from = 2});
+    assert_true(z->election.deadline > deadline);
+    solo_free(s);
+}
+
+static void no_history_is_sent_to_a_backlogged_peer(void **state)
+{
+    (void)state;
+    struct solo *s = pulling(1);
+    const struct zab_header pull = {ZAB_PULL, ZAB_FLAG_HEARS_YOU, .epoch = 3, .slot = 1};
+    receive(s, 3, (struct zab_header){ZAB_NEWEPOCH, .epoch = 3});
+    receive(s, 3, pull);
+    assert_int_equal(s->fx->count, 1);
+    assert_int_equal(s->fx->items[0].header.data[0], ZAB_HISTORY);
+    solo_step(s, (struct input){INPUT_BACKLOG, .from = 3});
+    receive(s, 3, pull);
+    assert_int_equal(s->fx->count, 0);
+    solo_free(s);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(no_message_breaks_an_invariant),
         cmocka_unit_test(a_member_that_delivered_something_else_does_not_hold_up_discovery),
+        cmocka_unit_test(a_candidate_pulls_no_more_than_its_window_holds),
+        cmocka_unit_test(only_the_source_of_the_history_prolongs_discovery),
+        cmocka_unit_test(no_history_is_sent_to_a_backlogged_peer),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -38,6 +38,7 @@ static void a_full_copy_on_write_disk_makes_the_log_wait(void **state)
         }
         for (int i = 0; i < 2; i++) { /* the batch, then the spare */
             journal_retry(host.journal);
+            journal_retry(host.journal); /* must not submit the job a second time */
             fake_drain(&host.disk);
         }
         assert_false(journal_full(host.journal));

@@ -137,6 +137,60 @@ static void a_segment_that_does_not_fit_its_header_is_refused_with_the_cause(voi
     host_release(&host);
 }
 
+static void assert_small_read(void *owner, enum fake_stage stage, const struct disk_job *job)
+{
+    (void)owner;
+    assert_true(stage != FAKE_BEGUN || job->op != DISK_READ || job->size <= 32768);
+}
+
+static void an_oversized_segment_is_refused_by_its_header_alone(void **state)
+{
+    (void)state;
+    host_small_log(&host, 20);
+    disk_find(&host.disk.files, FIRST_LOG)->size = SEGMENT_SIZE_MAX + 1;
+    host.disk.on_stage = assert_small_read;
+    assert_refused(STATUS_CORRUPT, "the file size does not match");
+    host_release(&host);
+}
+
+static void ignore_record(void *owner, const struct scan_record *record)
+{
+    (void)owner;
+    (void)record;
+}
+
+/* As an offline inspection does, which takes the identity from the log. */
+static void scan_first_segment(struct scan *scan, struct segment_header *ret_header)
+{
+    static struct text error;
+    uint8_t file[32768];
+    error = text_of(host.error, sizeof host.error);
+    fake_get(&host.disk, FIRST_LOG, file, sizeof file);
+    scan_init(scan, NULL, ignore_record, &error);
+    scan->any_identity = true;
+    assert_int_equal(scan_segment(scan, 1, bytes_of(file, sizeof file), ret_header), STATUS_OK);
+    assert_true(scan->cluster == HOST_CLUSTER && scan->member == HOST_MEMBER);
+}
+
+static void a_record_with_a_valid_checksum_must_fit_its_segment_and_batch(void **state)
+{
+    (void)state;
+    struct segment_header segment;
+    struct record_header records[] = {
+        {.length = 1 << 30, .lsn = 7, .flags = RECORD_LAST},
+        {.length = RECORD_HEADER_SIZE, .lsn = 7, .batch = 1, .flags = RECORD_LAST},
+    };
+    struct scan scan;
+    uint64_t end = 4096 + host_small_log(&host, 20);
+    scan_first_segment(&scan, &segment);
+    for (size_t i = 0; i < COUNT_OF(records); i++) {
+        records[i].previous = scan.chain;
+        record_header_encode(&records[i], segment.seed, fake_at(&host.disk, FIRST_LOG, end));
+        assert_refused(STATUS_CORRUPT, FIRST_LOG);
+    }
+    host_release(&host);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -145,6 +199,8 @@ int main(void)
         cmocka_unit_test(a_sector_that_was_zeroed_is_damage_unless_it_is_the_tail),
         cmocka_unit_test(a_batch_that_the_disk_put_elsewhere_is_damage),
         cmocka_unit_test(a_segment_that_does_not_fit_its_header_is_refused_with_the_cause),
+        cmocka_unit_test(an_oversized_segment_is_refused_by_its_header_alone),
+        cmocka_unit_test(a_record_with_a_valid_checksum_must_fit_its_segment_and_batch),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,4 +1,5 @@
-/* Disk errors while the log is trimmed or read back. */
+/* Disk errors while the log is written, trimmed or read back. */
+#include "journal/files.h"
 #include "journal/format.h"
 #include "test.h"
 
@@ -87,6 +88,31 @@ static void a_segment_that_was_cut_while_open_reads_as_damaged(void **state)
     assert_int_equal(read_first_slot(), STATUS_CORRUPT);
 }
 
+/* The next segment vanishes before its rename, and then the batch in flight fails too. */
+static void only_the_first_fatal_error_is_reported(void **state)
+{
+    (void)state;
+    struct disk_job removal = {.op = DISK_REMOVE};
+    name_format(removal.name, LOG_DIRECTORY, 2, LOG_SUFFIX_NEW);
+    host_init(&host, 15);
+    assert_int_equal(host_open(&host), STATUS_OK);
+    host.disk.hold_log = true;
+    host_append(&host, 1);
+    journal_flush(host.journal);
+    while (fake_size(&host.disk, removal.name) < 0)
+        assert_true(fake_step(&host.disk));
+    assert_int_equal(disk_perform(&host.disk.files, DISK_QUEUE_LOG, &removal), STATUS_OK);
+    fake_drain(&host.disk);
+    assert_int_equal(host.failures, 1);
+
+    host.disk.hold_log = false;
+    host.disk.fail_status = STATUS_IO;
+    host.disk.fail_write = 1;
+    fake_drain(&host.disk);
+    assert_int_equal(host.disk.fail_write, 0);
+    assert_int_equal(host.failures, 1);
+}
+
 #define WITH_LOG(test) cmocka_unit_test_setup_teardown(test, open_with_400_records, close_log)
 
 int main(void)
@@ -95,6 +121,7 @@ int main(void)
         WITH_LOG(the_next_trim_repeats_one_that_found_the_disk_full),
         WITH_LOG(a_trim_whose_sync_fails_removes_nothing_and_the_log_goes_on),
         WITH_LOG(a_segment_that_was_cut_while_open_reads_as_damaged),
+        cmocka_unit_test_teardown(only_the_first_fatal_error_is_reported, close_log),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

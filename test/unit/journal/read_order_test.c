@@ -1,4 +1,5 @@
-/* Reading back a log whose slots were not written in order, as under Mencius. */
+/* Reading back a log in chunks, also if its slots were not written in order, as under Mencius. */
+#include "journal/format.h"
 #include "support_host.h"
 #include "test.h"
 
@@ -51,8 +52,35 @@ static void each_segment_is_read_at_most_twice(void **state)
     host_release(&host);
 }
 
+/* The first read, of 64 KiB, ends 16 bytes into the header of a record. */
+static void a_header_that_spans_two_chunks_is_read_again(void **state)
+{
+    (void)state;
+    uint8_t header[8];
+    struct journal_record record = {.located = true, .header = bytes_of(header, sizeof header)};
+    const uint32_t slots = 65536 / (RECORD_HEADER_SIZE + sizeof header) + 1;
+    struct journal_read read = {.slot = 1, .count_max = slots, .bytes_max = 1, .done = on_read};
+    host_init(&host, 1);
+    host.config.segment_size = 1 << 20;
+    assert_int_equal(host_open(&host), STATUS_OK);
+    for (record.slot = 1; record.slot <= slots; record.slot++) {
+        store_u64(header, record.slot);
+        host.appended = journal_append(host.journal, &record);
+    }
+    journal_flush(host.journal);
+    fake_drain(&host.disk);
+    journal_read(host.journal, &read);
+    fake_drain(&host.disk);
+    assert_int_equal(found, slots);
+    host_close(&host);
+    host_release(&host);
+}
+
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(each_segment_is_read_at_most_twice)};
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(each_segment_is_read_at_most_twice),
+        cmocka_unit_test(a_header_that_spans_two_chunks_is_read_again),
+    };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

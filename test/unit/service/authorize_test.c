@@ -411,6 +411,22 @@ static void the_first_readable_range_skips_what_may_only_be_written(void **state
     feed_release(&feed);
 }
 
+static void a_transaction_cannot_carry_an_administrative_command(void **state)
+{
+    (void)state;
+    struct feed feed;
+    const struct principal user = {bytes_text("u1"), UINT64_MAX};
+    const struct command alarm = {.kind = COMMAND_ALARM};
+    struct command txn = {COMMAND_TXN, .who = &user, .txn.success = &alarm};
+    make_users(&feed);
+    change_name(&feed, USERS_ENABLE, "", "");
+    struct authority authority = authority_of(&feed);
+    assert_int_equal(authorize_command(&authority, &txn), REFUSAL_NONE);
+    txn.txn.success_count = 1;
+    assert_int_equal(authorize_command(&authority, &txn), REFUSAL_DENIED);
+    feed_release(&feed);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -423,6 +439,7 @@ int main(void)
         cmocka_unit_test(who_does_not_say_who_he_is_may_do_nothing),
         cmocka_unit_test(users_of_a_backup_are_those_of_a_new_machine),
         cmocka_unit_test(the_first_readable_range_skips_what_may_only_be_written),
+        cmocka_unit_test(a_transaction_cannot_carry_an_administrative_command),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -56,11 +56,52 @@ static void clearing_voids_checkpoints_in_flight(void **state)
     feed_release(&feed);
 }
 
+static void an_imported_checkpoint_counts_only_below_the_ttl(void **state)
+{
+    (void)state;
+    struct feed feed;
+    feed_init(&feed);
+    struct store *store = machine_store(feed.machine);
+    struct store_loader *loader = store_load(store);
+    assert_true(store_load_begin(loader, &(struct store_begin){.revision = 1, .leases = 1}));
+    assert_true(store_load_lease(loader, LEASE, 60));
+    store_load_checkpoint(loader, LEASE + 1, 30);
+    store_load_checkpoint(loader, LEASE, 60);
+    store_load_checkpoint(loader, LEASE, -1);
+    assert_false(store_has_lease_checkpoints(store));
+    store_load_checkpoint(loader, LEASE, 59);
+    assert_true(store_load_complete(loader));
+    assert_int_equal(store_load_end(loader), STATUS_OK);
+    assert_true(store_has_lease_checkpoints(store));
+    assert_int_equal(lease_of(feed.machine).remaining, 59);
+    feed_release(&feed);
+}
+
+static void a_walk_of_the_leases_continues_after_its_lease_gets_a_new_generation(void **state)
+{
+    (void)state;
+    struct feed feed;
+    struct lease_info at = {0};
+    begin(&feed);
+    struct store *store = machine_store(feed.machine);
+    assert_int_equal(store_lease_grant(store, 2, 60), REFUSAL_NONE);
+    assert_int_equal(store_lease_grant(store, 3, 60), REFUSAL_NONE);
+    assert_true(store_lease_next(store, &at) && at.id == LEASE);
+    assert_true(store_lease_next(store, &at) && at.id == 2);
+    store_lease_checkpoint(store, 2, 0);
+    assert_true(store_lease_next(store, &at) && at.id == 3);
+    assert_true(store_lease_next(store, &at) && at.id == 2);
+    assert_false(store_lease_next(store, &at));
+    feed_release(&feed);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(only_the_current_lessor_sets_checkpoints),
         cmocka_unit_test(clearing_voids_checkpoints_in_flight),
+        cmocka_unit_test(an_imported_checkpoint_counts_only_below_the_ttl),
+        cmocka_unit_test(a_walk_of_the_leases_continues_after_its_lease_gets_a_new_generation),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -303,6 +303,29 @@ static void a_value_in_the_audit_log_is_cut_by_its_escaped_size(void **state)
     assert_string_equal(line + fields.size - 7, "\\u0000\"");
 }
 
+static void the_audit_log_names_ranges_and_hexadecimal_leases(void **state)
+{
+    (void)state;
+    char line[100];
+    struct text fields = text_of(line, sizeof line);
+    describe_range(&fields, &(struct key_range){.key = bytes_text("a")});
+    describe_lease(&fields, 255);
+    describe_range(&fields, &(struct key_range){bytes_text("b"), bytes_text("c")});
+    assert_string_equal(line, ",\"key\":\"a\",\"lease\":\"ff\",\"key\":\"b\",\"range_end\":\"c\"");
+}
+
+static void a_put_that_keeps_its_value_is_charged_for_the_copy(void **state)
+{
+    (void)state;
+    struct feed feed;
+    const struct command put = {COMMAND_PUT, .put = {.key = bytes_text("k"), .ignore_value = true}};
+    feed_init(&feed);
+    assert_int_equal(operation_copies(machine_store(feed.machine), &put, 1), 0);
+    feed_put(&feed, "k", "12345");
+    assert_int_equal(operation_copies(machine_store(feed.machine), &put, 1), 5);
+    feed_release(&feed);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -317,6 +340,8 @@ int main(void)
         cmocka_unit_test(the_cost_of_a_transaction_is_that_of_its_dearer_branch),
         cmocka_unit_test(an_unknown_kind_of_command_is_refused_by_every_cluster_version),
         cmocka_unit_test(a_value_in_the_audit_log_is_cut_by_its_escaped_size),
+        cmocka_unit_test(the_audit_log_names_ranges_and_hexadecimal_leases),
+        cmocka_unit_test(a_put_that_keeps_its_value_is_charged_for_the_copy),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

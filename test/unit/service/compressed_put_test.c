@@ -238,6 +238,20 @@ static void one_command_decompresses_a_bounded_amount(void **state)
     feed_release(&feed);
 }
 
+static void enabling_compression_raises_the_cluster_version_and_never_lowers_it(void **state)
+{
+    (void)state;
+    for (uint16_t version = 1; version <= CLUSTER_VERSION_LATEST; version++) {
+        struct feed feed;
+        begin(&feed, version);
+        machine_enable_compression(feed.machine);
+        assert_true(store_compression_enabled(machine_store(feed.machine)));
+        assert_int_equal(machine_era(feed.machine)->cluster_version,
+                         max_u64(version, CLUSTER_VERSION_COMPRESSION));
+        feed_release(&feed);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -248,6 +262,7 @@ int main(void)
         cmocka_unit_test(a_local_fault_stops_the_member_however_long_it_lasts),
         cmocka_unit_test(small_random_and_very_repetitive_values_stay_plain),
         cmocka_unit_test(one_command_decompresses_a_bounded_amount),
+        cmocka_unit_test(enabling_compression_raises_the_cluster_version_and_never_lowers_it),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

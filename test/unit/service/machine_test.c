@@ -1,5 +1,6 @@
 /* The machine: exactly once and in order, the same on every member, the same after a snapshot; and
  * what its commands do. */
+#include "machine/state.h"
 #include "quorum/support_era.h"
 #include "service/support_machine.h"
 #include "store/support_hash.h"
@@ -497,6 +498,45 @@ static void a_write_whose_result_is_too_large_is_applied_without_one(void **stat
     feed_release(&feed);
 }
 
+static void a_snapshot_from_before_cluster_versions_takes_its_term_from_the_lessor(void **state)
+{
+    (void)state;
+    struct feed feed;
+    feed_init(&feed);
+    feed_apply(&feed, &(struct command){COMMAND_LESSOR, .lessor = {.node = 1, .round = 6}});
+    buffer_clear(&feed.buffer);
+    code_cluster(&(struct codec){.out = &feed.buffer}, feed.machine, FORMAT_BEFORE_VERSIONS);
+    struct machine *copy = machine_new(&feed.mem, machine_era(feed.machine));
+    struct codec c = {.in = reader_of(buffer_bytes(&feed.buffer))};
+    code_cluster(&c, copy, FORMAT_BEFORE_VERSIONS);
+    assert_true(reader_done(&c.in));
+    assert_int_equal(machine_term(copy), 6);
+    machine_free(copy);
+    feed_release(&feed);
+}
+
+static void a_snapshot_omits_rows_that_were_added_after_it_began(void **state)
+{
+    (void)state;
+    struct feed feed;
+    struct bytes saved[2];
+    feed_init(&feed);
+    struct keyspace *rows = machine_keyspace(feed.machine, KEYSPACE_FIRST_SERVICE);
+    keyspace_put(rows, bytes_text("z"), BYTES_EMPTY);
+    for (int adds = 0; adds < 2; adds++) {
+        struct machine_saver *saver = machine_save(feed.machine);
+        for (uint8_t key = 0; adds && key < 'z'; key++) /* more than the saver skips in one step */
+            keyspace_put(rows, bytes_of(&key, 1), BYTES_EMPTY);
+        buffer_clear(&feed.buffer);
+        while (machine_save_next(saver, &feed.buffer))
+            continue;
+        machine_save_end(saver);
+        saved[adds] = arena_copy(&feed.arena, buffer_bytes(&feed.buffer));
+    }
+    assert_true(bytes_equal(saved[0], saved[1]));
+    feed_release(&feed);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -516,6 +556,8 @@ int main(void)
         cmocka_unit_test(what_came_later_than_the_level_is_refused_by_all),
         cmocka_unit_test(a_level_rises_and_a_snapshot_of_it_is_for_those_who_know_it),
         cmocka_unit_test(an_expiry_does_not_end_a_lease_that_was_granted_anew),
+        cmocka_unit_test(a_snapshot_from_before_cluster_versions_takes_its_term_from_the_lessor),
+        cmocka_unit_test(a_snapshot_omits_rows_that_were_added_after_it_began),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,5 +1,7 @@
 /* Users and roles: what each change does, what it is refused for, and that the whole survives being
  * saved. The answers are etcd's. */
+#include "machine/state.h"
+#include "machine/trial.h"
 #include "service/support_machine.h"
 
 #include <string.h>
@@ -73,6 +75,7 @@ static void every_change_names_what_is_missing_or_there(void **state)
     fixture_init(&f);
     assert_int_equal(change(&f, USERS_ADD, "u", "hash"), REFUSAL_NONE);
     assert_int_equal(change(&f, USERS_ADD, "u", "hash"), REFUSAL_USER_EXISTS);
+    assert_int_equal(change(&f, USERS_SECRET + 1, "u", ""), REFUSAL_UNKNOWN_COMMAND);
     assert_int_equal(change(&f, USERS_DELETE, "x", ""), REFUSAL_USER_NOT_FOUND);
     assert_int_equal(change(&f, USERS_PASSWORD, "x", "hash"), REFUSAL_USER_NOT_FOUND);
     assert_int_equal(change(&f, USERS_GRANT, "x", "r"), REFUSAL_USER_NOT_FOUND);
@@ -187,6 +190,37 @@ static void users_that_are_saved_and_loaded_are_the_same(void **state)
     fixture_release(&f);
 }
 
+static bool is_futile(struct machine *machine, const struct command *command)
+{
+    struct trial trial = trial_run(machine, command);
+    bool futile = trial.futile;
+    trial_end(&trial);
+    return futile;
+}
+
+/* The last change that is accepted may exceed the limit. */
+static void users_over_the_size_limit_are_neither_imported_nor_copied_for_a_trial(void **state)
+{
+    (void)state;
+    static uint8_t hash[(size_t)USERS_BYTES_MAX];
+    const struct users_change add = {USERS_ADD, .name = bytes_text("u"),
+                                     .value = bytes_of(hash, sizeof hash)};
+    const struct command enable = {
+        COMMAND_USERS,
+        .payload = PAYLOAD_OF(struct users_change, (struct users_change){.verb = USERS_ENABLE})};
+    struct feed feed;
+    feed_init(&feed);
+    feed.machine->era.cluster_version = USERS_CLUSTER_VERSION - 1;
+    assert_true(is_futile(feed.machine, &enable)); /* there is no root */
+    assert_int_equal(users_apply(&feed.machine->users, &add), REFUSAL_NONE);
+    assert_false(is_futile(feed.machine, &enable));
+
+    struct machine *other = machine_new(&feed.mem, machine_era(feed.machine));
+    assert_int_equal(machine_take_users(other, machine_users(feed.machine)), STATUS_TOO_LARGE);
+    machine_free(other);
+    feed_release(&feed);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -196,6 +230,7 @@ int main(void)
         cmocka_unit_test(a_permission_is_one_for_each_range),
         cmocka_unit_test(what_makes_a_user_another_one_has_a_revision),
         cmocka_unit_test(users_that_are_saved_and_loaded_are_the_same),
+        cmocka_unit_test(users_over_the_size_limit_are_neither_imported_nor_copied_for_a_trial),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

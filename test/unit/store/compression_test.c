@@ -6,6 +6,7 @@
 #include "store/support_store.h"
 
 #include <stdio.h>
+#include <string.h>
 
 #define VALUE_SIZE ((size_t)4000)
 #define KEYS 50U
@@ -235,6 +236,11 @@ static void only_readers_of_values_decompress(void **state)
     assert_int_equal(store_delete(f.store, &all), KEYS);
     (void)store_commit(f.store);
     assert_int_equal(f.decompressions, 3);
+
+    uint8_t copy[VALUE_SIZE];
+    store_copy_value(f.store, &found.kvs[0], copy);
+    assert_memory_equal(copy, found.kvs[0].value.data, VALUE_SIZE);
+    assert_int_equal(f.decompressions, 4);
     fixture_release(&f);
 }
 
@@ -651,6 +657,67 @@ static void a_compaction_without_its_hash_decompresses_nothing(void **state)
     fixture_release(&f);
 }
 
+static void a_loaded_delta_cannot_have_a_deletion_as_its_base(void **state)
+{
+    (void)state;
+    struct fixture f;
+    struct store_change deletion = {.kv.mod_revision = 3, .deletion = true};
+    fixture_init(&f);
+    put(&f, f.store, 0, 0);
+    put(&f, f.store, 0, 1);
+    drain(f.store);
+    struct bytes saved = finish_saving(&f, store_save(f.store));
+    struct store *copy = new_store(&f);
+    struct store_loader *loader = store_load(copy);
+    while (store_keys(copy) == 0) /* up to the end of the delta */
+        assert_int_equal(store_load_piece(loader, bytes_take(&saved, 1)), STATUS_OK);
+    deletion.kv.key = key_of(&f.arena, 0);
+    assert_false(store_load_change(loader, &deletion));
+    assert_int_equal(store_load_end(loader), STATUS_INVALID);
+    store_free(copy);
+    fixture_release(&f);
+}
+
+static void an_import_keeps_at_most_64_mib_uncompressed(void **state)
+{
+    (void)state;
+    static uint8_t zeros[1 << 20];
+    struct fixture f;
+    struct store_change change = {.kv = {.value = bytes_of(zeros, sizeof zeros),
+                                         .create_revision = 2,
+                                         .mod_revision = 2,
+                                         .version = 1}};
+    fixture_init(&f);
+    struct store_loader *loader = store_load(f.store);
+    assert_true(store_load_begin(loader, &(struct store_begin){.revision = 2}));
+    for (; change.sub < 66; change.sub++) {
+        change.kv.key = key_of(&f.arena, change.sub);
+        assert_true(store_load_change(loader, &change));
+        assert_true(store_size(f.store) < 65 * sizeof zeros);
+    }
+    assert_true(store_load_complete(loader));
+    assert_int_equal(store_load_end(loader), STATUS_OK);
+    fixture_release(&f);
+}
+
+static void on_panic(const char *file, int line, const char *what)
+{
+    assert_non_null(strstr(what, "does not match its checksum"));
+    mock_assert(0, what, file, line);
+}
+
+static void damage_is_fatal_if_the_host_does_not_handle_it(void **state)
+{
+    (void)state;
+    static struct fixture f;
+    fixture_init(&f);
+    store_use_compressor(f.store, &(struct store_compressor){.algorithm = &f.counting});
+    panic_set_hook(on_panic);
+    expect_assert_failure(store_report_damage(f.store, 2));
+    panic_set_hook(NULL);
+    fixture_release(&f);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -672,6 +739,9 @@ int main(void)
         cmocka_unit_test(damage_after_loading_is_the_members_own),
         cmocka_unit_test(the_fast_format_waits_for_a_snapshot_that_has_begun),
         cmocka_unit_test(a_compaction_without_its_hash_decompresses_nothing),
+        cmocka_unit_test(a_loaded_delta_cannot_have_a_deletion_as_its_base),
+        cmocka_unit_test(an_import_keeps_at_most_64_mib_uncompressed),
+        cmocka_unit_test(damage_is_fatal_if_the_host_does_not_handle_it),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

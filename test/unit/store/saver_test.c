@@ -63,11 +63,41 @@ static void only_the_second_walk_of_a_backup_lets_a_compaction_run(void **state)
     assert_int_equal(mem.used, 0);
 }
 
+static void a_saver_writes_nothing_until_a_running_compaction_has_ended(void **state)
+{
+    (void)state;
+    struct mem mem;
+    struct buffer saved;
+    test_mem_init(&mem);
+    buffer_init(&saved, &mem, (size_t)1 << 24);
+    struct store *store = store_new(&mem);
+    for (uint32_t i = 0; i < 20000; i++) { /* more than a saver compacts in one step */
+        store_begin(store);
+        store_put(store, &(struct put){.key = model_key(i % 10)});
+        store_commit(store);
+    }
+    assert_int_equal(store_compact(store, store_revision(store)), REFUSAL_NONE);
+    store_skip_compaction_hash(store);
+    assert_true(store_work(store, 1));
+    struct store_saver *saver = store_save(store);
+    while (store_compacting(store)) {
+        assert_int_equal(saved.size, 0);
+        bool more = store_save_next(saver, &saved);
+        assert_int_equal(more, store_compacting(store));
+    }
+    assert_true(saved.size > 0);
+    store_save_end(saver);
+    store_free(store);
+    buffer_release(&saved);
+    assert_int_equal(mem.used, 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_compaction_runs_behind_a_saver_and_never_ahead_of_it),
         cmocka_unit_test(only_the_second_walk_of_a_backup_lets_a_compaction_run),
+        cmocka_unit_test(a_saver_writes_nothing_until_a_running_compaction_has_ended),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -308,6 +308,38 @@ static void counters_are_no_part_of_the_state_and_outlast_a_change_of_others(voi
     assert_null(store_counter_of(store, T("a")));
 }
 
+static void a_name_outside_the_prefix_leaves_the_result_empty(void **state)
+{
+    (void)state;
+    begin("a/", 1);
+    walk.budget = SLICE;
+    space_add(&walk, T("b/1"), (struct space_usage){.keys = 1, .live = 10});
+    assert_true(space_walk_finish(&walk, 100));
+    assert_int_equal(walk.count, 0);
+    assert_int_equal(walk.total, 0);
+}
+
+static void count_row(struct space_walk *into, const struct row *found, uint64_t size)
+{
+    space_add(into, found->key, (struct space_usage){.keys = 1, .live = size});
+}
+
+static void a_keyspace_is_measured_in_slices_with_a_share_of_its_index(void **state)
+{
+    (void)state;
+    static const char *const keys[] = {"a/1", "b/1", "b/2", "c/1"};
+    struct keyspace *rows = keyspace_new(&mem);
+    for (size_t i = 0; i < COUNT_OF(keys); i++)
+        keyspace_put(rows, T(keys[i]), T("value"));
+    begin("", 1);
+    for (uint64_t slice = 1; slice <= 2; slice++) {
+        walk.budget = 1;
+        assert_int_equal(keyspace_measure(rows, &walk, T("b/"), &walk.key, count_row), slice == 2);
+        assert_int_equal(row("b/").live, slice * (keyspace_size(rows) / COUNT_OF(keys)));
+    }
+    keyspace_free(rows);
+}
+
 int main(void)
 {
     const char *level = getenv("SYNOD_TEST_LEVEL");
@@ -321,6 +353,8 @@ int main(void)
         TEST(a_walk_survives_writes_compactions_and_snapshots),
         TEST(counters_match_the_keys),
         TEST(counters_are_no_part_of_the_state_and_outlast_a_change_of_others),
+        TEST(a_name_outside_the_prefix_leaves_the_result_empty),
+        TEST(a_keyspace_is_measured_in_slices_with_a_share_of_its_index),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
