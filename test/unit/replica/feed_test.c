@@ -1,5 +1,4 @@
-/* The ends of an archiver's snapshot transfer. The simulator and archive_feed_test cover the rest.
- */
+/* Edge cases of an archiver's feed. The simulator and archive_feed_test cover the rest. */
 #include "replica/feed.h"
 #include "replica/support_cluster.h"
 #include "test.h"
@@ -7,7 +6,7 @@
 struct answer {
     enum status status; /* BUSY until it has arrived */
     uint64_t file_size;
-    uint64_t data_size;
+    uint64_t data_size; /* or that of the entries */
 };
 
 static void on_done(void *owner, enum status status, const struct feed_piece *piece)
@@ -15,6 +14,8 @@ static void on_done(void *owner, enum status status, const struct feed_piece *pi
     struct answer *answer = owner;
     *answer = (struct answer){status, piece != NULL ? piece->size : 0,
                               piece != NULL ? piece->data.size : 0};
+    for (uint32_t i = 0; piece != NULL && i < piece->count; i++)
+        answer->data_size += blob_bytes(piece->entries[i].entry).size;
 }
 
 static struct cluster *begin(void)
@@ -65,11 +66,50 @@ static void a_request_after_the_last_piece_gets_no_data(void **state)
     cluster_free(c);
 }
 
+static void a_piece_of_the_log_stays_within_its_size_limit(void **state)
+{
+    (void)state;
+    struct cluster *c = begin();
+    struct answer answer = {0};
+    struct feed *feed = replica_feed_open(cluster_replica(c, 0), &answer, on_done);
+    cluster_set_value_size(c, 40000);
+    for (int i = 0; i < 100; i++) {
+        cluster_put(c, 0);
+        cluster_run(c, SECOND / 10);
+    }
+    assert_int_equal(replica_feed_follow(feed, 1, 0, 0), STATUS_OK);
+    cluster_run(c, SECOND);
+    assert_in_range(answer.data_size, 1000000, 1U << 20);
+    replica_feed_close(feed);
+    cluster_free(c);
+}
+
+static void a_damaged_snapshot_is_not_sent(void **state)
+{
+    (void)state;
+    struct cluster *c = begin();
+    struct answer answer;
+    for (int round = 0; round < 3; round++) {
+        struct feed *feed = replica_feed_open(cluster_replica(c, 0), &answer, on_done);
+        if (round < 2)
+            cluster_put(c, 0);
+        else
+            assert_true(cluster_damage_snapshot(c, 0)); /* which needs two snapshots */
+        cluster_run(c, SECOND);
+        request_base(c, feed, cluster_slot(c, 0), &answer);
+        assert_int_equal(answer.status, round < 2 ? STATUS_OK : STATUS_IO);
+        replica_feed_close(feed);
+    }
+    cluster_free(c);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_snapshot_of_a_future_slot_times_out),
         cmocka_unit_test(a_request_after_the_last_piece_gets_no_data),
+        cmocka_unit_test(a_piece_of_the_log_stays_within_its_size_limit),
+        cmocka_unit_test(a_damaged_snapshot_is_not_sent),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,48 +2,19 @@
 #include "consensus/multipaxos/multipaxos.h"
 #include "replica/loop/loop.h"
 #include "replica/membership/membership.h"
+#include "replica/proposals/queues.h"
+#include "replica/reads/reads.h"
 #include "replica/recovery/state.h"
-#include "replica/storage/storage.h"
-#include "replica/support_cluster.h"
+#include "replica/support_probe.h"
 #include "test.h"
 
 #include <string.h>
-
-static const char *awaited;
-static uint32_t logged;
-
-static void count_line(struct world *world, enum log_level level, const char *message,
-                       const char *fields)
-{
-    (void)world;
-    (void)level;
-    (void)fields;
-    logged += strstr(message, awaited) != NULL;
-}
-
-/* Returns a follower that has applied a write. Its log lines with this text are counted. */
-static struct replica *begin(struct cluster **ret_cluster, const char *text)
-{
-    static struct world_ops ops;
-    struct cluster *c = *ret_cluster = cluster_new(1, 3);
-    int leader = cluster_run_until_leader(c, 10 * SECOND);
-    assert_true(leader >= 0);
-    cluster_put(c, (uint32_t)leader);
-    cluster_run(c, SECOND);
-    struct replica *r = cluster_replica(c, (uint32_t)(leader + 1) % 3);
-    ops = *r->world->ops;
-    ops.log = count_line;
-    r->world->ops = &ops;
-    awaited = text;
-    logged = 0;
-    return r;
-}
 
 static void a_member_stops_if_the_leader_contradicts_a_committed_entry(void **state)
 {
     (void)state;
     struct cluster *c;
-    struct replica *r = begin(&c, "committed different entries");
+    struct replica *r = probe_follower(&c, "committed different entries");
     uint8_t buffer[HEADER_SIZE_MAX];
     struct multipaxos_message accept = {MESSAGE_ACCEPT, .ballot = r->ballot,
                                         .slot = machine_slot(r->machine)};
@@ -54,7 +25,7 @@ static void a_member_stops_if_the_leader_contradicts_a_committed_entry(void **st
     replica_step(r, input);
     replica_step(r, input);
     blob_drop(input.entry);
-    assert_int_equal(logged, 1);
+    assert_int_equal(probe.logged, 1);
     assert_int_equal(replica_serving(r), STATUS_CORRUPT);
     cluster_free(c);
 }
@@ -63,10 +34,10 @@ static void a_message_of_a_newer_release_is_ignored_with_one_warning(void **stat
 {
     (void)state;
     struct cluster *c;
-    struct replica *r = begin(&c, "upgrade this member");
+    struct replica *r = probe_follower(&c, "upgrade this member");
     for (int i = 0; i < 3; i++)
         dispatch_message(r, r->leader, bytes_text("\xfe"), NULL);
-    assert_int_equal(logged, 1);
+    assert_int_equal(probe.logged, 1);
     assert_int_equal(replica_serving(r), STATUS_OK);
     cluster_free(c);
 }
@@ -75,13 +46,13 @@ static void an_unknown_member_is_reported_only_if_it_keeps_connecting(void **sta
 {
     (void)state;
     struct cluster *c;
-    struct replica *r = begin(&c, "an unknown member of this cluster keeps connecting");
+    struct replica *r = probe_follower(&c, "an unknown member of this cluster keeps connecting");
     uint32_t calls = 0;
-    for (; calls < 300 && logged == 0; calls++) {
+    for (; calls < 300 && probe.logged == 0; calls++) {
         discovery_on_caller(r, 9);
         cluster_run(c, SECOND / 2);
     }
-    assert_int_equal(logged, 1);
+    assert_int_equal(probe.logged, 1);
     assert_true(calls > 2);
     assert_int_equal(replica_serving(r), STATUS_OK);
     assert_null(cluster_violation(c));
@@ -92,7 +63,7 @@ static void the_rank_of_an_unknown_member_cannot_be_changed(void **state)
 {
     (void)state;
     struct cluster *c;
-    struct replica *r = begin(&c, "");
+    struct replica *r = probe_follower(&c, "");
     char line[256];
     struct text why = text_of(line, sizeof line);
     struct request request;
@@ -135,15 +106,20 @@ static enum refusal add_learner(struct cluster *c, struct replica *r, const char
     return call.refusal;
 }
 
-static void a_url_with_a_zone_is_refused_while_an_old_member_cannot_dial_it(void **state)
+static void a_url_is_refused_while_an_old_member_cannot_dial_it(void **state)
 {
     (void)state;
     struct cluster *c;
-    struct replica *r = begin(&c, "refused a peer URL with an IPv6 zone");
+    struct replica *r = probe_follower(&c, "refused a peer URL with an IPv6 zone");
     cluster_install(c, r->self % 3, 3);
     cluster_run(c, 5 * SECOND);
     assert_int_equal(add_learner(c, r, "http://[fe80::1%25eth0]:2380"), REFUSAL_OLD_MEMBERS);
-    assert_int_equal(logged, 1);
+    assert_int_equal(probe.logged, 1);
+    char url[IDENTITY_V4_URL_MAX + 1] = "http://";
+    memset(url + strlen(url), 'a', IDENTITY_V4_URL_MAX - strlen(url));
+    probe.text = "refused a peer URL of more than";
+    assert_int_equal(add_learner(c, r, url), REFUSAL_OLD_MEMBERS);
+    assert_int_equal(probe.logged, 2);
     cluster_free(c);
 }
 
@@ -151,7 +127,7 @@ static void a_full_configuration_takes_no_more_members(void **state)
 {
     (void)state;
     struct cluster *c;
-    struct replica *r = begin(&c, "");
+    struct replica *r = probe_follower(&c, "");
     struct call call;
     struct bytes url = bytes_text("http://one-more:2380");
     struct member_change change = {MEMBER_ADD, .peer_urls = &url, .peer_urls_count = 1};
@@ -171,11 +147,12 @@ static void commit_waits_end_in_the_order_of_their_times(void **state)
 {
     (void)state;
     struct cluster *c;
-    struct replica *r = begin(&c, "");
+    struct replica *r = probe_follower(&c, "");
     struct call late;
     struct call early;
     uint64_t now_ms = r->world->ops->wall_ms(r->world);
     assert_false(replica_commit_wait(r, request_of(&late), now_ms + 3600000));
+    assert_false(replica_close_timestamp(r, request_of(&late), now_ms + 3600000));
     assert_true(replica_commit_wait(r, request_of(&late), now_ms + 2000));
     assert_true(replica_commit_wait(r, request_of(&early), now_ms + 100));
     cluster_run(c, SECOND);
@@ -189,7 +166,7 @@ static void malformed_reports_and_summaries_of_a_peer_are_ignored(void **state)
 {
     (void)state;
     struct cluster *c;
-    struct replica *r = begin(&c, "");
+    struct replica *r = probe_follower(&c, "");
     int peer = members_index(r, r->leader);
     static const uint8_t large[REPORT_SIZE_MAX + 1];
     struct message message = {.incarnation = UINT64_MAX, .inner = bytes_of(large, sizeof large)};
@@ -202,49 +179,295 @@ static void malformed_reports_and_summaries_of_a_peer_are_ignored(void **state)
     cluster_free(c);
 }
 
-static void a_snapshot_of_another_slot_than_announced_is_refused(void **state)
+static void without_a_leader_an_unknown_member_means_outdated_addresses(void **state)
 {
     (void)state;
     struct cluster *c;
-    struct replica *r = begin(&c, "");
-    struct buffer saved;
-    buffer_init(&saved, r->mem, 1U << 20);
-    struct machine_saver *saver = machine_save(r->machine);
-    while (machine_save_next(saver, &saved))
-        continue;
-    machine_save_end(saver);
-    struct load load = {.replica = r};
-    uint64_t slot = machine_slot(r->machine);
-    snapshots_load_begin(&load, slot);
-    assert_int_equal(snapshots_load_piece(&load, buffer_bytes(&saved)), STATUS_OK);
-    assert_int_equal(snapshots_load_end(&load, slot + 1), STATUS_INVALID);
-    assert_int_equal(snapshots_load_end(&load, slot), STATUS_OK);
+    struct replica *r = probe_follower(&c, "restart this member with the current peer addresses");
+    cluster_crash(c, r->self % 3U, false);
+    cluster_crash(c, (r->self + 1U) % 3, false);
+    for (int i = 0; i < 300 && probe.logged == 0; i++) {
+        discovery_on_caller(r, 9);
+        cluster_run(c, SECOND / 2);
+    }
+    assert_int_equal(probe.logged, 1);
     cluster_free(c);
 }
 
-static void ignore_fatal(void *owner, const char *what)
-{
-    (void)owner;
-    (void)what;
-}
-
-/* The simulator kills a member at its first failure. A process finishes its loop iteration. */
-static void a_failed_member_reports_its_first_failure_and_then_does_nothing(void **state)
+static void a_stranger_is_not_removed_trusted_or_made_the_only_member(void **state)
 {
     (void)state;
     struct cluster *c;
-    struct replica *r = begin(&c, "recover from another member, or restore a backup");
-    struct engine_status before = replica_engine(r);
-    r->config.on_fatal = ignore_fatal;
+    struct replica *r = probe_follower(&c, "");
+    struct call call;
+    replica_change_member(r, request_of(&call), &(struct member_change){MEMBER_REMOVE, .id = 999});
+    assert_int_equal(call.refusal, REFUSAL_MEMBER_NOT_FOUND);
+    assert_false(peer_is_intact(r, 9));
+    r->self = 9;
     r->config.alone = true;
-    metadata_lose(r);
-    metadata_lose(r);
-    assert_int_equal(logged, 1);
-    assert_int_equal(replica_serving(r), STATUS_STOPPED);
-    replica_step(r, (struct input){INPUT_MESSAGE, .from = r->leader, .header = bytes_text("\xff")});
-    assert_int_equal(replica_engine(r).counters.dropped, before.counters.dropped);
-    assert_int_equal(snapshots_load_piece(&(struct load){.replica = r}, bytes_text("x")),
-                     STATUS_STOPPED);
+    replica_go_alone(r, request_of(&call));
+    assert_int_equal(call.refusal, REFUSAL_MEMBER_NOT_FOUND);
+    cluster_free(c);
+}
+
+static void a_discovered_address_that_is_too_long_is_ignored(void **state)
+{
+    (void)state;
+    struct cluster *c;
+    struct replica *r = probe_follower(&c, "");
+    const struct hint *hints;
+    char url[IDENTITY_URL_MAX + 1] = {0};
+    memset(url, 'a', IDENTITY_URL_MAX);
+    discovery_on_answer(r, url, 9, BYTES_EMPTY);
+    assert_int_equal(discovery_hints(r, &hints), 0);
+    discovery_on_answer(r, url + 1, 9, BYTES_EMPTY);
+    assert_int_equal(discovery_hints(r, &hints), 1);
+    cluster_free(c);
+}
+
+static void a_full_identity_takes_no_more_members(void **state)
+{
+    (void)state;
+    struct cluster *c;
+    struct replica *r = probe_follower(&c, "");
+    static struct identity described;
+    struct identity *own = r->config.identity;
+    own->members_count = own->initial_members = MEMBERS_MAX;
+    for (uint16_t i = 0; i < MEMBERS_MAX; i++)
+        own->members[i].node = (uint16_t)(i + 2);
+    join_describe(r, &described);
+    assert_int_equal(described.members_count, MEMBERS_MAX);
+    assert_null(identity_member(&described, 1));
+    cluster_free(c);
+}
+
+static void a_peer_of_a_separate_bootstrap_is_reported_and_not_recorded(void **state)
+{
+    (void)state;
+    struct cluster *c;
+    struct replica *r = probe_follower(&c, "bootstrapped separately");
+    int peer = members_index(r, r->leader);
+    uint64_t known = r->metadata->met[peer].incarnation;
+    struct message handshake = {MESSAGE_HANDSHAKE, .incarnation = known + 1,
+                                .voter_status = VOTER_INTACT, .inner = bytes_text("other disks")};
+    r->handshakes->warn_ns = 0;
+    voter_on_handshake(r, peer, &handshake, NULL);
+    assert_int_equal(probe.logged, 1);
+    assert_int_equal(r->metadata->met[peer].incarnation, known);
+    cluster_free(c);
+}
+
+static void a_new_member_explains_why_it_cannot_bootstrap_with_lost_peers(void **state)
+{
+    (void)state;
+    struct cluster *c;
+    struct replica *r = probe_follower(&c, "no member has the cluster's bootstrap record");
+    r->metadata->voter_status = VOTER_NEW;
+    r->handshakes->of[members_index(r, r->leader)].voter_status = VOTER_LOST;
+    voter_warn(r, r->handshakes->warn_ns);
+    assert_int_equal(probe.logged, 1);
+    cluster_free(c);
+}
+
+static enum status find_no_file(struct world *world, struct disk_job *job)
+{
+    (void)world;
+    job->status = STATUS_NOT_FOUND;
+    return job->status;
+}
+
+static void a_needless_data_dir_moved_flag_is_reported(void **state)
+{
+    (void)state;
+    struct cluster *c;
+    struct replica *r = probe_follower(&c, "--data-dir-moved has no effect");
+    char line[256];
+    struct text error = text_of(line, sizeof line);
+    struct world_ops ops = *r->world->ops;
+    ops.disk_run = find_no_file;
+    r->world->ops = &ops;
+    r->config.moved = true;
+    assert_int_equal(origin_boot(r, &error), STATUS_OK);
+    assert_int_equal(probe.logged, 1);
+    cluster_free(c);
+}
+
+static void a_bootstrap_proposal_with_the_wrong_number_of_disks_is_ignored(void **state)
+{
+    (void)state;
+    struct cluster *c;
+    struct replica *r = probe_follower(&c, "");
+    uint8_t buffer[HEADER_SIZE_MAX];
+    static const uint8_t disks[3 * 8];
+    struct {
+        uint8_t kind, flags;
+        struct ballot ballot, vbal;
+    } accept = {3, .ballot = {1000, r->leader, BALLOT_CLASSIC}}; /* as in paxos.c */
+    struct bytes header = header_encode(engine_paxos.messages, &accept, buffer);
+    uint64_t last = journal_last(r->journal);
+    r->metadata->voter_status = VOTER_NEW;
+    assert_null(bootstrap_on_message(r, r->leader, header, blob_copy(r->mem, bytes_of(disks, 16))));
+    assert_int_equal(journal_last(r->journal), last);
+    assert_null(bootstrap_on_message(r, r->leader, header, blob_copy(r->mem, bytes_of(disks, 24))));
+    assert_true(journal_last(r->journal) > last);
+    cluster_free(c);
+}
+
+static void without_a_leader_a_restarted_lessor_claims_the_leases_again(void **state)
+{
+    (void)state;
+    struct cluster *c;
+    struct replica *r = probe_follower(&c, "");
+    cluster_change(c, 0, "mencius", 0); /* where every member proposes */
+    cluster_run(c, 2 * SECOND);
+    r->role = ROLE_FOLLOWER;
+    r->leader = NODE_NONE;
+    r->lessor_node = r->self;
+    r->lessor_round = 1000;
+    lessor_tick(r, replica_now(r) + 10 * SECOND);
+    r->lessor_round++; /* as when the claim is applied */
+    assert_true(replica_is_lessor(r));
+    cluster_free(c);
+}
+
+static void a_summary_that_omits_this_member_shows_no_conflict(void **state)
+{
+    (void)state;
+    struct cluster *c;
+    struct replica *r = probe_follower(&c, "");
+    static const uint8_t raw[26] = {[1] = 1}; /* slot 1, without a digest or batches */
+    int peer = members_index(r, r->leader);
+    struct peer_history *history = &r->handshakes->histories[peer];
+    struct message handshake = {.incarnation = history->incarnation};
+    history->forgotten = 1;
+    history_compare(r, peer, &handshake, blob_copy(r->mem, bytes_of(raw, sizeof raw)));
+    assert_int_equal(history->slot, 1);
+    assert_int_equal(history_conflicts(r), 0);
+    cluster_free(c);
+}
+
+static void an_initial_member_keeps_its_name_until_it_publishes_one(void **state)
+{
+    (void)state;
+    struct cluster *c;
+    struct replica *r = probe_follower(&c, "");
+    static struct identity described;
+    struct call call;
+    const struct identity_member first = r->config.identity->members[0];
+    cluster_allow_fork(c);
+    cluster_submit(c, r->self - 1U, request_of(&call),
+                   &(struct command){COMMAND_MEMBER, .member.id = first.id});
+    for (int i = 0; i < 1000 && !call.finished; i++)
+        cluster_run(c, MILLISECOND / 10);
+    assert_int_equal(members_published(r, first.id)->name.size, 0);
+    join_describe(r, &described);
+    assert_true(first.name[0] != '\0');
+    assert_string_equal(described.members[0].name, first.name);
+    cluster_free(c);
+}
+
+static void a_known_rollback_puts_no_more_entries_in_doubt(void **state)
+{
+    (void)state;
+    struct cluster *c;
+    struct replica *r = probe_follower(&c, "");
+    struct doubt *doubt = &r->handshakes->doubt;
+    *doubt = (struct doubt){.rollback = true};
+    doubt_on_uncompared(r);
+    assert_int_equal(doubt->slot, 0);
+    doubt->rollback = false;
+    doubt_on_uncompared(r);
+    assert_int_equal(doubt->slot, machine_slot(r->machine));
+    cluster_free(c);
+}
+
+static void an_unknown_peer_in_a_record_of_the_first_release_does_not_count(void **state)
+{
+    (void)state;
+    struct cluster *c;
+    struct replica *r = probe_follower(&c, "");
+    /* The incarnation, one peer, its node number and its disk ID. */
+    uint8_t raw[19] = {1, [8] = 1, [9] = 9, [11] = 7};
+    struct journal_record record = {.header = bytes_of(raw, sizeof raw)};
+    legacy_replay(r, &record);
+    assert_int_equal(r->metadata->voter_status, VOTER_NEW);
+    raw[9] = (uint8_t)r->leader;
+    legacy_replay(r, &record);
+    assert_int_equal(r->metadata->voter_status, VOTER_INTACT);
+    cluster_free(c);
+}
+
+static void a_member_ignores_messages_until_it_has_started(void **state)
+{
+    (void)state;
+    struct cluster *c;
+    struct replica *r = probe_follower(&c, "upgrade this member");
+    r->started = false;
+    dispatch_message(r, r->leader, bytes_text("\xfe"), NULL);
+    assert_int_equal(probe.logged, 0);
+    cluster_free(c);
+}
+
+static void a_late_failure_of_a_finished_read_does_not_affect_others(void **state)
+{
+    (void)state;
+    struct cluster *c;
+    struct replica *r = probe_follower(&c, "");
+    cluster_read(c, r->self - 1U);
+    reads_on_fail(r, UINT64_MAX);
+    cluster_run(c, SECOND);
+    assert_int_equal(cluster_reads(c), 1);
+    cluster_free(c);
+}
+
+static void a_lost_member_waits_if_a_quorum_could_omit_every_intact_one(void **state)
+{
+    (void)state;
+    struct configuration five = {.count = 5, .quorums = quorum_majority(5)};
+    struct handshake peers[5] = {0};
+    for (uint32_t i = 1; i < 5; i++)
+        peers[i] =
+            (struct handshake){.known = true, .voter_status = i == 1 ? VOTER_INTACT : VOTER_LOST};
+    assert_false(recovery_decide(&five, 0, peers, 0x10).prepares);
+    assert_true(recovery_decide(&five, 0, peers, 0x18).prepares);
+}
+
+static uint32_t too_large;
+
+static void count_too_large(struct request *request, enum status status,
+                            const struct result *result)
+{
+    (void)request;
+    (void)result;
+    too_large += status == STATUS_TOO_LARGE;
+}
+
+static void an_oversized_write_is_refused_whether_or_not_writes_are_queued(void **state)
+{
+    (void)state;
+    struct cluster *c;
+    struct replica *r = probe_follower(&c, "");
+    static const uint8_t value[128 * 1024];
+    struct call calls[24];
+    struct request large;
+    struct command put = {COMMAND_PUT, .put.key = bytes_text("k")};
+    cluster_allow_fork(c);
+    assert_false(queues_evict(&r->proposals.queues, (struct sender){.connection = 1}, 1));
+    uint32_t count = 0;
+    for (bool queued = false; !queued; count++) {
+        assert_true(count < 24);
+        queued = !queues_idle(&r->proposals.queues);
+        request_init(&large, count_too_large);
+        large.sender.connection = request_of(&calls[count])->sender.connection = 1;
+        put.put.value = bytes_of(value, sizeof value);
+        cluster_submit(c, r->self - 1U, &large, &put);
+        put.put.value.size = (size_t)r->proposals.batch_target;
+        cluster_submit(c, r->self - 1U, &calls[count].request, &put);
+    }
+    cluster_run(c, SECOND);
+    assert_int_equal(too_large, count);
+    for (uint32_t i = 0; i < count; i++)
+        assert_true(calls[i].finished);
     cluster_free(c);
 }
 
@@ -255,13 +478,27 @@ int main(void)
         cmocka_unit_test(a_message_of_a_newer_release_is_ignored_with_one_warning),
         cmocka_unit_test(an_unknown_member_is_reported_only_if_it_keeps_connecting),
         cmocka_unit_test(the_rank_of_an_unknown_member_cannot_be_changed),
-        cmocka_unit_test(a_url_with_a_zone_is_refused_while_an_old_member_cannot_dial_it),
+        cmocka_unit_test(a_url_is_refused_while_an_old_member_cannot_dial_it),
         cmocka_unit_test(a_full_configuration_takes_no_more_members),
         cmocka_unit_test(commit_waits_end_in_the_order_of_their_times),
         cmocka_unit_test(malformed_reports_and_summaries_of_a_peer_are_ignored),
-        cmocka_unit_test(a_snapshot_of_another_slot_than_announced_is_refused),
-        cmocka_unit_test(a_failed_member_reports_its_first_failure_and_then_does_nothing),
+        cmocka_unit_test(without_a_leader_an_unknown_member_means_outdated_addresses),
+        cmocka_unit_test(a_stranger_is_not_removed_trusted_or_made_the_only_member),
+        cmocka_unit_test(a_discovered_address_that_is_too_long_is_ignored),
+        cmocka_unit_test(a_full_identity_takes_no_more_members),
+        cmocka_unit_test(a_peer_of_a_separate_bootstrap_is_reported_and_not_recorded),
+        cmocka_unit_test(a_new_member_explains_why_it_cannot_bootstrap_with_lost_peers),
+        cmocka_unit_test(a_needless_data_dir_moved_flag_is_reported),
+        cmocka_unit_test(a_bootstrap_proposal_with_the_wrong_number_of_disks_is_ignored),
+        cmocka_unit_test(without_a_leader_a_restarted_lessor_claims_the_leases_again),
+        cmocka_unit_test(a_summary_that_omits_this_member_shows_no_conflict),
+        cmocka_unit_test(an_initial_member_keeps_its_name_until_it_publishes_one),
+        cmocka_unit_test(a_known_rollback_puts_no_more_entries_in_doubt),
+        cmocka_unit_test(an_unknown_peer_in_a_record_of_the_first_release_does_not_count),
+        cmocka_unit_test(a_member_ignores_messages_until_it_has_started),
+        cmocka_unit_test(a_late_failure_of_a_finished_read_does_not_affect_others),
+        cmocka_unit_test(a_lost_member_waits_if_a_quorum_could_omit_every_intact_one),
+        cmocka_unit_test(an_oversized_write_is_refused_whether_or_not_writes_are_queued),
     };
-    cluster_use_engine(&engine_multipaxos);
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

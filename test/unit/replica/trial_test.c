@@ -190,9 +190,29 @@ static void a_member_that_is_behind_does_not_refuse(void **state)
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
+static void a_trial_runs_as_the_user_who_asks(void **state)
+{
+    (void)state;
+    assert_int_equal(ask(users(USERS_ADD, "root", "")), REFUSAL_NONE);
+    assert_int_equal(ask(users(USERS_GRANT, "root", "root")), REFUSAL_NONE);
+    assert_int_equal(ask(users(USERS_ENABLE, "", "0123456789abcdef0123456789abcdef")),
+                     REFUSAL_NONE);
+    uint16_t version = cluster_era(c, leader)->cluster_version;
+    struct call call = {0};
+    struct command command = token_for("root");
+    request_init(&call.request, on_done);
+    call.request.who = &(struct principal){T("nobody"), UINT64_MAX};
+    cluster_submit(c, follower, &call.request, &command);
+    assert_int_not_equal(end(&call), REFUSAL_NONE);
+    assert_version(version);
+    assert_int_equal(ask(command), REFUSAL_NONE);
+    assert_true(cluster_era(c, leader)->cluster_version > version);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(a_trial_runs_as_the_user_who_asks, setup, teardown),
         TEST(refusals_of_every_service_keep_the_version),
         TEST(a_user_without_permission_does_not_raise_it),
         TEST(a_request_that_is_too_large_does_not_raise_it),
