@@ -274,16 +274,26 @@ static bool conflict_is_reported(const struct replica *r, const struct summary *
     return false;
 }
 
+/* A batch from the old disk may be applied after the rollback was found. Other batches of this
+ * member say nothing about a fork: they are from the lost disk, or follow the loss of its vote. */
+static void note_old_disk_writer(struct replica *r)
+{
+    uint64_t own = machine_incarnation(r->machine, r->self);
+    if (own <= r->handshakes->old_disk_last && metadata_incarnation(r, own) != NULL)
+        r->handshakes->old_disk_writer = own;
+}
+
 /* Has this member's history grown on the old disk, without the peer that remembers the newer one?
  * If that peer is behind and no digest can be compared, it may only lag, but nothing can show it.
  * A batch from an incarnation up to the forgotten one is no sign of growth. */
 static bool grew_on_old_disk(const struct replica *r, const struct summary *s, uint64_t forgotten)
 {
-    uint64_t own = machine_incarnation(r->machine, r->self);
+    uint64_t own = r->handshakes->old_disk_writer;
     for (const struct last_batch *b = s->batches; b < s->batches + s->count; b++) {
         if (b->node == r->self)
             return own > max_u64(b->incarnation, forgotten) ||
-                   (own != b->incarnation && own == r->handshakes->first_incarnation);
+                   (own == r->handshakes->first_incarnation &&
+                    !is_of_this_process(r, b->incarnation));
     }
     return false;
 }
@@ -379,6 +389,7 @@ void history_compare(struct replica *r, int index, const struct message *m, stru
     peer->slot = s.applied.slot;
     if (peer->awaited == 0)
         peer->awaited = machine_slot(r->machine);
+    note_old_disk_writer(r);
     compare(r, index, m->incarnation, &s);
     publish_withheld(r);
     for (uint32_t i = 0; i < s.count; i++)
@@ -395,6 +406,8 @@ void history_on_rollback(struct replica *r, int witness, uint64_t forgotten)
         return;
     r->metadata->rollback = ROLLBACK_FOUND;
     r->handshakes->histories[witness].forgotten = forgotten;
+    r->handshakes->old_disk_last = r->incarnation;
+    r->handshakes->old_disk_writer = machine_incarnation(r->machine, r->self);
 }
 
 bool history_is_behind(const struct replica *r, int index)

@@ -93,6 +93,8 @@ struct handshakes {
     bool sent_behind; /* peers were told that this member is behind, and must hear when it is not */
     struct handshake of[MEMBERS_MAX];
     uint64_t first_incarnation; /* the incarnation with which this process began */
+    uint64_t old_disk_last;     /* the incarnation that learned of its rollback; 0: none */
+    uint64_t old_disk_writer;   /* the last one up to it with an applied batch */
     /* Peers whose history was not compared since the last start of a member. */
     member_set unchecked;
     member_set suspended; /* those of them that have been silent */

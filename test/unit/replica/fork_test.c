@@ -3,6 +3,7 @@
  * The simulator's oracles know only one history, so these runs have their own checks. Each seed
  * draws the size of the cluster, the kinds of absence, the length of both histories and the timing.
  * SYNOD_FORK_SEED runs one seed, and SYNOD_FORK_SEEDS that many. */
+#include "replica/loop/loop.h"
 #include "replica/recovery/state.h"
 #include "replica/support_cluster.h"
 #include "test.h"
@@ -403,6 +404,40 @@ static void a_suspended_peer_cannot_fetch_during_a_rollback(void **state)
     cluster_free(run.c);
 }
 
+/* The peer that reveals the rollback stays behind, and no digest of its last slot is left. */
+static void only_a_write_on_the_old_disk_is_a_sign_of_a_fork(void **state)
+{
+    (void)state;
+    for (member_set wrote = 0; wrote <= 1; wrote++) {
+        begin(3);
+        uint32_t peer = (run.old + 1) % run.members;
+        cluster_run(run.c, SECOND);
+        struct peer_record seen = metadata_of(replica(peer), (uint16_t)(run.old + 1));
+        struct message m = {MESSAGE_HANDSHAKE,
+                            .incarnation = replica(peer)->incarnation,
+                            .voter_status = VOTER_INTACT,
+                            .met = seen.incarnation,
+                            .voted = seen.voted,
+                            .met_log = UINT32_MAX};
+        cluster_keep_disk(run.c, run.old);
+        cluster_put_disk_back(run.c, run.old);
+        struct replica *r = replica(run.old);
+        replica(peer)->installing = true;
+        struct blob *summary =
+            blob_copy(r->mem, blob_bytes(history_summary(replica(peer), run.old)));
+        replica(peer)->installing = false;
+        cluster_crash(run.c, peer, false);
+        check(!wrote || put(run.old, ON_IMAGE, 10 * SECOND));
+        voter_on_handshake(r, (int)peer, &m, summary);
+        check(history_is_rolled_back(r) && history_conflicts(r) == wrote << peer);
+        check(put(run.old, LATER, 10 * SECOND));
+        m.incarnation++; /* the peer has restarted */
+        history_compare(r, (int)peer, &m, summary);
+        check(r->handshakes->histories[peer].conflict == (wrote ? m.incarnation : 0));
+        cluster_free(run.c);
+    }
+}
+
 static void with_seeds(void **state)
 {
     void (*const *scenario)(uint64_t seed) = *state;
@@ -437,6 +472,7 @@ int main(void)
         seeded_test(a_rollback_with_all_peers_up_loses_nothing),
         seeded_test(a_reported_conflict_ends_with_a_wipe_or_equal_digests),
         cmocka_unit_test(a_suspended_peer_cannot_fetch_during_a_rollback),
+        cmocka_unit_test(only_a_write_on_the_old_disk_is_a_sign_of_a_fork),
         seeded_test(one_history_survives_a_race),
     };
     for (uint32_t i = 0; engines_all[i] != NULL; i++) {

@@ -194,7 +194,7 @@ static void without_a_leader_an_unknown_member_means_outdated_addresses(void **s
     cluster_free(c);
 }
 
-static void a_stranger_is_not_removed_trusted_or_made_the_only_member(void **state)
+static void an_unknown_member_is_not_removed_trusted_or_made_the_only_member(void **state)
 {
     (void)state;
     struct cluster *c;
@@ -249,7 +249,7 @@ static void a_peer_of_a_separate_bootstrap_is_reported_and_not_recorded(void **s
     int peer = members_index(r, r->leader);
     uint64_t known = r->metadata->met[peer].incarnation;
     struct message handshake = {MESSAGE_HANDSHAKE, .incarnation = known + 1,
-                                .voter_status = VOTER_INTACT, .inner = bytes_text("other disks")};
+                                .voter_status = VOTER_LOST, .inner = bytes_text("other disks")};
     r->handshakes->warn_ns = 0;
     voter_on_handshake(r, peer, &handshake, NULL);
     assert_int_equal(probe.logged, 1);
@@ -313,7 +313,7 @@ static void a_bootstrap_proposal_with_the_wrong_number_of_disks_is_ignored(void 
     cluster_free(c);
 }
 
-static void without_a_leader_a_restarted_lessor_claims_the_leases_again(void **state)
+static void without_a_leader_a_member_replaces_its_outdated_lessor_claim(void **state)
 {
     (void)state;
     struct cluster *c;
@@ -339,7 +339,7 @@ static void a_summary_that_omits_this_member_shows_no_conflict(void **state)
     int peer = members_index(r, r->leader);
     struct peer_history *history = &r->handshakes->histories[peer];
     struct message handshake = {.incarnation = history->incarnation};
-    history->forgotten = 1;
+    history_on_rollback(r, peer, 1);
     history_compare(r, peer, &handshake, blob_copy(r->mem, bytes_of(raw, sizeof raw)));
     assert_int_equal(history->slot, 1);
     assert_int_equal(history_conflicts(r), 0);
@@ -408,14 +408,16 @@ static void a_member_ignores_messages_until_it_has_started(void **state)
     cluster_free(c);
 }
 
-static void a_late_failure_of_a_finished_read_does_not_affect_others(void **state)
+static void a_failure_of_an_unknown_read_does_not_delay_another(void **state)
 {
     (void)state;
     struct cluster *c;
     struct replica *r = probe_follower(&c, "");
     cluster_read(c, r->self - 1U);
+    cluster_run(c, MILLISECOND / 5);
+    assert_int_equal(cluster_reads(c), 0);
     reads_on_fail(r, UINT64_MAX);
-    cluster_run(c, SECOND);
+    cluster_run(c, 4 * MILLISECOND); /* too short for a retry */
     assert_int_equal(cluster_reads(c), 1);
     cluster_free(c);
 }
@@ -483,20 +485,20 @@ int main(void)
         cmocka_unit_test(commit_waits_end_in_the_order_of_their_times),
         cmocka_unit_test(malformed_reports_and_summaries_of_a_peer_are_ignored),
         cmocka_unit_test(without_a_leader_an_unknown_member_means_outdated_addresses),
-        cmocka_unit_test(a_stranger_is_not_removed_trusted_or_made_the_only_member),
+        cmocka_unit_test(an_unknown_member_is_not_removed_trusted_or_made_the_only_member),
         cmocka_unit_test(a_discovered_address_that_is_too_long_is_ignored),
         cmocka_unit_test(a_full_identity_takes_no_more_members),
         cmocka_unit_test(a_peer_of_a_separate_bootstrap_is_reported_and_not_recorded),
         cmocka_unit_test(a_new_member_explains_why_it_cannot_bootstrap_with_lost_peers),
         cmocka_unit_test(a_needless_data_dir_moved_flag_is_reported),
         cmocka_unit_test(a_bootstrap_proposal_with_the_wrong_number_of_disks_is_ignored),
-        cmocka_unit_test(without_a_leader_a_restarted_lessor_claims_the_leases_again),
+        cmocka_unit_test(without_a_leader_a_member_replaces_its_outdated_lessor_claim),
         cmocka_unit_test(a_summary_that_omits_this_member_shows_no_conflict),
         cmocka_unit_test(an_initial_member_keeps_its_name_until_it_publishes_one),
         cmocka_unit_test(a_known_rollback_puts_no_more_entries_in_doubt),
         cmocka_unit_test(an_unknown_peer_in_a_record_of_the_first_release_does_not_count),
         cmocka_unit_test(a_member_ignores_messages_until_it_has_started),
-        cmocka_unit_test(a_late_failure_of_a_finished_read_does_not_affect_others),
+        cmocka_unit_test(a_failure_of_an_unknown_read_does_not_delay_another),
         cmocka_unit_test(a_lost_member_waits_if_a_quorum_could_omit_every_intact_one),
         cmocka_unit_test(an_oversized_write_is_refused_whether_or_not_writes_are_queued),
     };
