@@ -118,9 +118,11 @@ def test(run):
     check = cluster.Checks()
     made = restored_cluster(run)
     receive_snapshot(run, made, check)
-    if run.engine in (None, "multipaxos", "raft", "zab") and not run.arguments.source and not run.arguments.receiver:
+    if run.engine in ("mencius", "fastpaxos"):
+        cluster.skip_part("the large write: this engine changes the term when a write is slow")
+    elif not run.arguments.source and not run.arguments.receiver:
         made.stop()
-        write_large_value(run, check)  # the other engines change the term when a write is slow
+        write_large_value(run, check)
     check.finish()
 
 

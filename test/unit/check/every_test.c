@@ -225,10 +225,10 @@ static void every_content(struct every *e, uint32_t at, uint32_t *letters)
     }
 }
 
-static uint64_t stride_of(uint64_t every_day)
+static uint64_t stride_of(uint64_t by_default)
 {
-    uint64_t stride = every_day * 100 / effort(100);
-    return every_day == 1 || stride == 0 ? 1 : stride;
+    uint64_t stride = by_default * 100 / effort(100);
+    return by_default == 1 || stride == 0 ? 1 : stride;
 }
 
 static void every_history(bool revisions, uint32_t n, const struct content *alphabet,

@@ -8,7 +8,7 @@
 
 #include <string.h>
 
-static void a_snapshot_of_another_slot_than_announced_is_refused(void **state)
+static void a_snapshot_with_an_unexpected_slot_is_refused(void **state)
 {
     (void)state;
     struct cluster *c;
@@ -130,6 +130,7 @@ static void replaced_states_that_pile_up_are_all_released(void **state)
     struct replica *r = probe_follower(&c, "");
     struct buffer saved;
     probe_save(r, &saved);
+    uint64_t used = r->mem->used;
     for (int i = 0; i < 10; i++) {
         struct load load = {.replica = r};
         snapshots_load_begin(&load, machine_slot(r->machine));
@@ -139,7 +140,7 @@ static void replaced_states_that_pile_up_are_all_released(void **state)
     }
     assert_true(discard_pending(r));
     discard_release(r);
-    assert_false(discard_pending(r));
+    assert_int_equal(r->mem->used, used);
     cluster_free(c);
 }
 
@@ -214,7 +215,7 @@ static void a_member_does_not_start_from_a_snapshot_with_the_wrong_slot(void **s
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_snapshot_of_another_slot_than_announced_is_refused),
+        cmocka_unit_test(a_snapshot_with_an_unexpected_slot_is_refused),
         cmocka_unit_test(a_received_snapshot_with_a_damaged_compressed_value_is_refused),
         cmocka_unit_test(a_chunk_of_another_snapshot_does_not_count_as_progress),
         cmocka_unit_test(a_source_queues_a_bounded_number_of_chunk_requests),

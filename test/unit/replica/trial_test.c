@@ -203,7 +203,7 @@ static void a_trial_runs_as_the_user_who_asks(void **state)
     request_init(&call.request, on_done);
     call.request.who = &(struct principal){T("nobody"), UINT64_MAX};
     cluster_submit(c, follower, &call.request, &command);
-    assert_int_not_equal(end(&call), REFUSAL_NONE);
+    assert_int_equal(end(&call), REFUSAL_DENIED);
     assert_version(version);
     assert_int_equal(ask(command), REFUSAL_NONE);
     assert_true(cluster_era(c, leader)->cluster_version > version);
@@ -212,7 +212,7 @@ static void a_trial_runs_as_the_user_who_asks(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(a_trial_runs_as_the_user_who_asks, setup, teardown),
+        TEST(a_trial_runs_as_the_user_who_asks),
         TEST(refusals_of_every_service_keep_the_version),
         TEST(a_user_without_permission_does_not_raise_it),
         TEST(a_request_that_is_too_large_does_not_raise_it),

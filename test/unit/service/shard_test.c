@@ -130,7 +130,7 @@ static void a_freeze_refuses_writes_and_a_commit_reads_too(void **state)
     assert_int_equal(end_freeze(feed, COMMAND_SHARD_COMMIT, "b/", number), NONE);
 }
 
-static void a_freeze_refuses_a_read_only_if_its_transaction_may_write(void **state)
+static void a_freeze_refuses_reads_only_if_its_transaction_may_write(void **state)
 {
     struct feed *feed = *state;
     const struct command ops[] = {{COMMAND_RANGE, .range.range.key = bytes_text("b/1")},
@@ -393,7 +393,7 @@ int main(void)
         TEST(a_target_continues_from_the_commit_and_serves_only_its_keys),
         TEST(a_new_attempt_voids_the_previous_one),
         TEST(a_copy_can_skip_history),
-        TEST(a_freeze_refuses_a_read_only_if_its_transaction_may_write),
+        TEST(a_freeze_refuses_reads_only_if_its_transaction_may_write),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

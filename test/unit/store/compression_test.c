@@ -678,7 +678,7 @@ static void a_loaded_delta_cannot_have_a_deletion_as_its_base(void **state)
     fixture_release(&f);
 }
 
-static void an_import_keeps_at_most_64_mib_uncompressed(void **state)
+static void an_import_keeps_about_64_mib_uncompressed(void **state)
 {
     (void)state;
     static uint8_t zeros[1 << 20];
@@ -740,7 +740,7 @@ int main(void)
         cmocka_unit_test(the_fast_format_waits_for_a_snapshot_that_has_begun),
         cmocka_unit_test(a_compaction_without_its_hash_decompresses_nothing),
         cmocka_unit_test(a_loaded_delta_cannot_have_a_deletion_as_its_base),
-        cmocka_unit_test(an_import_keeps_at_most_64_mib_uncompressed),
+        cmocka_unit_test(an_import_keeps_about_64_mib_uncompressed),
         cmocka_unit_test(damage_is_fatal_if_the_host_does_not_handle_it),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
