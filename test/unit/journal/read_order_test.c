@@ -56,7 +56,7 @@ static void each_segment_is_read_at_most_twice(void **state)
 static void a_header_that_spans_two_chunks_is_read_again(void **state)
 {
     (void)state;
-    uint8_t header[8];
+    uint8_t header[8] = {0};
     struct journal_record record = {.located = true, .header = bytes_of(header, sizeof header)};
     const uint32_t slots = 65536 / (RECORD_HEADER_SIZE + sizeof header) + 1;
     struct journal_read read = {.slot = 1, .count_max = slots, .bytes_max = 1, .done = on_read};
