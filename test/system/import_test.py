@@ -7,6 +7,7 @@ import json
 import logging
 import os
 import signal
+import socket
 import subprocess
 import threading
 
@@ -72,6 +73,18 @@ class Synod:
         return self
 
 
+def accept_importer(address):
+    """Returns the importer's next connection, which gets no answer. Other clients resume a session."""
+    host, port = address.split(":")
+    with socket.create_server((host, int(port))) as listener:
+        listener.settimeout(60)
+        while True:
+            connection = listener.accept()[0]
+            if connection.recv(28, socket.MSG_WAITALL)[20:] == bytes(8):
+                return connection
+            connection.close()
+
+
 def live(run, check, source, theirs):
     target = Synod(run, "target").start()
     command = [*target.importer, source.address, "/top/app"]
@@ -98,9 +111,11 @@ def live(run, check, source, theirs):
     for name in ("first", "second", "after-a-restart", "last"):
         if name == "after-a-restart":
             source.kill()
+            silent = accept_importer(source.address)
             source.start()
         theirs.retry(theirs.ensure_path, f"/top/app/{name}")
         cluster.wait_until(f"{name} arrives", lambda: ours.exists(f"/top/app/{name}"))
+    silent.close()
     stop.set()
     cluster.in_time(writer.join)
     theirs.set_acls("/top/app/first", SECRET)  # which no watch tells

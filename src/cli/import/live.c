@@ -16,6 +16,7 @@
 #define PIPELINE 128u  /* nodes that are asked for at once */
 #define LAST_ROUNDS 5u /* at the switch, until one finds nothing changed */
 #define RECONNECT_MS 60000u
+#define HANDSHAKE_MS 10000U /* of one attempt to reconnect, so that there is time for more */
 #define SESSION_MS 40000
 #define PAUSE_MS 100u
 
@@ -74,7 +75,7 @@ static void doubt_all(struct live *l)
 /* --- The source: requests are pipelined, and their answers read in order --------------------- */
 
 /* Empty after a failure. */
-static struct reader next_packet(struct live *l)
+static struct reader next_packet(struct live *l, uint64_t limit_ms)
 {
     struct dial *dial = &l->dial;
     for (dial->heard_ns = uv_hrtime(); dial->why[0] == '\0';) {
@@ -91,6 +92,8 @@ static struct reader next_packet(struct live *l)
         uv_run(&l->import->session->client.loop, UV_RUN_ONCE);
         if (uv_hrtime() - dial->heard_ns > l->import->session->timeout_ms * MILLISECOND)
             dial_give_up(dial, "no answer within --timeout");
+        else if ((uv_hrtime() - dial->heard_ns) / MILLISECOND > limit_ms)
+            dial_give_up(dial, "no answer to the handshake");
     }
     return reader_of(BYTES_EMPTY);
 }
@@ -99,7 +102,7 @@ static struct reader next_packet(struct live *l)
 static int32_t source_answer(struct live *l, struct reader *ret_body)
 {
     for (;;) {
-        *ret_body = next_packet(l);
+        *ret_body = next_packet(l, UINT64_MAX);
         int32_t xid = jute_read_int(ret_body);
         uint64_t zxid = jute_read_long(ret_body);
         int32_t error = jute_read_int(ret_body);
@@ -132,7 +135,7 @@ static void source_ask(struct live *l, enum jute_opcode opcode, struct bytes pat
 }
 
 /* Opens a new session. Call source_close even after a failure. */
-static void source_connect(struct live *l)
+static void source_connect(struct live *l, uint64_t limit_ms)
 {
     static const uint8_t no_password[ZNODE_PASSWORD_SIZE];
     struct bytes scheme = bytes_text("digest");
@@ -149,7 +152,7 @@ static void source_connect(struct live *l)
     jute_long(out, 0);
     jute_bytes(out, bytes_of(no_password, sizeof no_password));
     buffer_u8(out, false); /* read-only */
-    struct reader answer = next_packet(l);
+    struct reader answer = next_packet(l, limit_ms);
     for (size_t i = 0; i < digests_count; i++) {
         struct bytes secret = bytes_text(digests[i]);
         begin_request(l, JUTE_AUTH, 3 * sizeof(int32_t) + scheme.size + secret.size);
@@ -314,7 +317,7 @@ static bool round_is_still(struct live *l)
         source_close(l);
         uv_sleep(10 * PAUSE_MS);
         uv_run(&l->import->session->client.loop, UV_RUN_NOWAIT);
-        source_connect(l);
+        source_connect(l, HANDSHAKE_MS);
         doubt_all(l);
         still = try_round(l);
     }
@@ -378,7 +381,7 @@ void import_live(struct import *import, const char *address)
     arena_init(&l.answers, cli_mem());
     for (size_t i = 0; i < COUNT_OF(sets); i++)
         *sets[i] = keyspace_new(cli_mem());
-    source_connect(&l);
+    source_connect(&l, UINT64_MAX);
     copy(&l);
     source_close(&l);
     for (size_t i = 0; i < COUNT_OF(sets); i++)
