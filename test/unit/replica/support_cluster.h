@@ -76,7 +76,7 @@ void cluster_copy_on_write(struct cluster *cluster, uint32_t member);
 uint32_t cluster_snapshot_files(const struct cluster *cluster, uint32_t member);
 /* The next write of this disk fails. */
 void cluster_break_disk(struct cluster *cluster, uint32_t member);
-/* A bit of the newest snapshot of a dead member rots, if it has an older one to fall back to. */
+/* A bit of the newest snapshot of a member rots, if it has an older one to fall back to. */
 bool cluster_damage_snapshot(struct cluster *cluster, uint32_t member);
 /* That oracle is not asked any more. */
 void cluster_without(struct cluster *cluster, const char *oracle);
