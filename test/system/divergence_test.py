@@ -127,6 +127,18 @@ class Scene:
         code, output = self.synod("snapshot", "save", f"{self.made.folder}/{member.name}.db", members=[member])
         self.check(f"{self.name}: a backup can be saved through {member.name}", code == 0, output)
 
+    def backups_skip(self, diverged, healthy, wrong):
+        """Only the diverged member's data contains the bytes `wrong`."""
+        folder, file = pathlib.Path(self.made.folder, "backups"), pathlib.Path(self.made.folder, "any.db")
+        code, output = self.synod("snapshot", "save", str(file), members=[diverged, healthy])
+        self.check("snapshot save skips a diverged member", code == 0 and wrong not in file.read_bytes() and "warning" not in output, output)
+        code, output = self.synod("snapshot", "save", str(file), members=[diverged])
+        self.check("and warns if there is no other", code == 0 and wrong in file.read_bytes() and "has diverged" in output, output)
+        for members, expected in ([diverged, healthy], 0), ([diverged], 1):
+            code, output = self.synod("backup", "--keep", "1", str(folder), members=members)
+            self.check(f"backup exits with {expected}, and keeps only the majority's data",
+                       code == expected and [wrong in one.read_bytes() for one in folder.iterdir()] == [False], output)
+
     def replace(self, member):
         member.stop()
         shutil.rmtree(member.data)
@@ -196,7 +208,7 @@ def altered_value(scene):
     scene.wait_for(headline)
     scene.stays_reported(headline)
     scene.show(m1, headline + ".*")
-    scene.save(m2)
+    scene.backups_skip(m2, m1, b"two hundred")
     scene.check("/health names the cause", "ALARM CORRUPT" in cluster.http_get(m2.client_url + "/health", 60)[1])
     for words in (["put", "skipped", "v"], ["get", "skipped"]):
         codes = [command(scene.run, scene.run.binary, *words, "--endpoints", f"{m2.endpoint},{other.endpoint}")[0]
@@ -223,7 +235,7 @@ def old_image(scene):
     image = disk_image(m1)
     m1.start()
     for number in range(20):
-        put(m1, b"a%d" % number)
+        put(m1, b"a%d" % number, b"a lost write")
     put(m1, b"k", b"new")
     put(m2, b"last")
     time.sleep(1.5)  # m2 records that these slots are chosen
@@ -246,6 +258,7 @@ def old_image(scene):
     scene.check("m2 stays stopped after a restart", not m2.healthy() and "writes that the cluster has lost" in m2.log_tail(20))
     scene.save(m2)
     scene.check("the backup has the lost writes", b"a19" in pathlib.Path(scene.made.folder, "m2.db").read_bytes())
+    scene.backups_skip(m2, m1, b"a lost write")
     scene.replace(m2)
     scene.check.equal("the majority's history continues", local_value(m2, b"k"), b"old")
 

@@ -14,8 +14,10 @@
 #define COUNTED(count) (count), (count) == 1 ? "" : "s"
 
 /* Downloads from the first endpoint that responds. The file gets its name only when it is complete
- * and synced. Prints errors, and progress on a terminal. */
-enum exit_code snapshot_save(const struct options *options, const char *path, uint64_t *ret_size);
+ * and synced. Prints errors, and progress on a terminal. A diverged member is used only with
+ * `accept_diverged`, and only if no other responds. */
+enum exit_code snapshot_save(const struct options *options, const char *path, bool accept_diverged,
+                             uint64_t *ret_size);
 /* Makes a file's new name durable. On failure errno gives the cause. */
 bool sync_parent(const char *path);
 

@@ -89,7 +89,7 @@ static enum exit_code make(const struct options *options)
     strftime(name, sizeof name, NAME_FORMAT, &parts);
     if ((size_t)snprintf(path, sizeof path, "%s/%s", directory, name) >= sizeof path)
         return usage_error(options, "the path DIR is too long");
-    enum exit_code code = snapshot_save(options, path, &size);
+    enum exit_code code = snapshot_save(options, path, false, &size);
     if (code != EXIT_CODE_OK)
         return code;
     if (!restorable(path, &found))

@@ -46,7 +46,7 @@ static const struct options_spec spec = {
         "snapshots. Synod can restore etcd's, and the file member/snap/db of a stopped etcd.\n"
         "  save     downloads a snapshot from the first endpoint that responds. --timeout limits "
         "the\n"
-        "           time without progress.\n"
+        "           time without progress. A diverged member is used only as a last resort.\n"
         "  status   prints the snapshot's revision, size and hash.\n"
         "  verify   restores the snapshot in memory, to check it.\n"
         "  restore  creates one member's data directory. Run it with the same file for each member "
@@ -94,6 +94,31 @@ static bool save_piece(struct saver *saver, struct bytes message)
     return saver->error == 0;
 }
 
+/* A diverged member serves snapshots but refuses this call, which moves the client to the next
+ * endpoint. Unlike a read, the call also succeeds on a learner that exceeds its --max-staleness.
+ * Other refusals are ignored, because etcd and earlier releases lack the method. */
+static enum exit_code skip_diverged(struct session *session, bool accept_diverged)
+{
+    struct synod_task *task =
+        synod_call(session->synod, "/synod.v1.Browser/Overview", synod_text(""), SYNOD_CALL_READS);
+    const struct synod_reply *reply = session_wait(session, task);
+    enum exit_code code = EXIT_CODE_OK;
+    if (reply->status != SYNOD_REFUSED) {
+        code = session_report(session, reply);
+    } else if (reply->grpc_code == GRPC_DATA_LOSS && accept_diverged) {
+        fputs("warning: this member has diverged, so its data differs from the cluster's\n",
+              stderr);
+    } else if (reply->grpc_code == GRPC_DATA_LOSS) {
+        fprintf(stderr,
+                "synod %s: only diverged members responded; add a healthy member to --endpoints, "
+                "or save a diverged member's data with synod snapshot save\n",
+                session->command);
+        code = EXIT_CODE_FAILED;
+    }
+    synod_end(task);
+    return code;
+}
+
 static enum exit_code receive(struct session *session, struct saver *saver)
 {
     struct synod_task *task = synod_call(session->synod, rpc_snapshot_path, synod_text(""),
@@ -125,7 +150,8 @@ bool sync_parent(const char *path)
     return synced;
 }
 
-static enum exit_code save_file(struct session *session, const char *path, uint64_t *ret_size)
+static enum exit_code save_file(struct session *session, const char *path, bool accept_diverged,
+                                uint64_t *ret_size)
 {
     char beside[4096];
     if ((size_t)snprintf(beside, sizeof beside, "%s.part", path) >= sizeof beside) {
@@ -139,7 +165,9 @@ static enum exit_code save_file(struct session *session, const char *path, uint6
     if (saver.file == NULL) {
         saver.error = errno;
     } else {
-        code = receive(session, &saver);
+        code = skip_diverged(session, accept_diverged);
+        if (code == EXIT_CODE_OK)
+            code = receive(session, &saver);
         if (code == EXIT_CODE_OK && (fflush(saver.file) != 0 || fsync(fd) != 0 ||
                                      rename(beside, path) != 0 || !sync_parent(path)))
             saver.error = errno;
@@ -153,12 +181,13 @@ static enum exit_code save_file(struct session *session, const char *path, uint6
     return saver.error != 0 ? EXIT_CODE_FAILED : code;
 }
 
-enum exit_code snapshot_save(const struct options *options, const char *path, uint64_t *ret_size)
+enum exit_code snapshot_save(const struct options *options, const char *path, bool accept_diverged,
+                             uint64_t *ret_size)
 {
     struct session session;
     enum exit_code code = session_open(&session, options);
     if (code == EXIT_CODE_OK) {
-        code = save_file(&session, path, ret_size);
+        code = save_file(&session, path, accept_diverged, ret_size);
         session_release(&session);
     }
     return code;
@@ -168,7 +197,7 @@ static enum exit_code save(const struct options *options)
 {
     const char *path = options->arguments[1];
     uint64_t size = 0;
-    enum exit_code code = snapshot_save(options, path, &size);
+    enum exit_code code = snapshot_save(options, path, true, &size);
     if (code != EXIT_CODE_OK)
         return code;
     if (options_bool(options, "json")) {
