@@ -131,9 +131,12 @@ class Scene:
         """Only the diverged member's data contains the bytes `wrong`."""
         folder, file = pathlib.Path(self.made.folder, "backups"), pathlib.Path(self.made.folder, "any.db")
         code, output = self.synod("snapshot", "save", str(file), members=[diverged, healthy])
-        self.check("snapshot save skips a diverged member", code == 0 and wrong not in file.read_bytes() and "warning" not in output, output)
+        self.check("snapshot save skips a diverged member",
+                   code == 0 and wrong not in file.read_bytes() and "warning" not in output, output)
         code, output = self.synod("snapshot", "save", str(file), members=[diverged])
         self.check("and warns if there is no other", code == 0 and wrong in file.read_bytes() and "has diverged" in output, output)
+        code, output = self.synod("snapshot", "save", str(file), members=[diverged, diverged])
+        self.check("several endpoints never give its data", code == 1 and "only diverged members" in output, output)
         for members, expected in ([diverged, healthy], 0), ([diverged], 1):
             code, output = self.synod("backup", "--keep", "1", str(folder), members=members)
             self.check(f"backup exits with {expected}, and keeps only the majority's data",

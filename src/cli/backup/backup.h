@@ -15,7 +15,7 @@
 
 /* Downloads from the first endpoint that responds. The file gets its name only when it is complete
  * and synced. Prints errors, and progress on a terminal. A diverged member is used only with
- * `accept_diverged`, and only if no other responds. */
+ * `accept_diverged`, and only if it is the only endpoint. */
 enum exit_code snapshot_save(const struct options *options, const char *path, bool accept_diverged,
                              uint64_t *ret_size);
 /* Makes a file's new name durable. On failure errno gives the cause. */

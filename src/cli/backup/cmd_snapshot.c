@@ -46,7 +46,8 @@ static const struct options_spec spec = {
         "snapshots. Synod can restore etcd's, and the file member/snap/db of a stopped etcd.\n"
         "  save     downloads a snapshot from the first endpoint that responds. --timeout limits "
         "the\n"
-        "           time without progress. A diverged member is used only as a last resort.\n"
+        "           time without progress. It skips a diverged member, unless that is the only "
+        "endpoint.\n"
         "  status   prints the snapshot's revision, size and hash.\n"
         "  verify   restores the snapshot in memory, to check it.\n"
         "  restore  creates one member's data directory. Run it with the same file for each member "
@@ -110,8 +111,9 @@ static enum exit_code skip_diverged(struct session *session, bool accept_diverge
               stderr);
     } else if (reply->grpc_code == GRPC_DATA_LOSS) {
         fprintf(stderr,
-                "synod %s: only diverged members responded; add a healthy member to --endpoints, "
-                "or save a diverged member's data with synod snapshot save\n",
+                "synod %s: only diverged members responded; try again with a healthy member in "
+                "--endpoints. To save a diverged member's data, run synod snapshot save with only "
+                "its URL\n",
                 session->command);
         code = EXIT_CODE_FAILED;
     }
@@ -165,7 +167,7 @@ static enum exit_code save_file(struct session *session, const char *path, bool 
     if (saver.file == NULL) {
         saver.error = errno;
     } else {
-        code = skip_diverged(session, accept_diverged);
+        code = skip_diverged(session, accept_diverged && session->endpoints_count == 1);
         if (code == EXIT_CODE_OK)
             code = receive(session, &saver);
         if (code == EXIT_CODE_OK && (fflush(saver.file) != 0 || fsync(fd) != 0 ||
