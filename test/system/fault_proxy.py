@@ -31,6 +31,7 @@ THROTTLED_QUEUE_MAX = 16 * 1024
 QUEUE_MAX = 256 * 1024   # what a pipe holds before it stops reading,
 SPEED = 100e6            # and so much for each second that it delays: bytes that are on their way
 KEPT_MAX = 64 * 1024     # the first bytes of a connection, to be replayed
+BACKLOG = 128
 IDENTIFY_SECONDS = 5.0
 NOWHERE = float("inf")
 
@@ -250,7 +251,7 @@ class Listener:
         self.sock = socket.socket()
         self.sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         self.sock.bind(("127.0.0.1", port))
-        self.sock.listen(128)
+        self.sock.listen(BACKLOG)
         self.sock.setblocking(False)
 
 
@@ -413,14 +414,16 @@ class Proxy:
     # --- the loop
 
     def accept(self, listener):
-        try:
-            sock, _ = listener.sock.accept()
-        except OSError:
-            return
-        made = Connection(self, tcp_socket(sock), listener)
-        self.connections.add(made)
-        if listener.dialer is not None:
-            made.named(listener.dialer)
+        """Takes the whole backlog. Otherwise, when turns are slow, each connection times out before it is accepted."""
+        for _ in range(BACKLOG):
+            try:
+                sock, _ = listener.sock.accept()
+            except OSError:
+                return
+            made = Connection(self, tcp_socket(sock), listener)
+            self.connections.add(made)
+            if listener.dialer is not None:
+                made.named(listener.dialer)
 
     def identify(self, connection, inodes, now):
         name = process_of(self.pids, inodes, connection)
