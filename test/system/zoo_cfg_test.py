@@ -40,12 +40,12 @@ class Server:
     def log(self):
         return Path(f"{self.data}.log").read_text()
 
-    def wait(self):
+    def wait(self, pause=0.05):
         def serves():
             if self.process.poll() is not None:
                 raise cluster.Failure(f"{self.data.name} has ended: {self.log()[-600:]}")
             return "Mode:" in word(self.port, "srvr")
-        cluster.wait_until(f"{self.data.name} serves", serves, 120, 0.05)
+        cluster.wait_until(f"{self.data.name} serves", serves, 120, pause)
         return self
 
     def kill(self):
@@ -134,6 +134,16 @@ def single_member_probes(run, check):
     check.equal("admin.commandURL moves the commands", [status for status, _ in pages], [200, 200, 200, 404, 404])
     check("and their links", '"command": "ruok"' in pages[0][1] and 'href="/zk/admin/ruok"' in pages[1][1], pages)
     server.kill()
+
+
+def serves_from_the_first_probe(run, check):
+    """A new cluster elects its leader twice, one sync apart, so the probes must not pause."""
+    lapses = []
+    for attempt in range(3):
+        server = Server(run, f"new-{attempt}", []).start().wait(pause=0)
+        lapses += [answer for _ in range(200) if "Mode:" not in (answer := word(server.port, "srvr"))]
+        server.kill()
+    check.equal("a new member that has reported its mode keeps serving", lapses, [])
 
 
 class Stores(Pki):
@@ -225,6 +235,7 @@ def test(run):
     values_and_metrics(run, check)
     security_switches(run, check)
     single_member_probes(run, check)
+    serves_from_the_first_probe(run, check)
     pki = Stores(run.folder)
     key_stores(run, check, pki)
     unusable_key_stores(run, check, pki)

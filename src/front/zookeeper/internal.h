@@ -56,6 +56,7 @@ struct zk_front {
     struct timer announce_timer;
     struct zk_traffic traffic;
     uint64_t started_ns;
+    bool ready; /* the member has caught up with a leader for the first time */
 };
 
 enum zk_state {

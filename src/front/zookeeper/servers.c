@@ -54,6 +54,7 @@ void zookeeper_front_start(struct front_protocol *protocol, struct front *carrie
         return;
     struct zk_front *front = container_of(protocol, struct zk_front, protocol);
     front->carrier = carrier;
+    front->ready = true;
     timer_set(front_timers(carrier), &front->announce_timer, 0);
 }
 

@@ -45,6 +45,8 @@ const char *zk_mode(struct zk_front *front)
         return front->config.read_only ? "read-only" : NULL;
     if (!status->serving || status->leader == 0 || members_of(front)->count == 0)
         return NULL;
+    if (!front->ready) /* until then, a new cluster still has an election ahead */
+        return NULL;
     if (status->leading)
         return members_of(front)->count == 1 && !front->config.never_standalone ? "standalone"
                                                                                 : "leader";
