@@ -627,13 +627,14 @@ static bool led_by_rank(const struct sim *sim)
     return leads == highest;
 }
 
-/* An address hint that is out of date takes some seconds to expire. */
-static bool holds_hints(const struct sim *sim)
+/* Whether a member is not ready yet, or has an address hint, which takes seconds to expire. */
+static bool any_joining(const struct sim *sim)
 {
     for (uint32_t i = 0; i < sim->options.members; i++) {
         const struct sim_member *m = &sim->members[i];
         if (counts(m) && m->state == MEMBER_UP &&
-            discovery_hints(m->replica, &(const struct hint *){NULL}) > 0)
+            ((!m->replica->ready && !m->replica->diverged) ||
+             discovery_hints(m->replica, &(const struct hint *){NULL}) > 0))
             return true;
     }
     return false;
@@ -645,7 +646,7 @@ static bool settled(struct sim *sim)
     struct nemesis *n = &sim->nemesis;
     uint64_t slot = slot_max(sim);
     if (!workload_quiet(sim->workload) || !all_reached(sim, slot) || !all_vote(sim) ||
-        !led_by_rank(sim) || holds_hints(sim) || slot != n->quiet_slot) {
+        !led_by_rank(sim) || any_joining(sim) || slot != n->quiet_slot) {
         n->quiet_slot = slot;
         n->quiet_since = sim->now;
     }
@@ -759,7 +760,7 @@ static void watch_phase(struct sim *sim)
         if (settled(sim) && divergence_settled(sim) && archivers_settled(sim))
             judge(sim);
         else if (late)
-            explain(sim, "there is no end of changes, or no convergence");
+            explain(sim, "changes do not end, or the members do not converge or become ready");
         break;
     case PHASE_OVER:
         sim->over = all_down(sim);

@@ -12,8 +12,8 @@
 /* Returns a protocol for the front_config of one client server. */
 struct front_protocol *zookeeper_front_new(struct mem *mem, const struct zookeeper_config *config);
 /* Call it when the member has joined its cluster. It adds the member to /zookeeper/config, and
- * retries until that succeeds. This and the following functions accept a NULL protocol, unless
- * noted. */
+ * retries until that succeeds. Before the call, srvr reports that the member is not serving. This
+ * and the following functions accept a NULL protocol, unless noted. */
 void zookeeper_front_start(struct front_protocol *protocol, struct front *carrier);
 
 enum zookeeper_comparison {

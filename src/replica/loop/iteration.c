@@ -23,10 +23,18 @@ static void transfer(struct replica *r, uint16_t node)
     replica_step(r, (struct input){.kind = INPUT_TRANSFER, .node = node});
 }
 
+void replica_publish(struct replica *r)
+{
+    struct command command = members_own(r);
+    replica_submit(r, &r->loop->publish, &command);
+}
+
 static void on_heartbeat(struct replica *r, uint64_t now)
 {
     uint16_t node;
     removal_tick(r);
+    if (!r->ready && r->loop->publish.kind == REQUEST_NONE && replica_serving(r) == STATUS_OK)
+        replica_publish(r); /* it was refused, for example while a snapshot was loaded */
     version_tick(r);
     change_tick(r, now);
     if (handover_by_rank(r, now, &node))

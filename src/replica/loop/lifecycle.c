@@ -242,24 +242,18 @@ struct world_events replica_events(struct replica *r)
 
 /* --- Starting and stopping ------------------------------------------------------------------- */
 
-static void publish(struct replica *r)
-{
-    struct command command = members_own(r);
-    replica_submit(r, &r->loop->publish, &command);
-}
-
 static void on_published(struct request *request, enum status status, const struct result *result)
 {
     struct replica *r = container_of(request, struct loop, publish)->replica;
     (void)result;
     if (status == STATUS_OK && version_raise_for_compression(r)) {
-        publish(r); /* so that the reconfiguration is over before clients come */
+        replica_publish(r); /* so that the reconfiguration is over before clients come */
     } else if (status == STATUS_OK && !r->ready) {
         r->ready = true;
         (void)admission_has_space(r, 1); /* raises the alarm at once if the quota was lowered */
         r->config.on_ready(r->config.owner);
     } else if (status == STATUS_TIMEOUT) {
-        publish(r);
+        replica_publish(r);
     }
 }
 
@@ -280,7 +274,7 @@ void replica_start(struct replica *r)
     replica_listen(r);
     journal_flush(r->journal);
     request_init(&r->loop->publish, on_published);
-    publish(r);
+    replica_publish(r);
     replica_iterate(r);
 }
 

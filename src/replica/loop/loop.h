@@ -123,6 +123,8 @@ void dispatch_download(struct replica *r);
 
 /* --- iteration.c ------------------------------------------------------------------------------ */
 
+/* Proposes this member's name and client URLs. The member is ready once they are applied. */
+void replica_publish(struct replica *r);
 /* Does all the work that has been collected or has become due, and sets the timer. */
 void replica_iterate(void *owner);
 void replica_on_timer(void *owner);

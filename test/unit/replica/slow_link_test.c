@@ -2,6 +2,7 @@
 #include "replica/catchup/catchup.h"
 #include "replica/catchup/download.h"
 #include "replica/loop/loop.h"
+#include "replica/proposals/proposals.h"
 #include "replica/storage/storage.h"
 #include "replica/support_cluster.h"
 #include "service/kv/local/internal.h"
@@ -403,6 +404,24 @@ static void a_slow_transfer_keeps_the_old_state_until_it_ends(void **state)
     finish(&s);
 }
 
+/* Its first proposal times out while it refuses all requests, even its own. */
+static void a_member_becomes_ready_after_a_long_installation(void **state)
+{
+    (void)state;
+    struct scene s = miss_a_snapshot(5);
+    s.sim->options.vacate_bytes = 1;
+    cluster_restart(s.c, s.lags);
+    for (uint32_t i = 0; i < 400000 && s.sim->result->vacated == 0; i++)
+        cluster_run(s.c, MS / 20);
+    struct replica *r = cluster_replica(s.c, s.lags);
+    assert_true(r->installing && !r->ready);
+    proposals_expire(r, TIME_NEVER);
+    catch_up(&s, cluster_slot(s.c, s.leader), 20);
+    cluster_run(s.c, 5 * SECONDS);
+    assert_true(r->ready);
+    finish(&s);
+}
+
 static void a_full_disk_frees_the_log_that_was_kept_for_a_transfer(void **state)
 {
     (void)state;
@@ -444,6 +463,7 @@ int main(void)
         cmocka_unit_test(a_source_replaces_its_damaged_snapshot),
         cmocka_unit_test(a_member_keeps_its_vote_during_a_fast_transfer),
         cmocka_unit_test(a_slow_transfer_keeps_the_old_state_until_it_ends),
+        cmocka_unit_test(a_member_becomes_ready_after_a_long_installation),
         cmocka_unit_test(a_full_disk_frees_the_log_that_was_kept_for_a_transfer),
     };
     for (uint32_t i = 0; engines_all[i] != NULL; i++) {
