@@ -1,12 +1,13 @@
 #!/usr/bin/python3
 """Backups, both ways: what Synod saves, a real etcd is started from, and the other way round, with every
 revision, version and lease as it was. Members that get different backups make no cluster, damaged files
-are refused, and `synod backup` keeps the newest.
+are refused, and `synod backup` keeps the newest. A cut-off member's data never replaces a newer backup.
 
 With --current: a million keys move in from a current etcd and out again, each way in less than 20 seconds.
 """
 import json
 import os
+import pathlib
 import queue
 import resource
 import shutil
@@ -199,6 +200,49 @@ def again_and_again(run, check, made):
           tool(run, run.binary, "snapshot", "verify", os.path.join(folder, files[-1])))
 
 
+def partition(run, check):
+    made = run.cluster(3, name="partitioned", proxied=True).start()
+    stale, *majority = made.members
+    folder, file = pathlib.Path(run.folder, "rotated"), pathlib.Path(run.folder, "single.db")
+    newest = b"written during the partition"
+
+    def synod(members, *words):
+        endpoints = ",".join(member.endpoint for member in members)
+        return subprocess.run([run.binary, *words, "--endpoints", endpoints, "--timeout", "3s"], env=run.environment(),
+                              capture_output=True, text=True, timeout=120, check=True)
+
+    def backups():
+        """Whether each file has the newest write."""
+        return {one.name: newest in one.read_bytes() for one in folder.iterdir()}
+
+    made.make_leader(majority[0])
+    for other in majority:
+        made.proxy.cut(stale.name, other.name)
+        made.proxy.cut(other.name, stale.name)
+    majority[0].api.Put(api.PutRequest(key=b"k", value=newest), timeout=20)
+
+    done = synod(made.members, "snapshot", "save", file)
+    check("snapshot save skips a cut-off member", newest in file.read_bytes() and not done.stderr, done.stderr)
+    done = synod(made.members, "backup", "--keep", "1", folder)
+    good = backups()
+    check("and so does backup", list(good.values()) == [True] and not done.stderr, f"{good} {done.stderr}")
+
+    done = synod([stale], "snapshot", "save", file)
+    check("snapshot save warns if there is no other", newest not in file.read_bytes() and "out of date" in done.stderr, done.stderr)
+    majority[0].kill()
+    majority[1].kill()
+    done = synod(made.members, "backup", "--keep", "1", folder)
+    check.equal("without a quorum, backup deletes nothing", backups(), {**good, "unconfirmed.db": False})
+    check("and names the separate file", "unconfirmed.db" in done.stdout and "out of date" in done.stderr, done.stdout + done.stderr)
+    made.stop()
+
+    etcd = run.cluster(2, name="etcd-pair", server=[shutil.which("etcd")]).start()
+    etcd.members[1].kill()
+    done = synod(etcd.members[:1], "snapshot", "save", file)
+    check("the same warning is given for etcd", "out of date" in done.stderr, done.stderr)
+    etcd.stop()
+
+
 def test(run):
     check = cluster.Checks()
     made = run.cluster(1, name="first")
@@ -214,6 +258,7 @@ def test(run):
     again_and_again(run, check, restored)
     refusals(run, check, theirs)
     passwords(check, restored.members[1])
+    partition(run, check)
     check.finish()
 
 

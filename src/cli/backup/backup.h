@@ -9,15 +9,26 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-/* cmd_snapshot.c */
 /* For a count and its noun: "%" PRIu64 " key%s". */
 #define COUNTED(count) (count), (count) == 1 ? "" : "s"
 
-/* Downloads from the first endpoint that responds. The file gets its name only when it is complete
- * and synced. Prints errors, and progress on a terminal. A diverged member is used only with
- * `accept_diverged`, and only if it is the only endpoint. */
-enum exit_code snapshot_save(const struct options *options, const char *path, bool accept_diverged,
-                             uint64_t *ret_size);
+/* save.c */
+struct save_target {
+    const char *path;
+    const char *unconfirmed_path; /* used instead if the data may be out of date */
+    bool accept_diverged;         /* use a diverged member if it is the only endpoint */
+};
+
+struct saved {
+    const char *path; /* one of the target's */
+    uint64_t size;
+};
+
+/* Downloads from the first endpoint that has a quorum, or else from any that responds. The file
+ * gets its name only when it is complete and synced. Prints errors, warnings, and progress on a
+ * terminal. */
+enum exit_code snapshot_save(const struct options *options, const struct save_target *target,
+                             struct saved *ret_saved);
 /* Makes a file's new name durable. On failure errno gives the cause. */
 bool sync_parent(const char *path);
 

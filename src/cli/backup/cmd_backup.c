@@ -1,13 +1,14 @@
 /* synod backup: keeps the newest backups of a cluster in a directory.
  *
- * Invariant: nothing older is deleted before a new backup is on the disk and has been restored, in
- * memory, from what was written. */
+ * Invariant: nothing older is deleted before a new, up-to-date backup is on the disk and has been
+ * restored, in memory, from what was written. */
 #include "cli/backup/backup.h"
 
 #include <fnmatch.h>
 
 #define NAME_FORMAT "synod-%Y%m%dT%H%M%SZ.db"
 #define NAME_SIZE (sizeof "synod-20261221T202845Z.db")
+#define UNCONFIRMED_NAME "unconfirmed.db" /* must not pass for the newest backup */
 
 static const struct option flags[] = {
     {"every", OPTION_DURATION, .group = "Backups", .preset = "0", .maximum = SECOND * 86400 * 366,
@@ -25,6 +26,7 @@ static const struct options_spec spec = {
         "Each backup is verified by reading it back and restoring it in memory. If a backup "
         "fails,\n"
         "the command reports it, keeps the older files, and tries again after the next interval.\n"
+        "If no endpoint has a quorum, it writes DIR/" UNCONFIRMED_NAME ", and deletes nothing.\n"
         "The files have the format of synod snapshot save. Restore them with synod snapshot "
         "restore\n"
         "or with etcd's tools.\n" SESSION_EXIT_HELP,
@@ -81,26 +83,30 @@ static enum exit_code make(const struct options *options)
     const char *directory = options->arguments[0];
     char name[NAME_SIZE];
     char path[4096];
+    char unconfirmed[sizeof path];
     struct tm parts;
     struct restored found;
-    uint64_t size = 0;
+    struct saved saved;
     time_t now = time(NULL);
     gmtime_r(&now, &parts);
     strftime(name, sizeof name, NAME_FORMAT, &parts);
     if ((size_t)snprintf(path, sizeof path, "%s/%s", directory, name) >= sizeof path)
         return usage_error(options, "the path DIR is too long");
-    enum exit_code code = snapshot_save(options, path, false, &size);
+    snprintf(unconfirmed, sizeof unconfirmed, "%s/" UNCONFIRMED_NAME, directory);
+    struct save_target target = {.path = path, .unconfirmed_path = unconfirmed};
+    enum exit_code code = snapshot_save(options, &target, &saved);
     if (code != EXIT_CODE_OK)
         return code;
-    if (!restorable(path, &found))
+    if (!restorable(saved.path, &found))
         return EXIT_CODE_FAILED;
-    print_safely(stdout, "%s: %s, revision %" PRId64 ", %" PRIu64 " key%s", path,
-                 format_size(size).text, found.revision, COUNTED(found.keys));
+    print_safely(stdout, "%s: %s, revision %" PRId64 ", %" PRIu64 " key%s", saved.path,
+                 format_size(saved.size).text, found.revision, COUNTED(found.keys));
     if (found.consul_keys > 0)
         printf(", %" PRIu64 " Consul key%s", COUNTED(found.consul_keys));
     putchar('\n');
     fflush(stdout);
-    forget(directory, options_number(options, "keep"));
+    if (saved.path == path)
+        forget(directory, options_number(options, "keep"));
     return EXIT_CODE_OK;
 }
 

@@ -4,8 +4,6 @@
 #include "consensus/engine.h"
 #include "service/shard/command.h"
 
-#include <libgen.h>
-
 static const struct option flags[] = {
     {"data-dir", OPTION_STRING, .group = "Restore", .hint = "DIR",
      .help = "data directory to create (default NAME.etcd)"},
@@ -44,10 +42,9 @@ static const struct options_spec spec = {
         "Snapshots have etcd's format, and keep revisions and leases. etcd's tools can restore "
         "Synod's\n"
         "snapshots. Synod can restore etcd's, and the file member/snap/db of a stopped etcd.\n"
-        "  save     downloads a snapshot from the first endpoint that responds. --timeout limits "
-        "the\n"
-        "           time without progress. It skips a diverged member, unless that is the only "
-        "endpoint.\n"
+        "  save     downloads a snapshot from the first endpoint that has a quorum. If none has,\n"
+        "           it saves one member's data with a warning. It skips a diverged member, unless\n"
+        "           that is the only endpoint. --timeout limits the time without progress.\n"
         "  status   prints the snapshot's revision, size and hash.\n"
         "  verify   restores the snapshot in memory, to check it.\n"
         "  restore  creates one member's data directory. Run it with the same file for each member "
@@ -68,147 +65,21 @@ static const struct options_spec spec = {
 
 /* --- Saving ----------------------------------------------------------------------------------- */
 
-struct saver {
-    FILE *file;
-    int error; /* of writing */
-    uint64_t size;
-    uint64_t left;
-    uint64_t show_ns; /* when progress is shown next; UINT64_MAX: never */
-};
-
-static bool save_piece(struct saver *saver, struct bytes message)
-{
-    Etcdserverpb__SnapshotResponse *piece =
-        etcdserverpb__snapshot_response__unpack(NULL, message.size, message.data);
-    if (piece == NULL)
-        return false;
-    if (piece->blob.len > 0 && fwrite(piece->blob.data, piece->blob.len, 1, saver->file) != 1)
-        saver->error = errno;
-    saver->size += piece->blob.len;
-    saver->left = piece->remaining_bytes;
-    etcdserverpb__snapshot_response__free_unpacked(piece, NULL);
-    if (uv_hrtime() > saver->show_ns) {
-        saver->show_ns = uv_hrtime() + 100 * MILLISECOND;
-        fprintf(stderr, "\r%s saved, %s remaining \033[K", format_size(saver->size).text,
-                format_size(saver->left).text);
-    }
-    return saver->error == 0;
-}
-
-/* A diverged member serves snapshots but refuses this call, which moves the client to the next
- * endpoint. Unlike a read, the call also succeeds on a learner that exceeds its --max-staleness.
- * Other refusals are ignored, because etcd and earlier releases lack the method. */
-static enum exit_code skip_diverged(struct session *session, bool accept_diverged)
-{
-    struct synod_task *task =
-        synod_call(session->synod, "/synod.v1.Browser/Overview", synod_text(""), SYNOD_CALL_READS);
-    const struct synod_reply *reply = session_wait(session, task);
-    enum exit_code code = EXIT_CODE_OK;
-    if (reply->status != SYNOD_REFUSED) {
-        code = session_report(session, reply);
-    } else if (reply->grpc_code == GRPC_DATA_LOSS && accept_diverged) {
-        fputs("warning: this member has diverged, so its data differs from the cluster's\n",
-              stderr);
-    } else if (reply->grpc_code == GRPC_DATA_LOSS) {
-        fprintf(stderr,
-                "synod %s: only diverged members responded; try again with a healthy member in "
-                "--endpoints. To save a diverged member's data, run synod snapshot save with only "
-                "its URL\n",
-                session->command);
-        code = EXIT_CODE_FAILED;
-    }
-    synod_end(task);
-    return code;
-}
-
-static enum exit_code receive(struct session *session, struct saver *saver)
-{
-    struct synod_task *task = synod_call(session->synod, rpc_snapshot_path, synod_text(""),
-                                         SYNOD_CALL_READS | SYNOD_CALL_STREAMS);
-    const struct synod_reply *reply = session_wait(session, task);
-    while (reply->status == SYNOD_OK && save_piece(saver, bytes_synod(reply->bytes)))
-        reply = session_wait(session, task);
-    if (saver->show_ns != UINT64_MAX)
-        fprintf(stderr, "\r\033[K");
-    enum exit_code code = saver->error != 0 ? EXIT_CODE_FAILED : session_report(session, reply);
-    if (code == EXIT_CODE_OK && (reply->status != SYNOD_DONE || saver->left != 0)) {
-        fprintf(stderr, "synod %s: the server sent an incomplete snapshot\n", session->command);
-        code = EXIT_CODE_FAILED;
-    }
-    synod_end(task);
-    return code;
-}
-
-/* Some file systems cannot sync a directory, which is no reason to fail. */
-bool sync_parent(const char *path)
-{
-    char *copy = allocated(strdup(path));
-    int directory = open(dirname(copy), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    bool synced = directory < 0 || fsync(directory) == 0 || errno == EINVAL || errno == ENOTSUP ||
-                  errno == EBADF;
-    if (directory >= 0)
-        close(directory);
-    free(copy);
-    return synced;
-}
-
-static enum exit_code save_file(struct session *session, const char *path, bool accept_diverged,
-                                uint64_t *ret_size)
-{
-    char beside[4096];
-    if ((size_t)snprintf(beside, sizeof beside, "%s.part", path) >= sizeof beside) {
-        print_safely(stderr, "synod %s: the path %s is too long\n", session->command, path);
-        return EXIT_CODE_USAGE;
-    }
-    struct saver saver = {.show_ns = isatty(STDERR_FILENO) && !session->json ? 0 : UINT64_MAX};
-    enum exit_code code = EXIT_CODE_FAILED;
-    int fd = open(beside, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
-    saver.file = fd >= 0 ? fdopen(fd, "w") : NULL;
-    if (saver.file == NULL) {
-        saver.error = errno;
-    } else {
-        code = skip_diverged(session, accept_diverged && session->endpoints_count == 1);
-        if (code == EXIT_CODE_OK)
-            code = receive(session, &saver);
-        if (code == EXIT_CODE_OK && (fflush(saver.file) != 0 || fsync(fd) != 0 ||
-                                     rename(beside, path) != 0 || !sync_parent(path)))
-            saver.error = errno;
-        fclose(saver.file);
-        if (code != EXIT_CODE_OK || saver.error != 0)
-            unlink(beside);
-    }
-    if (saver.error != 0)
-        print_safely(stderr, "synod %s: %s: %s\n", session->command, path, strerror(saver.error));
-    *ret_size = saver.size;
-    return saver.error != 0 ? EXIT_CODE_FAILED : code;
-}
-
-enum exit_code snapshot_save(const struct options *options, const char *path, bool accept_diverged,
-                             uint64_t *ret_size)
-{
-    struct session session;
-    enum exit_code code = session_open(&session, options);
-    if (code == EXIT_CODE_OK) {
-        code = save_file(&session, path, accept_diverged, ret_size);
-        session_release(&session);
-    }
-    return code;
-}
-
 static enum exit_code save(const struct options *options)
 {
     const char *path = options->arguments[1];
-    uint64_t size = 0;
-    enum exit_code code = snapshot_save(options, path, true, &size);
+    struct saved saved;
+    struct save_target target = {.path = path, .unconfirmed_path = path, .accept_diverged = true};
+    enum exit_code code = snapshot_save(options, &target, &saved);
     if (code != EXIT_CODE_OK)
         return code;
     if (options_bool(options, "json")) {
         struct json json = json_begin();
         json_text(&json, "file", path);
-        json_u64(&json, "size", size);
+        json_u64(&json, "size", saved.size);
         json_end(&json);
     } else {
-        print_safely(stdout, "%s saved to %s\n", format_size(size).text, path);
+        print_safely(stdout, "%s saved to %s\n", format_size(saved.size).text, path);
     }
     return EXIT_CODE_OK;
 }
