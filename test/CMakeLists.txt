@@ -7,7 +7,7 @@ endif()
 
 # test/unit/<module>/<name>_test.c becomes the program <module>_<name>_test, linked with its module alone.
 set(modules base bolt quorum consensus store service journal replica net world monitor front_http front_etcd
-    front_redis front_zookeeper front_consul member client proxy archive terminal cli check sim explore)
+    front_redis front_zookeeper front_consul member client proxy agent archive terminal cli check sim explore)
 foreach(module ${modules})
     file(GLOB tests CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/unit/${module}/*_test.c)
     file(GLOB support CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/unit/${module}/support_*.c)
@@ -129,9 +129,22 @@ if(SYNOD_FUZZ)
     endforeach()
     target_link_libraries(service_compression_fuzz PRIVATE synod_compress)
     target_link_libraries(replica_catchup_fuzz PRIVATE synod_plan)
-    target_link_options(cli_sources_fuzz PRIVATE -Wl,--wrap=http_client_fetch,--wrap=import_fail,--wrap=uv_sleep)
-    target_link_options(proxy_relay_fuzz PRIVATE
-        -Wl,--wrap=connect,--wrap=grpc_lookup_start,--wrap=clock_gettime,--wrap=front_open)
+    # The target replaces these functions with its own, named __wrap_FUNCTION.
+    function(fuzz_wraps target)
+        list(TRANSFORM ARGN PREPEND -Wl,--wrap=)
+        target_link_options(${target} PRIVATE ${ARGN})
+    endfunction()
+    fuzz_wraps(archive_s3_fuzz http_client_send http_client_close)
+    fuzz_wraps(agent_relay_fuzz http_client_send check_start agent_now uv_queue_work)
+    fuzz_wraps(cli_archive_fuzz SHA256 cli_archive_fail)
+    fuzz_wraps(cli_sources_fuzz http_client_fetch import_fail uv_sleep)
+    fuzz_wraps(cli_startup_fuzz fopen net_address_resolve res_search regcomp)
+    fuzz_wraps(cli_zookeeper_source_fuzz dial_open dial_send dial_close uv_run uv_sleep session_call import_prepare)
+    fuzz_wraps(proxy_relay_fuzz connect grpc_lookup_start clock_gettime front_open)
+else() # never built: it puts the files into compile_commands.json, for clang-tidy
+    file(GLOB targets CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/fuzz/*_fuzz.c)
+    add_library(fuzz_sources OBJECT EXCLUDE_FROM_ALL ${targets})
+    target_link_libraries(fuzz_sources PRIVATE test_cli synod_sim)
 endif()
 
 if(SYNOD_SANITIZE STREQUAL "thread")

@@ -2,15 +2,15 @@
  * gRPC's framing, protobuf, conversion and all handlers, over the fake replica.
  *
  * The first byte chooses how the rest is used: raw, as bytes of a connection; or behind a good
- * preface and headers, as the body of a call of one of the methods, in pieces. Small mutations of
- * raw bytes seldom survive HPACK, so the second form is where the handlers get their exercise. */
+ * preface and headers, as the body of a call of the method that the second byte selects, in pieces.
+ * Small mutations of raw bytes seldom survive HPACK, so the second form is where the handlers get
+ * their exercise. */
 #include "front/etcd/etcd.h"
 #include "front/grpc/http2.h"
 #include "front/synod/synod.h"
 
 #include "front_etcd/support_replica.c" /* NOLINT(bugprone-suspicious-include) */
-
-#include <stdio.h>
+#include "grpc_frames.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -76,62 +76,26 @@ static void rig_feed(struct rig *rig, struct front_socket *socket, struct bytes 
     rig_turn(rig, socket);
 }
 
-/* A literal header field that is not indexed, without Huffman coding. */
-static void hpack_field(struct buffer *out, const char *name, const char *value)
-{
-    buffer_u8(out, 0);
-    buffer_u8(out, (uint8_t)strlen(name));
-    buffer_append(out, bytes_text(name));
-    buffer_u8(out, (uint8_t)strlen(value));
-    buffer_append(out, bytes_text(value));
-}
-
-static void frame_head(struct buffer *out, size_t size, uint8_t type, uint8_t flags, uint8_t stream)
-{
-    const uint8_t head[9] = {
-        (uint8_t)(size >> 16), (uint8_t)(size >> 8), (uint8_t)size, type, flags, 0, 0, 0, stream};
-    buffer_append(out, bytes_of(head, sizeof head));
-}
-
-static void call_headers(const struct front *front, struct buffer *out, uint8_t choice)
-{
-    char path[96];
-    struct buffer block;
-    const struct method *method = &front->methods[choice % front->methods_count];
-    buffer_init(&block, fake_mem(), 4096);
-    (void)snprintf(path, sizeof path, "/%s/%s", method->service, method->name);
-    hpack_field(&block, ":method", "POST");
-    hpack_field(&block, ":scheme", "http");
-    hpack_field(&block, ":path", path);
-    hpack_field(&block, ":authority", "a");
-    hpack_field(&block, "content-type", "application/grpc");
-    hpack_field(&block, "te", "trailers");
-    hpack_field(&block, "grpc-encoding", "gzip");
-    frame_head(out, block.size, NGHTTP2_HEADERS, NGHTTP2_FLAG_END_HEADERS, 1);
-    buffer_append(out, buffer_bytes(&block));
-    buffer_release(&block);
-}
-
 static void feed_call(struct rig *rig, struct front_socket *socket, uint8_t choice,
                       struct bytes body)
 {
     struct buffer out;
     buffer_init(&out, fake_mem(), SIZE_MAX / 2);
     buffer_append(&out, bytes_text(NGHTTP2_CLIENT_MAGIC));
-    frame_head(&out, 0, NGHTTP2_SETTINGS, 0, 0);
-    call_headers(rig->front, &out, choice);
+    frame_header(&out, 0, NGHTTP2_SETTINGS, 0, 0);
+    call_headers(rig->front, &out, choice, 1);
     rig_feed(rig, socket, buffer_bytes(&out));
     /* A piece is what its first byte says, so that messages are cut anywhere. */
     while (body.size > 1) {
         size_t piece = body.data[0] < body.size - 1 ? body.data[0] : body.size - 1;
         buffer_clear(&out);
-        frame_head(&out, piece, NGHTTP2_DATA, 0, 1);
+        frame_header(&out, piece, NGHTTP2_DATA, 0, 1);
         buffer_append(&out, bytes_of(body.data + 1, piece));
         rig_feed(rig, socket, buffer_bytes(&out));
         body = bytes_of(body.data + 1 + piece, body.size - 1 - piece);
     }
     buffer_clear(&out);
-    frame_head(&out, 0, NGHTTP2_DATA, NGHTTP2_FLAG_END_STREAM, 1);
+    frame_header(&out, 0, NGHTTP2_DATA, NGHTTP2_FLAG_END_STREAM, 1);
     rig_feed(rig, socket, buffer_bytes(&out));
     buffer_release(&out);
 }
@@ -146,8 +110,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct bytes rest = bytes_of(data + 1, size - 1);
     if ((data[0] & 0x40) != 0)
         rig_feed(&rig, socket, rest);
-    else
-        feed_call(&rig, socket, data[0] & 0x3f, rest);
+    else if (size > 1)
+        feed_call(&rig, socket, data[1], bytes_from(rest, 1));
     rig_close(&rig);
     return 0;
 }

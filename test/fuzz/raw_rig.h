@@ -6,6 +6,7 @@
 #include "base/status.h"
 #include "front/server/connection.h"
 #include "libc_mem.h"
+#include "monitor/monitor.h"
 #include "replica/replica.h"
 
 #include "journal/support_disk.c" /* NOLINT(bugprone-suspicious-include) */
@@ -28,7 +29,8 @@ enum sign {
 };
 
 struct subject {
-    const char *signs; /* by enum sign; further ones only separate */
+    const char *signs;           /* by enum sign; further ones only separate */
+    const struct front_api *api; /* of the client port; it replaces `open` and `free` */
     struct front_protocol *(*open)(struct mem *mem);
     void (*free)(struct front_protocol *protocol);
     void (*say)(struct front_socket *socket, struct bytes said);
@@ -186,24 +188,34 @@ static void rig_run(const struct subject *subject, struct bytes input)
     mem->resize = libc_resize;
     uv_loop_init(&loop);
     replica_boot(&error);
-    struct front_protocol *protocol = subject->open(mem);
-    struct front_config config = {
-        .loop = &loop, .replica = rig.replica, .mem = mem, .bcrypt_cost = 4, .audit = AUDIT_ALL};
+    struct front_protocol *protocol = subject->api == NULL ? subject->open(mem) : NULL;
+    struct front_config config = {.api = subject->api,
+                                  .loop = &loop,
+                                  .replica = rig.replica,
+                                  .mem = mem,
+                                  .bcrypt_cost = 4,
+                                  .audit = AUDIT_ALL};
+    if (subject->api != NULL)
+        config.monitor = monitor_open(&(struct monitor_config){
+            &loop, &rig.disk.world, rig.replica, mem, .directory = ".", .metrics_url = ""});
     ensure(front_open(&config, &error, &rig.front) == STATUS_OK);
     for (size_t i = 0; i < CLIENTS; i++) {
         rig.sockets[i] = NULL;
         buffer_init(&rig.answers[i], mem, SIZE_MAX / 2);
     }
-    play(subject, input, protocol);
+    play(subject, input, protocol != NULL ? protocol : rig.front->clients);
     for (size_t i = 0; i < CLIENTS; i++) {
         if (rig.front->held_bytes == 0)
             subject->check(buffer_bytes(&rig.answers[i]));
         buffer_release(&rig.answers[i]);
     }
     front_close(rig.front, NULL, NULL);
+    if (config.monitor != NULL)
+        monitor_close(config.monitor);
     uv_run(&loop, UV_RUN_DEFAULT);
     ensure(uv_loop_close(&loop) == 0);
-    subject->free(protocol);
+    if (protocol != NULL)
+        subject->free(protocol);
     replica_halt(rig.replica);
     fake_drain(&rig.disk);
     replica_close(rig.replica);
