@@ -174,6 +174,8 @@ class Scene:
 def altered_value(scene):
     m1, m2, m3 = scene.members
     fronts = Fronts(m2)
+    m2.stop()
+    m2.start("--snapshot-count", "20")  # only m2, because a newer snapshot of a peer would repair it
     put(m1, b"balance", b"one hundred")
 
     def in_a_snapshot():
@@ -181,11 +183,11 @@ def altered_value(scene):
         with contextlib.suppress(FileNotFoundError):
             return any(b"one hundred" in path.read_bytes() for path in pathlib.Path(m2.data, "snap").glob("*.snap"))
     cluster.wait_until("m2 has a snapshot", in_a_snapshot)
-    for member in (m2, m3, m1):
+    for member in (m2, m3, m1):  # m1 would remember the majority's digest, and so break the tie
         member.stop()
     alter_snapshot(m2, b"one hundred", b"two hundred")
-    m1.start("--snapshot-count", "100000000")  # a later snapshot of a peer could repair m2
-    m2.start("--snapshot-count", "100000000", *fronts.flags)
+    m1.start()
+    m2.start(*fronts.flags)
     cluster.wait_until("two findings", lambda: [one["kind"] for one in scene.verdict()["findings"]].count("differs") == 2)
     output = " ".join(scene.synod("status")[1].split())
     scene.check("a tie names both sides, and their remedy once", output.count("! m1 has another state") ==
@@ -198,7 +200,7 @@ def altered_value(scene):
     subscriber = socket.create_connection(("127.0.0.1", fronts.redis_port), timeout=60)
     subscriber.sendall(b"SUBSCRIBE news\r\n")
     subscriber.recv(4096)
-    m3.start("--snapshot-count", "100000000")
+    m3.start()
     blocked = cluster.http_get(fronts.consul_url + "/v1/kv/probe?stale&index=1000000&wait=10m", 60)
     scene.check("with a majority against it, m2 ends a blocking query", blocked[0] == 500 and "differs" in blocked[1], blocked)
     watcher.join(60)
@@ -221,7 +223,7 @@ def altered_value(scene):
 
     with scene.full_load(m1):
         m2.stop()
-        m2.start("--snapshot-count", "100000000")
+        m2.start()
         scene.wait_for(headline)
         scene.stays_reported(headline)
     scene.save(m2)
@@ -305,8 +307,8 @@ def test(run):
     browser = Browser(run, "--disable-sync", "--disable-quic") if run.arguments.browser else None
     if browser:
         browser.resize(1280)
-    snapshots = ["--snapshot-count", "20"]
-    for stage, extra in ((altered_value, snapshots), (old_image, []), (split, []), (no_false_alarm, ["--snapshot-count", "500"])):
+    no_snapshots = ["--snapshot-count", "100000000"]
+    for stage, extra in ((altered_value, no_snapshots), (old_image, []), (split, []), (no_false_alarm, ["--snapshot-count", "500"])):
         scene = Scene(run, check, browser, stage.__name__, extra)
         stage(scene)
         scene.made.stop()
