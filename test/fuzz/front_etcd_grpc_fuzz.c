@@ -7,10 +7,13 @@
  * their exercise. */
 #include "front/etcd/etcd.h"
 #include "front/grpc/http2.h"
+#include "front/synod/limit_store.h"
 #include "front/synod/synod.h"
+#include "monitor/monitor.h"
 
 #include "front_etcd/support_replica.c" /* NOLINT(bugprone-suspicious-include) */
 #include "grpc_frames.h"
+#include "journal/support_disk.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -18,7 +21,16 @@ struct rig {
     uv_loop_t loop;
     struct replica *replica;
     struct front *front;
+    struct fake_disk disk; /* for the limits */
 };
+
+/* The linker substitutes this (test/CMakeLists.txt), because the rig has no monitor. */
+__typeof__(monitor_set_limits) ignore_limits __asm__("__wrap_monitor_set_limits");
+
+void ignore_limits(struct monitor *monitor, uint32_t count, uint32_t checksum)
+{
+    (void)monitor, (void)count, (void)checksum;
+}
 
 static void rig_open(struct rig *rig, uint8_t choice)
 {
@@ -36,6 +48,8 @@ static void rig_open(struct rig *rig, uint8_t choice)
                                   .bcrypt_cost = 4};
     if (front_open(&config, &error, &rig->front) != STATUS_OK)
         abort();
+    fake_init(&rig->disk, 1);
+    limit_store_open(rig->front, &rig->disk.world);
 }
 
 static void rig_close(struct rig *rig)
@@ -44,6 +58,8 @@ static void rig_close(struct rig *rig)
     uv_run(&rig->loop, UV_RUN_DEFAULT);
     if (uv_loop_close(&rig->loop) != 0)
         abort();
+    fake_drain(&rig->disk);
+    fake_release(&rig->disk);
     fake_replica_free(rig->replica);
     if (fake_mem()->used != 0)
         abort(); /* a leak */
@@ -61,6 +77,7 @@ static void rig_turn(struct rig *rig, struct front_socket *socket)
     buffer_init(&nowhere, fake_mem(), SIZE_MAX / 2);
     for (int i = 0; i < 8 && rig_alive(rig); i++) {
         (void)fake_replica_turn(rig->replica);
+        fake_drain(&rig->disk);
         front_end_iteration(rig->front);
         if (rig_alive(rig))
             front_socket_take(socket, &nowhere);
