@@ -170,7 +170,9 @@ struct link {
     uint64_t busy_until;      /* a slow link has transmitted all that was sent by then */
     uint64_t bytes_sent;
     uint64_t bytes_received;
-    uint64_t due; /* time of the pending EVENT_LINK; 0: none */
+    uint64_t packets_sent;
+    uint64_t packet_newest; /* the highest number among those that have arrived */
+    uint64_t due;           /* time of the pending EVENT_LINK; 0: none */
 };
 
 /* --- nemesis.c ------------------------------------------------------------------------------- */

@@ -689,32 +689,34 @@ void member_note(struct sim_member *m)
     const struct replica *r = m->replica;
     if (journal_durable(r->journal) < r->metadata->lsn)
         return;
-    m->cluster_exists |= r->metadata->cluster_exists;
+    m->cluster_exists |= metadata_cluster_exists(r);
     if (journal_durable(r->journal) == journal_last(r->journal))
         m->sole_quorum = member_decides_alone(m, &r->era);
     m->replica_incarnation = r->incarnation;
-    if (r->metadata->voter_status == VOTER_LOST || met_by_all(m))
+    if (r->metadata->vote.status == VOTER_LOST || met_by_all(m))
         m->stale_disk = false;
     /* It restarted just before its first vote, and now needs the handshakes of all other voters. Or
      * it has recovered that way since the last call, which is void if a configuration begins before
      * it has caught up. */
-    bool recovering = !m->voted && machine_slot(r->machine) < r->metadata->reach;
-    bool abandoned = r->metadata->rollback == ROLLBACK_ABANDONED; /* after another's rollback */
+    bool recovering = !m->voted && machine_slot(r->machine) < r->metadata->vote.reach;
+    bool abandoned =
+        r->metadata->vote.rollback == ROLLBACK_ABANDONED; /* after another's rollback */
     if (!m->lost && !m->stale_disk && !abandoned &&
-        (r->metadata->voter_status == VOTER_LOST || recovering) && members_vote(r)) {
+        (r->metadata->vote.status == VOTER_LOST || recovering) && members_vote(r)) {
         /* A full list of incarnations may have dropped the one that a silent peer remembers. That
          * looks exactly like an old disk, and the safe answer is to recover. */
-        bool overflowed = r->metadata->incarnations_count == INCARNATIONS_MAX;
+        bool overflowed = r->metadata->incarnations.count == INCARNATIONS_MAX;
         if (m->voted && m->lost_incarnation == 0 && !m->boot_struck && !overflowed)
             sim_violation(m->sim, "boot", "member %u has forgotten its vote, and its disk is sound",
                           m->index + 1);
         m->lost = true;
         m->lost_incarnation = m->incarnation - 1;
     }
-    m->voted |= r->metadata->voter_status == VOTER_INTACT && members_vote(r);
+    m->voted |= r->metadata->vote.status == VOTER_INTACT && members_vote(r);
     if (!m->lost || m->stale_disk || m->incarnation <= m->lost_incarnation || !m->damage_visible ||
-        r->metadata->voter_status != VOTER_INTACT ||
-        machine_slot(r->machine) < r->metadata->reach || !r->engine_started || !r->origin->recorded)
+        r->metadata->vote.status != VOTER_INTACT ||
+        machine_slot(r->machine) < r->metadata->vote.reach || !r->engine_started ||
+        !r->origin->recorded)
         return;
     m->lost = m->has_wiped_disk = false;
     sim_trace(m->sim, m->index, "whole again", 0, 0);

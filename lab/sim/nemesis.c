@@ -504,7 +504,7 @@ static void explain(struct sim *sim, const char *what)
                            : m->replica->role == ROLE_LEADER    ? "leads"
                            : m->replica->role == ROLE_CANDIDATE ? "campaigns"
                                                                 : "follows";
-        bool votes = m->replica != NULL && m->replica->metadata->voter_status == VOTER_INTACT;
+        bool votes = m->replica != NULL && m->replica->metadata->vote.status == VOTER_INTACT;
         size += (size_t)snprintf(line + size, sizeof line - size,
                                  "; m%u %s%s%s%s%s of m%u at %llu%s", i + 1,
                                  member_belongs(m) ? "" : "(no member) ", votes ? "" : "(no vote) ",
@@ -593,7 +593,7 @@ static bool all_vote(struct sim *sim)
     for (uint32_t i = 0; i < sim->options.members; i++) {
         const struct sim_member *m = &sim->members[i];
         if (m->healed && m->state == MEMBER_UP && member_belongs(m) && members_vote(m->replica) &&
-            m->replica->metadata->voter_status != VOTER_INTACT && (all || !excused(sim, m)))
+            m->replica->metadata->vote.status != VOTER_INTACT && (all || !excused(sim, m)))
             return false;
     }
     return true;

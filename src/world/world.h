@@ -106,6 +106,7 @@ struct world_link {
     bool receiving;       /* a message has partly arrived */
     uint64_t incoming_ns; /* since when its connection to us is open; 0: it is not */
     uint64_t heard_ns;    /* when bytes last came from it, by `now`; 0: never */
+    bool foreign;         /* the last attempt reached a member of another cluster */
     enum link_trouble trouble;
     const char *reason; /* readable, unless LINK_FINE; valid for this iteration */
     uint64_t connects;  /* links established by us */
@@ -130,8 +131,9 @@ struct world_ops {
     uint64_t (*random)(struct world *world);
     /* on_timer will be called at or after `deadline` (once); replaces the earlier deadline. */
     void (*arm)(struct world *world, uint64_t deadline);
-    /* Best effort: dropped if the peer is not connected or its queue is full. In order while a
-     * connection lasts. Keeps a reference to the entry until it is written; copies the header. */
+    /* Best effort: dropped if the peer is not connected or its queue is full. A message never
+     * overtakes an earlier one, even across connections. Keeps a reference to the entry until it is
+     * written; copies the header. */
     void (*send)(struct world *world, uint16_t to, struct bytes header, struct blob *entry);
     /* Offers what was sent to the system now, not at the end of the iteration. Calls no event. NULL
      * in a world that sends at once. */

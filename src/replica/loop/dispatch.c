@@ -102,6 +102,10 @@ void dispatch_message(void *owner, uint16_t from, struct bytes header, struct bl
     enum status status = message_decode(header, &message);
     if (status == STATUS_UNSUPPORTED)
         version_on_unknown_message(r, from);
+    if (status == STATUS_OK && index >= 0 && !r->failed)
+        handshake_note_log(r, index, &message);
+    if (status == STATUS_OK && message.era > r->era.number && !r->failed)
+        recovery_on_cluster_sign(r);
     bool report = status == STATUS_OK && message.kind == MESSAGE_REPORT && index >= 0;
     if (report && message.inner.size == 0)
         probes_on_message(r, index, &message, blob_bytes(entry));
@@ -132,7 +136,7 @@ void dispatch_message(void *owner, uint16_t from, struct bytes header, struct bl
         return;
     }
     /* A forwarded batch need not wait for the peer's record to be durable: it applies only once. */
-    if (!metadata_trusts(r, index, message.incarnation, message.log) &&
+    if (!metadata_trusts(r, index, message.incarnation) &&
         !(met && message.kind == MESSAGE_FORWARD)) {
         if (members_outside(r)) /* it is replaying configurations from before it joined */
             on_outsider(r, from, &message, entry);

@@ -268,10 +268,9 @@ void replica_start(struct replica *r)
     ensure(r->hooks.owner != NULL);
     r->started = true;
     r->leaderless_since = replica_now(r);
-    recovery_start(r);
+    voter_start(r);
     change_start(r);
     voter_tick(r, replica_now(r));
-    replica_listen(r);
     journal_flush(r->journal);
     request_init(&r->loop->publish, on_published);
     replica_publish(r);

@@ -89,6 +89,8 @@ void configuration_switch(struct replica *r, bool delivered);
 
 /* --- voter.c: acting on changes of the voter status ------------------------------------------- */
 
+/* After replay: determines the voter status, and begins a new incarnation. */
+void voter_start(struct replica *r);
 void voter_on_handshake(struct replica *r, int index, const struct message *message,
                         struct blob *summary);
 /* MESSAGE_BOOTSTRAP. */

@@ -106,6 +106,8 @@ static void effect_deliver(struct replica *r, const struct effect *fx)
     if (!replica_check_entry(r, fx->entry))
         return;
     ensure(!configuration_ended(r));
+    if (r->started && !proposals_check_entry(r, entry))
+        return;
     r->mark.size = (uint8_t)fx->header.size;
     bytes_copy(r->mark.data, fx->header);
     r->apply_began_ns = replica_now(r);
@@ -341,7 +343,7 @@ void configuration_switch(struct replica *r, bool delivered)
     r->leader = NODE_NONE;
     r->leaderless_since = replica_now(r);
     recovery_on_reconfigured(r);
-    if (origin_unconfirmed(r))
+    if (voter_is_copy(r))
         r->engine_started = false; /* the new voters must confirm the copy first */
     if (r->engine_started)
         replica_start_engine(r);

@@ -1,5 +1,5 @@
-/* Acts on the decisions of recovery/: starts the engine, withdraws its vote when the member
- * turns out to have lost state, and restores it. recovery/recovery.c explains the rules.
+/* Passes the evidence of peers and of the log to recovery/, and executes the effects that concern
+ * the engine: it starts the engine, withdraws its vote, and restores it (recovery/vote.h).
  *
  * Invariant: when the member gives up its vote, it changes its incarnation, drops the messages in
  * the gate and tells the engine, all before the engine gets any other input. */
@@ -10,38 +10,33 @@
 #include "replica/proposals/proposals.h"
 #include "replica/recovery/recovery.h"
 
-/* The new number is above all that peers have seen, so they can tell new messages from old ones. */
-static void renumber(struct replica *r, uint64_t seen)
+static struct vote_step execute(struct replica *r, struct vote_step step)
 {
-    metadata_next_incarnation(r, seen);
-    gate_clear(r);
-    proposals_renew(r);
-    replica_listen(r);
-    handshake_restart(r);
-}
-
-static void give_up_vote(struct replica *r, uint64_t seen)
-{
-    recovery_mark_lost(r);
-    renumber(r, seen);
-    if (r->engine_started)
+    if (step.effects & VOTE_RENUMBER) {
+        proposals_renew(r);
+        replica_listen(r);
+    }
+    if ((step.effects & VOTE_FORGET) && r->engine_started)
         replica_step(r, (struct input){.kind = INPUT_FORGET});
+    if (step.effects & VOTE_PROMISE)
+        replica_step(
+            r, (struct input){INPUT_RECOVER, .ballot = step.plan.ballot, .slot = step.plan.slot});
+    if (step.effects & VOTE_STOP) { /* the loop retires the member at the end of this iteration */
+        r->diverged = true;
+        r->loop->retire_ns = replica_now(r);
+        journal_flush(r->journal);
+    }
+    return step;
 }
 
-/* `witness` is the index of the peer that revealed the loss, or -1. */
-static void lose(struct replica *r, int witness, uint64_t seen)
+static unsigned report(struct replica *r, struct evidence evidence, struct witness witness)
 {
-    recovery_log_loss(r, witness);
-    give_up_vote(r, seen);
+    return execute(r, recovery_report(r, &evidence, witness)).effects;
 }
 
-static void restore_vote(struct replica *r, const struct recovery_plan *plan)
+void voter_start(struct replica *r)
 {
-    uint32_t era = r->era.number;
-    replica_step(r,
-                 (struct input){.kind = INPUT_RECOVER, .ballot = plan->ballot, .slot = plan->slot});
-    if (r->era.number == era) /* otherwise the recovery starts again in the new configuration */
-        recovery_finish(r, plan);
+    execute(r, recovery_start(r));
 }
 
 /* Takes the result of a bootstrap step: a reference to the chosen initial disks, or NULL. */
@@ -51,8 +46,7 @@ static void adopt_chosen(struct replica *r, struct blob *disks)
         return;
     ensure(voter_is_new(r));
     replica_log(r, LOG_INFO, "the initial members have bootstrapped the cluster");
-    if (!bootstrap_adopt(r, blob_bytes(disks)))
-        lose(r, -1, 0);
+    report(r, bootstrap_adopt(r, blob_bytes(disks)), NO_WITNESS);
     blob_drop(disks);
 }
 
@@ -63,21 +57,16 @@ void voter_on_bootstrap(struct replica *r, uint16_t from, struct bytes header, s
 
 void voter_on_later_configuration(struct replica *r)
 {
+    report(r, (struct evidence){.kind = EVIDENCE_CLUSTER_PROOF}, NO_WITNESS);
     /* An unconfirmed copy learns the rest of its configuration without voting. */
-    if (recovery_awaits_confirmation(r) && !r->engine_started)
+    if (voter_is_copy(r) && !r->engine_started)
         replica_start_engine(r);
-    if (!bootstrap_on_cluster_exists(r))
-        lose(r, -1, 0);
 }
 
-/* The loop retires the member at the end of this iteration. */
-static void stop_if_abandoned(struct replica *r)
+static void stop_if_outvoted(struct replica *r)
 {
-    if (!history_must_stop(r))
-        return;
-    r->diverged = true;
-    r->loop->retire_ns = replica_now(r);
-    journal_flush(r->journal);
+    if (history_is_outvoted(r))
+        report(r, (struct evidence){.kind = EVIDENCE_OUTVOTED}, NO_WITNESS);
 }
 
 /* A member that has stopped still compares and answers, because a peer's vote may depend on it. */
@@ -85,7 +74,7 @@ static void answer_after_stop(struct replica *r, int index, const struct message
                               struct blob *summary)
 {
     history_compare(r, index, m, summary);
-    stop_if_abandoned(r);
+    stop_if_outvoted(r);
     if (m->ask)
         handshake_reply(r, index);
     handshake_flush(r);
@@ -100,12 +89,11 @@ void voter_on_handshake(struct replica *r, int index, const struct message *m, s
         answer_after_stop(r, index, m, summary);
         return;
     }
-    if (recovery_has_forgotten(r, m->voted, m->met_log)) {
-        history_on_rollback(r, index, m->voted);
-        lose(r, index, m->met);
-    } else if (m->met > r->incarnation) {
-        renumber(r, m->met);
-    }
+    struct witness witness = {(member_set)1 << index, m->voted, m->met};
+    bool forgotten = recovery_has_forgotten(r, m->voted, m->met_log);
+    bool reused = m->met > r->incarnation || (forgotten && m->voted == r->incarnation);
+    report(r, (struct evidence){EVIDENCE_WITNESS, .forgotten = forgotten, .reused = reused},
+           witness);
     history_compare(r, index, m, summary);
     bool restarted = handshake_record_peer(r, index, m);
     if (restarted)
@@ -116,8 +104,8 @@ void voter_on_handshake(struct replica *r, int index, const struct message *m, s
     if (history_is_behind(r, index))
         fetch_from(r, node, machine_slot(r->machine) + 1);
     handshake_keep_report(r, index, m);
-    if (bootstrap_needs(r, m->inner) && !bootstrap_adopt(r, m->inner))
-        lose(r, index, 0);
+    if (bootstrap_needs(r, m->inner))
+        report(r, bootstrap_adopt(r, m->inner), (struct witness){.peer = witness.peer});
     if (m->era > r->era.number)
         voter_on_later_configuration(r);
     if (m->ask)
@@ -125,34 +113,52 @@ void voter_on_handshake(struct replica *r, int index, const struct message *m, s
     voter_tick(r, replica_now(r));
 }
 
+/* The log also remembers incarnations and batches, even when all peers that knew them were removed.
+ * Under a used number, every batch of this member would be dropped as a duplicate. */
+static void check_log(struct replica *r)
+{
+    uint64_t logged = machine_incarnation(r->machine, r->self);
+    bool reverted = proposals_were_reverted(r);
+    if (reverted)
+        replica_log(r, LOG_WARN,
+                    "the log has writes of this process that it does not remember, as after a "
+                    "revert to a VM snapshot; the outcome of its pending writes is unknown");
+    if (logged > r->incarnation || reverted)
+        report(r,
+               (struct evidence){EVIDENCE_WITNESS, .forgotten = !r->config.alone, .reused = true},
+               (struct witness){.seen = logged});
+}
+
+/* True if the recovery waits only for a slot. If the engine's promise ends the configuration, the
+ * second report finds no handshakes, and the recovery starts again. */
+static bool weigh_reports(struct replica *r)
+{
+    unsigned effects = report(r, recovery_reports(r, discovery_called(r)), NO_WITNESS);
+    if (effects & VOTE_PROMISE) {
+        struct evidence evidence = recovery_reports(r, discovery_called(r));
+        evidence.reports.promised = true;
+        report(r, evidence, NO_WITNESS);
+    }
+    return (effects & VOTE_AWAIT) != 0;
+}
+
 void voter_tick(struct replica *r, uint64_t now)
 {
-    stop_if_abandoned(r);
+    stop_if_outvoted(r);
     if (r->diverged && now >= r->loop->retire_ns)
         return;
-    recovery_expire_lease(r, now);
-    /* The log also remembers incarnations, even when all peers that knew them were removed. Under a
-     * lower number, every batch of this member would be dropped as a duplicate. */
-    uint64_t logged = machine_incarnation(r->machine, r->self);
-    if (logged > r->incarnation && !r->config.alone)
-        lose(r, -1, logged);
+    check_log(r);
     adopt_chosen(r, bootstrap_propose(r));
     if (bootstrap_continues(r)) {
         adopt_chosen(r, bootstrap_on_durable(r));
         adopt_chosen(r, bootstrap_on_time(r));
     }
-    if (recovery_check_copy(r, now, discovery_called(r))) {
-        give_up_vote(r, 0);
-        origin_confirm(r);
-    }
-    struct recovery_plan plan;
-    if (recovery_advance(r, &plan))
-        restore_vote(r, &plan);
+    bool awaits_slot = !voter_is_intact(r) && weigh_reports(r);
     if (!r->engine_started && recovery_may_start_engine(r, now))
         replica_start_engine(r);
     if (handshake_retry(r, now)) {
         voter_warn(r, now);
-        if (recovery_awaits_slot(r) && !replica_crowded(r))
+        if (awaits_slot && !replica_crowded(r))
             proposals_announce(r); /* an idle log would never reach that slot */
     }
     recovery_tick(r, now);

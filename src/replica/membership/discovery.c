@@ -192,23 +192,17 @@ static bool shows_removal(const struct replica *r, const struct identity *found)
            (r->removal_evident && found->self > r->era.node_last);
 }
 
-/* A member that waits for a bootstrap has no data to lose, even if its log was damaged meanwhile,
- * unless it was restored from a backup. Within a cluster, node numbers only grow, so a higher one
- * at this member's address is its successor. */
-static bool is_replacement(const struct replica *r, const struct identity *found)
+/* Within a cluster, node numbers only grow, so a higher one at this member's address is its
+ * successor. */
+static bool is_replacement(struct replica *r, const struct identity *found)
 {
-    if (!has_own_address(r, found, found->self))
+    struct evidence evidence = {EVIDENCE_SUCCESSOR, .served = r->ready};
+    evidence.foreign = identity_link(found) != identity_link(r->config.identity);
+    if (!has_own_address(r, found, found->self) || (!evidence.foreign && found->self <= r->self))
         return false;
-    if (identity_link(found) != identity_link(r->config.identity))
-        return machine_slot(r->machine) == 0 && (voter_is_new(r) || discovery_may_rejoin(r));
-    bool removed = r->config.rejoins && (r->awaits_return || shows_removal(r, found));
-    return found->self > r->self && (removed || discovery_may_rejoin(r));
-}
-
-/* A member that has no vote and has never served may have been told a wrong identity. */
-bool discovery_may_rejoin(const struct replica *r)
-{
-    return r->config.on_replaced != NULL && voter_is_lost(r) && !r->ready;
+    evidence.has_state = machine_slot(r->machine) > 0;
+    evidence.removed = r->config.rejoins && (r->awaits_return || shows_removal(r, found));
+    return (recovery_report(r, &evidence, NO_WITNESS).effects & VOTE_REPLACE) != 0;
 }
 
 void discovery_on_answer(void *owner, const char *url, uint16_t node, struct bytes answer)
@@ -230,7 +224,9 @@ void discovery_on_answer(void *owner, const char *url, uint16_t node, struct byt
 const char discovery_lost_cluster[] =
     "another member of this cluster has connected, so the cluster already exists and this member "
     "has lost its data: start it with an empty data directory, a running member in "
-    "--initial-cluster, and --initial-cluster-state existing";
+    "--initial-cluster, and --initial-cluster-state existing. To create a new cluster instead, "
+    "stop "
+    "all members of the old one, and erase this data directory";
 
 /* A process calls with a node number that this member's log has not assigned. Usually this member
  * lags, and learns of the caller from its peers or by discovery. If the calls continue, it either
@@ -244,16 +240,14 @@ void discovery_on_caller(void *owner, uint16_t node)
     bool alone = r->era.configuration.count == 1;
     if (!r->started || r->failed || node <= r->era.node_last)
         return;
-    if (alone && voter_is_new(r)) {
-        replica_fail(r, discovery_lost_cluster);
-        return;
-    }
+    recovery_on_cluster_sign(r);
     if (!discovery_called(r))
         d->called_ns = now;
     d->caller = node;
     d->caller_ns = now;
     if (now - d->called_ns < (alone ? CALLS_TOLERATED_ALONE_NS : CALLS_TOLERATED_NS) ||
-        download_active(r) || !time_for(&d->caller_warn_ns, now, WARN_INTERVAL_NS))
+        download_active(r) || voter_is_waiting(r) ||
+        !time_for(&d->caller_warn_ns, now, WARN_INTERVAL_NS))
         return;
     replica_log(
         r, LOG_ERROR,
@@ -279,7 +273,8 @@ static void warn_if_isolated(struct replica *r, uint64_t now)
 {
     struct discovery *d = r->discovery;
     const struct configuration *configuration = &r->era.configuration;
-    if (d->stranded_ns == 0 || now - d->stranded_ns < ISOLATED_NS || voter_is_new(r))
+    if (d->stranded_ns == 0 || now - d->stranded_ns < ISOLATED_NS || voter_is_new(r) ||
+        voter_is_waiting(r))
         return;
     for (uint32_t i = 0; i < configuration->count; i++) {
         if (links_state(r, configuration->members[i].node).up)
@@ -299,14 +294,18 @@ void discovery_tick(struct replica *r, uint64_t now)
 {
     struct discovery *d = r->discovery;
     hints_expire(r, now);
-    if (r->config.alone || !time_for(&d->tick_ns, now, ASK_INTERVAL_NS))
+    if (voter_is_waiting(r) && r->era.configuration.count == 1 && r->config.seeds_count <= 1 &&
+        metadata_is_durable(r))
+        replica_fail(r, discovery_lost_cluster);
+    if (r->config.alone || r->failed || !time_for(&d->tick_ns, now, ASK_INTERVAL_NS))
         return;
     if (!stranded(r))
         d->stranded_ns = 0;
     else if (d->stranded_ns == 0)
         d->stranded_ns = now;
     bool overdue = d->stranded_ns != 0 && now - d->stranded_ns >= r->config.election_ns;
-    if (!overdue && !discovery_called(r))
+    /* A removed member may have been added again, and must find that out before it exits. */
+    if (!overdue && !discovery_called(r) && !members_removed(r, r->self))
         return;
     hints_fetch(r);
     ask_next(r);

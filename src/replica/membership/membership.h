@@ -17,8 +17,7 @@ struct hint {
     char url[IDENTITY_URL_MAX];
 };
 
-/* The fatal error of a member that was about to bootstrap alone, and is called by a later member.
- */
+/* The fatal error of a member that has heard of its cluster, and has no address to ask. */
 extern const char discovery_lost_cluster[];
 
 void discovery_init(struct replica *r);
@@ -32,8 +31,6 @@ void discovery_on_caller(void *owner, uint16_t node);
 /* Has a process with an unassigned node number called in the last 5 s? Then this member may be out
  * of date. */
 bool discovery_called(const struct replica *r);
-/* Would this member take the identity of a replacement at its address? */
-bool discovery_may_rejoin(const struct replica *r);
 void discovery_tick(struct replica *r, uint64_t now);
 uint64_t discovery_wake(const struct replica *r);
 

@@ -48,7 +48,7 @@ static void leave(struct replica *r)
     /* A replacement that was told the identity of its predecessor needs time to find that out. */
     if (r->removal->leave_ns == 0)
         r->removal->leave_ns = replica_now(r) + REFUSED_NS;
-    if (r->removal->left || (discovery_may_rejoin(r) && replica_now(r) < r->removal->leave_ns))
+    if (r->removal->left || (voter_is_provisional(r) && replica_now(r) < r->removal->leave_ns))
         return;
     r->removal->left = true;
     r->awaits_return = r->config.rejoins;
@@ -65,6 +65,7 @@ void removal_on_refused(void *owner, uint16_t node)
     struct removal *m = r->removal;
     if (!r->started || r->failed)
         return;
+    recovery_on_cluster_sign(r);
     record_evidence(r);
     int index = members_index(r, node);
     bool joining = members_outside(r) && !members_removed(r, r->self);

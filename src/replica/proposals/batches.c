@@ -101,6 +101,7 @@ void proposals_renew(struct replica *r)
     proposals_skip(r, UINT64_MAX);
     p->timed = p->timed == p->sequence_next ? 1 : 0;
     p->sequence_next = 1;
+    p->reverted = false;
 }
 
 void proposals_release(struct replica *r)
@@ -574,6 +575,42 @@ static struct batch *batch_find(struct replica *r, uint64_t sequence)
             return batch;
     }
     return NULL;
+}
+
+/* Only the proposer's stamp may differ. */
+static bool is_same_batch(struct bytes own, struct bytes chosen)
+{
+    if (own.size != chosen.size)
+        return false;
+    if (own.data == chosen.data || bytes_equal(own, chosen))
+        return true;
+    size_t stamp = stamp_offset(own);
+    return stamp != 0 && memcmp(own.data, chosen.data, stamp) == 0 &&
+           bytes_equal(bytes_from(own, stamp + STAMP_SIZE), bytes_from(chosen, stamp + STAMP_SIZE));
+}
+
+/* Results are matched by sequence, so another batch under the same one must answer no request. */
+bool proposals_check_entry(struct replica *r, struct bytes entry)
+{
+    struct batch_header header;
+    if (batch_header_load(entry, &header) != STATUS_OK || header.origin != r->self ||
+        header.incarnation != r->incarnation || !forwarded_is_new(r, &header))
+        return true;
+    const struct batch *batch = batch_find(r, header.sequence);
+    if (batch != NULL && is_same_batch(blob_bytes(batch->entry), entry))
+        return true;
+    if (batch != NULL && !replica_check_entry(r, batch->entry))
+        return false;
+    r->proposals.reverted = true;
+    proposals_skip(r, UINT64_MAX);
+    return true;
+}
+
+/* A snapshot may hold such batches too. */
+bool proposals_were_reverted(const struct replica *r)
+{
+    return r->proposals.reverted ||
+           machine_session(r->machine, r->self, r->incarnation) >= r->proposals.sequence_next;
 }
 
 struct request *proposals_request(struct replica *r, uint64_t sequence, uint32_t index)

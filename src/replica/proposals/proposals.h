@@ -49,6 +49,11 @@ void proposals_resend(struct replica *r);
 void proposals_skip(struct replica *r, uint64_t sequence);
 /* The member continues under a new incarnation number, whose sequence starts at 1. */
 void proposals_renew(struct replica *r);
+/* Call before an entry is applied. False: the member has stopped, because its memory is damaged. */
+bool proposals_check_entry(struct replica *r, struct bytes entry);
+/* Has this incarnation sent batches that this process does not remember? Its memory was then
+ * reverted, as to a VM snapshot. */
+bool proposals_were_reverted(const struct replica *r);
 void proposals_expire(struct replica *r, uint64_t now);
 uint64_t proposals_wake(const struct replica *r);
 void proposals_check(const struct replica *r);

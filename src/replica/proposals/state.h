@@ -26,6 +26,7 @@ struct proposals {
     size_t entry_usual;  /* the limit for any other entry */
     size_t batch_target; /* a batch is closed at this size */
     uint16_t proposer;   /* the member to which the batches in flight were sent */
+    bool reverted; /* the log has a batch of this incarnation that this process did not send */
     uint64_t resend_pause;
     uint64_t resend_held_ns;    /* no batch times out before, because the link was busy */
     uint64_t gap_ignored_until; /* further reports of a gap are echoes until then */

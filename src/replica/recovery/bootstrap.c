@@ -117,11 +117,20 @@ struct blob *bootstrap_on_message(struct replica *r, uint16_t from, struct bytes
         r, (struct input){.kind = INPUT_MESSAGE, .from = from, .header = header, .entry = disks});
 }
 
+member_set bootstrap_foreign(const struct replica *r)
+{
+    member_set set = 0;
+    for (uint32_t i = 0; i < r->era.configuration.count; i++)
+        set |= (member_set)links_state(r, r->era.configuration.members[i].node).foreign << i;
+    return set;
+}
+
 /* The first initial member proposes once all others have reported that they are new. Members that
- * it was told to start without are included if they answer in time. */
+ * it was told to start without are included if they answer in time. If one of those runs in
+ * another cluster, it may have the data, so only a restored member starts without it. */
 struct blob *bootstrap_propose(struct replica *r)
 {
-    if (r->metadata->voter_status != VOTER_NEW)
+    if (!voter_is_new(r) || (machine_slot(r->machine) == 0 && bootstrap_foreign(r) != 0))
         return NULL;
     const struct configuration *initial_members = &r->era.configuration;
     member_set self = (member_set)1 << self_index(r);
@@ -166,32 +175,15 @@ bool bootstrap_needs(const struct replica *r, struct bytes disks)
            disks.size == 8 * (size_t)r->config.identity->initial_members;
 }
 
-bool bootstrap_adopt(struct replica *r, struct bytes disks)
+struct evidence bootstrap_adopt(struct replica *r, struct bytes disks)
 {
-    struct metadata *metadata = r->metadata;
+    const struct identity *identity = r->config.identity;
     struct reader reader = reader_of(disks);
-    int initial_index = identity_initial_index(r->config.identity, r->self);
-    for (uint32_t i = 0; i < r->config.identity->initial_members; i++)
-        metadata->disks[i] = read_u64(&reader);
+    int index = identity_initial_index(identity, r->self);
+    for (uint32_t i = 0; i < identity->initial_members; i++)
+        r->metadata->disks[i] = read_u64(&reader);
     ensure(reader_done(&reader));
-    metadata->cluster_exists = true;
-    if (metadata->voter_status != VOTER_NEW) {
-        metadata_write(r);
-    } else if (initial_index >= 0 && metadata->disks[initial_index] == r->config.identity->disk) {
-        metadata->voter_status = VOTER_INTACT;
-        r->voter->bootstrapped = true;
-        r->voter->patience_ns = replica_now(r) + PATIENCE * r->config.heartbeat_ns;
-        metadata_write(r);
-        handshake_request(r, others(r));
-    } else {
-        return false;
-    }
-    return true;
-}
-
-bool bootstrap_on_cluster_exists(struct replica *r)
-{
-    bool known = r->metadata->cluster_exists;
-    r->metadata->cluster_exists = true;
-    return known || !voter_is_new(r);
+    r->voter->patience_ns = replica_now(r) + PATIENCE * r->config.heartbeat_ns;
+    return (struct evidence){EVIDENCE_INITIAL_DISKS,
+                             .listed = index >= 0 && r->metadata->disks[index] == identity->disk};
 }

@@ -17,20 +17,6 @@ void handshake_init(struct replica *r)
 
 /* --- Sending --------------------------------------------------------------------------------- */
 
-/* The incarnation that the peer remembers as this member's last voting one: the one that it
- * reported, or else the previous one. If it is no longer listed here, any log length covers it. */
-static struct incarnation last_held(const struct replica *r, uint32_t index)
-{
-    const struct metadata *metadata = r->metadata;
-    uint64_t holds = r->handshakes->of[index].holds;
-    const struct incarnation *incarnation = metadata_incarnation(r, holds);
-    if (incarnation != NULL)
-        return *incarnation;
-    if (holds != 0 || metadata->incarnations_count < 2)
-        return (struct incarnation){holds, UINT64_MAX};
-    return metadata->incarnations[metadata->incarnations_count - 2];
-}
-
 struct bytes handshake_initial_disks(const struct replica *r, uint8_t into[8 * MEMBERS_MAX])
 {
     struct writer w = writer_of(into, 8 * MEMBERS_MAX);
@@ -42,11 +28,9 @@ struct bytes handshake_initial_disks(const struct replica *r, uint8_t into[8 * M
     return known ? writer_bytes(&w) : (struct bytes){0};
 }
 
-/* The member is intact on record, but its peers must not rely on its log yet. */
 static bool is_behind(const struct replica *r)
 {
-    return machine_slot(r->machine) < r->metadata->reach ||
-           (origin_unconfirmed(r) && r->metadata->voter_status == VOTER_INTACT);
+    return vote_is_behind(r->metadata->vote, machine_slot(r->machine));
 }
 
 static void send_handshake(struct replica *r, uint32_t index, bool ask)
@@ -57,15 +41,15 @@ static void send_handshake(struct replica *r, uint32_t index, bool ask)
     bool behind = is_behind(r);
     ensure(metadata_is_durable(r));
     r->handshakes->sent_behind |= behind;
-    struct incarnation held = last_held(r, index);
+    struct incarnation held = incarnations_offer(&metadata->incarnations, &metadata->met[index]);
     struct message m = {.kind = MESSAGE_HANDSHAKE,
                         .ask = ask,
-                        .voter_status = (uint8_t)metadata->voter_status,
+                        .voter_status = (uint8_t)vote_published(metadata->vote),
                         .behind = behind,
                         .disk = r->config.identity->disk,
                         .previous = held.number,
                         .records = held.records,
-                        .recovering = r->handshakes->preparing,
+                        .recovering = metadata->vote.preparing,
                         .met = metadata->met[index].incarnation,
                         .voted = metadata->met[index].voted,
                         .met_log = metadata->met[index].log,
@@ -105,7 +89,6 @@ void handshake_restart(struct replica *r)
 {
     struct handshakes *h = r->handshakes;
     memset(h->of, 0, sizeof h->of);
-    h->preparing = false;
     h->owed = h->asks = others(r);
 }
 
@@ -114,7 +97,7 @@ void handshake_restart(struct replica *r)
 member_set handshake_missing(const struct replica *r)
 {
     const struct configuration *configuration = &r->era.configuration;
-    if (r->metadata->voter_status != VOTER_INTACT)
+    if (r->metadata->vote.status != VOTER_INTACT)
         return others(r);
     member_set lost = reported(r, VOTER_LOST) & configuration_voters(configuration);
     member_set ready = handshakes_ready(r->handshakes->of, configuration->count);
@@ -174,70 +157,46 @@ bool handshake_is_valid(struct replica *r, int index, const struct message *m)
     return plausible(r, index, m) && !bootstrapped_separately(r, index, m);
 }
 
-/* Notes which of this member's incarnations the peer remembers as the last voting one. If the last
- * handshake named another, the peer has rejected the current incarnation, and is told again. */
-static void note_held_incarnation(struct replica *r, int index, const struct message *m)
-{
-    const struct incarnation *incarnation = metadata_incarnation(r, m->voted);
-    struct handshake *handshake = &r->handshakes->of[index];
-    if (handshake->holds == m->voted)
-        return;
-    bool was_sent = last_held(r, (uint32_t)index).number == m->voted;
-    handshake->holds = m->voted;
-    if (incarnation != NULL)
-        metadata_holds(r, index, incarnation);
-    if (!was_sent && m->met != r->incarnation)
-        handshake_request(r, (member_set)1 << index);
-}
-
-/* A peer's incarnation is accepted if it claims no vote, or if it knows the last voting incarnation
- * on record here and all of its log. Any other is outdated or runs on an old disk. */
-static bool continues(const struct peer_record *met, const struct message *m)
-{
-    return m->incarnation > met->incarnation &&
-           (m->voter_status != VOTER_INTACT || met->voted == 0 ||
-            (m->previous == met->voted && m->records >= met->log));
-}
-
+/* If the peer holds another incarnation than the last handshake named, or got no offer, it has not
+ * accepted the current one, and is told again. */
 bool handshake_record_peer(struct replica *r, int index, const struct message *m)
 {
-    note_held_incarnation(r, index, m);
-    struct peer_record *met = &r->metadata->met[index];
-    bool next = continues(met, m);
-    if (next)
-        met->incarnation = m->incarnation;
-    bool votes = m->incarnation == met->incarnation && met->voted != m->incarnation &&
-                 (m->voter_status == VOTER_INTACT || m->recovering);
-    bool upgraded =
-        m->incarnation == met->incarnation && met->cluster_version != m->cluster_version;
-    if (upgraded)
-        met->cluster_version = m->cluster_version;
-    if (votes) {
-        met->voted = m->incarnation;
-        met->log = m->log;
-    }
-    if (next || votes || upgraded)
+    struct metadata *metadata = r->metadata;
+    struct peer_record *met = &metadata->met[index];
+    struct peer_record before = *met;
+    incarnations_note_held(&metadata->incarnations, peer_records_of(r), (uint32_t)index, m->voted);
+    bool offers = met->offered != before.offered;
+    metadata->changed |= met->holds != before.holds;
+    if ((offers || met->holds != before.holds) && m->met != r->incarnation)
+        handshake_request(r, (member_set)1 << index);
+    if (peer_record_update(met, m))
         met->lsn = metadata_write(r);
-    if (next)
+    else if (offers)
+        metadata_write(r);
+    if (met->incarnation != before.incarnation)
         r->handshakes->of[index] = (struct handshake){0};
-    return next;
+    return met->incarnation != before.incarnation;
 }
 
 void handshake_keep_report(struct replica *r, int index, const struct message *m)
 {
-    struct handshake *handshake = &r->handshakes->of[index];
-    uint64_t incarnation = r->incarnation;
-    bool current = r->metadata->met[index].incarnation == m->incarnation && m->met == incarnation &&
-                   m->era == r->era.number;
-    if (!current || handshake_is_final(handshake))
+    if (m->era == r->era.number)
+        report_keep(&r->handshakes->of[index], &r->metadata->met[index], r->incarnation, m);
+}
+
+void handshake_note_log(struct replica *r, int index, const struct message *m)
+{
+    struct peer_record *met = &r->metadata->met[index];
+    uint64_t before = met->log;
+    peer_record_note_log(met, m);
+    r->metadata->changed |= met->log != before;
+    if (met->log != LOG_REVERTED || met->log == before)
         return;
-    *handshake = (struct handshake){.known = true,
-                                    .ready = m->voted == incarnation,
-                                    .lost = m->voter_status == VOTER_LOST,
-                                    .disk = m->disk,
-                                    .slot = m->slot,
-                                    .holds = m->voted};
-    handshake->voter_status = m->behind ? VOTER_LOST : (enum voter_status)m->voter_status;
-    if (m->round != 0)
-        handshake->ballot = (struct ballot){m->round, m->node, BALLOT_CLASSIC};
+    members_log(r, LOG_WARN,
+                "a peer's log has shrunk, as after a revert to a VM snapshot; ignoring that peer "
+                "until it has recovered. If it runs a release before 0.5, restart it",
+                (member_set)1 << index);
+    metadata_write(r);
+    r->handshakes->of[index] = (struct handshake){0}; /* so it gets handshakes until it reacts */
+    handshake_request(r, (member_set)1 << index);
 }

@@ -66,7 +66,7 @@ static struct last_batch last_batch_of(const struct replica *r, uint16_t node)
 
 struct blob *history_summary(const struct replica *r, uint32_t index)
 {
-    struct summary s = {.rollback = r->metadata->rollback,
+    struct summary s = {.rollback = r->metadata->vote.rollback,
                         .applied = point_at(r, machine_slot(r->machine)),
                         .answer = point_at(r, r->handshakes->histories[index].slot),
                         .count = r->era.configuration.count};
@@ -93,7 +93,8 @@ member_set history_conflicts(const struct replica *r)
 
 member_set history_abandoned(const struct replica *r)
 {
-    member_set set = (member_set)(r->metadata->rollback == ROLLBACK_ABANDONED) << self_index(r);
+    member_set set = (member_set)(r->metadata->vote.rollback == ROLLBACK_ABANDONED)
+                     << self_index(r);
     for (uint32_t i = 0; i < r->era.configuration.count; i++)
         set |= (member_set)(r->handshakes->histories[i].rollback == ROLLBACK_ABANDONED) << i;
     return set;
@@ -101,7 +102,7 @@ member_set history_abandoned(const struct replica *r)
 
 bool history_is_rolled_back(const struct replica *r)
 {
-    return r->metadata->rollback == ROLLBACK_FOUND;
+    return r->metadata->vote.rollback == ROLLBACK_FOUND;
 }
 
 /* Is a member known to be on an old disk, and still without its vote? */
@@ -127,7 +128,7 @@ member_set history_missing(const struct replica *r)
 static void publish_withheld(struct replica *r)
 {
     r->withheld = r->handshakes->suspended | history_conflicts(r) | history_abandoned(r);
-    if (r->metadata->rollback == ROLLBACK_ABANDONED)
+    if (r->metadata->vote.rollback == ROLLBACK_ABANDONED)
         r->withheld = others(r);
 }
 
@@ -256,7 +257,8 @@ static bool is_of_this_process(const struct replica *r, uint64_t incarnation)
 {
     uint64_t first = r->handshakes->first_incarnation;
     return incarnation == first ||
-           (incarnation > first && metadata_incarnation(r, incarnation) != NULL);
+           (incarnation > first &&
+            incarnations_find(&r->metadata->incarnations, incarnation) != NULL);
 }
 
 /* Has the peer found a conflict with this member, or with one whose history matches this one's? */
@@ -279,7 +281,8 @@ static bool conflict_is_reported(const struct replica *r, const struct summary *
 static void note_old_disk_writer(struct replica *r)
 {
     uint64_t own = machine_incarnation(r->machine, r->self);
-    if (own <= r->handshakes->old_disk_last && metadata_incarnation(r, own) != NULL)
+    if (own <= r->handshakes->old_disk_last &&
+        incarnations_find(&r->metadata->incarnations, own) != NULL)
         r->handshakes->old_disk_writer = own;
 }
 
@@ -400,12 +403,10 @@ void history_compare(struct replica *r, int index, const struct message *m, stru
         doubt_on_rollback(r, self_index(r));
 }
 
-void history_on_rollback(struct replica *r, int witness, uint64_t forgotten)
+void history_on_rollback(struct replica *r, struct witness witness)
 {
-    if (r->metadata->voter_status != VOTER_INTACT)
-        return;
-    r->metadata->rollback = ROLLBACK_FOUND;
-    r->handshakes->histories[witness].forgotten = forgotten;
+    if (witness.peer != 0)
+        r->handshakes->histories[__builtin_ctzll(witness.peer)].forgotten = witness.voted;
     r->handshakes->old_disk_last = r->incarnation;
     r->handshakes->old_disk_writer = machine_incarnation(r->machine, r->self);
 }
@@ -418,8 +419,9 @@ bool history_is_behind(const struct replica *r, int index)
 
 /* --- Abandoning a history -------------------------------------------------------------------- */
 
-static void log_abandoned(const struct replica *r)
+void history_on_abandoned(struct replica *r)
 {
+    publish_withheld(r);
     replica_log_with(r, LOG_ERROR,
                      "this member has writes that the cluster has lost, because a member ran on an "
                      "old copy of its disk and the majority continued from there; it has stopped "
@@ -432,21 +434,9 @@ static void log_abandoned(const struct replica *r)
                      store_revision(machine_store(r->machine)));
 }
 
-bool history_must_stop(struct replica *r)
+bool history_is_outvoted(const struct replica *r)
 {
-    if (r->metadata->rollback == ROLLBACK_ABANDONED) {
-        if (!r->diverged)
-            log_abandoned(r); /* after a restart */
-        return !r->diverged;
-    }
     member_set conflicts = history_conflicts(r) & ~history_abandoned(r);
-    bool outvoted = conflicts != 0 && quorum_suffices(&r->era.configuration.quorums, conflicts);
-    if (!outvoted && !(conflicts != 0 && r->diverged))
-        return false;
-    r->metadata->rollback = ROLLBACK_ABANDONED;
-    r->metadata->voter_status = VOTER_LOST; /* an earlier release ignores `rollback` */
-    metadata_write(r);
-    log_abandoned(r);
-    publish_withheld(r);
-    return true;
+    return conflicts != 0 &&
+           (r->diverged || quorum_suffices(&r->era.configuration.quorums, conflicts));
 }

@@ -4,7 +4,7 @@
  * the first ID that it saw of every peer, and ignored a peer with another one. Here, all the time
  * that a disk spent under the first release counts as one incarnation, whose number is derived from
  * the disk ID. A member whose disk was replaced therefore does not know the incarnation that its
- * peers remember, and loses its vote by the usual rule (recovery.c). */
+ * peers remember, and loses its vote by the usual rule (vote.c). */
 #include "replica/recovery/state.h"
 
 /* The first release had no agreement on the initial disks, and its members may remember different
@@ -14,11 +14,6 @@
 static uint64_t incarnation_of(uint64_t disk)
 {
     return (uint32_t)(disk >> 32) | 1;
-}
-
-bool legacy_is_incarnation(uint64_t incarnation)
-{
-    return incarnation <= UINT32_MAX;
 }
 
 void legacy_replay(struct replica *r, const struct journal_record *record)
@@ -35,18 +30,16 @@ void legacy_replay(struct replica *r, const struct journal_record *record)
         if (index < 0)
             continue;
         uint64_t incarnation = disk != 0 ? incarnation_of(disk) : 0;
-        metadata->met[index] =
-            (struct peer_record){.incarnation = incarnation, .voted = incarnation, .holds = own};
+        metadata->met[index] = (struct peer_record){
+            .incarnation = incarnation, .voted = incarnation, .holds = own, .offered = own};
         took_part |= disk != 0;
     }
-    metadata->incarnations[0] = (struct incarnation){own, UINT64_MAX};
-    metadata->incarnations_count = 1;
+    metadata->incarnations = (struct incarnations){1, {{own, UINT64_MAX}}};
     metadata->era = record->era;
     metadata->lease_ns = LEASE_NS_BEFORE;
     metadata->legacy = LEGACY_READ;
     /* A member that never heard a peer has promised nothing, and its cluster may not exist. */
-    metadata->voter_status = took_part ? VOTER_INTACT : VOTER_NEW;
-    metadata->cluster_exists = took_part;
+    metadata->vote = (struct vote){.status = took_part ? VOTER_INTACT : VOTER_NEW};
     for (uint32_t i = 0; i < identity->initial_members; i++)
         metadata->disks[i] = took_part ? DISK_UNKNOWN : 0;
 }
@@ -62,7 +55,7 @@ void legacy_repair(struct metadata *metadata, const struct metadata *before)
     for (uint32_t i = 0; i < MEMBERS_MAX; i++)
         misread &= metadata->disks[i] == 0 || metadata->disks[i] == DISK_UNKNOWN;
     metadata->legacy = LEGACY_NONE;
-    if (!misread || metadata->voter_status != VOTER_LOST || metadata->era != before->era)
+    if (!misread || metadata->vote.status != VOTER_LOST || metadata->era != before->era)
         return;
     *metadata = *before;
     metadata->legacy = LEGACY_MISREAD;

@@ -8,8 +8,8 @@
 #include "replica/recovery/state.h"
 
 #define METADATA_SIZE_MAX                                                                          \
-    (8 + 8 + 4 + MEMBERS_MAX * (2 + 5 * 8) + INCARNATIONS_MAX * 2 * 8 + 1 + 8 * MEMBERS_MAX + 1 +  \
-     4 * MEMBERS_MAX + 8 + 1)
+    (8 + 8 + 4 + MEMBERS_MAX * (2 + 5 * 8 + 2 + 8) + INCARNATIONS_MAX * 2 * 8 + 1 +                \
+     8 * MEMBERS_MAX + 1 + 4 * MEMBERS_MAX + 8 + 3)
 
 /* The upper half counts. The lower half is random, so that incarnations from two copies of one disk
  * differ. */
@@ -23,72 +23,6 @@ static uint64_t incarnation_after(struct replica *r, uint64_t incarnation)
 void metadata_init(struct replica *r)
 {
     r->metadata = arena_zero(&r->parts, sizeof *r->metadata);
-}
-
-/* --- Incarnations ---------------------------------------------------------------------------- */
-
-/* Which incarnation a peer remembers as the last voting one depends on the messages that reached
- * it. So a member keeps all candidates. An incarnation that is not among them ran on another copy
- * of its disk. */
-
-const struct incarnation *metadata_incarnation(const struct replica *r, uint64_t incarnation)
-{
-    for (uint32_t i = 0; i < r->metadata->incarnations_count; i++) {
-        if (r->metadata->incarnations[i].number == incarnation)
-            return &r->metadata->incarnations[i];
-    }
-    return NULL;
-}
-
-static void forget_incarnation(struct metadata *metadata, uint32_t at)
-{
-    metadata->incarnations_count--;
-    for (uint32_t i = at; i < metadata->incarnations_count; i++)
-        metadata->incarnations[i] = metadata->incarnations[i + 1];
-}
-
-static bool incarnation_is_held(const struct replica *r, uint64_t incarnation)
-{
-    for (uint32_t i = 0; i < r->era.configuration.count; i++) {
-        if (r->metadata->met[i].holds == incarnation)
-            return true;
-    }
-    return false;
-}
-
-/* If the member has really lost data, the next replay must not take this incarnation's records for
- * more of 0.2.0's. A record without a status ends the series, and grants no vote. */
-static void end_legacy_repair(struct replica *r)
-{
-    struct metadata *metadata = r->metadata;
-    bool misread = metadata->legacy == LEGACY_MISREAD;
-    metadata->legacy = LEGACY_NONE;
-    if (!misread || metadata->voter_status != VOTER_LOST)
-        return;
-    metadata->voter_status = VOTER_UNKNOWN;
-    metadata_write(r);
-    metadata->voter_status = VOTER_LOST;
-}
-
-void metadata_next_incarnation(struct replica *r, uint64_t above)
-{
-    struct metadata *metadata = r->metadata;
-    if (metadata->incarnations_count > 0)
-        metadata->incarnations[metadata->incarnations_count - 1].records = journal_last(r->journal);
-    end_legacy_repair(r);
-    r->incarnation = incarnation_after(r, max_u64(above, r->incarnation));
-    uint32_t oldest = 0;
-    while (metadata->incarnations_count == INCARNATIONS_MAX &&
-           incarnation_is_held(r, metadata->incarnations[oldest].number))
-        oldest++;
-    if (metadata->incarnations_count == INCARNATIONS_MAX)
-        forget_incarnation(metadata, oldest);
-    ensure(metadata->incarnations_count < INCARNATIONS_MAX);
-    ensure(metadata->incarnations_count == 0 ||
-           metadata->incarnations[metadata->incarnations_count - 1].number < r->incarnation);
-    metadata->incarnations[metadata->incarnations_count++] =
-        (struct incarnation){r->incarnation, UINT64_MAX};
-    metadata->incarnation_lsn = metadata_write(r);
 }
 
 bool metadata_incarnation_is_durable(const struct replica *r)
@@ -106,24 +40,25 @@ bool metadata_is_durable(const struct replica *r)
     return journal_durable(r->journal) >= r->metadata->lsn;
 }
 
-void metadata_holds(struct replica *r, int index, const struct incarnation *incarnation)
+bool metadata_cluster_exists(const struct replica *r)
 {
-    struct metadata *metadata = r->metadata;
-    metadata->met[index].holds = incarnation->number;
-    uint64_t oldest = r->incarnation;
-    for (uint32_t i = 0; i < r->era.configuration.count; i++) {
-        if (r->era.configuration.members[i].node != r->self)
-            oldest = min_u64(oldest, metadata->met[i].holds);
-    }
-    while (metadata->incarnations[0].number < oldest)
-        forget_incarnation(metadata, 0);
+    bool exists = r->metadata->vote.status == VOTER_INTACT || r->era.number > 1 ||
+                  identity_initial_index(r->config.identity, r->self) < 0;
+    for (uint32_t i = 0; i < r->config.identity->initial_members; i++)
+        exists |= r->metadata->disks[i] != 0;
+    return exists;
 }
 
 /* --- The record ------------------------------------------------------------------------------ */
 
-/* A list by node, of peer records or of versions. Entries of nodes outside the configuration are
- * dropped. */
-static void code_peers(struct codec *c, struct replica *r, bool with_versions)
+enum peer_list {
+    PEER_RECORDS,
+    PEER_VERSIONS,
+    PEER_OFFERS
+};
+
+/* A list by node. Entries of nodes outside the configuration are dropped. */
+static void code_peers(struct codec *c, struct replica *r, enum peer_list list)
 {
     unsigned count = r->era.configuration.count;
     code_byte(c, &count, MEMBERS_MAX);
@@ -133,30 +68,37 @@ static void code_peers(struct codec *c, struct replica *r, bool with_versions)
         int index = members_index(r, node);
         int initial_index = identity_initial_index(r->config.identity, node);
         struct peer_record *met = index >= 0 ? &r->metadata->met[index] : &(struct peer_record){0};
-        if (with_versions) {
+        if (list == PEER_VERSIONS)
             code_u16(c, &met->cluster_version);
+        if (list == PEER_OFFERS)
+            code_u64(c, &met->offered);
+        if (list != PEER_RECORDS)
             continue;
-        }
         code_u64(c, initial_index >= 0 ? &r->metadata->disks[initial_index] : &(uint64_t){0});
         code_u64(c, &met->incarnation);
         code_u64(c, &met->voted);
         code_u64(c, &met->log);
         code_u64(c, &met->holds);
+        if (codec_reads(c)) /* unless the record lists the offers */
+            met->offered = r->incarnation;
     }
 }
 
-static void code_metadata(struct codec *c, struct replica *r)
+static void code_metadata(struct codec *c, struct replica *r, struct vote *vote)
 {
     struct metadata *metadata = r->metadata;
+    struct incarnations *list = &metadata->incarnations;
+    enum voter_status status = vote_published(*vote);
+    bool waiting = !codec_reads(c) && vote->status == VOTER_WAITING;
     code_u64(c, &r->incarnation);
-    code_byte(c, &metadata->voter_status, VOTER_INTACT);
-    code_u64(c, &metadata->reach);
-    code_bool(c, &metadata->cluster_exists);
-    code_peers(c, r, false);
-    code_byte(c, &metadata->incarnations_count, INCARNATIONS_MAX);
-    for (uint32_t i = 0; i < metadata->incarnations_count; i++) {
-        code_u64(c, &metadata->incarnations[i].number);
-        code_u64(c, &metadata->incarnations[i].records);
+    code_byte(c, &status, VOTER_INTACT);
+    code_u64(c, &vote->reach);
+    code_bool(c, &(bool){metadata_cluster_exists(r)}); /* for earlier releases */
+    code_peers(c, r, PEER_RECORDS);
+    code_byte(c, &list->count, INCARNATIONS_MAX);
+    for (uint32_t i = 0; i < list->count; i++) {
+        code_u64(c, &list->of[i].number);
+        code_u64(c, &list->of[i].records);
     }
     /* Older records end before these fields. Newer ones may have more. */
     if (code_more(c, true)) {
@@ -166,28 +108,36 @@ static void code_metadata(struct codec *c, struct replica *r)
             code_u64(c, &metadata->disks[i]); /* including removed members */
     }
     if (code_more(c, true))
-        code_peers(c, r, true);
+        code_peers(c, r, PEER_VERSIONS);
     if (code_more(c, true))
         code_u64(c, &metadata->lease_ns);
     else
         metadata->lease_ns = LEASE_NS_BEFORE;
-    if (code_more(c, metadata->rollback != ROLLBACK_NONE))
-        code_byte(c, &metadata->rollback, ROLLBACK_ABANDONED);
-    else
-        metadata->rollback = ROLLBACK_NONE;
+    if (code_more(c, true))
+        code_byte(c, &vote->rollback, ROLLBACK_ABANDONED);
+    if (code_more(c, true)) {
+        code_bool(c, &waiting);
+        code_peers(c, r, PEER_OFFERS);
+    }
+    vote->status = waiting ? VOTER_WAITING : status;
+}
+
+static uint64_t write_record(struct replica *r, struct vote vote)
+{
+    uint8_t raw[METADATA_SIZE_MAX];
+    struct buffer out = buffer_over(raw, sizeof raw);
+    code_metadata(&(struct codec){.out = &out}, r, &vote);
+    ensure(!out.failed);
+    return replica_record(r, RECORD_METADATA, buffer_bytes(&out), NULL);
 }
 
 uint64_t metadata_write(struct replica *r)
 {
     struct metadata *metadata = r->metadata;
-    uint8_t raw[METADATA_SIZE_MAX];
-    struct buffer out = buffer_over(raw, sizeof raw);
-    code_metadata(&(struct codec){.out = &out}, r);
-    ensure(!out.failed);
-    metadata->lsn = replica_record(r, RECORD_METADATA, buffer_bytes(&out), NULL);
+    metadata->lsn = write_record(r, metadata->vote);
     metadata->era = r->era.number;
     metadata->written_ns = replica_now(r);
-    metadata->grown = false;
+    metadata->changed = false;
     return metadata->lsn;
 }
 
@@ -199,13 +149,35 @@ void metadata_replay(struct replica *r, const struct journal_record *record)
         legacy_replay(r, record);
     } else if (record->type == RECORD_METADATA) {
         struct metadata before = *metadata;
-        code_metadata(&c, r);
+        metadata->vote = (struct vote){0};
+        code_metadata(&c, r, &metadata->vote);
         ensure(!c.in.failed);
         metadata->era = record->era;
         legacy_repair(metadata, &before);
     }
-    if (metadata->gap)
-        metadata->voter_status = VOTER_LOST;
+}
+
+/* --- Incarnations ---------------------------------------------------------------------------- */
+
+/* If the member has really lost data, the next replay must not take this incarnation's records for
+ * more of 0.2.0's. A record without a status ends the series, and grants no vote. */
+static void end_legacy_repair(struct replica *r)
+{
+    if (r->metadata->legacy == LEGACY_MISREAD && r->metadata->vote.status == VOTER_LOST)
+        (void)write_record(r, (struct vote){.status = VOTER_UNKNOWN});
+    r->metadata->legacy = LEGACY_NONE;
+}
+
+void metadata_next_incarnation(struct replica *r, uint64_t above)
+{
+    struct metadata *metadata = r->metadata;
+    struct incarnations *list = &metadata->incarnations;
+    if (list->count > 0)
+        list->of[list->count - 1].records = journal_last(r->journal);
+    end_legacy_repair(r);
+    r->incarnation = incarnation_after(r, max_u64(above, r->incarnation));
+    incarnations_begin(list, peer_records_of(r), metadata->vote, r->incarnation, named(r));
+    metadata->incarnation_lsn = metadata_write(r);
 }
 
 struct peer_record metadata_of(const struct replica *r, uint16_t node)
@@ -231,18 +203,10 @@ void metadata_lose(struct replica *r)
         replica_fail(r, "a snapshot is damaged, so the log after it cannot be replayed: recover "
                         "from another member, or restore a backup");
     r->metadata->gap = true;
-    r->metadata->voter_status = VOTER_LOST;
 }
 
-bool metadata_trusts(struct replica *r, int index, uint64_t incarnation, uint64_t log)
+bool metadata_trusts(const struct replica *r, int index, uint64_t incarnation)
 {
-    struct peer_record *met = &r->metadata->met[index];
-    if (incarnation == 0 || met->incarnation != incarnation ||
-        journal_durable(r->journal) < met->lsn)
-        return false;
-    if (log > met->log && met->voted == incarnation) {
-        met->log = log;
-        r->metadata->grown = true;
-    }
-    return true;
+    const struct peer_record *met = &r->metadata->met[index];
+    return peer_record_trusts(met, incarnation) && journal_durable(r->journal) >= met->lsn;
 }

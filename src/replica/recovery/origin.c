@@ -3,7 +3,7 @@
  * The file "origin" contains its own inode number and birth time, which no copying tool preserves.
  * It is replaced each time the member starts, so an older copy is also recognised when it is
  * written over the existing files. A copy may lack votes (Paxos promises) that the original cast
- * later, and could contradict them. So it votes only once it is confirmed: recovery.c has found
+ * later, and could contradict them. So it votes only once it is confirmed: vote.c has found
  * that no other voter has seen a later state of this member. Format: doc/formats/identity.md.
  *
  * Invariant: the file of a copy is replaced only after the member is confirmed, or after its log
@@ -62,7 +62,7 @@ enum status origin_boot(struct replica *r, struct text *error)
         return status;
     }
     bool copied = status == STATUS_OK && !origin_matches(contents, found);
-    r->origin->unconfirmed = copied && !r->config.moved && !r->config.alone;
+    r->origin->copied = copied && !r->config.moved && !r->config.alone;
     if (r->config.moved)
         replica_log(r, LOG_WARN,
                     copied ? "the data directory was copied, and --data-dir-moved declares it "
@@ -76,16 +76,6 @@ enum status origin_boot(struct replica *r, struct text *error)
     return STATUS_OK;
 }
 
-bool origin_unconfirmed(const struct replica *r)
-{
-    return r->origin->unconfirmed;
-}
-
-void origin_confirm(struct replica *r)
-{
-    r->origin->unconfirmed = false;
-}
-
 static void on_written(void *owner, enum status status)
 {
     struct replica *r = owner;
@@ -96,7 +86,7 @@ static void on_written(void *owner, enum status status)
 void origin_tick(struct replica *r, uint64_t now)
 {
     struct origin *origin = r->origin;
-    if (now < origin->write_ns || origin->unconfirmed || !metadata_is_durable(r))
+    if (now < origin->write_ns || r->metadata->vote.copy || !metadata_is_durable(r))
         return;
     struct small_file file = origin_file();
     origin->write_ns = TIME_NEVER;

@@ -4,19 +4,9 @@
 #define SYNOD_REPLICA_RECOVERY_H
 
 #include "replica/internal.h"
-#include "replica/recovery/rules.h"
+#include "replica/recovery/incarnations.h"
 
 /* --- metadata.c: what this member must remember across restarts ------------------------------- */
-
-/* What this member has recorded about a peer. */
-struct peer_record {
-    uint64_t incarnation; /* the peer's newest known incarnation; 0: none */
-    uint64_t voted;       /* its last incarnation that may have voted */
-    uint64_t log;         /* how far its log was durable in that incarnation, by its own report */
-    uint64_t holds; /* this member's last voting incarnation according to the peer; 0: unknown */
-    uint64_t lsn;   /* of the record that holds all this; 0: it was read at startup */
-    uint16_t cluster_version; /* the newest cluster version that it supports; 0: unknown */
-};
 
 void metadata_init(struct replica *r);
 /* Appends the metadata to the log, and returns the record's LSN. */
@@ -24,31 +14,35 @@ uint64_t metadata_write(struct replica *r);
 /* The LSN of the last such record. */
 uint64_t metadata_lsn(const struct replica *r);
 void metadata_replay(struct replica *r, const struct journal_record *record);
-/* Ends the last incarnation, and records a new one with a number above `above`. */
-void metadata_next_incarnation(struct replica *r, uint64_t above);
 /* All zeros if the node is not in the configuration. */
 struct peer_record metadata_of(const struct replica *r, uint16_t node);
 /* Moves the peer records to their indexes in the new configuration. */
 void metadata_on_reconfigured(struct replica *r);
-/* Replay has found a gap in the log: the member is lost. */
+/* Replay has found a gap in the log. */
 void metadata_lose(struct replica *r);
-/* May messages from this incarnation of the peer be processed? Also notes its durable LSN. */
-bool metadata_trusts(struct replica *r, int index, uint64_t incarnation, uint64_t log);
+/* May messages from this incarnation of the peer be processed? */
+bool metadata_trusts(const struct replica *r, int index, uint64_t incarnation);
+bool metadata_is_durable(const struct replica *r);
+bool metadata_cluster_exists(const struct replica *r);
 /* Nothing may be proposed until the incarnation number is on disk. */
 bool metadata_incarnation_is_durable(const struct replica *r);
 
 /* --- origin.c: recognising a copy of the data directory --------------------------------------- */
 
 enum status origin_boot(struct replica *r, struct text *error) MUST_CHECK;
-bool origin_unconfirmed(const struct replica *r);
-/* The copy can do no harm any more: it is current, or the member has given up its vote. */
-void origin_confirm(struct replica *r);
 void origin_tick(struct replica *r, uint64_t now);
 
 /* --- voters.c: the status of this member and of its peers ------------------------------------- */
 
 bool voter_is_new(const struct replica *r);
+bool voter_is_waiting(const struct replica *r);
 bool voter_is_lost(const struct replica *r);
+/* Intact on record, and not an unconfirmed copy. */
+bool voter_is_intact(const struct replica *r);
+/* True if its directory is a copy that has not been confirmed. */
+bool voter_is_copy(const struct replica *r);
+/* Would it take the identity of a successor at its address? */
+bool voter_is_provisional(const struct replica *r);
 /* True if this member is intact and the configuration makes it a voter. */
 bool voter_can_vote(const struct replica *r);
 /* Does the state hold every write that was complete when this member's log began? */
@@ -69,8 +63,6 @@ member_set voters_healthy(const struct replica *r, const struct configuration *c
 /* Takes the summary that came with a peer's handshake; NULL from an earlier release. */
 void history_compare(struct replica *r, int index, const struct message *message,
                      struct blob *payload);
-/* That peer has shown that this member has forgotten something. Call it before the vote is lost. */
-void history_on_rollback(struct replica *r, int witness, uint64_t forgotten);
 /* A member has started, so the histories of these peers must be compared again. */
 void history_recheck(struct replica *r, member_set peers);
 /* False if this message, which is no handshake, may belong to another history. */
@@ -79,8 +71,8 @@ bool history_admits(struct replica *r, int index, const struct message *message)
 bool history_is_behind(const struct replica *r, int index);
 /* Has this member lost its vote because a peer has seen a later state of its disk? */
 bool history_is_rolled_back(const struct replica *r);
-/* True once in each incarnation of a member whose history the cluster does not continue. */
-bool history_must_stop(struct replica *r);
+/* Does the cluster continue with a history that conflicts with this member's? */
+bool history_is_outvoted(const struct replica *r);
 /* The peers whose history conflicts with this member's. */
 member_set history_conflicts(const struct replica *r);
 /* The members that have stopped for good with their history, possibly including this one. */
@@ -102,8 +94,8 @@ bool handshake_is_valid(struct replica *r, int index, const struct message *mess
 bool handshake_record_peer(struct replica *r, int index, const struct message *message);
 /* Keeps the peer's report, if it refers to the current incarnations and configuration. */
 void handshake_keep_report(struct replica *r, int index, const struct message *message);
-/* Discards all reports, and asks every peer again. */
-void handshake_restart(struct replica *r);
+/* Notes the log length in any message of a peer, and tells the peer if its log has shrunk. */
+void handshake_note_log(struct replica *r, int index, const struct message *message);
 /* Schedules a reply. */
 void handshake_reply(struct replica *r, int index);
 void handshake_on_link_up(struct replica *r, int index);
@@ -128,37 +120,35 @@ struct blob *bootstrap_on_durable(struct replica *r);
 struct blob *bootstrap_on_time(struct replica *r);
 /* Is this a well-formed list of initial disks, and has this member none yet? */
 bool bootstrap_needs(const struct replica *r, struct bytes disks);
-/* These two return false if a new member turns out to be lost: the cluster began without its disk.
- */
-bool bootstrap_adopt(struct replica *r, struct bytes disks) MUST_CHECK;
-bool bootstrap_on_cluster_exists(struct replica *r) MUST_CHECK;
+/* Takes that list, and returns it as evidence. */
+struct evidence bootstrap_adopt(struct replica *r, struct bytes disks) MUST_CHECK;
 
-/* --- recovery.c: losing the vote and recovering it -------------------------------------------- */
+/* --- recovery.c: the evidence for vote_next, and its effects ---------------------------------- */
+
+/* Where evidence of a loss comes from. */
+struct witness {
+    member_set peer; /* 0: the log, or nothing */
+    uint64_t voted;  /* this member's last voting incarnation, according to the peer */
+    uint64_t seen;   /* a new incarnation must be above this one */
+};
+
+#define NO_WITNESS ((struct witness){0})
 
 void recovery_init(struct replica *r);
-/* After replay: determines the voter status, and begins a new incarnation. */
-void recovery_start(struct replica *r);
+/* The only way to change the vote. The caller executes the effects from VOTE_FORGET on. */
+struct vote_step recovery_report(struct replica *r, const struct evidence *evidence,
+                                 struct witness witness);
+/* After replay: reports EVIDENCE_START. */
+struct vote_step recovery_start(struct replica *r);
 /* A peer remembers that incarnation `voted` had a vote and `log` records. Is that more than this
  * member remembers? */
 bool recovery_has_forgotten(const struct replica *r, uint64_t voted, uint64_t log);
-/* Logs that state was lost. `witness` is the index of the peer that revealed it, or -1. */
-void recovery_log_loss(const struct replica *r, int witness);
-void recovery_mark_lost(struct replica *r);
-/* Confirms a copied directory if that is safe. True: the caller must give up the vote first, and
- * then call origin_confirm. `unknown_caller`: a member that the log does not know has called. */
-bool recovery_check_copy(struct replica *r, uint64_t now, bool unknown_caller);
-/* True if the vote can be restored now: give `ret_plan` to the engine, then call recovery_finish.
- */
-bool recovery_advance(struct replica *r, struct recovery_plan *ret_plan);
-void recovery_finish(struct replica *r, const struct recovery_plan *plan);
-/* Is the recovery waiting only for a slot to be delivered? */
-bool recovery_awaits_slot(const struct replica *r);
+/* An unknown member has called, a peer has refused this one, or is in a later configuration. */
+void recovery_on_cluster_sign(struct replica *r);
+/* `unknown_caller`: a member that the log does not know has called. */
+struct evidence recovery_reports(const struct replica *r, bool unknown_caller);
 bool recovery_may_start_engine(const struct replica *r, uint64_t now);
-/* True for an otherwise intact member whose directory is an unconfirmed copy. */
-bool recovery_awaits_confirmation(const struct replica *r);
 void recovery_on_reconfigured(struct replica *r);
-/* Stops recording the read lease of an earlier incarnation once it has expired. */
-void recovery_expire_lease(struct replica *r, uint64_t now);
 void recovery_tick(struct replica *r, uint64_t now);
 uint64_t recovery_wake(const struct replica *r);
 void recovery_check(const struct replica *r);

@@ -1,6 +1,5 @@
 /* Decides from the peers' handshakes when a member that has lost state, or runs on a copied
- * directory, may vote again. The functions are pure, so the explorer can check them (rules.h).
- * recovery.c explains why the rules are safe. */
+ * directory, may vote again. vote.c explains why the rules are safe. */
 #include "replica/recovery/rules.h"
 
 member_set handshakes_with(const struct handshake *handshakes, uint32_t count,

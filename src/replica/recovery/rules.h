@@ -1,20 +1,18 @@
-/* The rules by which a member that has lost state recovers its vote. recovery.c explains why they
- * are safe.
- *
- * Invariant: each decision is a pure function of what the peers reported. The explorer calls these
- * same functions, so the rules that it checks are the rules that run. */
+/* The quorum arithmetic behind vote_next: when the peers' reports suffice to recover a vote, or to
+ * confirm a copied directory. vote.c explains why the rules are safe. */
 #ifndef SYNOD_REPLICA_RECOVERY_RULES_H
 #define SYNOD_REPLICA_RECOVERY_RULES_H
 
 #include "consensus/engine.h"
 #include "quorum/quorum.h"
 
-/* The values are stored in the log and sent to peers. */
+/* The values up to VOTER_INTACT are stored in the log and sent to peers. */
 enum voter_status {
     VOTER_UNKNOWN, /* nothing is recorded yet */
     VOTER_NEW,     /* an initial member with an empty directory; the cluster may not exist yet */
     VOTER_LOST,    /* it may have forgotten a promise: it learns and serves, but does not vote */
     VOTER_INTACT,  /* it remembers every promise that it made, and may vote */
+    VOTER_WAITING, /* it was new, and has heard of its cluster: it never bootstraps */
 };
 
 /* What a peer has reported since it recorded this member's current incarnation. */
@@ -23,7 +21,6 @@ struct handshake {
     bool ready; /* the peer has recorded this incarnation as one that may vote */
     bool lost;  /* the peer is itself waiting to recover its vote */
     enum voter_status voter_status;
-    uint64_t holds; /* this member's last voting incarnation, according to the peer */
     uint64_t disk;
     struct ballot ballot; /* the highest that the peer has promised */
     uint64_t slot;        /* the last one in the peer's log */

@@ -4,15 +4,8 @@
 
 #include "replica/recovery/recovery.h"
 
-#define INCARNATIONS_MAX (MEMBERS_MAX + 8)
 #define LEASE_NS_BEFORE (100 * MILLISECOND) /* for records that are too old to state a lease */
 #define PATIENCE 2 /* heartbeats that an intact member waits for handshakes before it votes */
-
-/* An incarnation that a peer may remember as this member's last voting one. */
-struct incarnation {
-    uint64_t number;
-    uint64_t records; /* in the log when it ended; UINT64_MAX: it is still running */
-};
 
 enum legacy {
     LEGACY_NONE,
@@ -20,35 +13,24 @@ enum legacy {
     LEGACY_MISREAD, /* only records of 0.2.0 have followed it, which wrongly say "lost" */
 };
 
-/* The values are stored in the log and sent to peers. */
-enum rollback {
-    ROLLBACK_NONE,
-    ROLLBACK_FOUND,     /* the member has lost its vote because its disk is an old one */
-    ROLLBACK_ABANDONED, /* the cluster continues with another history: it has stopped for good */
-};
-
 struct metadata {
     uint64_t incarnation_lsn; /* of the first record with the current incarnation */
-    enum voter_status voter_status;
-    enum rollback rollback;
-    bool gap;       /* replay found that the log lacks records */
-    uint64_t reach; /* after a recovery: no peer relies on this member's log before this slot */
-    bool cluster_exists;         /* the cluster is known to exist */
+    struct vote vote;
+    bool gap;                    /* replay found that the log lacks records */
     uint64_t disks[MEMBERS_MAX]; /* the disk IDs of the initial members; 0: absent */
     struct peer_record met[MEMBERS_MAX];
     uint64_t lease_ns; /* the longest read lease that this member may have granted */
-    uint32_t incarnations_count;
-    struct incarnation incarnations[INCARNATIONS_MAX]; /* oldest first; the last is current */
-    uint64_t lsn;                                      /* of the last metadata record */
-    uint32_t era;                                      /* in which that record was written */
+    struct incarnations incarnations;
+    uint64_t lsn; /* of the last metadata record */
+    uint32_t era; /* in which that record was written */
     uint64_t written_ns;
-    bool grown;         /* a peer's log has grown since then */
+    bool changed;       /* a peer's record has changed since then */
     enum legacy legacy; /* during replay */
 };
 
 struct origin {
     uint64_t write_ns; /* when the file is written next */
-    bool unconfirmed;  /* the directory is a copy, which may be out of date */
+    bool copied;       /* the member has started on a copy that the operator has not vouched for */
     bool recorded;     /* the file describes this directory */
 };
 
@@ -89,7 +71,6 @@ struct handshakes {
     member_set asks;  /* those of them that are asked to reply */
     uint64_t ask_ns;  /* when missing reports are requested again */
     uint64_t warn_ns; /* no warning before */
-    bool preparing;   /* peers are asked to record this incarnation as a voting one */
     bool sent_behind; /* peers were told that this member is behind, and must hear when it is not */
     struct handshake of[MEMBERS_MAX];
     uint64_t first_incarnation; /* the incarnation with which this process began */
@@ -106,8 +87,6 @@ struct voter {
     uint64_t patience_ns;  /* an intact member waits no longer for handshakes */
     uint64_t quiet_ns;     /* no vote before: an earlier incarnation's read lease may be running */
     uint64_t listen_ns;    /* until then, absent or unknown members get time to call */
-    uint64_t awaited;      /* the vote returns when this slot is delivered; 0: none */
-    bool bootstrapped;     /* this incarnation was new, and has one of the initial disks */
     bool damage_discarded; /* the remains of a damaged log were removed */
 };
 
@@ -126,6 +105,17 @@ static inline member_set reported(const struct replica *r, enum voter_status vot
     return handshakes_with(r->handshakes->of, r->era.configuration.count, voter_status);
 }
 
+/* The incarnation to which the log last gave this member's vote; 0 for an initial vote. */
+static inline uint64_t named(const struct replica *r)
+{
+    return r->era.configuration.members[self_index(r)].incarnation;
+}
+
+static inline struct peer_records peer_records_of(const struct replica *r)
+{
+    return (struct peer_records){r->metadata->met, others(r)};
+}
+
 /* Schedules a handshake that asks for a reply. */
 static inline void handshake_request(struct replica *r, member_set peers)
 {
@@ -137,18 +127,12 @@ static inline void handshake_request(struct replica *r, member_set peers)
 void legacy_replay(struct replica *r, const struct journal_record *record);
 /* After a newer record was read: goes back to `before` if that record is a misreading by 0.2.0. */
 void legacy_repair(struct metadata *metadata, const struct metadata *before);
-/* Does this incarnation stand for a disk's time under the first release? Such numbers have no
- * order. */
-bool legacy_is_incarnation(uint64_t incarnation);
 
-/* metadata.c. NULL if this member does not remember that incarnation. */
-const struct incarnation *metadata_incarnation(const struct replica *r, uint64_t incarnation);
-/* The peer remembers this incarnation as the last voting one. Drops those that no peer holds. */
-void metadata_holds(struct replica *r, int index, const struct incarnation *incarnation);
-bool metadata_is_durable(const struct replica *r);
+/* metadata.c. Ends the last incarnation, and records a new one with a number above `above`. */
+void metadata_next_incarnation(struct replica *r, uint64_t above);
 
-/* voters.c. Intact on record, and not an unconfirmed copy. */
-bool voter_is_intact(const struct replica *r);
+/* bootstrap.c. The initial members at whose address a member of another cluster answers. */
+member_set bootstrap_foreign(const struct replica *r);
 
 /* doubt.c. After replay. */
 void doubt_start(struct replica *r);
@@ -164,6 +148,9 @@ void doubt_tick(struct replica *r, uint64_t now);
 struct blob *history_summary(const struct replica *r, uint32_t index);
 /* The peers whose summary is needed. */
 member_set history_missing(const struct replica *r);
+/* The member has turned out to be on an old disk, and is about to change its incarnation. */
+void history_on_rollback(struct replica *r, struct witness witness);
+void history_on_abandoned(struct replica *r);
 /* Suspends all peers. */
 void history_start(struct replica *r);
 void history_tick(struct replica *r, uint64_t now);
@@ -171,6 +158,8 @@ void history_on_reconfigured(struct replica *r);
 
 /* handshake.c. The peers whose report is still needed. */
 member_set handshake_missing(const struct replica *r);
+/* Discards all reports, and asks every peer again. */
+void handshake_restart(struct replica *r);
 /* Tells the peers when this member is no longer behind. */
 void handshake_announce_caught_up(struct replica *r);
 /* The initial disks as they are sent; empty if this member does not know them. */

@@ -1,22 +1,36 @@
-/* Read-only queries about the voter status of this member and of its peers: new (awaiting the
- * bootstrap), lost (may have forgotten a promise, so it has no vote) or intact. See recovery.c. */
+/* Read-only queries about the voter status of this member and of its peers (vote.h). */
 #include "replica/recovery/state.h"
 
 #define LAG_SLOTS_MAX 1000 /* about one window of the engine */
 
 bool voter_is_intact(const struct replica *r)
 {
-    return r->metadata->voter_status == VOTER_INTACT && !origin_unconfirmed(r);
+    return vote_is_intact(r->metadata->vote);
+}
+
+bool voter_is_copy(const struct replica *r)
+{
+    return r->metadata->vote.copy;
+}
+
+bool voter_is_provisional(const struct replica *r)
+{
+    return r->config.on_replaced != NULL && vote_is_provisional(r->metadata->vote, r->ready);
+}
+
+bool voter_is_waiting(const struct replica *r)
+{
+    return r->metadata->vote.status == VOTER_WAITING;
 }
 
 bool voter_is_new(const struct replica *r)
 {
-    return r->metadata->voter_status == VOTER_NEW;
+    return r->metadata->vote.status == VOTER_NEW;
 }
 
 bool voter_is_lost(const struct replica *r)
 {
-    return r->metadata->voter_status == VOTER_LOST;
+    return r->metadata->vote.status == VOTER_LOST;
 }
 
 bool voter_can_vote(const struct replica *r)
@@ -34,17 +48,18 @@ bool voter_can_vote(const struct replica *r)
 bool voter_has_data(const struct replica *r)
 {
     uint64_t logged = machine_incarnation(r->machine, r->self);
-    bool recovered =
-        r->metadata->voter_status == VOTER_INTACT && machine_slot(r->machine) >= r->metadata->reach;
+    bool recovered = r->metadata->vote.status == VOTER_INTACT &&
+                     machine_slot(r->machine) >= r->metadata->vote.reach;
     if (r->config.identity->generation != 0 && machine_slot(r->machine) > 0 &&
         (recovered || voter_is_new(r)))
         return true;
-    return logged != 0 && (recovered || metadata_incarnation(r, logged) != NULL);
+    return logged != 0 &&
+           (recovered || incarnations_find(&r->metadata->incarnations, logged) != NULL);
 }
 
 bool voter_bootstrapped(const struct replica *r)
 {
-    return r->voter->bootstrapped;
+    return r->metadata->vote.bootstrapped;
 }
 
 bool peer_is_intact(const struct replica *r, uint16_t node)

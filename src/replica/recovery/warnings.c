@@ -13,15 +13,27 @@ static member_set without_data(const struct replica *r)
 /* NULL if there is nothing to report. `ret_members` gets the members that the message refers to. */
 static const char *warning_text(const struct replica *r, member_set *ret_members)
 {
-    bool is_new = r->metadata->voter_status == VOTER_NEW;
+    bool is_new = r->metadata->vote.status == VOTER_NEW;
     *ret_members = others(r) & ~reported(r, VOTER_UNKNOWN) & ~(is_new ? r->config.absent : 0);
-    if (r->metadata->voter_status == VOTER_INTACT) {
+    if (r->metadata->vote.status == VOTER_INTACT) {
         *ret_members |= without_data(r);
         return "the data directory was copied or moved, and may be out of date: this member does "
                "not vote until every other voter has confirmed it, and these are unreachable or "
                "have lost their own data. If this directory is the member's latest state, restart "
                "it once with --data-dir-moved; with an old copy that flag can lose acknowledged "
                "writes";
+    }
+    if (voter_is_waiting(r))
+        return "the cluster already exists, so this member waits to join it instead of "
+               "bootstrapping. If it was removed, run `synod member add`, and it joins by itself. "
+               "Otherwise restart it with a running member in --initial-cluster. To create a new "
+               "cluster instead, stop all members of the old one, and erase this data directory";
+    if (is_new && machine_slot(r->machine) == 0 && bootstrap_foreign(r) != 0) {
+        *ret_members = bootstrap_foreign(r);
+        return "these members run in another cluster, so this member does not bootstrap. To join "
+               "them, run `synod member add`. To create a new cluster, start all members with the "
+               "same --initial-cluster, --initial-cluster-token and --engine, and with empty data "
+               "directories";
     }
     if (*ret_members != 0 && is_new)
         return "waiting for the remaining initial members to start. To bootstrap without one that "
@@ -59,7 +71,7 @@ void voter_warn(struct replica *r, uint64_t now)
     member_set members;
     const char *what = NULL;
     if (!voter_is_intact(r) && now >= r->handshakes->warn_ns &&
-        (members_vote(r) || r->metadata->voter_status == VOTER_NEW))
+        (members_vote(r) || r->metadata->vote.status == VOTER_NEW))
         what = warning_text(r, &members);
     if (what == NULL)
         return;

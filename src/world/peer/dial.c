@@ -71,6 +71,7 @@ static void dial_log_failure(struct peer *peer, const char *what, int error)
     net_address_text(&peer->address, &address);
 
     peer->counters.trouble = dial_trouble(peer, error);
+    peer->counters.foreign = false;
     uint64_t now = real_world_now();
     bool repeated = strcmp(reason.data, peer->reason) == 0 && now < peer->reason_at;
     if (peer->state == DIAL_UP || !repeated) {
@@ -156,6 +157,7 @@ static void dial_refused(struct peer *peer, const struct handshake *answer)
     peer->unproven = answer->kind == HANDSHAKE_UNPROVEN ? peer->unproven + 1 : 0;
     bool usual = peer->unproven > 0 && peer->unproven < DIAL_UNPROVEN_MAX;
     dial_fail(peer, usual ? NULL : dial_refusal(answer->kind), 0);
+    peer->counters.foreign = answer->kind == HANDSHAKE_WRONG_CLUSTER;
     if (answer->kind == HANDSHAKE_UNKNOWN_MEMBER && dial_is_expected(peer, answer) &&
         !peer->leaving && events->on_unknown != NULL)
         events->on_unknown(events->owner, peer->node);
@@ -186,6 +188,7 @@ static void dial_answered(struct peer *peer)
     peer->incoming_lost = false;
     peer->reason[0] = '\0';
     peer->counters.trouble = LINK_FINE;
+    peer->counters.foreign = false;
     peer->counters.connects++;
     /* Start-up scripts written for etcd wait for these words. */
     peer_log(peer, LOG_INFO, "established TCP streaming connection with remote peer", NULL, NULL);

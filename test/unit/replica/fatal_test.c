@@ -145,8 +145,13 @@ static void a_new_single_member_stops_if_a_later_member_of_its_cluster_connects(
     struct cluster *c;
     struct replica *r = begin(&c, discovery_lost_cluster);
     r->era.configuration.count = 1;
-    r->metadata->voter_status = VOTER_NEW;
+    r->metadata->vote.status = VOTER_NEW;
     discovery_on_caller(r, 9);
+    r->config.seeds_count = 1;
+    discovery_tick(r, replica_now(r));
+    assert_int_equal(replica_serving(r), STATUS_OK); /* the record is not durable yet */
+    r->metadata->lsn = journal_durable(r->journal);
+    discovery_tick(r, replica_now(r));
     assert_int_equal(probe.logged, 1);
     assert_int_equal(replica_serving(r), STATUS_STOPPED);
     cluster_free(c);

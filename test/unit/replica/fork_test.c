@@ -399,7 +399,8 @@ static void a_suspended_peer_cannot_fetch_during_a_rollback(void **state)
     struct replica *r = replica(run.old);
     struct message fetch = {MESSAGE_FETCH, .era = r->era.number};
     check(history_admits(r, peer, &fetch));
-    history_on_rollback(r, peer, r->incarnation);
+    recovery_report(r, &(struct evidence){EVIDENCE_WITNESS, .forgotten = true},
+                    (struct witness){(member_set)1 << peer, .voted = r->incarnation});
     check(!history_admits(r, peer, &fetch));
     cluster_free(run.c);
 }

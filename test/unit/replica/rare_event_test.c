@@ -262,7 +262,7 @@ static void a_new_member_explains_why_it_cannot_bootstrap_with_lost_peers(void *
     (void)state;
     struct cluster *c;
     struct replica *r = probe_follower(&c, "no member has the cluster's bootstrap record");
-    r->metadata->voter_status = VOTER_NEW;
+    r->metadata->vote.status = VOTER_NEW;
     r->handshakes->of[members_index(r, r->leader)].voter_status = VOTER_LOST;
     voter_warn(r, r->handshakes->warn_ns);
     assert_int_equal(probe.logged, 1);
@@ -305,7 +305,7 @@ static void a_bootstrap_proposal_with_the_wrong_number_of_disks_is_ignored(void 
     } accept = {3, .ballot = {1000, r->leader, BALLOT_CLASSIC}}; /* as in paxos.c */
     struct bytes header = header_encode(engine_paxos.messages, &accept, buffer);
     uint64_t last = journal_last(r->journal);
-    r->metadata->voter_status = VOTER_NEW;
+    r->metadata->vote.status = VOTER_NEW;
     assert_null(bootstrap_on_message(r, r->leader, header, blob_copy(r->mem, bytes_of(disks, 16))));
     assert_int_equal(journal_last(r->journal), last);
     assert_null(bootstrap_on_message(r, r->leader, header, blob_copy(r->mem, bytes_of(disks, 24))));
@@ -339,7 +339,7 @@ static void a_summary_that_omits_this_member_shows_no_conflict(void **state)
     int peer = members_index(r, r->leader);
     struct peer_history *history = &r->handshakes->histories[peer];
     struct message handshake = {.incarnation = history->incarnation};
-    history_on_rollback(r, peer, 1);
+    history_on_rollback(r, (struct witness){(member_set)1 << peer, .voted = 1});
     history_compare(r, peer, &handshake, blob_copy(r->mem, bytes_of(raw, sizeof raw)));
     assert_int_equal(history->slot, 1);
     assert_int_equal(history_conflicts(r), 0);
@@ -390,10 +390,10 @@ static void an_unknown_peer_in_a_record_of_the_first_release_does_not_count(void
     uint8_t raw[19] = {1, [8] = 1, [9] = 9, [11] = 7};
     struct journal_record record = {.header = bytes_of(raw, sizeof raw)};
     legacy_replay(r, &record);
-    assert_int_equal(r->metadata->voter_status, VOTER_NEW);
+    assert_int_equal(r->metadata->vote.status, VOTER_NEW);
     raw[9] = (uint8_t)r->leader;
     legacy_replay(r, &record);
-    assert_int_equal(r->metadata->voter_status, VOTER_INTACT);
+    assert_int_equal(r->metadata->vote.status, VOTER_INTACT);
     cluster_free(c);
 }
 

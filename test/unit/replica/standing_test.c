@@ -211,13 +211,13 @@ static void what_was_said_before_the_loss_is_not_heard_after_it(void **state)
     struct cluster *c = three(26);
     struct replica *other = cluster_replica(c, 1);
     uint64_t before = cluster_replica(c, 0)->incarnation;
-    assert_true(metadata_trusts(other, 0, before, 1));
+    assert_true(metadata_trusts(other, 0, before));
     cluster_wipe(c, 0);
     cluster_run(c, 2 * SEC);
     uint64_t after = cluster_replica(c, 0)->incarnation;
     assert_true(after > before);
-    assert_true(metadata_trusts(other, 0, after, 1));
-    assert_false(metadata_trusts(other, 0, before, 1));
+    assert_true(metadata_trusts(other, 0, after));
+    assert_false(metadata_trusts(other, 0, before));
     end(c);
 }
 

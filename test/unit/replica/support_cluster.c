@@ -281,7 +281,7 @@ void cluster_mix_up_disks(struct cluster *c, uint32_t member, uint32_t other)
 bool cluster_votes(const struct cluster *c, uint32_t member)
 {
     const struct replica *r = c->sim.members[member].replica;
-    return r != NULL && r->metadata->voter_status == VOTER_INTACT && r->engine_started;
+    return r != NULL && r->metadata->vote.status == VOTER_INTACT && r->engine_started;
 }
 
 bool cluster_alive(const struct cluster *c, uint32_t member)
@@ -667,6 +667,7 @@ void cluster_ask_log(struct cluster *c, uint32_t from, uint32_t member, uint64_t
     uint8_t raw[MESSAGE_HEADER_MAX];
     struct message ask = {.kind = MESSAGE_FETCH,
                           .incarnation = c->sim.members[from].replica->incarnation,
+                          .log = metadata_of(m->replica, (uint16_t)(from + 1)).log,
                           .id = slot,
                           .slot = slot};
     m->world_events.on_message(m->world_events.owner, (uint16_t)(from + 1),
