@@ -5,6 +5,7 @@
  * and the command that replays it. */
 #include "consensus/engine.h"
 #include "explore/explore.h"
+#include "explore/votes/votes.h"
 #include "lab.h"
 #include "terminal/terminal.h"
 
@@ -21,6 +22,11 @@ static const char *explore_choice(size_t i)
     if (i == 0)
         return engine_paxos.name;
     return engine_choice(i - 1);
+}
+
+static const char *votes_choice(size_t i)
+{
+    return i == 0 ? "all" : votes_scenario_name(i - 1);
 }
 
 #define LIMIT_FLAG(flag, value, what)                                                              \
@@ -63,6 +69,10 @@ static const struct option flags[] = {
     LIMIT_FLAG("duplicates", "0", "duplicated messages"),
     LIMIT_FLAG("drops", "0",
                "dropped messages; rarely useful, since undelivered messages are already covered"),
+    {"votes", OPTION_STRING, .group = "The right to vote", .hint = "SCENARIO",
+     .choice = votes_choice,
+     .help = "check the rules for bootstrap and lost disks instead of an engine; of the other "
+             "flags, only --states applies"},
     {"depth", OPTION_NUMBER, .group = "Search limits", .hint = "N", .maximum = 1000,
      .help = "maximum steps on one path; 0 means no limit"},
     {"states", OPTION_NUMBER, .hint = "N", .preset = "40000000", .maximum = INT64_C(4000000000),
@@ -89,7 +99,8 @@ static const struct options_spec spec = {
                 "  synod explore --members 2 --timeouts 2 --crashes 2\n"
                 "  synod explore --reorder --heartbeats --states 100000000\n"
                 "  synod explore --reads 1 --pauses 1 --breaks 0\n"
-                "  synod explore --voters 12,23 --breaks 0\n",
+                "  synod explore --voters 12,23 --breaks 0\n"
+                "  synod explore --votes all\n",
     .tables = {flags},
 };
 
@@ -238,6 +249,38 @@ static int explore(struct exploration *e, bool as_json)
     return violated ? EXIT_CODE_FAILED : EXIT_CODE_OK;
 }
 
+static int explore_votes(const struct options *given)
+{
+    const char *wanted = options_string(given, "votes");
+    const char *name;
+    struct votes_result total = {0};
+    for (const struct option *flag = flags; flag->name != NULL; flag++) {
+        if (options_given(given, flag->name) && strcmp(flag->name, "votes") != 0 &&
+            strcmp(flag->name, "states") != 0)
+            return options_exit_code(
+                options_complain(&spec, "--votes cannot be combined with --%s", flag->name));
+    }
+    bool violated = false;
+    for (size_t i = 0; !violated && (name = votes_scenario_name(i)) != NULL; i++) {
+        struct votes_result result;
+        if (strcmp(wanted, "all") != 0 && strcmp(wanted, name) != 0)
+            continue;
+        votes_explore(name, (uint64_t)options_number(given, "states"), stdout, &result);
+        violated = result.violation[0] != '\0';
+        printf("%-14s %-9s %s states\n", name,
+               violated          ? "violated"
+               : result.complete ? "complete"
+                                 : "bounded",
+               format_count(result.states).text);
+        fflush(stdout);
+        total.states += result.states;
+        total.depth = result.depth > total.depth ? result.depth : total.depth;
+    }
+    printf("%s states, depth %u, %s\n", format_count(total.states).text, total.depth,
+           violated ? "1 violation" : "0 violations");
+    return violated ? EXIT_CODE_FAILED : EXIT_CODE_OK;
+}
+
 /* Parses --voters. Member 1 leads first, so it must vote. */
 static bool read_voters(struct explore_options *o, const char *text)
 {
@@ -301,6 +344,8 @@ int cmd_explore(int argc, char **argv)
     int code;
     if (options_file(&options, "plant") != NULL)
         code = options_exit_code(options_complain(&spec, PLANT_REPLACED));
+    else if (options_given(&options, "votes"))
+        code = explore_votes(&options);
     else if (!read_options(&e, &options))
         code = options_exit_code(OPTIONS_BAD);
     else if (options_given(&options, "replay"))

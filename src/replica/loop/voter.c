@@ -90,10 +90,7 @@ void voter_on_handshake(struct replica *r, int index, const struct message *m, s
         return;
     }
     struct witness witness = {(member_set)1 << index, m->voted, m->met};
-    bool forgotten = recovery_has_forgotten(r, m->voted, m->met_log);
-    bool reused = m->met > r->incarnation || (forgotten && m->voted == r->incarnation);
-    report(r, (struct evidence){EVIDENCE_WITNESS, .forgotten = forgotten, .reused = reused},
-           witness);
+    report(r, recovery_witness(r, m), witness);
     history_compare(r, index, m, summary);
     bool restarted = handshake_record_peer(r, index, m);
     if (restarted)

@@ -74,11 +74,21 @@ bool incarnations_lack(const struct incarnations *list, struct vote vote, uint64
                        uint64_t voted, uint64_t log)
 {
     const struct incarnation *found = incarnations_find(list, voted);
+    if (list->count == 0)
+        return false;
     uint64_t oldest = list->of[0].number;
     bool complete = vote_is_unused(vote) || vote.bootstrapped || oldest <= UINT32_MAX;
     if (found != NULL)
         return log > min_u64(found->records, records);
     return voted != 0 && (voted > oldest || complete);
+}
+
+struct evidence incarnations_witness(const struct incarnations *list, struct vote vote,
+                                     uint64_t records, const struct message *m)
+{
+    bool forgotten = incarnations_lack(list, vote, records, m->voted, m->met_log);
+    bool reused = m->met > current(list) || (forgotten && m->voted == current(list));
+    return (struct evidence){EVIDENCE_WITNESS, .forgotten = forgotten, .reused = reused};
 }
 
 void incarnations_note_held(struct incarnations *list, struct peer_records met, uint32_t index,

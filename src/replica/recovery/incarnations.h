@@ -52,6 +52,9 @@ void incarnations_drop_before(struct incarnations *list, uint64_t number);
  * this member remembers, whose log has `records` now? */
 bool incarnations_lack(const struct incarnations *list, struct vote vote, uint64_t records,
                        uint64_t voted, uint64_t log);
+/* What a peer's handshake proves about this member. */
+struct evidence incarnations_witness(const struct incarnations *list, struct vote vote,
+                                     uint64_t records, const struct message *handshake);
 /* The peer has reported what it holds, so the current incarnation may be offered to it. */
 void incarnations_note_held(struct incarnations *list, struct peer_records met, uint32_t index,
                             uint64_t voted);

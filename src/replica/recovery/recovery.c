@@ -53,12 +53,10 @@ struct vote_step recovery_report(struct replica *r, const struct evidence *evide
 
 /* --- Detectors ------------------------------------------------------------------------------- */
 
-bool recovery_has_forgotten(const struct replica *r, uint64_t voted, uint64_t log)
+struct evidence recovery_witness(const struct replica *r, const struct message *handshake)
 {
-    const struct metadata *metadata = r->metadata;
-    return metadata->incarnations.count > 0 &&
-           incarnations_lack(&metadata->incarnations, metadata->vote, journal_last(r->journal),
-                             voted, log);
+    return incarnations_witness(&r->metadata->incarnations, r->metadata->vote,
+                                journal_last(r->journal), handshake);
 }
 
 void recovery_on_cluster_sign(struct replica *r)
@@ -70,8 +68,10 @@ void recovery_on_cluster_sign(struct replica *r)
 
 static struct evidence of_configuration(const struct replica *r, enum evidence_kind kind)
 {
-    return (struct evidence){kind, .forgotten = recovery_has_forgotten(r, named(r), 0),
-                             .began = r->metadata->era < r->era.number ? r->era.slot : UINT64_MAX};
+    const struct metadata *metadata = r->metadata;
+    bool forgotten = incarnations_lack(&metadata->incarnations, metadata->vote, 0, named(r), 0);
+    return (struct evidence){kind, .forgotten = forgotten,
+                             .began = metadata->era < r->era.number ? r->era.slot : UINT64_MAX};
 }
 
 /* The peers' reports describe promises of the old configuration, so they are requested again. */

@@ -140,9 +140,7 @@ struct vote_step recovery_report(struct replica *r, const struct evidence *evide
                                  struct witness witness);
 /* After replay: reports EVIDENCE_START. */
 struct vote_step recovery_start(struct replica *r);
-/* A peer remembers that incarnation `voted` had a vote and `log` records. Is that more than this
- * member remembers? */
-bool recovery_has_forgotten(const struct replica *r, uint64_t voted, uint64_t log);
+struct evidence recovery_witness(const struct replica *r, const struct message *handshake);
 /* An unknown member has called, a peer has refused this one, or is in a later configuration. */
 void recovery_on_cluster_sign(struct replica *r);
 /* `unknown_caller`: a member that the log does not know has called. */
