@@ -361,15 +361,6 @@ void member_stop(struct sim_member *m);
 void member_settle(struct sim_member *m);
 void member_pause(struct sim_member *m);
 void member_resume(struct sim_member *m);
-void member_wipe(struct sim_member *m);
-/* Gives back the disk that the member had before it was wiped. */
-void member_unwipe(struct sim_member *m);
-/* Replaces the disk with its block-level backup. */
-void member_restore(struct sim_member *m);
-/* The same with a file-level copy, which the member can detect. */
-void member_restore_files(struct sim_member *m);
-/* Replaces the disk with a copy of another member's, as by an operator's mistake. */
-void member_swap_disk(struct sim_member *m, const struct sim_member *other);
 /* Updates the simulator's view of the member's voter status, for example after vote recovery. */
 void member_note(struct sim_member *m);
 void member_drift(struct sim_member *m, int64_t drift);
@@ -398,6 +389,17 @@ uint32_t machines_intact(const struct sim *sim);
 /* Whether all initial members have recorded the bootstrap. No disk may be lost before that, because
  * no other member could supply the information. */
 bool members_bootstrapped(const struct sim *sim);
+
+/* member_disk.c */
+void member_wipe(struct sim_member *m);
+/* Gives back the disk that the member had before it was wiped. */
+void member_unwipe(struct sim_member *m);
+/* Replaces the disk with its block-level backup. */
+void member_restore(struct sim_member *m);
+/* The same with a file-level copy, which the member can detect. */
+void member_restore_files(struct sim_member *m);
+/* Replaces the disk with a copy of another member's, as by an operator's mistake. */
+void member_swap_disk(struct sim_member *m, const struct sim_member *other);
 
 /* world.c */
 void world_init(struct sim_member *m);

@@ -1,6 +1,6 @@
-/* One simulated member: its process from start to exit, its clock, when its code runs, and what
- * happens to its disk between runs. It also tracks whether the member has lost data, so that the
- * faults stay within what the cluster must survive.
+/* One simulated member: its process from start to exit, its clock, and when its code runs. It also
+ * tracks whether the member has lost data, so that the faults stay within what the cluster must
+ * survive.
  *
  * Invariants: however a process ends, all of its memory is gone at once, and only its disk
  * remains. A failed start gives a reason, and is a violation unless an injected fault explains
@@ -605,72 +605,6 @@ void member_settle(struct sim_member *m)
     }
     if (m->state == MEMBER_DRAINING && list_empty(&m->queues[0]) && list_empty(&m->queues[1]))
         finish_stop(m);
-}
-
-static void lose(struct sim_member *m)
-{
-    m->lost = true;
-    m->lost_incarnation = m->incarnation;
-    m->stale_disk = m->foreign_disk = m->has_wiped_disk = false;
-}
-
-void member_wipe(struct sim_member *m)
-{
-    sim_trace(m->sim, m->index, "wiped", 0, 0);
-    bool whole = !m->lost;
-    lose(m);
-    if (whole && m->sim->options.restore > 0) {
-        disk_copy(&m->backup, &m->disk);
-        m->backup_incarnation = m->incarnation;
-        m->has_wiped_disk = true;
-    }
-    m->initialized = m->old_disk = false;
-    disk_wipe(&m->disk);
-    m->identity.disk = prng_next(prng_of(m)) | 1;
-    m->identity.log = 0;
-    /* Its flags describe the first configuration. After a reconfiguration it must join instead, if
-     * it is still a member. */
-    m->spare = m->sim->newest.number > 1;
-}
-
-void member_unwipe(struct sim_member *m)
-{
-    sim_trace(m->sim, m->index, "finds its disk", m->backup_incarnation, m->incarnation);
-    m->has_wiped_disk = m->spare = false;
-    m->lost_incarnation = m->incarnation;
-    m->stale_disk =
-        m->initialized; /* peers may have recorded a voting incarnation on the empty disk */
-    m->first_slot = 0;
-    m->old_disk = true;
-    disk_copy(&m->disk, &m->backup);
-}
-
-void member_restore(struct sim_member *m)
-{
-    sim_trace(m->sim, m->index, "restored", m->backup_incarnation, m->incarnation);
-    lose(m);
-    m->stale_disk = true;
-    m->first_slot = 0;
-    m->old_disk = true;
-    disk_copy(&m->disk, &m->backup);
-}
-
-void member_restore_files(struct sim_member *m)
-{
-    member_restore(m);
-    disk_renew_files(&m->disk);
-}
-
-void member_swap_disk(struct sim_member *m, const struct sim_member *other)
-{
-    if (other == m || !other->initialized) { /* that disk is empty */
-        member_wipe(m);
-        return;
-    }
-    sim_trace(m->sim, m->index, "takes the disk of", other->index + 1, 0);
-    lose(m);
-    m->foreign_disk = true;
-    disk_copy(&m->disk, &other->disk);
 }
 
 /* Have all other voters recorded this incarnation as a voting one? */
