@@ -225,7 +225,7 @@ static void tick(void *owner, uint64_t argument)
     sim_at(sim, sim->now + TICK_NS, tick, a, 0);
     if (a->feed == NULL)
         choose_member(a);
-    if (!member_works(a->member))
+    if (!member_works(a->member) || a->member->image_at != 0)
         return;
     if (a->feed == NULL)
         open_feed(a);

@@ -155,8 +155,8 @@ static void admit(struct sim *sim, struct sim_member *m)
     for (uint32_t i = 0; i < sim->options.members; i++) {
         const struct sim_member *other = &sim->members[i];
         /* A member that waits for its bootstrap does not answer: see join_on_question. */
-        if (!member_works(other) || other->early || (stuck(sim) && !current(other)) ||
-            !introduced(m, other, &found))
+        if (!member_works(other) || other->early || other->erased.active ||
+            (stuck(sim) && !current(other)) || !introduced(m, other, &found))
             continue;
         if (rejoin_awaits_disk(m, &found))
             return;
@@ -179,7 +179,10 @@ void churn_tick(struct sim *sim)
             admit(sim, m);
         if (m->left && m->state == MEMBER_UP)
             member_stop(m);
-        if (sim->newest.number > 1 && m->told_to_join) {
+        /* The supervisor of an erased member restarts it, until an operator reads the message. */
+        bool unattended = m->erased.active && sim->nemesis.phase == PHASE_SAFETY;
+        if (sim->newest.number > 1 && m->told_to_join && !unattended) {
+            m->erased = (struct erased){0};
             m->told_to_join = false;
             member_die(m, DEATH_KILL);
             disk_wipe(&m->disk);

@@ -317,7 +317,7 @@ bool sim_belongs(const struct sim *sim, uint32_t index)
 struct replica *sim_replica(struct sim *sim, uint32_t index)
 {
     struct sim_member *m = &sim->members[index];
-    if (m->state != MEMBER_UP && m->state != MEMBER_STOPPING)
+    if ((m->state != MEMBER_UP && m->state != MEMBER_STOPPING) || m->image_at != 0)
         return NULL;
     if (sim->running == NULL)
         member_want_iteration(m);

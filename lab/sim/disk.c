@@ -548,6 +548,35 @@ void disk_copy(struct sim_disk *disk, const struct sim_disk *from)
     }
 }
 
+static const char *name_of(const struct sim_disk *disk, const struct disk_file *file)
+{
+    for (uint32_t i = 0; i < disk->names_count; i++) {
+        if (disk->names[i].live == file)
+            return disk->names[i].name;
+    }
+    return NULL;
+}
+
+bool disk_copy_open(struct sim_disk *disk, const struct sim_disk *from)
+{
+    for (uint32_t i = 0; i < from->handles_capacity; i++) {
+        if (from->handles[i] != NULL && name_of(from, from->handles[i]) == NULL)
+            return false;
+    }
+    disk_copy(disk, from);
+    disk->handles =
+        mem_resize(disk->mem, disk->handles, disk->handles_capacity * sizeof disk->handles[0],
+                   from->handles_capacity * sizeof disk->handles[0]);
+    disk->handles_capacity = from->handles_capacity;
+    disk->handles_open = from->handles_open;
+    for (uint32_t i = 0; i < from->handles_capacity; i++) {
+        const struct disk_file *file = from->handles[i];
+        disk->handles[i] = file == NULL ? NULL : disk_find(disk, name_of(from, file));
+        file_keep(disk->handles[i]);
+    }
+    return true;
+}
+
 void disk_renew_files(struct sim_disk *disk)
 {
     for (uint32_t i = 0; i < disk->names_count; i++)

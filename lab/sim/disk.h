@@ -75,6 +75,9 @@ void disk_wipe(struct sim_disk *disk);
 /* Replaces the disk's content with what reads of `from` return, all of it durable. No process may
  * have either disk open. */
 void disk_copy(struct sim_disk *disk, const struct sim_disk *from);
+/* The same for a running process, whose open files stay open under the same handles. False, and
+ * nothing is copied, if one of them has no name. */
+bool disk_copy_open(struct sim_disk *disk, const struct sim_disk *from);
 /* disk_copy() works like a volume snapshot. After this, the files are new ones, as after `cp`. */
 void disk_renew_files(struct sim_disk *disk);
 /* Runs the whole job at once. */

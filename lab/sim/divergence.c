@@ -44,7 +44,8 @@ static void inject(struct divergence *d)
     struct sim *sim = d->sim;
     struct sim_member *m =
         &sim->members[prng_below(&sim->streams[STREAM_NEMESIS], sim->options.members)];
-    if (!member_works(m) || m->replica->installing || machine_slot(m->replica->machine) == 0)
+    if (!member_works(m) || m->image_at != 0 || m->replica->installing ||
+        machine_slot(m->replica->machine) == 0)
         return;
     struct machine *machine = m->replica->machine;
     machine_store(machine)->content++;

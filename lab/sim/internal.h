@@ -77,6 +77,16 @@ enum death {
     DEATH_POWER, /* the page cache is lost */
 };
 
+/* A member that was erased and started with its bootstrap flags (erased.c). */
+struct erased {
+    bool active;   /* until it has its vote again, leaves, or is given other flags */
+    bool seedless; /* its flags name no other address */
+    bool heard;    /* of its cluster, and it has had the time to make that durable */
+    bool hearing;  /* this process has got such evidence */
+    uint64_t lsn;  /* the end of its log after that; 0: not known yet */
+    uint64_t boot_ns;
+};
+
 struct sim_member {
     struct world world;
     struct sim *sim;
@@ -136,6 +146,11 @@ struct sim_member {
     uint32_t waiting_capacity;
     uint64_t replica_incarnation; /* the replica's id of this incarnation; 0: not seen yet */
     uint32_t met;                 /* machines that have durably recorded it as a voter */
+    uint32_t witnesses;           /* machines that must refuse it, as an old copy (crash_loop.c) */
+    struct erased erased;
+    struct image *image; /* of its process (revert.c); NULL: none yet */
+    uint64_t image_at;   /* when one is due; no client may use the member until it is taken, or 0 */
+    bool reverted;       /* a voter that went back to its image, and has not noticed yet */
 
     /* Its clock: local = base_local + (true - base_true) * (1 + drift / a million). */
     uint64_t base_local;
@@ -171,6 +186,7 @@ struct link {
     uint64_t bytes_sent;
     uint64_t bytes_received;
     uint64_t packets_sent;
+    uint64_t packets_void;  /* those up to this number were in flight at a revert */
     uint64_t packet_newest; /* the highest number among those that have arrived */
     uint64_t due;           /* time of the pending EVENT_LINK; 0: none */
 };
@@ -288,6 +304,31 @@ void divergence_start(struct sim *sim);
 /* False while a member has yet to notice that a difference began or ended. */
 bool divergence_settled(const struct sim *sim);
 
+/* crash_loop.c */
+void crash_loop_start(struct sim *sim);
+/* Call after each event of a member: the oracle for old copies. */
+void crash_loop_watch(struct sim_member *m);
+
+/* revert.c */
+void revert_start(struct sim *sim);
+void revert_on_boot(struct sim_member *m);
+/* Call after each event of a member: notes what it knows about the members that have an image. */
+void revert_watch(struct sim_member *m);
+/* Copies the memory and the disk of a process that has no clients. False if its disk is busy. */
+bool revert_take_image(struct sim_member *m);
+/* Puts both back. The process must be the one of the image. */
+void revert_to_image(struct sim_member *m);
+/* Whether the message must be dropped, because its receiver could not detect the revert. */
+bool revert_withholds(struct sim_member *m, uint32_t to);
+
+/* erased.c */
+void erased_start(struct sim *sim);
+/* Kills an initial member, erases its disk, and gives it its bootstrap flags for its next boot. */
+void erased_begin(struct sim_member *m, member_set absent, bool seedless);
+void erased_on_boot(struct sim_member *m);
+/* Call after each event of a member: the oracle for erased members. */
+void erased_watch(struct sim_member *m);
+
 /* sick.c */
 /* Makes a minority sick, once in a run. False if the run has no sickness, or no member to spare. */
 bool sickness_begin(struct sim *sim);
@@ -351,6 +392,8 @@ void loop_run_both(struct sim *a, struct sim *b);
 
 /* member.c */
 void member_init(struct sim *sim, uint32_t index);
+/* Gives it the identity that the flags of the bootstrap describe. */
+void member_bootstrap_flags(struct sim_member *m);
 void member_boot(struct sim_member *m);
 /* Schedules a boot after `delay`. */
 void member_boot_later(struct sim_member *m, uint64_t delay);

@@ -283,6 +283,7 @@ static void on_fatal(void *owner, const char *what)
                       m->index + 1);
     member_upgrade(m); /* as the error message advises */
     m->told_to_join = what == discovery_lost_cluster;
+    m->erased.heard |= m->erased.active && m->told_to_join;
     if (m->sim->running != m)
         panic("a replica fails while nothing of it runs");
     m->sim->fatals++;
@@ -325,7 +326,7 @@ static void on_removed(void *owner)
 {
     struct sim_member *m = owner;
     sim_trace(m->sim, m->index, "was removed", 0, 0);
-    m->left = !m->sim->options.rejoin;
+    m->left = !m->replica->config.rejoins;
 }
 
 /* Opens the identity as `synod serve` does. The member chooses its own name. */
@@ -393,9 +394,9 @@ static enum status open_replica(struct sim_member *m, struct text *error)
                                     .chunk_bytes = o->chunk_bytes,
                                     .absent = m->absent,
                                     .moved = m->moved,
-                                    .rejoins = o->rejoin,
+                                    .rejoins = o->rejoin && !m->erased.active,
                                     .seeds = m->sim->seeds,
-                                    .seeds_count = o->members,
+                                    .seeds_count = m->erased.seedless ? 0 : o->members,
                                     .peer_url = m->url,
                                     .alone = m->alone,
                                     .cluster_version = m->cluster_version,
@@ -466,6 +467,7 @@ void member_boot(struct sim_member *m)
     m->stopped = m->resumed = false;
     m->replica_incarnation = 0;
     m->met = 0;
+    m->image_at = 0;
     m->damage_visible = m->disk.lies == NULL;
     sim_trace(sim, m->index, "boot", m->incarnation, 0);
     if (m->lost)
@@ -487,11 +489,13 @@ void member_boot(struct sim_member *m)
     sim->result->restarts += m->incarnation > 1;
     disk_faults_set(m);
     m->world_events = replica_events(m->replica);
+    erased_on_boot(m);
     network_member_up(sim, m->index);
     sim->running = m;
     replica_start(m->replica);
     sim->running = NULL;
     workload_member_up(sim->workload, m->index);
+    revert_on_boot(m);
     member_want_iteration(m);
 }
 
@@ -597,6 +601,9 @@ static void finish_stop(struct sim_member *m)
 void member_settle(struct sim_member *m)
 {
     invariants_after_event(m);
+    crash_loop_watch(m);
+    revert_watch(m);
+    erased_watch(m);
     if (m->state == MEMBER_STOPPING && m->stopped) {
         workload_member_down(m->sim->workload, m->index);
         replica_halt(m->replica);
@@ -618,7 +625,7 @@ static bool met_by_all(const struct sim_member *m)
  * to the member until a peer reveals the rollback, or all voters have accepted the incarnation. */
 void member_note(struct sim_member *m)
 {
-    if (m->state != MEMBER_UP)
+    if (m->state != MEMBER_UP || m->reverted)
         return;
     const struct replica *r = m->replica;
     if (journal_durable(r->journal) < r->metadata->lsn)
@@ -637,10 +644,7 @@ void member_note(struct sim_member *m)
         r->metadata->vote.rollback == ROLLBACK_ABANDONED; /* after another's rollback */
     if (!m->lost && !m->stale_disk && !abandoned &&
         (r->metadata->vote.status == VOTER_LOST || recovering) && members_vote(r)) {
-        /* A full list of incarnations may have dropped the one that a silent peer remembers. That
-         * looks exactly like an old disk, and the safe answer is to recover. */
-        bool overflowed = r->metadata->incarnations.count == INCARNATIONS_MAX;
-        if (m->voted && m->lost_incarnation == 0 && !m->boot_struck && !overflowed)
+        if (m->voted && m->lost_incarnation == 0 && !m->boot_struck)
             sim_violation(m->sim, "boot", "member %u has forgotten its vote, and its disk is sound",
                           m->index + 1);
         m->lost = true;
@@ -660,7 +664,7 @@ static bool may_damage(void *owner)
 {
     struct sim_member *m = owner;
     struct sim *sim = m->sim;
-    if (sim->nemesis.phase != PHASE_SAFETY || !members_bootstrapped(sim) ||
+    if (sim->nemesis.phase != PHASE_SAFETY || !members_bootstrapped(sim) || m->erased.active ||
         (!sim->options.damage_all_copies && !members_may_lose(sim, m->index)))
         return false;
     if (!m->lost)
@@ -675,7 +679,7 @@ bool member_may_damage(struct sim_member *m)
     return may_damage(m);
 }
 
-static void identity_init(struct sim_member *m)
+void member_bootstrap_flags(struct sim_member *m)
 {
     struct sim *sim = m->sim;
     m->identity = (struct identity){.cluster = 77,
@@ -720,7 +724,7 @@ void member_init(struct sim *sim, uint32_t index)
                                             .on_release = on_release,
                                             .on_applied = on_applied,
                                             .on_installed = on_installed};
-    identity_init(m);
+    member_bootstrap_flags(m);
     addresses_init(sim, index);
     m->spare = index >= sim_initial_members(sim);
     if (draw_chance(prng_of(m), sim->options.old))

@@ -14,8 +14,6 @@
 #define DECOMPRESSION_FACTOR 10U
 #define SEND_FACTOR 10U
 #define SNAPSHOT_FACTOR 100U
-/* A member that restarts INCARNATIONS_MAX times without an answer from a peer loses its vote. */
-#define BOOTS_MAX 20U
 
 static struct replica_observer wrapped; /* the functions are the same for all members */
 
@@ -26,8 +24,7 @@ static struct prng *prng_of(const struct sim_member *m)
 
 static bool strikes(const struct sim_member *m, uint32_t factor)
 {
-    return m->state == MEMBER_UP && m->incarnation <= BOOTS_MAX &&
-           m->sim->nemesis.phase == PHASE_SAFETY &&
+    return m->state == MEMBER_UP && m->sim->nemesis.phase == PHASE_SAFETY &&
            draw_chance(prng_of(m), m->sim->options.bit_flip * factor);
 }
 

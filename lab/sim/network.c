@@ -370,7 +370,7 @@ void network_deliver(struct sim *sim, void *at)
                           sim->members[packet->from].incarnation != packet->incarnation_from))
         alive = false;
     struct bytes head = bytes_of(packet->bytes, packet->head_size);
-    if (!alive) {
+    if (!alive || packet->number <= sim->links[packet->from][packet->to].packets_void) {
         trace_loss(sim, packet->from, packet->to, head);
         network_drop(sim, packet);
         return;

@@ -96,6 +96,9 @@ static const struct field fields[] = {
     RATE(restore),
     RATE(diverge),
     RATE(bit_flip),
+    RATE(crash_loop),
+    RATE(revert),
+    RATE(erase),
     NUMBER(sickness, SICK_NONE, SICK_ANY),
     WIDE(down_ns, 1, 1000 * SECONDS),
     NUMBER(drift, 0, 500000),
@@ -364,6 +367,7 @@ void sim_options_calm(struct sim_options *o)
     o->crash = o->kill = o->blackout = o->stop = 0;
     o->crash_at_effect = o->crash_at_name = o->crash_at_boot = 0;
     o->pause = o->wipe = o->mistake = o->restore = o->bit_flip = 0;
+    o->crash_loop = o->revert = o->erase = 0;
     o->damage_all_copies = false;
     o->slow_apply_ns = 0;
     o->sickness = SICK_NONE;
@@ -446,6 +450,14 @@ static void draw_memory_faults(struct sim_options *o)
 {
     struct prng prng = draw_stream(o->seed, 83);
     o->bit_flip = rate(&prng, 20, 5000);
+}
+
+static void draw_recovery_faults(struct sim_options *o)
+{
+    struct prng prng = draw_stream(o->seed, 110);
+    o->crash_loop = draw_percent(&prng, 8) ? (uint32_t)draw_between(&prng, 20000, 100000) : 0;
+    o->revert = draw_percent(&prng, 20) ? (uint32_t)draw_between(&prng, 50000, 500000) : 0;
+    o->erase = draw_percent(&prng, 15) ? (uint32_t)draw_between(&prng, 100000, 600000) : 0;
 }
 
 /* Where streams are used, keys are used less. */
@@ -565,6 +577,7 @@ void sim_options_draw(struct sim_options *options, uint16_t engine, uint64_t see
     draw_workload(&prng, options);
     draw_lockers(options);
     draw_memory_faults(options);
+    draw_recovery_faults(options);
     draw_calm(&prng, options);
     draw_leases(&prng, options);
     draw_regions(&prng, options);
@@ -618,6 +631,7 @@ void sim_options_move(struct sim_options *o, enum sim_move move)
     o->move = move;
     o->members = sizes[prng_below(&prng, sizeof sizes)];
     o->founders = o->ranks = o->regions = o->slow_links = o->old = o->diverge = 0;
+    o->revert = o->erase = 0;
     o->clients = o->watchers = o->lockers = o->archivers = 0;
     o->stream_clients = o->znode_clients = o->consul_clients = 0;
     o->sickness = SICK_NONE;

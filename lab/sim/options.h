@@ -87,6 +87,9 @@ struct sim_options {
     uint32_t old;      /* runs an earlier release, and is upgraded at some restart */
     uint32_t diverge;  /* per 100 ms, once: its store differs; 0: members send no reports either */
     uint32_t bit_flip; /* per use of an entry: a bit flips in its memory (memory_faults.c) */
+    uint32_t crash_loop; /* per 50 ms, once: members restart 40 to 100 times (crash_loop.c) */
+    uint32_t revert;     /* per 50 ms: a process and its disk go back to an image (revert.c) */
+    uint32_t erase;      /* per 50 ms: a member starts empty, with its bootstrap flags (erased.c) */
     enum sickness sickness;
     uint64_t down_ns; /* mean time until it is started again */
 

@@ -211,7 +211,7 @@ void engine_on_effect(struct member_watch *watch, const struct effect *effect)
     switch (effect->kind) {
     case EFFECT_PERSIST:
         watch->written = effect->lsn.value;
-        if (effect->type == RECORD_ENTRY)
+        if (effect->type == RECORD_ENTRY && !watch->reverted)
             check_proposal(watch, effect);
         break;
     case EFFECT_READ_OK:

@@ -42,6 +42,7 @@ struct member_watch {
     uint64_t delivered; /* 0: nothing yet */
     uint64_t log;       /* hash of what it has delivered so far */
     bool started;
+    bool reverted; /* to an image, and unaware: it may fill a slot again under the same ballot */
     uint32_t era;
     uint16_t engine; /* of that era */
     struct ballot ballot;

@@ -5,6 +5,8 @@
  *
  * Under AddressSanitizer and MemorySanitizer, every allocation comes from malloc, so that the
  * sanitizer knows its bounds.
+ *
+ * An image holds a copy of each block, and pins the block so that its address is not reused.
  */
 #include "sim/pool.h"
 
@@ -25,14 +27,40 @@
 
 struct pool_block {
     struct list link;
-    size_t log2;
+    size_t size;   /* including this header */
+    bool pinned;   /* an image has a copy of it */
+    bool released; /* it is pinned, and no longer in its pool */
 };
 
 #define BLOCK_HEADER ((size_t)32)
 
-static void out_of_memory(void)
+struct block_copy {
+    struct block_copy *next;
+    struct pool_block *block;
+    uint8_t bytes[];
+};
+
+struct pool_image {
+    struct pool pool;
+    struct block_copy *copies;
+};
+
+static void block_free(struct pool_block *block);
+
+static void block_give(struct pool_block *block)
 {
-    abort();
+    if (block->pinned)
+        block->released = true;
+    else
+        block_free(block);
+}
+
+static void *allocate(size_t size)
+{
+    void *at = malloc(size);
+    if (at == NULL)
+        abort();
+    return at;
 }
 
 #ifdef POOL_PLAIN
@@ -40,24 +68,24 @@ static void out_of_memory(void)
 static void *pool_resize(struct mem *mem, void *at, size_t size_old, size_t size_new)
 {
     struct pool *pool = container_of(mem, struct pool, mem);
-    (void)size_old;
-    struct pool_block *old = NULL;
-    if (at != NULL) {
-        old = (struct pool_block *)((uint8_t *)at - BLOCK_HEADER);
-        list_remove(&old->link);
+    uint8_t *made = NULL;
+    if (size_new > 0) {
+        struct pool_block *block = allocate(BLOCK_HEADER + size_new);
+        *block = (struct pool_block){.size = BLOCK_HEADER + size_new};
+        list_push(&pool->blocks, &block->link);
+        made = (uint8_t *)block + BLOCK_HEADER;
     }
-    if (size_new == 0) {
-        free(old);
-        return NULL;
-    }
-    struct pool_block *block = realloc(old, BLOCK_HEADER + size_new);
-    if (block == NULL)
-        out_of_memory();
-    list_push(&pool->blocks, &block->link);
-    return (uint8_t *)block + BLOCK_HEADER;
+    if (at == NULL)
+        return made;
+    if (made != NULL)
+        memcpy(made, at, size_old < size_new ? size_old : size_new);
+    struct pool_block *old = (struct pool_block *)((uint8_t *)at - BLOCK_HEADER);
+    list_remove(&old->link);
+    block_give(old);
+    return made;
 }
 
-static void block_give(struct pool_block *block)
+static void block_free(struct pool_block *block)
 {
     free(block);
 }
@@ -77,23 +105,22 @@ static struct pool_block *block_take(struct pool *pool, size_t size)
     if (log2 < BLOCK_LOG2_MIN)
         log2 = BLOCK_LOG2_MIN;
     if (log2 >= BLOCK_LOG2_MAX)
-        out_of_memory();
+        abort();
     struct pool_block *block = stored[log2];
     if (block != NULL)
         stored[log2] = (struct pool_block *)block->link.next;
     else
-        block = malloc((size_t)1 << log2);
-    if (block == NULL)
-        out_of_memory();
-    block->log2 = log2;
+        block = allocate((size_t)1 << log2);
+    *block = (struct pool_block){.size = (size_t)1 << log2};
     list_push(&pool->blocks, &block->link);
     return block;
 }
 
-static void block_give(struct pool_block *block)
+static void block_free(struct pool_block *block)
 {
-    block->link.next = (struct list *)stored[block->log2];
-    stored[block->log2] = block;
+    size_t log2 = log2_above(block->size);
+    block->link.next = (struct list *)stored[log2];
+    stored[log2] = block;
 }
 
 static size_t class_of(size_t size)
@@ -113,7 +140,7 @@ static void *small_take(struct pool *pool, size_t class)
     if ((size_t)(pool->end - pool->at) < size) {
         struct pool_block *block = block_take(pool, ((size_t)1 << BLOCK_LOG2_MIN) - BLOCK_HEADER);
         pool->at = (uint8_t *)block + BLOCK_HEADER;
-        pool->end = (uint8_t *)block + ((size_t)1 << block->log2);
+        pool->end = (uint8_t *)block + block->size;
     }
     void *at = pool->at;
     pool->at += size;
@@ -147,7 +174,7 @@ static int fits_in_place(void *at, size_t size_old, size_t size_new)
         return size_old <= SMALL_MAX && size_new <= SMALL_MAX &&
                class_of(size_old) == class_of(size_new);
     struct pool_block *block = (struct pool_block *)((uint8_t *)at - BLOCK_HEADER);
-    return size_new + BLOCK_HEADER <= (size_t)1 << block->log2;
+    return size_new + BLOCK_HEADER <= block->size;
 }
 
 static void *pool_resize(struct mem *mem, void *at, size_t size_old, size_t size_new)
@@ -176,11 +203,59 @@ void pool_init(struct pool *pool)
     list_init(&pool->blocks);
 }
 
-void pool_release(struct pool *pool)
+static void image_drop(struct pool_image *image)
+{
+    while (image != NULL && image->copies != NULL) {
+        struct block_copy *copy = image->copies;
+        image->copies = copy->next;
+        copy->block->pinned = false;
+        if (copy->block->released)
+            block_free(copy->block);
+        free(copy);
+    }
+    free(image);
+}
+
+static void give_all(struct pool *pool)
 {
     list_each (at, &pool->blocks) {
         list_remove(at);
         block_give(container_of(at, struct pool_block, link));
     }
+}
+
+void pool_release(struct pool *pool)
+{
+    give_all(pool);
+    image_drop(pool->image);
     pool_init(pool);
+}
+
+void pool_save(struct pool *pool)
+{
+    image_drop(pool->image);
+    pool->image = NULL;
+    struct pool_image *image = allocate(sizeof *image);
+    *image = (struct pool_image){.pool = *pool};
+    list_each (at, &pool->blocks) {
+        struct pool_block *block = container_of(at, struct pool_block, link);
+        struct block_copy *copy = allocate(sizeof *copy + block->size);
+        copy->next = image->copies;
+        copy->block = block;
+        memcpy(copy->bytes, block, block->size);
+        image->copies = copy;
+        block->pinned = true;
+    }
+    pool->image = image;
+}
+
+/* The copies include the headers, and so the links of the list of blocks. */
+void pool_revert(struct pool *pool)
+{
+    struct pool_image *image = pool->image;
+    give_all(pool);
+    for (const struct block_copy *copy = image->copies; copy != NULL; copy = copy->next)
+        memcpy(copy->block, copy->bytes, copy->block->size);
+    *pool = image->pool;
+    image_drop(image);
 }

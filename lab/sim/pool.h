@@ -18,16 +18,23 @@ struct pool_free {
     struct pool_free *next;
 };
 
+struct pool_image;
+
 struct pool {
     struct mem mem; /* the allocator interface */
     struct list blocks;
     uint8_t *at; /* the rest of the newest block */
     uint8_t *end;
     struct pool_free *free[POOL_CLASSES];
+    struct pool_image *image; /* NULL: none */
 };
 
 void pool_init(struct pool *pool);
-/* Frees all allocations. The pool can be used again. */
+/* Frees all allocations, and the image. The pool can be used again. */
 void pool_release(struct pool *pool);
+/* Takes an image of all allocations, which replaces any earlier one. */
+void pool_save(struct pool *pool);
+/* Consumes the image: the pool has its allocations again, with their addresses and contents. */
+void pool_revert(struct pool *pool);
 
 #endif

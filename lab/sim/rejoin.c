@@ -17,7 +17,8 @@
 
 static bool may_return(const struct sim_member *m)
 {
-    return m->index < m->sim->newest.node_last && !member_belongs(m) && m->initialized &&
+    bool asks = !m->erased.active || (m->erased.heard && !m->erased.seedless);
+    return asks && m->index < m->sim->newest.node_last && !member_belongs(m) && m->initialized &&
            !m->early && !m->adopts && !m->spare && !m->left && !m->halted;
 }
 

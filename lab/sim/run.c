@@ -41,6 +41,9 @@ static void cluster_start(struct sim *sim)
     divergence_start(sim);
     archivers_start(sim);
     memory_faults_start(sim);
+    crash_loop_start(sim);
+    revert_start(sim);
+    erased_start(sim);
     workload_start(sim->workload);
 }
 

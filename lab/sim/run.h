@@ -44,7 +44,8 @@ struct sim_result {
  *
  * - panic: no assertion of the product fails.
  * - livelock: virtual time keeps advancing.
- * - boot: a member with an intact disk starts, and a member that does not start says why.
+ * - boot: a member with an intact disk starts and keeps its vote, a member that does not start says
+ *   why, and an old copy does not vote.
  * - liveness: a healed quorum makes progress through each of its members, and converges. Then all
  *   members do.
  * - links: in the end, all members dial each peer at the same address.

@@ -26,6 +26,8 @@ enum sim_stream {
     STREAM_NEMESIS,
     STREAM_WORKLOAD,
     STREAM_MEMBERS, /* for the replicas' world.random */
+    STREAM_REVERT,
+    STREAM_ERASED,
     STREAM_COUNT,
 };
 
@@ -52,7 +54,8 @@ const char *sim_removed_url(const struct sim *sim);
 uint32_t sim_unchanged(const struct sim *sim);
 /* Whether the machine is a member in the newest configuration that any member has entered. */
 bool sim_belongs(const struct sim *sim, uint32_t index);
-/* NULL while the member is down. A paused member does nothing, and requests to it wait. */
+/* NULL while the member is down, or closed to clients (revert.c). A paused member does nothing, and
+ * requests to it wait. */
 struct replica *sim_replica(struct sim *sim, uint32_t index);
 bool sim_paused(const struct sim *sim, uint32_t index);
 /* True while a minority is kept sick. A reconfiguration would then count as a change of leader. */

@@ -126,6 +126,8 @@ static void op_send(struct world *world, uint16_t to, struct bytes head, struct 
     member_crash_point(m);
     if (to == 0 || to > m->sim->options.members)
         panic("a message to nobody");
+    if (revert_withholds(m, (uint32_t)to - 1))
+        return;
     oracle_sent(m->sim->oracle, m->index, head, entry);
     network_send(m->sim, m->index, (uint32_t)to - 1, head, entry);
 }

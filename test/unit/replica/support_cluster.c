@@ -278,6 +278,28 @@ void cluster_mix_up_disks(struct cluster *c, uint32_t member, uint32_t other)
     cluster_restart(c, member);
 }
 
+void cluster_take_image(struct cluster *c, uint32_t member)
+{
+    while (!revert_take_image(&c->sim.members[member]) && !c->sim.violated)
+        cluster_run(c, MS);
+}
+
+void cluster_revert(struct cluster *c, uint32_t member)
+{
+    revert_to_image(&c->sim.members[member]);
+}
+
+void cluster_erase(struct cluster *c, uint32_t member, member_set absent, bool seedless)
+{
+    erased_begin(&c->sim.members[member], absent, seedless);
+    cluster_restart(c, member);
+}
+
+void cluster_allow_rejoin(struct cluster *c)
+{
+    c->sim.options.rejoin = true;
+}
+
 bool cluster_votes(const struct cluster *c, uint32_t member)
 {
     const struct replica *r = c->sim.members[member].replica;
@@ -593,6 +615,15 @@ void cluster_change_member(struct cluster *c, uint32_t via, enum member_verb ver
         change.peer_urls = urls;
         change.peer_urls_count = 1;
     }
+    replica_change_member(cluster_replica(c, via), next_change(c), &change);
+}
+
+void cluster_add_again(struct cluster *c, uint32_t via, uint32_t whom)
+{
+    const char *reused = sim_removed_url(&c->sim);
+    ensure(reused != NULL);
+    struct bytes urls[] = {bytes_text(c->sim.members[whom].url), bytes_text(reused)};
+    struct member_change change = {.verb = MEMBER_ADD, .peer_urls = urls, .peer_urls_count = 2};
     replica_change_member(cluster_replica(c, via), next_change(c), &change);
 }
 

@@ -47,6 +47,16 @@ void cluster_put_disk_back(struct cluster *cluster, uint32_t member);
 void cluster_restore_files(struct cluster *cluster, uint32_t member, bool declared);
 /* Starts again with the disk of another member. */
 void cluster_mix_up_disks(struct cluster *cluster, uint32_t member, uint32_t other);
+/* Copies its memory and its disk. No client may be waiting at it. */
+void cluster_take_image(struct cluster *cluster, uint32_t member);
+/* The same process continues from that image. */
+void cluster_revert(struct cluster *cluster, uint32_t member);
+/* Restarts an initial member with an empty disk and its bootstrap flags. */
+void cluster_erase(struct cluster *cluster, uint32_t member, member_set absent, bool seedless);
+/* Members that start from now on accept the identity of a successor at their address. */
+void cluster_allow_rejoin(struct cluster *cluster);
+/* A client adds the member on that spare machine, with the address of a removed one that runs. */
+void cluster_add_again(struct cluster *cluster, uint32_t via, uint32_t whom);
 /* It is up, and has its vote. */
 bool cluster_votes(const struct cluster *cluster, uint32_t member);
 bool cluster_alive(const struct cluster *cluster, uint32_t member);
