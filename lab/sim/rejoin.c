@@ -101,7 +101,7 @@ void rejoin_tick(struct sim *sim)
             draw_percent(&sim->streams[STREAM_PROCESS], EARLY_PERCENT))
             start_early(m);
         demand(m,
-               m->state != MEMBER_UP || !removal_done(m->replica) ||
+               m->state != MEMBER_UP || !m->replica->config.rejoins || !removal_done(m->replica) ||
                    replica_readable(m->replica) != STATUS_OK,
                "rejoin", "member %u knows that it was removed, and still serves reads", i + 1);
     }

@@ -9,7 +9,8 @@
  * voter has now. Random runs drop the voter's messages to all other peers until it has noticed. If
  * that still happens after the safety phase, the operator wipes it. A learner needs no such peer.
  *
- * Invariant: in a random run, every read lease in an image has expired when it is put back. */
+ * Invariant: in a random run, a reverted voter must reach a peer before it can serve a linearizable
+ * request. So its read leases have expired, and it is no quorum by itself. */
 #include "replica/recovery/state.h"
 #include "sim/internal.h"
 #include "sim/oracle_internal.h"
@@ -18,7 +19,7 @@
 #define IMAGE_PERCENT 60 /* of the processes */
 
 /* What a peer has recorded about the log length of the incarnation in an image. */
-struct witness {
+struct sighting {
     uint64_t durable;
     uint64_t written; /* in the record `lsn` of the peer's process `process` */
     uint64_t lsn;
@@ -33,11 +34,12 @@ struct image {
     uint64_t timer_local;
     uint32_t peers;
     uint32_t dials[SIM_MEMBERS_MAX];
-    bool undetectable; /* the operator must wipe the member */
+    bool needs_no_peer; /* it could serve reads or writes without sending a message */
+    bool undetectable;  /* the operator must wipe the member */
     struct identity identity;
     struct sim_disk disk;
     struct member_watch watch;
-    struct witness witnesses[SIM_MEMBERS_MAX];
+    struct sighting sightings[SIM_MEMBERS_MAX];
 };
 
 static struct member_watch *watch_of(const struct sim_member *m)
@@ -46,6 +48,18 @@ static struct member_watch *watch_of(const struct sim_member *m)
 }
 
 /* --- Images ---------------------------------------------------------------------------------- */
+
+/* A leader confirms a read by itself if no election can succeed without it, as with two voters. */
+static bool needs_no_peer(const struct replica *r)
+{
+    const struct configuration *configuration = &r->era.configuration;
+    if (!members_vote(r))
+        return false;
+    member_set self = (member_set)1 << self_index(r);
+    bool may_lead = r->role != ROLE_FOLLOWER || quorum_phase1(&configuration->quorums, self);
+    return may_lead && (quorum_phase2(&configuration->quorums, self) ||
+                        !quorum_phase1(&configuration->quorums, others(r)));
+}
 
 bool revert_take_image(struct sim_member *m)
 {
@@ -67,8 +81,9 @@ bool revert_take_image(struct sim_member *m)
     memcpy(image->dials, m->dials, sizeof m->dials);
     image->identity = m->identity;
     image->watch = *watch_of(m);
+    image->needs_no_peer = needs_no_peer(m->replica);
     image->undetectable = false;
-    memset(image->witnesses, 0, sizeof image->witnesses);
+    memset(image->sightings, 0, sizeof image->sightings);
     sim_trace(sim, m->index, "image taken", image->length, 0);
     return true;
 }
@@ -98,7 +113,7 @@ void revert_to_image(struct sim_member *m)
         sim->links[m->index][i].packets_void = sim->links[m->index][i].packets_sent;
         sim->links[i][m->index].packets_void = sim->links[i][m->index].packets_sent;
         if (sim->members[i].image != NULL)
-            sim->members[i].image->witnesses[m->index] = (struct witness){0};
+            sim->members[i].image->sightings[m->index] = (struct sighting){0};
     }
 
     pool_revert(&m->pool);
@@ -119,24 +134,24 @@ void revert_to_image(struct sim_member *m)
     member_want_iteration(m);
 }
 
-/* --- Witnesses ------------------------------------------------------------------------------- */
+/* --- Sightings ------------------------------------------------------------------------------- */
 
-static void note_witness(const struct sim_member *peer, const struct sim_member *m)
+static void note_sighting(const struct sim_member *peer, const struct sim_member *m)
 {
     const struct replica *r = peer->replica;
-    struct witness *w = &m->image->witnesses[peer->index];
+    struct sighting *w = &m->image->sightings[peer->index];
     struct peer_record record = metadata_of(r, (uint16_t)(m->index + 1));
-    if (!r->metadata->grown && record.voted == m->image->incarnation)
-        *w = (struct witness){w->durable, record.log, metadata_lsn(r), peer->incarnation};
+    if (!r->metadata->changed && record.voted == m->image->incarnation)
+        *w = (struct sighting){w->durable, record.log, metadata_lsn(r), peer->incarnation};
     if (w->process == peer->incarnation && journal_durable(r->journal) >= w->lsn)
         w->durable = w->written;
     if (member_lost(peer))
-        *w = (struct witness){0};
+        *w = (struct sighting){0};
 }
 
 static bool can_detect(const struct sim_member *m, uint32_t peer)
 {
-    return m->image->witnesses[peer].durable > m->image->length &&
+    return m->image->sightings[peer].durable > m->image->length &&
            !member_lost(&m->sim->members[peer]);
 }
 
@@ -162,7 +177,7 @@ void revert_watch(struct sim_member *m)
     for (uint32_t i = 0; i < m->sim->options.members; i++) {
         const struct sim_member *other = &m->sim->members[i];
         if (other != m && (other->reverted || other->pool.image != NULL))
-            note_witness(m, other);
+            note_sighting(m, other);
     }
 }
 
@@ -196,7 +211,8 @@ static bool may_revert(const struct sim_member *m)
     const struct sim *sim = m->sim;
     const struct image *image = m->image;
     if (m->pool.image == NULL || m->replica->incarnation != image->incarnation ||
-        !member_belongs(m) || m->successor != NULL || !members_bootstrapped(sim) ||
+        image->needs_no_peer || !member_belongs(m) || m->successor != NULL ||
+        !members_bootstrapped(sim) ||
         sim->now - image->taken_ns <= sim->options.lease_ns + sim->options.lease_ns / 8)
         return false;
     if (is_learner(m))
@@ -206,6 +222,20 @@ static bool may_revert(const struct sim_member *m)
             return members_may_lose(sim, m->index);
     }
     return false;
+}
+
+/* The network may come back later than the process, which meanwhile takes requests. */
+static void revert(struct sim_member *m)
+{
+    struct sim *sim = m->sim;
+    revert_to_image(m);
+    if (draw_percent(prng_of(m), 50))
+        return;
+    uint64_t until = sim->now + draw_between(prng_of(m), 1, sim->options.election_ns);
+    for (uint32_t i = 0; i < sim->options.members; i++) {
+        if (i != m->index)
+            network_clog(sim, m->index, i, until);
+    }
 }
 
 static void step(struct sim_member *m)
@@ -226,7 +256,7 @@ static void step(struct sim_member *m)
     if (m->image_at != 0 && sim->now >= m->image_at && revert_take_image(m))
         m->image_at = 0;
     else if (may_revert(m) && draw_chance(prng_of(m), sim->options.revert))
-        revert_to_image(m);
+        revert(m);
 }
 
 static void tick(void *owner, uint64_t argument)

@@ -1,5 +1,6 @@
 /* Faults that make a member forget, or seem to: long crash loops, a virtual machine that is
  * reverted with its memory, and an erased member that starts with its bootstrap flags. */
+#include "replica/recovery/recovery.h"
 #include "replica/support_cluster.h"
 #include "test.h"
 
@@ -155,6 +156,25 @@ static void a_reverted_leader_replaces_no_entry(void **state)
     finish(c, 7);
 }
 
+static void a_reverted_leader_that_is_cut_off_keeps_none_of_its_new_entries(void **state)
+{
+    (void)state;
+    for (uint64_t seed = 1; seed <= 4; seed++) {
+        struct cluster *c = running(seed, 3, 3);
+        cluster_take_image(c, 0);
+        put(c, 0, 10);
+        run(c, 3 * SECOND);
+        cluster_revert(c, 0);
+        isolate(c, 0);
+        for (uint32_t i = 0; i < 3; i++) {
+            cluster_put(c, 0);
+            run(c, MILLISECOND);
+        }
+        run(c, seed * SECOND);
+        finish(c, 7);
+    }
+}
+
 static void a_reverted_learner_acknowledges_no_lost_write(void **state)
 {
     (void)state;
@@ -179,8 +199,10 @@ static void the_first_member_remembers_that_it_was_called(void **state)
         cluster_add(c, 0, 2);
         put(c, 0, 1);
         cluster_erase(c, 0, 0, seedless != 0);
-        run(c, 900 * MILLISECOND);
+        while (voter_is_new(cluster_replica(c, 0))) /* until a peer calls */
+            run(c, MILLISECOND / 10);
         isolate(c, 0);
+        run(c, 100 * MILLISECOND);
         for (uint32_t i = 0; i < 3; i++) {
             cluster_install(c, 0, 0); /* a restart, at which it may exit */
             run(c, 3 * SECOND);
@@ -241,6 +263,7 @@ int main(void)
         cmocka_unit_test(an_old_copy_does_not_restart_its_way_to_a_vote),
         cmocka_unit_test(a_reverted_follower_acknowledges_no_lost_write),
         cmocka_unit_test(a_reverted_leader_replaces_no_entry),
+        cmocka_unit_test(a_reverted_leader_that_is_cut_off_keeps_none_of_its_new_entries),
         cmocka_unit_test(a_reverted_learner_acknowledges_no_lost_write),
         cmocka_unit_test(the_first_member_remembers_that_it_was_called),
         cmocka_unit_test(removed_members_do_not_bootstrap_without_a_running_one),
