@@ -9,11 +9,10 @@
  * record is a fixed header and a body, which consists of the caller's own header and an entry. A
  * "check" is a CRC-32C.
  *
- * Invariant: a record's check is seeded from its segment's header, which contains a random number.
- * So neither client data nor a record of another segment can be mistaken for a record of this one,
- * and every record can be verified on its own. */
+ * Invariant: every record can be verified on its own, and names the check of the one before it. */
 
 #define SECTOR_SIZE 512u         /* the unit that a disk writes atomically */
+#define BLOCK_BYTES 4096U        /* the unit that a disk or a file system loses */
 #define SEGMENT_RECORDS_AT 4096u /* the first page is reserved for the header */
 #define SEGMENT_HEADER_SIZE 64u  /* the bytes of that page that are used */
 #define SEGMENT_SIZE_MAX (1u << 30)
@@ -66,6 +65,28 @@ uint64_t record_align(uint64_t offset, uint64_t alignment);
 /* Where the next record starts after one at `offset`. */
 uint64_t record_end(const struct record_header *header, uint64_t offset);
 
+/* The journal's own record. Its head is a struct checkpoint, the nonce of its segment, and zeros.
+ * No client knows the nonce, so a stored value cannot pass for a checkpoint. */
+#define RECORD_CHECKPOINT 255U
+#define CHECKPOINT_NONCE_AT 16U
+#define CHECKPOINT_LENGTH (RECORD_HEADER_SIZE + 24U)
+
+/* With a snapshot of `slot` or a later one, no record before `lsn` is needed. 0: no such claim. */
+struct checkpoint {
+    uint64_t slot;
+    uint64_t lsn;
+};
+
+/* All zeros if the record with this header and head is not a checkpoint. */
+struct checkpoint checkpoint_decode(const struct record_header *header, const uint8_t *head);
+
+/* How to read a log whose damage a snapshot has made harmless. */
+struct scan_skip {
+    struct checkpoint from; /* the scan begins at this record; lsn 0: at the start of the log */
+    uint64_t segment;       /* of the first damage */
+    uint64_t offset;
+};
+
 /* The scanner is given the segments of a log in order, and decides where the log ends and why.
  *
  * Invariant: a log is truncated only where a power failure can explain it. The writer has one batch
@@ -96,13 +117,15 @@ struct scan {
     bool any_identity; /* take cluster and member from the first segment */
     uint64_t cluster;
     uint64_t member;
+    struct scan_skip skip;
 
     /* The position so far, which the next batch must continue. */
-    uint64_t first;  /* number of the first segment seen; above 1: the log was trimmed */
+    uint64_t first;  /* number of the first intact segment; above 1: the log was trimmed */
     uint64_t number; /* of the last segment seen; 0: none */
     uint64_t lsn_next;
     uint32_t chain;
-    bool started; /* a record was seen */
+    bool started;              /* a record was seen */
+    uint32_t skipped_in_batch; /* records of the first batch that come before skip.from */
 
     /* The end of the log as known so far. */
     bool ended;
@@ -136,6 +159,13 @@ enum status scan_segment(struct scan *scan, uint64_t number, struct bytes image,
                          struct segment_header *ret_header) MUST_CHECK;
 /* Call after the last segment. Returns CORRUPT if an acknowledged record is damaged or missing. */
 enum status scan_finish(struct scan *scan) MUST_CHECK;
+/* After `failed` has found damage, call this with every segment and one zeroed `skip`. It looks for
+ * the last checkpoint that a verified snapshot of `snapshot_slot` satisfies, and that is not before
+ * the damage. If there is one, a new scan with this `skip` may succeed. */
+void scan_find_skip(const struct scan *failed, struct bytes image, uint64_t snapshot_slot,
+                    struct scan_skip *skip);
+/* Appends the warning for a log that was read with this `skip`. */
+void scan_explain_skip(const struct scan_skip *skip, struct text *text);
 
 /* The snapshot format: a header, blocks of content and a footer, encoded and verified piece by
  * piece. See doc/formats/snapshot.md.

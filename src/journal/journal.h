@@ -18,7 +18,8 @@
 struct journal;
 
 /* One log record. journal_read finds the `located` ones by their slot, which is their position in
- * the consensus log. Type, era and the caller's header are opaque to the journal. */
+ * the consensus log. Type, era and the caller's header are opaque to the journal, except that the
+ * type RECORD_CHECKPOINT is its own. Such records are replayed too, and the caller ignores them. */
 struct journal_record {
     uint64_t lsn; /* set in replay; ignored by journal_append */
     uint8_t type;
@@ -37,6 +38,7 @@ struct journal_config {
     uint64_t segment_size;    /* bytes of a segment, a multiple of 4096 */
     uint64_t record_size_max; /* a record that exceeds a segment gets a larger segment */
     uint64_t snapshot_slot;   /* of the state that the log is replayed onto; 0: none */
+    struct scan_skip *skip;   /* see journal_open; NULL: all damage is refused */
     void *owner;
     void (*on_durable)(void *owner, uint64_t lsn);
     void (*on_failure)(void *owner, enum status status, const char *what);
@@ -58,7 +60,11 @@ enum status journal_expect(struct world *world, struct text *error) MUST_CHECK;
  * `replay` in order. A torn tail (records that were never acknowledged) is dropped.
  *
  * Returns CORRUPT for any other damage, and for a log that was trimmed beyond snapshot_slot. The
- * member must not vote then, and `error` names the file, the offset and the remedy. */
+ * member must not vote then, and `error` names the file, the offset and the remedy.
+ *
+ * If the snapshot may have made the damaged records unnecessary, it also fills in the zeroed
+ * `config->skip`. The caller then discards what was replayed, and calls again with the same `skip`.
+ * That replays the log as if it had been trimmed up to the first needed record. */
 enum status journal_open(const struct journal_config *config, journal_replay_fn replay,
                          struct text *error, struct journal **ret_journal) MUST_CHECK;
 /* Frees the journal without flushing or calling back. The caller must have drained all disk jobs.
@@ -71,6 +77,13 @@ uint64_t journal_append(struct journal *journal, const struct journal_record *re
 void journal_flush(struct journal *journal);
 uint64_t journal_durable(const struct journal *journal);
 uint64_t journal_last(const struct journal *journal);
+/* The last record that was replayed or passed to journal_append. No message depends on the
+ * checkpoints after it. */
+uint64_t journal_last_appended(const struct journal *journal);
+/* Writes a checkpoint into a later 4 KiB block than all records, once they are durable, so that
+ * recovery notices if their last block is lost. Call it when the log is idle, and before closing.
+ * Does nothing if the log is sealed or empty, or if journal_append is called first. */
+void journal_seal(struct journal *journal);
 /* Bytes appended and not yet durable: back-pressure for the host. */
 uint64_t journal_pending_bytes(const struct journal *journal);
 
@@ -87,6 +100,12 @@ void journal_retry(struct journal *journal);
 /* Removes the oldest segments whose records all have a slot <= `slot` and an lsn < `lsn_keep`.
  * Keeps at least `keep_bytes` of log for peers that lag. */
 void journal_trim(struct journal *journal, uint64_t slot, uint64_t lsn_keep, uint64_t keep_bytes);
+/* Queues a checkpoint, which lets recovery skip damage in what journal_trim could remove with these
+ * arguments, record by record. The snapshot of `slot`, and the records from `lsn_keep` on that
+ * restate the earlier ones, must be durable. */
+void journal_checkpoint(struct journal *journal, uint64_t slot, uint64_t lsn_keep);
+/* The slot of the newest checkpoint that is not beyond the snapshot; 0 if there is none. */
+uint64_t journal_checkpoint_slot(const struct journal *journal);
 /* The log can only be replayed onto a snapshot of at least this slot. */
 uint64_t journal_floor(const struct journal *journal);
 /* The lowest slot such that no located slot at or above it was trimmed; 0 if there is none. */

@@ -75,7 +75,7 @@ struct inspection {
     void *owner;
     void (*on_record)(void *owner, const struct scan_record *record);
 
-    struct scan scan; /* the totals and the end of the log */
+    struct scan scan; /* the totals, the end of the log, and harmless damage that was skipped */
     uint64_t segments;
     uint64_t snapshots;
     uint64_t snapshot_slot; /* of the newest one */

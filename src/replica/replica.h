@@ -19,6 +19,8 @@ struct replica_observer {
     void *owner;
     /* The log is damaged and was abandoned. Everything that was reported about it is void. */
     void (*on_log_abandoned)(void *owner);
+    /* The replay so far is void. It starts again, and skips damage below the snapshot. */
+    void (*on_replay_repeated)(void *owner);
     /* Replay has ended, and found every record up to lsn_last. */
     void (*on_recovered)(void *owner, uint64_t lsn_last);
     void (*on_input)(void *owner, const struct input *input);
@@ -124,7 +126,8 @@ void replica_check(const struct replica *replica);
 /* Stops gracefully: transfers the leadership if this member has it, and then calls `stopped`. That
  * takes at most a read lease plus an election timeout. Pending requests may complete meanwhile. */
 void replica_stop(struct replica *replica, void *owner, void (*stopped)(void *owner));
-/* Fails every request with STOPPED, and starts nothing more. Disk jobs may still complete. */
+/* Fails every request with STOPPED, seals the log, and starts nothing more. The caller then waits
+ * for the disk jobs. */
 void replica_halt(struct replica *replica);
 /* Frees the replica, which may be NULL. It must be halted or never started, and the disk idle. */
 void replica_close(struct replica *replica);

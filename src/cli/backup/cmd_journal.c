@@ -10,13 +10,15 @@ static const struct options_spec spec = {
     .command = "journal",
     .summary = "dump or verify a member's log on disk",
     .arguments = "dump|verify DIR",
-    .description = "dump prints one line for each record of the log in the data directory DIR.\n"
-                   "verify checks every record of the log and every block of the snapshots.\n"
-                   "Neither changes any file. A torn end of the log is not an error: a power "
-                   "failure can leave\n"
-                   "one, and it contains no acknowledged write.\n"
-                   "\n"
-                   "Exit codes: 0 intact, 1 damaged or unreadable, 2 usage, 3 no log in DIR.\n",
+    .description =
+        "dump prints one line for each record of the log in the data directory DIR.\n"
+        "verify checks every record of the log and every block of the snapshots.\n"
+        "Neither changes any file. A torn end of the log is not an error: a power "
+        "failure can leave\n"
+        "one, and it contains no acknowledged write. Damage in records that a snapshot has\n"
+        "replaced is only a warning: the member skips those records.\n"
+        "\n"
+        "Exit codes: 0 intact, 1 damaged or unreadable, 2 usage, 3 no log in DIR.\n",
     .examples = "  synod journal verify /var/lib/synod\n"
                 "  synod journal dump /var/lib/synod --json | jq .slot\n",
     .arguments_min = 2,
@@ -63,7 +65,7 @@ static const char *end_text(const struct scan *scan)
     return scan->ended && scan->end == SCAN_END_TORN ? "torn" : "clean";
 }
 
-static void print_summary(const struct inspection *inspection, bool as_json)
+static void print_summary(const struct inspection *inspection, const char *warning, bool as_json)
 {
     const struct scan *scan = &inspection->scan;
     if (!as_json) {
@@ -80,6 +82,8 @@ static void print_summary(const struct inspection *inspection, bool as_json)
     json_bool(&json, "whole", !inspection->failed);
     if (inspection->failed)
         json_text(&json, "error", inspection->error);
+    if (warning[0] != '\0')
+        json_text(&json, "warning", warning);
     json_u64(&json, "segments", inspection->segments);
     json_u64(&json, "records", scan->records);
     json_u64(&json, "batches", scan->batches);
@@ -107,8 +111,14 @@ static enum exit_code run_journal(struct options *options)
         print_safely(stderr, "synod journal: there is no log in %s\n", inspection.directory);
         return EXIT_CODE_NOTHING;
     }
+    char line[256];
+    struct text warning = text_of(line, sizeof line);
+    if (!inspection.failed && inspection.scan.skip.from.lsn != 0) {
+        scan_explain_skip(&inspection.scan.skip, &warning);
+        print_safely(stderr, "synod journal: warning: %s\n", line);
+    }
     if (!output.dump)
-        print_summary(&inspection, output.json);
+        print_summary(&inspection, line, output.json);
     if (inspection.failed)
         print_safely(stderr, "synod journal: %s\n", inspection.error);
     return inspection.failed ? EXIT_CODE_FAILED : EXIT_CODE_OK;

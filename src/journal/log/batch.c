@@ -96,7 +96,7 @@ uint64_t batch_add(struct batch *batch, const struct journal_record *record)
     return batch->size - before;
 }
 
-uint32_t batch_seal(struct batch *batch, uint32_t seed, uint32_t chain)
+uint32_t batch_seal(struct batch *batch, const struct segment *segment, uint32_t chain)
 {
     ensure(batch->count > 0);
     ensure((batch->items[batch->count - 1].header.flags & RECORD_LAST) == 0); /* once */
@@ -105,7 +105,12 @@ uint32_t batch_seal(struct batch *batch, uint32_t seed, uint32_t chain)
     for (uint32_t i = 0; i < batch->count; i++) {
         struct batch_item *item = &batch->items[i];
         item->header.previous = chain;
-        record_header_encode(&item->header, seed, batch->buffer.data + item->at);
+        if (item->header.type == RECORD_CHECKPOINT) {
+            uint8_t *head = batch->buffer.data + item->at + RECORD_HEADER_SIZE;
+            store_u64(head + CHECKPOINT_NONCE_AT, segment->nonce);
+            item->header.body_check = crc32c(0, bytes_of(head, item->header.head_size));
+        }
+        record_header_encode(&item->header, segment->seed, batch->buffer.data + item->at);
         chain = item->header.check;
     }
     return chain;

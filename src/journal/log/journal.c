@@ -53,6 +53,7 @@ void journal_index(struct journal *journal, struct segment *segment,
     }
     segment->slot_max = max_u64(segment->slot_max, header->slot);
     segment->lsn_last = header->lsn;
+    checkpoint_note(journal, header, offset);
 }
 
 void journal_close(struct journal *journal)
@@ -73,6 +74,7 @@ void journal_close(struct journal *journal)
     batch_free(journal->batch_idle);
     batch_free(journal->in_flight);
     buffer_release(&journal->removals);
+    buffer_release(&journal->runs);
     positions_release(&journal->positions);
     mem_free(mem, journal->segments, journal->segments_capacity * sizeof journal->segments[0]);
     mem_free(mem, journal, sizeof *journal);
@@ -106,16 +108,14 @@ static void batch_put(struct journal *journal, struct batch *batch)
         batch_free(batch);
 }
 
-uint64_t journal_append(struct journal *journal, const struct journal_record *record)
+void journal_queue(struct journal *journal, const struct journal_record *record)
 {
     uint64_t size = record->header.size + blob_bytes(record->entry).size;
-    ensure(size <= journal->config.record_size_max);
-    ensure(!record->located || record->slot > 0);
     ensure(journal->batch_last != NULL && journal->batch_last->next == NULL);
     struct journal_record numbered = *record;
     numbered.lsn = ++journal->lsn_last;
     if (journal->failed)
-        return numbered.lsn;
+        return;
     uint64_t padded = record_align(RECORD_HEADER_SIZE + size, SECTOR_SIZE);
     uint64_t capacity = journal->config.segment_size - SEGMENT_RECORDS_AT;
     if (batch_full(journal->batch_last, padded, min_u64(capacity, BATCH_SIZE_MAX))) {
@@ -124,7 +124,17 @@ uint64_t journal_append(struct journal *journal, const struct journal_record *re
         journal->batch_last = batch;
     }
     journal->pending_bytes += batch_add(journal->batch_last, &numbered);
-    return numbered.lsn;
+}
+
+uint64_t journal_append(struct journal *journal, const struct journal_record *record)
+{
+    ensure(record->header.size + blob_bytes(record->entry).size <= journal->config.record_size_max);
+    ensure(!record->located || record->slot > 0);
+    ensure(record->type != RECORD_CHECKPOINT);
+    journal_queue(journal, record);
+    journal->lsn_appended = journal->lsn_last;
+    journal->seal_due = false;
+    return journal->lsn_last;
 }
 
 static void note_sync(struct journal_stats *stats, uint64_t took_ns)
@@ -197,6 +207,7 @@ static void on_written(struct disk_job *job)
 
 void journal_flush(struct journal *journal)
 {
+    checkpoint_seal_if_due(journal);
     struct batch *batch = journal->batch_first;
     if (journal->failed || journal->in_flight != NULL || batch->count == 0)
         return;
@@ -211,7 +222,7 @@ void journal_flush(struct journal *journal)
     ensure(segment->used % SECTOR_SIZE == 0);
     /* Recovery relies on every earlier batch being durable before this one is written. */
     ensure(!journal->writing && batch->items[0].header.lsn == journal->lsn_durable + 1);
-    journal->chain = batch_seal(batch, segment->seed, journal->chain);
+    journal->chain = batch_seal(batch, segment, journal->chain);
     journal->in_flight = batch;
     journal_write(journal);
 }
@@ -248,6 +259,11 @@ uint64_t journal_durable(const struct journal *journal)
 uint64_t journal_last(const struct journal *journal)
 {
     return journal->lsn_last;
+}
+
+uint64_t journal_last_appended(const struct journal *journal)
+{
+    return journal->lsn_appended;
 }
 
 uint64_t journal_pending_bytes(const struct journal *journal)

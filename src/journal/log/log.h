@@ -46,6 +46,7 @@ struct segment {
     uint64_t number;
     int file;
     uint64_t size;
+    uint64_t nonce;
     uint32_t seed;
     bool allocated;    /* without written zeros; not known for a recovered segment */
     uint64_t used;     /* where the next batch goes */
@@ -103,6 +104,7 @@ struct journal {
     uint32_t segments_capacity;
     struct positions positions;
     uint64_t lsn_last;
+    uint64_t lsn_appended; /* see journal_last_appended */
     uint64_t lsn_durable;
     uint32_t chain; /* the check of the last record that was sealed */
 
@@ -124,6 +126,12 @@ struct journal {
     bool trim_waits; /* the first removal found the disk full */
     uint64_t floor;  /* slots up to it may be in removed segments; durable */
 
+    struct checkpoint checkpoint; /* the newest one that the snapshot satisfies */
+    struct buffer runs; /* the durable records that raised slot_max, since that checkpoint */
+    uint64_t slot_max;  /* of all durable records and the snapshot that they were replayed onto */
+    bool sealed;        /* the last durable record is a checkpoint at the start of a block */
+    bool seal_due;
+
     bool failed;
     char failure[256];
     struct journal_stats stats;
@@ -139,10 +147,18 @@ void journal_segment_drop(struct journal *journal, struct segment *segment);
 /* Indexes a record that is durable at this offset of the segment. */
 void journal_index(struct journal *journal, struct segment *segment,
                    const struct record_header *header, uint64_t offset);
+/* Numbers a record and adds it to the open batch. */
+void journal_queue(struct journal *journal, const struct journal_record *record);
 /* Submits the write of `flying`, unless it is under way. */
 void journal_write(struct journal *journal);
 /* Stops the log for good, and reports the first such failure: `job` failed while `doing`. */
 void journal_fail(struct journal *journal, const char *doing, const struct disk_job *job);
+
+/* checkpoint.c */
+/* Notes a record that is durable at this offset of its segment. */
+void checkpoint_note(struct journal *journal, const struct record_header *header, uint64_t offset);
+/* Queues the seal that journal_seal has asked for, if nothing else is pending. */
+void checkpoint_seal_if_due(struct journal *journal);
 
 /* spare.c */
 /* Initializes the spare and its job, which is reused to create, write and rename the file. */
@@ -162,7 +178,7 @@ bool batch_full(const struct batch *batch, uint64_t size, uint64_t size_max);
 /* Returns the bytes that the record takes. */
 uint64_t batch_add(struct batch *batch, const struct journal_record *record);
 /* Completes the headers, continuing `chain`; returns the check of the last one. */
-uint32_t batch_seal(struct batch *batch, uint32_t seed, uint32_t chain);
+uint32_t batch_seal(struct batch *batch, const struct segment *segment, uint32_t chain);
 /* The bytes of a sealed batch; at most DISK_PARTS_MAX spans. */
 uint32_t batch_parts(const struct batch *batch, struct bytes *parts);
 /* Empties the batch for reuse, and drops its entries. */

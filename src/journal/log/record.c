@@ -101,3 +101,10 @@ uint64_t record_end(const struct record_header *header, uint64_t offset)
     uint64_t alignment = header->flags & RECORD_LAST ? SECTOR_SIZE : RECORD_ALIGNMENT;
     return record_align(offset + header->length, alignment);
 }
+
+struct checkpoint checkpoint_decode(const struct record_header *header, const uint8_t *head)
+{
+    if (header->type != RECORD_CHECKPOINT || header->length < CHECKPOINT_LENGTH)
+        return (struct checkpoint){0};
+    return (struct checkpoint){.slot = load_u64(head), .lsn = load_u64(head + 8)};
+}

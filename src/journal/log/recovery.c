@@ -22,6 +22,7 @@ struct recovery {
     struct journal *journal;
     journal_replay_fn replay;
     struct text *error;
+    size_t error_before; /* its size when recovery began */
     struct scan scan;
     struct segment current; /* being scanned */
     struct listing files;
@@ -50,11 +51,14 @@ static void on_record(void *owner, const struct scan_record *found)
         .slot = header->slot,
         .header = found->data,
     };
-    /* Replay has no gaps. Only the first segment of a trimmed log may begin above lsn 1. */
-    ensure(header->lsn == journal->lsn_last + 1 ||
+    /* Replay has no gaps. Only a trimmed log, or one with skipped records, begins above lsn 1. */
+    ensure(header->lsn == max_u64(journal->lsn_last + 1, recovery->scan.skip.from.lsn) ||
            (journal->lsn_last == 0 && journal->segments_count == 0));
     journal->lsn_last = header->lsn;
     journal_index(journal, &recovery->current, header, found->offset);
+    struct checkpoint checkpoint = checkpoint_decode(header, found->data.data);
+    if (checkpoint.lsn != 0 && checkpoint.slot <= journal->config.snapshot_slot)
+        journal->checkpoint = checkpoint;
     if (found->entry.size > 0)
         record.entry = blob_copy(journal->config.mem, found->entry);
     recovery->replay(journal->config.owner, &record);
@@ -102,10 +106,13 @@ static enum status recover_segment(struct recovery *recovery, const struct readi
                                          .file = job->file,
                                          .size = job->size,
                                          .used = SEGMENT_RECORDS_AT};
+    if (recovery->scan.records == 0) /* any skipped record may have had this slot */
+        recovery->current.slot_max = recovery->scan.skip.from.slot;
     struct segment_header header = {0};
     enum status status = scan_segment(&recovery->scan, reading->number,
                                       bytes_of(reading->image, job->moved), &header);
     recovery->current.seed = header.seed;
+    recovery->current.nonce = header.nonce;
     if (status == STATUS_OK)
         journal_segment_add(recovery->journal, &recovery->current);
     return status;
@@ -134,6 +141,31 @@ static enum status recover_segments(struct recovery *recovery)
         return status;
     }
     return STATUS_OK;
+}
+
+/* Reads all segments again after the scan has found damage, in search of a checkpoint. */
+static enum status find_skip(struct recovery *recovery)
+{
+    const struct journal_config *config = &recovery->journal->config;
+    struct reading *reading = &recovery->readings[0];
+    if (config->skip == NULL || config->skip->from.lsn != 0 || config->snapshot_slot == 0)
+        return STATUS_CORRUPT;
+    recovery->files_seen = 0;
+    while (reading_begin(recovery, reading)) {
+        struct disk_job *job = &reading->job;
+        bool opened = job->op == DISK_READ;
+        enum status status = opened ? disk_run(config->world, job) : job->status;
+        if (opened)
+            disk_close_now(config->world, job->file);
+        if (status != STATUS_OK) { /* it may pass, so the log must not be given up */
+            *config->skip = (struct scan_skip){0};
+            text_cut(recovery->error, recovery->error_before);
+            return disk_explain(recovery->error, "cannot read the log:", job);
+        }
+        scan_find_skip(&recovery->scan, bytes_of(reading->image, job->moved), config->snapshot_slot,
+                       config->skip);
+    }
+    return STATUS_CORRUPT;
 }
 
 static enum status remove_now(struct recovery *recovery, uint64_t number, const char *suffix)
@@ -270,6 +302,8 @@ static enum status recover(struct recovery *recovery)
         status = remove_others(recovery);
     if (status == STATUS_OK)
         status = scan_finish(&recovery->scan);
+    if (status == STATUS_CORRUPT && recovery->scan.bad_segment != 0)
+        status = find_skip(recovery);
     if (status == STATUS_OK)
         status = remove_unused(recovery);
     if (status == STATUS_OK)
@@ -285,13 +319,21 @@ static enum status journal_recover(const struct journal_config *config, journal_
     journal->config = *config;
     positions_init(&journal->positions, config->mem);
     buffer_init(&journal->removals, config->mem, SIZE_MAX);
-    struct recovery recovery = {.journal = journal, .replay = replay, .error = error};
+    buffer_init(&journal->runs, config->mem, SIZE_MAX);
+    journal->slot_max = config->snapshot_slot;
+    struct recovery recovery = {
+        .journal = journal, .replay = replay, .error = error, .error_before = error->size};
     recovery.files = (struct listing){.mem = config->mem, .directory = LOG_DIRECTORY};
     scan_init(&recovery.scan, &recovery, on_record, error);
     recovery.scan.cluster = config->cluster;
     recovery.scan.member = config->member;
+    if (config->skip != NULL)
+        recovery.scan.skip = *config->skip;
+    journal->checkpoint = recovery.scan.skip.from; /* seals repeat it, in case it was torn */
+    journal->positions.forgotten = journal->checkpoint.slot;
     enum status status = recover(&recovery);
-    journal->lsn_durable = journal->lsn_last;
+    journal->config.skip = NULL; /* it is borrowed */
+    journal->lsn_durable = journal->lsn_appended = journal->lsn_last;
     journal->chain = recovery.scan.chain;
     listing_release(&recovery.files);
     for (size_t i = 0; i < 2; i++)
@@ -317,6 +359,12 @@ enum status journal_open(const struct journal_config *config, journal_replay_fn 
     if (status == STATUS_OK) {
         (*ret_journal)->batch_first = (*ret_journal)->batch_last = batch_new(config->mem);
         spare_prepare(*ret_journal);
+    }
+    if (status == STATUS_OK && config->skip != NULL && config->skip->from.lsn != 0) {
+        char line[256];
+        struct text text = text_of(line, sizeof line);
+        scan_explain_skip(config->skip, &text);
+        config->world->ops->log(config->world, LOG_WARN, line, "");
     }
     return status;
 }

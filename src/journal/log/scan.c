@@ -13,16 +13,18 @@ void scan_init(struct scan *scan, void *owner,
     *scan = (struct scan){.owner = owner, .on_record = on_record, .error = error, .lsn_next = 1};
 }
 
-static void explain_position(struct scan *scan, uint64_t segment, uint64_t offset)
+static void explain_position(struct text *text, uint64_t segment, uint64_t offset)
 {
     char name[DISK_NAME_MAX];
     name_format(name, LOG_DIRECTORY, segment, LOG_SUFFIX);
-    text_print(scan->error, "%s, byte %" PRIu64, name, offset);
+    text_print(text, "%s, byte %" PRIu64, name, offset);
 }
 
 static enum status refuse(struct scan *scan, enum status status, uint64_t segment, const char *why)
 {
-    explain_position(scan, segment, 0);
+    scan->bad_segment = segment;
+    scan->bad_offset = 0;
+    explain_position(scan->error, segment, 0);
     text_print(scan->error, ": %s%s", why, status == STATUS_CORRUPT ? SCAN_REMEDY : "");
     return status;
 }
@@ -63,7 +65,8 @@ static bool record_valid(struct bytes image, uint32_t seed, uint64_t offset, str
 static bool record_continues(const struct scan *scan, const struct record_header *header,
                              uint64_t lsn, uint32_t chain, uint32_t batch)
 {
-    if (header->batch != batch)
+    /* The first record that is needed may be in the middle of its batch. */
+    if (header->batch != batch + (scan->records == 0 ? scan->skipped_in_batch : 0))
         return false;
     bool front = scan->number == scan->first;
     if (!scan->started && batch == 0 && scan->first > 1 && front)
@@ -204,7 +207,7 @@ static void note_end(struct scan *scan, struct bytes image, uint32_t seed, uint6
 static enum status check_identity(struct scan *scan, uint64_t number, uint64_t image_size,
                                   const struct segment_header *header)
 {
-    if (scan->any_identity && scan->number == 0) {
+    if (scan->any_identity && scan->first == 0) {
         scan->cluster = header->cluster;
         scan->member = header->member;
     }
@@ -228,10 +231,45 @@ static enum status check_identity(struct scan *scan, uint64_t number, uint64_t i
     return STATUS_OK;
 }
 
+/* Whether the scan has yet to find the record at which it begins. */
+static bool skipping(const struct scan *scan)
+{
+    return scan->skip.from.lsn != 0 && !scan->started;
+}
+
+/* Begins the scan at the first needed record, if this segment has it. Whatever only resembles that
+ * record is not continued by the later ones, so the log is then refused. */
+static bool skip_to_needed(struct scan *scan, struct bytes image, uint32_t seed,
+                           uint64_t *ret_offset)
+{
+    struct record_header header;
+    for (uint64_t at = SEGMENT_RECORDS_AT; at + RECORD_HEADER_SIZE <= image.size;
+         at += RECORD_ALIGNMENT) {
+        if (!record_header_decode(image.data + at, seed, &header) ||
+            header.lsn != scan->skip.from.lsn)
+            continue;
+        scan->started = true;
+        scan->lsn_next = header.lsn;
+        scan->chain = header.previous;
+        scan->skipped_in_batch = header.batch;
+        *ret_offset = at;
+        return true;
+    }
+    return false;
+}
+
 enum status scan_segment(struct scan *scan, uint64_t number, struct bytes image,
                          struct segment_header *ret_header)
 {
     enum status status = segment_header_decode(image, ret_header);
+    bool damaged =
+        status == STATUS_CORRUPT ||
+        (status == STATUS_OK && (ret_header->number != number || ret_header->size != image.size));
+    if (damaged && skipping(scan) && number != 0 &&
+        (scan->number == 0 || number == scan->number + 1)) {
+        scan->number = number;
+        return STATUS_OK;
+    }
     if (status == STATUS_UNSUPPORTED)
         return refuse(
             scan, status, number,
@@ -241,11 +279,13 @@ enum status scan_segment(struct scan *scan, uint64_t number, struct bytes image,
     status = check_identity(scan, number, image.size, ret_header);
     if (status != STATUS_OK)
         return status;
-    scan->first = scan->number == 0 ? number : scan->first;
+    scan->first = scan->first == 0 ? number : scan->first;
     scan->number = number;
 
     uint32_t seed = ret_header->seed;
     uint64_t offset = SEGMENT_RECORDS_AT;
+    if (skipping(scan) && !skip_to_needed(scan, image, seed, &offset))
+        return STATUS_OK;
     uint64_t last = offset;
     uint64_t end;
     uint64_t bad;
@@ -260,7 +300,7 @@ enum status scan_segment(struct scan *scan, uint64_t number, struct bytes image,
         offset = end;
     }
     if (!scan->ended)
-        scan->tail_batch = last;
+        scan->tail_batch = last / SECTOR_SIZE * SECTOR_SIZE;
     note_end(scan, image, seed, offset, bad);
     return STATUS_OK;
 }
@@ -269,11 +309,19 @@ enum status scan_finish(struct scan *scan)
 {
     if (scan->number == 0)
         return STATUS_OK;
+    if (scan->skip.from.lsn != 0 && scan->records == 0) {
+        explain_position(scan->error, scan->skip.segment, scan->skip.offset);
+        text_print(scan->error,
+                   ": the log is damaged here, and record %" PRIu64
+                   ", the first that the snapshot does not replace, cannot be read." SCAN_REMEDY,
+                   scan->skip.from.lsn);
+        return STATUS_CORRUPT;
+    }
     /* A segment is removed from the front only when a later one holds a durable record. */
     bool all_lost = !scan->started && scan->first > 1;
     if (scan->later_segment == 0 && scan->end != SCAN_END_DAMAGED && !all_lost)
         return STATUS_OK;
-    explain_position(scan, scan->bad_segment, scan->bad_offset);
+    explain_position(scan->error, scan->bad_segment, scan->bad_offset);
     text_add(scan->error, all_lost ? ": the first remaining record" : ": record ");
     if (!all_lost)
         text_u64(scan->error, scan->lsn_next);
@@ -282,11 +330,40 @@ enum status scan_finish(struct scan *scan)
                               : " or one written together with it is damaged");
     if (scan->later_segment != 0) {
         text_print(scan->error, ", but the later record %" PRIu64 " is intact (", scan->later_lsn);
-        explain_position(scan, scan->later_segment, scan->later_offset);
+        explain_position(scan->error, scan->later_segment, scan->later_offset);
         text_add(scan->error, ")");
     } else {
         text_add(scan->error, ", and a power failure cannot explain it");
     }
     text_add(scan->error, "." SCAN_REMEDY);
     return STATUS_CORRUPT;
+}
+
+void scan_find_skip(const struct scan *failed, struct bytes image, uint64_t snapshot_slot,
+                    struct scan_skip *skip)
+{
+    struct segment_header segment;
+    struct found found;
+    if (segment_header_decode(image, &segment) != STATUS_OK)
+        return;
+    for (uint64_t at = SEGMENT_RECORDS_AT; at + CHECKPOINT_LENGTH <= image.size;
+         at += RECORD_ALIGNMENT) {
+        const uint8_t *head = image.data + at + RECORD_HEADER_SIZE;
+        if (load_u64(head + CHECKPOINT_NONCE_AT) != segment.nonce ||
+            !record_valid(image, segment.seed, at, &found))
+            continue;
+        struct checkpoint checkpoint = checkpoint_decode(&found.header, head);
+        if (checkpoint.slot <= snapshot_slot && checkpoint.lsn >= failed->lsn_next &&
+            checkpoint.lsn > skip->from.lsn)
+            *skip = (struct scan_skip){checkpoint, failed->bad_segment, failed->bad_offset};
+    }
+}
+
+void scan_explain_skip(const struct scan_skip *skip, struct text *text)
+{
+    explain_position(text, skip->segment, skip->offset);
+    text_print(text,
+               ": the log is damaged, but a snapshot replaces all records before number %" PRIu64
+               ", so nothing is lost; check the disk",
+               skip->from.lsn);
 }

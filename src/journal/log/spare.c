@@ -24,8 +24,11 @@ void spare_plan(struct journal *journal, uint64_t number, uint64_t size)
         .nonce = world->ops->random(world),
     };
     segment_header_encode(&header, spare->header);
-    spare->segment = (struct segment){
-        .number = number, .size = size, .seed = header.seed, .used = SEGMENT_RECORDS_AT};
+    spare->segment = (struct segment){.number = number,
+                                      .size = size,
+                                      .nonce = header.nonce,
+                                      .seed = header.seed,
+                                      .used = SEGMENT_RECORDS_AT};
     spare->part = bytes_of(spare->header, sizeof spare->header);
     spare->job = (struct disk_job){
         .size = size, .parts = &spare->part, .parts_count = 1, .sync = true, .owner = journal};

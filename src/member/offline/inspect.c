@@ -84,15 +84,52 @@ static void inspect_snapshots(struct inspection *inspection)
                  "the log was trimmed, but the snapshot that covers the trimmed part is missing");
 }
 
-void inspect_directory(struct inspection *inspection)
+/* A member starts from the newest snapshot that is intact. */
+static const char *note_if_intact(struct inspection *inspection, uint64_t slot, struct bytes file)
+{
+    uint64_t before = inspection->snapshot_slot;
+    if (inspect_snapshot(inspection, slot, file) != NULL)
+        inspection->snapshot_slot = before;
+    return NULL;
+}
+
+static const char *search_segment(struct inspection *search, uint64_t number, struct bytes file)
+{
+    (void)number;
+    scan_find_skip(&search->scan, file, search->snapshot_slot, &search->scan.skip);
+    return NULL;
+}
+
+static struct scan_skip find_skip(const struct inspection *failed)
+{
+    struct inspection search = {.directory = failed->directory, .scan = failed->scan};
+    each_file(&search, "snap", ".snap", note_if_intact);
+    each_file(&search, "log", ".log", search_segment);
+    return search.scan.skip;
+}
+
+static void inspect_log(struct inspection *inspection, struct scan_skip skip)
 {
     struct text error = text_of(inspection->error, sizeof inspection->error);
     scan_init(&inspection->scan, inspection->owner, inspection->on_record, &error);
     inspection->scan.any_identity = true;
+    inspection->scan.skip = skip;
+    inspection->segments = 0;
+    inspection->failed = false;
     each_file(inspection, "log", ".log", inspect_segment);
     if (inspection->segments > 0 && !inspection->failed)
         inspection->failed = scan_finish(&inspection->scan) != STATUS_OK;
+    inspection->scan.error = NULL;
+}
+
+void inspect_directory(struct inspection *inspection)
+{
+    struct scan_skip skip = {0};
+    inspect_log(inspection, skip);
+    if (inspection->failed && inspection->scan.bad_segment != 0)
+        skip = find_skip(inspection);
+    if (skip.from.lsn != 0)
+        inspect_log(inspection, skip);
     if (inspection->segments > 0 && !inspection->failed && inspection->check_snapshots)
         inspect_snapshots(inspection);
-    inspection->scan.error = NULL;
 }

@@ -43,6 +43,8 @@ void retention_publish(struct replica *r, const struct snapshot_info *info);
 /* The log before the newest snapshot and before record `first` may go once record `lsn` is durable.
  * If `lsn` is 0, it must stay. */
 void retention_trim_after(struct replica *r, uint64_t first, uint64_t lsn);
+/* True if the log has no checkpoint for the newest snapshot, and none is under way. */
+bool retention_lacks_checkpoint(const struct replica *r);
 void retention_on_durable(struct replica *r, uint64_t lsn);
 void retention_tick(struct replica *r);
 

@@ -1,7 +1,8 @@
 /* Trims the log and removes old snapshots, except what source.c has pinned.
  *
  * Invariant: the log before a snapshot is trimmed only when the snapshot is published, and the
- * engine's hard state and the metadata have been written again after it and are durable. */
+ * engine's hard state and the metadata have been written again after it and are durable. The same
+ * holds for the checkpoint that lets recovery skip damage in that part of the log. */
 #include "replica/catchup/catchup.h"
 
 #include "replica/recovery/recovery.h"
@@ -38,6 +39,11 @@ void retention_trim_after(struct replica *r, uint64_t first, uint64_t lsn)
     r->retention->pinned_lsn = 0;
 }
 
+bool retention_lacks_checkpoint(const struct replica *r)
+{
+    return r->retention->restate_lsn == 0 && journal_checkpoint_slot(r->journal) < r->snapshot.slot;
+}
+
 void retention_on_durable(struct replica *r, uint64_t lsn)
 {
     struct retention *s = r->retention;
@@ -45,6 +51,7 @@ void retention_on_durable(struct replica *r, uint64_t lsn)
         return;
     ensure(r->snapshot.slot <= machine_slot(r->machine));
     ensure(s->restate_lsn <= journal_durable(r->journal));
+    journal_checkpoint(r->journal, r->snapshot.slot, s->keep_lsn);
     uint64_t keep =
         r->config.log_keep_bytes != 0 ? r->config.log_keep_bytes : LOG_KEEP_BYTES_DEFAULT;
     for (;;) {

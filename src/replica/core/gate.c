@@ -65,7 +65,7 @@ void gate_init(struct replica *r)
 void gate_send(struct replica *r, enum message_kind kind, uint16_t to, struct bytes header,
                struct blob *entry)
 {
-    uint64_t lsn = journal_last(r->journal);
+    uint64_t lsn = journal_last_appended(r->journal);
     struct held_message message = {
         .lsn = lsn, .era = r->era.number, .kind = kind, .to = to, .entry = entry, .header = header};
     if (journal_durable(r->journal) >= lsn) {

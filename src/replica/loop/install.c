@@ -44,14 +44,25 @@ void install_notify_engine(struct replica *r)
 
 /* The engine's hard state and the metadata must outlive the old log, so both are written again. An
  * engine that has not started writes nothing, and its promises keep the old log in place. */
-static void publish(struct replica *r, const struct snapshot_info *info)
+static void restate(struct replica *r)
 {
     uint64_t first = journal_last(r->journal) + 1;
-    retention_publish(r, info);
     install_notify_engine(r);
     uint64_t restated = metadata_write(r);
     retention_trim_after(r, first, r->engine_started ? restated : 0);
     journal_flush(r->journal);
+}
+
+static void publish(struct replica *r, const struct snapshot_info *info)
+{
+    retention_publish(r, info);
+    restate(r);
+}
+
+void install_restate_if_needed(struct replica *r)
+{
+    if (r->engine_started && !r->failed && !r->diverged && retention_lacks_checkpoint(r))
+        restate(r);
 }
 
 void install_on_written(void *owner, enum status status, uint64_t size)

@@ -204,6 +204,7 @@ void replica_iterate(void *owner)
     lessor_tick(r, now);
     log_clock_tick(r, now);
     r->hooks.tick(r->hooks.owner, now);
+    install_restate_if_needed(r);
     send_reads(r);
     send_proposals(r);
     journal_flush(r->journal);

@@ -81,7 +81,7 @@ static void on_record(void *owner, const struct journal_record *record)
 
 /* --- Opening --------------------------------------------------------------------------------- */
 
-static enum status boot_journal(struct replica *r, struct text *error)
+static enum status boot_journal(struct replica *r, struct scan_skip *skip, struct text *error)
 {
     const struct replica_config *c = &r->config;
     const struct identity *identity = c->identity;
@@ -93,6 +93,7 @@ static enum status boot_journal(struct replica *r, struct text *error)
                                                                           : SEGMENT_BYTES_DEFAULT,
                                     .record_size_max = c->record_bytes,
                                     .snapshot_slot = r->snapshot.slot,
+                                    .skip = skip,
                                     .owner = r,
                                     .on_durable = on_durable,
                                     .on_failure = on_journal_failure};
@@ -112,7 +113,7 @@ static enum status boot_engine(struct replica *r, struct text *error)
 }
 
 /* Loads the newest snapshot, and then applies the log after it while reading it. */
-static enum status boot(struct replica *r, struct text *error)
+static enum status boot(struct replica *r, struct scan_skip *skip, struct text *error)
 {
     enum status status = origin_boot(r, error);
     if (status == STATUS_OK)
@@ -124,7 +125,7 @@ static enum status boot(struct replica *r, struct text *error)
     install_adopt(r, &r->snapshot);
     if (r->snapshot.slot != 0)
         install_notify_engine(r);
-    status = boot_journal(r, error);
+    status = boot_journal(r, skip, error);
     if (status == STATUS_OK && r->observer.on_recovered != NULL)
         r->observer.on_recovered(r->observer.owner, journal_last(r->journal));
     return status;
@@ -164,8 +165,8 @@ static void init_parts(struct replica *r)
     lessor_init(r);
 }
 
-static enum status open_once(const struct replica_config *config, struct text *error,
-                             struct replica **ret_replica)
+static enum status open_once(const struct replica_config *config, struct scan_skip *skip,
+                             struct text *error, struct replica **ret_replica)
 {
     struct replica *r = mem_zero(config->mem, sizeof *r);
     r->config = *config;
@@ -189,20 +190,29 @@ static enum status open_once(const struct replica_config *config, struct text *e
     r->booting = true;
     init_parts(r);
     *ret_replica = r;
-    enum status status = boot(r, error);
+    enum status status = boot(r, skip, error);
     r->booting = false;
     r->claimed = status == STATUS_OK ? journal_last(r->journal) : 0;
     return status;
 }
 
-/* If the log or the snapshots are damaged and there are peers to recover from, the member starts
- * with an empty log. The damaged files are kept until it has its vote again. */
+/* Damage in records that the snapshot replaces is skipped in a second attempt. After other damage,
+ * a member that has peers to recover from starts with an empty log. The damaged files are kept
+ * until it has its vote again. */
 enum status replica_open(const struct replica_config *config, struct text *error,
                          struct replica **ret_replica)
 {
     struct identity *identity = config->identity;
     size_t before = error->size;
-    enum status status = open_once(config, error, ret_replica);
+    struct scan_skip skip = {0};
+    enum status status = open_once(config, &skip, error, ret_replica);
+    if (skip.from.lsn != 0) {
+        replica_close(*ret_replica);
+        text_cut(error, before);
+        if (config->observer != NULL && config->observer->on_replay_repeated != NULL)
+            config->observer->on_replay_repeated(config->observer->owner);
+        status = open_once(config, &skip, error, ret_replica);
+    }
     /* A crash may have interrupted the move of an abandoned log's files. */
     bool earlier = status == STATUS_MISMATCH && identity->log != 0;
     if (identity->members_count == 1 || config->alone || (status != STATUS_CORRUPT && !earlier))
@@ -224,7 +234,7 @@ enum status replica_open(const struct replica_config *config, struct text *error
     status = identity_abandon_log(config->world, config->mem, identity, error);
     if (status == STATUS_OK)
         status = damaged_set_aside(config->world, config->mem, identity->log, error);
-    return status == STATUS_OK ? open_once(config, error, ret_replica) : status;
+    return status == STATUS_OK ? open_once(config, NULL, error, ret_replica) : status;
 }
 
 struct world_events replica_events(struct replica *r)
@@ -295,6 +305,8 @@ void replica_stop(struct replica *r, void *owner, void (*stopped)(void *owner))
 
 void replica_halt(struct replica *r)
 {
+    if (r->started)
+        journal_seal(r->journal);
     r->started = false;
     replica_retire(r);
 }

@@ -105,6 +105,8 @@ void voter_tick(struct replica *r, uint64_t now);
 void install_adopt(struct replica *r, const struct snapshot_info *info);
 /* Tells the engine of the newest snapshot. */
 void install_notify_engine(struct replica *r);
+/* Finishes publishing a snapshot that came before a crash, an upgrade or the engine's start. */
+void install_restate_if_needed(struct replica *r);
 /* Begins `installing` if a received snapshot needs the memory of the old state. */
 void install_vacate_if_needed(struct replica *r);
 /* The disk's completions for snapshots_start_if_due and download_load_if_complete. */

@@ -1,15 +1,18 @@
 /* Full disks. A member whose own disk is full refuses writes until there is space again, and tells
  * its peers. All members refuse writes when so many disks are full that no quorum can store them.
- */
+ * Also seals the log (journal_seal) when it has become idle. */
 #include "replica/storage/storage.h"
 
 #define FULL_NS (3 * SECOND) /* a member with a full disk reports it every second */
+#define SEAL_AFTER_NS SECOND /* without a new record */
 
 struct disks {
     bool own_full;
     uint64_t look_ns;              /* when to check again for free space */
     uint64_t full_ns[MEMBERS_MAX]; /* until when each peer's disk counts as full */
     uint64_t full_last_ns;         /* the latest of those */
+    uint64_t seal_lsn;             /* the last record that was seen */
+    uint64_t seal_ns;              /* when to seal the log after it */
 };
 
 void disks_init(struct replica *r)
@@ -57,9 +60,24 @@ static void note(struct replica *r, bool *known, bool full, const char *begins, 
     *known = full;
 }
 
+/* A seal takes up to a block, so it never uses the space that is reserved for votes. */
+static void seal_if_idle(struct replica *r, uint64_t now)
+{
+    struct disks *s = r->disks;
+    uint64_t last = journal_last_appended(r->journal);
+    if (last != s->seal_lsn || (now >= s->seal_ns && journal_low_on_space(r->journal))) {
+        s->seal_lsn = last;
+        s->seal_ns = now + SEAL_AFTER_NS;
+    } else if (now >= s->seal_ns) {
+        s->seal_ns = TIME_NEVER;
+        journal_seal(r->journal);
+    }
+}
+
 void disks_tick(struct replica *r, uint64_t now)
 {
     struct disks *s = r->disks;
+    seal_if_idle(r, now);
     bool full = journal_full(r->journal);
     if (full && time_for(&s->look_ns, now, SECOND)) {
         journal_retry(r->journal);
@@ -78,5 +96,5 @@ void disks_tick(struct replica *r, uint64_t now)
 
 uint64_t disks_wake(const struct replica *r)
 {
-    return journal_full(r->journal) ? r->disks->look_ns : TIME_NEVER;
+    return min_u64(journal_full(r->journal) ? r->disks->look_ns : TIME_NEVER, r->disks->seal_ns);
 }
