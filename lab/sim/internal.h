@@ -168,6 +168,12 @@ struct sim_member {
     uint32_t disk_hangs; /* a bit for each queue whose jobs never complete */
 };
 
+/* disk_damage.c: one tick's damage to data at rest, mostly of this member. */
+void damage_at_rest(struct sim_member *m, struct prng *prng);
+/* Cuts the member's power, and damages records that its snapshot has replaced, if there are any. */
+void damage_replaced_records(struct sim_member *m);
+void damage_on_replay_repeated(void *member);
+
 /* slow_apply.c: the longest time that an entry may take, and the hooks around its apply. */
 uint64_t slow_apply_allowance(struct world *world, struct bytes entry);
 void slow_apply_begin(struct sim_member *m, struct bytes entry);

@@ -717,6 +717,7 @@ void member_init(struct sim *sim, uint32_t index)
     m->boot_at = TIME_NEVER;
     m->observer = (struct replica_observer){.owner = m,
                                             .on_log_abandoned = on_log_abandoned,
+                                            .on_replay_repeated = damage_on_replay_repeated,
                                             .on_recovered = on_recovered,
                                             .on_era = on_era,
                                             .on_input = on_input,

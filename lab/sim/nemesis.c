@@ -223,11 +223,7 @@ static void disks(struct sim *sim)
         sim_at(sim, m->disk_full_until, on_disk_better, sim, m->index);
         member_faults_changed(m);
     }
-    if (draw_chance(prng_of(sim), o->rot) && m->initialized && member_may_damage(m) &&
-        disk_rot(&m->disk)) {
-        sim->result->faults++;
-        sim_trace(sim, m->index, "rot", 0, 0);
-    }
+    damage_at_rest(m, prng_of(sim));
     if (m->disk.lies != NULL && draw_percent(prng_of(sim), 10))
         disk_evict(&m->disk);
 }

@@ -66,11 +66,13 @@ struct sim_options {
     uint32_t disk_slow;  /* a disk gets a hundred times slower for a while */
     uint32_t disk_error; /* of a write or a sync: the member must stop */
     uint32_t disk_read_error;
-    uint32_t install_faults; /* of a crash per iteration, or a failed read, while installing */
-    uint32_t disk_full;      /* for a while */
-    uint32_t rot;            /* durable bits flip, while a quorum keeps a good copy */
-    uint32_t misdirect;      /* a write lands at another offset of its file */
-    uint32_t lost_write;     /* a write is acknowledged and never happens */
+    uint32_t install_faults;  /* of a crash per iteration, or a failed read, while installing */
+    uint32_t disk_full;       /* for a while */
+    uint32_t rot;             /* durable bits flip, while a quorum keeps a good copy */
+    uint32_t zero_block;      /* a 4 KiB block of a log reads as zeros after a power cut */
+    uint32_t harmless_damage; /* to records below the snapshot, on several members at once */
+    uint32_t misdirect;       /* a write lands at another offset of its file */
+    uint32_t lost_write;      /* a write is acknowledged and never happens */
 
     /* Processes. */
     uint32_t crash;    /* per nemesis tick; the disk loses what was not synced, sector by sector */

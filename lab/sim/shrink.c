@@ -67,6 +67,8 @@ static bool drop_kinds(struct shrink *s)
                                         "disk_read_error",
                                         "disk_full",
                                         "rot",
+                                        "zero_block",
+                                        "harmless_damage",
                                         "misdirect",
                                         "lost_write",
                                         "damage_all_copies",

@@ -8,7 +8,8 @@
  * Two exceptions are known, both in the newest batch alone (doc/formats/journal.md): a sector of
  * it that holds only zeros cannot be told from one that was never written, whether it was zeroed or
  * holds zeros anyway and another one is damaged. Then that batch is lost, and nothing else. They
- * are counted; anything beyond them fails. */
+ * are counted; anything beyond them fails. Every second log ends with a seal. It has no exception,
+ * not even for a zeroed 4 KiB block. */
 #include "story.h"
 
 #include "base/status.h"
@@ -23,6 +24,7 @@
 struct tally {
     uint64_t tried;
     uint64_t whole;
+    uint64_t skipped; /* of those: the log was read from a checkpoint on */
     uint64_t refused;
     uint64_t zeroed; /* the newest batch is taken for one that was never written */
     uint64_t holding_zeros;
@@ -35,6 +37,7 @@ struct base {
     struct disk_job written; /* the last write behind a segment's header */
     struct story story;
     uint64_t seed;
+    bool sealed;
     uint64_t newest_lsn; /* the first record of the newest batch */
 };
 
@@ -80,7 +83,7 @@ static void complain(const char *name, uint64_t sector, const char *how, const c
 /* It did not find everything and did not refuse. */
 static void judge_loss(const char *name, uint64_t sector, const char *how, bool newest)
 {
-    bool only_newest = newest && boot.found_last + 1 == base.newest_lsn;
+    bool only_newest = !base.sealed && newest && boot.found_last + 1 == base.newest_lsn;
     if (only_newest && strcmp(how, "zero") == 0)
         tally.zeroed++;
     else if (only_newest)
@@ -102,6 +105,7 @@ static void judge(const char *name, uint64_t sector, const char *how, bool newes
     }
     if (boot.wrong[0] == '\0') {
         tally.whole++;
+        tally.skipped += boot.skip.from.lsn != 0;
     } else if (boot.refused) {
         tally.refused++;
         bool says = strncmp(name, "log/", 4) != 0 || strstr(boot.error, ", byte ") != NULL;
@@ -120,6 +124,10 @@ static void damage_sector(const char *name, uint64_t sector, uint64_t size, stru
     bool newest = in_newest(name, sector);
     memset(copy_files(name, sector), 0, length);
     judge(name, sector, "zero", newest);
+    if (base.sealed && begin % DISK_PAGE == 0 && begin + DISK_PAGE <= size) {
+        memset(copy_files(name, sector), 0, DISK_PAGE);
+        judge(name, sector, "zero block", newest);
+    }
     uint8_t *at = copy_files(name, sector);
     for (uint64_t i = 0; i < length; i++)
         at[i] = (uint8_t)prng_next(prng);
@@ -154,6 +162,13 @@ static void tell(uint64_t seed)
     story_append(&base.story, base.story.slot + 1, 100 + (uint32_t)(seed % 3) * 900);
     story_append(&base.story, base.story.slot + 2, 100);
     story_finish(&base.story);
+    base.sealed = seed % 2 == 0;
+    if (base.sealed) {
+        journal_seal(base.story.journal);
+        story_note_checkpoints(&base.story);
+        story_finish(&base.story);
+        base.story.claims.durable = journal_last_appended(base.story.journal);
+    }
     struct prng prng = prng_seed(seed);
     for (uint32_t i = 0; i < base.disk.files.names_count; i++) {
         const struct disk_name *name = &base.disk.files.names[i];
@@ -181,11 +196,13 @@ int main(int count, char **arguments)
         tell(seed);
     printf("%llu damages: %llu harmless, %llu refused\n", (unsigned long long)tally.tried,
            (unsigned long long)tally.whole, (unsigned long long)tally.refused);
+    printf("harmless because a snapshot replaces the records: %llu\n",
+           (unsigned long long)tally.skipped);
     printf("the newest batch taken for a torn one: %llu zeroed, %llu holding zeros\n",
            (unsigned long long)tally.zeroed, (unsigned long long)tally.holding_zeros);
     printf("%llu damages, %llu violations\n", (unsigned long long)tally.tried,
            (unsigned long long)tally.wrong);
-    bool passed = tally.wrong == 0 && tally.refused > 0 && tally.whole > 0;
+    bool passed = tally.wrong == 0 && tally.refused > 0 && tally.whole > 0 && tally.skipped > 0;
     puts(passed ? "[       OK ] crash_damage" : "[  FAILED  ] crash_damage");
     return passed ? 0 : 1;
 }

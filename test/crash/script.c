@@ -47,6 +47,9 @@ static void append_some(struct story *story)
             journal_flush(story->journal);
     }
     journal_flush(story->journal);
+    if (below(story, 6) == 0)
+        journal_seal(story->journal);
+    story_note_checkpoints(story);
 }
 
 /* The state up to a slot is safe: what must outlive the log is written again, then it may go. */
@@ -177,6 +180,8 @@ static void trim(struct story *story)
         return;
     claims->trim_slot = claims->snapshot;
     claims->trim_lsn = story->restate_lsn;
+    journal_checkpoint(story->journal, claims->trim_slot, claims->trim_lsn);
+    story_note_checkpoints(story);
     journal_stats(story->journal, &stats);
     uint64_t segments = stats.segments;
     journal_trim(story->journal, claims->trim_slot, claims->trim_lsn, below(story, 2) * 20000);

@@ -47,15 +47,27 @@ uint8_t story_snapshot_byte(uint64_t slot, uint64_t at)
 
 static uint64_t record_digest(const struct journal_record *record)
 {
+    if (record->type == RECORD_CHECKPOINT)
+        return 0;
     uint64_t digest = hash_fold(record->era, record->slot);
     digest = hash_fold(digest, (uint64_t)record->type << 8 | (record->located ? 1 : 0));
     digest = hash_bytes(digest, record->header);
     return hash_bytes(digest, blob_bytes(record->entry));
 }
 
+void story_note_checkpoints(struct story *story)
+{
+    struct claims *claims = &story->claims;
+    while (claims->appended < journal_last(story->journal)) {
+        claims->appended++;
+        claims->digest[claims->appended] = claims->slot[claims->appended] = 0;
+    }
+}
+
 static void on_durable(void *owner, uint64_t lsn)
 {
     struct story *story = owner;
+    story_note_checkpoints(story);
     if (lsn <= story->claims.durable || lsn > story->claims.appended)
         story_wrong(story, "record %llu is reported durable after %llu", (unsigned long long)lsn,
                     (unsigned long long)story->claims.durable);
@@ -151,7 +163,7 @@ static void check_front(struct story *story)
         if (lsn >= claims->trim_lsn || claims->slot[lsn] > claims->trim_slot ||
             claims->slot[lsn] > story->found_snapshot)
             story_wrong(story, "record %llu is gone", (unsigned long long)lsn);
-        else if (claims->slot[lsn] > floor)
+        else if (claims->slot[lsn] > floor && story->skip.from.lsn == 0)
             story_wrong(story, "record %llu is gone without a word", (unsigned long long)lsn);
 }
 
@@ -173,11 +185,18 @@ bool story_boot(struct story *story)
         .segment_size = story->segment_size,
         .record_size_max = STORY_RECORD_MAX,
         .snapshot_slot = story->found_snapshot,
+        .skip = &story->skip,
         .owner = story,
         .on_durable = on_durable,
         .on_failure = on_failure,
     };
+    story->skip = (struct scan_skip){0};
     enum status status = journal_open(&config, on_replay, &error, &story->journal);
+    if (story->skip.from.lsn != 0) {
+        story->found_first = story->found_last = 0;
+        text_cut(&error, 0);
+        status = journal_open(&config, on_replay, &error, &story->journal);
+    }
     if (status != STATUS_OK) {
         story->refused = status == STATUS_CORRUPT;
         story_wrong(story, "the log does not open (%d): %s", (int)status, story->error);

@@ -34,6 +34,7 @@ struct story {
     uint64_t found_first;
     uint64_t found_last;
     uint64_t found_snapshot;
+    struct scan_skip skip;
     bool refused; /* it is damaged, and says so */
     char error[512];
     char wrong[768]; /* what no boot may do; empty: nothing */
@@ -60,6 +61,8 @@ void story_wrong(struct story *story, const char *format, ...)
 bool story_boot(struct story *story);
 /* One record; its content follows from the story's prng. */
 void story_append(struct story *story, uint64_t slot, uint32_t size);
+/* Call when the journal may have added checkpoints, which have the digest 0. */
+void story_note_checkpoints(struct story *story);
 /* Everything appended so far becomes durable, or something is wrong. */
 void story_finish(struct story *story);
 /* The process goes on no more; the files stay as reads see them. */
