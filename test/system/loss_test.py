@@ -5,13 +5,16 @@
  - So is an identity, when the log is there: what the log says depends on whose it is.
  - A log that was trimmed, without the snapshot of what went, is a loss; with an older snapshot that
    still reaches it is not.
+ - Damage in records that a snapshot replaces is only a warning. A zeroed last block is a loss.
  - A member whose next log segment cannot be made stops with a message that says so; started again
    when there is space, it has everything that was acknowledged. The lack of space is simulated by
    a limit on the size of files.
 """
 import glob
+import json
 import os
 import shutil
+import subprocess
 import sys
 
 import grpc
@@ -120,6 +123,36 @@ def damaged_log(run, check):
     member.kill()
 
 
+def zeroed_blocks(run, check):
+    made, member = one_member(run, "zeroed", ["--snapshot-count", "10"])
+    log = os.path.join(member.data, "log", "0000000000000001.log")
+
+    def journal(verb):
+        return subprocess.run([run.binary, "journal", verb, member.data, "--json"], capture_output=True, text=True,
+                              timeout=60, check=False)
+
+    def zero_block(offset):
+        with open(log, "r+b") as file:
+            file.seek(offset // 4096 * 4096)
+            file.write(bytes(4096))
+
+    made.start()
+    keys = put_many(member, 25)
+    cluster.wait_until("a checkpoint", lambda: '"type":255' in journal("dump").stdout)
+    member.stop()
+    zero_block(4096)
+    done = journal("verify")
+    check("verify only warns", done.returncode == 0 and "byte 4096" in json.loads(done.stdout)["warning"], done)
+    made.start()
+    check("the member warns", "0000000000000001.log, byte 4096" in member.log_tail(50), member.log_tail(50))
+    check("it has everything", keys_of(member) >= set(keys))
+    member.stop()
+    records = [json.loads(line) for line in journal("dump").stdout.splitlines()]
+    zero_block(max(record["offset"] for record in records if record["type"] != 255))
+    check.equal("verify finds a zeroed last block", journal("verify").returncode, 1)
+    must_refuse(check, member, "a zeroed last block", "needs a copy of its data directory from before")
+
+
 def no_space(run, check):
     made, member = one_member(run, "no-space")
     made.start()
@@ -141,7 +174,7 @@ def no_space(run, check):
 
 def test(run):
     check = cluster.Checks()
-    for part in (lost_log, lost_identity, lost_snapshot, damaged_log, no_space):
+    for part in (lost_log, lost_identity, lost_snapshot, damaged_log, zeroed_blocks, no_space):
         cluster.say(part.__name__.replace("_", " "))
         part(run, check)
     check.finish()

@@ -115,6 +115,7 @@ static enum exit_code run_journal(struct options *options)
     struct text warning = text_of(line, sizeof line);
     if (!inspection.failed && inspection.scan.skip.from.lsn != 0) {
         scan_explain_skip(&inspection.scan.skip, &warning);
+        (void)fflush(stdout); /* so that it does not split a line of the dump */
         print_safely(stderr, "synod journal: warning: %s\n", line);
     }
     if (!output.dump)

@@ -63,6 +63,24 @@ static void an_idle_member_seals_its_log_once(void **state)
     }
 }
 
+static void no_message_waits_for_a_seal(void **state)
+{
+    (void)state;
+    struct cluster *c = cluster_new(1, 3);
+    cluster_run(c, 10 * SECOND);
+    struct replica *r = cluster_replica(c, 0);
+    uint64_t lsn = replica_record(r, RECORD_CHECKPOINT - 1, BYTES_EMPTY, NULL);
+    cluster_run(c, SECOND / 2);
+    cluster_hold_log(c, 0, true);
+    cluster_run(c, SECOND);
+    assert_int_equal(journal_durable(r->journal), lsn);
+    assert_true(journal_last(r->journal) > lsn);
+    gate_send(r, MESSAGE_ENGINE, 2, BYTES_EMPTY, NULL);
+    assert_true(list_empty(&r->gate));
+    assert_true(r->claimed <= lsn);
+    cluster_free(c);
+}
+
 static void a_stop_seals_the_log_and_ends_on_a_full_disk(void **state)
 {
     (void)state;
@@ -131,6 +149,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(an_idle_member_seals_its_log_once),
+        cmocka_unit_test(no_message_waits_for_a_seal),
         cmocka_unit_test(a_stop_seals_the_log_and_ends_on_a_full_disk),
         cmocka_unit_test(harmless_damage_on_all_members_costs_no_vote),
         cmocka_unit_test(a_snapshot_without_a_checkpoint_gets_one_after_a_restart),
