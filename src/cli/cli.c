@@ -29,6 +29,22 @@ int command_run(const struct subcommand *command, int argc, char **argv)
     return (int)code;
 }
 
+void warn_unless_verb(const struct options *options, const char *flags, const char *verbs)
+{
+    const char *verb = options->arguments[0];
+    for (struct bytes rest = bytes_text(verbs); rest.size > 0;) {
+        if (bytes_is(bytes_cut(&rest, ' '), verb))
+            return;
+    }
+    for (struct bytes rest = bytes_text(flags); rest.size > 0;) {
+        char name[64];
+        (void)bytes_to_string(bytes_cut(&rest, ' '), name, sizeof name);
+        if (options_source(options, name) == OPTION_FROM_FLAG)
+            print_safely(stderr, "synod %s: warning: --%s has no effect on %s\n",
+                         options->spec->command, name, verb);
+    }
+}
+
 bool read_all(const char *path, const char *command, uint8_t **ret_data, size_t *ret_size)
 {
     FILE *in = strcmp(path, "-") == 0 ? stdin : fopen(path, "rb");

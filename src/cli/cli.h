@@ -29,6 +29,11 @@ extern const struct subcommand cmd_demo, cmd_serve, cmd_proxy, cmd_agent, cmd_pu
 /* Parses, opens, runs and releases; argv[0] is the command's name. */
 int command_run(const struct subcommand *command, int argc, char **argv);
 
+/* For a command whose verbs share one table of flags: warns about each of the `flags` that was
+ * given, unless the first argument is one of the `verbs`. Both lists are separated by spaces. A
+ * flag that guards a change must be enforced or refused instead. */
+void warn_unless_verb(const struct options *options, const char *flags, const char *verbs);
+
 /* The contents of a file ("-" is standard input), followed by a zero byte that ret_size does not
  * count; free *ret_data. False after a message. */
 bool read_all(const char *path, const char *command, uint8_t **ret_data, size_t *ret_size);

@@ -50,6 +50,7 @@ struct member_change {
     uint64_t id;
     const struct bytes *peer_urls; /* borrowed for the call */
     uint32_t peer_urls_count;
+    uint32_t era; /* only in this configuration; 0: any, and always so for MEMBER_UPDATE */
 };
 
 struct replica_agreement {

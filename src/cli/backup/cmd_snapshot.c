@@ -219,6 +219,12 @@ static enum exit_code with_file(const struct options *options)
 static enum exit_code run(struct options *options)
 {
     const char *verb = options->arguments[0];
+    warn_unless_verb(options,
+                     "data-dir name initial-cluster initial-cluster-token "
+                     "initial-advertise-peer-urls engine bump-revision mark-compacted "
+                     "lease-checkpoints value-compression",
+                     "restore");
+    warn_unless_verb(options, "skip-hash-check", "status verify restore");
     if (strcmp(verb, "status") == 0 || strcmp(verb, "verify") == 0 || strcmp(verb, "restore") == 0)
         return with_file(options);
     return strcmp(verb, "save") == 0

@@ -8,7 +8,8 @@
 #include "synod.pb-c.h"
 
 static const struct option flags[] = {
-    {"era", OPTION_NUMBER, .group = "Engine and quorums", .maximum = UINT32_MAX, .preset = "0",
+    {"era", OPTION_NUMBER, .group = "Any change except update", .maximum = UINT32_MAX,
+     .preset = "0",
      .help =
          "apply the change only if this is the current era (configuration number); 0 means any"},
     {.name = NULL},
@@ -39,7 +40,8 @@ static const struct options_spec spec = {
         "            takes one round trip to the leader instead of two. It requires multipaxos,\n"
         "            and that no member uses --read-mode local\n\n"
         "Reconfiguration is online: writes pause for a few milliseconds during the election.\n"
-        "Each change starts a new era (a numbered configuration) in the same log.\n\n"
+        "Each change except update starts a new era (a numbered configuration) in the same log.\n"
+        "synod member engine shows the current one.\n\n"
         "Exit codes: 0 success, 1 rejected, 2 usage error, 3 member not found, 4 cannot\n"
         "connect (nothing was written), 5 timed out (the change may still take effect).\n",
     .examples = "  synod member list\n"
@@ -219,6 +221,11 @@ static enum exit_code member_agree(struct session *session, const struct options
 static enum exit_code member(struct session *session, const struct options *options)
 {
     const char *verb = options->arguments[0];
+    /* Without a further argument, a verb changes nothing. */
+    warn_unless_verb(options, "era", options->arguments_count > 1 ? verb : "");
+    warn_unless_verb(options, "peer-urls", "add update");
+    warn_unless_verb(options, "client-urls learner", "add");
+    warn_unless_verb(options, "force", "remove");
     if (strcmp(verb, "list") == 0 && options->arguments_count > 1)
         return usage_error(options, "list takes no argument");
     if (strcmp(verb, "list") == 0)

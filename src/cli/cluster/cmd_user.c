@@ -209,6 +209,7 @@ static enum exit_code user(struct session *session, const struct options *option
     const char *token_flag = user_token_flag_given(options);
     if (token_flag != NULL && !(tokens && strcmp(names.user, "add") == 0))
         return usage_error(options, "--%s applies only to token add", token_flag);
+    warn_unless_verb(options, "no-password", "add");
     if (tokens)
         return user_token(session, options);
     if (count == 1 && strcmp(verb, "list") == 0)
@@ -383,6 +384,7 @@ static enum exit_code role(struct session *session, const struct options *option
     const char *verb = options->arguments[0];
     int count = options->arguments_count;
     const Etcdserverpb__AuthUserGrantRoleRequest names = request_of(options);
+    warn_unless_verb(options, "prefix from-key", "grant grant-permission revoke revoke-permission");
     if (count == 1 && strcmp(verb, "list") == 0)
         return users_list(session, "/etcdserverpb.Auth/RoleList", &names.base, "roles");
     if (count == 2 && strcmp(verb, "get") == 0)

@@ -34,7 +34,26 @@ struct change {
     char label[256];
     char *const *peer_urls;
     size_t peer_urls_count;
+    uint32_t era; /* 0: any */
 };
+
+/* Sends a request of etcd's Cluster service. etcd and older members would ignore its era, so a
+ * request with one goes to the method of the same name in synod.Cluster, which they lack. */
+static enum exit_code send_change(const struct change *change, const struct rpc_method *method,
+                                  const ProtobufCMessage *request)
+{
+    char path[64];
+    const struct rpc_method guarded = {path, method->response, method->how_to_check};
+    if (change->era == 0)
+        return session_call(change->session, method, request);
+    snprintf(path, sizeof path, "/synod.Cluster%s", strrchr(method->path, '/'));
+    enum exit_code code = session_call(change->session, &guarded, request);
+    if (change->session->rpc.status.code == GRPC_UNIMPLEMENTED)
+        fputs("Nothing was changed, because this endpoint cannot check --era. Use a member that "
+              "runs\nSynod 0.5 or later, or omit the flag.\n",
+              stderr);
+    return code;
+}
 
 static void print_json(uint64_t id, const struct membership *after,
                        const struct serve_command *command)
@@ -74,7 +93,7 @@ static void print_change(const char *label, const char *done, uint64_t id,
 static enum exit_code carry_out(const struct change *change, const struct rpc_method *method,
                                 const ProtobufCMessage *request, const char *done)
 {
-    enum exit_code code = session_call(change->session, method, request);
+    enum exit_code code = send_change(change, method, request);
     if (code != EXIT_CODE_OK)
         return code;
     const Etcdserverpb__MemberListResponse *response = session_response(change->session);
@@ -124,7 +143,8 @@ static enum exit_code add(struct change *change)
     request.peerurls = (char **)(uintptr_t)change->peer_urls;
     request.n_peerurls = change->peer_urls_count;
     request.islearner = options_bool(change->options, "learner");
-    enum exit_code code = session_call(change->session, &rpc_member_add, &request.base);
+    request.synod_era = change->era;
+    enum exit_code code = send_change(change, &rpc_member_add, &request.base);
     if (code != EXIT_CODE_OK)
         return code;
     const Etcdserverpb__MemberAddResponse *response = session_response(change->session);
@@ -146,6 +166,7 @@ static enum exit_code promote(struct change *change)
 {
     Etcdserverpb__MemberPromoteRequest request = ETCDSERVERPB__MEMBER_PROMOTE_REQUEST__INIT;
     request.id = change->member->id;
+    request.synod_era = change->era;
     return carry_out(change, &rpc_member_promote, &request.base, "promoted");
 }
 
@@ -203,6 +224,7 @@ static enum exit_code remove_member(struct change *change)
     }
     Etcdserverpb__MemberRemoveRequest request = ETCDSERVERPB__MEMBER_REMOVE_REQUEST__INIT;
     request.id = change->member->id;
+    request.synod_era = change->era;
     enum exit_code code = carry_out(change, &rpc_member_remove, &request.base, "removed");
     if (code == EXIT_CODE_OK && why.size > 0 && !change->session->json)
         print_safely(stdout, "Note: %s\n", buffer);
@@ -223,6 +245,7 @@ static enum exit_code rank(struct change *change)
     Synod__ChangeRequest request = SYNOD__CHANGE_REQUEST__INIT;
     request.member = change->member->id;
     request.rank = (uint32_t)number;
+    request.era = change->era;
     enum exit_code code = session_call(change->session, &rpc_rank, &request.base);
     if (code != EXIT_CODE_OK)
         return code;
@@ -315,6 +338,10 @@ enum exit_code member_change(struct session *session, const struct options *opti
         return usage_error(options, "unknown subcommand \"member %s\"", options->arguments[0]);
     struct change change = {.session = session, .options = options};
     change.peer_urls = (char *const *)options_list(options, "peer-urls", &change.peer_urls_count);
+    change.era = (uint32_t)options_number(options, "era");
+    if (change.era != 0 && verb->run == update)
+        return usage_error(
+            options, "update cannot check --era, because it starts no new era; omit the flag");
     if (options->arguments_count < 2)
         return usage_error(options, "%s requires a member name%s", verb->name,
                            verb->run == add ? "" : " or ID");

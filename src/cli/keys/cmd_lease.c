@@ -170,6 +170,9 @@ static enum exit_code lease(struct session *session, const struct options *optio
 {
     const char *verb = options->arguments[0];
     int64_t id = 0;
+    warn_unless_verb(options, "id", "grant");
+    warn_unless_verb(options, "keys", "ttl");
+    warn_unless_verb(options, "once", "keep-alive keepalive");
     if (strcmp(verb, "grant") == 0)
         return lease_grant(session, options);
     if (strcmp(verb, "list") == 0)

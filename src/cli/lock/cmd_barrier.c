@@ -265,6 +265,8 @@ static enum exit_code run(struct session *session, const struct options *options
                    : usage_error(options, "arrive requires --parties");
     if (options_given(options, "parties") || options_given(options, "phase"))
         return usage_error(options, "only arrive takes --parties and --phase");
+    warn_unless_verb(options, "as", "arrive");
+    warn_unless_verb(options, "ttl wait", command ? "close wait" : "wait");
     if (strcmp(verb, "close") == 0 || (strcmp(verb, "open") == 0 && !command))
         return change(session, options, strcmp(verb, "open") == 0);
     if (command)

@@ -198,44 +198,47 @@ static void change_members(struct call *call, const struct member_change *change
 }
 
 /* The same for a change that has peer URLs. */
-static void change_addresses(struct call *call, enum member_verb verb, uint64_t id,
-                             char *const *texts, size_t count)
+static void change_addresses(struct call *call, struct member_change change, char *const *texts,
+                             size_t count)
 {
     struct bytes urls[ADDRESSES_MAX];
-    uint32_t distinct = read_urls(texts, count, urls);
-    if (distinct > 0)
-        change_members(call,
-                       &(struct member_change){
-                           .verb = verb, .id = id, .peer_urls = urls, .peer_urls_count = distinct});
+    change.peer_urls = urls;
+    change.peer_urls_count = read_urls(texts, count, urls);
+    if (change.peer_urls_count > 0)
+        change_members(call, &change);
     else
         call_fail(call, bad_urls);
 }
 
-static void call_member_add(struct call *call, const void *message)
+void call_member_add(struct call *call, const void *message)
 {
     const Etcdserverpb__MemberAddRequest *request = message;
-    change_addresses(call, request->islearner ? MEMBER_ADD_LEARNER : MEMBER_ADD, 0,
+    enum member_verb verb = request->islearner ? MEMBER_ADD_LEARNER : MEMBER_ADD;
+    change_addresses(call, (struct member_change){.verb = verb, .era = request->synod_era},
                      request->peerurls, request->n_peerurls);
 }
 
 static void call_member_update(struct call *call, const void *message)
 {
     const Etcdserverpb__MemberUpdateRequest *request = message;
-    change_addresses(call, MEMBER_UPDATE, request->id, request->peerurls, request->n_peerurls);
+    change_addresses(call, (struct member_change){.verb = MEMBER_UPDATE, .id = request->id},
+                     request->peerurls, request->n_peerurls);
 }
 
 /* Whether enough other members are healthy is checked now, although the removal may be applied
  * later. Like every change, it is proposed only while the cluster has a quorum. */
-static void call_member_remove(struct call *call, const void *message)
+void call_member_remove(struct call *call, const void *message)
 {
     const Etcdserverpb__MemberRemoveRequest *request = message;
-    change_members(call, &(struct member_change){.verb = MEMBER_REMOVE, .id = request->id});
+    change_members(call, &(struct member_change){
+                             .verb = MEMBER_REMOVE, .id = request->id, .era = request->synod_era});
 }
 
-static void call_member_promote(struct call *call, const void *message)
+void call_member_promote(struct call *call, const void *message)
 {
     const Etcdserverpb__MemberPromoteRequest *request = message;
-    change_members(call, &(struct member_change){.verb = MEMBER_PROMOTE, .id = request->id});
+    change_members(call, &(struct member_change){
+                             .verb = MEMBER_PROMOTE, .id = request->id, .era = request->synod_era});
 }
 
 const struct method cluster_methods[] = {

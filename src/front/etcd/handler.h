@@ -81,6 +81,10 @@ extern const struct method range_methods[], shard_range_methods[], kv_methods[],
     barrier_methods[], cluster_methods[], maintenance_methods[], snapshot_methods[], auth_methods[],
     health_methods[];
 reword_fn election_reword;
+/* synod.Cluster has these methods too. */
+void call_member_add(struct call *call, const void *message);
+void call_member_remove(struct call *call, const void *message);
+void call_member_promote(struct call *call, const void *message);
 
 struct etcd *etcd_open(struct front *front);
 void etcd_metrics(struct front *front, struct buffer *out);

@@ -108,7 +108,7 @@ enum limit {
     LIMITS,
 };
 
-#define METHODS_MAX 120
+#define METHODS_MAX 128
 
 /* Statistics: of connections, which have no method, and of each method's calls. */
 enum io_stat {

@@ -41,6 +41,12 @@ static void call_agreement(struct call *call, const void *message)
     call_when_fresh(call, agreement_reply);
 }
 
+/* Direct acknowledgements may take a second reconfiguration. */
+struct second_step {
+    bool wants_direct;
+    uint32_t era; /* that the first one begins, if the client has named an era; otherwise 0 */
+};
+
 static void on_working(struct call *call);
 
 /* The change is in the log. A linearizable read shows that the new algorithm works. */
@@ -62,11 +68,12 @@ static void submit(struct call *call, const struct replica_change *change)
 /* The first reconfiguration may only have raised the cluster version. */
 static void on_working(struct call *call)
 {
-    bool *wants_direct = call->state;
-    bool again = *wants_direct && !machine_era(front_machine(call->front))->direct_acks;
-    *wants_direct = false;
+    struct second_step *step = call->state;
+    bool again = step->wants_direct && !machine_era(front_machine(call->front))->direct_acks;
+    step->wants_direct = false;
     if (again)
-        submit(call, &(struct replica_change){.engine = "", .quorums = "", .acks = ACKS_DIRECT});
+        submit(call, &(struct replica_change){
+                         .era = step->era, .engine = "", .quorums = "", .acks = ACKS_DIRECT});
     else
         agreement_reply(call);
 }
@@ -96,10 +103,11 @@ static void call_change(struct call *call, const void *message)
                                     .quorums = request->quorums,
                                     .member = request->member,
                                     .rank = (uint8_t)request->rank};
-    bool *wants_direct = call_state(call, sizeof *wants_direct);
-    *wants_direct = strcmp(request->acks, "direct") == 0;
-    if (*wants_direct || strcmp(request->acks, "leader") == 0)
-        change.acks = *wants_direct ? ACKS_DIRECT : ACKS_LEADER;
+    struct second_step *step = call_state(call, sizeof *step);
+    step->wants_direct = strcmp(request->acks, "direct") == 0;
+    step->era = request->era != 0 ? request->era + 1 : 0;
+    if (step->wants_direct || strcmp(request->acks, "leader") == 0)
+        change.acks = step->wants_direct ? ACKS_DIRECT : ACKS_LEADER;
     if (!call_require(call, request->rank <= UINT8_MAX, "synod: the highest rank is 255") ||
         !call_require(call, change.acks != ACKS_UNCHANGED || request->acks[0] == '\0',
                       "synod: acks must be leader or direct"))
@@ -112,5 +120,8 @@ const struct method agreement_methods[] = {
     {"Health", NULL, ACCESS_ANYBODY, .anytime = true, .request = call_cluster_health},
     {"Agreement", NULL, ACCESS_USER, .request = call_agreement},
     {"Change", NULL, ACCESS_ROOT, .fresh = true, .request = call_change},
+    {"MemberAdd", NULL, ACCESS_ROOT, .fresh = true, .request = call_member_add},
+    {"MemberRemove", NULL, ACCESS_ROOT, .fresh = true, .request = call_member_remove},
+    {"MemberPromote", NULL, ACCESS_ROOT, .fresh = true, .request = call_member_promote},
     {0},
 };

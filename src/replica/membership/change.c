@@ -165,7 +165,9 @@ void replica_change_member(struct replica *r, struct request *request,
     struct command_member published = {0};
     bool adds = change->verb == MEMBER_ADD || change->verb == MEMBER_ADD_LEARNER;
     enum refusal refusal;
-    if (adds) {
+    if (change->era != 0 && change->era != next.number) {
+        refusal = REFUSAL_ERA_OVER;
+    } else if (adds) {
         refusal = draft_add(r, &next, change, &published);
     } else if (member == NULL) {
         refusal = REFUSAL_MEMBER_NOT_FOUND;

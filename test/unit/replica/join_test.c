@@ -126,6 +126,24 @@ static enum refusal add_at(struct cluster *c, const char *url)
     return refusal;
 }
 
+static void a_change_is_made_only_in_the_era_that_it_names(void **state)
+{
+    static struct request request;
+    (void)state;
+    struct cluster *c = begin(13);
+    uint32_t era = cluster_era(c, 0)->number;
+    struct member_change change = {.verb = MEMBER_REMOVE,
+                                   .id = cluster_era(c, 0)->configuration.members[NEWCOMER].id};
+    for (change.era = era - 1; change.era <= era; change.era++) {
+        request_init(&request, on_answer);
+        replica_change_member(cluster_replica(c, 0), &request, &change);
+        cluster_run(c, SEC);
+        assert_int_equal(refusal, change.era == era ? REFUSAL_NONE : REFUSAL_ERA_OVER);
+        assert_int_equal(cluster_era(c, 0)->number, change.era + 1);
+    }
+    cluster_free(c);
+}
+
 /* Those with which the cluster began have theirs by the flags, and not by the log. */
 static void it_gets_no_address_of_another(void **state)
 {
@@ -165,6 +183,7 @@ int main(void)
         cmocka_unit_test(its_name_outlasts_an_update_that_overtakes_it),
         cmocka_unit_test(it_keeps_its_name),
         cmocka_unit_test(it_tells_of_members_that_its_log_has_not_reached),
+        cmocka_unit_test(a_change_is_made_only_in_the_era_that_it_names),
         cmocka_unit_test(it_gets_no_address_of_another),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
