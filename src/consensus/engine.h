@@ -268,6 +268,9 @@ struct engine_ops {
     /* How many proposals can be taken now; 0 unless it is the proposer. */
     uint32_t (*capacity)(const void *engine);
     void (*status)(const void *engine, struct engine_status *ret_status);
+    /* How many undelivered entries it holds that are chosen, or were accepted in `round` or later.
+     * It walks the window, so it is not part of the status. May be NULL. */
+    uint64_t (*undelivered)(const void *engine, uint64_t round);
     /* Panics if an invariant does not hold. For tests and the simulator. */
     void (*check)(const void *engine);
     /* A hash of all state that determines the engine's behaviour, except the absolute time. States

@@ -245,7 +245,8 @@ void health_compute(const struct view *view, struct cluster_health *ret_health)
                                 .quorums = &configuration->quorums,
                                 .count = configuration->count,
                                 .voters = configuration_voters(configuration)};
-    *ret_health = (struct cluster_health){.health = HEALTH_UNAVAILABLE, .leader = -1};
+    *ret_health =
+        (struct cluster_health){.health = HEALTH_UNAVAILABLE, .leader = -1, .survivor = -1};
     struct text text = text_of(ret_health->headline, sizeof ret_health->headline);
     if (view->self == observer.count) {
         text_add(&text, "Not a member: this one is still joining, or was removed; ask another");
@@ -269,6 +270,9 @@ void health_compute(const struct view *view, struct cluster_health *ret_health)
         text_add(&text, good ? "Healthy: " : "Degraded: ");
         text_bytes(&text, bytes_of(first, why != NULL ? (size_t)(why - first) : strlen(first)));
         say_margin(&observer, ret_health, &text);
+    } else if (ret_health->survivor >= 0) {
+        text_print(&text, "No quorum: too many votes are lost; run synod recover on %s",
+                   view->members[ret_health->survivor].name);
     } else if (!can_go_on(&observer, observer.able)) {
         text_add(&text, "No quorum: ");
         say_remedy(&observer, ret_health, &text);

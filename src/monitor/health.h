@@ -44,10 +44,11 @@ struct view {
     const struct configuration *configuration;
     uint32_t self; /* the observer's index; the member count if it is not a member */
     struct view_member members[MEMBERS_MAX];
-    bool bootstrapping; /* the observer is an initial member with no cluster yet */
-    bool no_space;      /* the NOSPACE alarm is raised */
-    member_set corrupt; /* the members with a CORRUPT alarm */
-    member_set running; /* the client has reached these, even if no member does */
+    bool bootstrapping;    /* the observer is an initial member with no cluster yet */
+    bool no_space;         /* the NOSPACE alarm is raised */
+    member_set corrupt;    /* the members with a CORRUPT alarm */
+    member_set running;    /* the client has reached these, even if no member does */
+    const char *directory; /* the observer's data directory, as an absolute path; NULL: unknown */
     uint64_t wall_ms;
     bool zoned; /* show times in the zone `zone_minutes` east of UTC */
     int zone_minutes;
@@ -62,8 +63,8 @@ enum health {
 struct warning {
     const char *kind; /* for programs: doc/operations/monitoring.md lists them */
     member_set members;
-    char text[768];   /* "what: why"; the part before the colon may appear in the headline */
-    char advice[768]; /* commands are enclosed in backticks */
+    char text[768];    /* "what: why"; the part before the colon may appear in the headline */
+    char advice[1024]; /* commands are enclosed in backticks */
 };
 
 struct cluster_health {
@@ -71,6 +72,7 @@ struct cluster_health {
     char headline[1024];
     uint32_t tolerated;   /* any set of this size may fail; a lower bound above 13 voters */
     int leader;           /* the index of a leader that a quorum follows; -1: none */
+    int survivor;         /* the index of the member to run `synod recover` on; -1: none */
     member_set alive;     /* heard by the observer, or by a member that it hears */
     member_set differing; /* diverged, or their state differs from the majority's */
     member_set hears[MEMBERS_MAX];
@@ -84,6 +86,10 @@ void health_compute(const struct view *view, struct cluster_health *ret_health);
 /* warnings.c, for health.c */
 /* Adds the warnings. `alive` and `hears` must be filled in first. */
 void health_find_warnings(const struct view *view, struct cluster_health *health);
+
+/* survivor.c, for warnings.c */
+/* The value of `survivor`. `leader` and `differing` must be filled in first. */
+int health_find_survivor(const struct view *view, const struct cluster_health *health);
 
 struct names {
     char text[256];

@@ -14,6 +14,7 @@
 #include <jansson.h>
 #include <limits.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <unistd.h>
 
 #define TICK_MS 100
@@ -35,6 +36,8 @@ struct sample {
 struct monitor {
     struct monitor_config config;
     char identity_path[PATH_MAX];
+    char directory[PATH_MAX]; /* absolute */
+    uint64_t process;         /* random, so that clients can tell two stores with one ID apart */
     uv_timer_t timer;
     uint64_t opened_ns;
     uint64_t progress_ns; /* when a slot was last applied, or no write waited */
@@ -107,6 +110,11 @@ static void observe(struct monitor *m)
     own->term = status->term;
     own->revision = (uint64_t)store_revision(machine_store(machine));
     own->votes = status->votes && !status->installing;
+    own->era = machine_era(machine)->number;
+    own->lost = status->lost;
+    own->bootstrapping = status->bootstrapping;
+    own->applied_term = machine_term(machine);
+    own->unapplied = replica_unapplied(replica);
     own->installing = status->installing;
     own->catching_up = status->catching_up;
     own->diverged = status->diverged;
@@ -418,7 +426,7 @@ static json_t *member_of(const struct monitor *m, uint32_t index)
 
 /* Clients ask several members and show the status with the greatest weight. In order of priority:
  * the member sees the cluster serve, has the latest era, knows of differing states, has the most
- * reports, is the leader. */
+ * reports, is the leader or the member to recover from. */
 static uint64_t weight(const struct monitor *m, uint32_t era)
 {
     uint64_t reports = 0;
@@ -426,7 +434,7 @@ static uint64_t weight(const struct monitor *m, uint32_t era)
         reports += m->view.members[i].reported;
     return (uint64_t)(m->health.leader >= 0) << 40 | (uint64_t)era << 8 |
            (uint64_t)(m->health.differing != 0) << 7 | reports << 1 |
-           (m->health.leader == (int)m->view.self);
+           (m->health.leader == (int)m->view.self || m->health.survivor == (int)m->view.self);
 }
 
 static json_t *health_of(const struct monitor *m, uint32_t era)
@@ -593,6 +601,7 @@ void monitor_document(struct monitor *m, const struct monitor_query *query, stru
     json_object_set_new(document, "verdict", health_of(m, agreement.era));
     json_object_set_new(document, "cluster", id(m->status.cluster));
     json_object_set_new(document, "member", id(m->status.member));
+    json_object_set_new(document, "process", id(m->process));
     json_object_set_new(document, "version", string(SYNOD_VERSION));
     uint16_t cluster_version = machine_era(replica_machine(m->config.replica))->cluster_version;
     json_object_set_new(document, "cluster_version", number(cluster_version));
@@ -639,7 +648,7 @@ static uint64_t summary_hash(const struct monitor *m)
 {
     uint64_t sum = hash_fold(m->own.differing_peers, m->own.leader * 2 + m->own.votes);
     sum = hash_fold(sum, m->own.installing * 4 + m->own.catching_up * 2 + m->own.diverged);
-    sum = hash_fold(sum, m->own.limits_digest);
+    sum = hash_fold(sum, m->own.limits_digest * 4 + m->own.lost * 2 + m->own.bootstrapping);
     for (uint32_t i = 0; i < m->status.peers_count; i++) {
         const struct replica_peer *peer = &m->status.peers[i];
         sum = sum * 31 + peer->link.incoming_ns + peer->link.connects + peer->cluster_version +
@@ -709,6 +718,8 @@ struct monitor *monitor_open(const struct monitor_config *config)
     m->config = *config;
     m->opened_ns = m->progress_ns = replica_now(config->replica);
     (void)snprintf(m->identity_path, sizeof m->identity_path, "%s/identity", config->directory);
+    m->view.directory = realpath(config->directory, m->directory);
+    m->process = config->world->ops->random(config->world);
     (void)bytes_to_string(bytes_text(SYNOD_VERSION), m->own.version, sizeof m->own.version);
     (void)bytes_to_string(bytes_text(config->metrics_url), m->own.metrics_url,
                           sizeof m->own.metrics_url);

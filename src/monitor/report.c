@@ -45,6 +45,11 @@ static const struct {
     {FIGURE(server_lines_age)},
     {FIGURE(server_lines_differ)},
     {FIGURE(limits_digest)},
+    {FIGURE(era)},
+    {FIGURE(lost)},
+    {FIGURE(bootstrapping)},
+    {FIGURE(applied_term)},
+    {FIGURE(unapplied)},
 };
 
 const char *report_figure(const struct report *report, size_t index, uint64_t *ret_value)

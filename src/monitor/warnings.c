@@ -336,7 +336,7 @@ static void find_state(const struct view *view, uint32_t index, struct cluster_h
     const char *name = member->name;
     bool voter = (configuration_voters(view->configuration) & MEMBER_BIT(index)) ||
                  view->configuration->members[index].awaits;
-    if (has_diverged(view, index))
+    if (has_diverged(view, index) || health->survivor >= 0)
         return;
     member_set missing = configuration_all(view->configuration) & ~health->alive;
     if (report->installing)
@@ -376,6 +376,34 @@ static void find_state(const struct view *view, uint32_t index, struct cluster_h
             "If the lag does not shrink and no other warning explains it, give %s more network "
             "bandwidth or CPU, or reduce the write load.",
             name, member->lag_slots, member->lag_slots == 1 ? "" : "s", member->lag_s, name);
+}
+
+/* Only the survivor knows its data directory, so clients prefer its status (monitor.c). */
+static void find_lost_quorum(const struct view *view, struct cluster_health *health)
+{
+    static const char plain[] =
+        "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789/._-";
+    health->survivor = health_find_survivor(view, health);
+    if (health->survivor < 0)
+        return;
+    const char *name = view->members[health->survivor].name;
+    const char *path = view->directory;
+    bool known = health->survivor == (int)view->self && path != NULL && strlen(path) < 256 &&
+                 strpbrk(path, "'`\n") == NULL;
+    const char *quote = known && path[strspn(path, plain)] != '\0' ? "'" : "";
+    member_set lost = 0;
+    for (uint32_t i = 0; i < view->configuration->count; i++)
+        lost |= view->members[i].report.lost ? MEMBER_BIT(i) : 0;
+    lost &= configuration_voters(view->configuration);
+    add(health, "quorum lost", lost,
+        "%s cannot vote again: too many data directories are old copies, or were lost or damaged\n"
+        "If their latest directories still exist, as on a volume that is not mounted, restart them "
+        "with those. Otherwise stop all members. On %s, which has the most complete log, copy the "
+        "data directory, run `synod recover %s%s%s` as its owner, and start the member again. "
+        "Writes that it lacks are lost. Then add the others back, one at a time: move the data "
+        "directory aside, run `synod member add NAME --peer-urls URL`, and start the member with "
+        "the flags that this prints.",
+        view_names(view, lost, " and ").text, name, quote, known ? path : "DATA_DIR", quote);
 }
 
 static void find_lost_writes(const struct view *view, uint32_t index, struct cluster_health *health)
@@ -481,6 +509,7 @@ void health_find_warnings(const struct view *view, struct cluster_health *health
         else
             find_difference(view, i, health);
     }
+    find_lost_quorum(view, health);
     if (view->no_space)
         find_quota(view, health);
     for (member_set left = configuration_all(view->configuration); left != 0;) {

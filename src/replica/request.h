@@ -270,6 +270,7 @@ struct replica_status {
     bool catching_up;          /* see replica_readable */
     bool diverged;
     bool votes;         /* false while it is new, a learner, or recovering */
+    bool lost;          /* it may have forgotten a promise, and waits to recover its vote */
     bool bootstrapping; /* it is a new initial member, and does not know of a cluster yet */
     bool bootstrapped;  /* this incarnation has taken part in the bootstrap */
     bool abandoned;     /* it has diverged for good: the cluster continues with another history */
@@ -299,6 +300,9 @@ struct replica_status {
 };
 
 void replica_status(struct replica *replica, struct replica_status *ret_status);
+/* How many entries of the log are not applied yet, without those that a later leader is known to
+ * have replaced. Its cost grows with that number. */
+uint64_t replica_unapplied(const struct replica *replica);
 
 /* The part of the status that every response has. It is much cheaper than the whole. */
 struct replica_header {

@@ -62,7 +62,8 @@ static void describe(const struct recovery_report *report)
         "identified\n"
         "from here. The removed members can never rejoin with their data directories. If one of\n"
         "those directories is still readable, run synod recover on it and answer no: that shows\n"
-        "how long its log is. Recover the member with the longest log.\n"
+        "how long its log is. Recover the member that synod status names, or else the one with\n"
+        "the longest log.\n"
         "Never start the removed members on those directories: they could form a second cluster.\n"
         "All ZooKeeper sessions expire, with their ephemeral nodes and locks.\n");
     fflush(stdout);

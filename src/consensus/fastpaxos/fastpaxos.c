@@ -171,6 +171,7 @@ const struct engine_ops engine_fastpaxos = {
     .proposer = fastpaxos_proposer,
     .capacity = fastpaxos_capacity,
     .status = multipaxos_status,
+    .undelivered = multipaxos_undelivered,
     .check = fastpaxos_check,
     .fingerprint = fastpaxos_fingerprint,
     .messages = &fastpaxos_messages,

@@ -373,6 +373,7 @@ const struct engine_ops engine_mencius = {
     .proposer = mencius_proposer,
     .capacity = mencius_capacity,
     .status = mencius_status,
+    .undelivered = multipaxos_undelivered,
     .check = mencius_check,
     .fingerprint = mencius_fingerprint,
     .messages = &messages,

@@ -276,6 +276,12 @@ uint64_t multipaxos_wake(const void *engine)
     return read_index_wake(&p->reads, &p->election, &p->my);
 }
 
+uint64_t multipaxos_undelivered(const void *engine, uint64_t round)
+{
+    const struct multipaxos *p = engine;
+    return window_undelivered(&p->log, false, round);
+}
+
 void multipaxos_status(const void *engine, struct engine_status *ret_status)
 {
     const struct multipaxos *p = engine;
@@ -320,6 +326,7 @@ const struct engine_ops engine_multipaxos = {
     .proposer = multipaxos_proposer,
     .capacity = multipaxos_capacity,
     .status = multipaxos_status,
+    .undelivered = multipaxos_undelivered,
     .check = multipaxos_check,
     .fingerprint = multipaxos_fingerprint,
     .messages = &multipaxos_messages,

@@ -227,6 +227,12 @@ static uint64_t raft_wake(const void *engine)
     return read_index_wake(&p->reads, &p->election, &p->my);
 }
 
+static uint64_t raft_undelivered(const void *engine, uint64_t round)
+{
+    const struct raft *p = engine;
+    return window_undelivered(&p->log, true, round);
+}
+
 static void raft_status(const void *engine, struct engine_status *ret_status)
 {
     const struct raft *p = engine;
@@ -270,6 +276,7 @@ const struct engine_ops engine_raft = {
     .proposer = raft_proposer,
     .capacity = raft_capacity,
     .status = raft_status,
+    .undelivered = raft_undelivered,
     .check = raft_check,
     .fingerprint = raft_fingerprint,
     .messages = &raft_messages,

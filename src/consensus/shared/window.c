@@ -149,6 +149,17 @@ void window_cut(struct window *w, uint64_t slot)
         clear(w, cell_of(w, w->last));
 }
 
+uint64_t window_undelivered(const struct window *w, bool terms, uint64_t round)
+{
+    uint64_t count = 0;
+    for (uint64_t slot = w->delivered_upto + 1; slot <= w->last; slot++) {
+        const struct window_cell *cell = window_find(w, slot);
+        count += cell != NULL && cell->accepted &&
+                 (cell->chosen || (terms ? cell->term : cell->vbal.round) >= round);
+    }
+    return count;
+}
+
 static void clear_upto(struct window *w, uint64_t upto)
 {
     for (uint64_t slot = w->base + 1; slot <= upto && slot <= w->last; slot++)

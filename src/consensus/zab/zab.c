@@ -200,6 +200,12 @@ static uint16_t zab_proposer(const void *engine)
     return election_leader(&z->election, &z->my, zab_established(z));
 }
 
+static uint64_t zab_undelivered(const void *engine, uint64_t round)
+{
+    const struct zab *z = engine;
+    return window_undelivered(&z->log, true, round);
+}
+
 static void zab_status(const void *engine, struct engine_status *ret_status)
 {
     const struct zab *z = engine;
@@ -278,6 +284,7 @@ const struct engine_ops engine_zab = {
     .proposer = zab_proposer,
     .capacity = zab_capacity,
     .status = zab_status,
+    .undelivered = zab_undelivered,
     .check = zab_check,
     .fingerprint = zab_fingerprint,
     .messages = &zab_messages,

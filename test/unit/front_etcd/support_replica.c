@@ -447,6 +447,12 @@ void replica_change_member(struct replica *replica, struct request *request,
     submit(replica, request, FAKE_CHANGE, NULL, id);
 }
 
+uint64_t replica_unapplied(const struct replica *replica)
+{
+    (void)replica;
+    return 0;
+}
+
 uint8_t replica_rank(const struct replica *replica, uint64_t id)
 {
     (void)replica;

@@ -178,6 +178,79 @@ static void advice_after_a_rollback_names_only_remedies_that_work(void **state)
     assert_non_null(strstr(verdict.warnings[0].advice, "Repeat the writes that you need."));
 }
 
+/* No member leads, all have applied 50 slots, and those in `lost` have lost their votes. */
+static void lose(uint32_t count, const char *lost)
+{
+    begin(count, "majority");
+    for (uint32_t i = 0; i < count; i++) {
+        struct report *report = &view.members[i].report;
+        report->lost = strchr(lost, (int)('1' + i)) != NULL;
+        report->votes = !report->lost;
+        report->leader = 0;
+        report->era = report->applied_term = 2;
+        report->slot = 50;
+    }
+}
+
+#define RECOVER(name) "No quorum: too many votes are lost; run synod recover on " name
+
+static void the_member_that_keeps_the_most_writes_is_the_one_to_recover(void **state)
+{
+    (void)state;
+    lose(3, "12");
+    assert_string_equal(headline(), RECOVER("m3"));
+    assert_int_equal(verdict.warnings_count, 1);
+    assert_string_equal(verdict.warnings[0].kind, "quorum lost");
+    view.members[1].report.slot = 51; /* it has no vote, but more data */
+    view.directory = "/data/my synod";
+    assert_string_equal(headline(), RECOVER("m2"));
+    assert_non_null(strstr(verdict.warnings[0].advice, "`synod recover DATA_DIR`"));
+    view.members[0].report.unapplied = 9;
+    assert_string_equal(headline(), RECOVER("m1"));
+    assert_non_null(strstr(verdict.warnings[0].advice, "`synod recover '/data/my synod'`"));
+    view.members[0].report.applied_term = 1; /* a later leader has replaced those entries */
+    assert_string_equal(headline(), RECOVER("m2"));
+    lose(4, "124");
+    configuration.quorums = quorum_majority_of(0x7);
+    view.members[3].report.slot = 51; /* a learner */
+    assert_string_equal(headline(), RECOVER("m4"));
+    stop(4);
+    assert_string_equal(headline(), RECOVER("m3"));
+}
+
+static void assert_no_survivor(void)
+{
+    assert_null(strstr(headline(), "recover"));
+    assert_int_equal(verdict.survivor, -1);
+}
+
+static void no_member_is_named_while_there_may_be_another_way(void **state)
+{
+    struct report *third = &view.members[2].report;
+    uint64_t *const doubts[] = {&third->bootstrapping, &third->installing, &third->diverged,
+                                &third->directory_lost, &third->era};
+    (void)state;
+    for (size_t i = 0; i < sizeof doubts / sizeof *doubts; i++) {
+        lose(3, "12");
+        ++*doubts[i];
+        assert_no_survivor();
+    }
+    lose(3, "12");
+    third->era = 0; /* an older release */
+    assert_no_survivor();
+    lose(5, "123");
+    stop(5);
+    assert_no_survivor();
+    lose(3, "1");
+    view.members[1].report.votes = third->votes = 0; /* unconfirmed copies */
+    assert_no_survivor();
+    lose(2, "1"); /* the other voter is in every quorum */
+    assert_no_survivor();
+    lose(3, "123");
+    view.members[0].report.slot = view.members[1].report.slot = third->slot = 0;
+    assert_no_survivor();
+}
+
 static void a_member_that_runs_may_still_be_of_no_use(void **state)
 {
     (void)state;
@@ -378,7 +451,9 @@ static void the_largest_report_fits_and_no_part_of_it_is_taken(void **state)
     report.limits_digest = UINT32_MAX;
     report.starved = report.log_blocked = report.server_lines_differ = 1;
     report.server_lines_age = 2; /* the largest of enum lines_age */
-    report.version[sizeof report.version - 1] = '\0';
+    report.lost = report.bootstrapping = 1;
+    report.era = report.unapplied = UINT32_MAX;
+    snprintf(report.version, sizeof report.version, "%s", SYNOD_VERSION); /* as the sender does */
     report.metrics_url[sizeof report.metrics_url - 1] = '\0';
     report.peers_count = MEMBERS_MAX;
     for (uint16_t i = 0; i < MEMBERS_MAX; i++)
@@ -400,6 +475,8 @@ int main(void)
         cmocka_unit_test(a_death_is_no_cut_while_the_others_have_not_reported_it),
         cmocka_unit_test(a_bootstrap_names_the_missing_members_and_no_data_loss),
         cmocka_unit_test(advice_after_a_rollback_names_only_remedies_that_work),
+        cmocka_unit_test(the_member_that_keeps_the_most_writes_is_the_one_to_recover),
+        cmocka_unit_test(no_member_is_named_while_there_may_be_another_way),
         cmocka_unit_test(a_member_that_runs_may_still_be_of_no_use),
         cmocka_unit_test(states_that_differ_at_one_slot_are_not_healthy),
         cmocka_unit_test(a_reported_difference_names_the_smaller_side),
