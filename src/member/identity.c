@@ -312,6 +312,54 @@ static void read_seeds(struct local_member *m)
             arena_string(&m->arena, bytes_text(listed.members[i].peer_urls[0]));
 }
 
+static bool has_url_of(const struct command_member *member, const struct identity_member *listed)
+{
+    for (uint32_t i = 0; i < member->peer_urls_count; i++) {
+        for (uint32_t k = 0; k < listed->peer_urls_count; k++) {
+            if (bytes_is(member->peer_urls[i], listed->peer_urls[k]))
+                return true;
+        }
+    }
+    return false;
+}
+
+/* A list that is merely outdated is common, and harmless while most of it is right. Otherwise the
+ * unknown members could be a cluster of their own, or an empty directory would start one. */
+void identity_warn_of_other_cluster(struct local_member *m)
+{
+    struct identity listed = {0};
+    char line[1024];
+    struct text stored = text_of(line, sizeof line);
+    uint32_t count;
+    uint32_t known = 0;
+    if (m->fresh || m->config.zoo_cfg || m->config.bootstrap.cluster == NULL ||
+        !parse_cluster(&listed, m->config.bootstrap.cluster, &stored))
+        return;
+    const struct command_member *members = replica_members(m->replica, &m->arena, &count);
+    bool joined = false;
+    for (uint32_t i = 0; i < count; i++) {
+        bool self = members[i].id == self_of(&m->identity)->id;
+        bool found = self;
+        for (uint32_t k = 0; k < listed.members_count; k++)
+            found |= has_url_of(&members[i], &listed.members[k]);
+        joined |= self;
+        known += found;
+        text_add(&stored, i > 0 ? "," : "");
+        text_bytes(&stored, members[i].name);
+        text_add(&stored, "=");
+        text_bytes(&stored, members[i].peer_urls_count > 0 ? members[i].peer_urls[0] : BYTES_EMPTY);
+    }
+    if (joined && (2 * known <= listed.members_count || (known == 1 && count > 1)))
+        member_warn(m, "stored-members", line,
+                    "--initial-cluster describes other members than the data directory, and the "
+                    "directory decides: this member stays in the stored cluster. If that is "
+                    "intended, as after a recovery or a membership change, update the flag. To "
+                    "form the listed cluster instead, save the data with `synod snapshot save`, "
+                    "stop the listed members, move their data directories aside, and start them "
+                    "again. If that cluster already runs, do so only for this member, and add it "
+                    "with `synod member add` unless it is a member there");
+}
+
 /* The member that the settings describe; no members if they do not, and `flaw` says why. For a
  * `stored` identity it only serves to recognize a wrong directory, so an outdated
  * --initial-cluster or an unavailable name service is no obstacle. */

@@ -49,7 +49,7 @@ struct zoo_lines {
 
 struct local_member {
     struct member_config config;
-    struct arena arena; /* for `seeds` */
+    struct arena arena; /* for `seeds`, and other data of the start */
     struct text error;
     char error_buffer[1024];
     bool bad_setting;      /* see check_setting */
@@ -145,6 +145,8 @@ void ruok_stop(struct ruok *ruok);
 uint16_t bootstrap_engine(const struct member_bootstrap *bootstrap);
 /* From the disk, or else from the settings and the peers, which may block for some seconds. */
 bool identity_establish(struct local_member *m);
+/* Once the replica is open: warns if --initial-cluster describes another cluster than its log. */
+void identity_warn_of_other_cluster(struct local_member *m);
 /* Does the stored identity come from a start without server lines? */
 bool identity_is_standalone(const struct local_member *m);
 /* Gives the member its configured name. */

@@ -301,6 +301,7 @@ static enum member_outcome start(struct local_member *m)
         return prepare_growth(m) ? MEMBER_RESTART : MEMBER_FAILED;
     if (!identity_take_name(m) || !open_replica(m))
         return MEMBER_FAILED;
+    identity_warn_of_other_cluster(m);
     open_monitor(m);
     compactor_start(m);
     if (!fronts_open(m) || real_world_start_links(m->real, &m->error) != STATUS_OK)

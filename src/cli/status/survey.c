@@ -54,6 +54,7 @@ void survey_release(struct survey *survey)
     json_decref(survey->unanswered);
     json_decref(survey->best);
     json_decref(survey->earlier);
+    json_decref(survey->round);
     json_decref(survey->split[0]);
     json_decref(survey->split[1]);
     *survey = (struct survey){0};
@@ -103,6 +104,7 @@ void survey_add(struct survey *survey, const char *endpoint, const struct rpc *r
     if (survey->answers == NULL) {
         survey->answers = json_object();
         survey->unanswered = json_object();
+        survey->round = json_object();
     }
     if (problem == NULL && survey->best != NULL &&
         strcmp(survey_text(document, "cluster"), survey_text(survey->best, "cluster")) != 0) {
@@ -120,6 +122,7 @@ void survey_add(struct survey *survey, const char *endpoint, const struct rpc *r
         return;
     }
     find_split(survey, document);
+    stores_note(survey->round, endpoint, document);
     json_object_set_new(survey->answers, survey_text(document, "member"), document);
     if (weight_of(document) >= weight_of(survey->best) ||
         strcmp(survey_text(document, "member"), survey_text(survey->best, "member")) == 0) {
@@ -174,6 +177,15 @@ static void ask_again(struct survey *survey, struct session *session, struct grp
     } while (is_healthy(survey) && is_fading(survey) && (waited_ms += SETTLE_MS) < 3 * REPORT_MS);
 }
 
+/* An answer with the member's ID but another address may come from another store. */
+static bool has_answered(const struct survey *survey, const json_t *member)
+{
+    const json_t *answer = answer_of(survey, member);
+    const char *url = survey_text(survey_member(answer, survey_text(member, "id")), "client_url");
+    return answer != NULL &&
+           (url[0] == '\0' || strcmp(url, survey_text(member, "client_url")) == 0);
+}
+
 void survey_take(struct survey *survey, struct session *session)
 {
     struct grpc_endpoint others[MEMBERS_MAX];
@@ -189,7 +201,7 @@ void survey_take(struct survey *survey, struct session *session)
     for (size_t i = 0;
          (member = member_at(survey->best != NULL ? survey->best : earlier, i)) != NULL; i++) {
         const char *url = survey_text(member, "client_url");
-        if (answer_of(survey, member) == NULL && url[0] != '\0' &&
+        if (!has_answered(survey, member) && url[0] != '\0' &&
             grpc_endpoint_parse(url, false, &others[count], error, sizeof error) &&
             json_object_get(survey->unanswered, others[count].text) == NULL)
             count++;
@@ -198,6 +210,15 @@ void survey_take(struct survey *survey, struct session *session)
     ask(survey, session, others, count, TIMEOUT_MS, &source);
     if (survey->best != NULL && (!is_healthy(survey) || json_object_size(survey->unanswered) > 0))
         ask_again(survey, session, &source);
+    if (survey->split[0] == NULL && stores_suspected(survey->round)) {
+        json_t *first = survey->round;
+        survey->round = json_object();
+        ask(survey, session, session->endpoints, session->endpoints_count, TIMEOUT_MS, &source);
+        ask(survey, session, others, count, TIMEOUT_MS, &source);
+        stores_report(survey->best, first, survey->round);
+        json_decref(first);
+    }
+    stores_report_foreign(survey, session);
     if (survey->split[0] != NULL)
         split_report(json_object_get(survey->best, "verdict"), survey->split[0], survey->split[1]);
 }

@@ -1,6 +1,6 @@
 /* A survey: the status documents (/status.json, src/monitor/README.md) collected from a cluster's
  * members. The health that is shown is that of the best-informed member. The client itself detects
- * only what no member can see: a split cluster, or a prefix with two owners. */
+ * only what no member can see: a split cluster, separate stores, or a prefix with two owners. */
 #ifndef SYNOD_CLI_STATUS_SURVEY_H
 #define SYNOD_CLI_STATUS_SURVEY_H
 
@@ -21,6 +21,7 @@ struct survey {
     json_t *best;       /* of the answers; NULL: there is none */
     json_t *earlier;    /* the previous `best`: lists members to ask if none answers */
     json_t *split[2];   /* answers from two separate clusters; NULL: there are none */
+    json_t *round;      /* the processes that have answered: see stores_note */
     bool older;         /* an endpoint lacks the Health method */
     bool other_shard;   /* another cluster has answered, and one of the two took part in a split */
     char query[96];
@@ -49,6 +50,19 @@ const char *survey_health(const struct survey *survey, const char *key);
 bool split_between(const json_t *document, const json_t *other);
 /* Makes the split between them the headline and the first warning of the health status. */
 void split_report(json_t *health, const json_t *document, const json_t *other);
+
+/* stores.c */
+/* Adds an answer to a round: an object that maps member IDs to processes, and those to endpoints.
+ */
+void stores_note(json_t *round, const char *endpoint, const json_t *document);
+/* Have several processes answered for one member? */
+bool stores_suspected(json_t *round);
+/* Warns in the document of members for which several processes have answered in both rounds. The
+ * second round must begin after the first has ended. */
+void stores_report(json_t *document, json_t *first, const json_t *second);
+/* Warns of the session's endpoints that belong to another cluster, unless the clusters are shards.
+ */
+void stores_report_foreign(struct survey *survey, const struct session *session);
 
 /* shards.c */
 /* Adds the prefixes and endpoints that the best document hides, if the session may list them. */

@@ -1,0 +1,168 @@
+#!/usr/bin/python3
+"""What the command line accepts is enforced, "Healthy" is true, and the printed advice works when it is followed.
+
+The parts: --era and flags that a verb does not use; members that were first started with other settings; and a cluster
+whose volumes were restored from snapshots of different ages.
+"""
+import json
+import os
+import re
+import shlex
+import shutil
+import subprocess
+import sys
+
+import cluster
+from recover_test import keys_of, names, put
+
+
+def synod(run, members, *words):
+    endpoints = ["--endpoints", ",".join(member.endpoint for member in members)] if members else []
+    done = subprocess.run([run.binary, *words, *endpoints], stdin=subprocess.DEVNULL, capture_output=True, text=True,
+                          timeout=60, check=False, env=run.environment())
+    return done.returncode, done.stdout + done.stderr
+
+
+def warnings(run, members):
+    """The exit code of `synod status`, and its warnings by kind."""
+    code, text = synod(run, members, "status", "--json")
+    return code, {found["kind"]: found for found in json.loads(text).get("verdict", {}).get("findings", [])}
+
+
+def await_healthy(run, members):
+    cluster.wait_until("a healthy cluster", lambda: warnings(run, members)[0] == 0, pause=0.3)
+
+
+def guards(run, check):
+    made = run.cluster(size=1, spare=1, name="guards").start()
+    one, two = made.machines
+
+    def member(*words):
+        return synod(run, [one], "member", *words)
+
+    def era():
+        return json.loads(member("engine", "--json")[1])["era"]
+
+    def guarded(*words):
+        before = era()
+        code, text = member(*words, f"--era={before + 1}")
+        check(f"{words[0]} is refused in another era", code == 1 and "has changed the cluster" in text and era() == before, text)
+        cluster.wait_until(f"{words[0]} succeeds in its era", lambda: member(*words, f"--era={era()}")[0] == 0, pause=0.2)
+
+    guarded("add", "m2", "--learner", "--peer-urls", two.peer_url)
+    two.joined = made.machines
+    two.start()
+    cluster.wait_until("m2 serves", two.healthy)
+    guarded("promote", "m2")
+    guarded("rank", "m2", "0")
+    code, text = member("update", "m2", "--peer-urls", two.peer_url, f"--era={era()}")
+    check("update refuses --era, which it cannot enforce", code == 2 and "--era" in text, text)
+    guarded("remove", "m2")
+    for words in (["member", "list", "--force"], ["member", "engine", "--era=99"], ["lease", "list", "--keys"],
+                  ["user", "list", "--no-password"], ["role", "list", "--prefix"], ["barrier", "open", "b", "--as=me"],
+                  ["snapshot", "save", os.path.join(made.folder, "saved.db"), "--mark-compacted"]):
+        code, text = synod(run, [one], *words)
+        check(f"{words[0]} {words[1]} says that it ignores {words[-1]}", code == 0 and f"{words[-1].split('=')[0]} has no effect" in text, text)
+    made.stop()
+
+
+def separate_stores(run, check):
+    made = run.cluster(name="stores")
+    one, two, three = made.members
+    for member in made.members:  # the same settings on each machine give the same IDs
+        member.advertised, made.founders = "http://localhost:2380", [member]
+        member.start()
+        member.advertised, made.founders = member.peer_url, made.members
+    made.wait_ready()
+    check("flags that match cause no warning", "--initial-cluster" not in one.log_tail(1000), one.log_tail(1000))
+    check.equal("two addresses of one member are one store",
+                synod(run, [], "status", "--endpoints", f"{one.endpoint},localhost:{one.client_port}")[0], 0)
+    for member in made.members:
+        member.stop()
+        member.start()
+    made.wait_ready()
+    check("each member warns", all("--initial-cluster describes" in member.log_tail(1000) for member in made.members), one.log_tail(1000))
+    code, found = warnings(run, made.members)
+    text = found.get("separate stores", {}).get("text", "")
+    check("the status names the separate stores", code == 1 and all(member.endpoint in text for member in made.members), found)
+
+    other = run.cluster(size=1, name="other").start()
+    code, found = warnings(run, [one, *other.members])
+    check("and an endpoint of another cluster", code == 1 and other.endpoints[0] in found.get("other cluster", {}).get("text", ""), found)
+    other.stop()
+
+    put(two, names(b"kept"))
+    backup = os.path.join(made.folder, "backup.db")
+    check.equal("a store is saved", synod(run, [two], "snapshot", "save", backup)[0], 0)
+    made.stop()
+    for member in made.members:
+        os.rename(member.data, member.data + ".aside")
+        code, text = synod(run, [], "snapshot", "restore", backup, "--name", member.name, "--data-dir", member.data,
+                           "--initial-advertise-peer-urls", member.peer_url,
+                           "--initial-cluster", ",".join(f"{each.name}={each.peer_url}" for each in made.members))
+        check(f"and restored on {member.name}", code == 0, text)
+        os.remove(member.log_path)
+    made.start()
+    await_healthy(run, made.members)
+    check.equal("the advice gives one cluster with that data", keys_of(three), names(b"kept"))
+    check("which no longer warns", "--initial-cluster describes" not in one.log_tail(1000))
+    made.stop()
+
+
+def take_image(member):
+    """Like a volume snapshot, and unlike a copy, the image has the same file `origin`."""
+    member.kill()
+    image = member.data + ".image"
+    subprocess.run(["cp", "-a", "--sparse=always", member.data, image], check=True)
+    subprocess.run(["ln", "-f", os.path.join(member.data, "origin"), image], check=True)
+
+
+def lost_votes(run, check):
+    made = run.cluster(name="lost votes").start()
+    one, two, three = made.members
+    for member in (one, two):
+        take_image(member)
+        member.start()
+        await_healthy(run, made.members)
+    made.make_leader(three)
+    put(three, names(b"last"))
+    made.stop()
+    for member in (one, two):
+        shutil.rmtree(member.data)
+        os.rename(member.data + ".image", member.data)
+    for member in reversed(made.members):
+        member.start()
+    cluster.wait_until("advice", lambda: "quorum lost" in warnings(run, [one])[1], 30, 0.3)
+    two.kill()
+    check("there is no advice to recover while a voter is down", "quorum lost" not in warnings(run, [one])[1])
+    two.start()
+    advice = cluster.wait_until("advice with the directory", lambda: re.search(
+        r"On m3, .*?`synod (recover '.*?')`", warnings(run, [one])[1].get("quorum lost", {}).get("advice", "")), 30, 0.3)
+    code, text = synod(run, [one], "status")
+    check("the last line names the member", code == 3 and "synod recover on m3" in text.splitlines()[-1], text)
+
+    made.stop()
+    code, text = synod(run, [], *shlex.split(advice[1]), "--force")
+    check("the command works", code == 0, text)
+    three.start()
+    made.members = [three]
+    await_healthy(run, made.members)
+    for member in (one, two):
+        os.rename(member.data, member.data + ".aside")
+        code, text = synod(run, [three], "member", "add", member.name, "--peer-urls", member.peer_url)
+        check(f"{member.name} is added again", code == 0, text)
+        member.joined = made.members = [*made.members, member]
+        member.start()
+        await_healthy(run, made.members)
+    check.equal("no write is lost", keys_of(one), names(b"last"))
+    made.stop()
+
+
+def test(run):
+    check = cluster.Checks()
+    cluster.side_by_side([lambda part=part: part(run, check) for part in (guards, separate_stores, lost_votes)], 300)
+    check.finish()
+
+
+if __name__ == "__main__":
+    cluster.main(test, cluster.parser(__doc__).parse_args(sys.argv[1:]))

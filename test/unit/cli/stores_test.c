@@ -1,0 +1,63 @@
+/* Separate stores with one ID are told from a member that has two addresses, or that restarts. */
+#include "cli/status/survey.h"
+#include "test.h"
+
+#include <string.h>
+
+/* In the format of a release that names its process, or of one that does not. */
+static json_t *answer(const char *process, bool older)
+{
+    json_t *document =
+        json_pack("{ss s[{ss ss}] s{ss s[]}}", "member", "a1", "members", "id", "a1", "client_url",
+                  older ? process : "", "verdict", "health", "healthy", "findings");
+    if (!older)
+        json_object_set_new(document, "process", json_string(process));
+    return document;
+}
+
+/* Each letter is the process that answers at one endpoint. */
+static json_t *round_of(const char *processes, bool older)
+{
+    json_t *round = json_object();
+    for (const char *at = processes; *at != '\0'; at++) {
+        json_t *document = answer((char[]){*at, '\0'}, older);
+        stores_note(round, at, document);
+        json_decref(document);
+    }
+    return round;
+}
+
+static void only_processes_that_run_at_the_same_time_are_separate_stores(void **state)
+{
+    static const struct {
+        const char *first, *second, *health;
+    } cases[] = {
+        {"xx", "xx", "healthy"},    /* two addresses, or a proxy */
+        {"xy", "yy", "healthy"},    /* a restart */
+        {"xy", "yz", "healthy"},    /* and another */
+        {"xy", "", "healthy"},      /* and a stop */
+        {"xy", "xy", "degraded"},   /* two stores */
+        {"xyz", "zxx", "degraded"}, /* three behind a load balancer */
+    };
+    (void)state;
+    for (size_t i = 0; i < 2 * COUNT_OF(cases); i++) {
+        json_t *first = round_of(cases[i / 2].first, i % 2 != 0);
+        json_t *second = round_of(cases[i / 2].second, i % 2 != 0);
+        json_t *document = answer("x", false);
+        assert_int_equal(stores_suspected(first), strchr(cases[i / 2].first, 'y') != NULL);
+        stores_report(document, first, second);
+        assert_string_equal(survey_text(json_object_get(document, "verdict"), "health"),
+                            cases[i / 2].health);
+        json_decref(first);
+        json_decref(second);
+        json_decref(document);
+    }
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(only_processes_that_run_at_the_same_time_are_separate_stores),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
