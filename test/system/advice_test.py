@@ -62,7 +62,8 @@ def guards(run, check):
                   ["user", "list", "--no-password"], ["role", "list", "--prefix"], ["barrier", "open", "b", "--as=me"],
                   ["snapshot", "save", os.path.join(made.folder, "saved.db"), "--mark-compacted"]):
         code, text = synod(run, [one], *words)
-        check(f"{words[0]} {words[1]} says that it ignores {words[-1]}", code == 0 and f"{words[-1].split('=')[0]} has no effect" in text, text)
+        flag = words[-1].split("=")[0]
+        check(f"{words[0]} {words[1]} says that it ignores {flag}", code == 0 and f"{flag} has no effect" in text, text)
     made.stop()
 
 
