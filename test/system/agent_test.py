@@ -321,7 +321,7 @@ def reaping(run, check):
 
 
 def rollback(run, check):
-    old = upgrade_test.release(upgrade_test.RELEASE)
+    old = upgrade_test.release(upgrade_test.BEFORE_0_4)
     made = members(run, "rollback", 3)
     agent = Agent(made, "host").start()
     server, tcp = listener()

@@ -6,11 +6,13 @@ No acknowledged write is lost, no read is stale (verdict.py), and no file format
 In mixed clusters, members of each version recover from an empty disk, and the engine changes.
 If the release lacks a feature, that is turned on last: the cluster version rises only after the last member was upgraded.
 Otherwise the release raises the cluster version to the highest, and the upgrade and rollback run once more.
+Clusters without load are rolled back too, after an idle period and after a snapshot.
 """
 import os
 import shutil
 import subprocess
 import sys
+import time
 
 import cluster
 import fixture
@@ -18,10 +20,15 @@ import jute
 import verdict
 from clients import PREFIX, Client, Leaseholder, Operation, Prober, Watcher
 from protocol_load import StreamLoad, ZnodeLoad
+from recover_test import keys_of, names, put
+
+IDLE_S = 4  # long enough for the records that a member writes when its log is quiet
 
 # The commit of the last release: members of one release and the next work together. Whoever makes a release
 # writes it here.
-RELEASE = "99dc942e"
+RELEASE = "c4d0cfe9"
+# Other tests need this build as a member that has Consul's API, but is too old for agents.
+BEFORE_0_4 = "99dc942e"
 # Other tests need 0.2.0 as a member that is too old for Consul's API, sharding and compression.
 RELEASE_0_2 = "4733f3a"
 
@@ -29,7 +36,7 @@ RELEASE_0_2 = "4733f3a"
 IGNORED = ["--feature-gates=LeaseCheckpoint=true", "--experimental-enable-lease-checkpoint"]
 
 # For each release, the flags of the first start, which keep a new cluster at version 1.
-BOOTSTRAP = {RELEASE: ["--value-compression=off"], RELEASE_0_2: IGNORED}
+BOOTSTRAP = {RELEASE: ["--value-compression=off"], BEFORE_0_4: ["--value-compression=off"], RELEASE_0_2: IGNORED}
 
 # Flags that turn on a feature which the release lacks. It waits for the last member, and then rules out a rollback.
 NEWS = {RELEASE_0_2: ["--lease-checkpoint-interval=100ms"]}
@@ -115,14 +122,25 @@ class Upgrade:
             raise cluster.Failure(f"synod {' '.join(words)}: {text}")
         cluster.say(f"  {text}")
 
-    def limit_misses(self, old):
-        """Leaves a file of limits on the new members, which the old release must ignore after the rollback."""
+    def set_limit(self, old):
+        """Leaves a file of limits on the members, which the old release must read or ignore after the rollback."""
+        if self.run.arguments.release == RELEASE:
+            self.command("limit", "set", "--host", "192.0.2.1", "--writes", "1")
+            return
+
         def output(*words):
             return subprocess.run([self.run.binary, *words, "--endpoints", self.made.members[0].endpoint],
                                   text=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, check=False).stdout
         cluster.wait_until("a limit reaches the new members only", lambda: all(
             text in output("limit", "set", "--host", "192.0.2.1", "--writes", "1")
             for text in (f"missed {old.name}: it runs an older release", "in effect on 2 of 3")), pause=0.5)
+
+    def era_is_refused(self, old):
+        """A member that cannot check --era must not make the change."""
+        done = subprocess.run([self.run.binary, "member", "remove", old.name, "--force", "--era=9999", "--endpoints", old.endpoint],
+                              text=True, capture_output=True, check=False)
+        if done.returncode != 1 or "cannot check --era" not in done.stderr:
+            raise cluster.Failure(f"--era at the old version: {done}")
 
     def too_late(self, member):
         """The log has what the old version does not know: it says so, and ends."""
@@ -144,7 +162,8 @@ class Upgrade:
             [self.run.binary, "status", "--endpoints", one.endpoint], capture_output=True, check=False).returncode == 0, pause=0.5)
         self.command("member", "engine", "raft")
         self.install(two, "new")
-        self.limit_misses(three)
+        self.set_limit(three)
+        self.era_is_refused(three)
         self.install(three, "new")
         cluster.wait_until("a warning that lease checkpoints stay off", lambda: "--lease-checkpoint-interval" in three.log_tail(1000))
         self.roll("old")
@@ -206,9 +225,39 @@ class Upgrade:
         self.too_late(two)
 
 
+def quiet_rollback(run, old, size, killed):
+    """All members are rolled back at once, so that no peer can make up for a log that the old version misreads."""
+    old = [old, "serve", *BOOTSTRAP[run.arguments.release]]
+    made = run.cluster(size=size, name=f"quiet-{size}-{killed}", extra=["--snapshot-count", "100"], server=old).start()
+    written = set()
+
+    def restart(server):
+        for member in made.members:
+            member.kill() if killed else member.stop()
+        made.server = server
+        made.start()
+
+    for when, count in (("an idle period", 5), ("a snapshot", 250)):
+        restart([*run.server, *BOOTSTRAP[run.arguments.release]])
+        keys = names(when.encode(), count)
+        put(made.members[0], keys)
+        written |= keys
+        if count > 100:
+            cluster.wait_until("snapshots", lambda: all(fixture.newest_snapshot(member)[0] >= 100 for member in made.members))
+        time.sleep(IDLE_S)
+        restart(old)
+        for member in made.members:
+            if keys_of(member) != written or member.status(5, patient=True).isLearner or "has no vote" in member.log_tail(1000):
+                raise cluster.Failure(f"{member.name} lost writes or its vote in a rollback after {when}:\n{member.log_tail(20)}")
+        cluster.say(f"  a cluster of {size} is {'killed' if killed else 'stopped'} and rolled back after {when}")
+    made.stop()
+
+
 def test(run):
     commit = run.arguments.release
     old = run.arguments.old or release(commit)
+    cluster.side_by_side([lambda size=size, killed=killed: quiet_rollback(run, old, size, killed)
+                          for size in (1, 3) for killed in (False, True)], 300)
     new = run.server
     run.server = [old, "serve", *BOOTSTRAP[commit]]
     made = run.cluster(extra=["--snapshot-count", "100"]).start()
