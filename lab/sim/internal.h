@@ -317,6 +317,11 @@ void crash_loop_watch(struct sim_member *m);
 
 /* revert.c */
 void revert_start(struct sim *sim);
+/* replica_config.on_reverted */
+void revert_on_noticed(void *owner);
+/* Whether a message from that machine is kept from this member, which has not noticed its revert.
+ */
+bool revert_shields(struct sim_member *m, uint32_t from, struct bytes head);
 void revert_on_boot(struct sim_member *m);
 /* Call after each event of a member: notes what it knows about the members that have an image. */
 void revert_watch(struct sim_member *m);

@@ -404,6 +404,7 @@ static enum status open_replica(struct sim_member *m, struct text *error)
                                     .owner = m,
                                     .on_fatal = on_fatal,
                                     .on_removed = on_removed,
+                                    .on_reverted = revert_on_noticed,
                                     .on_replaced = o->rejoin ? rejoin_on_replaced : NULL,
                                     .on_ready = on_ready};
     struct local_config local_config = {

@@ -370,7 +370,8 @@ void network_deliver(struct sim *sim, void *at)
                           sim->members[packet->from].incarnation != packet->incarnation_from))
         alive = false;
     struct bytes head = bytes_of(packet->bytes, packet->head_size);
-    if (!alive || packet->number <= sim->links[packet->from][packet->to].packets_void) {
+    if (!alive || packet->number <= sim->links[packet->from][packet->to].packets_void ||
+        revert_shields(m, packet->from, head)) {
         trace_loss(sim, packet->from, packet->to, head);
         network_drop(sim, packet);
         return;

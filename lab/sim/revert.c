@@ -8,6 +8,8 @@
  * A peer can detect the revert of a voter only if it has durably recorded a longer log than the
  * voter has now. Random runs drop the voter's messages to all other peers until it has noticed. If
  * that still happens after the safety phase, the operator wipes it. A learner needs no such peer.
+ * A voter that proposes meanwhile would take its own entries for the chosen ones, so it receives
+ * nothing but the handshakes of those peers, and is wiped if it restarts first.
  *
  * Invariant: in a random run, a reverted voter must reach a peer before it can serve a linearizable
  * request. So its read leases have expired, and it is no quorum by itself. */
@@ -35,6 +37,7 @@ struct image {
     uint32_t peers;
     uint32_t dials[SIM_MEMBERS_MAX];
     bool needs_no_peer; /* it could serve reads or writes without sending a message */
+    bool refills;       /* since the revert, it may have proposed in slots that it had used */
     bool undetectable;  /* the operator must wipe the member */
     struct identity identity;
     struct sim_disk disk;
@@ -82,7 +85,7 @@ bool revert_take_image(struct sim_member *m)
     image->identity = m->identity;
     image->watch = *watch_of(m);
     image->needs_no_peer = needs_no_peer(m->replica);
-    image->undetectable = false;
+    image->undetectable = image->refills = false;
     memset(image->sightings, 0, sizeof image->sightings);
     sim_trace(sim, m->index, "image taken", image->length, 0);
     return true;
@@ -155,17 +158,42 @@ static bool can_detect(const struct sim_member *m, uint32_t peer)
            !member_lost(&m->sim->members[peer]);
 }
 
+/* A process that ends before it has noticed leaves what looks like an ordinary old disk. */
 static void follow_reverted(struct sim_member *m)
 {
     const struct replica *r = m->replica;
     if (r->incarnation == m->image->incarnation) {
         m->image->length = journal_last(r->journal);
+        m->image->refills |= replica_proposes(r);
         return;
     }
-    if (r->metadata->vote.status == VOTER_INTACT || !metadata_incarnation_is_durable(r))
+    m->image->undetectable |= m->image->refills;
+    if (m->image->refills || r->metadata->vote.status == VOTER_INTACT ||
+        !metadata_incarnation_is_durable(r))
         return;
+    sim_trace(m->sim, m->index, "notices an old disk", 0, 0);
+    m->reverted = watch_of(m)->reverted = false;
+}
+
+void revert_on_noticed(void *owner)
+{
+    struct sim_member *m = owner;
+    demand(m, m->image != NULL, "boot", "member %u reports a revert that never happened",
+           m->index + 1);
     sim_trace(m->sim, m->index, "notices the revert", 0, 0);
     m->reverted = watch_of(m)->reverted = false;
+    m->adopts = m->lost = true;
+    m->lost_incarnation = m->incarnation;
+    member_crash_now(m, DEATH_KILL);
+}
+
+bool revert_shields(struct sim_member *m, uint32_t from, struct bytes head)
+{
+    if (m->reverted)
+        follow_reverted(m);
+    if (!m->reverted || m->sim->options.revert == 0 || !m->image->refills)
+        return false;
+    return head.data[0] != MESSAGE_HANDSHAKE || !can_detect(m, from);
 }
 
 void revert_watch(struct sim_member *m)

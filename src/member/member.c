@@ -146,9 +146,22 @@ static void on_removed(void *owner)
         uv_async_send(&m->stop_request);
 }
 
-/* The cluster knows this address under another identity. The identity is part of every
- * link and of every file of the log, so the member stops, stores its own identity, and asks to be
- * opened again. The next start sets the old log aside. */
+/* The identity is part of every link and of every file of the log. So the member stops, stores the
+ * new one, and asks to be opened again. The next start sets the old log aside. */
+static void restart_with_identity(void *owner)
+{
+    struct local_member *m = owner;
+    if (m->next_identity != NULL)
+        return;
+    m->next_identity = mem_alloc(mem_system(), sizeof *m->next_identity);
+    *m->next_identity = m->identity;
+    if (m->stopping)
+        return;
+    m->restarts = true;
+    uv_async_send(&m->stop_request);
+}
+
+/* The cluster knows this address under another identity. */
 static void on_replaced(void *owner, const struct identity *identity)
 {
     struct local_member *m = owner;
@@ -160,11 +173,8 @@ static void on_replaced(void *owner, const struct identity *identity)
                    : "this member has the identity of a removed member that had the same address; "
                      "restarting with its own identity",
                "");
-    m->next_identity = mem_alloc(mem_system(), sizeof *m->next_identity);
-    *m->next_identity = m->identity;
+    restart_with_identity(m);
     identity_adopt(m->next_identity, identity);
-    m->restarts = true;
-    uv_async_send(&m->stop_request);
 }
 
 static bool on_locate(void *owner, struct bytes name, struct buffer *answer)
@@ -252,6 +262,7 @@ static bool open_replica(struct local_member *m)
         .on_ready = on_ready,
         .on_removed = on_removed,
         .on_replaced = on_replaced,
+        .on_reverted = restart_with_identity,
         .on_locate = on_locate,
         .on_reopen = on_reopen,
     };

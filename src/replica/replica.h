@@ -96,6 +96,9 @@ struct replica_config {
      * (borrowed). The owner closes the replica, stores that identity, and starts again. May be
      * NULL, and may be called more than once. */
     void (*on_replaced)(void *owner, const struct identity *identity);
+    /* The log is unusable, and `identity` has the ID of a new one. The owner closes the replica,
+     * stores the identity, and starts again. Required unless the member is `alone`. */
+    void (*on_reverted)(void *owner);
     /* Appends the peer URL of a member whose name is not in the log. False: it is unknown. May be
      * NULL. */
     bool (*on_locate)(void *owner, struct bytes name, struct buffer *answer);

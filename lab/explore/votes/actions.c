@@ -149,6 +149,8 @@ static bool accept(struct model *x, uint32_t index, uint32_t other)
     if (is_majority(1U << index | 1U << other, voters_of(x, index))) {
         require_chosen(x, slot, leader->proposal);
         x->state.ledger.chosen[slot] = leader->proposal;
+        x->state.ledger.chosen_in = leader->leads;
+        append(x, index);
         votes_apply(x, index);
     }
     return true;
@@ -157,9 +159,11 @@ static bool accept(struct model *x, uint32_t index, uint32_t other)
 static bool learn(struct model *x, uint32_t index, uint32_t other)
 {
     const struct model_member *m = &x->state.members[index];
-    if (other >= MODEL_MEMBERS || vote_is_unused(m->vote) || m->abandoned ||
+    if (other >= MODEL_MEMBERS || vote_is_unused(m->vote) || m->abandoned || m->reverted ||
         x->state.members[other].abandoned || x->state.members[other].applied <= m->applied)
         return false;
+    if (m->accepted == x->state.ledger.chosen_in) /* it then applies its own entry */
+        require_chosen(x, votes_era(x, index), m->value);
     votes_apply(x, index);
     return true;
 }
@@ -218,8 +222,12 @@ static bool restore(struct model *x, enum model_action action, uint32_t index)
     memset(&x->state.members[IMAGE], 0, sizeof x->state.members[IMAGE]);
     ledger->image_of = 0;
     ledger->image_is_disk = false;
-    if (action != MODEL_REVERT)
+    struct model_member *m = &x->state.members[index];
+    m->reverted = action == MODEL_REVERT;
+    if (!m->reverted)
         votes_start(x, index, (struct evidence){0});
+    else if (m->leads != 0 && m->proposal == m->leads && m->accepted != m->leads)
+        m->proposal = MODEL_BALLOTS; /* another client's write */
     return true;
 }
 
@@ -233,10 +241,7 @@ static bool erase(struct model *x, uint32_t index, bool keeps_id)
         return false;
     if (has(x->scenario->actions, MODEL_FIND_DISK) && x->state.ledger.image_of == 0)
         take_image(x, index, true);
-    memset(m, 0, sizeof *m);
-    m->disk = disk;
-    votes_start(x, index,
-                (struct evidence){.first = !keeps_id && has(x->scenario->voters[0], index)});
+    votes_erase(x, index, disk, !keeps_id && has(x->scenario->voters[0], index));
     return true;
 }
 
@@ -369,4 +374,7 @@ void votes_begin(struct model *x, const struct scenario *scenario)
     bootstrap(x, 0, scenario->voters[0]);
     for (uint32_t i = 0; i < 4 * MODEL_MEMBERS * MODEL_MEMBERS; i++)
         perform(x, MODEL_HANDSHAKE, i / MODEL_MEMBERS % MODEL_MEMBERS, i % MODEL_MEMBERS);
+    x->state.ledger.faults = scenario->wiped;
+    if (scenario->wiped)
+        erase(x, 0, false);
 }

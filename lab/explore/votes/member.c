@@ -35,7 +35,7 @@ static uint64_t named(const struct model *x, uint32_t index)
     return votes_era(x, index) == 2 && ledger->grantee[value] == index ? ledger->named[value] : 0;
 }
 
-/* The number of faults so far stands for the random half. */
+/* The random half falls with each fault, so that a later incarnation does not win a tie by luck. */
 static void renumber(struct model *x, uint32_t index, uint64_t seen)
 {
     struct model_member *m = member_at(x, index);
@@ -43,7 +43,7 @@ static void renumber(struct model *x, uint32_t index, uint64_t seen)
     if (m->incarnations.count > 0)
         m->incarnations.of[m->incarnations.count - 1].records = m->records;
     incarnations_begin(&m->incarnations, records_of(x, index), m->vote,
-                       count << 32 | x->state.ledger.faults, named(x, index));
+                       count << 32 | (UINT8_MAX - x->state.ledger.faults), named(x, index));
     memset(m->reports, 0, sizeof m->reports);
 }
 
@@ -108,6 +108,13 @@ void votes_start(struct model *x, uint32_t index, struct evidence evidence)
     report_configuration(x, index, evidence);
 }
 
+void votes_erase(struct model *x, uint32_t index, uint8_t disk, bool first)
+{
+    memset(member_at(x, index), 0, sizeof(struct model_member));
+    member_at(x, index)->disk = disk;
+    votes_start(x, index, (struct evidence){.first = first});
+}
+
 void votes_apply(struct model *x, uint32_t index)
 {
     struct model_member *m = member_at(x, index);
@@ -163,7 +170,12 @@ void votes_handshake(struct model *x, uint32_t from, uint32_t to)
     struct message h = handshake_of(x, from, to);
     uint64_t known = m->met[from].incarnation;
     peer_record_note_log(&m->met[from], &h);
-    votes_report(x, to, incarnations_witness(&m->incarnations, m->vote, m->records, &h), h.met);
+    struct evidence witness = incarnations_witness(&m->incarnations, m->vote, m->records, &h);
+    m->reverted &= !witness.reverted;
+    if (votes_report(x, to, witness, h.met) & VOTE_DISCARD) {
+        votes_erase(x, to, m->disk, false);
+        return;
+    }
     incarnations_note_held(&m->incarnations, records_of(x, to), from, h.voted);
     (void)peer_record_update(&m->met[from], &h);
     if (m->met[from].incarnation != known)

@@ -41,6 +41,7 @@ struct scenario {
     uint8_t voters[2]; /* of each configuration, a bit each. The first are the initial members */
     uint8_t removed;   /* by the second configuration */
     bool fresh;        /* the search begins before the bootstrap */
+    bool wiped;        /* it begins after the first member has lost its disk */
     bool restored;     /* from a backup, so the initial members have a state */
     uint8_t elections; /* on one path, at most; as are the next two */
     uint8_t restarts;
@@ -72,6 +73,7 @@ struct model_member {
     bool heard; /* of its cluster */
     bool sound; /* its disk is an initial one, and has lost nothing */
     bool abandoned;
+    bool reverted; /* with its memory, and it has not noticed yet */
 };
 
 /* What no member sees. A value is the ballot in which it was first proposed. */
@@ -79,13 +81,14 @@ struct model_ledger {
     uint64_t named[MODEL_BALLOTS + 1]; /* by value: it gives `grantee` its vote, in slot 1 */
     uint8_t grantee[MODEL_BALLOTS + 1];
     uint8_t chosen[3]; /* by slot */
+    uint8_t chosen_in; /* the ballot of the last one */
     uint8_t elections;
     uint8_t restarts;
     uint8_t faults;
     uint8_t image_of;   /* a member's index + 1; 0: there is no image */
     bool image_is_disk; /* it is the disk that the member had before a wipe */
     bool bootstrapped;
-    uint8_t unused[3];
+    uint8_t unused[2];
 };
 
 struct model_state {
@@ -108,6 +111,8 @@ bool votes_can_vote(const struct model *x, uint32_t index);
 unsigned votes_report(struct model *x, uint32_t index, struct evidence evidence, uint64_t seen);
 /* `evidence` has `first` and `gap`. */
 void votes_start(struct model *x, uint32_t index, struct evidence evidence);
+/* Starts the member with an empty log, on the disk with this ID. */
+void votes_erase(struct model *x, uint32_t index, uint8_t disk, bool first);
 void votes_handshake(struct model *x, uint32_t from, uint32_t to);
 void votes_adopt(struct model *x, uint32_t index, const uint8_t disks[MODEL_MEMBERS]);
 /* Each gets a message of the other's engine. True if both accept it. */

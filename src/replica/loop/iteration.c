@@ -193,6 +193,8 @@ void replica_iterate(void *owner)
         return;
     }
     voter_tick(r, now);
+    if (r->failed)
+        return;
     origin_tick(r, now);
     discovery_tick(r, now);
     peers_tick(r);

@@ -223,7 +223,7 @@ enum status replica_open(const struct replica_config *config, struct text *error
     }
     replica_log(*ret_replica, earlier ? LOG_WARN : LOG_ERROR,
                 earlier ? "the log belongs to an earlier identity of this member, as is normal "
-                          "after it has joined or rejoined: moving it to "
+                          "after it has joined, rejoined or been reverted: moving it to "
                           "damaged/, and getting the data from the other members"
                         : error->data + before);
     replica_close(*ret_replica);

@@ -10,6 +10,17 @@
 #include "replica/proposals/proposals.h"
 #include "replica/recovery/recovery.h"
 
+static void discard_log(struct replica *r)
+{
+    replica_log(r, LOG_WARN,
+                "this member was reverted to an earlier state while it ran, as by a VM snapshot; "
+                "it sets its log aside, and recovers from its peers. Check any write that it has "
+                "acknowledged since the revert");
+    r->failed = true;
+    r->config.identity->log = replica_random(r) | 1;
+    r->config.on_reverted(r->config.owner);
+}
+
 static struct vote_step execute(struct replica *r, struct vote_step step)
 {
     if (step.effects & VOTE_RENUMBER) {
@@ -26,11 +37,15 @@ static struct vote_step execute(struct replica *r, struct vote_step step)
         r->loop->retire_ns = replica_now(r);
         journal_flush(r->journal);
     }
+    if ((step.effects & VOTE_DISCARD) && !r->failed)
+        discard_log(r);
     return step;
 }
 
 static unsigned report(struct replica *r, struct evidence evidence, struct witness witness)
 {
+    member_set self = (member_set)1 << members_index(r, r->self);
+    evidence.reverted &= configuration_voters(&r->era.configuration) != self && !r->config.alone;
     return execute(r, recovery_report(r, &evidence, witness)).effects;
 }
 
@@ -90,7 +105,8 @@ void voter_on_handshake(struct replica *r, int index, const struct message *m, s
         return;
     }
     struct witness witness = {(member_set)1 << index, m->voted, m->met};
-    report(r, recovery_witness(r, m), witness);
+    if (report(r, recovery_witness(r, m), witness) & VOTE_DISCARD)
+        return;
     history_compare(r, index, m, summary);
     bool restarted = handshake_record_peer(r, index, m);
     if (restarted)
@@ -116,13 +132,10 @@ static void check_log(struct replica *r)
 {
     uint64_t logged = machine_incarnation(r->machine, r->self);
     bool reverted = proposals_were_reverted(r);
-    if (reverted)
-        replica_log(r, LOG_WARN,
-                    "the log has writes of this process that it does not remember, as after a "
-                    "revert to a VM snapshot; the outcome of its pending writes is unknown");
     if (logged > r->incarnation || reverted)
         report(r,
-               (struct evidence){EVIDENCE_WITNESS, .forgotten = !r->config.alone, .reused = true},
+               (struct evidence){EVIDENCE_WITNESS, .forgotten = !r->config.alone, .reused = true,
+                                 .reverted = reverted},
                (struct witness){.seen = logged});
 }
 
@@ -145,6 +158,8 @@ void voter_tick(struct replica *r, uint64_t now)
     if (r->diverged && now >= r->loop->retire_ns)
         return;
     check_log(r);
+    if (r->failed)
+        return;
     adopt_chosen(r, bootstrap_propose(r));
     if (bootstrap_continues(r)) {
         adopt_chosen(r, bootstrap_on_durable(r));

@@ -87,8 +87,11 @@ struct evidence incarnations_witness(const struct incarnations *list, struct vot
                                      uint64_t records, const struct message *m)
 {
     bool forgotten = incarnations_lack(list, vote, records, m->voted, m->met_log);
-    bool reused = m->met > current(list) || (forgotten && m->voted == current(list));
-    return (struct evidence){EVIDENCE_WITNESS, .forgotten = forgotten, .reused = reused};
+    bool running = forgotten && m->voted == current(list);
+    bool shrank = m->met_log == LOG_REVERTED && incarnations_find(list, m->voted) != NULL;
+    return (struct evidence){EVIDENCE_WITNESS, .forgotten = forgotten,
+                             .reused = running || m->met > current(list),
+                             .reverted = running || shrank};
 }
 
 void incarnations_note_held(struct incarnations *list, struct peer_records met, uint32_t index,

@@ -71,8 +71,11 @@ static void on_initial_disks(struct vote_step *s, const struct evidence *e)
     }
 }
 
+/* A process that was reverted may have filled its slots a second time under the same ballot. No
+ * engine could tell those entries from the chosen ones, so its log must go. */
 static void on_witness(struct vote_step *s, const struct evidence *e)
 {
+    s->effects = e->reverted ? VOTE_DISCARD : 0;
     if (e->forgotten && s->vote.status == VOTER_INTACT)
         s->vote.rollback = ROLLBACK_FOUND;
     if (e->forgotten && s->vote.status != VOTER_LOST)

@@ -31,7 +31,7 @@ enum evidence_kind {
     EVIDENCE_CLUSTER_SIGN,  /* an unverified sign that the cluster exists */
     EVIDENCE_CLUSTER_PROOF, /* a trusted peer is in a later configuration */
     EVIDENCE_INITIAL_DISKS, /* listed: they include this member's disk */
-    EVIDENCE_WITNESS,       /* forgotten, reused: what a peer or the log remembers of this member */
+    EVIDENCE_WITNESS,       /* forgotten, reused, reverted: what a peer or the log remembers */
     EVIDENCE_CONFIGURATION, /* began, granted, forgotten: a new configuration has begun */
     EVIDENCE_REPORTS,       /* reports, removed: what the peers have answered so far */
     EVIDENCE_OUTVOTED,      /* the cluster continues with a conflicting history */
@@ -58,6 +58,7 @@ struct evidence {
     bool listed;    /* see EVIDENCE_INITIAL_DISKS */
     bool forgotten; /* it had a vote in an incarnation, or with a log, that this disk lacks */
     bool reused;    /* another process has used its incarnation number, or a higher one */
+    bool reverted;  /* its memory went back with its disk, and other voters have continued */
     bool granted;   /* the configuration gives its vote to the current incarnation */
     bool removed;   /* the cluster has removed it */
     bool foreign;   /* the successor belongs to another cluster */
@@ -78,6 +79,7 @@ enum vote_effect {
     VOTE_AWAIT = 1 << 6,    /* only the delivery of plan.slot is missing */
     VOTE_STOP = 1 << 7,     /* stop serving */
     VOTE_REPLACE = 1 << 8,  /* take the successor's identity, and set the log aside */
+    VOTE_DISCARD = 1 << 9,  /* set the log aside, and start again without it */
 };
 
 struct vote_step {
