@@ -423,6 +423,12 @@ bool identity_establish(struct local_member *m)
         return false;
     text_cut(&flaw, 0);
     read_wanted(m, loaded == STATUS_OK, &wanted, &flaw);
+    if (wanted.members_count == 1 && fresh && c->bootstrap.join && !c->zoo_cfg)
+        return check_setting(
+            m,
+            text_fail(&m->error, "--initial-cluster-state existing: the data directory is empty, "
+                                 "and --initial-cluster lists no other member. List a running "
+                                 "member there, or use the state \"new\" to create a cluster"));
     if (wanted.members_count > 1 && fresh && !join_cluster(m, &wanted))
         return false;
     if (loaded == STATUS_OK && !confirm_directory(m, &wanted))

@@ -112,6 +112,7 @@ static void observe(struct monitor *m)
     own->votes = status->votes && !status->installing;
     own->era = machine_era(machine)->number;
     own->lost = status->lost;
+    own->unknown_caller = status->unknown_caller;
     own->bootstrapping = status->bootstrapping;
     own->applied_term = machine_term(machine);
     own->unapplied = replica_unapplied(replica);

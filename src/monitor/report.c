@@ -50,6 +50,7 @@ static const struct {
     {FIGURE(bootstrapping)},
     {FIGURE(applied_term)},
     {FIGURE(unapplied)},
+    {FIGURE(unknown_caller)},
 };
 
 const char *report_figure(const struct report *report, size_t index, uint64_t *ret_value)

@@ -432,6 +432,18 @@ static void find_doubt(const struct view *view, uint32_t index, struct cluster_h
             member->name, member->report.doubtful_slot, member->name);
 }
 
+static void find_caller(const struct view *view, uint32_t index, struct cluster_health *health)
+{
+    const struct view_member *member = &view->members[index];
+    if (member->report.unknown_caller)
+        add(health, "unknown member", MEMBER_BIT(index),
+            "%s may serve a second cluster: a member that it does not know keeps connecting\n"
+            "Find the caller's address in the log of %s. If the caller's cluster has the data that "
+            "you want, run `synod snapshot save FILE --endpoints %s`, stop %s, move its data "
+            "directory aside, and start it with " TO_JOIN ". Otherwise stop the caller.",
+            member->name, member->name, member->client_url, member->name);
+}
+
 /* A clock is off unless most clocks agree with it. The observer's own clock gets no preference. */
 static void find_clock(const struct view *view, uint32_t index, struct cluster_health *health)
 {
@@ -487,7 +499,7 @@ static void find_quota(const struct view *view, struct cluster_health *health)
 void health_find_warnings(const struct view *view, struct cluster_health *health)
 {
     static void (*const checks[])(const struct view *, uint32_t, struct cluster_health *) = {
-        find_disk, find_state, find_speed, find_doubt, find_clock, find_log};
+        find_caller, find_disk, find_state, find_speed, find_doubt, find_clock, find_log};
     for (uint32_t i = 0; i < view->configuration->count; i++) {
         health->differing |= has_diverged(view, i) ? MEMBER_BIT(i) : 0;
         if (view->members[i].reported && view->members[i].report.abandoned)

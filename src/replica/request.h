@@ -269,12 +269,13 @@ struct replica_status {
     struct state_size vacated; /* while installing: of the state that was freed */
     bool catching_up;          /* see replica_readable */
     bool diverged;
-    bool votes;         /* false while it is new, a learner, or recovering */
-    bool lost;          /* it may have forgotten a promise, and waits to recover its vote */
-    bool bootstrapping; /* it is a new initial member, and does not know of a cluster yet */
-    bool bootstrapped;  /* this incarnation has taken part in the bootstrap */
-    bool abandoned;     /* it has diverged for good: the cluster continues with another history */
-    bool rolled_back;   /* it has no vote, because a peer has seen a later state of its disk */
+    bool votes;          /* false while it is new, a learner, or recovering */
+    bool lost;           /* it may have forgotten a promise, and waits to recover its vote */
+    bool unknown_caller; /* it has a leader, and a member that it does not know keeps calling */
+    bool bootstrapping;  /* it is a new initial member, and does not know of a cluster yet */
+    bool bootstrapped;   /* this incarnation has taken part in the bootstrap */
+    bool abandoned;      /* it has diverged for good: the cluster continues with another history */
+    bool rolled_back;    /* it has no vote, because a peer has seen a later state of its disk */
     uint64_t doubtful_slot; /* writes up to this slot may have been lost to an old disk; 0: none */
     const char *engine;
     uint64_t slot_proposed;

@@ -8,6 +8,7 @@ import glob
 import os
 import shutil
 import signal
+import subprocess
 import sys
 import time
 
@@ -314,6 +315,20 @@ def founder_of_one(run, check):
     m1.start()
     cluster.wait_until("it ends", lambda: not m1.alive())
     check("who began alone does not begin again", says(m1, "start it with an empty data directory"), m1.log_tail())
+    for member in (m2, m3):
+        member.send(signal.SIGSTOP)
+    m1.start()
+    cluster.wait_until("it ends again, although no peer calls", lambda: not m1.alive())
+    shutil.rmtree(m1.data)
+    m1.start("--initial-cluster-state", "existing")
+    cluster.wait_until("it ends without a peer to join", lambda: not m1.alive())
+    check("the state \"existing\" creates no cluster", says(m1, "lists no other member"), m1.log_tail())
+    m1.start()
+    cluster.wait_until("it starts a second cluster while no peer calls", m1.healthy)
+    for member in (m2, m3):
+        member.send(signal.SIGCONT)
+    cluster.wait_until("its status reports the callers", lambda: "may serve a second cluster" in subprocess.run(
+        [run.server[0], "status", "--endpoints", m1.endpoint], capture_output=True, text=True, check=False).stdout)
     join_anew(made, m1)
     check.equal("and comes back as it says", get(m1, b"k")[1], b"kept")
     check("with a warning", says(m1, "data directory is new"))

@@ -237,7 +237,6 @@ void discovery_on_caller(void *owner, uint16_t node)
     struct replica *r = owner;
     struct discovery *d = r->discovery;
     uint64_t now = replica_now(r);
-    bool alone = r->era.configuration.count == 1;
     if (!r->started || r->failed || node <= r->era.node_last)
         return;
     recovery_on_cluster_sign(r);
@@ -245,15 +244,14 @@ void discovery_on_caller(void *owner, uint16_t node)
         d->called_ns = now;
     d->caller = node;
     d->caller_ns = now;
-    if (now - d->called_ns < (alone ? CALLS_TOLERATED_ALONE_NS : CALLS_TOLERATED_NS) ||
-        download_active(r) || voter_is_waiting(r) ||
-        !time_for(&d->caller_warn_ns, now, WARN_INTERVAL_NS))
+    if (!discovery_keeps_calling(r) || !time_for(&d->caller_warn_ns, now, WARN_INTERVAL_NS))
         return;
     replica_log(
         r, LOG_ERROR,
         r->leader != NODE_NONE
             ? "an unknown member of this cluster keeps connecting: if this member does not catch "
-              "up, its data directory is an old copy and it serves a different history; keep this "
+              "up, its data directory was erased or is an old copy, and it serves a different "
+              "history; keep this "
               "directory, and only if other members serve this cluster, join them with a new "
               "--data-dir, one of them in --initial-cluster, and --initial-cluster-state existing"
             : "an unknown member of this cluster keeps connecting, and there is no leader: restart "
@@ -267,6 +265,14 @@ bool discovery_called(const struct replica *r)
 {
     const struct discovery *d = r->discovery;
     return d->caller > r->era.node_last && replica_now(r) - d->caller_ns < CALLER_NS;
+}
+
+bool discovery_keeps_calling(const struct replica *r)
+{
+    const struct discovery *d = r->discovery;
+    bool alone = r->era.configuration.count == 1;
+    return discovery_called(r) && !download_active(r) && !voter_is_waiting(r) &&
+           d->caller_ns - d->called_ns >= (alone ? CALLS_TOLERATED_ALONE_NS : CALLS_TOLERATED_NS);
 }
 
 static void warn_if_isolated(struct replica *r, uint64_t now)

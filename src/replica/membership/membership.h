@@ -31,6 +31,8 @@ void discovery_on_caller(void *owner, uint16_t node);
 /* Has a process with an unassigned node number called in the last 5 s? Then this member may be out
  * of date. */
 bool discovery_called(const struct replica *r);
+/* Have such calls lasted longer than this member should need to catch up? */
+bool discovery_keeps_calling(const struct replica *r);
 void discovery_tick(struct replica *r, uint64_t now);
 uint64_t discovery_wake(const struct replica *r);
 
