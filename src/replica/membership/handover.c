@@ -33,6 +33,7 @@ struct handover {
     uint64_t round;     /* in which this member led when the request came */
     uint64_t again_ns;  /* the engine is not told again before */
     uint16_t leader;    /* the last known leader */
+    uint64_t leader_ns; /* since when */
     uint32_t tries;     /* to replace it because it is sick */
     uint64_t retry_ns;  /* of the next one */
     member_set ignored; /* their engine messages are dropped */
@@ -189,6 +190,7 @@ bool handover_by_health(struct replica *r, uint64_t now, uint16_t *ret_node)
 {
     struct handover *h = r->handover;
     if (r->leader != NODE_NONE && (r->leader != h->leader || !health_leader_outdone(r))) {
+        h->leader_ns = r->leader != h->leader ? now : h->leader_ns;
         h->leader = r->leader;
         h->ignored = h->retry_ns = h->tries = 0;
     }
@@ -206,6 +208,9 @@ member_set handover_begin_ignoring(struct replica *r, uint64_t now)
     member_set accused = r->leader == NODE_NONE ? r->sick : 0;
     if (health_leader_overdue(r))
         accused = (member_set)1 << members_index(r, r->leader);
+    /* A leader that only reaches fewer members may have been outdone before its election. */
+    if (now < h->leader_ns + RETRY * r->config.election_ns + r->config.lease_ns)
+        accused &= r->sick;
     member_set condemned = voter_can_vote(r) ? health_confirm(r, accused & ~self) : 0;
     h->ignored = now < h->ignored_until ? health_confirm(r, h->ignored) : 0;
     if (condemned == 0 || !try_now(r, now, duration))

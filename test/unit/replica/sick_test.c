@@ -2,6 +2,7 @@
  * all members share replace no leader. */
 #include "replica/health/health.h"
 #include "replica/loop/loop.h"
+#include "replica/membership/membership.h"
 #include "replica/recovery/state.h"
 #include "replica/support_cluster.h"
 #include "sim/internal.h"
@@ -423,6 +424,28 @@ static void late_answers_during_a_slow_apply_do_not_count_against_the_leader(voi
     finish(&s);
 }
 
+/* Both ends of a cut link are outdone before they lead. If the one that is elected were ignored
+ * while its read lease delays its transfer, the other would win the next election, and so on. */
+static void a_new_leader_that_reaches_fewer_members_gets_time_to_transfer(void **state)
+{
+    (void)state;
+    struct cluster *c = cluster_new(5, 3);
+    cluster_set_lease(c, 900 * MS);
+    for (uint32_t i = 0; i < 3; i++)
+        cluster_begin_without(c, i, 0); /* again, with that lease */
+    struct scene s = begin_in(c);
+    cluster_cut(c, s.last, s.next, true);
+    run(&s, s.first, 10);
+    cluster_transfer(c, s.first, s.next);
+    for (uint32_t tick = 0; tick < 500; tick++) {
+        cluster_read(c, s.first); /* which renews the lease */
+        cluster_run(c, 10 * MS);
+        assert_false(handover_ignores(cluster_replica(c, s.first), (int)s.next));
+    }
+    assert_int_equal(cluster_run_until_leader(c, 0), s.first);
+    finish(&s);
+}
+
 int main(void)
 {
     int failed = 0;
@@ -445,6 +468,7 @@ int main(void)
         cmocka_unit_test(a_slow_leader_is_replaced_unless_its_clients_are_the_reason),
         cmocka_unit_test(disks_that_are_all_slow_change_no_leader),
         cmocka_unit_test(links_that_are_all_overloaded_change_no_leader),
+        cmocka_unit_test(a_new_leader_that_reaches_fewer_members_gets_time_to_transfer),
         cmocka_unit_test(a_distant_leader_stays),
         cmocka_unit_test(jitter_below_the_distance_of_a_voter_is_no_sickness),
         cmocka_unit_test(a_malformed_probe_is_dropped),
