@@ -122,6 +122,7 @@ struct scan {
     /* The position so far, which the next batch must continue. */
     uint64_t first;  /* number of the first intact segment; above 1: the log was trimmed */
     uint64_t number; /* of the last segment seen; 0: none */
+    bool blank;      /* that one has a damaged header and only zeros, so it must be the last */
     uint64_t lsn_next;
     uint32_t chain;
     bool started;              /* a record was seen */

@@ -270,6 +270,16 @@ enum status scan_segment(struct scan *scan, uint64_t number, struct bytes image,
         scan->number = number;
         return STATUS_OK;
     }
+    if (scan->blank)
+        return refuse(scan, STATUS_CORRUPT, scan->number, "the segment header is damaged.");
+    scan->blank = status == STATUS_CORRUPT && scan->ended && number == scan->number + 1 &&
+                  image.size > SEGMENT_RECORDS_AT &&
+                  nonzero_end(image, SEGMENT_RECORDS_AT) == SEGMENT_RECORDS_AT;
+    if (scan->blank) { /* it was prepared, and never used */
+        *ret_header = (struct segment_header){0};
+        scan->number = number;
+        return STATUS_OK;
+    }
     if (status == STATUS_UNSUPPORTED)
         return refuse(
             scan, status, number,

@@ -268,6 +268,23 @@ static void skipped_segments_are_trimmed_under_a_floor(void **state)
     fake_release(&disk);
 }
 
+static void only_an_unused_last_segment_may_lose_its_header(void **state)
+{
+    (void)state;
+    begin();
+    write_slots(1, SECTORS - 4);
+    memset(at(2, 0), 0, BLOCK_BYTES);
+    assert_int_equal(restart(0), STATUS_OK);
+    assert_int_equal(replayed_last, SECTORS - 4);
+    write_slots(SECTORS - 3, 2 * SECTORS - 4);
+    memset(at(2, 0), 0, BLOCK_BYTES);
+    assert_int_equal(restart(0), STATUS_CORRUPT);
+    memset(at(2, 0), 0, SEGMENT); /* it now looks unused, but another one follows */
+    assert_int_equal(restart(0), STATUS_CORRUPT);
+    assert_non_null(strstr(error, "header is damaged"));
+    fake_release(&disk);
+}
+
 static void a_value_cannot_pass_for_a_checkpoint(void **state)
 {
     (void)state;
@@ -303,6 +320,7 @@ int main(void)
         cmocka_unit_test(restated_records_are_needed),
         cmocka_unit_test(an_older_snapshot_has_its_own_checkpoint),
         cmocka_unit_test(skipped_segments_are_trimmed_under_a_floor),
+        cmocka_unit_test(only_an_unused_last_segment_may_lose_its_header),
         cmocka_unit_test(a_value_cannot_pass_for_a_checkpoint),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
