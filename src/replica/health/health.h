@@ -70,7 +70,9 @@ void health_on_slow_apply(struct replica *r, uint64_t ns);
 member_set health_better(const struct replica *r);
 /* The members that are outdone, by this member's judgement or by their own. */
 member_set health_outdone(const struct replica *r);
-/* Those, and the members that were outdone when they last led, or restart in a loop. */
+/* Those, and the members against which half of the needed evidence has been gathered. */
+member_set health_nearly_outdone(const struct replica *r);
+/* The outdone members, and those that were outdone when they last led, or restart in a loop. */
 member_set health_suspects(const struct replica *r);
 bool health_leader_outdone(const struct replica *r);
 /* Has the leader been outdone for long enough to have handed over? */

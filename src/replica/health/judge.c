@@ -343,6 +343,15 @@ member_set health_outdone(const struct replica *r)
     return set;
 }
 
+member_set health_nearly_outdone(const struct replica *r)
+{
+    member_set set = health_outdone(r);
+    for (uint32_t i = 0; i < r->era.configuration.count; i++)
+        set |= (member_set)(2 * r->health->of[i].evidence_ns >= EVIDENCE_MIN * health_period(r))
+               << i;
+    return set;
+}
+
 member_set health_suspects(const struct replica *r)
 {
     member_set set = health_outdone(r);

@@ -129,7 +129,7 @@ static member_set members_kept_up(struct replica *r, uint64_t now)
 static bool lead_by_rank(struct replica *r, uint64_t now, uint16_t *ret_node)
 {
     struct handover *h = r->handover;
-    member_set unfit = is_witness(r, r->self) ? health_outdone(r) : health_suspects(r);
+    member_set unfit = is_witness(r, r->self) ? health_nearly_outdone(r) : health_suspects(r);
     member_set kept = members_kept_up(r, now) & ~unfit;
     if (kept == 0 || now < h->rank_ns || !list_empty(&r->handover->asked))
         return false;
