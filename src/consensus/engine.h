@@ -226,6 +226,11 @@ struct engine_peer {
     uint64_t round_trip_ns;  /* smoothed; 0: unknown */
 };
 
+struct undelivered {
+    uint64_t count;
+    uint64_t round; /* the latest in which one of them was accepted; at least the given one */
+};
+
 struct engine_status {
     enum role role;
     uint16_t leader;         /* NODE_NONE: unknown */
@@ -270,7 +275,7 @@ struct engine_ops {
     void (*status)(const void *engine, struct engine_status *ret_status);
     /* How many undelivered entries it holds that are chosen, or were accepted in `round` or later.
      * It walks the window, so it is not part of the status. May be NULL. */
-    uint64_t (*undelivered)(const void *engine, uint64_t round);
+    struct undelivered (*undelivered)(const void *engine, uint64_t round);
     /* Panics if an invariant does not hold. For tests and the simulator. */
     void (*check)(const void *engine);
     /* A hash of all state that determines the engine's behaviour, except the absolute time. States

@@ -248,7 +248,7 @@ void health_compute(const struct view *view, struct cluster_health *ret_health)
     *ret_health =
         (struct cluster_health){.health = HEALTH_UNAVAILABLE, .leader = -1, .survivor = -1};
     struct text text = text_of(ret_health->headline, sizeof ret_health->headline);
-    if (view->self == observer.count) {
+    if (view->self == observer.count || view->waiting) {
         text_add(&text, "Not a member: this one is still joining, or was removed; ask another");
         return;
     }

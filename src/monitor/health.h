@@ -44,6 +44,7 @@ struct view {
     const struct configuration *configuration;
     uint32_t self; /* the observer's index; the member count if it is not a member */
     struct view_member members[MEMBERS_MAX];
+    bool waiting;          /* the observer is empty, and waits to join its cluster */
     bool bootstrapping;    /* the observer is an initial member with no cluster yet */
     bool no_space;         /* the NOSPACE alarm is raised */
     member_set corrupt;    /* the members with a CORRUPT alarm */

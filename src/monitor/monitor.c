@@ -115,7 +115,7 @@ static void observe(struct monitor *m)
     own->unknown_caller = status->unknown_caller;
     own->bootstrapping = status->bootstrapping;
     own->applied_term = machine_term(machine);
-    own->unapplied = replica_unapplied(replica);
+    own->unapplied = replica_unapplied(replica, &own->accepted_term);
     own->installing = status->installing;
     own->catching_up = status->catching_up;
     own->diverged = status->diverged;
@@ -288,6 +288,7 @@ static void monitor_refresh(struct monitor *m, const struct monitor_query *query
             view->corrupt |= MEMBER_BIT(i);
     }
     view->running = query->era == machine_era(machine)->number ? query->running : 0;
+    view->waiting = m->status.waiting;
     view->bootstrapping = m->status.bootstrapping;
     view->wall_ms = m->config.world->ops->wall_ms(m->config.world);
     view->zoned = query->zoned;

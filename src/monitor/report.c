@@ -50,6 +50,7 @@ static const struct {
     {FIGURE(bootstrapping)},
     {FIGURE(applied_term)},
     {FIGURE(unapplied)},
+    {FIGURE(accepted_term)},
     {FIGURE(unknown_caller)},
 };
 

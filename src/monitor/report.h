@@ -47,11 +47,12 @@ struct report {
     uint64_t server_lines_age;
     uint64_t server_lines_differ; /* 0 or 1: they differ from the membership */
     uint64_t limits_digest; /* LIMITS_UNKNOWN, LIMITS_NONE, or a checksum of its client limits */
-    uint64_t era;           /* 0: its release reports neither this nor the next four */
+    uint64_t era;           /* 0: its release reports neither this nor the next six */
     uint64_t lost;          /* this and the next: 0 or 1; see replica_status */
     uint64_t bootstrapping;
     uint64_t applied_term;   /* the latest in its applied entries */
     uint64_t unapplied;      /* see replica_unapplied */
+    uint64_t accepted_term;  /* the latest in all its entries */
     uint64_t unknown_caller; /* 0 or 1; see replica_status */
     char version[32];
     char metrics_url[128];

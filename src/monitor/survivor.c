@@ -31,7 +31,7 @@ static bool is_lost_for_good(const struct view *view, const struct cluster_healt
  * unless a later leader has replaced them. */
 static uint64_t entries_kept(const struct report *report, uint64_t latest_term)
 {
-    return report->slot + (report->applied_term == latest_term ? report->unapplied : 0);
+    return report->slot + (report->accepted_term >= latest_term ? report->unapplied : 0);
 }
 
 int health_find_survivor(const struct view *view, const struct cluster_health *health)

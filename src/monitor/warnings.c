@@ -349,7 +349,7 @@ static void find_state(const struct view *view, uint32_t index, struct cluster_h
             "%s has no vote yet: it is waiting for the remaining initial members (%s)\n"
             "Start them: a new cluster bootstraps only with all its initial members. To bootstrap "
             "without one that has never had data, restart the others with "
-            "--initial-cluster-without NAME.",
+            "--initial-cluster-without NAME. If they are running, read its log.",
             name, view_names(view, missing, " and ").text);
     else if (voter && !report->votes)
         add(health, "no vote", MEMBER_BIT(index),
@@ -400,7 +400,8 @@ static void find_lost_quorum(const struct view *view, struct cluster_health *hea
         "If their latest directories still exist, as on a volume that is not mounted, restart them "
         "with those. Otherwise stop all members. On %s, which has the most complete log, copy the "
         "data directory, run `synod recover %s%s%s` as its owner, and start the member again. "
-        "Writes that it lacks are lost. Then add the others back, one at a time: move the data "
+        "Writes that it lacks are lost; if a backup is newer, restore that instead. Then add the "
+        "others back, one at a time: move the data "
         "directory aside, run `synod member add NAME --peer-urls URL`, and start the member with "
         "the flags that this prints.",
         view_names(view, lost, " and ").text, name, quote, known ? path : "DATA_DIR", quote);

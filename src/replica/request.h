@@ -272,6 +272,7 @@ struct replica_status {
     bool votes;          /* false while it is new, a learner, or recovering */
     bool lost;           /* it may have forgotten a promise, and waits to recover its vote */
     bool unknown_caller; /* it has a leader, and a member that it does not know keeps calling */
+    bool waiting;        /* it has no data, and waits to join the cluster of which it has heard */
     bool bootstrapping;  /* it is a new initial member, and does not know of a cluster yet */
     bool bootstrapped;   /* this incarnation has taken part in the bootstrap */
     bool abandoned;      /* it has diverged for good: the cluster continues with another history */
@@ -302,8 +303,8 @@ struct replica_status {
 
 void replica_status(struct replica *replica, struct replica_status *ret_status);
 /* How many entries of the log are not applied yet, without those that a later leader is known to
- * have replaced. Its cost grows with that number. */
-uint64_t replica_unapplied(const struct replica *replica);
+ * have replaced. Its cost grows with that number. `ret_term`: the latest term in the log. */
+uint64_t replica_unapplied(const struct replica *replica, uint64_t *ret_term);
 
 /* The part of the status that every response has. It is much cheaper than the whole. */
 struct replica_header {

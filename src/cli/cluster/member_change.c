@@ -289,11 +289,26 @@ static bool urls_good(const struct options *options, const char *flag)
     return true;
 }
 
+static bool is_ambiguous(const struct change *change)
+{
+    size_t count = 0;
+    for (size_t i = 0; i < change->before.count; i++)
+        count += strcmp(change->before.members[i]->name, change->who) == 0;
+    return count > 1 && change->member != NULL;
+}
+
 /* The named member must exist, unless it is being added; then it must not. */
 static enum exit_code find_member(struct change *change, bool adds)
 {
     struct text label = text_of(change->label, sizeof change->label);
     change->member = membership_find(&change->before, change->who);
+    if (!adds && is_ambiguous(change)) {
+        print_safely(stderr,
+                     "synod member: several members are named %s; give the ID (see synod member "
+                     "list)\n",
+                     change->who);
+        return EXIT_CODE_FAILED;
+    }
     if (adds == (change->member == NULL)) {
         if (!adds)
             member_label(change->member, &label);

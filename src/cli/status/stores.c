@@ -86,7 +86,7 @@ void stores_report_foreign(struct survey *survey, const struct session *session)
         "Otherwise run `synod snapshot save FILE --endpoints ENDPOINT` for each side. Then stop "
         "the "
         "members of the side that you give up, move their data directories aside, and add them to "
-        "the other side (`synod help member`).";
+        "the other side (`synod help member`). If it still lists them, remove them first.";
     json_t *health = json_object_get(survey->best, "verdict");
     char list[4096];
     struct text text = text_of(list, sizeof list);
@@ -98,6 +98,5 @@ void stores_report_foreign(struct survey *survey, const struct session *session)
     if (text.size > 0)
         degrade(health, "Degraded: the endpoints belong to different clusters",
                 json_pack("{ss s[] so ss}", "kind", "other cluster", "members", "text",
-                          json_sprintf("another cluster, with its own data, answers at %s", list),
-                          "advice", advice));
+                          json_sprintf("another cluster answers at %s", list), "advice", advice));
 }

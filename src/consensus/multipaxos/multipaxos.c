@@ -276,7 +276,7 @@ uint64_t multipaxos_wake(const void *engine)
     return read_index_wake(&p->reads, &p->election, &p->my);
 }
 
-uint64_t multipaxos_undelivered(const void *engine, uint64_t round)
+struct undelivered multipaxos_undelivered(const void *engine, uint64_t round)
 {
     const struct multipaxos *p = engine;
     return window_undelivered(&p->log, false, round);

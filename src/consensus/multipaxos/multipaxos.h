@@ -182,7 +182,7 @@ void multipaxos_on_start(void *engine, const struct input *input, struct effects
 void multipaxos_settle(void *engine, struct effects *fx);
 uint16_t multipaxos_proposer(const void *engine);
 uint64_t multipaxos_wake(const void *engine);
-uint64_t multipaxos_undelivered(const void *engine, uint64_t round);
+struct undelivered multipaxos_undelivered(const void *engine, uint64_t round);
 void multipaxos_status(const void *engine, struct engine_status *ret_status);
 bool multipaxos_leads(const struct multipaxos *p);
 /* True if this member leads and has delivered its barrier. */

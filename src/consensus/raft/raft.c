@@ -227,7 +227,7 @@ static uint64_t raft_wake(const void *engine)
     return read_index_wake(&p->reads, &p->election, &p->my);
 }
 
-static uint64_t raft_undelivered(const void *engine, uint64_t round)
+static struct undelivered raft_undelivered(const void *engine, uint64_t round)
 {
     const struct raft *p = engine;
     return window_undelivered(&p->log, true, round);

@@ -149,15 +149,18 @@ void window_cut(struct window *w, uint64_t slot)
         clear(w, cell_of(w, w->last));
 }
 
-uint64_t window_undelivered(const struct window *w, bool terms, uint64_t round)
+struct undelivered window_undelivered(const struct window *w, bool terms, uint64_t round)
 {
-    uint64_t count = 0;
+    struct undelivered found = {0, round};
     for (uint64_t slot = w->delivered_upto + 1; slot <= w->last; slot++) {
         const struct window_cell *cell = window_find(w, slot);
-        count += cell != NULL && cell->accepted &&
-                 (cell->chosen || (terms ? cell->term : cell->vbal.round) >= round);
+        if (cell == NULL || !cell->accepted)
+            continue;
+        uint64_t accepted_in = terms ? cell->term : cell->vbal.round;
+        found.count += cell->chosen || accepted_in >= round;
+        found.round = max_u64(found.round, accepted_in);
     }
-    return count;
+    return found;
 }
 
 static void clear_upto(struct window *w, uint64_t upto)

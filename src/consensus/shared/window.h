@@ -73,7 +73,7 @@ void window_cut(struct window *w, uint64_t slot);
 /* Skips to a snapshot that covers everything up to `slot`. */
 void window_jump(struct window *w, uint64_t slot);
 /* Implements engine_ops.undelivered. `terms`: the cells have a term instead of a ballot. */
-uint64_t window_undelivered(const struct window *w, bool terms, uint64_t round);
+struct undelivered window_undelivered(const struct window *w, bool terms, uint64_t round);
 /* Panics if an invariant is broken. */
 void window_check(const struct window *w);
 

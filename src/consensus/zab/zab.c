@@ -200,7 +200,7 @@ static uint16_t zab_proposer(const void *engine)
     return election_leader(&z->election, &z->my, zab_established(z));
 }
 
-static uint64_t zab_undelivered(const void *engine, uint64_t round)
+static struct undelivered zab_undelivered(const void *engine, uint64_t round)
 {
     const struct zab *z = engine;
     return window_undelivered(&z->log, true, round);

@@ -121,13 +121,14 @@ struct engine_status replica_engine(const struct replica *r)
     return status;
 }
 
-uint64_t replica_unapplied(const struct replica *r)
+uint64_t replica_unapplied(const struct replica *r, uint64_t *ret_term)
 {
     uint64_t applied = machine_slot(r->machine);
-    uint64_t count = max_u64(replica_engine(r).delivered_upto, applied) - applied;
+    struct undelivered found = {0, machine_term(r->machine)};
     if (r->ops->undelivered != NULL)
-        count += r->ops->undelivered(r->engine, machine_term(r->machine));
-    return count;
+        found = r->ops->undelivered(r->engine, found.round);
+    *ret_term = found.round;
+    return max_u64(replica_engine(r).delivered_upto, applied) - applied + found.count;
 }
 
 struct engine_peer replica_peer(const struct replica *r, uint16_t node)

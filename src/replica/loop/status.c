@@ -129,6 +129,7 @@ void replica_status(struct replica *r, struct replica_status *ret_status)
         .votes = voter_can_vote(r) && !r->diverged,
         .lost = voter_is_lost(r),
         .unknown_caller = led && discovery_keeps_calling(r),
+        .waiting = voter_is_waiting(r),
         .bootstrapping = voter_is_new(r),
         .bootstrapped = voter_bootstrapped(r),
         .abandoned = (history_abandoned(r) >> members_index(r, r->self) & 1) != 0,

@@ -447,9 +447,10 @@ void replica_change_member(struct replica *replica, struct request *request,
     submit(replica, request, FAKE_CHANGE, NULL, id);
 }
 
-uint64_t replica_unapplied(const struct replica *replica)
+uint64_t replica_unapplied(const struct replica *replica, uint64_t *ret_term)
 {
     (void)replica;
+    *ret_term = 0;
     return 0;
 }
 

@@ -206,9 +206,12 @@ static void the_member_that_keeps_the_most_writes_is_the_one_to_recover(void **s
     assert_string_equal(headline(), RECOVER("m2"));
     assert_non_null(strstr(verdict.warnings[0].advice, "`synod recover DATA_DIR`"));
     view.members[0].report.unapplied = 9;
+    view.members[0].report.accepted_term = view.members[1].report.applied_term;
     assert_string_equal(headline(), RECOVER("m1"));
     assert_non_null(strstr(verdict.warnings[0].advice, "`synod recover '/data/my synod'`"));
-    view.members[0].report.applied_term = 1; /* a later leader has replaced those entries */
+    view.members[0].report.applied_term = 1; /* it has accepted those entries since */
+    assert_string_equal(headline(), RECOVER("m1"));
+    view.members[0].report.accepted_term = 1; /* a later leader has replaced those entries */
     assert_string_equal(headline(), RECOVER("m2"));
     lose(4, "124");
     configuration.quorums = quorum_majority_of(0x7);
@@ -453,6 +456,7 @@ static void the_largest_report_fits_and_no_part_of_it_is_taken(void **state)
     report.server_lines_age = 2; /* the largest of enum lines_age */
     report.lost = report.bootstrapping = 1;
     report.era = report.unapplied = UINT32_MAX;
+    report.unknown_caller = 1;
     snprintf(report.version, sizeof report.version, "%s", SYNOD_VERSION); /* as the sender does */
     report.metrics_url[sizeof report.metrics_url - 1] = '\0';
     report.peers_count = MEMBERS_MAX;

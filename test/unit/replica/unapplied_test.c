@@ -16,16 +16,17 @@ static void entries_without_a_quorum_are_counted_also_after_a_restart(void **sta
         uint32_t leader = (uint32_t)cluster_run_until_leader(c, SECOND);
         struct replica *replica = cluster_replica(c, leader);
         uint64_t applied = cluster_slot(c, leader);
-        assert_int_equal(replica_unapplied(replica), 0);
+        assert_int_equal(replica_unapplied(replica, &(uint64_t){0}), 0);
         cluster_pause(c, (leader + 1) % 3, true);
         cluster_pause(c, (leader + 2) % 3, true);
         cluster_put(c, leader);
         cluster_run(c, SECOND / 10);
-        assert_true(replica_unapplied(replica) > 0);
+        assert_true(replica_unapplied(replica, &(uint64_t){0}) > 0);
         cluster_crash(c, leader, false);
         cluster_restart(c, leader);
         cluster_run(c, SECOND);
-        assert_true(cluster_slot(c, leader) + replica_unapplied(cluster_replica(c, leader)) >
+        assert_true(cluster_slot(c, leader) +
+                        replica_unapplied(cluster_replica(c, leader), &(uint64_t){0}) >
                     applied);
         cluster_free(c);
     }
