@@ -167,11 +167,12 @@ static void follow_reverted(struct sim_member *m)
         m->image->refills |= replica_proposes(r);
         return;
     }
-    m->image->undetectable |= m->image->refills;
-    if (m->image->refills || r->metadata->vote.status == VOTER_INTACT ||
+    bool keeps_log = m->image->refills && !voter_is_reverted(r);
+    m->image->undetectable |= keeps_log;
+    if (keeps_log || r->metadata->vote.status == VOTER_INTACT ||
         !metadata_incarnation_is_durable(r))
         return;
-    sim_trace(m->sim, m->index, "notices an old disk", 0, 0);
+    sim_trace(m->sim, m->index, "notices the revert", 0, 0);
     m->reverted = watch_of(m)->reverted = false;
 }
 
@@ -180,7 +181,7 @@ void revert_on_noticed(void *owner)
     struct sim_member *m = owner;
     demand(m, m->image != NULL, "boot", "member %u reports a revert that never happened",
            m->index + 1);
-    sim_trace(m->sim, m->index, "notices the revert", 0, 0);
+    sim_trace(m->sim, m->index, "sets its log aside", 0, 0);
     m->reverted = watch_of(m)->reverted = false;
     m->adopts = m->lost = true;
     m->lost_incarnation = m->incarnation;

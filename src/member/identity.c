@@ -335,6 +335,10 @@ void identity_warn_of_other_cluster(struct local_member *m)
     if (m->fresh || m->config.zoo_cfg || m->config.bootstrap.cluster == NULL ||
         !parse_cluster(&listed, m->config.bootstrap.cluster, &stored))
         return;
+    struct replica_status status;
+    replica_status(m->replica, &status);
+    if (status.lost) /* its membership may be an old one, until it has caught up */
+        return;
     const struct command_member *members = replica_members(m->replica, &m->arena, &count);
     bool joined = false;
     for (uint32_t i = 0; i < count; i++) {

@@ -335,6 +335,28 @@ def founder_of_one(run, check):
     made.stop()
 
 
+def regrown(run, check):
+    """A recovered cluster has another link ID than the bootstrap flags of its first member give."""
+    made = run.cluster(1, name="regrown", spare=2).start()
+    m1, m2, m3 = made.machines
+    put(m1, b"k", b"kept")
+    m1.kill()
+    subprocess.run([run.server[0], "recover", m1.data, "--force"], capture_output=True, check=True)
+    m1.start()
+    made.wait_ready()
+    made.join(m2)
+    made.join(m3)
+    made.settle()
+    m1.kill()
+    shutil.rmtree(m1.data)
+    m1.start()
+    cluster.wait_until("it ends", lambda: not m1.alive())
+    check("an erased member hears of its recovered cluster", says(m1, "the cluster already exists"), m1.log_tail())
+    join_anew(made, m1)
+    check.equal("and comes back as it says", get(m1, b"k")[1], b"kept")
+    made.stop()
+
+
 def stranded(run, check):
     made = run.cluster(1, name="stranded", spare=2).start()
     m1, m2, m3 = made.machines
@@ -394,7 +416,7 @@ def test(run):
     check = cluster.Checks()
     for part in (older_copy, empty_directories, one_lost, flipped_bit, wrong_directory, without,
                  lost_before_it_began, copied_before_it_began, two_administrators, apart,
-                 founder_of_one, stranded, decided_twice):
+                 founder_of_one, regrown, stranded, decided_twice):
         cluster.say(part.__name__.replace("_", " "))
         part(run, check)
     check.finish()

@@ -160,7 +160,8 @@ static bool learn(struct model *x, uint32_t index, uint32_t other)
 {
     const struct model_member *m = &x->state.members[index];
     if (other >= MODEL_MEMBERS || vote_is_unused(m->vote) || m->abandoned || m->reverted ||
-        x->state.members[other].abandoned || x->state.members[other].applied <= m->applied)
+        m->vote.reverted || x->state.members[other].abandoned ||
+        x->state.members[other].applied <= m->applied)
         return false;
     if (m->accepted == x->state.ledger.chosen_in) /* it then applies its own entry */
         require_chosen(x, votes_era(x, index), m->value);

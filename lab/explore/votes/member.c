@@ -28,11 +28,16 @@ static struct peer_records records_of(struct model *x, uint32_t index)
     return (struct peer_records){member_at(x, index)->met, MODEL_ALL & ~(1U << index)};
 }
 
-static uint64_t named(const struct model *x, uint32_t index)
+static uint64_t granted(const struct model *x, uint32_t index)
 {
     const struct model_ledger *ledger = &x->state.ledger;
     uint8_t value = ledger->chosen[1];
-    return votes_era(x, index) == 2 && ledger->grantee[value] == index ? ledger->named[value] : 0;
+    return ledger->grantee[value] == index ? ledger->named[value] : 0;
+}
+
+static uint64_t named(const struct model *x, uint32_t index)
+{
+    return votes_era(x, index) == 2 ? granted(x, index) : 0;
 }
 
 /* The random half falls with each fault, so that a later incarnation does not win a tie by luck. */
@@ -57,7 +62,8 @@ unsigned votes_report(struct model *x, uint32_t index, struct evidence evidence,
     if (step.effects & VOTE_RENUMBER)
         renumber(x, index, seen);
     if (step.effects & VOTE_STORE) {
-        m->stored = (struct vote){m->vote.status, m->vote.rollback, .reach = m->vote.reach};
+        m->stored = (struct vote){m->vote.status, m->vote.rollback, .reach = m->vote.reach,
+                                  .reverted = m->vote.reverted};
         m->stored_era = votes_era(x, index);
     }
     if (step.effects & VOTE_FORGET)
@@ -65,6 +71,7 @@ unsigned votes_report(struct model *x, uint32_t index, struct evidence evidence,
     if (step.effects & VOTE_PROMISE)
         m->promised = (uint8_t)max_u64(m->promised, step.plan.ballot.round);
     m->copied &= m->vote.copy;
+    m->discards |= (step.effects & VOTE_DISCARD) != 0;
     return step.effects;
 }
 
@@ -88,8 +95,10 @@ static void weigh_reports(struct model *x, uint32_t index)
 
 static void report_configuration(struct model *x, uint32_t index, struct evidence evidence)
 {
-    const struct model_member *m = member_at(x, index);
+    struct model_member *m = member_at(x, index);
     uint8_t era = votes_era(x, index);
+    for (uint32_t i = 0; i < MODEL_MEMBERS; i++)
+        peer_record_note_grant(&m->met[i], i != index && era == 2 ? granted(x, i) : 0);
     evidence.forgotten =
         incarnations_lack(&m->incarnations, m->vote, m->records, named(x, index), 0);
     evidence.began = m->stored_era < era ? era - 1U : UINT64_MAX;
@@ -172,10 +181,7 @@ void votes_handshake(struct model *x, uint32_t from, uint32_t to)
     peer_record_note_log(&m->met[from], &h);
     struct evidence witness = incarnations_witness(&m->incarnations, m->vote, m->records, &h);
     m->reverted &= !witness.reverted;
-    if (votes_report(x, to, witness, h.met) & VOTE_DISCARD) {
-        votes_erase(x, to, m->disk, false);
-        return;
-    }
+    votes_report(x, to, witness, h.met);
     incarnations_note_held(&m->incarnations, records_of(x, to), from, h.voted);
     (void)peer_record_update(&m->met[from], &h);
     if (m->met[from].incarnation != known)
@@ -187,6 +193,8 @@ void votes_handshake(struct model *x, uint32_t from, uint32_t to)
     if (h.era > votes_era(x, to))
         votes_report(x, to, (struct evidence){.kind = EVIDENCE_CLUSTER_PROOF}, 0);
     weigh_reports(x, to);
+    if (m->discards)
+        votes_erase(x, to, m->disk, false);
 }
 
 static bool accepts(struct model *x, uint32_t from, uint32_t to)
@@ -212,6 +220,7 @@ static void normalize_vote(struct vote *vote)
     vote->status = was.status;
     vote->rollback = was.rollback;
     vote->reach = was.reach;
+    vote->reverted = was.reverted;
     vote->copy = was.copy;
     vote->preparing = was.preparing;
     vote->bootstrapped = was.bootstrapped;

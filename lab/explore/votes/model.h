@@ -69,6 +69,7 @@ struct model_member {
     struct handshake reports[MODEL_MEMBERS];
     uint8_t leads; /* its ballot; 0: none */
     uint8_t proposal;
+    bool discards; /* its log, at the end of this step */
     /* Ghosts. */
     bool heard; /* of its cluster */
     bool sound; /* its disk is an initial one, and has lost nothing */

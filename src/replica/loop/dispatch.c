@@ -116,6 +116,11 @@ void dispatch_message(void *owner, uint16_t from, struct bytes header, struct bl
     bool handshake = message.kind == MESSAGE_HANDSHAKE && index >= 0;
     if (r->failed && !(handshake && r->diverged))
         return;
+    if (!handshake && voter_is_reverted(r)) {
+        if (message.era > r->era.number)
+            voter_on_later_configuration(r);
+        return;
+    }
     if (!handshake && index >= 0 && !history_admits(r, index, &message))
         return;
     /* Any peer may fetch chosen entries, because it may be too far behind for a handshake. The end

@@ -12,10 +12,7 @@
 
 static void discard_log(struct replica *r)
 {
-    replica_log(r, LOG_WARN,
-                "this member was reverted to an earlier state while it ran, as by a VM snapshot; "
-                "it sets its log aside, and recovers from its peers. Check any write that it has "
-                "acknowledged since the revert");
+    replica_log(r, LOG_WARN, "this member sets its log aside, and takes its peers' data instead");
     r->failed = true;
     r->config.identity->log = replica_random(r) | 1;
     r->config.on_reverted(r->config.owner);
@@ -44,8 +41,6 @@ static struct vote_step execute(struct replica *r, struct vote_step step)
 
 static unsigned report(struct replica *r, struct evidence evidence, struct witness witness)
 {
-    member_set self = (member_set)1 << members_index(r, r->self);
-    evidence.reverted &= configuration_voters(&r->era.configuration) != self && !r->config.alone;
     return execute(r, recovery_report(r, &evidence, witness)).effects;
 }
 
@@ -105,8 +100,7 @@ void voter_on_handshake(struct replica *r, int index, const struct message *m, s
         return;
     }
     struct witness witness = {(member_set)1 << index, m->voted, m->met};
-    if (report(r, recovery_witness(r, m), witness) & VOTE_DISCARD)
-        return;
+    report(r, recovery_witness(r, m), witness);
     history_compare(r, index, m, summary);
     bool restarted = handshake_record_peer(r, index, m);
     if (restarted)
@@ -114,13 +108,15 @@ void voter_on_handshake(struct replica *r, int index, const struct message *m, s
     if (restarted && m->voter_status == VOTER_LOST && r->engine_started)
         replica_step(
             r, (struct input){.kind = INPUT_PEER, .from = node, .up = true, .lost_state = true});
-    if (history_is_behind(r, index))
+    if (history_is_behind(r, index) && !voter_is_reverted(r))
         fetch_from(r, node, machine_slot(r->machine) + 1);
     handshake_keep_report(r, index, m);
     if (bootstrap_needs(r, m->inner))
         report(r, bootstrap_adopt(r, m->inner), (struct witness){.peer = witness.peer});
     if (m->era > r->era.number)
         voter_on_later_configuration(r);
+    if (r->failed)
+        return;
     if (m->ask)
         handshake_reply(r, index);
     voter_tick(r, replica_now(r));
@@ -166,6 +162,8 @@ void voter_tick(struct replica *r, uint64_t now)
         adopt_chosen(r, bootstrap_on_time(r));
     }
     bool awaits_slot = !voter_is_intact(r) && weigh_reports(r);
+    if (r->failed && !r->diverged)
+        return;
     if (!r->engine_started && recovery_may_start_engine(r, now))
         replica_start_engine(r);
     if (handshake_retry(r, now)) {

@@ -259,6 +259,27 @@ void discovery_on_caller(void *owner, uint16_t node)
               "directory");
 }
 
+/* A cluster that was recovered or restored has another link ID than its members' bootstrap flags
+ * give, so its calls to an erased member are refused before they count. */
+static void tell_foreign_peers(struct replica *r)
+{
+    const struct configuration *configuration = &r->era.configuration;
+    char url[IDENTITY_URL_MAX];
+    for (uint32_t i = 0; i < configuration->count && machine_slot(r->machine) > 0; i++) {
+        uint16_t node = configuration->members[i].node;
+        if (links_state(r, node).foreign && bytes_to_string(recorded_url(r, node), url, sizeof url))
+            r->world->ops->ask(r->world, url, bytes_text(QUESTION_EXPECTED));
+    }
+}
+
+/* A restored or recovered member is meant to replace that cluster. */
+void discovery_on_expected(struct replica *r)
+{
+    if (r->started && r->config.identity->generation == 0 &&
+        (machine_slot(r->machine) == 0 || r->era.node_last == 1))
+        discovery_on_caller(r, UINT16_MAX);
+}
+
 /* --- Time ------------------------------------------------------------------------------------ */
 
 bool discovery_called(const struct replica *r)
@@ -305,13 +326,15 @@ void discovery_tick(struct replica *r, uint64_t now)
         replica_fail(r, discovery_lost_cluster);
     if (r->config.alone || r->failed || !time_for(&d->tick_ns, now, ASK_INTERVAL_NS))
         return;
+    tell_foreign_peers(r);
     if (!stranded(r))
         d->stranded_ns = 0;
     else if (d->stranded_ns == 0)
         d->stranded_ns = now;
     bool overdue = d->stranded_ns != 0 && now - d->stranded_ns >= r->config.election_ns;
-    /* A removed member may have been added again, and must find that out before it exits. */
-    if (!overdue && !discovery_called(r) && !members_removed(r, r->self))
+    /* A removed member may have been added again, and must find that out before it exits. A new
+     * one must find that out before it bootstraps. */
+    if (!overdue && !discovery_called(r) && !members_removed(r, r->self) && !voter_is_new(r))
         return;
     hints_fetch(r);
     ask_next(r);

@@ -95,6 +95,10 @@ bool join_on_question(void *owner, struct bytes url, struct buffer *answer)
     struct replica *r = owner;
     if (url.size > 1 && url.data[0] == QUESTION_BY_NAME)
         return answer_url(r, bytes_from(url, 1), answer);
+    if (bytes_is(url, QUESTION_EXPECTED)) {
+        discovery_on_expected(r);
+        return false;
+    }
     struct identity *found = mem_alloc(r->mem, sizeof *found);
     const struct member *asker = members_at(r, url, 0);
     /* An initial member that starts for the first time gets no answer: it bootstraps from its

@@ -130,7 +130,11 @@ member_set bootstrap_foreign(const struct replica *r)
  * another cluster, it may have the data, so only a restored member starts without it. */
 struct blob *bootstrap_propose(struct replica *r)
 {
-    if (!voter_is_new(r) || (machine_slot(r->machine) == 0 && bootstrap_foreign(r) != 0))
+    member_set foreign =
+        voter_is_new(r) && machine_slot(r->machine) == 0 ? bootstrap_foreign(r) : 0;
+    if ((foreign & r->config.absent) != 0)
+        recovery_on_cluster_sign(r);
+    if (!voter_is_new(r) || foreign != 0)
         return NULL;
     const struct configuration *initial_members = &r->era.configuration;
     member_set self = (member_set)1 << self_index(r);

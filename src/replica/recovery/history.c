@@ -288,14 +288,15 @@ static void note_old_disk_writer(struct replica *r)
 
 /* Has this member's history grown on the old disk, without the peer that remembers the newer one?
  * If that peer is behind and no digest can be compared, it may only lag, but nothing can show it.
- * A batch from an incarnation up to the forgotten one is no sign of growth. */
+ * A batch from an incarnation up to the forgotten one is no sign of growth. Nor is one of a process
+ * that was reverted with its memory, because that process began on the newer disk. */
 static bool grew_on_old_disk(const struct replica *r, const struct summary *s, uint64_t forgotten)
 {
     uint64_t own = r->handshakes->old_disk_writer;
     for (const struct last_batch *b = s->batches; b < s->batches + s->count; b++) {
         if (b->node == r->self)
             return own > max_u64(b->incarnation, forgotten) ||
-                   (own == r->handshakes->first_incarnation &&
+                   (own == r->handshakes->first_incarnation && !is_of_this_process(r, forgotten) &&
                     !is_of_this_process(r, b->incarnation));
     }
     return false;

@@ -148,6 +148,17 @@ void peer_record_note_log(struct peer_record *peer, const struct message *m)
         peer->log = m->log < peer->log ? LOG_REVERTED : m->log;
 }
 
+/* That incarnation may have voted without this member seeing it. An older disk must not be accepted
+ * as the peer, because it could then drop the numbers that reveal it. The numbers of the first
+ * release have no order. */
+void peer_record_note_grant(struct peer_record *peer, uint64_t named)
+{
+    if (named > max_u64(peer->voted, UINT32_MAX)) {
+        peer->voted = named;
+        peer->log = 0;
+    }
+}
+
 bool peer_record_trusts(const struct peer_record *peer, uint64_t incarnation)
 {
     return incarnation != 0 && incarnation == peer->incarnation &&

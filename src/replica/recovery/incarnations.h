@@ -67,6 +67,8 @@ struct incarnation incarnations_offer(const struct incarnations *list,
 bool peer_record_update(struct peer_record *peer, const struct message *handshake);
 /* Takes the log length of any message, in the order in which the peer sent them. */
 void peer_record_note_log(struct peer_record *peer, const struct message *message);
+/* Takes the incarnation to which the log has given the peer's vote; 0 for an initial vote. */
+void peer_record_note_grant(struct peer_record *peer, uint64_t named);
 /* May messages from this incarnation be processed, once the record is durable? */
 bool peer_record_trusts(const struct peer_record *peer, uint64_t incarnation);
 /* Keeps the report in a handshake, if it is about both members' current incarnations. */

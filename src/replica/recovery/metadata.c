@@ -9,7 +9,7 @@
 
 #define METADATA_SIZE_MAX                                                                          \
     (8 + 8 + 4 + MEMBERS_MAX * (2 + 5 * 8 + 2 + 8) + INCARNATIONS_MAX * 2 * 8 + 1 +                \
-     8 * MEMBERS_MAX + 1 + 4 * MEMBERS_MAX + 8 + 3)
+     8 * MEMBERS_MAX + 1 + 4 * MEMBERS_MAX + 8 + 4)
 
 /* The upper half counts. The lower half is random, so that incarnations from two copies of one disk
  * differ. */
@@ -117,6 +117,7 @@ static void code_metadata(struct codec *c, struct replica *r, struct vote *vote)
         code_byte(c, &vote->rollback, ROLLBACK_ABANDONED);
     if (code_more(c, true)) {
         code_bool(c, &waiting);
+        code_bool(c, &vote->reverted);
         code_peers(c, r, PEER_OFFERS);
     }
     vote->status = waiting ? VOTER_WAITING : status;

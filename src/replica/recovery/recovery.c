@@ -30,7 +30,12 @@ struct vote_step recovery_report(struct replica *r, const struct evidence *evide
     struct vote_step step = vote_next(metadata->vote, evidence);
     if (step.vote.rollback == ROLLBACK_FOUND && metadata->vote.rollback != ROLLBACK_FOUND)
         history_on_rollback(r, witness);
-    if (step.notice != NULL)
+    if (step.vote.reverted && !metadata->vote.reverted)
+        replica_log(r, LOG_WARN,
+                    "this member was reverted to an earlier state while it ran, as by a VM "
+                    "snapshot; it gives up its vote, and recovers from its peers. Check any write "
+                    "that it has acknowledged since the revert");
+    else if (step.notice != NULL)
         replica_log(r, LOG_INFO, step.notice);
     else if (step.effects & VOTE_FORGET)
         log_loss(r, metadata->vote.status == VOTER_INTACT, witness.peer);
@@ -74,11 +79,21 @@ static struct evidence of_configuration(const struct replica *r, enum evidence_k
                              .began = metadata->era < r->era.number ? r->era.slot : UINT64_MAX};
 }
 
+static void note_grants(struct replica *r)
+{
+    for (member_set left = others(r); left != 0; left &= left - 1) {
+        int index = __builtin_ctzll(left);
+        peer_record_note_grant(&r->metadata->met[index],
+                               r->era.configuration.members[index].incarnation);
+    }
+}
+
 /* The peers' reports describe promises of the old configuration, so they are requested again. */
 void recovery_on_reconfigured(struct replica *r)
 {
     struct evidence evidence = of_configuration(r, EVIDENCE_CONFIGURATION);
     evidence.granted = members_vote(r) && named(r) == r->incarnation;
+    note_grants(r);
     history_on_reconfigured(r);
     handshake_restart(r);
     (void)recovery_report(r, &evidence, NO_WITNESS);
@@ -129,6 +144,7 @@ struct vote_step recovery_start(struct replica *r)
     evidence.copy = r->origin->copied;
     evidence.alone = r->config.alone;
     honour_old_leases(r, now, engine.ballot);
+    note_grants(r);
     struct vote_step step = recovery_report(r, &evidence, NO_WITNESS);
     if (empty && voter_is_lost(r))
         log_loss(r, false, 0);

@@ -37,6 +37,8 @@ void origin_tick(struct replica *r, uint64_t now);
 bool voter_is_new(const struct replica *r);
 bool voter_is_waiting(const struct replica *r);
 bool voter_is_lost(const struct replica *r);
+/* Its log must not be used any more, so it takes only handshakes. */
+bool voter_is_reverted(const struct replica *r);
 /* Intact on record, and not an unconfirmed copy. */
 bool voter_is_intact(const struct replica *r);
 /* True if its directory is a copy that has not been confirmed. */

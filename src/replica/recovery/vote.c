@@ -40,7 +40,7 @@ static void on_configuration(struct vote_step *s, const struct evidence *e)
     s->vote.preparing = false;
     if (s->vote.status == VOTER_INTACT && (e->began <= s->vote.reach || e->forgotten))
         become(s, VOTER_LOST, 0);
-    if (s->vote.status == VOTER_LOST && e->granted)
+    if (s->vote.status == VOTER_LOST && e->granted && !s->vote.reverted)
         regain(s, 0,
                "this member has caught up and is now a voter: the log gives this member its vote");
 }
@@ -71,11 +71,14 @@ static void on_initial_disks(struct vote_step *s, const struct evidence *e)
     }
 }
 
-/* A process that was reverted may have filled its slots a second time under the same ballot. No
- * engine could tell those entries from the chosen ones, so its log must go. */
+/* A process that was reverted may have filled its slots a second time under the same ballot, so it
+ * must not recover with its log. It keeps the log until its peers can do without it. */
 static void on_witness(struct vote_step *s, const struct evidence *e)
 {
-    s->effects = e->reverted ? VOTE_DISCARD : 0;
+    if (e->forgotten && e->reverted && !s->vote.reverted) {
+        s->vote.reverted = true;
+        s->effects |= VOTE_STORE;
+    }
     if (e->forgotten && s->vote.status == VOTER_INTACT)
         s->vote.rollback = ROLLBACK_FOUND;
     if (e->forgotten && s->vote.status != VOTER_LOST)
@@ -84,6 +87,12 @@ static void on_witness(struct vote_step *s, const struct evidence *e)
         s->vote.preparing = false;
         s->effects |= VOTE_RENUMBER | VOTE_STORE;
     }
+}
+
+static void weigh_log(struct vote_step *s, const struct reports *r)
+{
+    if (recovery_possible(r->configuration, r->handshakes))
+        s->effects = VOTE_DISCARD;
 }
 
 static void weigh_copy(struct vote_step *s, const struct evidence *e)
@@ -148,6 +157,8 @@ static void decide(struct vote_step *s, const struct evidence *e)
     case EVIDENCE_CLUSTER_PROOF:
         if (vote_is_unused(s->vote))
             lose(s);
+        else if (s->vote.reverted)
+            s->effects = VOTE_DISCARD;
         break;
     case EVIDENCE_INITIAL_DISKS:
         on_initial_disks(s, e);
@@ -159,7 +170,9 @@ static void decide(struct vote_step *s, const struct evidence *e)
         on_configuration(s, e);
         break;
     case EVIDENCE_REPORTS:
-        if (s->vote.copy && !vote_is_unused(s->vote))
+        if (s->vote.reverted)
+            weigh_log(s, &e->reports);
+        else if (s->vote.copy && !vote_is_unused(s->vote))
             weigh_copy(s, e);
         else if (s->vote.status == VOTER_LOST)
             weigh_recovery(s, &e->reports);
@@ -177,13 +190,13 @@ static void decide(struct vote_step *s, const struct evidence *e)
 static void check_step(struct vote before, const struct evidence *e, const struct vote_step *s)
 {
     const struct vote *v = &s->vote;
-    bool same =
-        v->status == before.status && v->rollback == before.rollback && v->reach == before.reach;
+    bool same = v->status == before.status && v->rollback == before.rollback &&
+                v->reach == before.reach && v->reverted == before.reverted;
     bool gains = v->status == VOTER_INTACT && before.status != VOTER_INTACT;
     ensure(same || (s->effects & VOTE_STORE) != 0);
     ensure(v->status != VOTER_UNKNOWN);
     ensure(v->status != VOTER_NEW || before.status <= VOTER_NEW);
-    ensure(!v->preparing || v->status == VOTER_LOST);
+    ensure(!(v->preparing || v->reverted) || v->status == VOTER_LOST);
     ensure(!gains || e->alone || e->listed || e->granted || e->reports.promised);
 }
 

@@ -15,11 +15,12 @@ enum rollback {
     ROLLBACK_ABANDONED, /* the cluster continues with another history: it has stopped for good */
 };
 
-/* The first three fields are stored in the log. */
+/* The first four fields are stored in the log. */
 struct vote {
     enum voter_status status;
     enum rollback rollback;
     uint64_t reach;    /* after a recovery: no peer relies on this member's log before this slot */
+    bool reverted;     /* its log may have entries that no engine can tell from the chosen ones */
     bool copy;         /* the directory is a copy, which may be out of date (origin.c) */
     bool preparing;    /* peers are asked to record this incarnation as a voting one */
     bool bootstrapped; /* this process was new, and has one of the initial disks */

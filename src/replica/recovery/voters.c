@@ -3,6 +3,11 @@
 
 #define LAG_SLOTS_MAX 1000 /* about one window of the engine */
 
+bool voter_is_reverted(const struct replica *r)
+{
+    return r->metadata->vote.reverted;
+}
+
 bool voter_is_intact(const struct replica *r)
 {
     return vote_is_intact(r->metadata->vote);

@@ -33,7 +33,7 @@ static const char *warning_text(const struct replica *r, member_set *ret_members
         return "these members run in another cluster, so this member does not bootstrap. To join "
                "them, run `synod member add`. To create a new cluster, start all members with the "
                "same --initial-cluster, --initial-cluster-token and --engine, and with empty data "
-               "directories";
+               "directories, because a directory with data overrides those flags";
     }
     if (*ret_members != 0 && is_new)
         return "waiting for the remaining initial members to start. To bootstrap without one that "

@@ -155,7 +155,7 @@ static enum status ask_decode(struct asking *ask, struct bytes reply, struct buf
     if (status != STATUS_OK || !complete)
         status = ask_fail(ask, STATUS_CORRUPT, "the response is damaged or truncated");
     else if (frame.header.size == 0)
-        status = ask_fail(ask, STATUS_NOT_FOUND, "connected, but received no response");
+        status = ask_fail(ask, STATUS_NOT_FOUND, "the member there does not know this one");
     else
         buffer_append(answer, frame.header);
     ask->handshake = handshake;

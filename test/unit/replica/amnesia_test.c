@@ -175,6 +175,34 @@ static void a_reverted_leader_that_is_cut_off_keeps_none_of_its_new_entries(void
     }
 }
 
+static void reverted_members_keep_their_logs_without_an_intact_quorum(void **state)
+{
+    (void)state;
+    struct cluster *c = running(5, 3, 3);
+    put(c, 0, 5);
+    run(c, SECOND);
+    uint64_t slot = cluster_slot(c, 1);
+    cluster_take_image(c, 1);
+    cluster_take_image(c, 2);
+    put(c, 0, 10);
+    run(c, 3 * SECOND);
+    cluster_revert(c, 1);
+    cluster_revert(c, 2);
+    cluster_cut(c, 1, 2, true); /* until each has noticed, it reports that it is intact */
+    cluster_cut(c, 2, 1, true);
+    run(c, 5 * SECOND);
+    cluster_heal(c);
+    run(c, 5 * SECOND);
+    restart(c, 1);
+    run(c, 10 * SECOND);
+    for (uint32_t i = 1; i <= 2; i++) {
+        assert_true(voter_is_reverted(cluster_replica(c, i)));
+        assert_true(cluster_slot(c, i) + replica_unapplied(cluster_replica(c, i), &(uint64_t){0}) >=
+                    slot);
+    }
+    cluster_free(c);
+}
+
 static void a_reverted_learner_acknowledges_no_lost_write(void **state)
 {
     (void)state;
@@ -264,6 +292,7 @@ int main(void)
         cmocka_unit_test(a_reverted_follower_acknowledges_no_lost_write),
         cmocka_unit_test(a_reverted_leader_replaces_no_entry),
         cmocka_unit_test(a_reverted_leader_that_is_cut_off_keeps_none_of_its_new_entries),
+        cmocka_unit_test(reverted_members_keep_their_logs_without_an_intact_quorum),
         cmocka_unit_test(a_reverted_learner_acknowledges_no_lost_write),
         cmocka_unit_test(the_first_member_remembers_that_it_was_called),
         cmocka_unit_test(removed_members_do_not_bootstrap_without_a_running_one),

@@ -286,6 +286,7 @@ void cluster_take_image(struct cluster *c, uint32_t member)
 
 void cluster_revert(struct cluster *c, uint32_t member)
 {
+    c->sim.members[member].healed = true; /* so that it can restart itself */
     revert_to_image(&c->sim.members[member]);
 }
 
