@@ -264,8 +264,9 @@ void discovery_on_caller(void *owner, uint16_t node)
 static void tell_foreign_peers(struct replica *r)
 {
     const struct configuration *configuration = &r->era.configuration;
+    bool established = machine_slot(r->machine) > 0 && !voter_is_new(r) && !voter_is_waiting(r);
     char url[IDENTITY_URL_MAX];
-    for (uint32_t i = 0; i < configuration->count && machine_slot(r->machine) > 0; i++) {
+    for (uint32_t i = 0; i < configuration->count && established; i++) {
         uint16_t node = configuration->members[i].node;
         if (links_state(r, node).foreign && bytes_to_string(recorded_url(r, node), url, sizeof url))
             r->world->ops->ask(r->world, url, bytes_text(QUESTION_EXPECTED));

@@ -439,6 +439,28 @@ static void only_a_write_on_the_old_disk_is_a_sign_of_a_fork(void **state)
     }
 }
 
+static void a_batch_that_one_history_lacks_proves_a_fork_without_digests(void **state)
+{
+    const size_t first_sequence = 36; /* its offset in a summary */
+    (void)state;
+    begin(3);
+    uint32_t peer = (run.old + 1) % run.members;
+    cluster_run(run.c, SECOND);
+    struct replica *r = replica(run.old);
+    struct message m = {MESSAGE_HANDSHAKE, .incarnation = replica(peer)->incarnation};
+    replica(peer)->installing = true; /* it then reports no digest */
+    struct bytes sent = blob_bytes(history_summary(replica(peer), run.old));
+    replica(peer)->installing = false;
+    for (member_set forked = 0; forked <= 1; forked++) {
+        uint8_t raw[1024];
+        (void)bytes_copy(raw, sent);
+        store_u64(raw + first_sequence, load_u64(raw + first_sequence) + forked);
+        history_compare(r, (int)peer, &m, blob_copy(r->mem, bytes_of(raw, sent.size)));
+        check(history_conflicts(r) == forked << peer);
+    }
+    cluster_free(run.c);
+}
+
 static void with_seeds(void **state)
 {
     void (*const *scenario)(uint64_t seed) = *state;
@@ -474,6 +496,7 @@ int main(void)
         seeded_test(a_reported_conflict_ends_with_a_wipe_or_equal_digests),
         cmocka_unit_test(a_suspended_peer_cannot_fetch_during_a_rollback),
         cmocka_unit_test(only_a_write_on_the_old_disk_is_a_sign_of_a_fork),
+        cmocka_unit_test(a_batch_that_one_history_lacks_proves_a_fork_without_digests),
         seeded_test(one_history_survives_a_race),
     };
     for (uint32_t i = 0; engines_all[i] != NULL; i++) {
