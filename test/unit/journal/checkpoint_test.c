@@ -279,7 +279,9 @@ static void only_an_unused_last_segment_may_lose_its_header(void **state)
     write_slots(SECTORS - 3, 2 * SECTORS - 4);
     memset(at(2, 0), 0, BLOCK_BYTES);
     assert_int_equal(restart(0), STATUS_CORRUPT);
-    memset(at(2, 0), 0, SEGMENT); /* it now looks unused, but another one follows */
+    /* It now looks unused, but another one follows. */
+    for (uint64_t offset = 0; offset < SEGMENT; offset += BLOCK_BYTES)
+        memset(at(2, offset), 0, BLOCK_BYTES);
     assert_int_equal(restart(0), STATUS_CORRUPT);
     assert_non_null(strstr(error, "header is damaged"));
     fake_release(&disk);

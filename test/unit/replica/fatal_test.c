@@ -144,6 +144,7 @@ static void a_new_single_member_stops_if_a_later_member_of_its_cluster_connects(
     (void)state;
     struct cluster *c;
     struct replica *r = begin(&c, discovery_lost_cluster);
+    r->era.configuration.members[0].node = r->self;
     r->era.configuration.count = 1;
     r->metadata->vote.status = VOTER_NEW;
     discovery_on_caller(r, 9);
