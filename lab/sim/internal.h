@@ -192,9 +192,8 @@ struct link {
     uint64_t bytes_sent;
     uint64_t bytes_received;
     uint64_t packets_sent;
-    uint64_t packets_void;  /* those up to this number were in flight at a revert */
-    uint64_t packet_newest; /* the highest number among those that have arrived */
-    uint64_t due;           /* time of the pending EVENT_LINK; 0: none */
+    uint64_t packets_void; /* those up to this number were in flight at a revert */
+    uint64_t due;          /* time of the pending EVENT_LINK; 0: none */
 };
 
 /* --- nemesis.c ------------------------------------------------------------------------------- */

@@ -4,14 +4,13 @@
  * loses the messages in flight. The network also drops, duplicates, delays and reorders single
  * messages, which TCP would not.
  *
- * Invariant: a message is delivered whole, or not at all. Only hide_reordering changes one.
+ * Invariant: a message is delivered whole, or not at all.
  */
-#include "replica/recovery/recovery.h"
+#include "replica/message.h"
 #include "sim/internal.h"
 
 #define PACKETS_FLYING_MAX 20000u
 #define SILENCE_NS (5 * SECONDS) /* after which the kernel closes a connection */
-#define MESSAGE_LOG_AT 15        /* doc/formats/message.md */
 #define DIAL_NS (50 * MS)
 #define BACKLOG_NS_MAX                                                                             \
     (20 * SECONDS) /* a slow link drops messages beyond this, like a full queue */
@@ -344,23 +343,6 @@ void network_send(struct sim *sim, uint32_t from, uint32_t to, struct bytes head
     launch(sim, packet, !reorder && !packet->late);
 }
 
-/* Real links keep their order, so a log length that falls proves a revert (peer_record_note_log).
- * An overtaken message therefore gets the length that its receiver knows. */
-static void hide_reordering(struct sim *sim, struct packet *packet)
-{
-    struct link *link = &sim->links[packet->from][packet->to];
-    struct message message;
-    if (packet->number > link->packet_newest) {
-        link->packet_newest = packet->number;
-        return;
-    }
-    struct peer_record met =
-        metadata_of(sim->members[packet->to].replica, (uint16_t)(packet->from + 1));
-    if (message_decode(bytes_of(packet->bytes, packet->head_size), &message) == STATUS_OK &&
-        message.incarnation == met.voted && message.log < met.log && met.log != LOG_REVERTED)
-        store_u64(packet->bytes + MESSAGE_LOG_AT, met.log);
-}
-
 void network_deliver(struct sim *sim, void *at)
 {
     struct packet *packet = at;
@@ -376,7 +358,6 @@ void network_deliver(struct sim *sim, void *at)
         network_drop(sim, packet);
         return;
     }
-    hide_reordering(sim, packet);
     trace_message(sim, TRACE_ARRIVE, packet->to, packet->from, head, packet->entry_size);
     sim->links[packet->from][packet->to].bytes_received += head.size + packet->entry_size;
     struct blob *entry = NULL;

@@ -255,6 +255,7 @@ static bool open_replica(struct local_member *m)
         .rejoins = c->zoo_cfg,
         .seeds = m->seeds,
         .seeds_count = m->seeds_count,
+        .has_token = m->config.bootstrap.has_token,
         .peer_url = c->bootstrap.peer_urls.count > 0 ? c->bootstrap.peer_urls.of[0] : NULL,
         .snapshot_slots = c->snapshot_slots,
         .owner = m,

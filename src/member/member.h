@@ -22,6 +22,7 @@ struct member_bootstrap {
     const char *name;
     bool rename;                  /* `name` replaces the name of an existing member */
     const char *cluster;          /* NAME=URL,...; NULL: only this member, at `peer_urls` */
+    bool has_token;               /* the next field is not the default */
     const char *token;            /* enters the member and cluster IDs */
     const char *engine;           /* a valid name; NULL: the default */
     struct string_list peer_urls; /* advertised */

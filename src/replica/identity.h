@@ -76,8 +76,9 @@ enum status identity_open(struct world *world, struct mem *mem, const struct ide
                           struct identity *ret_identity) MUST_CHECK;
 /* A question that begins with this asks for the peer URL of the member whose name follows. */
 #define QUESTION_BY_NAME '?'
-/* Has no answer. It says that the sender's cluster has a member at the receiver's address. */
-#define QUESTION_EXPECTED "!"
+/* A question that begins with this has no answer. It says that the cluster whose ID follows, in
+ * hexadecimal, has a member at the receiver's address. */
+#define QUESTION_EXPECTED '!'
 /* Gives this member another name, which it publishes when it starts. */
 enum status identity_rename(struct world *world, struct mem *mem, struct identity *identity,
                             const char *name, struct text *error) MUST_CHECK;

@@ -58,6 +58,7 @@ struct replica_config {
     const char *const *client_urls; /* that this member publishes */
     uint32_t client_urls_count;
     uint32_t seeds_count;
+    bool has_token;           /* --initial-cluster-token is not the default one */
     const char *const *seeds; /* peer addresses at which to look for members */
     const char *peer_url;     /* this member's own, according to the operator; may be NULL */
     bool ranked;              /* at bootstrap, this member gets `rank` instead of the default */

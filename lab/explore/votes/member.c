@@ -178,11 +178,12 @@ void votes_handshake(struct model *x, uint32_t from, uint32_t to)
     const struct model_member *sender = member_at(x, from);
     struct message h = handshake_of(x, from, to);
     uint64_t known = m->met[from].incarnation;
-    peer_record_note_log(&m->met[from], &h);
-    struct evidence witness = incarnations_witness(&m->incarnations, m->vote, m->records, &h);
+    (void)peer_record_note_log(&m->met[from], &h);
+    struct evidence witness =
+        incarnations_witness(&m->incarnations, m->vote, m->records, &m->met[from], &h);
     m->reverted &= !witness.reverted;
     votes_report(x, to, witness, h.met);
-    incarnations_note_held(&m->incarnations, records_of(x, to), from, h.voted);
+    incarnations_note_held(&m->incarnations, records_of(x, to), from, &h);
     (void)peer_record_update(&m->met[from], &h);
     if (m->met[from].incarnation != known)
         m->reports[from] = (struct handshake){0};
@@ -203,8 +204,7 @@ static bool accepts(struct model *x, uint32_t from, uint32_t to)
     struct peer_record *met = &member_at(x, to)->met[from];
     struct message message = {MESSAGE_ENGINE, .incarnation = votes_incarnation(sender),
                               .log = sender->records};
-    peer_record_note_log(met, &message);
-    return peer_record_trusts(met, message.incarnation);
+    return peer_record_note_log(met, &message) && peer_record_trusts(met, message.incarnation);
 }
 
 bool votes_exchange(struct model *x, uint32_t a, uint32_t b)

@@ -64,6 +64,7 @@ struct member_bootstrap serve_bootstrap_settings(const struct options *options)
         .rename = options_given(options, "name") && name[0] != '\0',
         .cluster = options_file(options, "initial-cluster"),
         .token = options_string(options, "initial-cluster-token"),
+        .has_token = strcmp(options_string(options, "initial-cluster-token"), "etcd-cluster") != 0,
         .engine = options_given(options, "engine") ? options_string(options, "engine") : NULL,
         .peer_urls = list_of(options, "initial-advertise-peer-urls"),
         .absent = list_of(options, "initial-cluster-without"),

@@ -102,8 +102,8 @@ void dispatch_message(void *owner, uint16_t from, struct bytes header, struct bl
     enum status status = message_decode(header, &message);
     if (status == STATUS_UNSUPPORTED)
         version_on_unknown_message(r, from);
-    if (status == STATUS_OK && index >= 0 && !r->failed)
-        handshake_note_log(r, index, &message);
+    bool current =
+        status != STATUS_OK || index < 0 || r->failed || handshake_note_log(r, index, &message);
     if (status == STATUS_OK && message.era > r->era.number && !r->failed)
         recovery_on_cluster_sign(r);
     bool report = status == STATUS_OK && message.kind == MESSAGE_REPORT && index >= 0;
@@ -121,7 +121,7 @@ void dispatch_message(void *owner, uint16_t from, struct bytes header, struct bl
             voter_on_later_configuration(r);
         return;
     }
-    if (!handshake && index >= 0 && !history_admits(r, index, &message))
+    if (!handshake && index >= 0 && !(current && history_admits(r, index, &message)))
         return;
     /* Any peer may fetch chosen entries, because it may be too far behind for a handshake. The end
      * of an answer also counts if this member joined in the middle of it. */

@@ -100,7 +100,7 @@ void voter_on_handshake(struct replica *r, int index, const struct message *m, s
         return;
     }
     struct witness witness = {(member_set)1 << index, m->voted, m->met};
-    report(r, recovery_witness(r, m), witness);
+    report(r, recovery_witness(r, index, m), witness);
     history_compare(r, index, m, summary);
     bool restarted = handshake_record_peer(r, index, m);
     if (restarted)

@@ -268,15 +268,22 @@ static void tell_foreign_peers(struct replica *r)
     char url[IDENTITY_URL_MAX];
     for (uint32_t i = 0; i < configuration->count && established; i++) {
         uint16_t node = configuration->members[i].node;
-        if (links_state(r, node).foreign && bytes_to_string(recorded_url(r, node), url, sizeof url))
-            r->world->ops->ask(r->world, url, bytes_text(QUESTION_EXPECTED));
+        if (!links_state(r, node).foreign ||
+            !bytes_to_string(recorded_url(r, node), url, sizeof url))
+            continue;
+        char question[24];
+        struct text text = text_of(question, sizeof question);
+        text_print(&text, "%c%" PRIx64, QUESTION_EXPECTED, r->config.identity->cluster);
+        r->world->ops->ask(r->world, url, bytes_text(question));
     }
 }
 
-/* A restored or recovered member is meant to replace that cluster. */
-void discovery_on_expected(struct replica *r)
+/* A member that was restored or recovered, or has a token of its own, is meant to be elsewhere. */
+void discovery_on_expected(struct replica *r, uint64_t cluster)
 {
-    if (r->started && r->config.identity->generation == 0 &&
+    const struct identity *identity = r->config.identity;
+    if (r->started && identity->generation == 0 &&
+        (cluster == identity->cluster || !r->config.has_token) &&
         (machine_slot(r->machine) == 0 || r->era.node_last == 1))
         discovery_on_caller(r, UINT16_MAX);
 }

@@ -95,8 +95,9 @@ bool join_on_question(void *owner, struct bytes url, struct buffer *answer)
     struct replica *r = owner;
     if (url.size > 1 && url.data[0] == QUESTION_BY_NAME)
         return answer_url(r, bytes_from(url, 1), answer);
-    if (bytes_is(url, QUESTION_EXPECTED)) {
-        discovery_on_expected(r);
+    if (url.size > 1 && url.data[0] == QUESTION_EXPECTED) {
+        struct reader in = reader_of(bytes_from(url, 1));
+        discovery_on_expected(r, read_digits(&in, 16, UINT64_MAX));
         return false;
     }
     struct identity *found = mem_alloc(r->mem, sizeof *found);

@@ -29,7 +29,7 @@ uint64_t discovery_changes(const struct replica *r);
 void discovery_on_answer(void *owner, const char *url, uint16_t node, struct bytes answer);
 void discovery_on_caller(void *owner, uint16_t node);
 /* Another cluster has a member at this member's address. */
-void discovery_on_expected(struct replica *r);
+void discovery_on_expected(struct replica *r, uint64_t cluster);
 /* Has a process with an unassigned node number called in the last 5 s? Then this member may be out
  * of date. */
 bool discovery_called(const struct replica *r);

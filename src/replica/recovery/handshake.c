@@ -166,7 +166,7 @@ bool handshake_record_peer(struct replica *r, int index, const struct message *m
     struct metadata *metadata = r->metadata;
     struct peer_record *met = &metadata->met[index];
     struct peer_record before = *met;
-    incarnations_note_held(&metadata->incarnations, peer_records_of(r), (uint32_t)index, m->voted);
+    incarnations_note_held(&metadata->incarnations, peer_records_of(r), (uint32_t)index, m);
     bool offers = met->offered != before.offered;
     metadata->changed |= met->holds != before.holds;
     if ((offers || met->holds != before.holds) && m->met != r->incarnation)
@@ -186,19 +186,13 @@ void handshake_keep_report(struct replica *r, int index, const struct message *m
         report_keep(&r->handshakes->of[index], &r->metadata->met[index], r->incarnation, m);
 }
 
-void handshake_note_log(struct replica *r, int index, const struct message *m)
+bool handshake_note_log(struct replica *r, int index, const struct message *m)
 {
     struct peer_record *met = &r->metadata->met[index];
     uint64_t before = met->log;
-    peer_record_note_log(met, m);
+    bool current = peer_record_note_log(met, m);
     r->metadata->changed |= met->log != before;
-    if (met->log != LOG_REVERTED || met->log == before)
-        return;
-    members_log(r, LOG_WARN,
-                "a peer's log has shrunk, as after a revert to a VM snapshot; ignoring that peer "
-                "until it has recovered. If it runs a release before 0.5, restart it",
-                (member_set)1 << index);
-    metadata_write(r);
-    r->handshakes->of[index] = (struct handshake){0}; /* so it gets handshakes until it reacts */
-    handshake_request(r, (member_set)1 << index);
+    if (!current)
+        handshake_reply(r, index);
+    return current;
 }

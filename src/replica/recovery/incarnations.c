@@ -83,20 +83,32 @@ bool incarnations_lack(const struct incarnations *list, struct vote vote, uint64
     return voted != 0 && (voted > oldest || complete);
 }
 
-struct evidence incarnations_witness(const struct incarnations *list, struct vote vote,
-                                     uint64_t records, const struct message *m)
+/* The peer has since reported more, so this may be a late copy, about an incarnation that was
+ * dropped from the list. If the peer has gone back instead, it repeats it under a new number. */
+static bool is_superseded(const struct peer_record *peer, const struct message *m)
 {
-    bool forgotten = incarnations_lack(list, vote, records, m->voted, m->met_log);
+    return m->incarnation < peer->incarnation ||
+           (m->incarnation == peer->incarnation && m->voted < peer->holds);
+}
+
+struct evidence incarnations_witness(const struct incarnations *list, struct vote vote,
+                                     uint64_t records, const struct peer_record *peer,
+                                     const struct message *m)
+{
+    bool dropped = is_superseded(peer, m) && m->voted < current(list) &&
+                   incarnations_find(list, m->voted) == NULL;
+    bool forgotten = !dropped && incarnations_lack(list, vote, records, m->voted, m->met_log);
     bool running = forgotten && m->voted == current(list);
-    bool shrank = m->met_log == LOG_REVERTED && incarnations_find(list, m->voted) != NULL;
     return (struct evidence){EVIDENCE_WITNESS, .forgotten = forgotten,
-                             .reused = running || m->met > current(list),
-                             .reverted = running || shrank};
+                             .reused = running || m->met > current(list), .reverted = running};
 }
 
 void incarnations_note_held(struct incarnations *list, struct peer_records met, uint32_t index,
-                            uint64_t voted)
+                            const struct message *m)
 {
+    if (is_superseded(&met.of[index], m))
+        return;
+    uint64_t voted = m->voted;
     uint64_t oldest = met.of[index].offered = current(list);
     met.of[index].holds = voted;
     for (member_set left = met.peers; left != 0; left &= left - 1)
@@ -140,12 +152,16 @@ bool peer_record_update(struct peer_record *peer, const struct message *m)
            peer->cluster_version != before.cluster_version;
 }
 
-/* A log shrinks within an incarnation only if memory and disk were reverted together. It may soon
- * be as long as before, so its length would not show that later. */
-void peer_record_note_log(struct peer_record *peer, const struct message *m)
+static bool has_shrunk(const struct peer_record *peer, const struct message *m)
+{
+    return m->incarnation == peer->voted && m->log < peer->log;
+}
+
+bool peer_record_note_log(struct peer_record *peer, const struct message *m)
 {
     if (peer->voted != 0 && m->incarnation == peer->voted && m->incarnation == peer->incarnation)
-        peer->log = m->log < peer->log ? LOG_REVERTED : m->log;
+        peer->log = max_u64(peer->log, m->log);
+    return !has_shrunk(peer, m);
 }
 
 /* That incarnation may have voted without this member seeing it. An older disk must not be accepted
@@ -161,14 +177,14 @@ void peer_record_note_grant(struct peer_record *peer, uint64_t named)
 
 bool peer_record_trusts(const struct peer_record *peer, uint64_t incarnation)
 {
-    return incarnation != 0 && incarnation == peer->incarnation &&
-           (incarnation != peer->voted || peer->log != LOG_REVERTED);
+    return incarnation != 0 && incarnation == peer->incarnation;
 }
 
 void report_keep(struct handshake *report, const struct peer_record *peer, uint64_t own,
                  const struct message *m)
 {
-    if (!peer_record_trusts(peer, m->incarnation) || m->met != own || handshake_is_final(report))
+    if (!peer_record_trusts(peer, m->incarnation) || has_shrunk(peer, m) || m->met != own ||
+        handshake_is_final(report))
         return;
     *report = (struct handshake){.known = true,
                                  .ready = m->voted == own,

@@ -12,7 +12,6 @@
 #include "replica/recovery/vote.h"
 
 #define INCARNATIONS_MAX (MEMBERS_MAX + 8)
-#define LOG_REVERTED UINT64_MAX /* as a peer's log length: no log of that incarnation suffices */
 
 struct incarnation {
     uint64_t number;
@@ -54,10 +53,11 @@ bool incarnations_lack(const struct incarnations *list, struct vote vote, uint64
                        uint64_t voted, uint64_t log);
 /* What a peer's handshake proves about this member. */
 struct evidence incarnations_witness(const struct incarnations *list, struct vote vote,
-                                     uint64_t records, const struct message *handshake);
+                                     uint64_t records, const struct peer_record *peer,
+                                     const struct message *handshake);
 /* The peer has reported what it holds, so the current incarnation may be offered to it. */
 void incarnations_note_held(struct incarnations *list, struct peer_records met, uint32_t index,
-                            uint64_t voted);
+                            const struct message *handshake);
 /* For a handshake: the incarnation that the current one continues. Without records, it is no offer.
  */
 struct incarnation incarnations_offer(const struct incarnations *list,
@@ -65,8 +65,9 @@ struct incarnation incarnations_offer(const struct incarnations *list,
 
 /* Takes a handshake. True if the record has changed. */
 bool peer_record_update(struct peer_record *peer, const struct message *handshake);
-/* Takes the log length of any message, in the order in which the peer sent them. */
-void peer_record_note_log(struct peer_record *peer, const struct message *message);
+/* Takes the log length of any message. False if it is below the recorded one: the message is then
+ * an old one, or its sender was reverted, and it must not count as a vote or a report. */
+bool peer_record_note_log(struct peer_record *peer, const struct message *message);
 /* Takes the incarnation to which the log has given the peer's vote; 0 for an initial vote. */
 void peer_record_note_grant(struct peer_record *peer, uint64_t named);
 /* May messages from this incarnation be processed, once the record is durable? */

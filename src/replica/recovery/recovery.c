@@ -58,10 +58,11 @@ struct vote_step recovery_report(struct replica *r, const struct evidence *evide
 
 /* --- Detectors ------------------------------------------------------------------------------- */
 
-struct evidence recovery_witness(const struct replica *r, const struct message *handshake)
+struct evidence recovery_witness(const struct replica *r, int index,
+                                 const struct message *handshake)
 {
     return incarnations_witness(&r->metadata->incarnations, r->metadata->vote,
-                                journal_last(r->journal), handshake);
+                                journal_last(r->journal), &r->metadata->met[index], handshake);
 }
 
 void recovery_on_cluster_sign(struct replica *r)

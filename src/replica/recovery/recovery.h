@@ -96,8 +96,8 @@ bool handshake_is_valid(struct replica *r, int index, const struct message *mess
 bool handshake_record_peer(struct replica *r, int index, const struct message *message);
 /* Keeps the peer's report, if it refers to the current incarnations and configuration. */
 void handshake_keep_report(struct replica *r, int index, const struct message *message);
-/* Notes the log length in any message of a peer, and tells the peer if its log has shrunk. */
-void handshake_note_log(struct replica *r, int index, const struct message *message);
+/* As peer_record_note_log. A peer whose log has shrunk gets a handshake, which reveals a revert. */
+bool handshake_note_log(struct replica *r, int index, const struct message *message);
 /* Schedules a reply. */
 void handshake_reply(struct replica *r, int index);
 void handshake_on_link_up(struct replica *r, int index);
@@ -142,7 +142,8 @@ struct vote_step recovery_report(struct replica *r, const struct evidence *evide
                                  struct witness witness);
 /* After replay: reports EVIDENCE_START. */
 struct vote_step recovery_start(struct replica *r);
-struct evidence recovery_witness(const struct replica *r, const struct message *handshake);
+struct evidence recovery_witness(const struct replica *r, int index,
+                                 const struct message *handshake);
 /* An unknown member has called, a peer has refused this one, or is in a later configuration. */
 void recovery_on_cluster_sign(struct replica *r);
 /* `unknown_caller`: a member that the log does not know has called. */
