@@ -83,12 +83,11 @@ bool incarnations_lack(const struct incarnations *list, struct vote vote, uint64
     return voted != 0 && (voted > oldest || complete);
 }
 
-/* The peer has since reported more, so this may be a late copy, about an incarnation that was
- * dropped from the list. If the peer has gone back instead, it repeats it under a new number. */
+/* A late copy of a handshake may name an incarnation that was since dropped from the list. Those up
+ * to `holds` are accounted for. A peer that has gone back repeats its report under a new number. */
 static bool is_superseded(const struct peer_record *peer, const struct message *m)
 {
-    return m->incarnation < peer->incarnation ||
-           (m->incarnation == peer->incarnation && m->voted < peer->holds);
+    return m->incarnation < peer->incarnation || m->voted <= peer->holds;
 }
 
 struct evidence incarnations_witness(const struct incarnations *list, struct vote vote,
@@ -106,7 +105,7 @@ struct evidence incarnations_witness(const struct incarnations *list, struct vot
 void incarnations_note_held(struct incarnations *list, struct peer_records met, uint32_t index,
                             const struct message *m)
 {
-    if (is_superseded(&met.of[index], m))
+    if (m->incarnation < met.of[index].incarnation)
         return;
     uint64_t voted = m->voted;
     uint64_t oldest = met.of[index].offered = current(list);
