@@ -87,7 +87,8 @@ bool incarnations_lack(const struct incarnations *list, struct vote vote, uint64
  * to `holds` are accounted for. A peer that has gone back repeats its report under a new number. */
 static bool is_superseded(const struct peer_record *peer, const struct message *m)
 {
-    return m->incarnation < peer->incarnation || m->voted <= peer->holds;
+    return m->voted > UINT32_MAX && /* the numbers of the first release have no order */
+           (m->incarnation < peer->incarnation || m->voted <= peer->holds);
 }
 
 struct evidence incarnations_witness(const struct incarnations *list, struct vote vote,

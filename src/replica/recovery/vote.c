@@ -72,7 +72,7 @@ static void on_initial_disks(struct vote_step *s, const struct evidence *e)
 }
 
 /* A process that was reverted may have filled its slots a second time under the same ballot, so it
- * must not recover with its log. It keeps the log until its peers can do without it. */
+ * must not recover with its log. It keeps the log until an intact voter has as much. */
 static void on_witness(struct vote_step *s, const struct evidence *e)
 {
     if (e->forgotten && e->reverted && !s->vote.reverted) {
@@ -91,8 +91,12 @@ static void on_witness(struct vote_step *s, const struct evidence *e)
 
 static void weigh_log(struct vote_step *s, const struct reports *r)
 {
-    if (recovery_possible(r->configuration, r->handshakes))
-        s->effects = VOTE_DISCARD;
+    member_set intact = handshakes_with(r->handshakes, r->configuration->count, VOTER_INTACT) &
+                        configuration_voters(r->configuration);
+    for (; intact != 0; intact &= intact - 1) {
+        if (r->handshakes[__builtin_ctzll(intact)].slot >= r->applied)
+            s->effects = VOTE_DISCARD;
+    }
 }
 
 static void weigh_copy(struct vote_step *s, const struct evidence *e)

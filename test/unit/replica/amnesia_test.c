@@ -175,32 +175,21 @@ static void a_reverted_leader_that_is_cut_off_keeps_none_of_its_new_entries(void
     }
 }
 
-static void reverted_members_keep_their_logs_without_an_intact_quorum(void **state)
+static void a_reverted_member_keeps_its_log_until_an_intact_voter_has_as_much(void **state)
 {
     (void)state;
-    struct cluster *c = running(5, 3, 3);
-    put(c, 0, 5);
-    run(c, SECOND);
-    uint64_t slot = cluster_slot(c, 1);
-    cluster_take_image(c, 1);
-    cluster_take_image(c, 2);
-    put(c, 0, 10);
-    run(c, 3 * SECOND);
-    cluster_revert(c, 1);
-    cluster_revert(c, 2);
-    cluster_cut(c, 1, 2, true); /* until each has noticed, it reports that it is intact */
-    cluster_cut(c, 2, 1, true);
-    run(c, 5 * SECOND);
-    cluster_heal(c);
-    run(c, 5 * SECOND);
-    restart(c, 1);
-    run(c, 10 * SECOND);
-    for (uint32_t i = 1; i <= 2; i++) {
-        assert_true(voter_is_reverted(cluster_replica(c, i)));
-        assert_true(cluster_slot(c, i) + replica_unapplied(cluster_replica(c, i), &(uint64_t){0}) >=
-                    slot);
-    }
-    cluster_free(c);
+    struct configuration configuration = {.count = 3, .quorums = quorum_majority(3)};
+    struct handshake peers[3] = {{0},
+                                 {.known = true, .voter_status = VOTER_LOST, .slot = 9},
+                                 {.known = true, .voter_status = VOTER_INTACT, .slot = 4}};
+    struct evidence reports = {EVIDENCE_REPORTS,
+                               .reports = {&configuration, 0, peers, .applied = 5}};
+    struct evidence witness = {EVIDENCE_WITNESS, .forgotten = true, .reverted = true};
+    struct vote_step step = vote_next((struct vote){.status = VOTER_INTACT}, &witness);
+    assert_int_equal(step.effects & (VOTE_STORE | VOTE_DISCARD), VOTE_STORE);
+    assert_int_equal(vote_next(step.vote, &reports).effects, 0);
+    peers[2].slot = 5;
+    assert_int_equal(vote_next(step.vote, &reports).effects, VOTE_DISCARD);
 }
 
 static void a_reverted_learner_acknowledges_no_lost_write(void **state)
@@ -292,7 +281,7 @@ int main(void)
         cmocka_unit_test(a_reverted_follower_acknowledges_no_lost_write),
         cmocka_unit_test(a_reverted_leader_replaces_no_entry),
         cmocka_unit_test(a_reverted_leader_that_is_cut_off_keeps_none_of_its_new_entries),
-        cmocka_unit_test(reverted_members_keep_their_logs_without_an_intact_quorum),
+        cmocka_unit_test(a_reverted_member_keeps_its_log_until_an_intact_voter_has_as_much),
         cmocka_unit_test(a_reverted_learner_acknowledges_no_lost_write),
         cmocka_unit_test(the_first_member_remembers_that_it_was_called),
         cmocka_unit_test(removed_members_do_not_bootstrap_without_a_running_one),
