@@ -60,7 +60,9 @@ void member_restore_files(struct sim_member *m)
 
 void member_swap_disk(struct sim_member *m, const struct sim_member *other)
 {
-    if (other == m || !other->initialized) { /* that disk is empty */
+    /* A removed member's disk may be this member's former one, with which it joins again. */
+    bool predecessor = m->sim->options.rejoin && !member_belongs(other);
+    if (other == m || !other->initialized || predecessor) {
         member_wipe(m);
         return;
     }

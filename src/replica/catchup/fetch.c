@@ -101,6 +101,9 @@ void fetch_from(struct replica *r, uint16_t from, uint64_t slot)
     ensure(slot > machine_slot(r->machine));
     if (from == NODE_NONE || fetch_active(r) || replica_now(r) < c->retry_ns)
         return;
+    /* Entries would be dropped. On a full disk, a snapshot may still help. */
+    if (replica_disk_lags(r) && !journal_low_on_space(r->journal))
+        return;
     /* Timers and heartbeats recur in a fixed order, so the first peer that is named after a failure
      * may always be the one that cannot help. Skipping at random gives the others a chance. */
     if (c->failed && replica_random(r) % 2 == 0)

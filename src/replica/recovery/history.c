@@ -357,11 +357,14 @@ static void compare(struct replica *r, int index, uint64_t incarnation, const st
                      (peer->forgotten != 0 && grew_on_old_disk(r, s, peer->forgotten)));
     bool proven = shorter_has_more(r, s) || (compared && !matches && likely);
     bool disproven = compared && !peer->proven && common.slot == min_u64(slot, s->applied.slot);
+    /* A disk that was wiped before this member accepted it may have used a higher number. */
+    bool current =
+        incarnation == peer->incarnation || incarnation == r->metadata->met[index].incarnation;
     if (proven || inferred) {
         peer->proven |= proven;
         note_conflict(r, index, incarnation);
         release(r, index);
-    } else if (complete && incarnation == peer->incarnation) {
+    } else if (complete && current) {
         peer->matches = matches;
         peer->forgotten = matches ? 0 : peer->forgotten;
         if (matches &&

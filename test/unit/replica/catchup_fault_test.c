@@ -167,11 +167,11 @@ static void a_fetch_that_waited_for_the_disk_ends_if_the_log_has_moved_on(void *
     static const uint8_t padding[60000];
     uint64_t slot = machine_slot(r->machine) + 1;
     cluster_allow_fork(c);
+    fetch_from(r, r->leader, slot);
     r->config.quota_bytes = 1; /* for the smallest backlog */
     while (journal_pending_bytes(r->journal) <= replica_backlog_max(r) / 2)
         (void)replica_record(r, RECORD_BOOTSTRAP, BYTES_EMPTY,
                              blob_copy(r->mem, bytes_of(padding, sizeof padding)));
-    fetch_from(r, r->leader, slot);
     struct message end = {MESSAGE_LOG_END, .id = r->download->id_last, .slot = slot, .more = true};
     assert_false(fetch_on_answer(r, r->leader, &end, NULL));
     assert_true(fetch_active(r));
@@ -179,6 +179,8 @@ static void a_fetch_that_waited_for_the_disk_ends_if_the_log_has_moved_on(void *
     r->config.quota_bytes = 0;
     fetch_resume(r);
     assert_false(fetch_active(r));
+    assert_true(replica_disk_lags(r));
+    fetch_from(r, r->leader, slot + 1); /* its entries would be dropped */
     assert_int_equal(probe.sent[MESSAGE_FETCH], 1);
     cluster_free(c);
 }

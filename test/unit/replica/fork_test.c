@@ -461,6 +461,20 @@ static void a_batch_that_one_history_lacks_proves_a_fork_without_digests(void **
     cluster_free(run.c);
 }
 
+static void a_higher_number_of_a_wiped_disk_does_not_keep_a_peer_suspended(void **state)
+{
+    (void)state;
+    begin(3);
+    uint32_t peer = (run.old + 1) % run.members;
+    cluster_run(run.c, SECOND);
+    struct replica *r = replica(run.old);
+    r->handshakes->histories[peer].incarnation = replica(peer)->incarnation + 1;
+    history_recheck(r, (member_set)1 << peer);
+    cluster_run(run.c, 2 * SECOND);
+    check(r->handshakes->unchecked == 0);
+    cluster_free(run.c);
+}
+
 static void with_seeds(void **state)
 {
     void (*const *scenario)(uint64_t seed) = *state;
@@ -497,6 +511,7 @@ int main(void)
         cmocka_unit_test(a_suspended_peer_cannot_fetch_during_a_rollback),
         cmocka_unit_test(only_a_write_on_the_old_disk_is_a_sign_of_a_fork),
         cmocka_unit_test(a_batch_that_one_history_lacks_proves_a_fork_without_digests),
+        cmocka_unit_test(a_higher_number_of_a_wiped_disk_does_not_keep_a_peer_suspended),
         seeded_test(one_history_survives_a_race),
     };
     for (uint32_t i = 0; engines_all[i] != NULL; i++) {
