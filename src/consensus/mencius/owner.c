@@ -8,6 +8,8 @@
 
 /* Resends to a stalled peer back off: after 1, 2, 4, ... heartbeats, up to this many. */
 #define RESEND_TICKS_MAX 16
+/* Other traffic can keep a link busy for ever, so one small entry is resent all the same. */
+#define RESEND_BUSY_BYTES 4096U
 
 /* --- Slot ownership --------------------------------------------------------------------------- */
 
@@ -279,9 +281,14 @@ void mencius_owner_tick(struct mencius *m)
             continue; /* the owner that it waits for may be applying a slow entry */
         uint32_t ticks = member->stuck_ticks++;
         bool due = (ticks & (ticks - 1)) == 0 || ticks % RESEND_TICKS_MAX == 0;
-        if (due && i != p->my.index && !peer_backlogged(&p->my, peer) &&
-            ticks * p->my.config.heartbeat_ns > 2 * peer->round_trip_ns)
+        if (!due || i == p->my.index ||
+            ticks * p->my.config.heartbeat_ns <= 2 * peer->round_trip_ns)
+            continue;
+        bool busy = peer_backlogged(&p->my, peer);
+        if (!busy || (ticks >= RESEND_TICKS_MAX && (ticks & (ticks - 1)) == 0)) {
             member->resend_next = upto + 1;
+            member->resend_one = busy;
+        }
     }
 }
 
@@ -306,12 +313,14 @@ void mencius_pump_resend(struct mencius *m, const struct peer *peer, struct effe
         return;
     if (*next <= p->log.delivered_upto)
         *next = p->log.delivered_upto + 1;
-    uint64_t end = peer->delivered_upto + p->my.config.window_slots;
+    bool one = m->members[peer->index].resend_one != 0;
+    uint64_t end = peer->delivered_upto + (one ? 1 : p->my.config.window_slots);
     for (; *next < m->index && *next <= end && *next <= p->log.last; ++*next) {
         if (!local_may_add(&p->my, fx))
             return;
         const struct window_cell *cell = window_find(&p->log, *next);
-        if (cell != NULL && proposes(m, *next))
+        if (cell != NULL && proposes(m, *next) &&
+            (!one || blob_bytes(cell->entry).size <= RESEND_BUSY_BYTES))
             resend(m, peer, cell, fx);
     }
     *next = 0;

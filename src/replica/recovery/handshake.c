@@ -39,7 +39,6 @@ static void send_handshake(struct replica *r, uint32_t index, bool ask)
     struct engine_status engine = replica_engine(r);
     uint8_t disks[8 * MEMBERS_MAX];
     bool behind = is_behind(r);
-    ensure(metadata_is_durable(r));
     r->handshakes->sent_behind |= behind;
     struct incarnation held = incarnations_offer(&metadata->incarnations, &metadata->met[index]);
     struct message m = {.kind = MESSAGE_HANDSHAKE,
@@ -66,17 +65,20 @@ static void send_handshake(struct replica *r, uint32_t index, bool ask)
     blob_drop(summary);
 }
 
+/* It waits only for the records that concern its receiver. On a slow disk, another peer that keeps
+ * restarting would otherwise hold it back for ever. */
 void handshake_flush(struct replica *r)
 {
     struct handshakes *g = r->handshakes;
-    if (g->owed == 0 || journal_durable(r->journal) < r->metadata->lsn)
+    if (g->owed == 0 || journal_durable(r->journal) < r->metadata->vote_lsn)
         return;
-    member_set owed = g->owed;
-    member_set asks = g->asks;
-    g->owed = g->asks = 0;
     for (uint32_t i = 0; i < r->era.configuration.count; i++) {
-        if (owed >> i & 1)
-            send_handshake(r, i, asks >> i & 1);
+        member_set peer = (member_set)1 << i;
+        if ((g->owed & peer) == 0 || journal_durable(r->journal) < r->metadata->met[i].lsn)
+            continue;
+        send_handshake(r, i, (g->asks & peer) != 0);
+        g->owed &= ~peer;
+        g->asks &= ~peer;
     }
 }
 
@@ -171,10 +173,8 @@ bool handshake_record_peer(struct replica *r, int index, const struct message *m
     metadata->changed |= met->holds != before.holds;
     if ((offers || met->holds != before.holds) && m->met != r->incarnation)
         handshake_request(r, (member_set)1 << index);
-    if (peer_record_update(met, m))
+    if (peer_record_update(met, m) || offers)
         met->lsn = metadata_write(r);
-    else if (offers)
-        metadata_write(r);
     if (met->incarnation != before.incarnation)
         r->handshakes->of[index] = (struct handshake){0};
     return met->incarnation != before.incarnation;

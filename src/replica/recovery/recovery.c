@@ -49,6 +49,8 @@ struct vote_step recovery_report(struct replica *r, const struct evidence *evide
     } else if (step.effects & VOTE_STORE) {
         metadata_write(r);
     }
+    if (step.effects & VOTE_STORE)
+        metadata->vote_lsn = metadata->lsn;
     if (step.effects & VOTE_ANNOUNCE)
         handshake_request(r, others(r));
     if (step.effects & VOTE_STOP)
@@ -166,8 +168,7 @@ bool recovery_may_start_engine(const struct replica *r, uint64_t now)
     return now >= r->voter->quiet_ns && (ready == others(r) || now >= r->voter->patience_ns);
 }
 
-/* When the peers' log lengths are recorded next. A handshake waits for the newest record, so on a
- * slow disk it would never be sent if these records did not wait for it. */
+/* When the peers' log lengths are recorded next. Records that a handshake waits for go first. */
 static uint64_t log_lengths_due(const struct replica *r)
 {
     bool due = r->metadata->changed && r->handshakes->owed == 0;

@@ -15,6 +15,7 @@ enum legacy {
 
 struct metadata {
     uint64_t incarnation_lsn; /* of the first record with the current incarnation */
+    uint64_t vote_lsn;        /* of the last one that has changed the vote or the incarnation */
     struct vote vote;
     bool gap;                    /* replay found that the log lacks records */
     uint64_t disks[MEMBERS_MAX]; /* the disk IDs of the initial members; 0: absent */

@@ -19,6 +19,7 @@ struct write {
     struct request request;
     uint64_t began_ns;
     uint64_t took_ns;
+    uint32_t place; /* in the order of the answers */
     int64_t revision;
     enum status status;
     bool done;
@@ -28,6 +29,7 @@ static struct cluster *cluster;
 static struct write *writes;
 static uint32_t writes_count;
 static uint32_t via;
+static uint32_t answers;
 
 static void begin_in(struct cluster *c, uint32_t after_leader)
 {
@@ -56,6 +58,7 @@ static void on_done(struct request *request, enum status status, const struct re
     struct write *write = container_of(request, struct write, request);
     assert_false(write->done);
     write->done = true;
+    write->place = answers++;
     write->status = status;
     write->took_ns = cluster_now(cluster) - write->began_ns;
     if (status == STATUS_OK)
@@ -217,9 +220,10 @@ static void renewals_overtake_unless_they_are_a_flood(void **state)
     for (uint32_t i = 0; i < 3500; i++)
         renew(101);
     struct write *last = renew(101);
-    await(put(2, 2, SMALL));
-    assert_false(last->done);
+    struct write *other = put(2, 2, SMALL);
+    await(other);
     await(last);
+    assert_true(other->place < last->place);
     cluster_run(cluster, 10 * SECONDS);
     finish();
 }
