@@ -115,11 +115,11 @@ static void a_member_whose_syncs_are_slow_still_answers_a_handshake(void **state
     cluster_restart(s.c, s.next);
     run(&s, s.first, 10);
     assert_int_equal(handshake_missing(cluster_replica(s.c, s.next)), 0);
-    cluster_crash(s.c, s.next, false);
-    cluster_restart(s.c, s.next);
-    for (uint32_t i = 0; i < 20; i++) { /* each restart of the third member needs a record too */
-        cluster_crash(s.c, s.first, false);
-        cluster_restart(s.c, s.first);
+    cluster_wipe(s.c, s.first); /* from now on, the slow member records each of its restarts */
+    for (uint32_t i = 0; i < 20; i++) {
+        uint32_t member = i == 3 ? s.next : s.first;
+        cluster_crash(s.c, member, false);
+        cluster_restart(s.c, member);
         cluster_run(s.c, 500 * MS);
     }
     assert_true(cluster_replica(s.c, s.next)->handshakes->of[s.last].ready);
