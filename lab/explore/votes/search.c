@@ -167,12 +167,12 @@ static void expand(struct search *s)
     for (uint32_t i = 0; i <= MODEL_MEMBERS; i++)
         memcpy(&s->before.members[i], explore_array_at(&s->members, node.members[i]),
                s->members.size);
-    for (uint8_t action = 0; action < MODEL_ACTIONS; action++) {
+    for (uint32_t action = 0; action < MODEL_ACTIONS; action++) {
         if (action >= MODEL_HEAR && (s->model.scenario->actions >> action & 1) == 0)
             continue;
         for (uint32_t i = 0; i < MODEL_MEMBERS * actions[action].arguments; i++) {
-            s->move =
-                (struct move){action, (uint8_t)(i % MODEL_MEMBERS), (uint8_t)(i / MODEL_MEMBERS)};
+            s->move = (struct move){(uint8_t)action, (uint8_t)(i % MODEL_MEMBERS),
+                                    (uint8_t)(i / MODEL_MEMBERS)};
             memcpy(&s->model.state, &s->before, sizeof s->before);
             if (votes_act(&s->model, action, s->move.index, s->move.argument))
                 settled &= add(s, node) == s->at || action > MODEL_LEARN;
