@@ -21,6 +21,10 @@ struct bucket_backend {
                                  struct text *error);
     bool (*remove)(struct bucket *bucket, const char *name, struct text *error);
     bool (*list)(struct bucket *bucket, const struct bucket_listing *listing, struct text *error);
+    /* Optional. */
+    enum bucket_result (*peek)(struct bucket *bucket, const char *name, struct buffer *into,
+                               struct text *error);
+    void (*expect)(struct bucket *bucket, const char *name);
 };
 
 /* The first field of each kind's own struct. */

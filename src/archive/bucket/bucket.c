@@ -37,6 +37,23 @@ enum bucket_result bucket_get(struct bucket *bucket, const char *name, struct bu
     return bucket->backend->get(bucket, name, into, error);
 }
 
+enum bucket_result bucket_peek(struct bucket *bucket, const char *name, struct buffer *into,
+                               struct text *error)
+{
+    if (bucket->backend->peek == NULL)
+        return bucket_get(bucket, name, into, error);
+    ensure(bucket_name_is_valid(name));
+    buffer_clear(into);
+    return bucket->backend->peek(bucket, name, into, error);
+}
+
+void bucket_expect(struct bucket *bucket, const char *name)
+{
+    ensure(bucket_name_is_valid(name));
+    if (bucket->backend->expect != NULL)
+        bucket->backend->expect(bucket, name);
+}
+
 enum bucket_result bucket_create(struct bucket *bucket, const char *name, struct bytes content,
                                  struct text *error)
 {

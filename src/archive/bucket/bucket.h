@@ -7,6 +7,9 @@
 
 #include "base/base.h"
 
+#define BUCKET_PEEK_SIZE 64U
+#define BUCKET_AHEAD_MAX 16U /* objects that are worth announcing with bucket_expect */
+
 struct bucket;
 struct net_loop;
 
@@ -40,6 +43,12 @@ bool bucket_refused(const struct bucket *bucket);
 /* Replaces the content of `into`. An object that is larger than its limit is a failure. */
 enum bucket_result bucket_get(struct bucket *bucket, const char *name, struct buffer *into,
                               struct text *error);
+/* The same, but only the first BUCKET_PEEK_SIZE bytes need to be read. */
+enum bucket_result bucket_peek(struct bucket *bucket, const char *name, struct buffer *into,
+                               struct text *error);
+/* Says that bucket_get will soon ask for this object, after those that were announced before. The
+ * bucket may begin to fetch it. Repeating a name is harmless. */
+void bucket_expect(struct bucket *bucket, const char *name);
 /* The object is durable when this returns BUCKET_OK or BUCKET_EXISTS. */
 enum bucket_result bucket_create(struct bucket *bucket, const char *name, struct bytes content,
                                  struct text *error);

@@ -364,7 +364,7 @@ struct bucket *bucket_open_directory(const struct bucket_config *config, struct 
                                      struct text *error)
 {
     static const struct bucket_backend backend = {close_directory, get, create, remove_object,
-                                                  list};
+                                                  .list = list};
     struct directory *directory = mem_zero(mem, sizeof *directory);
     directory->bucket = (struct bucket){&backend, .mem = mem};
     struct text root = text_of(directory->root, sizeof directory->root);

@@ -146,7 +146,8 @@ static void close_s3(struct bucket *bucket)
 struct bucket *bucket_open_s3(const struct bucket_config *config, struct mem *mem,
                               struct text *error)
 {
-    static const struct bucket_backend backend = {close_s3, get, create, remove_object, list};
+    static const struct bucket_backend backend = {close_s3, get, create, remove_object,
+                                                  .list = list};
     struct s3 *s3 = mem_zero(mem, sizeof *s3);
     s3->bucket = (struct bucket){&backend, .mem = mem};
     s3->connection.refused = &s3->bucket.refused;
