@@ -1,8 +1,10 @@
 /* Preloaded into a member or an archiver: its disk is slow while the file $BAD_DISK exists,
- * and its wall clock is ahead while $BAD_CLOCK does. */
+ * and its wall clock is wrong while $BAD_CLOCK does: by the seconds in that file, or else by 90. */
+#include <fcntl.h>
 #include <stdbool.h>
 #include <stdlib.h>
 #include <sys/syscall.h>
+#include <sys/time.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -19,10 +21,31 @@ int fdatasync(int file)
     return (int)syscall(SYS_fdatasync, file);
 }
 
+static long clock_error(void)
+{
+    char text[32] = "";
+    const char *path = getenv("BAD_CLOCK");
+    int file = path != NULL ? open(path, O_RDONLY | O_CLOEXEC) : -1;
+    if (file < 0)
+        return 0;
+    long seconds = read(file, text, sizeof text - 1) > 0 ? strtol(text, NULL, 10) : 90;
+    close(file);
+    return seconds;
+}
+
 int clock_gettime(clockid_t clock, struct timespec *time)
 {
     int failed = (int)syscall(SYS_clock_gettime, clock, time);
-    if (clock == CLOCK_REALTIME && is_on("BAD_CLOCK"))
-        time->tv_sec += 90;
+    if (clock == CLOCK_REALTIME)
+        time->tv_sec += clock_error();
+    return failed;
+}
+
+int gettimeofday(struct timeval *restrict time, void *restrict zone)
+{
+    struct timespec exact;
+    (void)zone;
+    int failed = clock_gettime(CLOCK_REALTIME, &exact);
+    *time = (struct timeval){exact.tv_sec, exact.tv_nsec / 1000};
     return failed;
 }
