@@ -31,7 +31,8 @@ struct bucket_backend {
 struct bucket {
     const struct bucket_backend *backend;
     struct mem *mem;
-    bool refused; /* see bucket_refused */
+    const char *server; /* see bucket_server */
+    bool refused;       /* see bucket_refused */
 };
 
 /* False for the name of something that another program has put there. */

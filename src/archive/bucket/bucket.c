@@ -24,6 +24,11 @@ void bucket_close(struct bucket *bucket)
         bucket->backend->close(bucket);
 }
 
+const char *bucket_server(const struct bucket *bucket)
+{
+    return bucket->server;
+}
+
 bool bucket_refused(const struct bucket *bucket)
 {
     return bucket->refused;

@@ -37,6 +37,8 @@ enum bucket_result {
 struct bucket *bucket_open(const struct bucket_config *config, struct text *error);
 /* Accepts NULL. The loop of `net` must still exist. */
 void bucket_close(struct bucket *bucket);
+/* The host of the S3 server, with its port unless that is the default. NULL for a directory. */
+const char *bucket_server(const struct bucket *bucket);
 /* Did the last failure have a cause that waiting does not remove, such as wrong credentials? */
 bool bucket_refused(const struct bucket *bucket);
 

@@ -149,7 +149,7 @@ struct bucket *bucket_open_s3(const struct bucket_config *config, struct mem *me
     static const struct bucket_backend backend = {close_s3, get, create, remove_object,
                                                   .list = list};
     struct s3 *s3 = mem_zero(mem, sizeof *s3);
-    s3->bucket = (struct bucket){&backend, .mem = mem};
+    s3->bucket = (struct bucket){&backend, .mem = mem, .server = s3->connection.settings.host};
     s3->connection.refused = &s3->bucket.refused;
     if (s3_connection_open(&s3->connection, config, mem, error))
         return &s3->bucket;
