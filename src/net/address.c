@@ -193,27 +193,40 @@ void net_address_dual_stack(struct sockaddr_storage *at)
     *six = (struct sockaddr_in6){.sin6_family = AF_INET6, .sin6_port = port};
 }
 
-uint32_t net_address_collect(const struct addrinfo *found, uint16_t port,
-                             struct sockaddr_storage *ret_addresses)
+static uint32_t collect_family(const struct addrinfo *found, int family, uint16_t port,
+                               struct sockaddr_storage ret_addresses[static NET_ADDRESSES_MAX])
 {
     uint32_t count = 0;
     for (; found != NULL && count < NET_ADDRESSES_MAX; found = found->ai_next) {
         struct sockaddr_storage address;
         memset(&address, 0, sizeof address);
-        if (found->ai_addrlen > sizeof address)
+        if (found->ai_addrlen > sizeof address || found->ai_addr->sa_family != family)
             continue;
         memcpy(&address, found->ai_addr, found->ai_addrlen);
-        if (address.ss_family == AF_INET)
+        if (family == AF_INET)
             ((struct sockaddr_in *)&address)->sin_port = htons(port);
-        else if (address.ss_family == AF_INET6)
-            ((struct sockaddr_in6 *)&address)->sin6_port = htons(port);
         else
-            continue;
+            ((struct sockaddr_in6 *)&address)->sin6_port = htons(port);
         bool known = false;
         for (uint32_t i = 0; i < count; i++)
             known |= memcmp(&ret_addresses[i], &address, sizeof address) == 0;
         if (!known)
             ret_addresses[count++] = address;
+    }
+    return count;
+}
+
+uint32_t net_address_collect(const struct addrinfo *found, uint16_t port,
+                             struct sockaddr_storage *ret_addresses)
+{
+    struct sockaddr_storage of[2][NET_ADDRESSES_MAX];
+    bool six_first = found != NULL && found->ai_addr->sa_family == AF_INET6;
+    const uint32_t counts[2] = {collect_family(found, six_first ? AF_INET6 : AF_INET, port, of[0]),
+                                collect_family(found, six_first ? AF_INET : AF_INET6, port, of[1])};
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < 2 * NET_ADDRESSES_MAX && count < NET_ADDRESSES_MAX; i++) {
+        if (i / 2 < counts[i % 2])
+            ret_addresses[count++] = of[i % 2][i / 2];
     }
     return count;
 }

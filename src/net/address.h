@@ -12,7 +12,7 @@
 #include <sys/socket.h>
 
 #define NET_HOST_MAX 256
-#define NET_ADDRESSES_MAX 4 /* per host name; further ones are ignored */
+#define NET_ADDRESSES_MAX 16 /* per host name; further ones are ignored */
 
 struct net_address {
     char host[NET_HOST_MAX]; /* a name, an IP address without brackets, or a socket's path */
@@ -46,7 +46,8 @@ void net_address_text(const struct net_address *address, struct text *text);
  * name. */
 bool net_address_numeric(const struct net_address *address, struct sockaddr_storage *ret);
 /* Takes up to NET_ADDRESSES_MAX distinct addresses from getaddrinfo's result, and sets their
- * port. */
+ * port. The two IP families take turns (RFC 8305), so one that does not work cannot crowd out the
+ * other. The resolver's first address stays first. */
 uint32_t net_address_collect(const struct addrinfo *found, uint16_t port,
                              struct sockaddr_storage *ret_addresses);
 /* Resolves any address, and blocks during a lookup. Returns 0 or getaddrinfo's error. */

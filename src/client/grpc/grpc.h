@@ -31,7 +31,7 @@ struct grpc_status {
     char message[256];
 };
 
-#define GRPC_ADDRESSES_MAX 16U /* of one host name; further ones are ignored */
+#define GRPC_ADDRESSES_MAX ((unsigned)NET_ADDRESSES_MAX)
 
 union grpc_address {
     struct sockaddr_in6 six; /* first, so that an initializer zeroes every byte */

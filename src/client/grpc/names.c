@@ -45,17 +45,10 @@ void grpc_resolve(const struct net_address *name, struct grpc_addresses *ret_fou
     memset(ret_found, 0, sizeof *ret_found);
     if (getaddrinfo(name->host, NULL, &hints, &all) != 0)
         return;
-    for (const struct addrinfo *at = all; at != NULL && ret_found->count < GRPC_ADDRESSES_MAX;
-         at = at->ai_next) {
-        union grpc_address address;
-        if (at->ai_addrlen > sizeof address)
-            continue;
-        memset(&address, 0, sizeof address);
-        memcpy(&address, at->ai_addr, at->ai_addrlen);
-        address.four.sin_port = htons(name->port); /* at the same offset in both families */
-        if (!grpc_addresses_contain(ret_found, &address))
-            memcpy(&ret_found->of[ret_found->count++], &address, sizeof address);
-    }
+    struct sockaddr_storage addresses[NET_ADDRESSES_MAX];
+    ret_found->count = net_address_collect(all, name->port, addresses);
+    for (uint32_t i = 0; i < ret_found->count; i++)
+        memcpy(&ret_found->of[i], &addresses[i], sizeof *ret_found->of);
     freeaddrinfo(all);
 }
 

@@ -96,6 +96,30 @@ static void an_address_that_is_found_twice_comes_once(void **state)
     assert_int_equal(((struct sockaddr_in *)&addresses[1])->sin_port, htons(2380));
 }
 
+static void the_families_take_turns(void **state)
+{
+    enum {
+        SIXES = 2 * NET_ADDRESSES_MAX,
+        ALL = SIXES + 2
+    };
+    struct sockaddr_in6 six[SIXES];
+    struct sockaddr_in four[2] = {{AF_INET, .sin_addr = {1}}, {AF_INET, .sin_addr = {2}}};
+    struct addrinfo found[ALL];
+    struct sockaddr_storage addresses[NET_ADDRESSES_MAX];
+    (void)state;
+    for (size_t i = 0; i < ALL; i++) {
+        found[i] = (struct addrinfo){.ai_next = i + 1 < ALL ? &found[i + 1] : NULL};
+        if (i < SIXES)
+            six[i] = (struct sockaddr_in6){AF_INET6, .sin6_addr.s6_addr = {0x20, (uint8_t)i}};
+        found[i].ai_addr = i < SIXES ? (void *)&six[i] : (void *)&four[i - SIXES];
+        found[i].ai_addrlen = i < SIXES ? sizeof *six : sizeof *four;
+    }
+    assert_int_equal(net_address_collect(found, 1, addresses), NET_ADDRESSES_MAX);
+    for (size_t i = 0; i < NET_ADDRESSES_MAX; i++)
+        assert_int_equal(addresses[i].ss_family, i == 1 || i == 3 ? AF_INET : AF_INET6);
+    assert_int_equal(((struct sockaddr_in6 *)&addresses[5])->sin6_addr.s6_addr[1], 3);
+}
+
 static struct net_address listener(const char *url)
 {
     struct net_address address;
@@ -170,6 +194,7 @@ int main(void)
         cmocka_unit_test(an_address_is_written_as_it_was_read),
         cmocka_unit_test(numbers_need_no_name_service_and_names_do),
         cmocka_unit_test(an_address_that_is_found_twice_comes_once),
+        cmocka_unit_test(the_families_take_turns),
         cmocka_unit_test(other_spellings_of_a_url_are_understood),
         cmocka_unit_test(listeners_share_a_socket_however_it_is_written),
         cmocka_unit_test(a_wildcard_falls_back_to_ipv4),

@@ -152,11 +152,12 @@ static void decide_by_response(struct probe *probe)
 
 /* --- The connection --------------------------------------------------------------------------- */
 
-/* Each address gets an equal share of the remaining time to accept the connection. */
+/* Each address gets an equal share of the remaining time to accept the connection, but at least a
+ * quarter of it. */
 static void on_attempt(struct http_client *client)
 {
     struct probe *probe = container_of(client, struct probe, client);
-    uint32_t left = client->addresses_count - client->addresses_tried;
+    uint64_t left = min_u64(client->addresses_count - client->addresses_tried, 4);
     set_timer(probe, (probe->deadline_ms - min_u64(probe->deadline_ms, now_ms(probe))) / left);
 }
 
