@@ -10,6 +10,7 @@
 #include <stdlib.h>
 #include <sys/stat.h>
 #include <time.h>
+#include <unistd.h>
 
 #define FILES 4
 
@@ -100,8 +101,32 @@ static bool announce_ca(SSL_CTX *context, X509 *ca)
     return SSL_CTX_add_client_CA(context, ca) == 1;
 }
 
+/* OpenSSL knows only the paths of the distribution that it was built for. */
+static void find_system_cas(SSL_CTX *context)
+{
+    static const char *const bundles[] = {
+        "/etc/ssl/certs/ca-certificates.crt",                /* Debian, Alpine, Arch, Gentoo */
+        "/etc/pki/tls/certs/ca-bundle.crt",                  /* Red Hat, Amazon Linux */
+        "/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem", /* Fedora */
+        "/etc/ssl/ca-bundle.pem",                            /* SUSE */
+        "/etc/ssl/cert.pem",                                 /* LibreSSL */
+    };
+    if (getenv(X509_get_default_cert_file_env()) != NULL ||
+        getenv(X509_get_default_cert_dir_env()) != NULL ||
+        access(X509_get_default_cert_file(), R_OK) == 0)
+        return;
+    bool found = false;
+    for (size_t i = 0; i < COUNT_OF(bundles) && !found; i++)
+        found = SSL_CTX_load_verify_locations(context, bundles[i], NULL) == 1;
+    if (!found)
+        (void)SSL_CTX_load_verify_locations(context, NULL, "/etc/ssl/certs");
+    ERR_clear_error();
+}
+
 static bool read_trusted(const struct net_tls_config *config, SSL_CTX *context, struct text *error)
 {
+    if (config->trusted == NULL && !config->accepts)
+        find_system_cas(context);
     if (config->trusted == NULL)
         return SSL_CTX_set_default_verify_paths(context) == 1 ||
                file_error(error, "the system's CA certificates", "cannot be read");
