@@ -55,7 +55,12 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
                      bucket_list(bucket, "log/", previous, check_name, previous, &error) &&
                      bucket_get(bucket, "a", &object, &error) != BUCKET_FAILED &&
                      bucket_create(bucket, "a", buffer_bytes(&object), &error) != BUCKET_FAILED &&
-                     bucket_remove(bucket, "a", &error);
+                     bucket_remove(bucket, "a", &error) &&
+                     bucket_peek(bucket, "a", &object, &error) != BUCKET_FAILED;
+    if (succeeded) {
+        bucket_expect(bucket, "b");
+        succeeded = bucket_get(bucket, "b", &object, &error) != BUCKET_FAILED;
+    }
     ensure(succeeded == (error.size == 0));
     bucket_close(bucket);
     return 0;

@@ -2,8 +2,10 @@
 """An archive in a mock of Amazon S3: signatures, pages, retries, credentials, addressing and errors.
 
 It runs in a network namespace without routes. archive_seaweedfs_test.py uses a real server."""
+import functools
 import os
 import pathlib
+import shutil
 import ssl
 import subprocess
 import time
@@ -19,8 +21,8 @@ LOCATION = f"s3://{s3_mock.BUCKET}/{PREFIX}"
 SECRET, TOKEN = os.urandom(20).hex() + "/+", os.urandom(900).hex() + "=="
 
 
-def start_mock(tls=None):
-    server = s3_mock.Server(tls)
+def start_mock(tls=None, address=("127.0.0.1", 0)):
+    server = s3_mock.Server(tls, address)
     server.users["first"] = SECRET, TOKEN
     return server
 
@@ -31,13 +33,13 @@ def lister(run, server):
         environment = {**run.environment(), "AWS_ENDPOINT_URL": server.url, "AWS_ACCESS_KEY_ID": "first",
                        "AWS_SECRET_ACCESS_KEY": SECRET, "AWS_SESSION_TOKEN": TOKEN, "HOME": run.folder, **variables}
         return subprocess.run([run.binary, "archive", "list", location, *flags], env=environment, cwd=run.folder, text=True,
-                              capture_output=True, timeout=120, check=False)
+                              capture_output=True, timeout=240, check=False)
     return list_archive
 
 
 def fails(check, name, done, *texts):
     output = done.stdout + done.stderr
-    check(name, done.returncode == 1 and all(text in output for text in texts) and len(output) < 1500
+    check(name, done.returncode == 1 and all(text in output for text in texts) and len(output) < 3100
           and not any(text in output for text in (SECRET[:12], TOKEN[:12], "\x9b")), f"{done.returncode}: {output}")
 
 
@@ -50,7 +52,11 @@ def errors(run, check):
     listed = lister(run, server)
     fails(check, "a prefix without an archive", listed(), "there is no archive")
     fails(check, "a missing bucket", listed(location="s3://other"), "create the bucket")
-    fails(check, "no credentials", listed(AWS_ACCESS_KEY_ID="", AWS_SECRET_ACCESS_KEY=""), "set AWS_ACCESS_KEY_ID")
+    done = listed(AWS_ACCESS_KEY_ID="", AWS_SECRET_ACCESS_KEY="")
+    fails(check, "no credentials", done, "set AWS_ACCESS_KEY_ID")
+    check("the advice also works in the packaged unit", ".aws" not in done.stderr, done.stderr)
+    fails(check, "a file in a home directory, under systemd", listed(f"--s3-credentials-file={run.folder}/keys", INVOCATION_ID="1"),
+          "hides home directories")
     fails(check, "a wrong secret", listed(AWS_SECRET_ACCESS_KEY="x"), "check the secret access key")
     fails(check, "a wrong token, which the server repeats", listed(AWS_SESSION_TOKEN=TOKEN + "x"), "check the session token")
     fails(check, "a wrong region", listed("--s3-region=eu-west-1"), "use --s3-region us-east-1")
@@ -61,19 +67,60 @@ def errors(run, check):
             ("a missing object without the permission to list", "GET", error(403, "AccessDenied"), "s3:ListBucket"),
             ("the 404 of a web server", "GET", (404, b"<html>"), "HTTP 404; check --s3-endpoint"),
             ("a long message with control characters", "GET", error(400, "Odd", "a\n\x9b2J" + "x" * 9000), r"a\n\xc2\x9b2J"),
+            ("the remedy after a long message", "GET", error(403, "AccessDenied", "é\n" * 9000), "...; the credentials need s3:GetObject"),
+            ("a whole message", "GET", error(403, "AccessDenied", "arn:aws " * 300 + "denied."), "arn:aws " * 300 + "denied; the cred"),
+            ("secrets in a message", "GET", error(400, "Odd", f"{'x' * 300} {SECRET} or {TOKEN[40:90]} end"), "x *** or *** end"),
             ("an incomplete list without a token", "LIST", page(""), "continuation token"),
             ("a list of another prefix", "LIST", page("<Contents><Key>other</Key></Contents>"), "lacks the requested prefix")]:
         server.faults[kind] = [response]
         fails(check, name, listed(), text)
 
 
+def set_hosts(run, text):
+    hosts = pathlib.Path(run.folder, "hosts")
+    mounted = hosts.exists()
+    hosts.write_text(text)
+    if not mounted:
+        subprocess.run(["mount", "--bind", hosts, "/etc/hosts"], check=True)
+
+
+def addresses(run, check):
+    """Nothing listens at the IPv6 addresses, which the resolver lists first."""
+    sixes = [f"2001:db8::{n}" for n in range(1, 21)] if os.path.exists("/proc/net/if_inet6") else []
+    subprocess.run(["ip", "-batch", "-"], input="".join(f"address add {six}/128 dev lo\n" for six in sixes), text=True, check=True)
+    set_hosts(run, "127.0.0.1 localhost\n" + "".join(f"{address} store.test\n" for address in [*sixes, "127.0.0.2", "127.0.0.3"]))
+    first = start_mock(address=("127.0.0.2", 0))
+    servers = [first, start_mock(address=("127.0.0.3", first.server_port))]
+    for sick, healthy in servers, reversed(servers):
+        sick.seen, sick.faults["GET"], healthy.faults["GET"] = [], [error(503, "ServiceUnavailable")] * 100, ["lost"]
+        done = lister(run, first)(f"--s3-endpoint=http://store.test:{first.server_port}", RESOLV_MULTI="on")
+        fails(check, "a retry finds the healthy address", done, "there is no archive")
+        check("and later requests stay there", len(sick.seen) <= 2 and all(kind == "GET" for kind, _, _ in sick.seen), str(sick.seen))
+
+
+def system_cas(run, check, listed):
+    """Each bundle is alone in /etc, and OpenSSL's own directory is empty."""
+    own = subprocess.run(["openssl", "version", "-d"], text=True, capture_output=True, check=True).stdout.split('"')[1]
+    hidden = ["/etc"] if own.startswith("/etc/") else [own, "/etc"]
+    for bundle in "pki/tls/certs/ca-bundle.crt", "ssl/ca-bundle.pem", "ssl/cert.pem":
+        for folder in hidden:
+            subprocess.run(["mount", "-n", "-t", "tmpfs", "empty", folder], check=True)
+        try:
+            pathlib.Path("/etc", bundle).parent.mkdir(parents=True)
+            shutil.copy(f"{run.folder}/s3.crt", f"/etc/{bundle}")
+            shutil.copy(f"{run.folder}/hosts", "/etc/hosts")
+            fails(check, f"the CAs in /etc/{bundle}", listed("--s3-addressing=virtual"), "there is no archive")
+            for variable in "SSL_CERT_FILE", "SSL_CERT_DIR":
+                fails(check, f"{variable} replaces them", listed("--s3-addressing=virtual", **{variable: "none"}), "--s3-cacert")
+        finally:
+            subprocess.run(["umount", "-n", "--lazy", *hidden], check=True)
+
+
 def addressing(run, check):
     """The certificate is only for the bucket's own host name."""
     subprocess.run(["openssl", "req", "-x509", "-newkey", "ed25519", "-nodes", "-subj", "/CN=s3", "-keyout", "s3.key", "-out", "s3.crt",
                     "-addext", "subjectAltName=DNS:*.s3.localhost"], cwd=run.folder, check=True, capture_output=True)
-    hosts = pathlib.Path(run.folder, "hosts")
-    hosts.write_text(f"127.0.0.1 localhost s3.localhost {s3_mock.BUCKET}.s3.localhost\n")
-    subprocess.run(["mount", "--bind", hosts, "/etc/hosts"], check=True)
+    set_hosts(run, f"127.0.0.1 localhost s3.localhost {s3_mock.BUCKET}.s3.localhost\n")
     tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     tls.load_cert_chain(f"{run.folder}/s3.crt", f"{run.folder}/s3.key")
     server = start_mock(tls)
@@ -83,6 +130,21 @@ def addressing(run, check):
     fails(check, "a certificate for another name", listed("--s3-cacert=s3.crt"), "--s3-cacert")
     fails(check, "a virtual host over TLS", listed("--s3-addressing=virtual", AWS_CA_BUNDLE="s3.crt"), "there is no archive")
     check.equal("only that was served", {host for _, host, _ in server.seen}, {f"{s3_mock.BUCKET}.s3.localhost:{server.server_port}"})
+    system_cas(run, check, listed)
+
+
+def encryption(run, check, made):
+    server, key = start_mock(), "arn:aws:kms:us-east-1:111122223333:key/1234"
+    variables = {"AWS_ENDPOINT_URL": server.url, "AWS_ACCESS_KEY_ID": "first", "AWS_SECRET_ACCESS_KEY": SECRET, "AWS_SESSION_TOKEN": TOKEN}
+    for name, demand, flags, more in [("aes", ("AES256", None), ["--s3-sse=AES256"], {}),
+                                      ("kms", ("aws:kms", key), [], {"SYNOD_ARCHIVE_S3_SSE_KMS_KEY_ID": key})]:
+        server.encryption = demand
+        archive = archives.Archive(run, name, f"s3://{s3_mock.BUCKET}/{name}")
+        refused = archive.follow(made.endpoints, variables=variables)
+        check("a refused write names the flags", refused.process.wait(60) == 1 and "--s3-sse-kms-key-id" in refused.log(), refused.log())
+        archiver = archive.follow(made.endpoints, *flags, variables={**variables, **more})
+        cluster.wait_until(f"the bucket accepts {demand}", lambda name=name: any(f"{name}/log/" in key for key in list(server.objects)))
+        archiver.stop()
 
 
 def archiving(run, check, made):
@@ -107,6 +169,12 @@ def archiving(run, check, made):
     archiver = archive.follow(made.endpoints)
     archive.wait_covered()
     check("writes are retried", not server.faults["PUT"] and "HTTP" not in archiver.log(), archiver.log())
+
+    for faults in [[error(400, "ThrottlingException"), error(200, "InternalError")], [(200, b"<html>Maintenance</html>")]]:
+        server.faults["PUT"] = faults
+        write()
+        archive.wait_covered()
+    check("throttling, and a 200 with a body, are retried", "HTTP" not in archiver.log(), archiver.log())
 
     server.users["second"] = "other", None
     credentials.write_text("[default]\naws_access_key_id=second\naws_secret_access_key=other\n")
@@ -136,31 +204,37 @@ def archiving(run, check, made):
           "If-None-Match")
 
 
-def giving_up(run, check):
-    def attempt(fault, text):
+def patience(run, check):
+    def attempt(name, kind, faults, text, least, most):
         server = start_mock()
-        server.faults["GET"] = [fault] * 100
+        server.faults[kind] = faults
         began = time.monotonic()
-        fails(check, f"a call gives up on {text}", lister(run, server)(), "attempts)", text)
-        check("after 12 to 40 s", 12 < time.monotonic() - began < 40)
-    cluster.side_by_side([lambda: attempt(error(503, "SlowDown"), "SlowDown"), lambda: attempt("hang", "timed out")])
+        fails(check, name, lister(run, server)(), *text)
+        check(f"{name}, after {least} to {most} s", least < time.monotonic() - began < most)
+    cluster.side_by_side([functools.partial(attempt, *case) for case in [
+        ("a call gives up on errors", "GET", [error(503, "SlowDown")] * 100, ["10 attempts)", "SlowDown"], 15, 30),
+        ("a call gives up on silence", "GET", ["hang"] * 100, ["3 attempts)", "timed out"], 36, 50),
+        ("a late break is retried", "GET", ["trickle"], ["there is no archive"], 16, 30),
+        ("a slow list succeeds", "LIST", [40.0], ["there is no archive"], 40, 55)]])
 
 
 def test(run):
     check = cluster.Checks()
     errors(run, check)
     addressing(run, check)
+    addresses(run, check)
     made = run.cluster(1)
     made.start()
     archiving(run, check, made)
+    encryption(run, check, made)
     if cluster.LEVEL == "nightly":
-        giving_up(run, check)
+        patience(run, check)
     check.finish()
 
 
 def enter_namespaces():
     """Also drops the user's AWS settings."""
-    for name in [name for name in os.environ if name.startswith("AWS_")]:
+    for name in [name for name in os.environ if name.startswith(("AWS_", "SSL_CERT_"))]:
         del os.environ[name]
     cluster.in_namespaces("--net", "--mount")
     subprocess.run(["ip", "link", "set", "lo", "up"], check=True)

@@ -7,6 +7,7 @@ import http.server
 import re
 import ssl
 import threading
+import time
 import urllib.parse
 from xml.sax.saxutils import escape
 
@@ -20,17 +21,21 @@ def error(status: int, code: str, message: str = "", more: str = "") -> Response
 
 
 class Server(http.server.ThreadingHTTPServer):
-    def __init__(self, tls: ssl.SSLContext | None = None) -> None:
-        super().__init__(("127.0.0.1", 0), Handler)
+    request_queue_size = 64
+
+    def __init__(self, tls: ssl.SSLContext | None = None, address: tuple[str, int] = ("127.0.0.1", 0)) -> None:
+        super().__init__(address, Handler)
         if tls:
             self.socket = tls.wrap_socket(self.socket, server_side=True)
-        self.url = f"http://127.0.0.1:{self.server_port}"
+        self.url = f"http://{address[0]}:{self.server_port}"
         self.objects: dict[str, bytes] = {}
         self.users: dict[str, tuple[str, str | None]] = {}  # the secret and the session token, by key ID
         self.region = "us-east-1"
         self.conditional = True
-        # For the next requests of each kind: a response, "lost" (applied, but not answered), "cut", "hang" or None.
-        self.faults: dict[str, list[Response | str | None]] = {"GET": [], "PUT": [], "DELETE": [], "LIST": []}
+        self.encryption: tuple[str | None, str | None] = None, None  # the algorithm and the KMS key that a PUT must name
+        # For the next requests of each kind: a response, "lost" (applied, but not answered), "cut", "trickle" (cut after 16 s
+        # of progress), "hang", a delay in seconds, or None.
+        self.faults: dict[str, list[Response | str | float | None]] = {"GET": [], "PUT": [], "DELETE": [], "LIST": []}
         self.seen: list[tuple[str, str, str]] = []  # the kind, the Host field and the key ID
         self.lock = threading.Lock()
         threading.Thread(target=self.serve_forever, daemon=True).start()
@@ -71,6 +76,9 @@ class Handler(http.server.BaseHTTPRequestHandler):
             return error(403, "SignatureDoesNotMatch", more=f"<CanonicalRequest>{escape(canonical)}</CanonicalRequest>")
         if kind == "PUT" and self.headers["Content-MD5"] != base64.b64encode(hashlib.md5(body).digest()).decode():
             return error(400, "BadDigest")
+        encryption = self.headers["x-amz-server-side-encryption"], self.headers["x-amz-server-side-encryption-aws-kms-key-id"]
+        if encryption != (self.server.encryption if kind == "PUT" else (None, None)):
+            return error(403, "AccessDenied") if kind == "PUT" else error(400, "InvalidArgument")
         self.server.seen.append((kind, self.headers["Host"], user))
         return None
 
@@ -89,6 +97,9 @@ class Handler(http.server.BaseHTTPRequestHandler):
         objects = self.server.objects
         if kind == "LIST":
             return self.page(query)
+        if kind == "GET" and key in objects and self.headers["Range"]:
+            end = int(self.headers["Range"].removeprefix("bytes=0-")) + 1
+            return (206, objects[key][:end]) if objects[key] else error(416, "InvalidRange")
         if kind == "GET":
             return (200, objects[key]) if key in objects else error(404, "NoSuchKey")
         if kind == "DELETE":
@@ -110,8 +121,15 @@ class Handler(http.server.BaseHTTPRequestHandler):
             fault = refusal or (self.server.faults[kind].pop(0) if self.server.faults[kind] else None)
             status, reply = fault if isinstance(fault, tuple) else self.apply(kind, key, query, body)
         self.close_connection = isinstance(fault, str)
+        if isinstance(fault, float):
+            time.sleep(fault)
         if fault == "hang":
             self.rfile.read()
+        elif fault == "trickle":
+            self.wfile.write(b"HTTP/1.1 200 OK\r\nContent-Length: 17\r\n\r\n")
+            for _ in range(16):
+                self.wfile.write(b"x")
+                time.sleep(1)
         elif fault != "lost":
             self.send_response(status)
             if status == 301:

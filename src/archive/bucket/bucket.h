@@ -22,8 +22,10 @@ struct bucket_config {
     const char *addressing;       /* "auto", "path" or "virtual" */
     const char *credentials_file; /* in the format of ~/.aws/credentials */
     const char *ca_file;
-    struct net_loop *net;  /* it runs while a call waits for S3; NULL: a private one */
-    const bool *cancelled; /* once it is true, calls that wait for S3 fail; may be NULL */
+    const char *sse;            /* server-side encryption: "AES256", "aws:kms" or "aws:kms:dsse" */
+    const char *sse_kms_key_id; /* alone, it implies "aws:kms" */
+    struct net_loop *net;       /* it runs while a call waits for S3; NULL: a private one */
+    const bool *cancelled;      /* once it is true, calls that wait for S3 fail; may be NULL */
 };
 
 enum bucket_result {
@@ -45,11 +47,12 @@ bool bucket_refused(const struct bucket *bucket);
 /* Replaces the content of `into`. An object that is larger than its limit is a failure. */
 enum bucket_result bucket_get(struct bucket *bucket, const char *name, struct buffer *into,
                               struct text *error);
-/* The same, but only the first BUCKET_PEEK_SIZE bytes need to be read. */
+/* The same, but it reads only the first BUCKET_PEEK_SIZE bytes, and never from read-ahead. */
 enum bucket_result bucket_peek(struct bucket *bucket, const char *name, struct buffer *into,
                                struct text *error);
 /* Says that bucket_get will soon ask for this object, after those that were announced before. The
- * bucket may begin to fetch it. Repeating a name is harmless. */
+ * bucket may begin to fetch it. Repeating a name is harmless. That get may return what the object
+ * was up to 30 s earlier, but never from before a create or a remove through this bucket. */
 void bucket_expect(struct bucket *bucket, const char *name);
 /* The object is durable when this returns BUCKET_OK or BUCKET_EXISTS. */
 enum bucket_result bucket_create(struct bucket *bucket, const char *name, struct bytes content,

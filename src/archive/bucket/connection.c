@@ -1,19 +1,19 @@
 #include "archive/bucket/connection.h"
 
-#include "base/unicode.h"
+#include "archive/bucket/response.h"
 
-#include <openssl/evp.h>
+#include <openssl/crypto.h>
 #include <sys/ioctl.h>
-#include <time.h>
 
-#define RETRY_NS (15 * SECOND)  /* no attempt begins later */
+#define ATTEMPTS_MAX 10
+#define TIMEOUTS_MAX 3          /* of those attempts */
 #define CONNECT_NS (3 * SECOND) /* for each address */
 #define STALL_NS (12 * SECOND)
-#define ATTEMPT_NS (600 * SECOND) /* even with progress */
+#define LIST_STALL_NS (60 * SECOND) /* the server may have to skip many delete markers */
+#define ATTEMPT_NS (600 * SECOND)   /* even with progress */
 #define PAUSE_FIRST_NS (100 * MILLISECOND)
 #define PAUSE_MAX_NS (3 * SECOND)
 #define TICK_MS 20
-#define ERROR_BODY_MAX ((size_t)256 * 1024)
 
 bool s3_connection_open(struct s3_connection *connection, const struct bucket_config *config,
                         struct mem *mem, struct text *error)
@@ -51,68 +51,48 @@ void s3_connection_close(struct s3_connection *connection)
     OPENSSL_cleanse(&connection->credentials, sizeof connection->credentials);
 }
 
-/* --- One attempt ------------------------------------------------------------------------------ */
+/* --- Waiting ---------------------------------------------------------------------------------- */
 
 static bool is_cancelled(const struct s3_connection *connection)
 {
     return connection->cancelled != NULL && *connection->cancelled;
 }
 
-static bool is_put(const struct s3_request *request)
+static void on_tick(uv_timer_t *timer)
 {
-    return strcmp(request->method, "PUT") == 0;
+    (void)timer;
 }
 
-static void set_request(struct s3_connection *connection, const struct s3_request *request)
+static void on_ticks_closed(uv_handle_t *timer)
 {
-    const struct s3_settings *settings = &connection->settings;
-    const struct s3_keys *keys = &connection->credentials.keys;
-    char target_storage[32 * 1024], lines_storage[sizeof *keys + 1024];
-    struct text target = text_of(target_storage, sizeof target_storage);
-    text_print(&target, "%s/", settings->path);
-    if (request->name != NULL) {
-        sigv4_escape(&target, settings->prefix, true);
-        text_add(&target, request->name);
-    }
+    timer->data = NULL;
+}
 
-    char now[20], hash[SIGV4_HASH_SIZE], md5[32] = "";
-    uint8_t digest[16];
-    strftime(now, sizeof now, "%Y%m%dT%H%M%SZ", gmtime_r(&(time_t){time(NULL)}, &(struct tm){0}));
-    sigv4_hash(request->body, hash);
-    /* A bucket with Object Lock requires this. An OpenSSL in FIPS mode has no MD5. */
-    if (is_put(request) &&
-        EVP_Digest(request->body.data, request->body.size, digest, NULL, EVP_md5(), NULL) == 1)
-        EVP_EncodeBlock((uint8_t *)md5, digest, sizeof digest);
-    const struct sigv4_field all[] = {
-        {"content-md5", md5},
-        {"host", settings->host},
-        {"if-none-match", is_put(request) ? "*" : ""},
-        {"x-amz-content-sha256", hash},
-        {"x-amz-date", now},
-        {"x-amz-security-token", keys->token},
-    };
-    struct sigv4_field fields[COUNT_OF(all)];
-    struct sigv4_request signing = {
-        request->method, target.data, request->query, fields, 0, hash, now, settings->region};
-    struct text lines = text_of(lines_storage, sizeof lines_storage);
-    for (size_t i = 0; i < COUNT_OF(all); i++) {
-        if (all[i].value[0] == '\0')
-            continue;
-        fields[signing.fields_count++] = all[i];
-        if (all[i].value != settings->host)
-            text_print(&lines, "%s: %s\r\n", all[i].name, all[i].value);
-    }
-    text_add(&lines, "authorization: ");
-    sigv4_sign(&signing, keys->id, keys->secret, &lines);
-    text_add(&lines, "\r\nuser-agent: synod/" SYNOD_VERSION "\r\n");
-    if (request->query[0] != '\0')
-        text_print(&target, "?%s", request->query);
-    ensure(!target.truncated && !lines.truncated);
-    connection->http.options.body_max = max_u64(request->reply_max, ERROR_BODY_MAX);
-    http_client_set_request(&connection->http,
-                            &(struct http_client_request){
-                                bytes_text(request->method), bytes_text(target.data),
-                                bytes_text(settings->host), bytes_text(lines.data), request->body});
+/* Until ticks_stop, no iteration of the loop blocks for longer than TICK_MS. */
+static void ticks_start(uv_loop_t *loop, uv_timer_t *timer)
+{
+    uv_update_time(loop);
+    uv_timer_init(loop, timer);
+    timer->data = timer;
+    uv_timer_start(timer, on_tick, TICK_MS, TICK_MS);
+}
+
+static void ticks_stop(uv_timer_t *timer)
+{
+    uv_close((uv_handle_t *)timer, on_ticks_closed);
+    while (timer->data != NULL)
+        uv_run(timer->loop, UV_RUN_NOWAIT);
+}
+
+static void pause_for(const struct s3_connection *connection, uint64_t pause_ns)
+{
+    uv_timer_t timer;
+    uint64_t now_ns = uv_hrtime(),
+             end_ns = now_ns + pause_ns + now_ns % (pause_ns / 4); /* jitter */
+    ticks_start(connection->http.net->loop, &timer);
+    while (uv_hrtime() < end_ns && !is_cancelled(connection))
+        uv_run(timer.loop, UV_RUN_ONCE);
+    ticks_stop(&timer);
 }
 
 /* Changes whenever bytes move. On a slow link, the kernel holds many seconds of an upload. */
@@ -124,136 +104,111 @@ static uint64_t progress_of(const struct http_client *http)
     return http->reply.received - net_stream_unsent(&http->stream) - (uint64_t)queued;
 }
 
-/* Returns getaddrinfo's error. With 0, the reply has an outcome unless the call is cancelled. */
-static int attempt(struct s3_connection *connection, const struct s3_request *request)
+bool s3_wait(const struct s3_connection *connection, struct http_client *http, bool list)
 {
-    struct http_client *http = &connection->http;
-    s3_credentials_refresh(&connection->credentials);
-    set_request(connection, request);
-    if (!http->open || http->stream.closing) {
-        int number = net_address_resolve(&http->address, http->addresses, &http->addresses_count);
-        if (number != 0)
-            return number;
-    }
-    http_client_send(http);
+    uv_timer_t timer;
     uint64_t began_ns = uv_hrtime(), since_ns = began_ns, progress = 0;
+    uint64_t stall_ns = list ? LIST_STALL_NS : STALL_NS;
+    bool timed_out = false;
+    ticks_start(http->net->loop, &timer);
     while (http->busy && !is_cancelled(connection)) {
-        uv_run(http->net->loop, UV_RUN_ONCE);
+        uv_run(timer.loop, UV_RUN_ONCE);
         uint64_t before = progress, now_ns = uv_hrtime();
         progress = progress_of(http);
-        bool stalled = now_ns - since_ns > (http->stream.answered ? STALL_NS : CONNECT_NS);
-        if (http->busy && ((stalled && progress == before) || now_ns - began_ns > ATTEMPT_NS))
+        bool stalled = now_ns - since_ns > (http->stream.answered ? stall_ns : CONNECT_NS);
+        if (http->busy && ((stalled && progress == before) || now_ns - began_ns > ATTEMPT_NS)) {
+            timed_out = true;
             http_client_abort(http, UV_ETIMEDOUT);
+        }
         if (stalled || progress != before)
             since_ns = now_ns;
     }
     if (http->busy)
         http_client_close(http);
-    bool is_object = request->name != NULL && http->reply.status == 200;
+    ticks_stop(&timer);
+    return timed_out && http->reply.outcome != HTTP_OUTCOME_OK;
+}
+
+/* --- Addresses -------------------------------------------------------------------------------- */
+
+/* Rotates the addresses, so that the last one used comes first, or last if it has failed. It is
+ * found by value, because name servers reorder their answers. */
+static void order_addresses(struct s3_connection *connection)
+{
+    struct http_client *http = &connection->http;
+    struct sockaddr_storage found[NET_ADDRESSES_MAX];
+    uint32_t first = 0, count = http->addresses_count;
+    memcpy(found, http->addresses, sizeof found);
+    for (uint32_t i = 0; i < count; i++) {
+        if (bytes_equal(bytes_of(&found[i], sizeof *found),
+                        bytes_of(&connection->last, sizeof *found)))
+            first = i + connection->last_failed;
+    }
+    for (uint32_t i = 0; i < count; i++)
+        http->addresses[i] = found[(first + i) % count];
+}
+
+/* Returns getaddrinfo's error. */
+static int find_addresses(struct s3_connection *connection)
+{
+    struct http_client *http = &connection->http;
+    int number = http->open && !http->stream.closing
+                     ? 0
+                     : net_address_resolve(&http->address, http->addresses, &http->addresses_count);
+    order_addresses(connection);
+    return number;
+}
+
+/* --- Attempts --------------------------------------------------------------------------------- */
+
+struct attempt {
+    enum bucket_result result;
+    int unresolved; /* getaddrinfo's error */
+    bool transient; /* it has failed, and another may succeed */
+    bool timed_out;
+};
+
+static struct attempt attempt(struct s3_connection *connection, const struct s3_request *request)
+{
+    struct http_client *http = &connection->http;
+    uint64_t began_ns = uv_hrtime();
+    struct attempt made = {BUCKET_FAILED, .unresolved = find_addresses(connection)};
+    if (made.unresolved != 0) {
+        made.transient = made.unresolved == EAI_AGAIN;
+        made.timed_out = uv_hrtime() - began_ns > CONNECT_NS;
+        return made;
+    }
+    s3_credentials_refresh(&connection->credentials);
+    s3_request_set(request, &connection->settings, &connection->credentials.keys, http);
+    http_client_send(http);
+    made.timed_out = s3_wait(connection, http, request->name == NULL);
+    bool is_object =
+        request->name != NULL && s3_request_is(request, "GET") && http->reply.status / 100 == 2;
     s3_document_parse(&connection->document,
                       is_object ? BYTES_EMPTY : buffer_bytes(&http->reply.body));
-    return 0;
-}
-
-/* --- Failures --------------------------------------------------------------------------------- */
-
-static bool code_is(const struct s3_connection *connection, const char *code)
-{
-    return strcmp(connection->document.code, code) == 0;
-}
-
-static bool may_pass(const struct s3_connection *connection, const struct s3_request *request)
-{
-    const struct http_reply *reply = &connection->http.reply;
-    unsigned status = reply->status;
-    if (reply->outcome != HTTP_OUTCOME_OK) /* EPROTO: TLS has refused the server */
-        return reply->outcome == HTTP_OUTCOME_TRUNCATED ||
-               (reply->outcome == HTTP_OUTCOME_NO_REPLY && connection->http.error != UV_EPROTO);
-    if (status == 200) /* Amazon warns that such a page may have invalid XML */
-        return request->name == NULL && !connection->document.is_list;
-    return status == 408 || status == 429 || status == 500 || (status >= 502 && status <= 504) ||
-           code_is(connection, "RequestTimeout") || code_is(connection, "OperationAborted") ||
-           code_is(connection, "ConditionalRequestConflict");
-}
-
-/* Appends a text of the server, unless it repeats the beginning of a secret. */
-static void quote(const struct s3_connection *connection, const char *before, struct bytes text,
-                  struct text *error)
-{
-    const struct s3_keys *keys = &connection->credentials.keys;
-    const char *const secrets[] = {keys->secret, keys->token};
-    text.size = min_u64(text.size, 255);
-    for (size_t i = 0; i < COUNT_OF(secrets) && text.size > 0; i++) {
-        size_t size = strnlen(secrets[i], 12);
-        if (size > 0 && memmem(text.data, text.size, secrets[i], size) != NULL)
-            return;
-    }
-    if (text.size > 0 && text.data[text.size - 1] == '.')
-        text.size--;
-    text_add(error, text.size > 0 ? before : "");
-    text_escaped(error, text);
-}
-
-static const char *remedy(const struct s3_connection *connection, const struct s3_request *request)
-{
-    static const char *const by_code[][2] = {
-        {"NoSuchBucket", "create the bucket, or check its name and --s3-endpoint"},
-        {"InvalidAccessKeyId", "check the access key ID, the session token and --s3-endpoint"},
-        {"SignatureDoesNotMatch",
-         "check the secret access key, and that no proxy changes requests"},
-        {"ExpiredToken",
-         "renew the credentials; a credentials file is read again without a restart"},
-        {"InvalidToken", "check the session token"},
-        {"RequestTimeTooSkewed", "correct the clock of this machine or of the server"},
-        {"InvalidObjectState", "restore the object from its cold storage class"},
-        {"NotImplemented", "the server must support ListObjectsV2 and PUT with If-None-Match"},
-    };
-    unsigned status = connection->http.reply.status;
-    for (size_t i = 0; i < COUNT_OF(by_code); i++) {
-        if (code_is(connection, by_code[i][0]))
-            return by_code[i][1];
-    }
-    if (status == 403 && request->name == NULL)
-        return "the credentials need s3:ListBucket";
-    if (status == 403 && is_put(request))
-        return "the credentials need s3:PutObject";
-    if (status == 403)
-        return strcmp(request->method, "GET") != 0
-                   ? "the credentials need s3:DeleteObject"
-                   : "the credentials need s3:GetObject, and s3:ListBucket to see that an object "
-                     "is missing";
-    if (status >= 300 && status < 400)
-        return "redirects are not followed, so check --s3-region and --s3-endpoint";
-    if (status != 200 && may_pass(connection, request))
-        return "check the server's health, and try again";
-    return "check --s3-endpoint, --s3-region and --s3-addressing";
-}
-
-static void explain_reply(const struct s3_connection *connection, const struct s3_request *request,
-                          struct text *error)
-{
-    const struct http_reply *reply = &connection->http.reply;
-    const struct s3_document *document = &connection->document;
-    struct bytes region, date;
-    text_print(error, "HTTP %u%s", reply->status, reply->status == 200 ? " without a list" : "");
-    quote(connection, " ", bytes_text(document->code), error);
-    quote(connection, ": ", bytes_text(document->message), error);
-    if (code_is(connection, "RequestTimeTooSkewed") && http_reply_field(reply, "date", &date))
-        quote(connection, "; the server's time is ", date, error);
-    if (!http_reply_field(reply, "x-amz-bucket-region", &region))
-        region = bytes_text(document->region);
-    if (region.size > 0 && !bytes_is(region, connection->settings.region))
-        quote(connection, "; the bucket is in another region: use --s3-region ", region, error);
-    else
-        text_print(error, "; %s", remedy(connection, request));
-    if (connection->credentials.problem[0] != '\0')
-        text_print(error, "; also, %s", connection->credentials.problem);
+    made.result = s3_response_result(connection, request);
+    made.transient = made.result == BUCKET_FAILED && s3_response_is_transient(connection, request);
+    if (http->addresses_tried > 0) /* otherwise it has reused the connection */
+        connection->last = http->addresses[http->addresses_tried - 1];
+    connection->last_failed = made.transient || http->reply.outcome != HTTP_OUTCOME_OK;
+    if (made.transient)
+        http_client_close(http);
+    order_addresses(connection);
+    return made;
 }
 
 static void explain(const struct s3_connection *connection, const struct s3_request *request,
                     int unresolved, struct text *error)
 {
-    const struct http_client *http = &connection->http;
+    const char *action = request->name == NULL           ? "list the objects"
+                         : s3_request_is(request, "PUT") ? "write "
+                         : s3_request_is(request, "GET") ? "read "
+                                                         : "remove ";
+    text_print(error, "cannot %s%s at %s", action, request->name == NULL ? "" : request->name,
+               connection->settings.host);
+    if (connection->attempts > 1)
+        text_print(error, " (%u attempts)", connection->attempts);
+    text_add(error, ": ");
     if (is_cancelled(connection))
         text_add(error, "cancelled");
     else if (unresolved != 0)
@@ -261,94 +216,28 @@ static void explain(const struct s3_connection *connection, const struct s3_requ
                    "cannot resolve the host name (%s); check DNS, --s3-endpoint, "
                    "--s3-region and --s3-addressing",
                    gai_strerror(unresolved));
-    else if (http->reply.outcome == HTTP_OUTCOME_TOO_LARGE ||
-             (request->name != NULL && http->reply.outcome == HTTP_OUTCOME_OK &&
-              http->reply.status == 200))
-        text_print(error, "the response exceeds %zu bytes, so it is not of this archive",
-                   request->reply_max);
-    else if (http->reply.outcome == HTTP_OUTCOME_OK)
-        explain_reply(connection, request, error);
-    else if (http->reply.outcome == HTTP_OUTCOME_MALFORMED)
-        text_print(error, "%s; check the scheme and port of --s3-endpoint", http->reply.problem);
     else
-        text_print(error, "%s; check %s", http->why,
-                   http->error == UV_EPROTO ? "--s3-cacert and --s3-endpoint"
-                                            : "the server, the network and --s3-endpoint");
-}
-
-/* --- Retries ---------------------------------------------------------------------------------- */
-
-static enum bucket_result result_of(const struct s3_connection *connection,
-                                    const struct s3_request *request)
-{
-    const struct http_reply *reply = &connection->http.reply;
-    bool get = strcmp(request->method, "GET") == 0;
-    if (reply->outcome != HTTP_OUTCOME_OK)
-        return BUCKET_FAILED;
-    if (request->name == NULL)
-        return reply->status == 200 && connection->document.is_list ? BUCKET_OK : BUCKET_FAILED;
-    if (get ? reply->status == 200 && reply->body.size <= request->reply_max
-            : reply->status == 200 || reply->status == 204)
-        return BUCKET_OK;
-    if (is_put(request))
-        return reply->status == 412 ? BUCKET_EXISTS : BUCKET_FAILED;
-    /* The 404 of a missing bucket, or of another kind of server, says nothing about the object. */
-    return reply->status == 404 && code_is(connection, "NoSuchKey") ? BUCKET_MISSING
-                                                                    : BUCKET_FAILED;
-}
-
-static void on_tick(uv_timer_t *timer)
-{
-    (void)timer;
-}
-
-static void on_timer_closed(uv_handle_t *timer)
-{
-    timer->data = NULL;
+        s3_response_explain(connection, request, error);
 }
 
 enum bucket_result s3_send(struct s3_connection *connection, const struct s3_request *request,
                            struct text *error)
 {
-    uv_loop_t *loop = connection->http.net->loop;
-    uv_timer_t timer;
-    uv_timer_init(loop, &timer);
-    timer.data = connection;
-    uv_timer_start(&timer, on_tick, TICK_MS, TICK_MS);
-    enum bucket_result result = BUCKET_FAILED;
-    uint64_t began_ns = uv_hrtime();
+    struct attempt last = {.result = BUCKET_FAILED};
+    unsigned timeouts = 0;
     connection->attempts = 0;
-    int unresolved = 0;
     for (uint64_t pause_ns = PAUSE_FIRST_NS; !is_cancelled(connection);) {
         connection->attempts++;
-        unresolved = attempt(connection, request);
-        result = result_of(connection, request);
-        uint64_t now_ns = uv_hrtime();
-        uint64_t next_ns = now_ns + pause_ns / 2 + now_ns % (pause_ns / 2); /* with jitter */
-        if (result != BUCKET_FAILED || next_ns - began_ns > RETRY_NS ||
-            !(unresolved != 0 ? unresolved == EAI_AGAIN : may_pass(connection, request)))
+        last = attempt(connection, request);
+        timeouts += last.timed_out;
+        if (!last.transient || connection->attempts == ATTEMPTS_MAX || timeouts == TIMEOUTS_MAX)
             break;
-        http_client_close(&connection->http); /* another address may be healthy */
-        while (uv_hrtime() < next_ns && !is_cancelled(connection))
-            uv_run(loop, UV_RUN_ONCE);
+        pause_for(connection, pause_ns);
         pause_ns = min_u64(2 * pause_ns, PAUSE_MAX_NS);
     }
-    uv_close((uv_handle_t *)&timer, on_timer_closed);
-    while (timer.data != NULL)
-        uv_run(loop, UV_RUN_NOWAIT);
-    if (result != BUCKET_FAILED)
-        return result;
-    *connection->refused =
-        !is_cancelled(connection) && unresolved == 0 && !may_pass(connection, request);
-    const char *action = request->name == NULL                 ? "list the objects"
-                         : is_put(request)                     ? "write "
-                         : strcmp(request->method, "GET") == 0 ? "read "
-                                                               : "remove ";
-    text_print(error, "cannot %s%s at %s", action, request->name == NULL ? "" : request->name,
-               connection->settings.host);
-    if (connection->attempts > 1)
-        text_print(error, " (%u attempts)", connection->attempts);
-    text_add(error, ": ");
-    explain(connection, request, unresolved, error);
-    return BUCKET_FAILED;
+    if (last.result == BUCKET_FAILED) {
+        *connection->refused = !is_cancelled(connection) && last.unresolved == 0 && !last.transient;
+        explain(connection, request, last.unresolved, error);
+    }
+    return last.result;
 }

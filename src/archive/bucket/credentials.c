@@ -112,6 +112,16 @@ bool s3_credentials_parse(struct bytes file, const char *profile, struct s3_keys
                      found ? " (roles, SSO and credential_process are not supported)" : "");
 }
 
+/* systemd sets INVOCATION_ID. */
+static bool may_be_hidden(const char *path)
+{
+    const char *home = s3_setting(NULL, "HOME");
+    bool in_own =
+        home != NULL && strncmp(path, home, strlen(home)) == 0 && path[strlen(home)] == '/';
+    return getenv("INVOCATION_ID") != NULL &&
+           (in_own || strncmp(path, "/home/", 6) == 0 || strncmp(path, "/root/", 6) == 0);
+}
+
 static bool read_file(struct s3_credentials *credentials, struct text *error)
 {
     const char *profile = s3_setting(NULL, "AWS_PROFILE");
@@ -128,6 +138,9 @@ static bool read_file(struct s3_credentials *credentials, struct text *error)
         int number = errno;
         text_add(error, "cannot be read: ");
         net_errno_text(number, error);
+        if (may_be_hidden(credentials->path))
+            text_add(error, "; the packaged systemd unit hides home directories, so keep the file "
+                            "in /etc/synod");
     } else if (size > FILE_SIZE_MAX) {
         text_add(error, "is larger than 1 MiB; check its name");
     } else {
@@ -161,6 +174,28 @@ static bool read_variables(struct s3_keys *keys, struct text *error)
            text_fail(error, "%s is set without %s; set both", names[!has_id], names[has_id]);
 }
 
+static bool is_stream(const char *path)
+{
+    struct stat status;
+    return stat(path, &status) == 0 && !S_ISREG(status.st_mode);
+}
+
+/* A pipe can be read only once, so its keys also serve a bucket that is opened later. */
+static bool read_first(struct s3_credentials *credentials, struct text *error)
+{
+    static struct s3_credentials piped;
+    if (piped.read_once && strcmp(piped.path, credentials->path) == 0) {
+        *credentials = piped;
+        return true;
+    }
+    credentials->read_once = is_stream(credentials->path);
+    if (!read_file(credentials, error))
+        return false;
+    if (credentials->read_once)
+        piped = *credentials;
+    return true;
+}
+
 bool s3_credentials_find(const char *file, struct s3_credentials *ret_credentials,
                          struct text *error)
 {
@@ -177,17 +212,16 @@ bool s3_credentials_find(const char *file, struct s3_credentials *ret_credential
     else if (home != NULL)
         text_print(&path, "%s/.aws/credentials", home);
     if (file == NULL && access(path.data, F_OK) != 0)
-        return text_fail(error, "no credentials for S3: set AWS_ACCESS_KEY_ID and "
-                                "AWS_SECRET_ACCESS_KEY, use --s3-credentials-file, or create "
-                                "~/.aws/credentials (instance roles are not supported)");
-    return read_file(credentials, error);
+        return text_fail(error,
+                         "no credentials for S3: set AWS_ACCESS_KEY_ID and "
+                         "AWS_SECRET_ACCESS_KEY, or name a file with --s3-credentials-file "
+                         "or AWS_SHARED_CREDENTIALS_FILE (instance roles are not supported)");
+    return read_first(credentials, error);
 }
 
 void s3_credentials_refresh(struct s3_credentials *credentials)
 {
-    struct stat status;
     struct text problem = text_of(credentials->problem, sizeof credentials->problem);
-    bool pipe = stat(credentials->path, &status) == 0 && !S_ISREG(status.st_mode);
-    if (credentials->path[0] != '\0' && !pipe)
+    if (credentials->path[0] != '\0' && !credentials->read_once && !is_stream(credentials->path))
         (void)read_file(credentials, &problem);
 }

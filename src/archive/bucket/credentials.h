@@ -15,6 +15,7 @@ struct s3_keys {
 struct s3_credentials {
     struct s3_keys keys;
     char path[PATH_MAX]; /* empty: they are from the variables */
+    bool read_once;      /* the file is a pipe or a terminal */
     char problem[512];   /* why the file could not be read again; empty: it could */
 };
 

@@ -84,14 +84,14 @@ static bool check_root(struct directory *directory, struct text *error)
 /* --- Reading ---------------------------------------------------------------------------------- */
 
 /* Returns 0 or an errno value, as do the other helpers here. */
-static int read_file(int file, struct buffer *into)
+static int read_file(int file, uint64_t most, struct buffer *into)
 {
     struct stat status;
     if (fstat(file, &status) != 0)
         return errno;
     if (!S_ISREG(status.st_mode))
         return S_ISDIR(status.st_mode) ? EISDIR : EINVAL;
-    size_t size = (size_t)status.st_size;
+    size_t size = min_u64((uint64_t)status.st_size, most);
     uint8_t *data = buffer_extend(into, size);
     if (data == NULL)
         return EFBIG;
@@ -104,15 +104,15 @@ static int read_file(int file, struct buffer *into)
     return 0;
 }
 
-static enum bucket_result get(struct bucket *bucket, const char *name, struct buffer *into,
-                              struct text *error)
+static enum bucket_result read_object(struct bucket *bucket, const char *name, uint64_t most,
+                                      struct buffer *into, struct text *error)
 {
     char path[PATH_MAX];
     path_of(directory_of(bucket), name, path);
     int file = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK); /* a FIFO must not block */
     if (file < 0 && errno == ENOENT)
         return check_root(directory_of(bucket), error) ? BUCKET_MISSING : BUCKET_FAILED;
-    int number = file < 0 ? errno : read_file(file, into);
+    int number = file < 0 ? errno : read_file(file, most, into);
     if (file >= 0)
         close(file);
     if (number == 0)
@@ -122,6 +122,18 @@ static enum bucket_result get(struct bucket *bucket, const char *name, struct bu
         text_print(error, " (over %zu bytes), so it is damaged or not of this archive",
                    into->limit);
     return BUCKET_FAILED;
+}
+
+static enum bucket_result get(struct bucket *bucket, const char *name, struct buffer *into,
+                              struct text *error)
+{
+    return read_object(bucket, name, UINT64_MAX, into, error);
+}
+
+static enum bucket_result peek(struct bucket *bucket, const char *name, struct buffer *into,
+                               struct text *error)
+{
+    return read_object(bucket, name, min_u64(BUCKET_PEEK_SIZE, into->limit), into, error);
 }
 
 /* --- Writing ---------------------------------------------------------------------------------- */
@@ -363,8 +375,8 @@ static void close_directory(struct bucket *bucket)
 struct bucket *bucket_open_directory(const struct bucket_config *config, struct mem *mem,
                                      struct text *error)
 {
-    static const struct bucket_backend backend = {close_directory, get, create, remove_object,
-                                                  .list = list};
+    static const struct bucket_backend backend = {close_directory, get,  create,
+                                                  remove_object,   list, .peek = peek};
     struct directory *directory = mem_zero(mem, sizeof *directory);
     directory->bucket = (struct bucket){&backend, .mem = mem};
     struct text root = text_of(directory->root, sizeof directory->root);

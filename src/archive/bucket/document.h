@@ -10,7 +10,7 @@
 struct s3_document {
     bool is_list; /* a complete ListBucketResult */
     char code[64];
-    char message[256];
+    char message[4096];
     char region[64];
     char truncated[8];
     char encoding[8];

@@ -1,12 +1,18 @@
 /* A bucket in S3: GetObject, a conditional PutObject, DeleteObject and ListObjectsV2. */
-#include "archive/bucket/connection.h"
+#include "archive/bucket/ahead.h"
 
 #define IDLE_PAGES_MAX 1000 /* consecutive pages without a new name, as among delete markers */
 
 struct s3 {
     struct bucket bucket;
     struct s3_connection connection;
+    struct s3_ahead ahead;
 };
+
+static struct s3_ahead *ahead_of(struct bucket *bucket)
+{
+    return &container_of(bucket, struct s3, bucket)->ahead;
+}
 
 static struct s3_connection *connection_of(struct bucket *bucket)
 {
@@ -17,6 +23,8 @@ static enum bucket_result get(struct bucket *bucket, const char *name, struct bu
                               struct text *error)
 {
     struct s3_connection *connection = connection_of(bucket);
+    if (s3_ahead_take(ahead_of(bucket), name, into))
+        return BUCKET_OK;
     const struct s3_request request = {"GET", name, "", .reply_max = into->limit};
     enum bucket_result result = s3_send(connection, &request, error);
     if (result == BUCKET_OK)
@@ -24,16 +32,36 @@ static enum bucket_result get(struct bucket *bucket, const char *name, struct bu
     return result;
 }
 
+static enum bucket_result peek(struct bucket *bucket, const char *name, struct buffer *into,
+                               struct text *error)
+{
+    struct s3_connection *connection = connection_of(bucket);
+    const struct s3_request request = {"GET", name, "", .peek = true};
+    enum bucket_result result = s3_send(connection, &request, error);
+    struct bytes body = buffer_bytes(&connection->http.reply.body);
+    body.size = min_u64(body.size, min_u64(BUCKET_PEEK_SIZE, into->limit));
+    if (result == BUCKET_OK && connection->http.reply.status != 416)
+        buffer_append(into, body);
+    return result;
+}
+
+static void expect(struct bucket *bucket, const char *name)
+{
+    s3_ahead_expect(ahead_of(bucket), name);
+}
+
 static enum bucket_result create(struct bucket *bucket, const char *name, struct bytes content,
                                  struct text *error)
 {
     const struct s3_request request = {"PUT", name, "", .body = content};
+    s3_ahead_forget(ahead_of(bucket), name);
     return s3_send(connection_of(bucket), &request, error);
 }
 
 static bool remove_object(struct bucket *bucket, const char *name, struct text *error)
 {
     const struct s3_request request = {"DELETE", name, .query = ""};
+    s3_ahead_forget(ahead_of(bucket), name);
     return s3_send(connection_of(bucket), &request, error) != BUCKET_FAILED;
 }
 
@@ -139,6 +167,7 @@ static bool list(struct bucket *bucket, const struct bucket_listing *listing, st
 
 static void close_s3(struct bucket *bucket)
 {
+    s3_ahead_close(ahead_of(bucket));
     s3_connection_close(connection_of(bucket));
     mem_free(bucket->mem, container_of(bucket, struct s3, bucket), sizeof(struct s3));
 }
@@ -146,11 +175,12 @@ static void close_s3(struct bucket *bucket)
 struct bucket *bucket_open_s3(const struct bucket_config *config, struct mem *mem,
                               struct text *error)
 {
-    static const struct bucket_backend backend = {close_s3, get, create, remove_object,
-                                                  .list = list};
+    static const struct bucket_backend backend = {close_s3, get,  create, remove_object,
+                                                  list,     peek, expect};
     struct s3 *s3 = mem_zero(mem, sizeof *s3);
     s3->bucket = (struct bucket){&backend, .mem = mem, .server = s3->connection.settings.host};
     s3->connection.refused = &s3->bucket.refused;
+    s3->ahead.connection = &s3->connection;
     if (s3_connection_open(&s3->connection, config, mem, error))
         return &s3->bucket;
     close_s3(&s3->bucket);

@@ -88,6 +88,23 @@ static bool add_bucket(const char *name, bool in_host, struct s3_settings *setti
     return true;
 }
 
+static bool read_encryption(const struct bucket_config *config, struct s3_settings *settings,
+                            struct text *error)
+{
+    const char *key = config->sse_kms_key_id;
+    const char *sse = config->sse != NULL ? config->sse : key != NULL ? "aws:kms" : "";
+    snprintf(settings->sse, sizeof settings->sse, "%s", sse);
+    if (key == NULL)
+        return true;
+    if (!bytes_begin(bytes_text(sse), bytes_text("aws:kms")))
+        return text_fail(error, "--s3-sse-kms-key-id needs --s3-sse aws:kms or aws:kms:dsse");
+    return (consists_of(key, NAME ":/") &&
+            bytes_to_string(bytes_text(key), settings->kms_key, sizeof settings->kms_key)) ||
+           text_fail(error,
+                     "invalid --s3-sse-kms-key-id: it must be the ID, alias or ARN of a key, "
+                     "without spaces or comments");
+}
+
 bool s3_settings_read(const struct bucket_config *config, struct s3_settings *ret_settings,
                       struct text *error)
 {
@@ -105,6 +122,7 @@ bool s3_settings_read(const struct bucket_config *config, struct s3_settings *re
     snprintf(amazon, sizeof amazon, "https://s3.%s.amazonaws.com%s", settings->region,
              strncmp(region, "cn-", 3) == 0 ? ".cn" : "");
     if (!read_location(config->location, name, settings, error) ||
+        !read_encryption(config, settings, error) ||
         !read_endpoint(endpoint == NULL ? amazon : endpoint, settings, error))
         return false;
     /* Amazon's wildcard certificate does not cover a name with a dot. */

@@ -6,7 +6,8 @@
 #include "archive/bucket/backend.h"
 #include "net/address.h"
 
-#define S3_KEY_MAX 1024 /* Amazon's limit, in bytes */
+#define S3_KEY_MAX 1024     /* Amazon's limit, in bytes */
+#define S3_KMS_KEY_MAX 2048 /* likewise */
 
 struct s3_settings {
     struct net_address address;
@@ -14,6 +15,8 @@ struct s3_settings {
     char path[512];              /* of the bucket, escaped; empty, or without a final '/' */
     char prefix[S3_KEY_MAX - BUCKET_NAME_MAX]; /* empty, or with a final '/' */
     char region[64];
+    char sse[16];                     /* empty: none */
+    char kms_key[S3_KMS_KEY_MAX + 1]; /* likewise */
 };
 
 /* `given`, or else the variable. NULL if both are missing or empty. */

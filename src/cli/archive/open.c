@@ -19,6 +19,12 @@ static const char *addressing_name(size_t i)
     return names[i];
 }
 
+static const char *sse_name(size_t i)
+{
+    static const char *const names[] = {"AES256", "aws:kms", "aws:kms:dsse", NULL};
+    return names[i];
+}
+
 const struct option archive_flags[] = {
     {"key-file", OPTION_STRING, .group = "Archive", .hint = "FILE", .env = "SYNOD_ARCHIVE_KEY_FILE",
      .help = "the encryption key, from synod archive keygen"},
@@ -29,9 +35,13 @@ const struct option archive_flags[] = {
     {"s3-addressing", OPTION_STRING, .preset = "auto", .choice = addressing_name,
      .help = "whether the bucket is named in the path or in the host name"},
     {"s3-credentials-file", OPTION_STRING, .hint = "FILE",
-     .help = "in the format of ~/.aws/credentials (default: the AWS_* variables, or that file)"},
+     .help = "a credentials file in the format of Amazon's tools (default: the AWS_* variables)"},
     {"s3-cacert", OPTION_STRING, .hint = "FILE",
      .help = "the CA of the S3 server (default: AWS_CA_BUNDLE, or the system's)"},
+    {"s3-sse", OPTION_STRING, .env = "SYNOD_ARCHIVE_S3_SSE", .choice = sse_name,
+     .help = "the server-side encryption of new objects (default: the bucket's)"},
+    {"s3-sse-kms-key-id", OPTION_STRING, .hint = "KEY", .env = "SYNOD_ARCHIVE_S3_SSE_KMS_KEY_ID",
+     .help = "the ID, alias or ARN of the KMS key for that; alone, it implies --s3-sse aws:kms"},
     {.name = NULL},
 };
 
@@ -107,7 +117,7 @@ enum exit_code cli_archive_fail(const struct opened_archive *opened, const char 
 enum exit_code cli_archive_prepare(const struct options *options, struct bucket_config config,
                                    struct opened_archive *ret_opened)
 {
-    char why[1024];
+    char why[4096];
     struct text error = text_of(why, sizeof why);
     const char *key_file = options_file(options, "key-file");
     *ret_opened = (struct opened_archive){options->spec->command, .location = config.location};
@@ -118,6 +128,8 @@ enum exit_code cli_archive_prepare(const struct options *options, struct bucket_
     config.addressing = options_string(options, "s3-addressing");
     config.credentials_file = options_file(options, "s3-credentials-file");
     config.ca_file = options_file(options, "s3-cacert");
+    config.sse = options_file(options, "s3-sse");
+    config.sse_kms_key_id = options_file(options, "s3-sse-kms-key-id");
     ret_opened->bucket = bucket_open(&config, &error);
     return ret_opened->bucket != NULL ? EXIT_CODE_OK : cli_archive_fail(ret_opened, why);
 }
@@ -125,7 +137,7 @@ enum exit_code cli_archive_prepare(const struct options *options, struct bucket_
 enum exit_code cli_archive_open(const struct options *options, const char *location,
                                 struct opened_archive *ret_opened)
 {
-    char why[1024];
+    char why[4096];
     struct text error = text_of(why, sizeof why);
     enum exit_code code =
         cli_archive_prepare(options, (struct bucket_config){.location = location}, ret_opened);

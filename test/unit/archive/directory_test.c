@@ -95,6 +95,10 @@ static void an_object_is_written_once(void **state)
     assert_int_equal(put("large", "123456"), BUCKET_OK);
     assert_int_equal(bucket_get(bucket, "large", &content, &error), BUCKET_FAILED);
     expect_error("over 5 bytes");
+    assert_int_equal(bucket_peek(bucket, "large", &content, &error), BUCKET_OK);
+    assert_true(bytes_is(buffer_bytes(&content), "12345"));
+    assert_int_equal(bucket_peek(bucket, "none", &content, &error), BUCKET_MISSING);
+    assert_null(bucket_server(bucket));
     assert_int_equal(mode_of("new/root/a/b/c"), 0600);
     assert_int_equal(mode_of("new/root/a/b"), 0700);
     assert_int_equal(mode_of("new/root"), 0700);

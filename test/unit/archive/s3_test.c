@@ -172,6 +172,39 @@ static void credentials_come_from_the_first_source_and_rotate(void **state)
     unlink(path);
 }
 
+static void credentials_in_a_pipe_last(void **state)
+{
+    (void)state;
+    static struct s3_credentials found;
+    const char file[] = "[default]\naws_access_key_id=piped\naws_secret_access_key=s\n";
+    char path[32];
+    int ends[2];
+    assert_int_equal(pipe(ends), 0);
+    assert_int_equal(write(ends[1], file, strlen(file)), strlen(file));
+    close(ends[1]);
+    snprintf(path, sizeof path, "/dev/fd/%d", ends[0]);
+    assert_true(s3_credentials_find(path, &found, &error));
+    assert_true(s3_credentials_find(path, &found, &error));
+    close(ends[0]);
+    s3_credentials_refresh(&found);
+    assert_string_equal(found.keys.id, "piped");
+    assert_string_equal(found.problem, "");
+}
+
+static void a_kms_key_is_checked(void **state)
+{
+    (void)state;
+    struct s3_settings settings;
+    struct bucket_config config = {"s3://b", .sse = "AES256", .sse_kms_key_id = "alias/a"};
+    assert_false(s3_settings_read(&config, &settings, &error));
+    expect_text("needs --s3-sse aws:kms");
+    config.sse = "aws:kms:dsse";
+    assert_true(s3_settings_read(&config, &settings, &error));
+    config.sse_kms_key_id = "alias/a\r\nfield: x";
+    assert_false(s3_settings_read(&config, &settings, &error));
+    expect_text("invalid --s3-sse-kms-key-id");
+}
+
 static void only_a_whole_document_counts(void **state)
 {
     (void)state;
@@ -200,6 +233,8 @@ int main(void)
         cmocka_unit_test_setup(the_server_follows_from_the_settings, reset),
         cmocka_unit_test_setup(credentials_files_are_read_as_people_write_them, reset),
         cmocka_unit_test_setup(credentials_come_from_the_first_source_and_rotate, reset),
+        cmocka_unit_test_setup(credentials_in_a_pipe_last, reset),
+        cmocka_unit_test_setup(a_kms_key_is_checked, reset),
         cmocka_unit_test_setup(only_a_whole_document_counts, reset),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
