@@ -23,6 +23,24 @@ bool timestamp_of(const struct machine *machine, int64_t revision, struct timest
 /* The last revision whose timestamp is at most `ms`. Returns false if timestamps are not kept that
  * far back. */
 bool timestamp_as_of(const struct machine *machine, uint64_t ms, int64_t *ret_revision);
+
+/* The revisions that may have been current at a time. */
+struct revision_span {
+    int64_t earliest;
+    int64_t latest;
+};
+
+struct clock_readings {
+    uint64_t member_ms;
+    uint64_t client_ms;
+    uint64_t uncertainty_ms; /* of the member's clock */
+};
+
+/* Widens the result of timestamp_as_of, which must succeed, by the signs of wrong clocks. The work
+ * is bounded. doc/time.md lists what it cannot detect. */
+struct revision_span timestamp_candidates(const struct machine *machine, uint64_t ms,
+                                          const struct clock_readings *clocks);
+
 /* No future revision will have an earlier timestamp, so timestamp_as_of is final for earlier times.
  */
 uint64_t timestamps_closed(const struct machine *machine);

@@ -117,8 +117,6 @@ struct replica {
 
 /* --- core.c ----------------------------------------------------------------------------------- */
 
-/* The bound on this member's wall clock error, in milliseconds; at least 1. */
-uint16_t replica_uncertainty(const struct replica *r);
 /* `format` gives the members of a JSON object, each preceded by a comma. */
 void replica_log_with(const struct replica *r, enum log_level level, const char *message,
                       const char *format, ...) PRINTF_LIKE(4);

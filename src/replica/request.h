@@ -128,6 +128,8 @@ uint64_t replica_log_time(const struct replica *replica);
  * before `ms`, unless this member's clock was set back meanwhile. Returns false, without using the
  * request, if `ms` is in the future on every clock. */
 bool replica_close_timestamp(struct replica *replica, struct request *request, uint64_t ms);
+/* The bound on this member's wall clock error, in milliseconds; at least 1. */
+uint16_t replica_uncertainty(const struct replica *r);
 /* Completes with OK once every clock that is no more uncertain than this member's has passed `ms`.
  * Returns false, without using the request, if that is minutes away. */
 bool replica_commit_wait(struct replica *replica, struct request *request, uint64_t ms);

@@ -8,6 +8,7 @@
 #include <time.h>
 
 #define YEAR_10000_S INT64_C(253402300800)
+#define OLD_MEMBER_SLACK_MS 70000 /* the largest --clock-uncertainty, and a failover */
 
 const struct rpc_method rpc_moment = {"/synod.v1.Clock/Moment",
                                       &synod__v1__moment_response__descriptor, NULL};
@@ -116,17 +117,22 @@ static bool parse_date(const char *text, int64_t *ret_ms)
     return parts.tm_mday == day; /* no 30th of February */
 }
 
-static bool parse_time(const char *text, int64_t *ret_ms)
+static int64_t clock_ms(void)
 {
     struct timespec now;
+    clock_gettime(CLOCK_REALTIME, &now);
+    return now.tv_sec * 1000 + now.tv_nsec / 1000000;
+}
+
+static bool parse_time(const char *text, int64_t *ret_ms)
+{
     int64_t ago_ns;
     if (text[0] == '@')
         return parse_epoch(text + 1, ret_ms);
     const char *age = text + (text[0] == '-');
     if (*age == '+' || *age == '-' || !duration_parse(age, &ago_ns))
         return parse_date(text, ret_ms);
-    clock_gettime(CLOCK_REALTIME, &now);
-    *ret_ms = now.tv_sec * 1000 + now.tv_nsec / 1000000 - ago_ns / 1000000;
+    *ret_ms = clock_ms() - ago_ns / 1000000;
     return true;
 }
 
@@ -141,17 +147,76 @@ enum exit_code as_of_parse(const struct options *options, int64_t *ret_ms)
     return EXIT_CODE_OK;
 }
 
-enum exit_code revision_as_of(struct session *session, const struct options *options,
-                              int64_t *ret_revision)
+/* The response has revision 0 if the member does not know. */
+static Synod__V1__MomentResponse try_asking(struct session *session,
+                                            const struct rpc_method *method,
+                                            const ProtobufCMessage *request)
+{
+    if (session_try(session, method, request) != EXIT_CODE_OK)
+        return (Synod__V1__MomentResponse){0};
+    return *(const Synod__V1__MomentResponse *)session_response(session);
+}
+
+/* A member before 0.5 names no candidates. The timestamps of its answer, of the next revision and
+ * of the current one show the plainest signs of a wrong clock. Keeps the session's response. */
+static void guess_candidates(struct session *session, struct as_of *as_of)
+{
+    Synod__V1__MomentResponse *found = session_take_response(session);
+    Synod__V1__MomentRequest request = SYNOD__V1__MOMENT_REQUEST__INIT;
+    as_of->earliest = as_of->latest = as_of->revision;
+    if (found->uncertainty_ms > OLD_MEMBER_SLACK_MS &&
+        found->uncertainty_ms > as_of->time_ms - found->moment_ms) {
+        Synod__V1__AsOfRequest before = SYNOD__V1__AS_OF_REQUEST__INIT;
+        before.time_ms = found->moment_ms - 1;
+        int64_t revision = try_asking(session, &rpc_as_of, &before.base).revision;
+        as_of->earliest = revision > 0 ? revision : 1;
+    }
+    Synod__V1__MomentResponse last = try_asking(session, &rpc_moment, &request.base);
+    if (last.revision > as_of->revision) {
+        request.revision = as_of->revision + 1;
+        int64_t next_ms = try_asking(session, &rpc_moment, &request.base).moment_ms;
+        if (next_ms - OLD_MEMBER_SLACK_MS > last.moment_ms - last.uncertainty_ms ||
+            last.moment_ms - OLD_MEMBER_SLACK_MS > clock_ms())
+            as_of->latest = last.revision;
+    }
+    protobuf_c_message_free_unpacked(session_take_response(session), NULL);
+    session->rpc.response = &found->base;
+}
+
+enum exit_code as_of_ask(struct session *session, const struct options *options,
+                         struct as_of *ret_as_of)
 {
     Synod__V1__AsOfRequest request = SYNOD__V1__AS_OF_REQUEST__INIT;
     enum exit_code code = as_of_parse(options, &request.time_ms);
     if (code != EXIT_CODE_OK)
         return code;
+    request.client_clock_ms = clock_ms();
     code = session_call(session, &rpc_as_of, &request.base);
+    if (code != EXIT_CODE_OK)
+        return code;
     const Synod__V1__MomentResponse *response = session_response(session);
-    if (code == EXIT_CODE_OK)
-        *ret_revision = response->revision;
+    *ret_as_of = (struct as_of){request.time_ms, response->revision, response->earliest_revision,
+                                response->latest_revision, .compacted = response->compact_revision};
+    if (response->latest_revision == 0)
+        guess_candidates(session, ret_as_of);
+    else
+        ret_as_of->member_ahead_ms = response->member_clock_ms - request.client_clock_ms;
+    return code;
+}
+
+enum exit_code revision_as_of(struct session *session, const struct options *options,
+                              int64_t *ret_revision)
+{
+    struct as_of as_of;
+    enum exit_code code = as_of_ask(session, options, &as_of);
+    if (code != EXIT_CODE_OK)
+        return code;
+    *ret_revision = as_of.revision;
+    if (as_of.earliest != as_of.latest)
+        fprintf(stderr,
+                "warning: a clock is or was wrong, so that time may mean any revision from %" PRId64
+                " to %" PRId64 ".\nUsing revision %" PRId64 ".\n",
+                as_of.earliest, as_of.latest, as_of.revision);
     return code;
 }
 

@@ -2,10 +2,14 @@
  * commit wait: waiting until a timestamp has passed on every member's clock. */
 #include "front/synod/internal.h"
 
+#include <time.h>
+
 struct clock_query {
     struct timestamp timestamp; /* as far as it is known */
     bool wait;
     uint64_t as_of_ms;
+    struct clock_readings clocks; /* when the request arrived; zeros: no check was requested */
+    struct revision_span candidates;
 };
 
 static const char not_kept[] = "synod: commit timestamps are not kept that far back (because of "
@@ -16,11 +20,18 @@ static const char in_future[] =
 
 static void reply(struct call *call)
 {
-    const struct timestamp *timestamp = &((const struct clock_query *)call->state)->timestamp;
+    const struct clock_query *query = call->state;
+    const struct timestamp *timestamp = &query->timestamp;
     Synod__V1__MomentResponse response = SYNOD__V1__MOMENT_RESPONSE__INIT;
     response.revision = timestamp->revision;
     response.moment_ms = (int64_t)timestamp->ms;
     response.uncertainty_ms = (int64_t)timestamp->uncertainty_ms;
+    if (query->clocks.client_ms != 0) {
+        response.earliest_revision = query->candidates.earliest;
+        response.latest_revision = query->candidates.latest;
+        response.member_clock_ms = (int64_t)query->clocks.member_ms;
+        response.compact_revision = store_compacted(front_store(call->front));
+    }
     reply_now(call, &response.base);
 }
 
@@ -47,12 +58,17 @@ static void call_timestamp(struct call *call, const void *message)
 {
     const Synod__V1__MomentRequest *request = message;
     int64_t current = store_revision(front_store(call->front));
-    if (request->revision > current) {
+    int64_t revision = request->peek_revision > 0 ? request->peek_revision : request->revision;
+    if (revision > current) {
         call_refuse(call, REFUSAL_FUTURE_REVISION);
         return;
     }
     struct clock_query *query = call_state(call, sizeof *query);
-    query->timestamp.revision = request->revision > 0 ? request->revision : current;
+    query->timestamp.revision = revision > 0 ? revision : current;
+    if (request->peek_revision > 0) {
+        on_timestamps_kept(call, NULL);
+        return;
+    }
     query->wait = call->meter.waits = request->wait;
     /* Continues at once, except on first use. That raises the cluster version, so that snapshots
      * keep commit timestamps. The member submits this itself, not on behalf of a user. */
@@ -71,10 +87,19 @@ static void on_closed(struct call *call, const struct result *result)
     } else if (!timestamp_as_of(machine, query->as_of_ms, &timestamp->revision)) {
         call_fail_text(call, GRPC_OUT_OF_RANGE, not_kept);
     } else {
+        if (query->clocks.client_ms != 0)
+            query->candidates = timestamp_candidates(machine, query->as_of_ms, &query->clocks);
         /* The oldest revision has no timestamp. */
         (void)timestamp_of(machine, timestamp->revision, timestamp);
         reply(call);
     }
+}
+
+static uint64_t wall_clock_ms(void)
+{
+    struct timespec now;
+    clock_gettime(CLOCK_REALTIME, &now);
+    return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
 }
 
 static void call_as_of(struct call *call, const void *message)
@@ -82,6 +107,9 @@ static void call_as_of(struct call *call, const void *message)
     const Synod__V1__AsOfRequest *request = message;
     struct clock_query *query = call_state(call, sizeof *query);
     query->as_of_ms = request->time_ms > 0 ? (uint64_t)request->time_ms : 0;
+    if (request->client_clock_ms > 0)
+        query->clocks = (struct clock_readings){wall_clock_ms(), (uint64_t)request->client_clock_ms,
+                                                replica_uncertainty(call->front->replica)};
     /* The member submits this itself, not on behalf of a user. */
     call_when_applied(call, on_closed)->who = NULL;
     if (!replica_close_timestamp(call->front->replica, &call->request, query->as_of_ms))

@@ -115,6 +115,88 @@ static void moments_take_little_room_and_go_with_the_history(void **state)
     assert_in_range(machine_keyspaces_size(feed->machine), 3000, 6000);
 }
 
+#define START_MS UINT64_C(1800000000000)
+#define HOUR_S INT64_C(3600)
+
+static uint64_t at(int64_t seconds)
+{
+    return START_MS + (uint64_t)(seconds * 1000);
+}
+
+/* One write in each second from `first` to `last`. */
+static void put_during(struct feed *feed, int64_t first, int64_t last)
+{
+    for (int64_t second = first; second <= last; second++)
+        put_at(feed, at(second));
+}
+
+#define assert_candidates(feed, time_s, member_s, client_s, first, last)                           \
+    do {                                                                                           \
+        struct revision_span span = timestamp_candidates(                                          \
+            (feed)->machine, at(time_s), &(struct clock_readings){at(member_s), at(client_s), 7}); \
+        assert_int_equal(span.earliest, first);                                                    \
+        assert_int_equal(span.latest, last);                                                       \
+    } while (0)
+
+static void good_clocks_leave_one_candidate(void **state)
+{
+    struct feed *feed = *state;
+    put_during(feed, 2, 100);
+    put_at(feed, at(108)); /* after a failover, it overtakes an older batch */
+    put_at(feed, at(101));
+    assert_candidates(feed, 0, 200, 200, 1, 1);
+    assert_candidates(feed, 50, 200, 200, 50, 50);
+    assert_candidates(feed, 104, 200, 200, 100, 100);
+    assert_candidates(feed, 109, 200, 200, 102, 102);
+    assert_candidates(feed, 900 * HOUR_S, 999 * HOUR_S, 999 * HOUR_S, 102, 102);
+}
+
+static void a_clock_that_was_ahead_widens_only_the_times_after_its_jump(void **state)
+{
+    struct feed *feed = *state;
+    put_during(feed, 2, 100);
+    put_at(feed, at(2 * HOUR_S));
+    assert_candidates(feed, 101, 102, 102, 100, 101); /* no later write shows it */
+    put_during(feed, 102, 200);
+    for (int64_t now = 300; now < 4 * HOUR_S; now += 3 * HOUR_S) {
+        assert_candidates(feed, 50, now, now, 50, 50);
+        assert_candidates(feed, 101, now, now, 100, 101);
+        assert_candidates(feed, 150, now, now, 100, 150);
+    }
+}
+
+static void a_clock_that_was_ahead_for_long_leaves_no_gap(void **state)
+{
+    struct feed *feed = *state;
+    put_during(feed, 2, 500);
+    assert_candidates(feed, 390, 400, 400, 390, 500);
+    put_during(feed, 401, 600);
+    assert_candidates(feed, 450, 700, 700, 450, 550);
+    assert_candidates(feed, 550, 700, 700, 650, 650);
+}
+
+static void a_clock_that_was_behind_widens_only_the_times_until_the_next_write(void **state)
+{
+    struct feed *feed = *state;
+    put_during(feed, 2, 100);
+    put_at(feed, at(30));
+    for (int i = 0; i < 100; i++)
+        put_at(feed, 1000 + (uint64_t)i * 1000); /* 1970 */
+    put_during(feed, 202, 210);
+    assert_candidates(feed, 60, 300, 300, 60, 60);
+    assert_candidates(feed, 150, 300, 300, 100, 201);
+    assert_candidates(feed, 205, 300, 300, 205, 205);
+}
+
+static void the_clock_of_the_client_counts_too(void **state)
+{
+    struct feed *feed = *state;
+    put_during(feed, 2, 300);
+    assert_candidates(feed, 150, 400, 350, 150, 150);
+    assert_candidates(feed, 150, 400, 310, 150, 240);
+    assert_candidates(feed, 150, 400, 490, 60, 150);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -124,6 +206,14 @@ int main(void)
                                         setup, teardown),
         cmocka_unit_test_setup_teardown(moments_take_little_room_and_go_with_the_history, setup,
                                         teardown),
+        cmocka_unit_test_setup_teardown(good_clocks_leave_one_candidate, setup, teardown),
+        cmocka_unit_test_setup_teardown(a_clock_that_was_ahead_widens_only_the_times_after_its_jump,
+                                        setup, teardown),
+        cmocka_unit_test_setup_teardown(a_clock_that_was_ahead_for_long_leaves_no_gap, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(
+            a_clock_that_was_behind_widens_only_the_times_until_the_next_write, setup, teardown),
+        cmocka_unit_test_setup_teardown(the_clock_of_the_client_counts_too, setup, teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
