@@ -3,6 +3,9 @@
 import contextlib
 import json
 import os
+import pathlib
+import re
+import signal
 import socket
 import subprocess
 import sys
@@ -21,7 +24,7 @@ SEMAPHORE_FLAGS = 0xe0f69a2baa414de0
 
 class Relay:
     """Forwards to a member. Before the first request that contains `marker`, it calls `hook`. With `cut`, it then
-    delivers that request, but closes the client's connection instead of answering."""
+    delivers that request, but closes the client's connection instead of answering. If the hook returns "drop", it drops the request."""
 
     def __init__(self, member, marker, hook, cut):
         self.member, self.marker, self.hook, self.cut = member, marker, hook, cut
@@ -40,23 +43,26 @@ class Relay:
             while data := source.recv(1 << 20):
                 if requests and self.marker and self.marker in data:
                     self.marker = None
-                    self.hook()
+                    if self.hook() == "drop":
+                        return
                     if self.cut:
                         source.shutdown(socket.SHUT_RDWR)
                 sink.sendall(data)
 
 
 class Undo:
-    def __init__(self, run, check, *flags, name="small"):
+    def __init__(self, run, check, *flags, name="small", kind=consul_cluster.Synod, server=None):
         self.run, self.check = run, check
-        self.member = consul_cluster.Synod(run, 1, ["--bcrypt-cost", "4", *flags], name=name).start().members[0]
+        self.plans = pathlib.Path(run.folder, f"{name}-plans")
+        self.plans.mkdir()
+        self.member = kind(run, 1, ["--bcrypt-cost", "4", *flags], name=name, server=server).start().members[0]
         self.api = Api(self.member)
 
     def shell(self, line, code=0, *texts, **environment):
         path = os.path.dirname(os.path.abspath(self.run.binary)) + ":" + os.environ["PATH"]
         done = subprocess.run(["bash", "-c", line], capture_output=True, text=True, cwd=self.run.folder, timeout=300, check=False,
                               env={**self.run.environment(), "PATH": path, "SYNOD_ENDPOINTS": self.member.endpoint,
-                                   "SYNOD_TIMEOUT": "60s", **environment})
+                                   "SYNOD_TIMEOUT": "60s", "TMPDIR": str(self.plans), **environment})
         output = done.stdout + done.stderr
         self.check(line[:140], done.returncode == code and all(text in output for text in texts),
                    f"exit {done.returncode}: {output[-3000:]}")
@@ -100,7 +106,7 @@ def now():
 def usage(undo):
     for line, text in (("a/", "either --as-of"), ("a/ --as-of 1m --revision 1", "either --as-of"), ("'' --as-of 1m", "--all-keys"),
                        ("a/ --as-of 1m --consul", "needs --from"), ("a/ --slot 1", "needs --from"), ("a/ --as-of soon", "takes a time"),
-                       ("a/ --as-of latest", "needs --from"),
+                       ("a/ --as-of latest", "needs --from"), ("a/ --resume x --revision 1", "cannot be combined"),
                        ("a/ --revision 1 --match ''", "needs a pattern")):
         undo.shell(f"synod undo {line}", 2, text)
     undo.shell("synod undo a/ --revision 999999", 1, "future revision")
@@ -166,6 +172,110 @@ def races(undo):
                    *((0, "5 restored") if cut else (1, "4 restored, 1 in conflict")))
         undo.check("the relay has interfered", relay.marker is None)
         undo.holds("a lost response is resolved" if cut else "an edit just before the write is kept", "r/", {**before, **edit})
+
+
+def continuation(output):
+    return [line.strip() for line in output.splitlines() if line.startswith("  synod undo ")][-1]
+
+
+def deleted_keys(undo, prefix):
+    """Returns them, and the command that restores them in several transactions."""
+    before = {f"{prefix}{i:02}": "v" for i in range(25)}
+    revision = undo.write(before)
+    undo.delete(prefix)
+    return before, f"synod undo {prefix} --revision {revision} --apply"
+
+
+def killed_midway(undo, prefix):
+    """Returns the earlier keys, and the command that continues. The first keys are restored, and the last is not."""
+    before, line = deleted_keys(undo, prefix)
+    pid = pathlib.Path(undo.run.folder, "undo.pid")
+
+    def kill():
+        if not undo.api.must("/v3/kv/range", key=f"{prefix}00".encode()).get("kvs"):
+            relay.marker = marker  # the member will refuse this request as too long
+            return None
+        os.kill(int(pid.read_text()), signal.SIGKILL)
+        return "drop"
+
+    marker = f"{prefix}20".encode()
+    relay = Relay(undo.member, marker, kill, False)
+    output = undo.shell(f"echo $$ > {pid}; exec {line} --endpoints {relay.endpoint}", -signal.SIGKILL, "saved in a file")
+    return before, continuation(output).replace(relay.endpoint, undo.member.endpoint)
+
+
+def interruptions(undo, other):
+    undo.check.equal("finished undos leave no file", list(undo.plans.iterdir()), [])
+    for prefix, compacted in (("kept/", False), ("compacted/", True)):
+        before, command = killed_midway(undo, prefix)
+        edits = {f"{prefix}01": None, f"{prefix}19": "edit"}
+        undo.write(edits)
+        if compacted:
+            undo.compact()
+        else:
+            undo.write({f"{prefix}20": "edit"})
+            undo.write({f"{prefix}20": None})
+            edits[f"{prefix}20"] = None
+        undo.shell(command.replace(" --apply", ""), 1, "to restore")
+        undo.shell(command, 1, f"{len(edits)} in conflict", f"{prefix}01  (deleted after the preview)")
+        undo.holds("a killed undo is finished, and later edits are kept", prefix, {k: v for k, v in {**before, **edits}.items() if v})
+        undo.shell(command, 1, "removes its plan when it has finished")
+
+    before, line = deleted_keys(undo, "full/")
+    undo.api.must("/v3/maintenance/alarm", action="ACTIVATE", alarm="NOSPACE")
+    undo.shell(line, 1, "only in memory", "--unchanged-since", TMPDIR="/missing")
+    command = continuation(undo.shell(line, 1, "\nThe undo stopped, and wrote nothing.\n"))
+    undo.shell("synod alarm disarm")
+    undo.compact()
+    [plan] = undo.plans.iterdir()
+    undo.check.equal("only its owner can read a plan", plan.stat().st_mode & 0o777, 0o600)
+    whole = plan.read_bytes()
+    flipped = [whole[:i] + bytes([whole[i] ^ 1]) + whole[i + 1:] for i in (0, 20, 33, len(whole) // 2, len(whole) - 1)]
+    for damaged in (b"", whole[:30], whole[:-1], whole + b"x", *flipped):
+        plan.write_bytes(damaged)
+        undo.shell(command, 1, "damaged, truncated")
+    plan.write_bytes(whole)
+    other.shell(command.replace(undo.member.endpoint, other.member.endpoint), 1, "the plan is for cluster")
+    undo.shell(command.replace("full/", "empty/"), 1, "another prefix")
+    undo.holds("a refused plan writes nothing", "full/", {})
+    undo.shell(command, 0, "25 restored")
+    undo.holds("an undo that a full store refused outlasts the compaction", "full/", before)
+    undo.shell(deleted_keys(undo, "memory/")[1], 0, "25 restored", "only in memory", TMPDIR="/missing")
+
+
+def wrong_clock(run, check):
+    error = pathlib.Path(run.folder, "clock")
+    subprocess.run(["cc", "-shared", "-fPIC", "-o", f"{error}.so", f"{cluster.ROOT}/test/system/bad_machine.c"], check=True)
+    server = ["env", f"LD_PRELOAD={error}.so", f"BAD_CLOCK={error}",
+              f"ASAN_OPTIONS={os.environ.get('ASAN_OPTIONS', '')}:verify_asan_link_order=0", *run.server]
+    undo = Undo(run, check, "--value-compression", "off", name="clocks", kind=cluster.Cluster, server=server)
+    undo.write({"t/a": "first"})
+    early = now()
+    undo.write({"t/a": "outdated"})
+    undo.shell("synod undo t/ --revision 2", 0, "That is the state at 20")
+    undo.shell("synod undo t/ --revision 1", 0, "time of that state is unknown")
+    check.equal("--revision keeps the cluster version", re.findall(r'"cluster_version": *(\d+)', undo.shell("synod status --json")), ["1"])
+    error.write_text("7200")
+    undo.write({"elsewhere": "x"})
+    undo.shell("synod undo t/ --as-of 0s", 1, "from 3 to 4", "s ahead of this machine's")
+    error.unlink()
+    good = undo.write({"t/a": "good", "t/b": "good"})
+    time.sleep(0.3)  # the uncertainty of an unsynchronized clock
+    then = now()
+    time.sleep(0.3)
+    revision = undo.write({"t/a": "bad"})
+    line = f"synod undo t/ --as-of {then} --delete-new --apply"
+    advice = undo.shell(f"{line} 2>&1", 1, "any revision from 3 to", "clock showed about")
+    report = json.loads(undo.shell(f"{line} --json", 1))
+    check("the candidates include the right one", report["earliest_revision"] <= good <= report["latest_revision"], report)
+    check.equal("an ambiguous time changes nothing", undo.revision(), revision)
+    undo.shell(f"synod get t/a --as-of {then}", 0, "outdated", "warning: a clock")
+    undo.shell(f"synod moment --as-of {then}", 0, "revision 3 at", "warning: a clock")
+    report = json.loads(undo.shell(f"synod undo t/ --as-of {early} --json"))
+    check("an earlier time still works", report["revision"] == 2 and 0 < report["moment_ms"] <= report["time_ms"], report)
+    undo.shell(next(text for text in advice.splitlines() if "synod watch" in text) + " --count 3", 0, "bad")
+    undo.shell(undo.preview(continuation(advice).replace("REVISION", str(good))))
+    undo.holds("the advice leads to the right state", "t/", {"t/a": "good", "t/b": "good"})
 
 
 def limits_and_permissions(undo):
@@ -244,6 +354,14 @@ def consul(undo):
     undo.check.equal("Consul keys are restored with their flags", found,
                      {"app/changed": (b"old", 7), "app/edited": (b"edit", 0), **{f"app/many/{i}": (b"old", 0) for i in range(100)}})
 
+    member.http.delete("/v1/kv/app/many/?recurse")
+    undo.api.must("/v3/maintenance/alarm", action="ACTIVATE", alarm="NOSPACE")
+    command = continuation(undo.shell("synod undo app/many/ --consul --as-of latest --from consul --key-file consul.key --apply", 1))
+    undo.shell("synod alarm disarm")
+    put(member, "/v1/kv/app/many/7", "edit")
+    member.http.delete("/v1/kv/app/many/7")
+    undo.shell(command, 1, "99 restored, 1 in conflict")
+
 
 def test(run):
     check = cluster.Checks()
@@ -253,6 +371,8 @@ def test(run):
     large = Undo(run, check, name="large")
     from_archive(large, small)
     consul(large)
+    interruptions(small, large)
+    wrong_clock(run, check)
     check.finish()
 
 

@@ -94,6 +94,7 @@ void undo_batch_flush(struct undo *undo)
 {
     struct undo_batch *batch = &undo->batch;
     const struct grpc_status *status = &undo->session->rpc.status;
+    uint64_t end = batch->count > 0 ? batch->changes[batch->count - 1].position + 1 : 0;
     for (unsigned failures = 0; undo->code == EXIT_CODE_OK && batch->count > 0;) {
         size_t size;
         size_t count = next_count(batch, &size);
@@ -114,11 +115,15 @@ void undo_batch_flush(struct undo *undo)
             if (is_outage(reading))
                 usleep(RETRY_PAUSE_US);
         }
-        if (remove_settled(undo, count))
+        if (remove_settled(undo, count)) {
             failures = 0;
+            undo_plan_note_done(&undo->plan, batch->count > 0 ? batch->changes[0].position : end);
+        }
         undo_progress(undo);
         undo_fail(undo, code);
     }
+    for (size_t i = 0; i < batch->count; i++)
+        batch->in_doubt |= batch->changes[i].in_doubt;
     arena_reset(&batch->arena);
     batch->changes = NULL;
     batch->count = batch->size = 0;

@@ -10,6 +10,9 @@ static const struct option flags[] = {
     {"unchanged-since", OPTION_NUMBER, .maximum = INT64_MAX, .hint = "REVISION",
      .help = "keep edits after this revision (Consul: index), and report them as conflicts; the "
              "preview prints it"},
+    {"resume", OPTION_STRING, .hint = "FILE",
+     .help = "continue an interrupted undo from its plan; --apply prints that command before it "
+             "writes"},
     {"limit", OPTION_NUMBER, .preset = "20", .maximum = INT64_MAX,
      .help = "keys to list for each kind of change; 0 lists all, as --json does"},
     {"match", OPTION_LIST, .group = "Keys", .hint = "GLOB,...",
@@ -32,6 +35,9 @@ static const struct options_spec spec = {
         "that applies this difference. That command keeps any edit made after the preview, and\n"
         "reports it as a conflict. It is safe to repeat. The changes are new revisions, and\n"
         "are atomic only if they fit into one transaction.\n"
+        "Before it writes, it saves the changes, including their values, in $TMPDIR or /var/tmp.\n"
+        "It removes that file when it has finished.\n"
+        "If a wrong clock makes a time ambiguous, it lists the possible revisions and fails.\n"
         "Keys with a lease or session, and Consul's locks and semaphores, are skipped.\n"
         "A compacted time needs --from (see synod help archive). Without --from, --as-of\n"
         "raises the cluster version to at least 3, which every release since 0.2.0 can run.\n"
@@ -47,8 +53,22 @@ static const struct options_spec spec = {
     .tables = {replay_flags, flags, archive_flags, session_flags},
 };
 
+static enum exit_code check_resume_flags(const struct options *options)
+{
+    static const char *const planned[] = {
+        "as-of", "revision", "slot",       "history",         "from",
+        "match", "consul",   "delete-new", "unchanged-since", "other-cluster"};
+    for (size_t i = 0; i < COUNT_OF(planned); i++) {
+        if (options_given(options, planned[i]))
+            return usage_error(options, "--resume cannot be combined with --%s", planned[i]);
+    }
+    return EXIT_CODE_OK;
+}
+
 static enum exit_code check_flags(const struct options *options)
 {
+    if (options_given(options, "resume"))
+        return check_resume_flags(options);
     static const char *const need_archive[] = {"consul", "slot", "history"};
     bool from = options_given(options, "from");
     size_t patterns;
@@ -71,26 +91,37 @@ static enum exit_code check_flags(const struct options *options)
     return EXIT_CODE_OK;
 }
 
-static enum exit_code find_revision(struct undo *undo)
+static enum exit_code ask_cluster_id(struct undo *undo)
 {
-    undo->source.revision = options_number(undo->options, "revision");
-    if (!options_given(undo->options, "as-of"))
-        return EXIT_CODE_OK;
-    enum exit_code code = revision_as_of(undo->session, undo->options, &undo->source.revision);
-    if (code == EXIT_CODE_FAILED)
-        undo_explain_lost_history(undo);
+    Etcdserverpb__MemberListRequest request = ETCDSERVERPB__MEMBER_LIST_REQUEST__INIT;
+    enum exit_code code = session_call(undo->session, &rpc_member_list, &request.base);
+    const Etcdserverpb__MemberListResponse *members = session_response(undo->session);
+    if (code == EXIT_CODE_OK)
+        undo->cluster = members->header != NULL ? members->header->cluster_id : 0;
     return code;
+}
+
+static enum exit_code load_plan(struct undo *undo)
+{
+    undo_plan_load(undo);
+    uint64_t planned = undo->cluster;
+    enum exit_code code = undo->code == EXIT_CODE_OK ? ask_cluster_id(undo) : undo->code;
+    if (code != EXIT_CODE_OK || undo->cluster == planned)
+        return code;
+    fprintf(stderr,
+            "synod undo: the plan is for cluster %" PRIx64 ", but this is cluster %" PRIx64
+            ": check --endpoints\n",
+            planned, undo->cluster);
+    return EXIT_CODE_FAILED;
 }
 
 static enum exit_code replay_archive(struct undo *undo)
 {
-    Etcdserverpb__MemberListRequest request = ETCDSERVERPB__MEMBER_LIST_REQUEST__INIT;
     struct opened_archive opened;
-    enum exit_code code = session_call(undo->session, &rpc_member_list, &request.base);
+    enum exit_code code = ask_cluster_id(undo);
     if (code != EXIT_CODE_OK)
         return code;
-    const Etcdserverpb__MemberListResponse *members = session_response(undo->session);
-    uint64_t cluster = members->header != NULL ? members->header->cluster_id : 0;
+    uint64_t cluster = undo->cluster;
     code = cli_archive_open(undo->options, options_string(undo->options, "from"), &opened);
     if (code == EXIT_CODE_OK)
         code = replay_to_target(&opened, undo->options, &undo->source);
@@ -110,17 +141,22 @@ static enum exit_code replay_archive(struct undo *undo)
 static void run(struct undo *undo)
 {
     undo->model->open(undo);
-    if (!options_given(undo->options, "unchanged-since"))
+    if (!undo->resumed && !options_given(undo->options, "unchanged-since"))
         undo->unchanged_since = undo->revision;
     if (undo->code == EXIT_CODE_OK && undo->unchanged_since > undo->revision) {
         fprintf(stderr,
-                "synod undo: --unchanged-since %" PRIu64 " is ahead of this cluster, which is at "
+                "synod undo: %s %" PRIu64 " is ahead of this cluster, which is at "
                 "%" PRIu64 ": check --endpoints, and run the preview again\n",
-                undo->unchanged_since, undo->revision);
+                undo->resumed ? "the plan's revision" : "--unchanged-since", undo->unchanged_since,
+                undo->revision);
         undo->code = EXIT_CODE_FAILED;
     }
-    if (undo->code == EXIT_CODE_OK)
+    if (undo->code == EXIT_CODE_OK && undo->resumed)
+        undo_follow_plan(undo);
+    else if (undo->code == EXIT_CODE_OK)
         undo_compare(undo);
+    if (undo->code == EXIT_CODE_OK && undo->report.counts[UNDO_CONFLICT] > 0)
+        undo->code = EXIT_CODE_FAILED;
     undo->model->close(undo);
 }
 
@@ -135,15 +171,22 @@ static enum exit_code undo_prefix(struct session *session, const struct options 
         .apply = options_bool(options, "apply"),
         .delete_new = options_bool(options, "delete-new"),
         .unchanged_since = (uint64_t)options_number(options, "unchanged-since"),
+        .resumed = options_given(options, "resume"),
+        .from_archive = options_given(options, "from"),
+        .report.progress_ns = uv_hrtime(),
     };
+    undo_plan_init(&undo.plan);
     if (undo.code == EXIT_CODE_OK)
         undo.code = range_of_prefix(options, undo.prefix, &undo.range);
-    if (undo.code == EXIT_CODE_OK)
-        undo.code = options_given(options, "from") ? replay_archive(&undo) : find_revision(&undo);
+    if (undo.code == EXIT_CODE_OK && undo.resumed)
+        undo.code = load_plan(&undo);
+    else if (undo.code == EXIT_CODE_OK)
+        undo.code = undo.from_archive ? replay_archive(&undo) : undo_find_revision(&undo);
     if (undo.code == EXIT_CODE_OK)
         run(&undo);
     if (undo.source.machine != NULL)
         machine_free(undo.source.machine);
+    undo_plan_release(&undo.plan);
     return undo.code;
 }
 

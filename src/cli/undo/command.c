@@ -15,8 +15,8 @@ static bool is_endpoint(const char *text)
 
 static void print_flag(FILE *out, const struct options *options, const struct option *flag)
 {
-    static const char *const replaced[] = {"as-of",           "revision", "slot",    "history",
-                                           "unchanged-since", "apply",    "password"};
+    static const char *const replaced[] = {"as-of",           "revision", "slot",     "history",
+                                           "unchanged-since", "apply",    "password", "resume"};
     for (size_t i = 0; i < COUNT_OF(replaced); i++) {
         if (strcmp(flag->name, replaced[i]) == 0)
             return;
@@ -48,29 +48,59 @@ static void print_flag(FILE *out, const struct options *options, const struct op
     }
 }
 
-char *undo_command(const struct undo *undo)
+/* "synod VERB PREFIX FLAGS ENDING". The flags are all of the user's, or only the connection's. */
+static char *build(const struct undo *undo, const char *verb, bool all_flags, const char *ending)
 {
     const struct option *const *tables = undo->options->spec->tables;
     bool like_flag = undo->prefix[0] == '-';
     char *command = NULL;
     size_t size;
     FILE *out = allocated(open_memstream(&command, &size));
-    fputs("synod undo", out);
+    fprintf(out, "synod %s", verb);
     if (!like_flag)
         top_print_quoted(out, " ", bytes_text(undo->prefix));
     for (size_t i = 0; i < OPTIONS_TABLES_MAX && tables[i] != NULL; i++) {
+        if (!all_flags && tables[i] != session_flags)
+            continue;
         for (const struct option *flag = tables[i]; flag->name != NULL; flag++)
             print_flag(out, undo->options, flag);
     }
-    if (undo->source.machine != NULL)
+    fputs(ending, out);
+    if (like_flag)
+        top_print_quoted(out, " -- ", bytes_text(undo->prefix));
+    fclose(out);
+    return allocated(command);
+}
+
+char *undo_command(const struct undo *undo)
+{
+    char *ending = NULL;
+    size_t size;
+    FILE *out = allocated(open_memstream(&ending, &size));
+    if (undo->plan.path != NULL)
+        top_print_quoted(out, " --resume ", bytes_text(undo->plan.path));
+    else if (undo->from_archive)
         fprintf(out, " --history %" PRIu64 " --slot %" PRIu64, undo->source.history,
                 undo->source.slot);
     else
         fprintf(out, " --revision %" PRId64, undo->source.revision);
-    fprintf(out, " --unchanged-since %" PRIu64 " --apply%s", undo->unchanged_since,
-            like_flag ? " --" : "");
-    if (like_flag)
-        top_print_quoted(out, " ", bytes_text(undo->prefix));
+    if (undo->plan.path == NULL)
+        fprintf(out, " --unchanged-since %" PRIu64, undo->unchanged_since);
+    fputs(" --apply", out);
     fclose(out);
-    return allocated(command);
+    char *command = build(undo, "undo", undo->plan.path == NULL, allocated(ending));
+    free(ending);
+    return command;
+}
+
+char *undo_preview_command(const struct undo *undo)
+{
+    return build(undo, "undo", true, " --revision REVISION");
+}
+
+char *undo_watch_command(const struct undo *undo, int64_t revision)
+{
+    char ending[64];
+    snprintf(ending, sizeof ending, " --prefix --rev %" PRId64, revision);
+    return build(undo, "watch", false, ending);
 }

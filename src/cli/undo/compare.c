@@ -61,8 +61,10 @@ static void compare_key(struct undo *undo, struct key_change *change)
     if (undo->code != EXIT_CODE_OK || undo_same(&change->then, &change->now))
         return;
     decide(undo, change);
-    if (undo->apply && change->action <= UNDO_DELETE)
-        undo_batch_add(undo, change);
+    change->then_size = change->then.value.size;
+    change->now_size = change->now.value.size;
+    if (undo->apply)
+        undo_plan_add(undo, change);
     else
         undo_report_change(undo, change);
 }
@@ -73,10 +75,8 @@ void undo_compare(struct undo *undo)
     struct key_state now = undo->model->next_now(undo);
     if (undo->code != EXIT_CODE_OK)
         return;
-    undo->batch =
-        (struct undo_batch){.keys_max = undo->model->batch_keys_max, .size_max = SIZE_MAX};
-    arena_init(&undo->batch.arena, cli_mem());
-    undo_report_begin(undo);
+    if (!undo->apply)
+        undo_report_begin(undo);
     while (undo->code == EXIT_CODE_OK && (then.exists || now.exists)) {
         int order = !then.exists ? 1 : !now.exists ? -1 : bytes_compare(then.key, now.key);
         struct key_change change = {.now.key = then.key};
@@ -91,11 +91,10 @@ void undo_compare(struct undo *undo)
         if (order >= 0)
             now = undo->model->next_now(undo);
     }
-    undo_batch_flush(undo);
-    arena_release(&undo->batch.arena);
-    if (undo->code == EXIT_CODE_UNREACHABLE && undo->batch.sent)
-        undo->code = EXIT_CODE_IN_DOUBT;
-    undo_report_end(undo);
-    if (undo->code == EXIT_CODE_OK && undo->report.counts[UNDO_CONFLICT] > 0)
-        undo->code = EXIT_CODE_FAILED;
+    if (undo->apply) {
+        undo_plan_finish(undo);
+        undo_follow_plan(undo);
+    } else {
+        undo_report_end(undo);
+    }
 }

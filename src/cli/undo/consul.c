@@ -59,7 +59,8 @@ static void open_keys(struct undo *undo)
 {
     struct consul_keys *keys = undo->state = allocated(calloc(1, sizeof *keys));
     struct key_state any = {.key = bytes_pb(undo->range.key)};
-    keys->then = consul_entries(undo->source.machine, bytes_text(undo->prefix));
+    if (!undo->resumed)
+        keys->then = consul_entries(undo->source.machine, bytes_text(undo->prefix));
     enum exit_code code = read_key(undo, &any);
     const Synod__V1__ConsulKeyDetails *details = session_response(undo->session);
     if (code == EXIT_CODE_OK && details->latest_index != 0) {
@@ -142,6 +143,7 @@ static enum exit_code write_keys(struct undo *undo, struct key_change *changes, 
     for (size_t i = 0; i < count; i++) {
         enum exit_code outcome = session_finish(undo->session, &rpc_write_key, tasks[i]);
         changes[i].settled = outcome == EXIT_CODE_OK;
+        changes[i].in_doubt |= outcome == EXIT_CODE_IN_DOUBT;
         undo->batch.sent |= outcome != EXIT_CODE_UNREACHABLE;
         if (code == EXIT_CODE_OK) {
             code = outcome;

@@ -63,9 +63,11 @@ static void open_keys(struct undo *undo)
         return;
     const Etcdserverpb__RangeResponse *response = session_response(undo->session);
     undo->revision = response->header != NULL ? (uint64_t)response->header->revision : 0;
+    undo->cluster = response->header != NULL ? response->header->cluster_id : 0;
     keys->now = open_pages(undo, (int64_t)undo->revision);
     keys->then = open_pages(undo, undo->source.revision);
-    if (options_given(undo->options, "unchanged-since") && undo->unchanged_since < undo->revision)
+    bool previewed = undo->resumed || options_given(undo->options, "unchanged-since");
+    if (previewed && undo->unchanged_since < undo->revision)
         deleted_keys_read(undo, &keys->deleted);
     if (undo->source.machine == NULL)
         return;
@@ -177,8 +179,10 @@ static enum exit_code write_keys(struct undo *undo, struct key_change *changes, 
             (struct grpc_status){.code = GRPC_ABORTED, .message = "the keys keep changing"};
         code = EXIT_CODE_FAILED;
     }
-    for (size_t i = 0; i < count; i++)
+    for (size_t i = 0; i < count; i++) {
         changes[i].settled = code == EXIT_CODE_OK;
+        changes[i].in_doubt |= code == EXIT_CODE_IN_DOUBT;
+    }
     return code;
 }
 

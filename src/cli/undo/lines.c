@@ -1,7 +1,6 @@
 /* The difference between two short texts, by the longest common subsequence of their lines. */
 #include "cli/undo/undo.h"
 
-#define TEXT_BYTES_MAX 4096U
 #define LINES_MAX 100U
 #define PRINTED_MAX 12U
 
@@ -12,7 +11,7 @@ struct lines {
 
 static bool split(struct bytes text, struct lines *ret_lines)
 {
-    if (text.size > TEXT_BYTES_MAX || !bytes_utf8(text) ||
+    if (text.size > UNDO_SHOWN_BYTES || !bytes_utf8(text) ||
         (text.size > 0 && memchr(text.data, 0, text.size) != NULL))
         return false;
     for (ret_lines->count = 0; text.size > 0 && ret_lines->count < LINES_MAX;)

@@ -26,7 +26,7 @@ static uint64_t writes_of(const struct undo *undo)
     return counts[UNDO_RESTORE] + counts[UNDO_REVERT] + counts[UNDO_DELETE];
 }
 
-static void clear_progress(struct undo *undo)
+void undo_clear_progress(struct undo *undo)
 {
     if (undo->report.progress_shown)
         fputs("\r\033[K", stderr);
@@ -51,25 +51,66 @@ void undo_fail(struct undo *undo, enum exit_code code)
 {
     if (code == EXIT_CODE_OK)
         return;
-    clear_progress(undo);
+    undo_clear_progress(undo);
     fflush(stdout);
     session_print_error(undo->session, &undo->session->rpc.status);
     undo->code = code;
 }
 
-void undo_explain_lost_history(const struct undo *undo)
+void undo_explain_lost_history(struct undo *undo)
 {
     const char *message = undo->session->rpc.status.message;
+    undo->report.history_lost = strstr(message, "compacted") != NULL;
     if (strstr(message, "timestamps are not kept") != NULL)
         fputs("Read that time from an archive, with --from ARCHIVE. If it is not "
               "compacted,\n--revision also works. This shows the revision of each change since "
               "REVISION:\n  synod watch PREFIX --prefix --rev REVISION --json\n",
               stderr);
-    else if (strstr(message, "compacted") != NULL)
+    else if (undo->report.history_lost)
         fprintf(stderr,
                 "The cluster no longer has revision %" PRId64
                 ". Read it from an archive, with --from ARCHIVE.\n",
                 undo->source.revision);
+}
+
+static void print_target(const struct undo *undo)
+{
+    const struct replayed *source = &undo->source;
+    printf("%s ", undo->apply ? "Going back to" : "Preview of going back to");
+    if (undo->model == &undo_etcd)
+        printf("revision %" PRId64 "%s", source->revision, undo->from_archive ? ", " : "");
+    if (undo->from_archive)
+        printf("slot %" PRIu64 " of the archive's history %" PRIu64, source->slot, source->history);
+    printf(". The cluster is at %s %" PRIu64 ".\n",
+           undo->model == &undo_etcd ? "revision" : "index", undo->revision);
+    if (source->time_ms == 0) {
+        puts("The time of that state is unknown.");
+        return;
+    }
+    printf("That is the state at %s", format_utc(source->time_ms).text);
+    if (undo->written_ms != 0 && undo->written_ms != source->time_ms)
+        printf(", last changed at %s", format_utc(undo->written_ms).text);
+    if (undo->uncertainty_ms >= 1000)
+        printf(" +/- %s s", format_count(undo->uncertainty_ms / 1000).text);
+    puts(".");
+}
+
+static void print_how_to_continue(const struct undo *undo, FILE *out)
+{
+    char *command = undo_command(undo);
+    if (undo->plan.path != NULL) {
+        fputs("The changes and their values are saved in a file until the undo is complete.\n",
+              out);
+    } else {
+        fflush(stdout);
+        print_safely(stderr, "warning: %s.\n", undo->plan.unsaved);
+        fputs("The changes are only in memory. After an interruption, the undo can be continued\n"
+              "only until the next compaction. To avoid that, set TMPDIR to a writable "
+              "directory.\n",
+              stderr);
+    }
+    fprintf(out, "If this is interrupted, continue with:\n  %s\n", command);
+    free(command);
 }
 
 void undo_report_begin(struct undo *undo)
@@ -78,22 +119,12 @@ void undo_report_begin(struct undo *undo)
     const struct replayed *source = &undo->source;
     int64_t limit = options_number(undo->options, "limit");
     report->limit = limit > 0 ? (uint64_t)limit : UINT64_MAX;
-    report->progress_ns = uv_hrtime();
+    undo_clear_progress(undo);
+    if (!undo->session->json)
+        print_target(undo);
+    if (undo->code == EXIT_CODE_OK && undo->plan.writes > 0 && !undo->resumed)
+        print_how_to_continue(undo, undo->session->json ? stderr : stdout);
     if (!undo->session->json) {
-        printf("%s ", undo->apply ? "Going back to" : "Preview of going back to");
-        if (undo->model == &undo_etcd)
-            printf("revision %" PRId64 "%s", source->revision, source->machine != NULL ? ", " : "");
-        if (source->machine != NULL)
-            printf("slot %" PRIu64 " of the archive's history %" PRIu64, source->slot,
-                   source->history);
-        printf(". The cluster is at %s %" PRIu64 ".\n",
-               undo->model == &undo_etcd ? "revision" : "index", undo->revision);
-        /* An age such as 10m would mean a later state when it is repeated. */
-        if (undo->apply && !options_given(undo->options, "unchanged-since")) {
-            char *command = undo_command(undo);
-            printf("If this is interrupted, continue with:\n  %s\n", command);
-            free(command);
-        }
         putchar('\n');
         fflush(stdout);
         return;
@@ -102,7 +133,10 @@ void undo_report_begin(struct undo *undo)
     json_bytes(&report->json, "prefix", bytes_text(undo->prefix));
     json_bool(&report->json, "apply", undo->apply);
     json_i64(&report->json, "revision", source->revision);
-    if (source->machine != NULL) {
+    json_u64(&report->json, "time_ms", source->time_ms);
+    json_u64(&report->json, "moment_ms", undo->written_ms);
+    json_u64(&report->json, "uncertainty_ms", undo->uncertainty_ms);
+    if (undo->from_archive) {
         json_u64(&report->json, "history", source->history);
         json_u64(&report->json, "slot", source->slot);
     }
@@ -118,9 +152,9 @@ static void json_change(struct json *json, const struct key_change *change)
     if (change->reason != NULL)
         json_text(json, "reason", change->reason);
     if (change->now.exists)
-        json_u64(json, "current_size", change->now.value.size);
+        json_u64(json, "current_size", change->now_size);
     if (change->then.exists)
-        json_u64(json, "earlier_size", change->then.value.size);
+        json_u64(json, "earlier_size", change->then_size);
     json_object_end(json);
 }
 
@@ -131,16 +165,17 @@ static void print_change(const struct key_change *change)
     printf("%-8s ", actions[change->action].name);
     print_escaped(stdout, now->key);
     if (change->reason != NULL) {
-        printf("  (%s)\n", change->reason);
+        print_safely(stdout, "  (%s)\n", change->reason);
     } else if (change->action != UNDO_REVERT) {
-        printf("  (%s)\n", format_size(now->exists ? now->value.size : then->value.size).text);
+        printf("  (%s)\n", format_size(now->exists ? change->now_size : change->then_size).text);
     } else {
-        printf("  (%s -> %s", format_size(now->value.size).text,
-               format_size(then->value.size).text);
+        printf("  (%s -> %s", format_size(change->now_size).text,
+               format_size(change->then_size).text);
         if (now->flags != then->flags)
             printf(", flags %" PRIu64 " -> %" PRIu64, now->flags, then->flags);
         puts(")");
-        print_line_difference(now->value, then->value);
+        if (now->value.size == change->now_size)
+            print_line_difference(now->value, then->value);
     }
 }
 
@@ -153,7 +188,7 @@ void undo_report_change(struct undo *undo, const struct key_change *change)
     if (undo->session->json) {
         json_change(&report->json, change);
     } else if (report->counts[change->action] <= report->limit) {
-        clear_progress(undo);
+        undo_clear_progress(undo);
         print_change(change);
     }
 }
@@ -173,6 +208,20 @@ static void warn_of_locks(const struct undo *undo)
             stderr);
 }
 
+static void print_stop(const struct undo *undo)
+{
+    uint64_t writes = undo->apply ? writes_of(undo) : 0;
+    const char *subject = undo->resumed ? "This run" : undo->apply ? "The undo" : "The preview";
+    if (writes > 0)
+        printf("%s stopped after writing %s key%s. %s\n", subject, format_count(writes).text,
+               writes == 1 ? "" : "s",
+               undo->batch.in_doubt ? "More may have been written." : "It wrote no others.");
+    else if (undo->batch.in_doubt)
+        printf("%s stopped with no write confirmed, but keys may have been written.\n", subject);
+    else
+        printf("%s stopped, and wrote nothing.\n", subject);
+}
+
 static void print_counts(const struct undo *undo)
 {
     const struct undo_report *report = &undo->report;
@@ -184,22 +233,27 @@ static void print_counts(const struct undo *undo)
     }
     if (unlisted > 0)
         printf("... and %s more; --limit 0 lists all\n", format_count(unlisted).text);
-    printf("%sKeys: ", differing > 0 ? "\n" : "");
+    const char *before = differing > 0 ? "\nKeys: " : "Keys: ";
     for (size_t i = 0; i < UNDO_ACTIONS; i++) {
-        if (report->counts[i] > 0)
-            printf("%s %s, ", format_count(report->counts[i]).text,
-                   undo->apply ? actions[i].applied : actions[i].planned);
+        if (report->counts[i] == 0)
+            continue;
+        printf("%s%s %s", before, format_count(report->counts[i]).text,
+               undo->apply ? actions[i].applied : actions[i].planned);
+        before = ", ";
     }
     if (undo->code != EXIT_CODE_OK) {
-        puts("and no more confirmed.");
+        fputs(differing > 0 ? ".\n" : "", stdout);
+        print_stop(undo);
         return;
     }
-    printf("%s already the same.\n", format_count(undo->compared - differing).text);
+    printf("%s%s already the same.\n", before, format_count(undo->compared - differing).text);
     if (undo->compared == 0)
         puts("No key matches, now or at that time. Consul's keys need --consul and --from.");
-    if (report->counts[UNDO_KEEP] > 0 && !undo->apply)
+    if (report->counts[UNDO_KEEP] > 0 && !undo->apply && !undo->resumed)
         puts("Add --delete-new to delete the new keys.");
-    if (report->counts[UNDO_CONFLICT] > 0)
+    if (report->counts[UNDO_CONFLICT] > 0 && undo->resumed)
+        puts("The keys in conflict are left as they are. To review them, run a new preview.");
+    else if (report->counts[UNDO_CONFLICT] > 0)
         puts("The keys in conflict are left as they are. To review them, run the command\nwithout "
              "--apply and --unchanged-since.");
 }
@@ -208,9 +262,10 @@ void undo_report_end(struct undo *undo)
 {
     struct undo_report *report = &undo->report;
     bool complete = undo->code == EXIT_CODE_OK;
-    bool has_command = undo->apply ? !complete : complete && writes_of(undo) > 0;
+    bool has_command =
+        undo->apply ? !complete && !report->history_lost : complete && writes_of(undo) > 0;
     char *command = undo_command(undo);
-    clear_progress(undo);
+    undo_clear_progress(undo);
     if (undo->session->json) {
         json_array_end(&report->json);
         json_object_begin(&report->json, "counts");
@@ -218,6 +273,7 @@ void undo_report_end(struct undo *undo)
             json_u64(&report->json, actions[i].name, report->counts[i]);
         json_object_end(&report->json);
         json_bool(&report->json, "complete", complete);
+        json_bool(&report->json, "in_doubt", undo->batch.in_doubt);
         json_text(&report->json, "command", command);
         json_end(&report->json);
     } else {
@@ -230,5 +286,7 @@ void undo_report_end(struct undo *undo)
                undo->apply ? "The undo is incomplete. To continue"
                            : "Nothing was changed. To apply this",
                command);
+    if (!undo->session->json && has_command && undo->plan.path != NULL)
+        puts("That file contains the values. If you do not continue, delete it.");
     free(command);
 }

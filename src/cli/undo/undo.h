@@ -37,7 +37,12 @@ struct key_change {
     const char *reason; /* for a skipped key or a conflict */
     struct key_state then;
     struct key_state now; /* it always has the key */
-    bool settled;         /* written, or found to be a conflict */
+    /* The sizes of the values. A plan omits the values that it neither writes nor shows. */
+    uint64_t then_size;
+    uint64_t now_size;
+    uint64_t position; /* in the plan */
+    bool settled;      /* written, or found to be a conflict */
+    bool in_doubt;     /* a write of it had an unknown outcome */
 };
 
 struct undo;
@@ -46,7 +51,8 @@ struct undo;
  * for the two that return a code: they leave the status in the session. */
 struct undo_model {
     size_t batch_keys_max;
-    /* Sets undo->state and undo->revision. `close` follows in any case. */
+    /* Sets undo->state and undo->revision, and may set undo->cluster. `close` follows in any case.
+     */
     void (*open)(struct undo *undo);
     void (*close)(struct undo *undo);
     /* The next key of the prefix, borrowed until the next call; it does not exist at the end. */
@@ -69,13 +75,28 @@ struct undo_batch {
     size_t size;
     size_t keys_max; /* of one write; both fall when the server refuses one */
     size_t size_max;
-    bool sent; /* something may have been written */
+    bool sent;     /* a write may have reached the cluster */
+    bool in_doubt; /* it stopped, and more may be written than was reported */
+};
+
+/* All changes of one undo, in a file. */
+struct undo_plan {
+    int file;          /* -1 while all of it is in the buffer */
+    char *path;        /* NULL if the file is only in memory */
+    char unsaved[300]; /* why it is */
+    struct buffer buffer;
+    uint64_t offset;   /* of the next write or read */
+    uint32_t checksum; /* of the records before it */
+    uint64_t position; /* of the next change to read */
+    uint64_t writes;   /* how many changes write a key */
+    uint64_t done;     /* the changes before this position were settled */
 };
 
 struct undo_report {
     uint64_t limit; /* of listed keys for each action */
     uint64_t counts[UNDO_ACTIONS];
-    bool has_leases; /* a key under KUBERNETES_LEASES is written */
+    bool has_leases;   /* a key under KUBERNETES_LEASES is written */
+    bool history_lost; /* repeating the command cannot help */
     bool progress_shown;
     uint64_t progress_ns;
     struct json json;
@@ -92,11 +113,17 @@ struct undo {
     struct range range;
     bool apply;
     bool delete_new;
-    struct replayed source; /* without an archive, only its revision is set */
-    uint64_t revision;      /* of the cluster, when the comparison began */
+    bool resumed;           /* the changes come from the plan of an earlier run */
+    struct replayed source; /* without an archive, only its revision and time are set */
+    bool from_archive;
+    uint64_t written_ms; /* the timestamp of the source's revision; 0: unknown */
+    uint64_t uncertainty_ms;
+    uint64_t cluster;
+    uint64_t revision; /* of the cluster, when the comparison began */
     uint64_t unchanged_since;
 
     uint64_t compared;
+    struct undo_plan plan;
     struct undo_batch batch;
     struct undo_report report;
 };
@@ -106,8 +133,27 @@ bool undo_selects(const struct undo *undo, struct bytes key);
 bool undo_same(const struct key_state *a, const struct key_state *b);
 /* Makes the change a conflict, because the key has been written and is now in this state. */
 void undo_conflict(struct key_change *change, const struct key_state *now);
-/* Reports every key that differs, and with --apply writes it. */
+/* Reports every key that differs. With --apply, it plans all changes and then writes them. */
 void undo_compare(struct undo *undo);
+
+/* revision.c: sets the source from --as-of or --revision. A failure is printed. */
+enum exit_code undo_find_revision(struct undo *undo);
+
+/* plan.c. A function that fails prints the error and sets undo->code. */
+void undo_plan_init(struct undo_plan *plan);
+void undo_plan_add(struct undo *undo, const struct key_change *change);
+/* Completes the plan, makes it durable, and prepares to read it. */
+void undo_plan_finish(struct undo *undo);
+/* Checks the whole file of --resume, and takes the fields of `undo` that it has saved. */
+void undo_plan_load(struct undo *undo);
+/* The change is borrowed until the next call. False at the end, or after a failure. */
+bool undo_plan_next(struct undo *undo, struct key_change *ret_change);
+void undo_plan_note_done(struct undo_plan *plan, uint64_t position);
+void undo_plan_remove(struct undo_plan *plan);
+void undo_plan_release(struct undo_plan *plan);
+
+/* apply.c: reports the changes of the plan, and with --apply writes them. */
+void undo_follow_plan(struct undo *undo);
 
 /* batch.c */
 /* Copies the change. It is reported when its outcome is known. */
@@ -131,15 +177,22 @@ void undo_report_begin(struct undo *undo);
 void undo_report_change(struct undo *undo, const struct key_change *change);
 void undo_report_end(struct undo *undo);
 void undo_progress(struct undo *undo);
+void undo_clear_progress(struct undo *undo);
 /* Prints the session's last error, and sets undo->code. Does nothing for EXIT_CODE_OK. */
 void undo_fail(struct undo *undo, enum exit_code code);
 /* Prints the remedy if that error says that the cluster no longer has the earlier state. */
-void undo_explain_lost_history(const struct undo *undo);
+void undo_explain_lost_history(struct undo *undo);
 
-/* command.c: the shell command that applies this comparison. The caller frees it. */
+/* command.c: shell commands. The caller frees them. */
+/* It applies this comparison, or continues the saved plan. */
 char *undo_command(const struct undo *undo);
+/* It previews a revision, for which it has a placeholder. */
+char *undo_preview_command(const struct undo *undo);
+/* It lists the changes of the prefix from this revision on. */
+char *undo_watch_command(const struct undo *undo, int64_t revision);
 
 /* lines.c: prints the lines that differ, if both values are short texts. */
+#define UNDO_SHOWN_BYTES 4096U
 void print_line_difference(struct bytes before, struct bytes after);
 
 #endif
