@@ -2,12 +2,41 @@
 #include "cli/cli.h"
 
 #include "base/unicode.h"
+#include "world/log.h"
 
 #include <ctype.h>
 #include <errno.h>
 #include <stdlib.h>
+#include <strings.h>
+#include <unistd.h>
 
 char **cli_arguments;
+
+static bool flag_says(const struct options *options, const char *name, const char *word)
+{
+    return options_flag(options, name) != NULL &&
+           strcasecmp(options_text(options, name), word) == 0;
+}
+
+/* This precedes a service's own log, because the comment may be why the service cannot start. The
+ * value is never shown, since it may be a secret. */
+static void warn_of_comments(const struct options *options)
+{
+    static const char advice[] = "has a '#' that is used as part of its value; if that is a "
+                                 "comment, move it to a line of its own";
+    struct log log = {
+        STDERR_FILENO, flag_says(options, "log-level", "error") ? LOG_ERROR : LOG_WARN,
+        .format = flag_says(options, "log-format", "console") ? LOG_CONSOLE : LOG_JSON};
+    char name[160];
+    for (size_t cursor = 0; options_env_commented(options, &cursor, name, sizeof name);) {
+        char message[sizeof name + sizeof advice];
+        snprintf(message, sizeof message, "%s %s", name, advice);
+        if (options_flag(options, "log-format") != NULL)
+            log_write(&log, LOG_WARN, options->spec->command, message, "");
+        else
+            print_safely(stderr, "synod %s: warning: %s\n", options->spec->command, message);
+    }
+}
 
 int command_run(const struct subcommand *command, int argc, char **argv)
 {
@@ -18,6 +47,7 @@ int command_run(const struct subcommand *command, int argc, char **argv)
     enum options_result result = options_parse(&options, command->spec, argc, argv);
     if (result != OPTIONS_RUN)
         return options_exit_code(result);
+    warn_of_comments(&options);
     enum exit_code code =
         command->run != NULL ? command->run(&options) : session_open(&session, &options);
     if (command->run == NULL && code == EXIT_CODE_OK) {

@@ -331,6 +331,19 @@ static enum options_result parse_env(struct options *options)
     return OPTIONS_RUN;
 }
 
+bool options_env_commented(const struct options *options, size_t *cursor, char *ret_name,
+                           size_t name_capacity)
+{
+    while (*cursor < options->values_count) {
+        const struct option_value *value = &options->values[(*cursor)++];
+        const char *text = value_env(options->spec, value->option, ret_name, name_capacity);
+        if (value->source == OPTION_FROM_ENV && text != NULL &&
+            (strstr(text, " #") != NULL || strstr(text, "\t#") != NULL))
+            return true;
+    }
+    return false;
+}
+
 static enum options_result check_arguments(const struct options *options)
 {
     const struct options_spec *spec = options->spec;

@@ -153,6 +153,9 @@ void options_reset(struct options *options);
  * name in ret_name, or returns false at the end. Start with *cursor == 0. */
 bool options_env_unknown(const struct options_spec *spec, size_t *cursor, char *ret_name,
                          size_t name_capacity);
+/* Iterates in the same way over the variables that set a flag and have white space before a '#'. */
+bool options_env_commented(const struct options *options, size_t *cursor, char *ret_name,
+                           size_t name_capacity);
 
 /* Prints "synod COMMAND: message" and a pointer to --help to stderr; returns OPTIONS_BAD. For
  * checks that span several flags. */

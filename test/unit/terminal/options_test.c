@@ -174,6 +174,33 @@ static void variables_of_no_flag_are_found(void **state)
     unsetenv("OPTIONS_TEST_NMAE");
 }
 
+static bool is_commented(const char *value, const char *argument)
+{
+    struct options o;
+    char name[64];
+    size_t cursor = 0;
+    setenv("OPTIONS_TEST_NAME", value, 1);
+    assert_int_equal(PARSE(&o, argument), OPTIONS_RUN);
+    bool found = options_env_commented(&o, &cursor, name, sizeof name);
+    if (found) {
+        assert_string_equal(name, "OPTIONS_TEST_NAME");
+        assert_string_equal(options_string(&o, "name"), value);
+    }
+    assert_false(options_env_commented(&o, &cursor, name, sizeof name));
+    options_release(&o);
+    unsetenv("OPTIONS_TEST_NAME");
+    return found;
+}
+
+static void a_comment_in_a_variable_is_kept_and_found(void **state)
+{
+    (void)state;
+    assert_true(is_commented("m1  # first # second", "a"));
+    assert_true(is_commented("m1\t#first", "a"));
+    assert_false(is_commented("m#1", "a"));
+    assert_false(is_commented("m1 # unused", "--name=m2 # typed"));
+}
+
 static void a_caller_may_set_and_reset_values(void **state)
 {
     (void)state;
@@ -282,6 +309,7 @@ int main(void)
         cmocka_unit_test(bad_values_are_refused),
         cmocka_unit_test(a_variable_counts_where_the_flag_is_absent),
         cmocka_unit_test(variables_of_no_flag_are_found),
+        cmocka_unit_test(a_comment_in_a_variable_is_kept_and_found),
         cmocka_unit_test(a_caller_may_set_and_reset_values),
         cmocka_unit_test(durations_are_those_of_go),
         cmocka_unit_test(integers_take_go_spellings_and_units),
