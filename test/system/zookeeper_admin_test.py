@@ -73,6 +73,7 @@ def admin(check, ensemble, server, client):
     cluster.wait_until("leader", lambda: command(server, "leader").get("leader_id") == ensemble.servers.index(ensemble.leader()) + 1)
     check.equal("others", [command(server, name)["error"] for name in ("nix", "%FF", "snapshot")],
                 ["Unknown command: nix", "Unknown command: %FF", "Use synod snapshot save"])
+    check.equal("a backup job fails", cluster.http_get(f"http://127.0.0.1:{server.admin}/commands/snapshot?streaming=true", 60)[0], 501)
     with socket.create_connection(("127.0.0.1", server.admin), 60) as link:
         link.sendall(b"\xff\0 nonsense\r\n\r\n")
         check("no request", link.makefile("rb").readline().startswith(b"HTTP/1.1 400"))

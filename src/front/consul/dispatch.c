@@ -85,6 +85,10 @@ static struct bytes clean_path(struct arena *arena, struct bytes path)
 
 static void redirect(struct call *call, struct bytes path, const char *suffix, struct bytes query)
 {
+    if (bytes_is(path, "/v1/snapshot")) { /* `curl -f` would save a redirect as the backup */
+        http_respond_text(call, 400, "Request /v1/snapshot without doubled slashes or dots");
+        return;
+    }
     size_t capacity = 3 * path.size + query.size + 4;
     struct text location = text_of(arena_alloc(&call->front->arena, capacity), capacity);
     for (size_t i = 0; i < path.size; i++) {

@@ -21,8 +21,12 @@ static struct http_response answer_page(struct zk_front *front, struct bytes pat
         zk_write_links(prefix, out);
         return (struct http_response){200, "text/html", NULL, buffer_bytes(out)};
     }
-    zk_write_command(front, bytes_from(path, prefix.size + 1), out);
-    return (struct http_response){200, "application/json", NULL, buffer_bytes(out)};
+    struct bytes name = bytes_from(path, prefix.size + 1);
+    zk_write_command(front, name, out);
+    /* With status 200, `curl -f` would save the error as a backup. */
+    bool snapshot = bytes_is(name, "snapshot") || bytes_is(name, "snap");
+    return (struct http_response){snapshot ? 501 : 200, "application/json", NULL,
+                                  buffer_bytes(out)};
 }
 
 static void on_request(struct call *call, const struct route_request *request)
