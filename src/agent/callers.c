@@ -9,7 +9,7 @@
 
 /* --- HTTP ------------------------------------------------------------------------------------- */
 
-void caller_respond(struct call *call, const struct answer *answer)
+void caller_respond_header(struct call *call, const struct answer *answer, uint64_t size)
 {
     static const char *const names[] = {"X-Consul-Index",
                                         "X-Consul-KnownLeader",
@@ -23,7 +23,7 @@ void caller_respond(struct call *call, const struct answer *answer)
                                         "Allow",
                                         "Retry-After"};
     struct http_header headers[COUNT_OF(names) + 1] = {{0}};
-    struct http_response response = {answer->status, HTTP_TYPE_TEXT, headers, answer->body};
+    struct http_response response = {answer->status, HTTP_TYPE_TEXT, headers, .body.size = size};
     struct arena arena;
     struct bytes value;
     arena_init(&arena, call->front->mem);
@@ -33,21 +33,40 @@ void caller_respond(struct call *call, const struct answer *answer)
         if (http_reply_field(answer->reply, names[i], &value))
             headers[count++] = (struct http_header){names[i], arena_string(&arena, value)};
     }
-    http_respond(call, &response);
+    http_respond_header(call, &response);
     arena_release(&arena);
+}
+
+void caller_respond(struct call *call, const struct answer *answer)
+{
+    caller_respond_header(call, answer, answer->body.size);
+    call_write(call, answer->body);
+    call_finish(call);
 }
 
 static void on_answer(void *owner, const struct answer *answer)
 {
     struct call *call = owner;
-    ((struct relay *)call->state)->request = NULL;
-    caller_respond(call, answer);
+    struct relay *relay = call->state;
+    relay->request = NULL;
+    if (answer->message->streams)
+        relay->transfer = transfer_begin(call, answer);
+    else
+        caller_respond(call, answer);
+}
+
+static void on_woken(struct call *call)
+{
+    struct relay *relay = call->state;
+    if (relay->transfer != NULL)
+        transfer_continue(relay->transfer);
 }
 
 static void on_over(struct call *call)
 {
     struct relay *relay = call->state;
     agent_request_free(relay->request);
+    transfer_free(relay->transfer);
     if (relay->change != NULL)
         change_detach(relay->change);
     (void)call_hold_input(call, 0, call->input_held);
@@ -124,21 +143,6 @@ static struct bytes forwarded_fields(struct arena *arena, const struct route_req
     return bytes_text(fields.data);
 }
 
-/* A backup does not fit in the agent's memory. */
-static void redirect_to_member(struct call *call, const struct route_request *request,
-                               const struct upstream *upstream)
-{
-    char url[2 * HTTP_HEADER_MAX];
-    struct text location = text_of(url, sizeof url);
-    const struct http_header headers[] = {{"Location", url}, {0}};
-    text_add(&location, upstream->address.tls ? "https://" : "http://");
-    net_address_text(&upstream->address, &location);
-    text_add(&location, "/v1/snapshot?");
-    text_bytes(&location, request->query);
-    http_respond(call, &(struct http_response){307, HTTP_TYPE_TEXT, headers,
-                                               bytes_text("Download the snapshot from a member.")});
-}
-
 static void on_request(struct call *call, const struct route_request *request)
 {
     struct agent *agent = request->owner;
@@ -147,21 +151,20 @@ static void on_request(struct call *call, const struct route_request *request)
     bool reads = bytes_is(request->method, "GET");
     if (!admit(call, request, token))
         return;
-    if (reads && bytes_is(request->path, "/v1/snapshot") && agent->liveness.current != NULL) {
-        redirect_to_member(call, request, agent->liveness.current);
-        return;
-    }
+    /* A snapshot has password hashes, so it never gets the agent's default token. */
+    bool snapshot = reads && bytes_is(request->path, "/v1/snapshot");
     const struct message message = {
         .method = request->method,
         .path = request->raw_path,
         .query = request->query,
-        .token = token.size > 0 ? token : optional_text(agent->config.default_token),
+        .token = token.size > 0 || snapshot ? token : optional_text(agent->config.default_token),
         .fields = forwarded_fields(arena, request),
         .body = request->body,
         .for_node = (is_below(request, "/v1/agent/") && !is_below(request, "/v1/agent/members")) ||
                     is_below(request, "/v1/session/create"),
         .repeatable = reads || is_below(request, "/v1/session/renew/"),
         .stale = reads && allows_stale(request),
+        .streams = snapshot,
         .wait_ms = reads ? wait_ms_of(arena, request->query) : 0};
     struct relay *relay = call_state(call, sizeof *relay);
     if (!call_hold_input(call, request->body.size, 0)) {
@@ -175,7 +178,7 @@ static void on_request(struct call *call, const struct route_request *request)
 #define ROUTE .path = "*", .handle = on_request, .decodes_path = true, .over = on_over
 
 const struct http_route agent_routes[] = {
-    {.method = "GET", ROUTE, .waits = true},
+    {.method = "GET", ROUTE, .waits = true, .woken = on_woken},
     {ROUTE, .body_max = AGENT_REQUEST_MAX,
      .too_large = "Request body is too large for the agent, max size: 17 MiB."},
     {0},

@@ -106,17 +106,29 @@ struct message {
     bool for_node;       /* it gets AGENT_PATH_PREFIX */
     bool repeatable;     /* it may be sent again after a failure */
     bool stale;          /* any member may answer, even while the agent is fenced */
+    bool streams;        /* the body of a response with status 200 is not collected */
     uint64_t wait_ms;    /* of a blocking query; otherwise 0 */
     uint64_t timeout_ms; /* beyond that; 0: the default */
 };
 
 typedef void link_done_fn(void *owner, const struct http_client *client);
+/* As http_reply_options.on_body. It may abandon the link. */
+typedef void link_piece_fn(void *owner, struct bytes piece, uint64_t left);
+
+struct link_events {
+    link_done_fn *done;
+    link_piece_fn *piece; /* for a message that `streams` */
+};
 
 bool links_open(struct agent *agent, struct text *error);
 void links_tick(struct agent *agent);
 /* Calls `done` once, and never before it returns. */
-struct link *link_send(struct upstream *upstream, const struct message *message, link_done_fn *done,
-                       void *owner);
+struct link *link_send(struct upstream *upstream, const struct message *message,
+                       struct link_events events, void *owner);
+/* Gives the rest of the response to another owner. */
+void link_hand_over(struct link *link, struct link_events events, void *owner);
+/* Stops or resumes reading. Input that has arrived may still follow. */
+void link_pause(struct link *link, bool paused);
 const struct http_client *link_client(const struct link *link);
 /* Closes it without `done`, and sets the pointer to NULL. Accepts a pointer to NULL. */
 void link_abandon(struct link **link);
@@ -154,6 +166,10 @@ struct answer {
     const struct http_reply *reply; /* NULL if it is the agent's */
     const struct message *message;  /* that it answers */
     struct agent *agent;
+    /* Set if the response streams. `body` is then its first piece, and `left` more bytes follow.
+     * The receiver must call link_hand_over or link_abandon. */
+    struct link *link;
+    uint64_t left;
 };
 
 typedef void answer_fn(void *owner, const struct answer *answer);
@@ -169,17 +185,26 @@ void agent_request_free(struct agent_request *request);
 /* Sends, moves or fails requests, as the clock and the current member require. */
 void agent_requests_advance(struct agent *agent);
 
-/* --- callers.c, changes.c: the local ports ---------------------------------------------------- */
+/* --- callers.c, changes.c, transfer.c: the local ports ---------------------------------------- */
 
 /* The state of a caller's call. */
 struct relay {
     struct agent_request *request; /* NULL after its answer, and for a change */
     struct change *change;
+    struct transfer *transfer;
 };
 
 extern const struct http_route agent_routes[];
 dns_forward_fn agent_forward_dns;
 void caller_respond(struct call *call, const struct answer *answer);
+/* Sends only the answer's header, for a body of this size. */
+void caller_respond_header(struct call *call, const struct answer *answer, uint64_t size);
+/* Responds to a request for a snapshot. Returns the transfer, or NULL if the call has ended. */
+struct transfer *transfer_begin(struct call *call, const struct answer *answer);
+/* Its caller has read some output. */
+void transfer_continue(struct transfer *transfer);
+/* Accepts NULL. */
+void transfer_free(struct transfer *transfer);
 /* Takes the request if it changes the agent's own state. */
 bool change_accept(struct agent *agent, struct call *call, struct bytes path,
                    const struct message *message);

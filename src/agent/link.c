@@ -14,7 +14,7 @@ struct link {
     struct upstream *upstream;
     struct list idle;
     uint64_t idle_ms;
-    link_done_fn *done;
+    struct link_events events; /* zeroed once it is abandoned */
     void *owner;
 };
 
@@ -122,16 +122,25 @@ static void on_closed(struct http_client *client)
     mem_free(client->net->mem, link, sizeof *link);
 }
 
+static void on_body(struct http_reply *reply, struct bytes piece, uint64_t left)
+{
+    struct link *link = container_of(reply, struct link, client.reply);
+    if (link->events.piece != NULL)
+        link->events.piece(link->owner, piece, left);
+}
+
 static void on_done(struct http_client *client)
 {
     struct link *link = container_of(client, struct link, client);
     struct agent *agent = link->upstream->agent;
-    link->done(link->owner, client);
+    if (link->events.done != NULL)
+        link->events.done(link->owner, client);
     if (!client->open || client->stream.closing || agent->idle_count == IDLE_LINKS_MAX) {
         http_client_close(client);
         return;
     }
     http_client_set_request(client, &(struct http_client_request){0}); /* frees both bodies */
+    link_pause(link, false);
     link->idle_ms = agent_now();
     list_push(&agent->idle_links, &link->idle);
     agent->idle_count++;
@@ -165,8 +174,8 @@ static struct link *link_to(struct upstream *upstream)
     return link;
 }
 
-struct link *link_send(struct upstream *upstream, const struct message *message, link_done_fn *done,
-                       void *owner)
+struct link *link_send(struct upstream *upstream, const struct message *message,
+                       struct link_events events, void *owner)
 {
     char storage[2][4 * HTTP_HEADER_MAX];
     struct text target = text_of(storage[0], sizeof storage[0]);
@@ -183,8 +192,8 @@ struct link *link_send(struct upstream *upstream, const struct message *message,
     if (message->token.size > 0)
         text_print(&fields, "X-Consul-Token: %.*s\r\n", (int)message->token.size,
                    (const char *)message->token.data);
-    link->done = done;
-    link->owner = owner;
+    link_hand_over(link, events, owner);
+    link->client.options.on_body = message->streams ? on_body : NULL;
     link->client.at_most_once = !message->repeatable;
     http_client_set_request(&link->client,
                             &(struct http_client_request){.method = message->method,
@@ -195,6 +204,18 @@ struct link *link_send(struct upstream *upstream, const struct message *message,
     return link;
 }
 
+void link_hand_over(struct link *link, struct link_events events, void *owner)
+{
+    link->events = events;
+    link->owner = owner;
+}
+
+void link_pause(struct link *link, bool paused)
+{
+    if (link->client.open)
+        (void)net_stream_read(&link->client.stream, !paused);
+}
+
 const struct http_client *link_client(const struct link *link)
 {
     return &link->client;
@@ -202,8 +223,10 @@ const struct http_client *link_client(const struct link *link)
 
 void link_abandon(struct link **link)
 {
-    if (*link != NULL)
-        http_client_close(&(*link)->client);
+    if (*link == NULL)
+        return;
+    link_hand_over(*link, (struct link_events){0}, NULL);
+    http_client_close(&(*link)->client);
     *link = NULL;
 }
 

@@ -203,7 +203,8 @@ static void renew(struct agent *agent, struct upstream *upstream)
     /* Two silent members of five must leave time for a third. */
     l->next_ms =
         l->attempt_ms + (upstream == l->current ? AGENT_PATIENCE_MS : AGENT_PATIENCE_MS / 2);
-    upstream->renewal = link_send(upstream, &message, on_response, upstream);
+    upstream->renewal =
+        link_send(upstream, &message, (struct link_events){.done = on_response}, upstream);
     free(body);
     json_decref(node);
 }

@@ -130,6 +130,21 @@ static void on_response(void *owner, const struct http_client *client)
     }
 }
 
+/* A response that streams ends the request with its first piece. So it is never repeated, and
+ * neither the request's timeout nor a later fence cuts it. */
+static void on_first_piece(void *owner, struct bytes piece, uint64_t left)
+{
+    struct agent_request *request = owner;
+    struct link *link = request->link;
+    if (is_fenced(request)) {
+        fail_fenced(request);
+        return;
+    }
+    request->link = NULL;
+    finish(request,
+           (struct answer){200, piece, &link_client(link)->reply, .link = link, .left = left});
+}
+
 /* NULL: the request must wait. Without a current member, a stale read tries the others in turn. */
 static struct upstream *choose(struct agent_request *request)
 {
@@ -158,7 +173,8 @@ static void send_to(struct agent_request *request, struct upstream *upstream, ui
         message.wait_ms -= min_u64(message.wait_ms - 1, now - request->started_ms);
     request->upstream = upstream;
     request->sent_ms = now;
-    request->link = link_send(upstream, &message, on_response, request);
+    request->link =
+        link_send(upstream, &message, (struct link_events){on_response, on_first_piece}, request);
 }
 
 static void advance(struct agent_request *request)

@@ -117,9 +117,6 @@ def registrations(run, check):
             ("kv/a", "", {"Origin": "http://other.example"}, 403), ("kv/a", "", {"X-Synod-Health-Check": "1"}, 403)]:
         check.equal(f"PUT {path} {body or headers or ''}", agent.http.put(path, body, headers=headers).status, status)
 
-    check.equal("a snapshot comes from the member", agent.http.get("snapshot?stale").headers["Location"],
-                f"http://{made.members[0].consul_address}/v1/snapshot?stale")
-
     agent.http.put("agent/service/maintenance/web?enable=true&reason=a+%26+b")
     direct.put("catalog/deregister", {"Node": agent.node})
     agent.wait_checks({**healthy, "_service_maintenance:web": "critical"})

@@ -37,6 +37,7 @@ struct consul_snapshot {
     uint64_t tar_size; /* 0 until the response begins */
     uint64_t tar_sent;
     uint32_t crc;
+    bool for_root; /* the request has a root token */
     EVP_MD_CTX *state_sum;
     uint8_t meta_sum[SHA256_DIGEST_LENGTH];
 };
@@ -109,6 +110,7 @@ static void send_start(struct consul_snapshot *s, uint64_t size)
         {"X-Consul-Index", index},
         {"X-Consul-KnownLeader", query_knows_leader(query) ? "true" : "false"},
         {"X-Consul-LastContact", contact},
+        {s->for_root ? CONSUL_SNAPSHOT_ROOT_HEADER : NULL, "true"},
         {0}};
     snprintf(index, sizeof index, "%" PRIu64, s->index);
     snprintf(contact, sizeof contact, "%" PRIu64, query_last_contact_ms(query));
@@ -120,7 +122,7 @@ static void send_start(struct consul_snapshot *s, uint64_t size)
     s->tar_size = TAR_OVERHEAD + size + padding_after(size);
     uint64_t blocks = (s->tar_size + STORED_MAX - 1) / STORED_MAX;
     struct http_response response = {
-        .status = 200, .type = "application/x-gzip", .headers = headers};
+        .status = 200, .type = CONSUL_SNAPSHOT_TYPE, .headers = headers};
     response.body.size =
         sizeof gzip_header + blocks * STORED_HEADER_SIZE + s->tar_size + GZIP_TRAILER_SIZE;
     http_respond_header(s->call, &response);
@@ -212,6 +214,7 @@ unsigned consul_snapshot_get(struct query *query, struct json *out)
         return 0;
     struct consul_snapshot *s = query->snapshot = mem_zero(call->front->mem, sizeof *s);
     s->call = call;
+    s->for_root = query_authority(query).users->enabled;
     s->index = max_u64(consul_indexes(query_machine(query))->latest, 1);
     s->term = front_status(call->front)->term;
     s->state_sum = EVP_MD_CTX_new();

@@ -159,22 +159,30 @@ static void feed_line(struct http_reply *reply, uint8_t c)
     if (reply->part == HTTP_PART_STATUS_LINE && reply->line.size <= strlen("HTTP/1."))
         require(reply, bytes_begin(bytes_text("HTTP/1."), buffer_bytes(&reply->line)), NOT_HTTP);
     if (reply->outcome == HTTP_OUTCOME_PENDING)
-        require(reply, reply->received < HTTP_REPLY_OVERHEAD_MAX + 9 * (uint64_t)reply->body.size,
+        require(reply,
+                reply->received < HTTP_REPLY_OVERHEAD_MAX + 9 * (reply->body.size + reply->passed),
                 "the response's header exceeds 256 KiB");
 }
 
 static void feed_body(struct http_reply *reply, struct bytes *input)
 {
-    size_t space = reply->body.limit - reply->body.size;
+    bool passes = reply->options.on_body != NULL && reply->status == 200;
+    size_t space = passes ? SIZE_MAX : reply->body.limit - reply->body.size;
     bool sized = reply->left != UNTIL_CLOSE;
     if (!reply->options.preview && (sized ? reply->left : input->size) > space) {
         reply->outcome = HTTP_OUTCOME_TOO_LARGE;
         return;
     }
     struct bytes piece = bytes_take(input, (size_t)min_u64(reply->left, space));
-    buffer_append(&reply->body, piece);
     reply->received += piece.size;
     reply->left -= sized ? piece.size : 0;
+    if (!passes) {
+        buffer_append(&reply->body, piece);
+    } else if (piece.size > 0) {
+        reply->passed += piece.size;
+        reply->options.on_body(reply, piece,
+                               sized && !reply->header.chunked ? reply->left : HTTP_REPLY_UNSIZED);
+    }
     if (reply->left == 0 && !reply->header.chunked) {
         reply->outcome = HTTP_OUTCOME_OK;
     } else if (reply->options.preview && piece.size == space) {

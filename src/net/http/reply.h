@@ -32,12 +32,20 @@ enum http_reply_part {
     HTTP_PART_TRAILERS,
 };
 
+#define HTTP_REPLY_UNSIZED UINT64_MAX
+
+struct http_reply;
+
 struct http_reply_options {
     size_t body_max;
     /* Keep no header field but the Location of a redirect, and end successfully as soon as the body
      * has `body_max` bytes. */
     bool preview;
     bool head_request; /* the request's method was HEAD, so there is no body */
+    /* Optional. Gets the body of a response with status 200, which is then neither kept nor bound
+     * by `body_max`. `left` more bytes follow; it is HTTP_REPLY_UNSIZED without a Content-Length.
+     */
+    void (*on_body)(struct http_reply *reply, struct bytes piece, uint64_t left);
 };
 
 struct http_reply {
@@ -56,6 +64,7 @@ struct http_reply {
     struct buffer line;
     bool line_ended; /* `line` is a field, and the next byte shows whether it is folded */
     uint64_t left;   /* of the body or the chunk */
+    uint64_t passed; /* bytes that `on_body` got */
     struct http_reply_header {
         unsigned code; /* may be that of an interim response */
         bool http_1_0, close, keep_alive, sized, bad_size, encoded, chunked;
