@@ -6,31 +6,49 @@
 #include "member/offline.h"
 #include "world/file_map.h"
 
+#include <limits.h>
 #include <stdlib.h>
 #include <unistd.h>
 
 /* For a count and its noun: "%" PRIu64 " key%s". */
 #define COUNTED(count) (count), (count) == 1 ? "" : "s"
 
-/* save.c */
-struct save_target {
-    const char *path;
-    const char *unconfirmed_path; /* used instead if the data may be out of date */
-    bool accept_diverged;         /* use a diverged member if it is the only endpoint */
+/* output.c: where a snapshot is written */
+struct save_output {
+    const char *name; /* for messages */
+    FILE *file;
+    bool is_stdout;
+    char path[PATH_MAX];    /* that the finished file gets; empty for a stream */
+    char partial[PATH_MAX]; /* that it has until then */
 };
 
-struct saved {
-    const char *path; /* one of the target's */
-    uint64_t size;
-};
-
-/* Downloads from the first endpoint that has a quorum, or else from any that responds. The file
- * gets its name only when it is complete and synced. Prints errors, warnings, and progress on a
- * terminal. */
-enum exit_code snapshot_save(const struct options *options, const struct save_target *target,
-                             struct saved *ret_saved);
+/* These return NULL, or what is wrong. After a successful open, call output_close.
+ * Opens a temporary file beside `path`. */
+const char *output_open_file(struct save_output *output, const char *path);
+/* The same for a user's argument, which may also be "-", a symbolic link, a FIFO or a device. */
+const char *output_open(struct save_output *output, const char *argument);
+const char *output_sync(struct save_output *output);
+/* Gives a synced file its name, durably. Does nothing for a stream. */
+const char *output_publish(struct save_output *output, const char *path);
+/* Deletes a file that was not published. */
+void output_close(struct save_output *output);
 /* Makes a file's new name durable. On failure errno gives the cause. */
 bool sync_parent(const char *path);
+
+/* save.c */
+struct saved {
+    uint64_t size;
+    bool current; /* it has every write that was acknowledged before the command */
+};
+
+/* Downloads from the first endpoint that has a quorum, or else from any that responds. Checks the
+ * checksum, and syncs the output. Prints errors, and progress on a terminal. With
+ * `accept_diverged`, it uses a diverged member if that is the only endpoint. */
+enum exit_code snapshot_save(const struct options *options, bool accept_diverged,
+                             struct save_output *output, struct saved *ret_saved);
+void warn_unconfirmed(const char *name);
+/* Prints the problem with a file, unless it is NULL. */
+enum exit_code report_problem(const struct options *options, const char *name, const char *problem);
 
 /* unwrap.c. If the file with these bytes comes from `consul snapshot save`, points `bytes` at the
  * backup in it. Returns NULL, or what is wrong. The caller frees `*ret_memory` if it was set. */

@@ -1,7 +1,7 @@
 /* synod backup: keeps the newest backups of a cluster in a directory.
  *
  * Invariant: nothing older is deleted before a new, up-to-date backup is on the disk and has been
- * restored, in memory, from what was written. */
+ * restored, in memory, from what was written. Until then, the file has a temporary name. */
 #include "cli/backup/backup.h"
 
 #include <fnmatch.h>
@@ -43,14 +43,26 @@ static int is_backup(const struct dirent *entry)
     return fnmatch("synod-????????T??????Z.db", entry->d_name, 0) == 0;
 }
 
-/* Deletes all but the newest `keep`. Names are timestamps, so they sort oldest first. */
-static void forget(const char *directory, int64_t keep)
+/* Keeps the new backup `name` and the `keep` - 1 before it. Names are timestamps, so they sort
+ * oldest first. A later name means that the clock is wrong, or was. Such a file may be the most
+ * recent good backup or a stale one, so it is neither deleted nor counted. */
+static void forget(const char *directory, const char *name, int64_t keep)
 {
     struct dirent **entries = NULL;
-    char path[4096];
+    char path[PATH_MAX];
     int count = scandir(directory, &entries, is_backup, alphasort);
+    int dated = count;
+    while (dated > 0 && strcmp(entries[dated - 1]->d_name, name) > 0)
+        dated--;
+    if (dated < count)
+        print_safely(stderr,
+                     "warning: %s has %" PRIu64
+                     " file%s dated later than the new backup, up to %s; "
+                     "--keep ignores such files. Check this machine's clock, and if it is right, "
+                     "delete them\n",
+                     directory, COUNTED((uint64_t)(count - dated)), entries[count - 1]->d_name);
     for (int i = 0; i < count; i++) {
-        if (i < count - keep) {
+        if (i < dated - keep) {
             snprintf(path, sizeof path, "%s/%s", directory, entries[i]->d_name);
             if (unlink(path) != 0)
                 print_safely(stderr, "synod backup: %s: %s\n", path, strerror(errno));
@@ -74,8 +86,27 @@ static bool restorable(const char *path, struct restored *ret_found)
                 restore_try(&database, &error, ret_found);
     file_unmap(bytes);
     if (!good)
-        print_safely(stderr, "synod backup: %s %s\n", path, why);
+        print_safely(stderr, "synod backup: discarding the new backup: %s %s\n", path, why);
     return good;
+}
+
+/* The file gets one of the two names only after it has been verified. */
+static enum exit_code save(const struct options *options, const char *path, const char *unconfirmed,
+                           struct saved *ret_saved, struct restored *ret_found)
+{
+    struct save_output output;
+    enum exit_code code = report_problem(options, path, output_open_file(&output, path));
+    if (code != EXIT_CODE_OK)
+        return code;
+    code = snapshot_save(options, false, &output, ret_saved);
+    if (code == EXIT_CODE_OK && !restorable(output.partial, ret_found))
+        code = EXIT_CODE_FAILED;
+    if (code == EXIT_CODE_OK) {
+        const char *chosen = ret_saved->current ? path : unconfirmed;
+        code = report_problem(options, chosen, output_publish(&output, chosen));
+    }
+    output_close(&output);
+    return code;
 }
 
 static enum exit_code make(const struct options *options)
@@ -93,20 +124,20 @@ static enum exit_code make(const struct options *options)
     if ((size_t)snprintf(path, sizeof path, "%s/%s", directory, name) >= sizeof path)
         return usage_error(options, "the path DIR is too long");
     snprintf(unconfirmed, sizeof unconfirmed, "%s/" UNCONFIRMED_NAME, directory);
-    struct save_target target = {.path = path, .unconfirmed_path = unconfirmed};
-    enum exit_code code = snapshot_save(options, &target, &saved);
+    enum exit_code code = save(options, path, unconfirmed, &saved, &found);
     if (code != EXIT_CODE_OK)
         return code;
-    if (!restorable(saved.path, &found))
-        return EXIT_CODE_FAILED;
-    print_safely(stdout, "%s: %s, revision %" PRId64 ", %" PRIu64 " key%s", saved.path,
-                 format_size(saved.size).text, found.revision, COUNTED(found.keys));
+    if (!saved.current)
+        warn_unconfirmed(unconfirmed);
+    print_safely(stdout, "%s: %s, revision %" PRId64 ", %" PRIu64 " key%s",
+                 saved.current ? path : unconfirmed, format_size(saved.size).text, found.revision,
+                 COUNTED(found.keys));
     if (found.consul_keys > 0)
         printf(", %" PRIu64 " Consul key%s", COUNTED(found.consul_keys));
     putchar('\n');
     fflush(stdout);
-    if (saved.path == path)
-        forget(directory, options_number(options, "keep"));
+    if (saved.current)
+        forget(directory, name, options_number(options, "keep"));
     return EXIT_CODE_OK;
 }
 
@@ -122,6 +153,9 @@ static void wait_for_next(uint64_t first_ns, uint64_t every_ns)
 static enum exit_code run_backup(struct options *options)
 {
     const char *directory = options->arguments[0];
+    if (strcmp(directory, "-") == 0)
+        return usage_error(options, "DIR must be a directory; to write to standard output, use "
+                                    "`synod snapshot save -`");
     if ((mkdir(directory, 0700) != 0 && errno != EEXIST) || access(directory, W_OK | X_OK) != 0) {
         print_safely(stderr, "synod backup: %s: %s\n", directory, strerror(errno));
         return EXIT_CODE_FAILED;

@@ -45,6 +45,7 @@ static const struct options_spec spec = {
         "  save     downloads a snapshot from the first endpoint that has a quorum. If none has,\n"
         "           it saves one member's data with a warning. It skips a diverged member, unless\n"
         "           that is the only endpoint. --timeout limits the time without progress.\n"
+        "           It checks the checksum. If FILE is -, it writes to standard output.\n"
         "  status   prints the snapshot's revision, size and hash.\n"
         "  verify   restores the snapshot in memory, to check it.\n"
         "  restore  creates one member's data directory. Run it with the same file for each member "
@@ -56,6 +57,7 @@ static const struct options_spec spec = {
         "           1000000000 for each restore since the snapshot was taken.\n" SESSION_EXIT_HELP,
     .examples = "  synod snapshot save backup.db\n"
                 "  synod snapshot save /backup/$(date +%F).db --endpoints 10.0.0.2:2379\n"
+                "  kubectl exec synod-0 -- synod snapshot save - >backup.db\n"
                 "  synod snapshot status backup.db\n"
                 "  synod snapshot restore backup.db --data-dir /var/lib/synod\n",
     .arguments_min = 2,
@@ -65,22 +67,40 @@ static const struct options_spec spec = {
 
 /* --- Saving ----------------------------------------------------------------------------------- */
 
-static enum exit_code save(const struct options *options)
+static void print_saved(const struct options *options, const struct save_output *output,
+                        uint64_t size)
 {
-    const char *path = options->arguments[1];
-    struct saved saved;
-    struct save_target target = {.path = path, .unconfirmed_path = path, .accept_diverged = true};
-    enum exit_code code = snapshot_save(options, &target, &saved);
-    if (code != EXIT_CODE_OK)
-        return code;
     if (options_bool(options, "json")) {
         struct json json = json_begin();
-        json_text(&json, "file", path);
-        json_u64(&json, "size", saved.size);
+        json_text(&json, "file", output->name);
+        json_u64(&json, "size", size);
         json_end(&json);
     } else {
-        print_safely(stdout, "%s saved to %s\n", format_size(saved.size).text, path);
+        print_safely(output->is_stdout ? stderr : stdout, "%s %s to %s\n", format_size(size).text,
+                     output->path[0] != '\0' ? "saved" : "written", output->name);
     }
+}
+
+static enum exit_code save(const struct options *options)
+{
+    struct save_output output;
+    struct saved saved = {0};
+    const char *problem = output_open(&output, options->arguments[1]);
+    if (problem != NULL)
+        return report_problem(options, output.name, problem);
+    enum exit_code code =
+        output.is_stdout && options_bool(options, "json")
+            ? usage_error(options,
+                          "--json cannot be used when the snapshot goes to standard output")
+            : snapshot_save(options, true, &output, &saved);
+    if (code == EXIT_CODE_OK)
+        code = report_problem(options, output.name, output_publish(&output, output.path));
+    output_close(&output);
+    if (code != EXIT_CODE_OK)
+        return code;
+    if (!saved.current)
+        warn_unconfirmed(output.is_stdout ? "the snapshot" : output.name);
+    print_saved(options, &output, saved.size);
     return EXIT_CODE_OK;
 }
 

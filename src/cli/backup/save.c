@@ -1,7 +1,10 @@
-/* Chooses the member to back up, and downloads its snapshot to a file. */
+/* Chooses the member to back up, and downloads its snapshot. */
 #include "cli/backup/backup.h"
 
-#include <libgen.h>
+#include <openssl/evp.h>
+
+/* A snapshot is a whole number of these blocks, followed by their SHA-256. */
+#define BLOCK_SIZE 512U
 
 struct saver {
     FILE *file;
@@ -10,7 +13,27 @@ struct saver {
     uint64_t left;
     bool current;     /* the snapshot has every write that was acknowledged before the command */
     uint64_t show_ns; /* when progress is shown next; UINT64_MAX: never */
+    EVP_MD_CTX *sum;  /* of the whole blocks so far */
+    uint8_t block[BLOCK_SIZE]; /* the bytes after them */
 };
+
+static void add_to_sum(struct saver *saver, struct bytes bytes)
+{
+    while (bytes.size > 0) {
+        size_t used = saver->size % BLOCK_SIZE;
+        saver->size += bytes_copy(saver->block + used, bytes_take(&bytes, BLOCK_SIZE - used)).size;
+        if (saver->size % BLOCK_SIZE == 0)
+            (void)EVP_DigestUpdate(saver->sum, saver->block, BLOCK_SIZE);
+    }
+}
+
+static bool sum_matches(struct saver *saver)
+{
+    uint8_t sum[DATABASE_SUM_SIZE];
+    return saver->size > BLOCK_SIZE && saver->size % BLOCK_SIZE == sizeof sum &&
+           EVP_DigestFinal_ex(saver->sum, sum, NULL) == 1 &&
+           memcmp(sum, saver->block, sizeof sum) == 0;
+}
 
 static bool save_piece(struct saver *saver, struct bytes message)
 {
@@ -20,7 +43,7 @@ static bool save_piece(struct saver *saver, struct bytes message)
         return false;
     if (piece->blob.len > 0 && fwrite(piece->blob.data, piece->blob.len, 1, saver->file) != 1)
         saver->error = errno;
-    saver->size += piece->blob.len;
+    add_to_sum(saver, bytes_of(piece->blob.data, piece->blob.len));
     saver->left = piece->remaining_bytes;
     etcdserverpb__snapshot_response__free_unpacked(piece, NULL);
     if (uv_hrtime() > saver->show_ns) {
@@ -115,64 +138,45 @@ static enum exit_code download(struct session *session, bool accept_diverged, st
     return code;
 }
 
-/* Some file systems cannot sync a directory, which is no reason to fail. */
-bool sync_parent(const char *path)
+enum exit_code report_problem(const struct options *options, const char *name, const char *problem)
 {
-    char *copy = allocated(strdup(path));
-    int directory = open(dirname(copy), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    bool synced = directory < 0 || fsync(directory) == 0 || errno == EINVAL || errno == ENOTSUP ||
-                  errno == EBADF;
-    if (directory >= 0)
-        close(directory);
-    free(copy);
-    return synced;
+    if (problem == NULL)
+        return EXIT_CODE_OK;
+    print_safely(stderr, "synod %s: %s: %s\n", options->spec->command, name, problem);
+    return EXIT_CODE_FAILED;
 }
 
-static enum exit_code save_file(struct session *session, const struct save_target *target,
-                                struct saved *ret_saved)
+void warn_unconfirmed(const char *name)
 {
-    const char *path = target->path;
-    char beside[4096];
-    if ((size_t)snprintf(beside, sizeof beside, "%s.part", path) >= sizeof beside) {
-        print_safely(stderr, "synod %s: the path %s is too long\n", session->command, path);
-        return EXIT_CODE_USAGE;
-    }
-    struct saver saver = {.show_ns = isatty(STDERR_FILENO) && !session->json ? 0 : UINT64_MAX};
-    enum exit_code code = EXIT_CODE_FAILED;
-    int fd = open(beside, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
-    saver.file = fd >= 0 ? fdopen(fd, "w") : NULL;
-    if (saver.file == NULL) {
-        saver.error = errno;
-    } else {
-        code = download(session, target->accept_diverged, &saver);
-        if (code == EXIT_CODE_OK && !saver.current)
-            path = target->unconfirmed_path;
-        if (code == EXIT_CODE_OK && (fflush(saver.file) != 0 || fsync(fd) != 0 ||
-                                     rename(beside, path) != 0 || !sync_parent(path)))
-            saver.error = errno;
-        fclose(saver.file);
-        if (code != EXIT_CODE_OK || saver.error != 0)
-            unlink(beside);
-    }
-    if (saver.error != 0)
-        print_safely(stderr, "synod %s: %s: %s\n", session->command, path, strerror(saver.error));
-    else if (code == EXIT_CODE_OK && !saver.current)
-        print_safely(stderr,
-                     "warning: %s may be out of date, because no quorum confirmed its data; check "
-                     "synod status\n",
-                     path);
-    *ret_saved = (struct saved){.path = path, .size = saver.size};
-    return saver.error != 0 ? EXIT_CODE_FAILED : code;
+    print_safely(stderr,
+                 "warning: %s may be out of date, because no quorum confirmed its data; check "
+                 "synod status\n",
+                 name);
 }
 
-enum exit_code snapshot_save(const struct options *options, const struct save_target *target,
-                             struct saved *ret_saved)
+enum exit_code snapshot_save(const struct options *options, bool accept_diverged,
+                             struct save_output *output, struct saved *ret_saved)
 {
     struct session session;
     enum exit_code code = session_open(&session, options);
-    if (code == EXIT_CODE_OK) {
-        code = save_file(&session, target, ret_saved);
-        session_release(&session);
-    }
+    if (code != EXIT_CODE_OK)
+        return code;
+    struct saver saver = {.file = output->file,
+                          .sum = allocated(EVP_MD_CTX_new()),
+                          .show_ns = isatty(STDERR_FILENO) && !session.json ? 0 : UINT64_MAX};
+    code = EVP_DigestInit_ex(saver.sum, EVP_sha256(), NULL) == 1
+               ? download(&session, accept_diverged, &saver)
+               : report_problem(options, output->name, "OpenSSL has no SHA-256");
+    session_release(&session);
+    if (saver.error != 0)
+        code = report_problem(options, output->name, strerror(saver.error));
+    else if (code == EXIT_CODE_OK)
+        code = report_problem(options, output->name,
+                              sum_matches(&saver)
+                                  ? output_sync(output)
+                                  : "the server sent a snapshot whose checksum is "
+                                    "wrong or missing; try again, or use another member");
+    EVP_MD_CTX_free(saver.sum);
+    *ret_saved = (struct saved){saver.size, saver.current};
     return code;
 }
