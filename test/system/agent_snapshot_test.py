@@ -17,10 +17,14 @@ import time
 import cluster
 import consul_cluster
 from agent_test import PORTS, Agent, members
-from consul_blocking_test import is_sanitized
 from consul_snapshot_test import VALUE, VALUES, consul
 from consul_tokens_test import Admin
 from tls_test import Authority
+
+
+def is_sanitized(run):
+    """A sanitizer keeps freed memory. Its library may be linked statically."""
+    return b"san_init" in pathlib.Path(run.binary).read_bytes()
 
 
 def filled(run, name, count=VALUES):
@@ -61,7 +65,7 @@ def streaming(run, check):
         time.sleep(1)
         check.equal("but no write", agent.http.put("kv/other", "x").status, 200)
         grown = cluster.resident_bytes(agent.process.pid) - before
-        check(f"unread, they take {grown} bytes of the agent", grown < 8 << 20 or is_sanitized(agent.process.pid))
+        check(f"unread, they take {grown} bytes of the agent", grown < 8 << 20 or is_sanitized(run))
         check("a download continues after a pause", is_snapshot(replies[0].read()))
         replies[1].close()
         stack.enter_context(begin(agent))
@@ -164,7 +168,7 @@ def slow_reader(run, check):
             peak = max(peak, cluster.resident_bytes(agent.process.pid))
             time.sleep(35 if len(pieces) == 100 else 0.06)
     check(f"{sum(map(len, pieces))} bytes arrive in {time.monotonic() - began:.0f} s", is_snapshot(b"".join(pieces)))
-    check(f"the agent grows from {before} to {peak} bytes", peak - before < 4 << 20 or is_sanitized(agent.process.pid))
+    check(f"the agent grows from {before} to {peak} bytes", peak - before < 4 << 20 or is_sanitized(run))
 
 
 def frozen_member(run, check):

@@ -10,10 +10,9 @@ import pty
 import subprocess
 import time
 
-import grpc
-
 import cluster
 import etcd_api as api
+import grpc
 
 
 class Commands:
