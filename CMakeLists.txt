@@ -165,7 +165,7 @@ target_include_directories(synod_client PUBLIC include)
 
 synod_module(terminal src/terminal synod_base)
 synod_module(proxy src/proxy synod_front_synod synod_client synod_world)
-synod_module(archive src/archive synod_world PkgConfig::ZSTD PkgConfig::CRYPTO PkgConfig::EXPAT)
+synod_module(archive src/archive synod_member synod_client synod_terminal synod_world PkgConfig::ZSTD PkgConfig::CRYPTO PkgConfig::EXPAT)
 synod_module(agent src/agent synod_front_consul synod_world)
 synod_module(cli src/cli synod_agent synod_archive synod_proxy synod_terminal synod_client synod_plan synod_member)
 target_link_libraries(synod_cli PUBLIC PkgConfig::YAML ${RESOLV_LIBRARIES}) # for --config-file and --discovery-srv

@@ -20,6 +20,9 @@
 /* A chunk should be written at this size or number of entries. One entry more always fits. */
 #define ARCHIVE_CHUNK_SIZE ((size_t)8 * 1024 * 1024)
 #define ARCHIVE_CHUNK_ENTRIES 65536U
+#define ARCHIVE_SKEW_MS UINT64_C(60000) /* two clocks that differ by more do not agree */
+#define ARCHIVE_ERROR_SIZE 4096U        /* enough for any error */
+#define ARCHIVE_SALT_SIZE 32U
 
 struct archive;
 
@@ -71,6 +74,12 @@ struct archive_chunk {
     struct archive_position end;
 };
 
+/* A replay from this base cannot reach the end of its history, because an object is missing. */
+struct archive_break {
+    uint64_t base_id;
+    uint64_t covered_ms; /* the newest time that it still reaches; 0: none */
+};
+
 struct archive_history {
     uint64_t number; /* from 1 */
     uint64_t cluster;
@@ -82,12 +91,19 @@ struct archive_history {
     /* Usually empty. Otherwise its end cannot be read: the fields above describe what can, and
      * nothing may be appended. */
     char damage[512];
+    /* The last object before its end that archive_load has found missing; empty: none. */
+    char hole[80];
+    uint64_t missing; /* chunks and bases, if there is a hole */
 
     /* Private. */
     uint8_t id[ARCHIVE_ID_SIZE];
     uint8_t hash[ARCHIVE_HASH_SIZE]; /* of the newest chunk */
-    uint64_t catalog_chunk;          /* the last chunk that has changed the catalog */
-    uint64_t previous_chunks;        /* of the previous history, when this one began */
+    uint8_t salt[ARCHIVE_SALT_SIZE]; /* of the newest chunk, or else of the header */
+    struct archive_break *breaks;
+    uint32_t breaks_count;
+    uint64_t true_until_ms;   /* later covered times are from a wrong clock; 0: none is */
+    uint64_t catalog_chunk;   /* the last chunk that has changed the catalog */
+    uint64_t previous_chunks; /* of the previous history, when this one began */
 };
 
 enum archive_result {
@@ -108,18 +124,41 @@ void archive_close(struct archive *archive);
 /* Was the last failure one of the bucket, which may pass, instead of a wrong key or damage? After
  * a failed archive_open, ask with NULL. */
 bool archive_may_retry(const struct archive *archive);
+/* Was it an outage of the bucket, instead of a refusal that may concern only one object? */
+bool archive_is_down(const struct archive *archive);
 void archive_hash(struct bytes bytes, uint8_t ret_hash[ARCHIVE_HASH_SIZE]);
 
 /* --- Reading ---------------------------------------------------------------------------------- */
 
-/* Reads the state of all retained histories again. That ends the life of the earlier ones. */
+/* Reads the state of all retained histories again, and lists their objects to find holes. That ends
+ * the life of the earlier ones. */
 bool archive_load(struct archive *archive, struct text *error);
 /* The oldest first. */
 uint32_t archive_histories_count(const struct archive *archive);
 struct archive_history *archive_history(struct archive *archive, uint32_t index);
-/* The times that the history can restore. False: it has no base or no coverage yet. */
+/* NULL: the archive does not retain it. */
+const struct archive_history *archive_history_numbered(struct archive *archive, uint64_t number);
+
+/* An unbroken range of times that a history can restore. It has several only if it has a hole. */
+struct archive_span {
+    uint64_t from_ms;
+    uint64_t to_ms;
+    uint32_t next_base; /* private */
+};
+
+/* Advances to the history's next span. Start with a zeroed one. */
+bool archive_next_span(const struct archive_history *history, struct archive_span *span);
+/* The history's last span. False: it has no base or no coverage yet. */
 bool archive_covers(const struct archive_history *history, uint64_t *ret_from_ms,
                     uint64_t *ret_to_ms);
+/* Are its pieces and all later chunks there, as far as is known? */
+bool archive_base_is_whole(const struct archive_history *history, const struct archive_base *base);
+/* Finds the first position, from chunk `first` on, that covers the time. Without one, or if it is
+ * unreadable, the result is a later one or the history's end. `ret_before` gets the last position
+ * found that does not cover it, or zeros. */
+bool archive_find_coverage(struct archive *archive, const struct archive_history *history,
+                           uint64_t first, uint64_t time_ms, struct archive_position *ret_before,
+                           struct archive_position *ret_found, struct text *error);
 
 /* Reads consecutive chunks, and checks that each continues the one before. */
 struct archive_reader {
@@ -142,6 +181,9 @@ bool archive_read_piece(struct archive *archive, const struct archive_history *h
 
 /* --- Writing ---------------------------------------------------------------------------------- */
 
+/* A write succeeds only if the object was read back from where the history's newest chunk is. If
+ * that chunk has disappeared, the failure may not be retried before the next archive_load. */
+
 /* Begins the history after the newest loaded one, at `start`: its next_slot, digests, revision and
  * written_ms. Unless it fails, it calls archive_load, and the history is then the last one. */
 enum archive_result archive_begin(struct archive *archive, uint64_t cluster, uint64_t generation,
@@ -162,12 +204,19 @@ bool archive_write_piece(struct archive *archive, const struct archive_history *
 
 /* --- Retention (retention.c) ------------------------------------------------------------------ */
 
-/* Takes out of a copy of the history's catalog what is not needed to restore `from_ms` and later
- * times: what precedes the newest verified base before that time, and earlier histories that end
- * before it. It may advance `catalog->bases`, and never writes to that array. Returns whether the
- * catalog has changed; it takes effect through archive_append. */
+struct archive_retention {
+    uint64_t now_ms;
+    uint64_t retain_ms;
+    uint64_t bases_min;
+};
+
+/* Takes out of a copy of the history's catalog what is not needed to restore the last `retain_ms`:
+ * what precedes the newest verified base before that period, and earlier histories that end before
+ * it. The period includes at least the newest `bases_min` bases, so a wrong clock cannot
+ * empty the archive. It may advance `catalog->bases`, and never writes to that array. Returns
+ * whether the catalog has changed; it takes effect through archive_append. */
 bool archive_expire(struct archive *archive, const struct archive_history *history,
-                    uint64_t from_ms, struct archive_catalog *catalog);
+                    struct archive_retention retention, struct archive_catalog *catalog);
 /* Removes up to `most` objects that the history's catalog has dropped, or that abandoned uploads
  * have left. `*ret_more`: there may be others. */
 bool archive_collect(struct archive *archive, const struct archive_history *history, uint32_t most,

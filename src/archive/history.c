@@ -9,9 +9,8 @@
 #include <openssl/rand.h>
 #include <string.h>
 
-/* A writer that has paused for this long checks that retention has not freed its next number. */
-#define PAUSE_MS 120000U
 #define FALLBACK_MAX 64U
+#define LOAD_ATTEMPTS 3U
 
 static void set_catalog(struct archive_history *history, const struct archive_catalog *catalog)
 {
@@ -26,8 +25,11 @@ static void set_catalog(struct archive_history *history, const struct archive_ca
 
 void histories_release(struct archive *archive)
 {
-    for (uint32_t i = 0; i < archive->histories_count; i++)
-        set_catalog(&archive->histories[i], &(struct archive_catalog){0});
+    for (uint32_t i = 0; i < archive->histories_count; i++) {
+        struct archive_history *history = &archive->histories[i];
+        set_catalog(history, &(struct archive_catalog){0});
+        mem_free(mem_system(), history->breaks, history->breaks_count * sizeof *history->breaks);
+    }
     mem_free(mem_system(), archive->histories,
              archive->histories_count * sizeof *archive->histories);
     archive->histories = NULL;
@@ -46,13 +48,13 @@ struct archive_history *archive_history(struct archive *archive, uint32_t index)
                 ->histories[archive->histories_count - 1 - index]; /* they are loaded backwards */
 }
 
-bool archive_covers(const struct archive_history *history, uint64_t *ret_from_ms,
-                    uint64_t *ret_to_ms)
+const struct archive_history *archive_history_numbered(struct archive *archive, uint64_t number)
 {
-    *ret_from_ms =
-        history->catalog.bases_count > 0 ? history->catalog.bases[0].time_ms : UINT64_MAX;
-    *ret_to_ms = history->end.covered_ms;
-    return *ret_from_ms <= *ret_to_ms;
+    for (uint32_t i = 0; i < archive_histories_count(archive); i++) {
+        if (archive_history(archive, i)->number == number)
+            return archive_history(archive, i);
+    }
+    return NULL;
 }
 
 /* --- Reading ---------------------------------------------------------------------------------- */
@@ -78,6 +80,10 @@ bool archive_read_chunk(struct archive *archive, struct archive_reader *reader,
 {
     struct stored_chunk stored;
     uint8_t hash[ARCHIVE_HASH_SIZE];
+    uint64_t last = min_u64(reader->history->chunks, reader->next + BUCKET_AHEAD_MAX - 1);
+    for (uint64_t ahead = reader->next; reader->next_slot != 0 && ahead <= last; ahead++)
+        bucket_expect(archive->bucket,
+                      object_name(CHUNK_NAME, reader->history->number, ahead).text);
     if (!read_chunk(archive, reader->history, reader->next, &stored, hash, error))
         return false;
     if (reader->next_slot != 0 && (stored.chunk.first_slot != reader->next_slot ||
@@ -130,18 +136,20 @@ bool history_find_newest(struct archive *archive, const struct archive_history *
     return listed || bucket_failed(archive);
 }
 
-/* Takes the state of a later chunk. */
+/* Takes the state of a later chunk. A failure sets `*ret_failed` to the chunk that it cannot read.
+ */
 static bool advance(struct archive *archive, struct archive_history *history, uint64_t number,
-                    struct text *error)
+                    uint64_t *ret_failed, struct text *error)
 {
     struct stored_chunk stored;
     struct archive_history next = *history;
     uint8_t hash[ARCHIVE_HASH_SIZE];
-    next.chunks = number;
+    *ret_failed = next.chunks = number;
     if (!read_chunk(archive, history, next.chunks, &stored, next.hash, error))
         return false;
+    object_salt(archive, next.salt);
     next.end = stored.chunk.end;
-    next.catalog_chunk = stored.catalog_chunk;
+    *ret_failed = next.catalog_chunk = stored.catalog_chunk;
     if (next.catalog_chunk != history->catalog_chunk) {
         if (next.catalog_chunk != next.chunks &&
             !read_chunk(archive, history, next.catalog_chunk, &stored, hash, error))
@@ -153,39 +161,55 @@ static bool advance(struct archive *archive, struct archive_history *history, ui
 }
 
 /* `least` is the number of chunks that it had when the next history began. */
-static bool load_history(struct archive *archive, struct archive_history *history, uint64_t least,
-                         struct text *error)
+static bool load_end(struct archive *archive, struct archive_history *history, uint64_t least,
+                     struct chunk_list *ret_list, struct text *error)
 {
     struct object_name name = object_name(HISTORY_NAME, history->number);
     if (!object_read(archive, name.text, NULL, &archive->content, error))
         return false;
     struct codec c = {.in = reader_of(buffer_bytes(&archive->content))};
     code_history(&c, history);
+    object_salt(archive, history->salt);
     history->created_ms = history->end.written_ms;
     history->catalog.first_chunk = 1;
-    uint64_t newest;
     if (!reader_done(&c.in))
         return object_damaged(archive, name.text, "is malformed", error);
-    if (!history_find_newest(archive, history, &newest, error))
+    if (!coverage_list_chunks(archive, history->number, ret_list, error))
         return false;
-    newest = max_u64(newest, least);
-    if (newest == 0 || advance(archive, history, newest, error))
+    uint64_t failed = max_u64(ret_list->newest, least);
+    if (failed == 0 || advance(archive, history, failed, &failed, error))
         return true;
-    /* Damage at the end leaves the earlier times restorable. */
-    for (uint64_t back = 1; back < min_u64(newest, FALLBACK_MAX) && !archive->may_retry; back++) {
-        char why[sizeof history->damage];
+    /* Damage at the end, or in the catalog, leaves the earlier times restorable. */
+    for (unsigned i = 0; i < FALLBACK_MAX && failed > 1 && !archive->may_retry; i++) {
+        char why[ARCHIVE_ERROR_SIZE];
         struct text also = text_of(why, sizeof why);
-        if (advance(archive, history, newest - back, &also))
+        if (advance(archive, history, min_u64(failed - 1, max_u64(ret_list->newest, 1)), &failed,
+                    &also))
             break;
     }
     return false;
 }
 
-bool archive_load(struct archive *archive, struct text *error)
+/* Fails only if the bucket does. `next` is the history after it, or NULL. */
+static bool load_history(struct archive *archive, struct archive_history *history,
+                         const struct archive_history *next, struct text *error)
+{
+    char why[ARCHIVE_ERROR_SIZE];
+    struct text damage = text_of(why, sizeof why);
+    struct chunk_list list = {0};
+    if (!load_end(archive, history, next != NULL ? next->previous_chunks : 0, &list, &damage)) {
+        if (archive->may_retry)
+            return text_fail(error, "%s", why);
+        (void)bytes_to_string(bytes_text(why), history->damage, sizeof history->damage);
+    }
+    return coverage_find_holes(archive, history, &list, error) &&
+           (next == NULL || coverage_drop_future(archive, history, next->created_ms, error));
+}
+
+static bool load_histories(struct archive *archive, struct text *error)
 {
     struct newest newest = {HISTORY_FOLDER, 0};
     uint64_t first = 1;
-    uint64_t least = 0;
     histories_release(archive);
     if (!bucket_list(archive->bucket, HISTORY_FOLDER, NULL, note_newest, &newest, error))
         return bucket_failed(archive);
@@ -195,20 +219,40 @@ bool archive_load(struct archive *archive, struct text *error)
         archive->histories =
             mem_resize(mem_system(), archive->histories, size, size + sizeof *archive->histories);
         struct archive_history *history = &archive->histories[archive->histories_count++];
-        char why[sizeof history->damage];
-        struct text damage = text_of(why, sizeof why);
         *history = (struct archive_history){.number = number};
-        if (!load_history(archive, history, least, &damage)) {
-            if (archive->may_retry) {
-                histories_release(archive);
-                return text_fail(error, "%s", why);
-            }
-            memcpy(history->damage, why, sizeof why);
-        }
+        if (!load_history(archive, history, size > 0 ? history - 1 : NULL, error))
+            return false;
         first = max_u64(first, history->catalog.first_history);
-        least = history->previous_chunks;
     }
-    return true;
+    return archive_is_present(archive, error);
+}
+
+/* What looks missing may have been dropped by a catalog that was written meanwhile. */
+static bool retention_may_explain(struct archive *archive)
+{
+    char why[ARCHIVE_ERROR_SIZE];
+    struct text ignored = text_of(why, sizeof why);
+    struct stored_chunk stored;
+    uint8_t hash[ARCHIVE_HASH_SIZE];
+    const struct archive_history *history = archive->histories;
+    uint64_t newest;
+    bool whole = true;
+    for (uint32_t i = 0; i < archive->histories_count; i++)
+        whole &= history[i].damage[0] == '\0' && history[i].hole[0] == '\0';
+    return !whole && history_find_newest(archive, history, &newest, &ignored) &&
+           newest > history->chunks &&
+           read_chunk(archive, history, newest, &stored, hash, &ignored) &&
+           stored.catalog_chunk != history->catalog_chunk;
+}
+
+bool archive_load(struct archive *archive, struct text *error)
+{
+    for (unsigned attempt = 1; load_histories(archive, error); attempt++) {
+        if (attempt == LOAD_ATTEMPTS || !retention_may_explain(archive))
+            return true;
+    }
+    histories_release(archive);
+    return false;
 }
 
 /* --- Writing ---------------------------------------------------------------------------------- */
@@ -226,6 +270,8 @@ enum archive_result archive_begin(struct archive *archive, uint64_t cluster, uin
         history.previous_chunks = archive->histories[0].chunks;
         history.catalog.first_history = archive_history(archive, 0)->number;
     }
+    if (!archive_is_present(archive, error))
+        return ARCHIVE_FAILED;
     bool random = RAND_bytes(history.id, sizeof history.id) == 1;
     ensure(random && start->next_slot > 0);
     buffer_clear(&archive->content);
@@ -235,7 +281,8 @@ enum archive_result archive_begin(struct archive *archive, uint64_t cluster, uin
                      buffer_bytes(&archive->content), error);
     if (result == ARCHIVE_FAILED || !archive_load(archive, error))
         return ARCHIVE_FAILED;
-    return archive->histories_count > 0 && archive->histories[0].number == history.number
+    return archive->histories_count > 0 && archive->histories[0].damage[0] == '\0' &&
+                   memcmp(archive->histories[0].id, history.id, sizeof history.id) == 0
                ? result
                : ARCHIVE_LOST;
 }
@@ -257,29 +304,73 @@ static struct archive_position position_after(struct archive_position at,
     }
     at.next_slot += count;
     at.written_ms = max_u64(at.written_ms, end->written_ms);
-    at.covered_ms = max_u64(at.covered_ms, end->covered_ms);
-    at.covered_slot = max_u64(at.covered_slot, end->covered_slot);
+    if (end->covered_ms > at.covered_ms) {
+        at.covered_ms = end->covered_ms;
+        at.covered_slot = max_u64(at.covered_slot, end->covered_slot);
+    }
     at.revision = at.revision > end->revision ? at.revision : end->revision;
     at.verified_ms = max_u64(at.verified_ms, end->verified_ms);
     return at;
+}
+
+/* Is this still the place where the history is? Its volume may have been unmounted, replaced or
+ * reverted, and retention may have freed the numbers of a writer that has paused. */
+static bool is_in_place(struct archive *archive, const struct archive_history *history,
+                        struct text *error)
+{
+    struct object_name newest = history->chunks > 0
+                                    ? object_name(CHUNK_NAME, history->number, history->chunks)
+                                    : object_name(HISTORY_NAME, history->number);
+    return object_check(archive, newest.text, history->salt, error);
+}
+
+/* The first check keeps the object out of a wrong place, and the second shows that it is read back
+ * from the right one. */
+static enum archive_result write_confirmed(struct archive *archive,
+                                           const struct archive_history *history, const char *name,
+                                           struct bytes content, struct text *error)
+{
+    uint8_t hash[ARCHIVE_HASH_SIZE];
+    if (!is_in_place(archive, history, error))
+        return ARCHIVE_FAILED;
+    enum archive_result result = object_write(archive, name, history->id, content, error);
+    if (result != ARCHIVE_OK)
+        return result;
+    archive_hash(buffer_bytes(&archive->stored), hash);
+    return is_in_place(archive, history, error) ? object_confirm(archive, name, hash, error)
+                                                : ARCHIVE_FAILED;
+}
+
+/* False also if the bucket fails, which sets may_retry. */
+static bool has_later_chunks(struct archive *archive, const struct archive_history *history)
+{
+    char why[ARCHIVE_ERROR_SIZE];
+    struct text ignored = text_of(why, sizeof why);
+    uint64_t newest;
+    return history_find_newest(archive, history, &newest, &ignored) && newest > history->chunks;
 }
 
 static enum archive_result write_chunk(struct archive *archive,
                                        const struct archive_history *history,
                                        struct stored_chunk *stored, struct text *error)
 {
-    uint64_t newest = history->chunks;
-    if (stored->chunk.end.written_ms > history->end.written_ms + PAUSE_MS &&
-        !history_find_newest(archive, history, &newest, error))
+    struct object_name name = object_name(CHUNK_NAME, history->number, stored->chunk.number);
+    uint64_t newest = 0;
+    /* Retention keeps the header, so that does not show whether the first number was freed. */
+    if (history->chunks == 0 && !history_find_newest(archive, history, &newest, error))
         return ARCHIVE_FAILED;
-    if (newest != history->chunks)
+    if (newest > 0)
         return ARCHIVE_LOST;
     buffer_clear(&archive->content);
     code_chunk(&(struct codec){.out = &archive->content}, stored);
     ensure(!archive->content.failed);
-    return object_write(archive,
-                        object_name(CHUNK_NAME, history->number, stored->chunk.number).text,
-                        history->id, buffer_bytes(&archive->content), error);
+    size_t said = error->size;
+    enum archive_result result =
+        write_confirmed(archive, history, name.text, buffer_bytes(&archive->content), error);
+    if (result != ARCHIVE_FAILED || archive->may_retry || !has_later_chunks(archive, history))
+        return result;
+    text_cut(error, said);
+    return ARCHIVE_LOST;
 }
 
 enum archive_result archive_append(struct archive *archive, struct archive_history *history,
@@ -301,12 +392,14 @@ enum archive_result archive_append(struct archive *archive, struct archive_histo
     ensure(catalog == NULL || catalog_is_valid(catalog, number, &stored.chunk.end));
     enum archive_result result = write_chunk(archive, history, &stored, error);
     uint64_t newest;
-    if (result == ARCHIVE_LOST && !(history_find_newest(archive, history, &newest, error) &&
-                                    advance(archive, history, max_u64(newest, number), error)))
+    if (result == ARCHIVE_LOST &&
+        !(history_find_newest(archive, history, &newest, error) &&
+          advance(archive, history, max_u64(newest, number), &newest, error)))
         return ARCHIVE_FAILED;
     if (result != ARCHIVE_OK)
         return result;
     archive_hash(buffer_bytes(&archive->content), history->hash);
+    object_salt(archive, history->salt);
     history->chunks = number;
     history->end = stored.chunk.end;
     history->catalog_chunk = stored.catalog_chunk;
@@ -322,5 +415,9 @@ bool archive_write_piece(struct archive *archive, const struct archive_history *
     ensure(base->chunk > 0 && piece.size <= ARCHIVE_PIECE_SIZE);
     struct object_name name =
         object_name(PIECE_NAME, history->number, base->chunk, base->id, index);
-    return object_write(archive, name.text, history->id, piece, error) != ARCHIVE_FAILED;
+    enum archive_result result = write_confirmed(archive, history, name.text, piece, error);
+    if (result != ARCHIVE_LOST)
+        return result == ARCHIVE_OK;
+    /* Only an earlier attempt can have written this name. */
+    return object_read(archive, name.text, history->id, &archive->piece, error);
 }

@@ -17,6 +17,7 @@ struct archive {
     struct buffer stored;  /* an object as it is in the bucket */
     struct buffer content; /* of a chunk or a history's header */
     struct buffer piece;
+    struct buffer marker;
     struct arena arena; /* the lists of the chunk in `content` */
 };
 
@@ -41,6 +42,16 @@ uint64_t object_number(const char *name, const char *folder);
 /* `id` is that of the object's history; NULL for the history's header, which contains it. */
 enum archive_result object_write(struct archive *archive, const char *name, const uint8_t *id,
                                  struct bytes content, struct text *error);
+/* The salt of the object that was last read or written. It tells that object from any other. */
+void object_salt(const struct archive *archive, uint8_t ret_salt[ARCHIVE_SALT_SIZE]);
+/* Fails unless the bucket has this very object. It reads only its beginning. */
+bool object_check(struct archive *archive, const char *name, const uint8_t salt[ARCHIVE_SALT_SIZE],
+                  struct text *error);
+/* Reads a new object back. `hash` is that of archive->stored after object_write. */
+enum archive_result object_confirm(struct archive *archive, const char *name,
+                                   const uint8_t hash[ARCHIVE_HASH_SIZE], struct text *error);
+/* Fails if the whole archive is gone, as from a mount point without its volume. */
+bool archive_is_present(struct archive *archive, struct text *error);
 bool object_read(struct archive *archive, const char *name, const uint8_t *id, struct buffer *into,
                  struct text *error);
 /* These two return false. */
@@ -53,5 +64,32 @@ void histories_release(struct archive *archive);
 /* The number of the history's newest chunk in the bucket, and at least history->chunks. */
 bool history_find_newest(struct archive *archive, const struct archive_history *history,
                          uint64_t *ret_number, struct text *error);
+
+/* --- coverage.c ------------------------------------------------------------------------------- */
+
+#define GAPS_MAX 1024U /* further ones are merged into the last */
+
+/* Which of a history's chunks a list has shown. */
+struct chunk_list {
+    struct object_name folder;
+    uint64_t newest;
+    uint32_t gaps_count;
+    struct chunk_gap {
+        uint64_t first;
+        uint64_t last;
+    } gaps[GAPS_MAX];
+};
+
+bool coverage_list_chunks(struct archive *archive, uint64_t history, struct chunk_list *ret_list,
+                          struct text *error);
+/* Sets the history's `hole` and `breaks`. It fails only if the bucket does. */
+bool coverage_find_holes(struct archive *archive, struct archive_history *history,
+                         const struct chunk_list *list, struct text *error);
+/* Sets `true_until_ms`, given the time at which the next history began. */
+bool coverage_drop_future(struct archive *archive, struct archive_history *history,
+                          uint64_t next_ms, struct text *error);
+/* NULL: the base is whole. */
+const struct archive_break *coverage_break(const struct archive_history *history,
+                                           const struct archive_base *base);
 
 #endif

@@ -7,6 +7,7 @@
 
 #include "world/real.h"
 
+#include <assert.h>
 #include <openssl/hmac.h>
 #include <openssl/rand.h>
 #include <openssl/sha.h>
@@ -17,8 +18,7 @@
 #define MARKER_MAGIC "synod archive "
 #define MAGIC "SYNODARC"
 #define MAGIC_SIZE 8U
-#define SALT_SIZE 32U
-#define HEADER_SIZE (MAGIC_SIZE + SALT_SIZE)
+#define HEADER_SIZE (MAGIC_SIZE + ARCHIVE_SALT_SIZE)
 #define TAG_SIZE 16U
 #define ZSTD_LEVEL 1
 
@@ -58,6 +58,11 @@ bool bucket_failed(struct archive *archive)
 bool archive_may_retry(const struct archive *archive)
 {
     return archive != NULL ? archive->may_retry : open_may_retry;
+}
+
+bool archive_is_down(const struct archive *archive)
+{
+    return archive->may_retry && !bucket_refused(archive->bucket);
 }
 
 void archive_hash(struct bytes bytes, uint8_t ret_hash[ARCHIVE_HASH_SIZE])
@@ -102,7 +107,7 @@ static bool seal(struct archive *archive, const char *name, const uint8_t *id, s
     size_t bound = ZSTD_compressBound(content.size);
     buffer_clear(&archive->stored);
     uint8_t *at = buffer_extend(&archive->stored, HEADER_SIZE + bound + TAG_SIZE);
-    if (at == NULL || RAND_bytes(at + MAGIC_SIZE, SALT_SIZE) != 1)
+    if (at == NULL || RAND_bytes(at + MAGIC_SIZE, ARCHIVE_SALT_SIZE) != 1)
         return false;
     (void)bytes_copy(at, bytes_text(MAGIC));
     size_t size = ZSTD_compress(at + HEADER_SIZE, bound, content.data, content.size, ZSTD_LEVEL);
@@ -128,14 +133,65 @@ enum archive_result object_write(struct archive *archive, const char *name, cons
                                      : ARCHIVE_FAILED;
 }
 
+bool archive_is_present(struct archive *archive, struct text *error)
+{
+    enum bucket_result result = bucket_get(archive->bucket, MARKER_NAME, &archive->marker, error);
+    if (result == BUCKET_MISSING)
+        text_add(error, "the archive has disappeared: check that its disk is mounted; if it was "
+                        "deleted, restart the archiver to begin a new one");
+    return result == BUCKET_OK || bucket_failed(archive);
+}
+
+static bool was_read(struct archive *archive, const char *name, enum bucket_result result,
+                     struct text *error)
+{
+    if (result == BUCKET_MISSING)
+        return archive_is_present(archive, error) &&
+               object_damaged(archive, name, "is missing", error);
+    return result == BUCKET_OK || bucket_failed(archive);
+}
+
+void object_salt(const struct archive *archive, uint8_t ret_salt[ARCHIVE_SALT_SIZE])
+{
+    ensure(archive->stored.size >= HEADER_SIZE);
+    memcpy(ret_salt, archive->stored.data + MAGIC_SIZE, ARCHIVE_SALT_SIZE);
+}
+
+bool object_check(struct archive *archive, const char *name, const uint8_t salt[ARCHIVE_SALT_SIZE],
+                  struct text *error)
+{
+    static_assert(HEADER_SIZE <= BUCKET_PEEK_SIZE, "a peek must include the salt");
+    if (!was_read(archive, name, bucket_peek(archive->bucket, name, &archive->stored, error),
+                  error))
+        return false;
+    return bytes_begin(bytes_from(buffer_bytes(&archive->stored), MAGIC_SIZE),
+                       bytes_of(salt, ARCHIVE_SALT_SIZE)) ||
+           object_damaged(archive, name, "is damaged, or was replaced", error);
+}
+
+enum archive_result object_confirm(struct archive *archive, const char *name,
+                                   const uint8_t hash[ARCHIVE_HASH_SIZE], struct text *error)
+{
+    uint8_t found[ARCHIVE_HASH_SIZE];
+    enum bucket_result result = bucket_get(archive->bucket, name, &archive->stored, error);
+    if (result == BUCKET_MISSING)
+        text_print(error,
+                   "the object %s was accepted, but is not there: check the storage, and any "
+                   "gateway in front of it",
+                   name);
+    if (result != BUCKET_OK) {
+        (void)bucket_failed(archive);
+        return ARCHIVE_FAILED;
+    }
+    archive_hash(buffer_bytes(&archive->stored), found);
+    return memcmp(found, hash, sizeof found) == 0 ? ARCHIVE_OK : ARCHIVE_LOST;
+}
+
 bool object_read(struct archive *archive, const char *name, const uint8_t *id, struct buffer *into,
                  struct text *error)
 {
-    enum bucket_result result = bucket_get(archive->bucket, name, &archive->stored, error);
-    if (result == BUCKET_MISSING)
-        return object_damaged(archive, name, "is missing", error);
-    if (result != BUCKET_OK)
-        return bucket_failed(archive);
+    if (!was_read(archive, name, bucket_get(archive->bucket, name, &archive->stored, error), error))
+        return false;
     if (archive->stored.size <= HEADER_SIZE + TAG_SIZE || !apply_cipher(archive, name, id, false))
         return object_damaged(archive, name, "is damaged, or is not the one that was written there",
                               error);
@@ -238,6 +294,7 @@ struct archive *archive_open(struct bucket *bucket, const uint8_t *key, bool wri
                 HEADER_SIZE + ZSTD_compressBound(OBJECT_SIZE_MAX) + TAG_SIZE);
     buffer_init(&archive->content, mem, OBJECT_SIZE_MAX);
     buffer_init(&archive->piece, mem, ARCHIVE_PIECE_SIZE);
+    buffer_init(&archive->marker, mem, sizeof(struct object_name));
     arena_init(&archive->arena, mem);
     if (open_marker(archive, key != NULL, writes, error))
         return archive;
@@ -254,6 +311,7 @@ void archive_close(struct archive *archive)
     buffer_release(&archive->stored);
     buffer_release(&archive->content);
     buffer_release(&archive->piece);
+    buffer_release(&archive->marker);
     arena_release(&archive->arena);
     OPENSSL_cleanse(archive->key, sizeof archive->key);
     mem_free(mem_system(), archive, sizeof *archive);

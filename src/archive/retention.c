@@ -8,12 +8,38 @@
 
 #define BATCH 64U /* objects that are listed, and then removed */
 
+/* `*ret_history` is the oldest that has one of the `bases_min` bases. */
+static uint64_t period_start(const struct archive *archive, struct archive_retention retention,
+                             uint64_t *ret_history)
+{
+    uint64_t from_ms = retention.now_ms - min_u64(retention.retain_ms, retention.now_ms);
+    uint64_t left = retention.bases_min;
+    for (uint32_t i = 0; i < archive->histories_count && left > 0; i++) {
+        const struct archive_catalog *catalog = &archive->histories[i].catalog;
+        *ret_history = archive->histories[i].number;
+        for (uint32_t k = catalog->bases_count; k > 0 && left > 0; k--, left--)
+            from_ms = min_u64(from_ms, catalog->bases[k - 1].time_ms);
+    }
+    return from_ms;
+}
+
+/* A time in the future is from a wrong clock, and must not keep a history until then. */
+static bool is_recent(uint64_t time_ms, uint64_t from_ms, uint64_t now_ms)
+{
+    return time_ms >= from_ms && time_ms <= now_ms + ARCHIVE_SKEW_MS;
+}
+
 bool archive_expire(struct archive *archive, const struct archive_history *history,
-                    uint64_t from_ms, struct archive_catalog *catalog)
+                    struct archive_retention retention, struct archive_catalog *catalog)
 {
     struct archive_catalog before = *catalog;
+    uint64_t kept = history->number;
+    uint64_t from_ms = period_start(archive, retention, &kept);
     bool verified = false;
     for (uint32_t i = 0; i < before.bases_count; i++) {
+        const struct archive_break *broken = coverage_break(history, &before.bases[i]);
+        if (broken != NULL && broken->covered_ms == 0)
+            continue;
         verified |= before.bases[i].verified_ms != 0;
         if (before.bases[i].verified_ms == 0 || before.bases[i].time_ms > from_ms)
             continue;
@@ -23,9 +49,11 @@ bool archive_expire(struct archive *archive, const struct archive_history *histo
     }
     for (uint32_t i = 0; verified && i + 1 < archive->histories_count; i++) {
         const struct archive_history *old = archive_history(archive, i);
-        /* The end of a damaged history is unknown, but the next one has replaced it. */
-        if (old->number >= history->number || old->end.written_ms >= from_ms ||
-            archive_history(archive, i + 1)->created_ms >= from_ms)
+        /* The end of a damaged history is unknown, but the next one has replaced it. While
+         * the clock is behind, every time looks like the future. */
+        if (old->number >= kept || history->created_ms > retention.now_ms ||
+            is_recent(old->end.written_ms, from_ms, retention.now_ms) ||
+            is_recent(archive_history(archive, i + 1)->created_ms, from_ms, retention.now_ms))
             break;
         catalog->first_history = max_u64(catalog->first_history, old->number + 1);
     }

@@ -9,6 +9,7 @@
 
 #include <stdarg.h>
 #include <stdlib.h>
+#include <time.h>
 #include <unistd.h>
 
 void *allocated(void *memory)
@@ -142,6 +143,17 @@ void print_safely(FILE *out, const char *format, ...)
     va_start(values, format);
     vprint_safely(out, format, values);
     va_end(values);
+}
+
+struct formatted format_utc(uint64_t ms)
+{
+    struct formatted out = {"?"};
+    struct tm parts;
+    time_t seconds = (time_t)(ms / 1000);
+    size_t size = gmtime_r(&seconds, &parts) != NULL ? strftime(out.text, 24, "%FT%T", &parts) : 0;
+    if (size > 0)
+        snprintf(out.text + size, sizeof out.text - size, ".%03uZ", (unsigned)(ms % 1000));
+    return out;
 }
 
 struct formatted format_size(uint64_t size)

@@ -37,7 +37,8 @@ struct formatted {
     char text[32];
 };
 struct formatted format_size(uint64_t size); /* "1.5 MiB" */
-struct formatted format_ns(double ns); /* "850 us", "1.25 ms", "3.4 s": 3 significant digits */
+struct formatted format_ns(double ns);    /* "850 us", "1.25 ms", "3.4 s": 3 significant digits */
+struct formatted format_utc(uint64_t ms); /* "2026-12-28T08:00:00.123Z" */
 struct formatted format_count(uint64_t count); /* "12,345,678" */
 /* Whether stdout is a terminal whose locale is UTF-8. */
 bool terminal_unicode(void);

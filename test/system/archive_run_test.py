@@ -279,41 +279,36 @@ def outage_during_verification(run, check, made):
     archiver.stop()
 
 
-def wrong_clocks(run, check, made):
-    """While the file `ahead` exists, the archiver's clock is 90 s ahead."""
-    archive, ahead = archives.Archive(run, "clocks"), pathlib.Path(run.folder, "ahead")
-    subprocess.run(["cc", "-shared", "-fPIC", "-o", f"{ahead}.so", f"{cluster.ROOT}/test/system/bad_machine.c"], check=True)
-    variables = {"LD_PRELOAD": f"{ahead}.so", "BAD_CLOCK": str(ahead),
-                 "ASAN_OPTIONS": f"{os.environ.get('ASAN_OPTIONS', '')}:verify_asan_link_order=0"}
-    often = "--base-every=500ms", "--retain=80s"
-
-    def archive_until(words, times, *flags):
-        archiver = archive.follow(made.endpoints, *flags, variables=variables)
-        archiver.wait_logged(words, times)
-        archiver.stop()
-        return archive.newest()
-
-    archiver = archive.follow(made.endpoints, *often, variables=variables)
-    archiver.wait_logged("verified the archive", 2)
+def wrong_clocks(run, check):
+    """The member and the archiver share a wrong clock, so neither can correct the other. archive_fault_test.py has the other cases."""
+    archive, clock = archives.Archive(run, "clocks"), pathlib.Path(run.folder, "clock")
+    variables = archives.wrong_clock(run, clock)
+    made = run.cluster(size=1, name="clock-cluster", server=["env", *(f"{name}={value}" for name, value in variables.items()), *run.server]).start()
+    flags = "--base-every=1s", "--retain=15m"
+    archiver = archive.follow(made.endpoints, *flags, variables=variables)
+    cluster.wait_until("the first base is verified", lambda: archive.newest()["verified_ms"])
     first = archive.newest()["bases"][0]["id"]
-    ahead.touch()
-    archiver.wait_logged("clock differs")
+    for story, days, restarts in ("ahead", 30, False), ("behind", -30, False), ("ahead since a restart", 30, True):
+        if restarts:
+            archiver.stop()
+        archives.set_clock(clock, days * 86400)
+        if restarts:
+            archiver = archive.follow(made.endpoints, *flags, variables=variables)
+        cluster.wait_until("a wrong time is verified", lambda: abs((archive.newest()["verified_ms"] or archives.now_ms()) - archives.now_ms()) > 10**9)
+        number = archive.newest()["history"]
+        archives.set_clock(clock, 0)
+        cluster.wait_until("a new history", lambda number=number: archive.newest()["history"] > number and archive.newest().get("to_ms"))
+        revision = put(made.members[0])
+        moment = archives.now_ms() + 1
+        time.sleep(0.3)
+        latest = put(made.members[0])
+        archive.wait_covered()
+        check.equal(f"{story}: afterwards, a time and `latest` are right",
+                    [exported_revision(archive, f"--as-of={when}") for when in (f"@{moment / 1000:.3f}", "latest")], [revision, latest])
+        check("the metrics claim no future time", archiver.metrics()["synod_archive_covered_timestamp_seconds"] <= time.time())
+        check.equal("nothing has expired", archive.histories()[0]["bases"][0]["id"], first)
     archiver.stop()
-    history = archive.newest()
-    check("a clock that jumps forward covers no future time, and expires nothing",
-          history["to_ms"] <= archives.now_ms() and history["bases"][0]["id"] == first, history)
-    history = archive_until("clock differs", 1, *often)
-    check("a clock that is ahead from the start expires nothing", history["bases"][0]["id"] == first, history)
-
-    archive = archives.Archive(run, "clock-back")
-    ahead.unlink()
-    archive_until("stored a base", 1)
-    ahead.touch()
-    before = archive_until("clock differs", 1)
-    ahead.unlink()
-    history = archive_until("stored a base", 1, *often)
-    check("after the clock has gone back, a base serves no time before its log",
-          history["bases"][-1]["time_ms"] >= before["to_ms"], history)
+    made.stop()
 
 
 def idle_after_a_write(run, check, made):
@@ -398,10 +393,10 @@ def errors_and_users(run, check, made):
 def test(run):
     check = cluster.Checks()
     made = run.cluster(size=1).start()
-    for story in outage_and_signal, outage_during_verification, wrong_clocks, idle_after_a_write, retention, kills, errors_and_users:
+    for story in outage_and_signal, outage_during_verification, idle_after_a_write, retention, kills, errors_and_users:
         if run.arguments.only in story.__name__:
             story(run, check, made)
-    for story in new_histories, failover_and_disaster, *cluster.by_level([], [], [forgotten_digests]):
+    for story in wrong_clocks, new_histories, failover_and_disaster, *cluster.by_level([], [], [forgotten_digests]):
         if run.arguments.only in story.__name__:
             story(run, check)
     check.finish()

@@ -3,6 +3,7 @@ from __future__ import annotations
 
 import json
 import os
+import pathlib
 import subprocess
 import time
 from typing import Any
@@ -12,6 +13,21 @@ import cluster
 
 def now_ms() -> int:
     return int(time.time() * 1000)
+
+
+def wrong_clock(run: cluster.Run, path: os.PathLike[str] | str) -> dict[str, str]:
+    """The variables for a process whose clock set_clock changes."""
+    library = os.path.join(run.folder, "bad_machine.so")
+    if not os.path.exists(library):
+        subprocess.run(["cc", "-shared", "-fPIC", "-o", library, f"{cluster.ROOT}/test/system/bad_machine.c"], check=True)
+    return {"LD_PRELOAD": library, "BAD_CLOCK": os.fspath(path),
+            "ASAN_OPTIONS": f"{os.environ.get('ASAN_OPTIONS', '')}:verify_asan_link_order=0"}
+
+
+def set_clock(path: os.PathLike[str], error_seconds: int) -> None:
+    beside = pathlib.Path(f"{path}.next")
+    beside.write_text(str(error_seconds), encoding="utf-8")
+    beside.rename(path)
 
 
 class Archive:

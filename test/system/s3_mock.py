@@ -32,9 +32,10 @@ class Server(http.server.ThreadingHTTPServer):
         self.users: dict[str, tuple[str, str | None]] = {}  # the secret and the session token, by key ID
         self.region = "us-east-1"
         self.conditional = True
+        self.page_size = PAGE
         self.encryption: tuple[str | None, str | None] = None, None  # the algorithm and the KMS key that a PUT must name
         # For the next requests of each kind: a response, "lost" (applied, but not answered), "cut", "trickle" (cut after 16 s
-        # of progress), "hang", a delay in seconds, or None.
+        # of progress), "hang", "garble" (half of it is stored), a delay in seconds, or None.
         self.faults: dict[str, list[Response | str | float | None]] = {"GET": [], "PUT": [], "DELETE": [], "LIST": []}
         self.seen: list[tuple[str, str, str]] = []  # the kind, the Host field and the key ID
         self.lock = threading.Lock()
@@ -86,12 +87,13 @@ class Handler(http.server.BaseHTTPRequestHandler):
         after = query.get("start-after", "")
         if "continuation-token" in query:
             after = base64.b64decode(query["continuation-token"].removeprefix("&+/=")).decode()
+        size = self.server.page_size
         keys = sorted(key for key in self.server.objects if key.startswith(query["prefix"]) and key > after)
-        text = "".join(f"<Contents><Key>{urllib.parse.quote_plus(key, '/')}</Key></Contents>" for key in keys[:PAGE])
-        if keys[PAGE:]:
-            text += f"<NextContinuationToken>&amp;+/={base64.b64encode(keys[PAGE - 1].encode()).decode()}</NextContinuationToken>"
+        text = "".join(f"<Contents><Key>{urllib.parse.quote_plus(key, '/')}</Key></Contents>" for key in keys[:size])
+        if keys[size:]:
+            text += f"<NextContinuationToken>&amp;+/={base64.b64encode(keys[size - 1].encode()).decode()}</NextContinuationToken>"
         return 200, (f'<ListBucketResult xmlns="http://s3.amazonaws.com/doc/2006-03-01/">{text}<EncodingType>url</EncodingType>'
-                     f"<IsTruncated>{'true' if keys[PAGE:] else 'false'}</IsTruncated></ListBucketResult>").encode()
+                     f"<IsTruncated>{'true' if keys[size:] else 'false'}</IsTruncated></ListBucketResult>").encode()
 
     def apply(self, kind: str, key: str, query: dict[str, str], body: bytes) -> Response:
         objects = self.server.objects
@@ -119,7 +121,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
         with self.server.lock:
             refusal = self.authenticate(kind, path, query, body) or (None if bucket == BUCKET else error(404, "NoSuchBucket"))
             fault = refusal or (self.server.faults[kind].pop(0) if self.server.faults[kind] else None)
-            status, reply = fault if isinstance(fault, tuple) else self.apply(kind, key, query, body)
+            status, reply = fault if isinstance(fault, tuple) else self.apply(kind, key, query, body[:len(body) // 2] if fault == "garble" else body)
         self.close_connection = isinstance(fault, str)
         if isinstance(fault, float):
             time.sleep(fault)

@@ -37,7 +37,5 @@ enum exit_code cli_archive_fail(const struct opened_archive *opened, const char 
 
 /* Creates a file with a new key. Returns 0 or an errno. */
 int cli_archive_write_key(const char *path);
-/* "2026-12-28T08:00:00.123Z", which --as-of accepts. */
-struct formatted format_utc(uint64_t ms);
 
 #endif

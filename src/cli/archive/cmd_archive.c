@@ -2,18 +2,6 @@
 #include "cli/archive/archive.h"
 
 #include <errno.h>
-#include <time.h>
-
-struct formatted format_utc(uint64_t ms)
-{
-    struct formatted out = {"?"};
-    struct tm parts;
-    time_t seconds = (time_t)(ms / 1000);
-    size_t size = gmtime_r(&seconds, &parts) != NULL ? strftime(out.text, 24, "%FT%T", &parts) : 0;
-    if (size > 0)
-        snprintf(out.text + size, sizeof out.text - size, ".%03uZ", (unsigned)(ms % 1000));
-    return out;
-}
 
 /* --- keygen ----------------------------------------------------------------------------------- */
 
@@ -59,6 +47,7 @@ static const struct options_spec list_spec = {
     .description =
         "Every time from FROM to TO can be restored. VERIFIED is the newest time up to which the\n"
         "archiver has replayed the history. A restored or wiped cluster begins a new history.\n"
+        "A history with missing objects can have several rows. Only `verify` finds damaged ones.\n"
         "Exit codes: 0 success, 1 the archive cannot be read or a history is damaged, 2 usage "
         "error.\n",
     .examples = "  synod archive list s3://bucket/prod --key-file backup.key\n",
@@ -80,6 +69,16 @@ static void history_json(struct json *json, const struct archive_history *histor
         json_u64(json, "from_ms", from_ms);
         json_u64(json, "to_ms", to_ms);
     }
+    if (history->hole[0] != '\0')
+        json_text(json, "missing", history->hole);
+    json_array_begin(json, "spans");
+    for (struct archive_span span = {0}; archive_next_span(history, &span);) {
+        json_object_begin(json, NULL);
+        json_u64(json, "from_ms", span.from_ms);
+        json_u64(json, "to_ms", span.to_ms);
+        json_object_end(json);
+    }
+    json_array_end(json);
     json_u64(json, "verified_ms", history->end.verified_ms);
     json_u64(json, "last_slot", max_u64(history->end.next_slot, 1) - 1);
     json_i64(json, "revision", history->end.revision);
@@ -110,6 +109,20 @@ static void print_json(struct archive *archive)
     json_end(&json);
 }
 
+static void add_row(struct table *table, const struct archive_history *history,
+                    const struct archive_span *span)
+{
+    uint64_t verified_ms = history->end.verified_ms;
+    if (span != NULL)
+        verified_ms = verified_ms < span->from_ms ? 0 : min_u64(verified_ms, span->to_ms);
+    table_cell(table, "%" PRIu64, history->number);
+    table_cell(table, "%" PRIx64, history->cluster);
+    table_cell(table, "%s", span != NULL ? format_utc(span->from_ms).text : "-");
+    table_cell(table, "%s", span != NULL ? format_utc(span->to_ms).text : "-");
+    table_cell(table, "%s", verified_ms != 0 ? format_utc(verified_ms).text : "-");
+    table_cell(table, "%" PRIu32, history->catalog.bases_count);
+}
+
 static void print_table(struct archive *archive)
 {
     struct table table;
@@ -118,22 +131,17 @@ static void print_table(struct archive *archive)
                                              ">BASES", NULL});
     for (uint32_t i = 0; i < archive_histories_count(archive); i++) {
         const struct archive_history *history = archive_history(archive, i);
-        uint64_t from_ms;
-        uint64_t to_ms;
-        bool covers = archive_covers(history, &from_ms, &to_ms);
+        bool covers = false;
+        for (struct archive_span span = {0}; archive_next_span(history, &span); covers = true)
+            add_row(&table, history, &span);
+        if (!covers)
+            add_row(&table, history, NULL);
         any |= covers;
-        table_cell(&table, "%" PRIu64, history->number);
-        table_cell(&table, "%" PRIx64, history->cluster);
-        table_cell(&table, "%s", covers ? format_utc(from_ms).text : "-");
-        table_cell(&table, "%s", covers ? format_utc(to_ms).text : "-");
-        table_cell(&table, "%s",
-                   history->end.verified_ms != 0 ? format_utc(history->end.verified_ms).text : "-");
-        table_cell(&table, "%" PRIu32, history->catalog.bases_count);
     }
     table_print(&table, stdout);
     table_release(&table);
     if (!any)
-        puts("Nothing can be restored yet: `synod archive run` has not finished its first base.");
+        puts("Nothing can be restored yet: `synod archive run` has not stored a complete base.");
 }
 
 static enum exit_code list(struct options *options)
@@ -144,8 +152,16 @@ static enum exit_code list(struct options *options)
         (options_bool(options, "json") ? print_json : print_table)(opened.archive);
         fflush(stdout);
         for (uint32_t i = 0; i < archive_histories_count(opened.archive); i++) {
-            if (archive_history(opened.archive, i)->damage[0] != '\0')
-                code = cli_archive_fail(&opened, archive_history(opened.archive, i)->damage);
+            const struct archive_history *history = archive_history(opened.archive, i);
+            char why[256];
+            snprintf(why, sizeof why,
+                     "the object %s is missing, so only the listed times can be restored; restore "
+                     "it from a copy of the archive",
+                     history->hole);
+            if (history->damage[0] != '\0')
+                code = cli_archive_fail(&opened, history->damage);
+            else if (history->hole[0] != '\0')
+                code = cli_archive_fail(&opened, why);
         }
     }
     cli_archive_close(&opened);

@@ -1,6 +1,5 @@
 /* synod archive export: writes the state at a time, a revision or a slot as an ordinary backup. */
 #include "cli/archive/replay.h"
-#include "cli/archive/walk.h"
 #include "cli/backup/backup.h"
 #include "cli/top/top.h"
 #include "world/real.h"
@@ -8,9 +7,6 @@
 #include <limits.h>
 #include <signal.h>
 #include <sys/stat.h>
-
-/* For the writes that were not archived: almost 3 hours of 100,000 a second. */
-#define BUMP_MARGIN INT64_C(1000000000)
 
 static const struct option flags[] = {
     {"force", OPTION_BOOL, .group = "Export",
@@ -67,6 +63,8 @@ static enum exit_code create_partial(const char *path, int *ret_fd)
     static const int signals[] = {SIGINT, SIGTERM, SIGHUP};
     char name[sizeof partial];
     struct stat existing;
+    if (strcmp(path, "-") == 0)
+        return cannot_write(path, "an export cannot go to standard output; name a file");
     if (path[0] == '\0' || (stat(path, &existing) == 0 && !S_ISREG(existing.st_mode)))
         return cannot_write(path, "it must be a regular file, or not exist");
     if ((size_t)snprintf(name, sizeof name, "%s.part-XXXXXX", path) >= sizeof name)
@@ -138,19 +136,8 @@ static enum exit_code write_file(struct machine *machine, int fd, const char *pa
 
 /* --- The command ------------------------------------------------------------------------------ */
 
-/* Clients may have seen the revisions of any history. */
-static int64_t bump_of(struct archive *archive, int64_t revision)
-{
-    int64_t highest = revision;
-    for (uint32_t i = 0; i < archive_histories_count(archive); i++) {
-        if (archive_history(archive, i)->end.revision > highest)
-            highest = archive_history(archive, i)->end.revision;
-    }
-    return highest - revision + BUMP_MARGIN;
-}
-
 static void print_result(const struct options *options, const struct replayed *replayed,
-                         uint64_t size, int64_t bump)
+                         struct slot_digests digests, uint64_t size, int64_t bump)
 {
     const char *path = options->arguments[1];
     char line[4 * PATH_MAX + 128];
@@ -158,7 +145,6 @@ static void print_result(const struct options *options, const struct replayed *r
     top_quote(&restore, "synod snapshot restore ", bytes_text(path));
     text_print(&restore, " --bump-revision %" PRId64 " --mark-compacted", bump);
     if (options_bool(options, "json")) {
-        struct slot_digests digests = replay_digests(replayed->machine);
         struct json json = json_begin();
         json_text(&json, "file", path);
         json_u64(&json, "size", size);
@@ -187,20 +173,24 @@ static void print_result(const struct options *options, const struct replayed *r
 static enum exit_code export_state(struct opened_archive *opened, const struct options *options,
                                    int fd)
 {
-    char why[2 * WALK_ERROR_SIZE];
+    char why[ARCHIVE_ERROR_SIZE];
     struct text error = text_of(why, sizeof why);
     struct replayed replayed;
     uint64_t size = 0;
     enum exit_code code = replay_to_target(opened, options, &replayed);
     if (code != EXIT_CODE_OK)
         return code;
-    if (options_bool(options, "force") ||
-        no_later_move(opened->archive, replayed.history, replayed.machine, &error))
+    struct replay_source source = replay_source_of(opened, &error);
+    if (options_bool(options, "force") || archive_no_later_move(source, &replayed)) {
+        struct slot_digests digests = replay_digests(replayed.machine);
+        int64_t bump = archive_overtake(source, &replayed);
         code = write_file(replayed.machine, fd, options->arguments[1], &size);
-    else
+        if (code == EXIT_CODE_OK)
+            print_result(options, &replayed, digests, size, bump);
+    } else {
+        progress_clear();
         code = cli_archive_fail(opened, why);
-    if (code == EXIT_CODE_OK)
-        print_result(options, &replayed, size, bump_of(opened->archive, replayed.revision));
+    }
     machine_free(replayed.machine);
     return code;
 }

@@ -1,5 +1,5 @@
 /* synod archive verify: reads every object, and replays each history through all of its bases. */
-#include "cli/archive/walk.h"
+#include "cli/archive/replay.h"
 #include "world/real.h"
 
 static const struct option flags[] = {
@@ -29,18 +29,6 @@ static const struct options_spec spec = {
     .tables = {flags, archive_flags},
 };
 
-/* What was verified of one history. It outlives archive_load. */
-struct verified {
-    uint64_t number;
-    struct archive_base *bases;
-    uint32_t bases_count;
-    uint64_t slot;
-    int64_t revision;
-    struct slot_digests digests;
-    uint64_t from_ms;
-    uint64_t to_ms; /* 0: no time is covered */
-};
-
 struct verification {
     struct opened_archive opened;
     const struct options *options;
@@ -48,70 +36,6 @@ struct verification {
     struct verified *histories;
     uint32_t count;
 };
-
-/* The replay continues from each base that it reaches, so only one state is in memory. */
-static bool replay_bases(struct walk *walk, const struct archive_base *bases, uint32_t count)
-{
-    if (!walk_load(walk, &bases[0]))
-        return false;
-    for (uint32_t i = 1; i < count; i++) {
-        if (!walk_to(walk, bases[i].slot))
-            return false;
-        struct slot_digests replayed = replay_digests(walk->replay.machine);
-        bool reached = machine_slot(walk->replay.machine) == bases[i].slot;
-        if (!walk_load(walk, &bases[i]) || (reached && !walk_compare(walk, replayed)))
-            return false;
-    }
-    return walk_to(walk, UINT64_MAX);
-}
-
-static bool verify_history(struct verification *v, struct walk *walk, struct verified *ret_verified)
-{
-    const struct archive_catalog *catalog = &walk->history->catalog;
-    uint32_t first = 0;
-    *ret_verified = (struct verified){.number = walk->history->number};
-    if (walk->history->damage[0] != '\0') {
-        walk->failed = true;
-        return text_fail(walk->error, "%s", walk->history->damage);
-    }
-    if (options_given(v->options, "from-base")) {
-        uint64_t slot = (uint64_t)options_number(v->options, "from-base");
-        first = catalog->bases_count;
-        /* An idle cluster's bases share a slot. The newest counts, because it may replace a damaged
-         * one. */
-        for (uint32_t i = 0; i < catalog->bases_count; i++) {
-            if (catalog->bases[i].slot == slot)
-                first = i;
-        }
-        if (first == catalog->bases_count)
-            return text_fail(walk->error,
-                             "history %" PRIu64 " has no base at slot %" PRIu64
-                             "; see `synod archive list --json`",
-                             walk->history->number, slot);
-    } else {
-        walk_from(walk, catalog->first_chunk);
-    }
-    if (catalog->bases_count == 0) {
-        (void)walk_next(walk, UINT64_MAX);
-        return !walk->failed;
-    }
-    const struct archive_base *bases = catalog->bases + first;
-    uint32_t count = catalog->bases_count - first;
-    if (!replay_bases(walk, bases, count))
-        return false;
-    ret_verified->bases =
-        memcpy(arena_alloc(&v->arena, count * sizeof *bases), bases, count * sizeof *bases);
-    ret_verified->bases_count = count;
-    ret_verified->slot = machine_slot(walk->replay.machine);
-    ret_verified->revision = store_revision(machine_store(walk->replay.machine));
-    ret_verified->digests = replay_digests(walk->replay.machine);
-    if (archive_covers(walk->history, &ret_verified->from_ms, &ret_verified->to_ms))
-        ret_verified->from_ms =
-            min_u64(max_u64(ret_verified->from_ms, bases[0].time_ms), ret_verified->to_ms);
-    else
-        ret_verified->from_ms = ret_verified->to_ms = 0;
-    return true;
-}
 
 static void print_history(const struct verified *verified)
 {
@@ -134,33 +58,26 @@ static void print_history(const struct verified *verified)
 /* Succeeds if the history does not exist, or no longer does. */
 static enum exit_code verify_numbered(struct verification *v, uint64_t number)
 {
-    char why[WALK_ERROR_SIZE];
-    bool down = false;
-    for (unsigned attempt = 0; attempt < WALK_ATTEMPTS; attempt++) {
-        struct text error = text_of(why, sizeof why);
-        struct walk walk = {.archive = v->opened.archive,
-                            .history = history_numbered(v->opened.archive, number),
-                            .error = &error,
-                            .checks_values = true};
-        struct verified verified;
-        if (walk.history == NULL)
-            return EXIT_CODE_OK;
-        bool good = verify_history(v, &walk, &verified);
-        walk_end(&walk);
-        if (good) {
-            v->histories = arena_more(&v->arena, v->histories, v->count, sizeof verified);
-            v->histories[v->count++] = verified;
-            if (!options_bool(v->options, "json"))
-                print_history(&verified);
-            fflush(stdout);
-            return EXIT_CODE_OK;
-        }
-        down = cli_archive_is_down(&v->opened);
-        if (!walk.failed || !history_expired(&v->opened, walk.history))
-            break;
+    char why[ARCHIVE_ERROR_SIZE];
+    struct text error = text_of(why, sizeof why);
+    struct verified verified;
+    uint64_t slot = (uint64_t)options_number(v->options, "from-base");
+    enum verify_result result =
+        archive_verify(replay_source_of(&v->opened, &error), number,
+                       options_given(v->options, "from-base") ? &slot : NULL, &v->arena, &verified);
+    progress_clear();
+    if (result == VERIFY_NO_HISTORY)
+        return EXIT_CODE_OK;
+    if (result != VERIFY_PASSED) {
+        (void)cli_archive_fail(&v->opened, why);
+        return result == VERIFY_BUCKET_DOWN ? EXIT_CODE_UNREACHABLE : EXIT_CODE_FAILED;
     }
-    (void)cli_archive_fail(&v->opened, why);
-    return down ? EXIT_CODE_UNREACHABLE : EXIT_CODE_FAILED;
+    v->histories = arena_more(&v->arena, v->histories, v->count, sizeof verified);
+    v->histories[v->count++] = verified;
+    if (!options_bool(v->options, "json"))
+        print_history(&verified);
+    fflush(stdout);
+    return EXIT_CODE_OK;
 }
 
 static void print_json(const struct verification *v)
@@ -208,7 +125,7 @@ static enum exit_code verify(struct verification *v)
     bool restorable = false;
     if (options_given(v->options, "history"))
         first = last = (uint64_t)options_number(v->options, "history");
-    if (first == last && history_numbered(archive, first) == NULL)
+    if (first == last && archive_history_numbered(archive, first) == NULL)
         return cli_archive_fail(&v->opened, "there is no such history; see `synod archive list`");
     for (uint64_t number = first; number <= last; number++) {
         enum exit_code own = verify_numbered(v, number);

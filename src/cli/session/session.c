@@ -61,70 +61,6 @@ const char rpc_watch_path[] = "/etcdserverpb.Watch/Watch";
 const char rpc_lease_keep_alive_path[] = "/etcdserverpb.Lease/LeaseKeepAlive";
 const char rpc_snapshot_path[] = "/etcdserverpb.Maintenance/Snapshot";
 
-static void rpc_forget(struct rpc *rpc)
-{
-    if (rpc->response != NULL)
-        protobuf_c_message_free_unpacked(rpc->response, NULL);
-    rpc->response = NULL;
-}
-
-static void on_rpc_message(struct grpc_call *call, struct bytes message)
-{
-    struct rpc *rpc = call->owner;
-    rpc_forget(rpc);
-    if (message_is_shallow(rpc->method->response, message))
-        rpc->response =
-            protobuf_c_message_unpack(rpc->method->response, NULL, message.size, message.data);
-    if (rpc->response != NULL && rpc->on_response != NULL)
-        rpc->on_response(rpc->owner, rpc->response);
-}
-
-static void on_rpc_end(struct grpc_call *call, const struct grpc_status *status)
-{
-    struct rpc *rpc = call->owner;
-    rpc->status = *status;
-    rpc->ended_ns = uv_hrtime();
-    rpc->done = true;
-    if (status->code == GRPC_OK && rpc->response == NULL) {
-        rpc->status.code = GRPC_INTERNAL;
-        snprintf(rpc->status.message, sizeof rpc->status.message, "malformed response");
-    }
-}
-
-void rpc_init(struct rpc *rpc)
-{
-    memset(rpc, 0, sizeof *rpc);
-    grpc_call_init(&rpc->call);
-    rpc->call.on_message = on_rpc_message;
-    rpc->call.on_end = on_rpc_end;
-    rpc->call.owner = rpc;
-}
-
-void rpc_release(struct rpc *rpc)
-{
-    grpc_call_release(&rpc->call);
-    rpc_forget(rpc);
-}
-
-bool rpc_start(struct rpc *rpc, struct grpc_connection *connection, const struct rpc_method *method,
-               const ProtobufCMessage *request, uint64_t timeout_ms)
-{
-    rpc_forget(rpc);
-    rpc->method = method;
-    rpc->done = false;
-    rpc->started_ns = uv_hrtime();
-    if (connection->state != GRPC_CLOSED) /* the loop may not have run for a while */
-        grpc_client_clock(connection->client);
-    grpc_call_begin(&rpc->call);
-    if (grpc_call_pack(&rpc->call, request) &&
-        grpc_call_start(&rpc->call, connection, method->path, timeout_ms, false))
-        return true;
-    rpc->done = true;
-    rpc->status = (struct grpc_status){.code = GRPC_UNAVAILABLE};
-    memcpy(rpc->status.message, connection->error, sizeof connection->error);
-    return false;
-}
-
 /* NULL after a message. */
 static struct synod *client_of(const struct session *session, const struct options *options)
 {
@@ -319,8 +255,8 @@ enum exit_code session_finish(struct session *session, const struct rpc_method *
     enum exit_code code = session_note(session, reply);
     if (code == EXIT_CODE_OK) {
         session->cluster = client_cluster_of(task);
-        on_rpc_message(&rpc->call, bytes_synod(reply->bytes));
-        on_rpc_end(&rpc->call, &rpc->status);
+        rpc->call.on_message(&rpc->call, bytes_synod(reply->bytes));
+        rpc->call.on_end(&rpc->call, &rpc->status);
         if (rpc->response == NULL)
             code = method->how_to_check != NULL ? EXIT_CODE_IN_DOUBT : EXIT_CODE_FAILED;
     }

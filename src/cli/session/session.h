@@ -4,6 +4,7 @@
 #define SYNOD_CLI_SESSION_SESSION_H
 
 #include "cli/session/host.h"
+#include "client/rpc.h"
 #include "terminal/terminal.h"
 
 #include "etcd_rpc.pb-c.h"
@@ -14,38 +15,11 @@ extern const struct option session_flags[];
     "Exit codes: 0 success, 1 rejected by the server, 2 usage error, 4 cannot connect\n"           \
     "(nothing was written), 5 timed out (the request may still take effect).\n"
 
-struct rpc_method {
-    const char *path;
-    const ProtobufCMessageDescriptor *response;
-    const char *how_to_check; /* how a user can check an unknown outcome; NULL: it only reads */
-};
-
 extern const struct rpc_method rpc_range, rpc_put, rpc_delete_range, rpc_txn, rpc_compact,
     rpc_lease_grant, rpc_lease_revoke, rpc_lease_time_to_live, rpc_lease_leases, rpc_member_list,
     rpc_member_add, rpc_member_remove, rpc_member_update, rpc_member_promote, rpc_status,
     rpc_hash_kv, rpc_move_leader;
 extern const char rpc_watch_path[], rpc_lease_keep_alive_path[], rpc_snapshot_path[];
-
-/* One call with its decoded answer. */
-struct rpc {
-    struct grpc_call call;
-    const struct rpc_method *method;
-    ProtobufCMessage *response; /* owned; NULL unless the call succeeded */
-    struct grpc_status status;
-    bool done;
-    uint64_t started_ns;
-    uint64_t ended_ns;
-    /* Called for each response message; may be NULL. */
-    void (*on_response)(void *owner, const void *response);
-    void *owner;
-};
-
-void rpc_init(struct rpc *rpc);
-void rpc_release(struct rpc *rpc);
-/* Starts a call; `done` is set when it ends. If the connection is down, it ends at once and this
- * returns false. */
-bool rpc_start(struct rpc *rpc, struct grpc_connection *connection, const struct rpc_method *method,
-               const ProtobufCMessage *request, uint64_t timeout_ms);
 
 #define PASSWORD_MAX 256
 
@@ -154,11 +128,6 @@ void json_key_value(struct json *json, const char *key, const Mvccpb__KeyValue *
                     bool with_value);
 void json_key_values(struct json *json, const char *key, Mvccpb__KeyValue *const *pairs,
                      size_t count, bool with_values);
-
-static inline struct bytes bytes_pb(ProtobufCBinaryData data)
-{
-    return bytes_of(data.data, data.len);
-}
 
 /* --- Several members at once -------------------------------------------------------------------*/
 

@@ -16,7 +16,7 @@
 #define MAGIC_SIZE (sizeof MAGIC - 1)
 #define PROGRESS_SIZE 12U
 #define HEADER_SIZE (MAGIC_SIZE + PROGRESS_SIZE)
-#define RECORD_HEADER_SIZE 8U
+#define CHANGE_HEADER_SIZE 8U
 #define RECORD_MAX ((size_t)256 * 1024 * 1024)
 #define FLUSH_BYTES ((size_t)4 * 1024 * 1024)
 #define IN_MEMORY_MAX ((uint64_t)1024 * 1024 * 1024)
@@ -186,7 +186,7 @@ static size_t begin_record(struct undo_plan *plan, bool last)
         encode_progress(buffer_extend(&plan->buffer, PROGRESS_SIZE), 0);
     }
     size_t start = plan->buffer.size;
-    buffer_zeros(&plan->buffer, RECORD_HEADER_SIZE);
+    buffer_zeros(&plan->buffer, CHANGE_HEADER_SIZE);
     buffer_u8(&plan->buffer, last);
     return start;
 }
@@ -198,9 +198,9 @@ static void end_record(struct undo *undo, size_t start, bool last)
         fail(undo, "a value is too large", "leave its key out with --match");
         return;
     }
-    size_t size = plan->buffer.size - start - RECORD_HEADER_SIZE;
-    struct buffer header = buffer_over(plan->buffer.data + start, RECORD_HEADER_SIZE);
-    plan->checksum = crc32c(plan->checksum, bytes_of(header.data + RECORD_HEADER_SIZE, size));
+    size_t size = plan->buffer.size - start - CHANGE_HEADER_SIZE;
+    struct buffer header = buffer_over(plan->buffer.data + start, CHANGE_HEADER_SIZE);
+    plan->checksum = crc32c(plan->checksum, bytes_of(header.data + CHANGE_HEADER_SIZE, size));
     buffer_u32(&header, (uint32_t)size);
     buffer_u32(&header, plan->checksum);
     if (last || plan->buffer.size >= FLUSH_BYTES)
@@ -287,7 +287,7 @@ static struct reader take(struct undo_plan *plan, size_t size)
 /* Reads a change and returns true, or leaves the codec at the summary, or failed. */
 static bool read_change(struct undo_plan *plan, struct codec *c, struct key_change *ret_change)
 {
-    struct reader header = take(plan, RECORD_HEADER_SIZE);
+    struct reader header = take(plan, CHANGE_HEADER_SIZE);
     uint32_t size = read_u32(&header);
     uint32_t checksum = read_u32(&header);
     bool last = false;

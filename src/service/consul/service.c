@@ -226,6 +226,23 @@ static enum status loaded(struct machine *machine, bool backup)
     return STATUS_OK;
 }
 
+/* A restore adds INDEX_BUMP, which is enough unless the other has had one more. */
+static void overtake(struct machine *machine, const struct machine *other, uint32_t restores)
+{
+    struct row_key key;
+    struct bytes row = {0};
+    (void)keyspace_get(consul_rows(other), key_begin(&key, ROW_INDEXES), &row);
+    struct reader indexes = reader_of(row);
+    uint64_t theirs = read_u64(&indexes);
+    uint64_t own = consul_indexes(machine)->latest;
+    uint64_t floor = min_u64(theirs + restores * INDEX_BUMP, CONSUL_INDEX_MAX);
+    if (theirs == 0 || (own != 0 && floor < own + INDEX_BUMP / 2))
+        return;
+    struct mutation m = mutation_begin(machine);
+    raise_index(&m, floor);
+    mutation_end(&m);
+}
+
 static bool recovery_command(const struct machine *machine, struct command *ret_command)
 {
     *ret_command = (struct command){.kind = COMMAND_CONSUL_RAISE_INDEX,
@@ -286,6 +303,7 @@ const struct service consul_service = {
     .keyspace_version = CONSUL_CLUSTER_VERSION,
     .cache_size = sizeof(struct consul_cache),
     .loaded = loaded,
+    .overtake = overtake,
     .recovery_command = recovery_command,
     .user_deleted = tokens_remove_user,
     .due = due,

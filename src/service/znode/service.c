@@ -182,6 +182,20 @@ static enum status loaded(struct machine *machine, bool backup)
     return STATUS_OK;
 }
 
+/* A restore adds ZXID_BUMP, which is enough unless the other has had one more. */
+static void overtake(struct machine *machine, const struct machine *other, uint32_t restores)
+{
+    struct edit e;
+    struct znode_key key;
+    struct reader row = znode_row(other, znode_key(&key, ZNODE_ROW_ZXID, BYTES_EMPTY));
+    uint64_t theirs = read_u64(&row);
+    uint64_t floor = theirs + restores * ZXID_BUMP;
+    if (theirs == 0 || (znode_zxid(machine) != 0 && floor < znode_zxid(machine) + ZXID_BUMP / 2))
+        return;
+    edit_begin(&e, machine, floor);
+    edit_end(&e);
+}
+
 static bool recovery_command(const struct machine *machine, struct command *ret_command)
 {
     *ret_command = (struct command){.kind = COMMAND_ZNODE_BUMP};
@@ -223,6 +237,7 @@ const struct service znode_service = {
     .keyspace = KEYSPACE_ZNODES,
     .cache_size = sizeof(struct znode_cache),
     .loaded = loaded,
+    .overtake = overtake,
     .reconfigured = reconfigured,
     .recovery_command = recovery_command,
     .due = due,

@@ -5,6 +5,7 @@
 #include <ftw.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 static const uint8_t key[ARCHIVE_KEY_SIZE] = {1};
@@ -144,7 +145,9 @@ static void collect(struct archive *in)
 static bool expire(uint64_t from_ms)
 {
     struct archive_catalog catalog = newest(archive)->catalog;
-    bool changed = archive_expire(archive, newest(archive), from_ms, &catalog);
+    bool changed =
+        archive_expire(archive, newest(archive),
+                       (struct archive_retention){10000, .retain_ms = 10000 - from_ms}, &catalog);
     if (changed)
         assert_int_equal(append(archive, "", 0, &catalog), ARCHIVE_OK);
     collect(archive);
@@ -271,6 +274,41 @@ static void a_paused_writer_neither_forks_nor_collects(void **state)
     archive_close(paused);
 }
 
+static void nothing_is_written_where_the_history_is_not(void **state)
+{
+    (void)state;
+    add_base(10, true);
+    assert_int_equal(mkdir("bare", 0700) | chdir("bare"), 0);
+    assert_int_equal(append(archive, "e", 20, NULL), ARCHIVE_FAILED);
+    expect_error("check that its disk is mounted");
+    assert_true(archive_may_retry(archive));
+    assert_int_equal(objects_in(""), 0);
+
+    struct archive *other = open_loaded(); /* another archive with the same key and numbers */
+    assert_int_equal(begin(other, 1), ARCHIVE_OK);
+    assert_int_equal(append(other, "e", 10, NULL), ARCHIVE_OK);
+    archive_close(other);
+    assert_int_equal(append(archive, "e", 20, NULL), ARCHIVE_FAILED);
+    expect_error("was replaced");
+    assert_int_equal(objects_in("log/"), 1);
+
+    assert_int_equal(chdir(".."), 0);
+    assert_int_equal(append(archive, "e", 20, NULL), ARCHIVE_OK);
+    assert_true(reads_whole());
+}
+
+static void a_clock_that_is_ahead_does_not_empty_the_archive(void **state)
+{
+    (void)state;
+    for (uint64_t ms = 10; ms <= 40; ms += 10)
+        add_base(ms, true);
+    add_base(1000000, true);
+    struct archive_catalog catalog = newest(archive)->catalog;
+    assert_true(archive_expire(archive, newest(archive), (struct archive_retention){1000000, 30, 3},
+                               &catalog));
+    assert_int_equal(catalog.bases[0].time_ms, 30);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, enter, leave)
 
 int main(void)
@@ -283,6 +321,8 @@ int main(void)
         TEST(retention_keeps_the_newest_verified_base_before_the_window),
         TEST(an_old_history_stays_until_a_later_one_is_verified),
         TEST(a_paused_writer_neither_forks_nor_collects),
+        TEST(nothing_is_written_where_the_history_is_not),
+        TEST(a_clock_that_is_ahead_does_not_empty_the_archive),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,6 +1,5 @@
 /* Replays archives that are built slot by slot, with chosen clocks and coverage. */
 #include "cli/archive/replay.h"
-#include "cli/archive/walk.h"
 #include "service/kv/command.h"
 #include "service/shard/command.h"
 #include "test.h"
@@ -363,7 +362,8 @@ static enum exit_code replay_after_retention(struct options *options)
     assert_int_equal(cli_archive_open(options, "archive", &opened), EXIT_CODE_OK);
     struct archive_catalog catalog = newest()->catalog;
     catalog.bases[1].verified_ms = 1;
-    assert_true(archive_expire(archive, newest(), 1004000, &catalog));
+    assert_true(
+        archive_expire(archive, newest(), (struct archive_retention){.now_ms = 1004000}, &catalog));
     append(1005, 0, 0, &catalog);
     assert_true(archive_collect(archive, newest(), 100, &more, &error));
     enum exit_code code = replay_to_target(&opened, options, &replayed);
@@ -412,9 +412,64 @@ static void damage_leaves_earlier_times_restorable(void **state)
     char name[64];
     snprintf(name, sizeof name, "log/00000001/%012" PRIu64, newest()->chunks - 2);
     assert_true(bucket_remove(bucket, name, &error));
-    REFUSES("--as-of @1045", "is missing; restore it from a copy of the archive, or use a time up "
-                             "to 1970-01-01T00:17:00.000Z");
+    REFUSES("--as-of latest", "is missing; restore it from a copy of the archive, or use a time up "
+                              "to 1970-01-01T00:17:00.000Z");
+    REFUSES("--as-of @1045",
+            "to 1970-01-01T00:17:00.000Z; the object log/00000001/000000000004 is missing");
     EXPORTS("--as-of @1020 --force", "slot 3,");
+    add_base(1060);
+    flush(1070);
+    REFUSES("--as-of @1045", "covers 1970-01-01T00:17:40.000Z to 1970-01-01T00:17:50.000Z");
+    EXPORTS("--as-of @1015", "slot 2,");
+    EXPORTS("--as-of @1065", "slot 6,");
+}
+
+static void a_lost_catalog_leaves_the_one_before(void **state)
+{
+    (void)state;
+    puts_at(1001, 1);
+    flush(1002);
+    add_base(1003);
+    for (uint64_t second = 1004; second < 1104; second++)
+        flush(second);
+    assert_true(bucket_remove(bucket, "log/00000001/000000000003", &error));
+    EXPORTS("--as-of @1002 --force", "slot 2,");
+    REFUSES("--as-of @1050", "000000000003 is missing");
+}
+
+static void a_damaged_base_falls_back_to_the_one_before(void **state)
+{
+    (void)state;
+    char name[96];
+    for (uint64_t second = 1010; second < 1040; second += 10) {
+        puts_at(second - 1, 1);
+        add_base(second);
+        const struct archive_base *base = &newest()->catalog.bases[(second - 1000) / 10];
+        snprintf(name, sizeof name, "archive/base/00000001/%012" PRIu64 "-%016" PRIx64 "/000000",
+                 base->chunk, base->id);
+        assert_int_equal(second == 1020 ? unlink(name) : truncate(name, 50), 0);
+    }
+    EXPORTS("--as-of latest", "revision 4 (history 1, slot 4,");
+    assert_non_null(strstr(message, "trying the earlier base at slot 1"));
+    EXPORTS("--as-of @1025", "slot 3,");
+    EXPORTS("--revision 3", "slot 3,");
+}
+
+static void a_clock_that_was_ahead_leaves_the_next_history_alone(void **state)
+{
+    (void)state;
+    puts_at(1001, 1);
+    flush(1010);
+    flush(1020 + DAY);
+    puts_at(1030, 1);
+    pending_count = 0; /* the archiver has stopped */
+    begin_history(1100);
+    puts_at(1110, 1);
+    flush(1120);
+    EXPORTS("--as-of @1005", "revision 2 (history 1");
+    REFUSES("--as-of @1050", "is not covered");
+    EXPORTS("--as-of @1115", "revision 4 (history 2");
+    EXPORTS("--as-of latest", "revision 4 (history 2");
 }
 
 static void a_wrong_clock_matters_only_at_the_cut(void **state)
@@ -446,7 +501,8 @@ static void coverage_of_the_future_gives_no_old_state(void **state)
     flush(1020 + DAY); /* an archiver starts with its clock ahead */
     puts_at(1030, 1);
     flush(1040 + DAY);
-    REFUSES("--as-of @2000", "a write after slot 2 has the timestamp 1970-01-01T00:17:10.000Z");
+    REFUSES("--as-of @2000", "slot 3 has the timestamp 1970-01-01T00:17:10.000Z; use --revision "
+                             "with a revision from 2 to 3");
     EXPORTS("--as-of @1005", "slot 2,");
 }
 
@@ -467,6 +523,9 @@ int main(void)
         TEST(retention_is_not_damage),
         TEST(a_time_ends_at_a_later_batch_or_at_its_coverage),
         TEST(damage_leaves_earlier_times_restorable),
+        TEST(a_lost_catalog_leaves_the_one_before),
+        TEST(a_damaged_base_falls_back_to_the_one_before),
+        TEST(a_clock_that_was_ahead_leaves_the_next_history_alone),
         TEST(a_wrong_clock_matters_only_at_the_cut),
         TEST(coverage_of_the_future_gives_no_old_state),
     };

@@ -2,18 +2,22 @@
  *
  * The cluster ID and generation do not identify a history: restoring one file twice repeats both.
  * So the member must also have the same digests or the same entry at the end of the archive. */
-#include "cli/archive/run/archiver.h"
+#include "archive/run/archiver.h"
 
 #define BEHIND_WAIT_MS 1000
+#define RELOAD_IDLES                                                                               \
+    10                  /* a hole or another archiver's history is noticed within so many idle_ms  \
+                         */
+#define RELOAD_SHARE 20 /* unless loading would take over one part in so many of the time */
 #define NO_COMMON_END "the cluster's log differs from the archive's; it was restored or wiped"
 
-enum verdict {
+enum judgement {
     CONTINUES,
     BREAKS,
     NO_ANSWER,
 };
 
-static enum verdict breaks(const char **ret_reason, const char *reason)
+static enum judgement breaks(const char **ret_reason, const char *reason)
 {
     *ret_reason = reason;
     return BREAKS;
@@ -39,8 +43,8 @@ static struct archive_position pending_end(const struct archiver *a)
 }
 
 /* The member must have the anchor's entry, and only no-ops from there to the end. */
-static enum verdict compare_entries(struct archiver *a, const struct archive_position *end,
-                                    const char **ret_reason)
+static enum judgement compare_entries(struct archiver *a, const struct archive_position *end,
+                                      const char **ret_reason)
 {
     for (uint64_t slot = end->anchor_slot; slot < end->next_slot;) {
         const Synod__V1__FollowResponse *got = feed_follow(&a->feed, slot, 0, BEHIND_WAIT_MS);
@@ -59,8 +63,8 @@ static enum verdict compare_entries(struct archiver *a, const struct archive_pos
     return CONTINUES;
 }
 
-static enum verdict judge(struct archiver *a, const Synod__V1__PositionResponse *position,
-                          const char **ret_reason)
+static enum judgement judge(struct archiver *a, const Synod__V1__PositionResponse *position,
+                            const char **ret_reason)
 {
     const struct archive_history *history = a->history;
     if (history == NULL)
@@ -74,6 +78,8 @@ static enum verdict judge(struct archiver *a, const Synod__V1__PositionResponse 
                                   "give each its own");
     if (position->generation != history->generation)
         return breaks(ret_reason, "the cluster was restored, or recovered by force");
+    if (clock_break(a) != NULL)
+        return breaks(ret_reason, clock_break(a));
     const struct archive_position end = pending_end(a);
     /* A linearizable read need not see the very last slots if they changed nothing. */
     const Synod__V1__FollowResponse *got = feed_follow(
@@ -96,12 +102,22 @@ static enum verdict judge(struct archiver *a, const Synod__V1__PositionResponse 
     return compare_entries(a, &end, ret_reason);
 }
 
-static void take_newest_history(struct archiver *a)
+void archiver_unload(struct archiver *a)
 {
-    uint32_t count = archive_histories_count(a->opened.archive);
-    a->history = count > 0 ? archive_history(a->opened.archive, count - 1) : NULL;
+    a->history = NULL;
+    a->attached = false;
+    a->reload_ms = 0;
+}
+
+/* `began_ms` is when the load began. */
+static void take_newest_history(struct archiver *a, uint64_t began_ms)
+{
+    uint32_t count = archive_histories_count(a->archive);
+    a->history = count > 0 ? archive_history(a->archive, count - 1) : NULL;
     uint64_t number = count > 0 ? a->history->number : 0;
-    a->loaded_ms = archiver_now();
+    uint64_t now = archiver_now();
+    a->reload_ms = now + max_u64(RELOAD_IDLES * a->idle_ms,
+                                 RELOAD_SHARE * min_u64(now - began_ms, 3 * a->idle_ms));
     if (number != a->number) {
         upload_end(a);
         verifier_end(a);
@@ -110,45 +126,55 @@ static void take_newest_history(struct archiver *a)
         a->pending.awaited = (struct coverage){0};
         a->leads = false;
         a->announced_epoch = a->doubt_epoch = 0;
+        clock_restart(a);
     }
+    archiver_report_holes(a);
     archiver_show(a);
 }
 
 /* First writes what is pending, because that belongs to the loaded history. */
 static bool load(struct archiver *a)
 {
-    char why[ERROR_MAX];
+    char why[ARCHIVE_ERROR_SIZE];
     struct text error = text_of(why, sizeof why);
     if (!archiver_may_try(a, ACTIVITY_BUCKET) || !flush_pending(a))
         return false;
-    a->history = NULL;
-    a->loaded_ms = 0;
-    if (!archive_load(a->opened.archive, &error))
+    uint64_t began_ms = archiver_now();
+    uint64_t number = a->number;
+    uint64_t chunks = a->history != NULL ? a->history->chunks : 0;
+    archiver_unload(a);
+    if (!archive_load(a->archive, &error))
         return archiver_failed(a, ACTIVITY_BUCKET, why);
-    take_newest_history(a);
+    take_newest_history(a, began_ms);
+    if (a->number < number || (a->number == number && chunks > 0 && a->history->chunks < chunks))
+        (void)archiver_failed(a, ACTIVITY_CHAIN, "the newest objects have disappeared");
     return true;
 }
 
 static void begin_history(struct archiver *a, const Synod__V1__PositionResponse *position,
                           const char *reason)
 {
-    char why[ERROR_MAX];
+    char why[ARCHIVE_ERROR_SIZE];
     struct text error = text_of(why, sizeof why);
+    uint64_t began_ms = archiver_now();
+    uint64_t rewind_ms = a->rewind_ms;
+    clock_restart(a);
     struct archive_entry last = entry_of((struct bytes){0}, position->digests);
     const struct archive_position start = {.next_slot = position->slot + 1,
                                            .history_digest = last.history_digest,
                                            .state_digest = last.state_digest,
                                            .revision = position->header->revision,
                                            .written_ms = archiver_time(a)};
-    a->history = NULL;
-    a->loaded_ms = 0;
-    enum archive_result result = archive_begin(a->opened.archive, position->header->cluster_id,
+    archiver_unload(a);
+    enum archive_result result = archive_begin(a->archive, position->header->cluster_id,
                                                position->generation, &start, &error);
+    if (result != ARCHIVE_OK)
+        a->rewind_ms = rewind_ms;
     if (result == ARCHIVE_FAILED) {
         (void)archiver_failed(a, ACTIVITY_BUCKET, why);
         return;
     }
-    take_newest_history(a);
+    take_newest_history(a, began_ms);
     a->attached = a->leads = result == ARCHIVE_OK;
     if (a->leads)
         archiver_log(a, a->number == 1 ? LOG_INFO : LOG_WARN, "began a new history", "reason",
@@ -176,14 +202,17 @@ static void give_up_history(struct archiver *a, const Synod__V1__PositionRespons
 void attach_step(struct archiver *a)
 {
     const char *reason = NULL;
-    if (!archiver_may_try(a, ACTIVITY_MEMBER) || (a->loaded_ms == 0 && !load(a)) ||
+    if (archiver_now() >= a->reload_ms && (a->history == NULL || a->stop_wall_ms == 0))
+        (void)load(a);
+    if (a->attached || a->reload_ms == 0 || !archiver_may_try(a, ACTIVITY_MEMBER) ||
         (a->doubt_epoch != 0 && !archiver_may_try(a, ACTIVITY_BUCKET)))
         return;
+    uint64_t sent_wall_ms = archiver_wall();
     const Synod__V1__PositionResponse *position =
         feed_connect(&a->feed) ? feed_position(&a->feed) : NULL;
     if (position != NULL)
-        note_member_time(a, position);
-    enum verdict verdict = position != NULL ? judge(a, position, &reason) : NO_ANSWER;
+        clock_note_member(a, (uint64_t)position->time_ms, sent_wall_ms);
+    enum judgement verdict = position != NULL ? judge(a, position, &reason) : NO_ANSWER;
     if (verdict == BREAKS && a->stop_wall_ms == 0) {
         /* A login in `judge` would have replaced the response. */
         position = feed_position(&a->feed);
@@ -201,6 +230,11 @@ void attach_step(struct archiver *a)
     archiver_succeeded(a, ACTIVITY_MEMBER);
     if (a->announced_epoch != a->feed.epoch + 1) {
         archiver_log(a, LOG_INFO, "following a member", "endpoint", feed_member(&a->feed));
+        if (feed_is_stranded(&a->feed))
+            archiver_log(a, LOG_WARN,
+                         "--endpoints lists no current member by its client URL, and the archiver "
+                         "needs one that works to restart",
+                         NULL, NULL);
         a->announced_epoch = a->feed.epoch + 1;
         a->flush_now = true;
     }

@@ -3,12 +3,12 @@
  *
  * Invariant: a time is covered only by a linearizable read on an attached connection, and only
  * once the slot that it returned is in the same chunk or an earlier one. */
-#include "cli/archive/run/archiver.h"
+#include "archive/run/archiver.h"
 
 #define PAUSE_MS 250     /* between requests when caught up, so that a response has many entries */
 #define SILENCE_MS 2000  /* a member without entries for this long may be cut off */
 #define CATCH_UP_MS 1000 /* a flush waits this long for the slot of its read */
-#define RELOAD_IDLES 60  /* another archiver's new history is noticed within so many idle_ms */
+#define COLLECT_IDLES 60 /* between searches for garbage, in idle_ms */
 #define COLLECT_PORTION 64 /* objects */
 
 static bool pending_full(const struct pending *pending)
@@ -46,10 +46,8 @@ static void settle_coverage(struct archiver *a)
 static bool fetch(struct archiver *a, uint32_t wait_ms)
 {
     struct pending *pending = &a->pending;
-    const struct archive_position *end = &a->history->end;
     const Synod__V1__FollowResponse *got =
-        feed_follow(&a->feed, archiver_next_slot(a),
-                    end->anchor_slot != 0 ? end->anchor_slot : end->next_slot, wait_ms);
+        feed_follow(&a->feed, archiver_next_slot(a), keep_slot_of(a->history), wait_ms);
     if (got == NULL || !accept_header(a, got->header, got->generation) ||
         (got->trimmed && !feed_leave(&a->feed, "it has trimmed entries that are not yet archived")))
         return detach(a);
@@ -57,7 +55,7 @@ static bool fetch(struct archiver *a, uint32_t wait_ms)
         struct bytes entry = arena_copy(&pending->arena, bytes_pb(got->entries[i]->entry));
         pending->entries[pending->count++] = entry_of(entry, got->entries[i]->digests);
         pending->size += entry.size;
-        note_batch_time(entry, &a->batch_wall_ms);
+        note_batch_time(a, entry, &a->batch_wall_ms);
     }
     settle_coverage(a);
     bool behind = got->n_entries > 0 && got->applied_slot >= archiver_next_slot(a);
@@ -68,34 +66,6 @@ static bool fetch(struct archiver *a, uint32_t wait_ms)
     return true;
 }
 
-uint64_t archiver_time(struct archiver *a)
-{
-    uint64_t now = archiver_now();
-    uint64_t wall_ms = archiver_wall();
-    uint64_t steady_ms = a->own_origin_ms + now;
-    if (a->own_origin_ms != 0 && wall_ms > max_u64(steady_ms, archiver_member_time(a)) + MINUTE_MS)
-        return steady_ms;
-    a->own_origin_ms = wall_ms - now;
-    return wall_ms;
-}
-
-void note_member_time(struct archiver *a, const Synod__V1__PositionResponse *position)
-{
-    a->member_origin_ms = (uint64_t)position->time_ms - archiver_now();
-}
-
-static void compare_clocks(struct archiver *a, int64_t theirs_ms, uint64_t before_ms)
-{
-    uint64_t theirs = (uint64_t)theirs_ms;
-    bool differ = theirs + MINUTE_MS < before_ms || theirs > archiver_wall() + MINUTE_MS;
-    if (differ && !a->clock_warned)
-        archiver_log(a, LOG_WARN,
-                     "the member's clock differs from this host's by over a minute; synchronize "
-                     "them, or these times cannot be exported with --as-of",
-                     "member-time", format_utc(theirs).text);
-    a->clock_warned = differ;
-}
-
 static bool read_position(struct archiver *a)
 {
     uint64_t before_ms = archiver_wall();
@@ -103,14 +73,18 @@ static bool read_position(struct archiver *a)
     const Synod__V1__PositionResponse *position = feed_position(&a->feed);
     if (position == NULL || !accept_header(a, position->header, position->generation))
         return detach(a);
-    note_member_time(a, position);
-    compare_clocks(a, position->time_ms, before_ms);
+    clock_note_member(a, (uint64_t)position->time_ms, before_ms);
+    if (clock_break(a) != NULL) {
+        a->attached = false;
+        a->pending.awaited = (struct coverage){0};
+        return false;
+    }
     a->heard_ms = archiver_now();
     /* An archiver that lags would never reach a slot that is replaced at every flush. */
     if (a->pending.awaited.wall_ms == 0 || position->slot < archiver_next_slot(a))
         a->pending.awaited = (struct coverage){wall_ms, position->slot};
     settle_coverage(a);
-    return true;
+    return feed_discover(&a->feed) || detach(a);
 }
 
 bool follow_step(struct archiver *a)
@@ -128,15 +102,15 @@ bool follow_step(struct archiver *a)
 static bool next_catalog(struct archiver *a, struct archive_catalog *ret_catalog)
 {
     static struct archive_base bases[ARCHIVE_BASES_MAX];
-    const struct verifier *verifier = &a->verifier;
+    const struct verdict *verdict = &a->verifier.verdict;
     uint64_t wall_ms = archiver_time(a);
     bool changed = a->upload.state == UPLOAD_READY;
     *ret_catalog = a->history->catalog;
     ret_catalog->bases = bases;
     for (uint32_t i = 0; i < ret_catalog->bases_count; i++) {
         bases[i] = a->history->catalog.bases[i];
-        for (uint32_t k = 0; k < verifier->ids_count; k++) {
-            if (verifier->ids[k] == bases[i].id) {
+        for (uint32_t k = 0; k < verdict->ids_count; k++) {
+            if (verdict->ids[k] == bases[i].id) {
                 bases[i].verified_ms = wall_ms;
                 changed = true;
             }
@@ -145,9 +119,10 @@ static bool next_catalog(struct archiver *a, struct archive_catalog *ret_catalog
     if (a->upload.state == UPLOAD_READY)
         bases[ret_catalog->bases_count++] = a->upload.base;
     /* One wrong clock must not expire anything. */
-    uint64_t agreed_ms = min_u64(wall_ms, archiver_member_time(a));
-    uint64_t from_ms = agreed_ms - min_u64(a->retain_ms, agreed_ms);
-    return archive_expire(a->opened.archive, a->history, from_ms, ret_catalog) || changed;
+    const struct archive_retention retention = {min_u64(wall_ms, archiver_member_time(a)),
+                                                a->config.retain_ms,
+                                                a->config.retain_ms / a->config.base_every_ms};
+    return archive_expire(a->archive, a->history, retention, ret_catalog) || changed;
 }
 
 static void note_written(struct archiver *a, bool catalog_changed)
@@ -157,7 +132,7 @@ static void note_written(struct archiver *a, bool catalog_changed)
         archiver_succeeded(a, ACTIVITY_BASE);
         upload_end(a);
     }
-    a->verifier.ids_count = 0;
+    a->verifier.verdict.ids_count = 0;
     if (catalog_changed)
         a->collect_ms = 0;
     if (a->history->catalog.bases_count == ARCHIVE_BASES_MAX)
@@ -166,7 +141,7 @@ static void note_written(struct archiver *a, bool catalog_changed)
 
 bool flush_pending(struct archiver *a)
 {
-    char why[ERROR_MAX];
+    char why[ARCHIVE_ERROR_SIZE];
     struct text error = text_of(why, sizeof why);
     struct pending *pending = &a->pending;
     struct archive_catalog catalog;
@@ -176,20 +151,20 @@ bool flush_pending(struct archiver *a)
     bool changed = next_catalog(a, &catalog);
     if (pending->count == 0 && pending->covered.wall_ms == 0 && !changed)
         return true;
-    const struct archive_position end = {.written_ms = archiver_time(a),
+    const struct archive_position end = {.written_ms = archiver_time_at_most(a),
                                          .covered_ms = pending->covered.wall_ms,
                                          .covered_slot = pending->covered.slot,
                                          .revision = pending->revision,
-                                         .verified_ms = a->verifier.verified_ms};
+                                         .verified_ms = a->verifier.verdict.verified_ms};
     enum archive_result result =
-        archive_append(a->opened.archive, a->history, pending->entries, pending->count, &end,
+        archive_append(a->archive, a->history, pending->entries, pending->count, &end,
                        changed ? &catalog : NULL, &error);
-    if (result == ARCHIVE_FAILED && archive_may_retry(a->opened.archive))
+    if (result == ARCHIVE_FAILED && archive_may_retry(a->archive))
         return archiver_failed(a, ACTIVITY_BUCKET, why);
-    if (result == ARCHIVE_FAILED) { /* the winner's chunk is damaged, so this history has ended */
-        (void)archiver_failed(a, ACTIVITY_BUCKET, why);
-        a->history = NULL;
-        a->loaded_ms = 0;
+    if (result == ARCHIVE_FAILED) { /* the end of the history is damaged or gone */
+        (void)archiver_failed(a, ACTIVITY_CHAIN, why);
+        a->backoffs[ACTIVITY_BUCKET].retry_ms = archiver_now() + a->config.flush_ms / 10;
+        archiver_unload(a);
     } else {
         archiver_succeeded(a, ACTIVITY_BUCKET);
     }
@@ -197,11 +172,12 @@ bool flush_pending(struct archiver *a)
     if (a->leads) {
         note_written(a, changed);
     } else {
-        a->shown.conflicts++;
+        a->shown.conflicts += result == ARCHIVE_LOST;
         a->attached = false;
         pending->awaited = (struct coverage){0};
     }
-    a->flush_now = !a->leads && (a->upload.state == UPLOAD_READY || a->verifier.ids_count > 0);
+    a->flush_now =
+        !a->leads && (a->upload.state == UPLOAD_READY || a->verifier.verdict.ids_count > 0);
     a->flushed_ms = archiver_now();
     if (pending_full(pending))
         a->follow_ms = 0;
@@ -225,7 +201,7 @@ static bool flush_due(const struct archiver *a)
                      (base != NULL && end->covered_ms < base->time_ms);
     if (a->flush_now || pending_full(&a->pending) || a->stop_wall_ms != 0)
         return true;
-    return since_ms >= (a->pending.count > 0 || uncovered ? a->flush_ms : a->idle_ms);
+    return since_ms >= (a->pending.count > 0 || uncovered ? a->config.flush_ms : a->idle_ms);
 }
 
 void flush_step(struct archiver *a)
@@ -240,29 +216,23 @@ void flush_step(struct archiver *a)
                archiver_now() < until_ms && fetch(a, PAUSE_MS))
             continue;
     }
-    if (!flush_pending(a))
-        return;
-    a->flushed_ms = began_ms; /* so that the duration of a flush does not add to the interval */
-    if (a->stop_wall_ms == 0 && began_ms >= a->loaded_ms + RELOAD_IDLES * a->idle_ms) {
-        a->attached = false;
-        a->loaded_ms = 0;
-    }
+    if (flush_pending(a))
+        a->flushed_ms = began_ms; /* so that the duration of a flush does not add to the interval */
 }
 
 /* Not during a replay, which may be reading what has just expired. */
 void collect_step(struct archiver *a)
 {
-    char why[ERROR_MAX];
+    char why[ARCHIVE_ERROR_SIZE];
     struct text error = text_of(why, sizeof why);
     bool more;
-    if (!a->attached || !a->leads || a->verifier.child.group != 0 ||
-        archiver_now() < a->collect_ms || !archiver_may_try(a, ACTIVITY_RETENTION) ||
-        a->backoffs[ACTIVITY_BUCKET].delay_ms != 0)
+    if (!a->attached || !a->leads || a->verifier.running || archiver_now() < a->collect_ms ||
+        !archiver_may_try(a, ACTIVITY_RETENTION) || a->backoffs[ACTIVITY_BUCKET].delay_ms != 0)
         return;
-    if (!archive_collect(a->opened.archive, a->history, COLLECT_PORTION, &more, &error)) {
+    if (!archive_collect(a->archive, a->history, COLLECT_PORTION, &more, &error)) {
         (void)archiver_failed(a, ACTIVITY_RETENTION, why);
         return;
     }
     archiver_succeeded(a, ACTIVITY_RETENTION);
-    a->collect_ms = archiver_now() + (more ? 0 : RELOAD_IDLES * a->idle_ms);
+    a->collect_ms = archiver_now() + (more ? 0 : COLLECT_IDLES * a->idle_ms);
 }

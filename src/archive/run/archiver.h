@@ -1,4 +1,4 @@
-/* The state of `synod archive run`, and the steps of its loop (cmd_run.c).
+/* The state of `synod archive run`, and the steps of its loop (loop.c).
  *
  * One thread runs the steps in turn, and each may block for a few seconds. Meanwhile the event loop
  * serves metrics and signals, and fills the next piece of a base.
@@ -6,16 +6,47 @@
  * Several archivers may write one archive. Each change is the creation of the next chunk, so the
  * loser sees the winner's state and checks again that its cluster continues it. Only the archiver
  * that wrote the last chunk begins a base, verifies or removes objects. */
-#ifndef SYNOD_CLI_ARCHIVE_RUN_ARCHIVER_H
-#define SYNOD_CLI_ARCHIVE_RUN_ARCHIVER_H
+#ifndef SYNOD_ARCHIVE_RUN_ARCHIVER_H
+#define SYNOD_ARCHIVE_RUN_ARCHIVER_H
 
-#include "cli/archive/archive.h"
-#include "cli/archive/run/feed.h"
-#include "cli/child.h"
+#include "archive/archive.h"
+#include "archive/run/feed.h"
+#include "terminal/print.h"
 #include "world/log.h"
+#include "world/real.h"
 
 #define MINUTE_MS UINT64_C(60000)
-#define ERROR_MAX 1024
+
+/* The result of `synod archive verify`, which runs in another process. */
+struct verdict {
+    enum {
+        VERDICT_PASSED,
+        VERDICT_DAMAGED,
+        VERDICT_BUCKET_DOWN,
+        VERDICT_NONE, /* the process could not start, or was killed */
+    } kind;
+    char why[ARCHIVE_ERROR_SIZE];
+    uint64_t verified_ms;
+    uint64_t ids[ARCHIVE_BASES_MAX]; /* of the bases that it has verified */
+    uint32_t ids_count;
+};
+
+struct verify_process {
+    void (*start)(struct verify_process *process, uint64_t history, uint64_t base_slot);
+    /* Does not block. False: it is still running. */
+    bool (*finish)(struct verify_process *process, struct verdict *ret_verdict);
+    void (*kill)(struct verify_process *process);
+};
+
+struct archiver_config {
+    struct bucket *bucket;
+    const uint8_t *key; /* as for archive_open */
+    struct feed_config feed;
+    struct verify_process *verify;
+    uint64_t flush_ms;
+    uint64_t retain_ms;
+    uint64_t base_every_ms;
+};
 
 enum activity {
     ACTIVITY_MEMBER,
@@ -23,6 +54,7 @@ enum activity {
     ACTIVITY_BASE,
     ACTIVITY_VERIFY,
     ACTIVITY_RETENTION,
+    ACTIVITY_CHAIN,
     ACTIVITIES,
 };
 
@@ -76,34 +108,28 @@ struct upload {
 };
 
 struct verifier {
-    struct child child;
-    int output; /* files in memory, while the child runs */
-    int errors;
+    bool running;
     uint64_t from_id;   /* the base at which the last replay began */
     uint64_t newest_id; /* the newest base at that time */
     bool failed;
-    /* Its result, until a chunk records it. */
-    uint64_t verified_ms;
-    uint64_t ids[ARCHIVE_BASES_MAX];
-    uint32_t ids_count;
+    uint64_t useless_id;    /* a base from which the present cannot be restored; 0: none */
+    struct verdict verdict; /* its bases stay until a chunk records them */
 };
 
 /* Times are on the monotonic clock, unless they are called `wall` or belong to the archive. */
 struct archiver {
-    const struct options *options;
-    uint64_t flush_ms;
+    struct archiver_config config;
     uint64_t idle_ms; /* an idle cluster's coverage is recorded this often */
-    uint64_t retain_ms;
-    uint64_t base_every_ms;
     struct log log;
-    struct opened_archive opened;
+    struct archive *archive;
     struct feed feed;
     struct backoff backoffs[ACTIVITIES];
     uint64_t stop_wall_ms; /* when a signal came; 0: none has */
 
     struct archive_history *history; /* the newest; NULL: there is none, or it is not loaded */
     uint64_t number;                 /* the history that `upload` and `verifier` are about */
-    uint64_t loaded_ms;              /* 0: the archive must be loaded */
+    uint64_t reload_ms;              /* when to load and check the archive again; 0: at once */
+    uint64_t holes;                  /* identifies the missing objects that were last reported */
     bool attached;                   /* the connected member continues the history */
     uint64_t announced_epoch;        /* of the connection that the log last named, plus 1 */
     uint64_t doubt_epoch; /* of the first connection that did not continue it, plus 1; or 0 */
@@ -115,8 +141,9 @@ struct archiver {
     uint64_t collect_ms;
     uint64_t batch_wall_ms; /* the latest timestamp of a batch */
     /* These two plus the monotonic clock give a time; 0: unknown. */
-    uint64_t own_origin_ms;    /* this host's, without a jump that the member has not made */
+    uint64_t origin_ms;        /* the archive's, once two clocks have agreed on it */
     uint64_t member_origin_ms; /* the member's */
+    uint64_t rewind_ms;        /* until then, a history with future times is not replaced */
     bool clock_warned;
     struct pending pending;
     struct upload upload;
@@ -160,6 +187,13 @@ static inline const struct archive_base *newest_base(const struct archive_histor
     return catalog->bases_count > 0 ? &catalog->bases[catalog->bases_count - 1] : NULL;
 }
 
+/* The members must keep their log from here on, so that the archiver can compare it and continue.
+ */
+static inline uint64_t keep_slot_of(const struct archive_history *history)
+{
+    return history->end.anchor_slot != 0 ? history->end.anchor_slot : history->end.next_slot;
+}
+
 static inline struct archive_entry entry_of(struct bytes entry,
                                             const Synod__V1__SlotDigests *digests)
 {
@@ -175,6 +209,28 @@ static inline bool digests_differ(struct archive_entry a, struct archive_entry b
            (a.state_digest != 0 && b.state_digest != 0 && a.state_digest != b.state_digest);
 }
 
+/* --- loop.c ----------------------------------------------------------------------------------- */
+
+/* The caller has zeroed the archiver, and set its `config` and `log`. Returns after archiver_stop,
+ * or with false if the archive or the cluster refuses it at the start. */
+bool archiver_run(struct archiver *a, struct text *error);
+/* Makes it write the last entries and return. Setting `feed.cancelled` ends its wait for the
+ * cluster. */
+void archiver_stop(struct archiver *a);
+
+/* --- clock.c ---------------------------------------------------------------------------------- */
+
+/* The time to record in the archive. */
+uint64_t archiver_time(struct archiver *a);
+/* The same, but while it is unknown which of two clocks is right, the later one. */
+uint64_t archiver_time_at_most(struct archiver *a);
+/* Call it right after the response to a request that was sent at `sent_wall_ms`. */
+void clock_note_member(struct archiver *a, uint64_t member_ms, uint64_t sent_wall_ms);
+/* Why the clocks do not allow the history to continue; or NULL. */
+const char *clock_break(struct archiver *a);
+/* A new history begins, so the time may jump. */
+void clock_restart(struct archiver *a);
+
 /* --- report.c --------------------------------------------------------------------------------- */
 
 /* Logs the history's number, and `value` unless `key` is NULL. */
@@ -187,21 +243,20 @@ void archiver_succeeded(struct archiver *a, enum activity activity);
 bool archiver_may_try(const struct archiver *a, enum activity activity);
 /* Updates the metrics from the history. */
 void archiver_show(struct archiver *a);
-/* The handler of a page_server. */
-const char *archiver_page(void *owner, struct bytes path, struct bytes *ret_body);
+/* Reports missing and damaged objects that a load has found. */
+void archiver_report_holes(struct archiver *a);
+const char *activity_name(enum activity activity);
 
 /* --- attach.c --------------------------------------------------------------------------------- */
 
-/* Makes one attempt to find a member that continues the newest history, or to begin a new one. */
+/* Loads the archive if that is due. Unless it is attached, it then makes one attempt to find a
+ * member that continues the newest history, or to begin a new one. */
 void attach_step(struct archiver *a);
+/* Makes the next attach_step load the archive again. */
+void archiver_unload(struct archiver *a);
 
 /* --- follow.c --------------------------------------------------------------------------------- */
 
-/* The time to record in the archive. Those times never decrease, so a wrong one in the future would
- * claim coverage until then. A jump forward therefore counts only if the member's clock agrees. */
-uint64_t archiver_time(struct archiver *a);
-/* Call it right after the response. */
-void note_member_time(struct archiver *a, const Synod__V1__PositionResponse *position);
 /* Fetches entries if that is due. Returns whether more are waiting. */
 bool follow_step(struct archiver *a);
 /* Writes a chunk if that is due. */
@@ -218,7 +273,7 @@ void upload_end(struct archiver *a);
 /* Ends the upload if another base was listed since it began, or the history has become shorter. */
 void upload_check_order(struct archiver *a);
 /* Raises `*wall_ms` to the timestamp of the entry's batch. */
-void note_batch_time(struct bytes entry, uint64_t *wall_ms);
+void note_batch_time(struct archiver *a, struct bytes entry, uint64_t *wall_ms);
 
 /* --- verifier.c ------------------------------------------------------------------------------- */
 

@@ -1,14 +1,12 @@
-/* The archiver's log lines, backoff and metrics. */
-#include "cli/archive/run/archiver.h"
-
-#include "front/server/exposition.h"
+/* The archiver's log lines and backoff, and the times that it claims. */
+#include "archive/run/archiver.h"
 
 #define RETRY_MIN_MS 100
 #define LOG_AGAIN_MS (10 * MINUTE_MS)
 
 static const struct {
     const char *name;
-    uint64_t delay_max_ms; /* 0: --base-every */
+    uint64_t delay_max_ms; /* a verification has --base-every */
     const char *failed;
     const char *recovered;
 } activities[ACTIVITIES] = {
@@ -21,7 +19,15 @@ static const struct {
                          NULL},
     [ACTIVITY_RETENTION] = {"retention", 10 * MINUTE_MS, "cannot remove expired objects; retrying",
                             "removing expired objects works again"},
+    [ACTIVITY_CHAIN] = {"chain", 0,
+                        "the archive has lost objects; `synod archive list` shows what is left",
+                        NULL},
 };
+
+const char *activity_name(enum activity activity)
+{
+    return activities[activity].name;
+}
 
 void archiver_log(struct archiver *a, enum log_level level, const char *message, const char *key,
                   const char *value)
@@ -60,7 +66,7 @@ bool archiver_failed(struct archiver *a, enum activity activity, const char *why
     backoff->failures++;
     backoff->delay_ms =
         min_u64(max_u64(2 * backoff->delay_ms, verifies ? a->idle_ms : RETRY_MIN_MS),
-                verifies ? a->base_every_ms : activities[activity].delay_max_ms);
+                verifies ? a->config.base_every_ms : activities[activity].delay_max_ms);
     backoff->retry_ms = now + backoff->delay_ms;
     return false;
 }
@@ -78,57 +84,52 @@ bool archiver_may_try(const struct archiver *a, enum activity activity)
     return archiver_now() >= a->backoffs[activity].retry_ms;
 }
 
-/* A new history cannot be restored at first, so the times of the earlier ones count too. */
+void archiver_report_holes(struct archiver *a)
+{
+    char why[ARCHIVE_ERROR_SIZE];
+    struct text text = text_of(why, sizeof why);
+    for (uint32_t i = archive_histories_count(a->archive); i-- > 0;) {
+        const struct archive_history *history = archive_history(a->archive, i);
+        const char *separator = text.size > 0 ? "; " : "";
+        if (history->damage[0] != '\0')
+            text_print(&text, "%s%s", separator, history->damage);
+        else if (history->hole[0] != '\0')
+            text_print(&text, "%sthe object %s is missing (%" PRIu64 " in its history)", separator,
+                       history->hole, history->missing);
+    }
+    uint64_t holes = text.size > 0 ? hash_bytes(0, bytes_text(why)) : 0;
+    if (holes != 0 && holes != a->holes)
+        (void)archiver_failed(a, ACTIVITY_CHAIN, why);
+    a->holes = holes;
+}
+
+/* A new history cannot be restored at first, so then the times of an earlier one count. While the
+ * archiver cannot tell which of two clocks is right, it claims nothing new. */
 void archiver_show(struct archiver *a)
 {
-    for (uint32_t i = 0; i < archive_histories_count(a->opened.archive); i++) {
-        const struct archive_history *history = archive_history(a->opened.archive, i);
+    uint64_t limit_ms = archiver_time(a) + ARCHIVE_SKEW_MS;
+    uint32_t count = archive_histories_count(a->archive);
+    if (a->history == NULL && count > 0)
+        return; /* it must be loaded again */
+    a->shown.history = a->number;
+    if (a->origin_ms == 0 && a->member_origin_ms != 0)
+        limit_ms = min_u64(a->shown.covered_ms, archiver_member_time(a));
+    uint64_t claimed_ms = a->shown.covered_ms <= limit_ms ? a->shown.covered_ms : 0;
+    a->shown.covered_ms = a->shown.verified_ms = a->shown.base_ms = 0;
+    for (uint32_t i = count; i-- > 0 && a->shown.verified_ms == 0;) {
+        const struct archive_history *history = archive_history(a->archive, i);
         uint64_t from_ms;
         uint64_t to_ms;
-        a->shown.history = history->number;
         if (!archive_covers(history, &from_ms, &to_ms))
             continue;
-        a->shown.covered_ms = max_u64(a->shown.covered_ms, to_ms);
-        a->shown.verified_ms = max_u64(a->shown.verified_ms, history->end.verified_ms);
-        a->shown.base_ms = max_u64(a->shown.base_ms, newest_base(history)->time_ms);
+        if (newest_base(history)->id == a->verifier.useless_id)
+            to_ms = history->end.verified_ms;
+        if (to_ms > limit_ms)
+            to_ms = claimed_ms;
+        if (a->shown.covered_ms == 0) {
+            a->shown.covered_ms = to_ms;
+            a->shown.base_ms = min_u64(newest_base(history)->time_ms, to_ms);
+        }
+        a->shown.verified_ms = min_u64(history->end.verified_ms, to_ms);
     }
-}
-
-static void write_metrics(const struct archiver *a, struct buffer *out)
-{
-    static const char failures[] = "synod_archive_failures_total";
-    metric_real(out, METRIC_GAUGE, "synod_archive_covered_timestamp_seconds",
-                "The newest time that the archive can restore; 0: none.",
-                (double)a->shown.covered_ms / 1000);
-    metric_real(out, METRIC_GAUGE, "synod_archive_verified_timestamp_seconds",
-                "The newest time up to which a replay has succeeded; 0: none.",
-                (double)a->shown.verified_ms / 1000);
-    metric_real(out, METRIC_GAUGE, "synod_archive_base_timestamp_seconds",
-                "The time of the newest base; 0: none.", (double)a->shown.base_ms / 1000);
-    metric_real(out, METRIC_GAUGE, "synod_archive_base_interval_seconds", "--base-every.",
-                (double)a->base_every_ms / 1000);
-    metric_gauge(out, "synod_archive_history", "The number of the newest history.",
-                 a->shown.history);
-    metric_counter(out, "synod_archive_conflicts_total",
-                   "Chunks that another archiver wrote first.", a->shown.conflicts);
-    metric_header(out, METRIC_COUNTER, failures, "Failed attempts, by activity.");
-    for (size_t i = 0; i < ACTIVITIES; i++)
-        metric_labelled(out, failures, (double)a->backoffs[i].failures, "activity=\"%s\"",
-                        activities[i].name);
-}
-
-const char *archiver_page(void *owner, struct bytes path, struct bytes *ret_body)
-{
-    static uint8_t page[4096];
-    struct buffer out = buffer_over(page, sizeof page);
-    if (bytes_is(path, "/metrics"))
-        write_metrics(owner, &out);
-    else if (bytes_is(path, "/livez"))
-        buffer_text(&out, "ok\n");
-    else
-        buffer_text(&out, "This is synod archive run. It serves /metrics and /livez.\n");
-    *ret_body = buffer_bytes(&out);
-    return bytes_is(path, "/metrics") ? "text/plain; version=0.0.4"
-           : bytes_is(path, "/livez") ? "text/plain"
-                                      : NULL;
 }

@@ -1,4 +1,6 @@
-#include "cli/archive/run/feed.h"
+#include "archive/run/feed.h"
+
+#include "terminal/print.h"
 
 #include <stdlib.h>
 
@@ -8,10 +10,13 @@
 static const struct rpc_method authenticate = {
     "/etcdserverpb.Auth/Authenticate",
     .response = &etcdserverpb__authenticate_response__descriptor};
+static const struct rpc_method member_list = {"/etcdserverpb.Cluster/MemberList",
+                                              .response =
+                                                  &etcdserverpb__member_list_response__descriptor};
 static const struct rpc_method position = {"/synod.v1.Archive/Position",
                                            .response = &synod__v1__position_response__descriptor};
-static const struct rpc_method follow = {"/synod.v1.Archive/Follow",
-                                         .response = &synod__v1__follow_response__descriptor};
+const struct rpc_method feed_follow_method = {"/synod.v1.Archive/Follow",
+                                              .response = &synod__v1__follow_response__descriptor};
 static const struct rpc_method read_base = {"/synod.v1.Archive/ReadBase",
                                             .response = &synod__v1__base_response__descriptor};
 
@@ -21,29 +26,31 @@ static void on_follow_response(void *owner, const void *response)
     ((struct rpc *)owner)->done = true;
 }
 
-void feed_open(struct feed *feed, struct session *session)
+void feed_open(struct feed *feed, const struct feed_config *config)
 {
-    feed->session = session;
+    feed->config = config;
     feed->epoch = UINT64_MAX;
-    feed->members[0] = session->endpoints[0];
-    feed->connection = (struct grpc_connection){
-        .endpoints = session->endpoints_count == 1 ? feed->members : session->endpoints,
-        .endpoints_count = session->endpoints_count,
-        .dial_timeout_ms = DIAL_TIMEOUT_MS,
-        .probe_ms = max_u64(session->timeout_ms / 5, PROBE_MIN_MS),
-        .token = &feed->token};
+    feed->listed = min_u64(config->endpoints_count, FEED_MEMBERS_MAX / 2);
+    memcpy(feed->members, config->endpoints, feed->listed * sizeof *feed->members);
+    feed->connection =
+        (struct grpc_connection){.endpoints = feed->members,
+                                 .endpoints_count = feed->listed,
+                                 .dial_timeout_ms = DIAL_TIMEOUT_MS,
+                                 .probe_ms = max_u64(config->timeout_ms / 5, PROBE_MIN_MS),
+                                 .token = &feed->token};
     rpc_init(&feed->unary);
     rpc_init(&feed->follow);
     rpc_init(&feed->base);
     feed->follow.on_response = on_follow_response;
     feed->follow.owner = &feed->follow;
-    session->client.grpc->async_lookup = true;
-    session->client.grpc->any_size = true; /* an entry can exceed the usual limit */
-    grpc_connection_open(&feed->connection, session->client.grpc);
+    config->grpc->async_lookup = true;
+    config->grpc->any_size = true; /* an entry can exceed the usual limit */
+    grpc_connection_open(&feed->connection, config->grpc);
 }
 
 void feed_close(struct feed *feed)
 {
+    feed_close_pins(feed);
     rpc_release(&feed->unary);
     rpc_release(&feed->follow);
     rpc_release(&feed->base);
@@ -74,42 +81,23 @@ bool feed_leave(struct feed *feed, const char *why)
 
 /* --- Calls ------------------------------------------------------------------------------------ */
 
-static void stream_send(struct feed *feed, struct rpc *rpc, const struct rpc_method *method,
-                        const ProtobufCMessage *request)
-{
-    bool begins = !grpc_call_active(&rpc->call);
-    rpc->method = method;
-    rpc->done = false;
-    rpc->status = (struct grpc_status){.code = GRPC_OK};
-    if (begins)
-        grpc_call_begin(&rpc->call);
-    if (!grpc_call_pack(&rpc->call, request))
-        panic("out of memory");
-    if (!begins) {
-        grpc_call_push(&rpc->call, false);
-    } else if (!grpc_call_start(&rpc->call, &feed->connection, method->path, 0, true)) {
-        rpc->done = true;
-        rpc->status.code = GRPC_UNAVAILABLE;
-    }
-}
-
 /* Sends a request, and waits for its response. It does not leave the member. */
 static bool exchange(struct feed *feed, struct rpc *rpc, const struct rpc_method *method,
                      const ProtobufCMessage *request, uint64_t wait_ms)
 {
-    struct cli_host *host = &feed->session->client;
-    uint64_t deadline_ms = grpc_client_clock(host->grpc) + wait_ms + feed->session->timeout_ms;
+    uint64_t deadline_ms =
+        grpc_client_clock(feed->config->grpc) + wait_ms + feed->config->timeout_ms;
     bool stream = rpc != &feed->unary;
     if (!feed_connected(feed)) {
         rpc->status = (struct grpc_status){.code = GRPC_UNAVAILABLE};
         return false;
     }
     if (stream)
-        stream_send(feed, rpc, method, request);
+        rpc_stream_send(rpc, &feed->connection, method, request);
     else
         (void)rpc_start(rpc, &feed->connection, method, request, 0);
-    while (!rpc->done && !feed->cancelled && grpc_client_clock(host->grpc) < deadline_ms)
-        uv_run(&host->loop, UV_RUN_ONCE);
+    while (!rpc->done && !feed->cancelled && grpc_client_clock(feed->config->grpc) < deadline_ms)
+        uv_run(feed->config->loop, UV_RUN_ONCE);
     if (!rpc->done) {
         grpc_call_cancel(&rpc->call);
         rpc->status = (struct grpc_status){
@@ -145,8 +133,8 @@ static bool fail(struct feed *feed, const struct grpc_status *status)
 static bool log_in(struct feed *feed)
 {
     Etcdserverpb__AuthenticateRequest request = ETCDSERVERPB__AUTHENTICATE_REQUEST__INIT;
-    request.name = feed->session->login.name;
-    request.password = feed->session->login.password;
+    request.name = feed->config->user;
+    request.password = feed->config->password;
     if (request.name[0] == '\0')
         return true;
     free(feed->token);
@@ -164,7 +152,7 @@ static const void *call(struct feed *feed, struct rpc *rpc, const struct rpc_met
                         const ProtobufCMessage *request, uint64_t wait_ms)
 {
     bool good = exchange(feed, rpc, method, request, wait_ms);
-    if (!good && is_denial(&rpc->status) && feed->session->login.name[0] != '\0') {
+    if (!good && is_denial(&rpc->status) && feed->config->user[0] != '\0') {
         if (!log_in(feed))
             return NULL;
         good = exchange(feed, rpc, method, request, wait_ms);
@@ -193,7 +181,7 @@ const Synod__V1__FollowResponse *feed_follow(struct feed *feed, uint64_t slot, u
     request.keep_slot = keep_slot;
     request.wait_ms = wait_ms;
     const Synod__V1__FollowResponse *response =
-        call(feed, &feed->follow, &follow, &request.base, wait_ms);
+        call(feed, &feed->follow, &feed_follow_method, &request.base, wait_ms);
     return response != NULL && has_header(feed, response->header) ? response : NULL;
 }
 
@@ -203,7 +191,7 @@ bool feed_base_begin(struct feed *feed, uint64_t min_slot)
     request.min_slot = min_slot;
     if (!log_in(feed)) /* the token may have expired */
         return false;
-    stream_send(feed, &feed->base, &read_base, &request.base);
+    rpc_stream_send(&feed->base, &feed->connection, &read_base, &request.base);
     return true;
 }
 
@@ -211,7 +199,7 @@ void feed_base_more(struct feed *feed)
 {
     Synod__V1__BaseRequest request = SYNOD__V1__BASE_REQUEST__INIT;
     if (grpc_call_active(&feed->base.call))
-        stream_send(feed, &feed->base, &read_base, &request.base);
+        rpc_stream_send(&feed->base, &feed->connection, &read_base, &request.base);
 }
 
 /* --- Connecting ------------------------------------------------------------------------------- */
@@ -229,24 +217,26 @@ static size_t add_member(struct feed *feed, const struct grpc_endpoint *endpoint
     return *count - 1;
 }
 
-/* The listed endpoint stays the first. Only there may the cluster change: a member that advertises
+/* The listed endpoints stay the first. Only there may the cluster change: a member that advertises
  * "localhost" would otherwise lead the archiver to whatever runs on its own host. */
-static bool discover(struct feed *feed)
+bool feed_discover(struct feed *feed)
 {
     Etcdserverpb__MemberListRequest request = ETCDSERVERPB__MEMBER_LIST_REQUEST__INIT;
     const Etcdserverpb__MemberListResponse *list =
-        call(feed, &feed->unary, &rpc_member_list, &request.base, 0);
+        call(feed, &feed->unary, &member_list, &request.base, 0);
     if (list == NULL || !has_header(feed, list->header))
         return false;
     if (!feed_connected(feed) ||
-        (feed->connection.endpoint != 0 && list->header->cluster_id != feed->cluster))
+        (feed->connection.endpoint >= feed->listed && list->header->cluster_id != feed->cluster))
         return feed_leave(feed, "this advertised client URL leads to another cluster; list all "
                                 "members in --endpoints");
     const struct grpc_endpoint current = feed->members[feed->connection.endpoint];
     bool tls = feed->members[0].url.tls;
     feed->cluster = list->header->cluster_id;
-    feed->connection.endpoints_count = 1;
-    feed->connection.endpoint = add_member(feed, &current);
+    feed->connection.endpoints_count = feed->listed;
+    feed->stranded = feed->connection.endpoint >= feed->listed;
+    if (feed->stranded)
+        feed->connection.endpoint = add_member(feed, &current);
     for (size_t i = 0; i < list->n_members; i++) {
         for (size_t k = 0; k < list->members[i]->n_clienturls; k++) {
             struct grpc_endpoint found;
@@ -254,10 +244,15 @@ static bool discover(struct feed *feed)
             if (grpc_endpoint_parse(list->members[i]->clienturls[k], tls, &found, ignored,
                                     sizeof ignored) &&
                 (found.url.tls || !tls))
-                (void)add_member(feed, &found);
+                feed->stranded &= add_member(feed, &found) >= feed->listed;
         }
     }
     return true;
+}
+
+bool feed_is_stranded(const struct feed *feed)
+{
+    return feed->stranded;
 }
 
 bool feed_connect(struct feed *feed)
@@ -266,12 +261,12 @@ bool feed_connect(struct feed *feed)
     if (!feed_connected(feed)) {
         uint64_t epoch = connection->epoch;
         while (connection->state != GRPC_READY && connection->epoch == epoch && !feed->cancelled)
-            uv_run(&feed->session->client.loop, UV_RUN_ONCE);
+            uv_run(feed->config->loop, UV_RUN_ONCE);
         if (connection->state != GRPC_READY)
             return feed_leave(feed, "");
         feed->epoch = connection->epoch;
         if (!log_in(feed))
             return false;
     }
-    return connection->endpoints != feed->members || discover(feed);
+    return feed_discover(feed);
 }

@@ -2,7 +2,7 @@
  *
  * Responses arrive whenever the event loop runs, until a piece is full. Nothing more is requested
  * until that piece is written, so the buffer does not change while the bucket reads it. */
-#include "cli/archive/run/archiver.h"
+#include "archive/run/archiver.h"
 
 #include "machine/service.h"
 
@@ -14,11 +14,11 @@
 
 /* A timestamp far in the future is from a wrong clock. It would make the base unusable until then.
  */
-void note_batch_time(struct bytes entry, uint64_t *wall_ms)
+void note_batch_time(struct archiver *a, struct bytes entry, uint64_t *wall_ms)
 {
     struct batch_header header;
     if (batch_header_load(entry, &header) == STATUS_OK && header.wall_ms > *wall_ms &&
-        header.wall_ms <= archiver_wall() + MINUTE_MS)
+        header.wall_ms <= archiver_time_at_most(a) + ARCHIVE_SKEW_MS)
         *wall_ms = header.wall_ms;
 }
 
@@ -81,11 +81,11 @@ static void note_first_response(struct archiver *a, const Synod__V1__BaseRespons
     upload->base.size = response->size;
     upload->base.revision = response->header->revision;
     /* The member's clock stands for the batches that this process has not seen. */
-    uint64_t own_ms = archiver_time(a);
+    uint64_t own_ms = archiver_time_at_most(a);
     uint64_t member_ms = archiver_member_time(a);
     upload->base.time_ms =
         max_u64(max_u64(upload->base.time_ms, a->batch_wall_ms),
-                member_ms <= own_ms + MINUTE_MS ? max_u64(own_ms, member_ms) : own_ms);
+                member_ms <= own_ms + ARCHIVE_SKEW_MS ? max_u64(own_ms, member_ms) : own_ms);
     upload->reported = entry_of((struct bytes){0}, response->digests);
     snprintf(upload->base.release, sizeof upload->base.release, "%s", response->release);
 }
@@ -117,7 +117,7 @@ static void begin(struct archiver *a)
     struct upload *upload = &a->upload;
     *upload =
         (struct upload){.state = UPLOAD_RUNNING,
-                        .base = {.chunk = history->chunks + 1, .time_ms = history->end.written_ms},
+                        .base = {.chunk = history->chunks + 1, .time_ms = history->end.covered_ms},
                         .after_id = newest != NULL ? newest->id : 0,
                         .min_slot = history->end.next_slot - 1,
                         .epoch = a->feed.epoch,
@@ -128,7 +128,7 @@ static void begin(struct archiver *a)
                         .logged_ms = archiver_now()};
     if (RAND_bytes((uint8_t *)&upload->base.id, sizeof upload->base.id) != 1)
         panic("no random numbers are available");
-    buffer_init(&upload->piece, cli_mem(), 2 * ARCHIVE_PIECE_SIZE);
+    buffer_init(&upload->piece, mem_system(), 2 * ARCHIVE_PIECE_SIZE);
     a->feed.base.on_response = on_response;
     a->feed.base.owner = a;
     archiver_log(a, LOG_INFO, "taking a base", "endpoint", feed_member(&a->feed));
@@ -138,14 +138,16 @@ static void begin(struct archiver *a)
 
 static void write_piece(struct archiver *a)
 {
-    char why[ERROR_MAX];
+    char why[ARCHIVE_ERROR_SIZE];
     struct text error = text_of(why, sizeof why);
     struct upload *upload = &a->upload;
     struct bytes piece =
         bytes_of(upload->piece.data, min_u64(upload->piece.size, ARCHIVE_PIECE_SIZE));
-    if (!archive_write_piece(a->opened.archive, a->history, &upload->base, upload->pieces, piece,
+    if (!archive_write_piece(a->archive, a->history, &upload->base, upload->pieces, piece,
                              &error)) {
         (void)archiver_failed(a, ACTIVITY_BASE, why);
+        if (!archive_may_retry(a->archive))
+            upload_end(a);
         return;
     }
     buffer_consume(&upload->piece, piece.size);
@@ -188,22 +190,22 @@ static void transfer(struct archiver *a)
 /* Reads the chunks back up to the base's slot, because another archiver may have written them. */
 static void check(struct archiver *a)
 {
-    char why[ERROR_MAX];
+    char why[ARCHIVE_ERROR_SIZE];
     struct text error = text_of(why, sizeof why);
     struct upload *upload = &a->upload;
     struct archive_reader reader = {a->history, .next = upload->base.chunk};
     struct archive_entry archived = upload->archived;
     for (uint64_t slot = upload->min_slot; slot < upload->base.slot;) {
         struct archive_chunk chunk;
-        if (!archive_read_chunk(a->opened.archive, &reader, &chunk, &error)) {
+        if (!archive_read_chunk(a->archive, &reader, &chunk, &error)) {
             (void)archiver_failed(a, ACTIVITY_BASE, why);
-            if (!archive_may_retry(a->opened.archive))
+            if (!archive_may_retry(a->archive))
                 upload_end(a);
             return;
         }
         for (uint32_t i = 0; i < chunk.entries_count && slot < upload->base.slot; i++, slot++) {
             archived = chunk.entries[i];
-            note_batch_time(archived.entry, &upload->base.time_ms);
+            note_batch_time(a, archived.entry, &upload->base.time_ms);
         }
     }
     if (digests_differ(archived, upload->reported)) {
@@ -218,8 +220,8 @@ static void check(struct archiver *a)
 static bool base_is_due(struct archiver *a)
 {
     const struct archive_base *newest = newest_base(a->history);
-    return newest == NULL || archiver_time(a) >= newest->time_ms + a->base_every_ms ||
-           verifier_wants_base(a);
+    return newest == NULL || !archive_base_is_whole(a->history, newest) ||
+           archiver_time(a) >= newest->time_ms + a->config.base_every_ms || verifier_wants_base(a);
 }
 
 void upload_step(struct archiver *a)

@@ -1,17 +1,17 @@
 /* Walks through one history of an archive: loads bases, applies entries, and compares each state
  * with the digests that the cluster had. A function that fails has written the cause to `error`. */
-#ifndef SYNOD_CLI_ARCHIVE_WALK_H
-#define SYNOD_CLI_ARCHIVE_WALK_H
+#ifndef SYNOD_ARCHIVE_REPLAY_WALK_H
+#define SYNOD_ARCHIVE_REPLAY_WALK_H
 
-#include "cli/archive/archive.h"
-#include "member/offline/replay.h"
+#include "archive/replay/replay.h"
+#include "terminal/print.h"
 
-#define WALK_ERROR_SIZE 1024U
 #define WALK_ATTEMPTS 3U /* if retention removes objects that are being read */
 
 struct walk {
-    /* The caller sets these, and zeroes the rest. */
+    /* walk_of sets these. */
     struct archive *archive;
+    const struct replay_observer *observer;
     const struct archive_history *history;
     struct text *error;
     bool checks_values; /* see replay_begin */
@@ -23,7 +23,10 @@ struct walk {
     uint32_t index;             /* of its next entry */
     uint64_t covered_ms;        /* at the end of the chunk before it; 0: unknown */
     bool failed;
+    bool blames_base; /* the failure may not occur with another base */
 };
+
+struct walk walk_of(struct replay_source source, const struct archive_history *history);
 
 /* Replaces the state with the base's. The first call also starts reading at the base's chunk,
  * unless walk_from has come before. */
@@ -39,18 +42,16 @@ bool walk_to(struct walk *walk, uint64_t slot);
 bool walk_compare(struct walk *walk, struct slot_digests digests);
 void walk_end(struct walk *walk);
 
-/* NULL: the archive does not retain it. */
-const struct archive_history *history_numbered(struct archive *archive, uint64_t number);
 /* After a failure to read the history: loads the archive again, and returns whether retention has
  * dropped a part of the history meanwhile. That ends the life of all histories. */
-bool history_expired(struct opened_archive *opened, const struct archive_history *history);
+bool history_expired(struct replay_source source, const struct archive_history *history);
+void replay_warn(const struct replay_observer *observer, const char *format, ...) PRINTF_LIKE(2);
 
-/* moves.c. Fails if a prefix was moved to another shard after this state of history `number`. */
-bool no_later_move(struct archive *archive, uint64_t number, const struct machine *exported,
-                   struct text *error);
-
-/* Shows a line on standard error, if that is a terminal, at most ten times a second. */
-void progress_show(const char *what, uint64_t done, uint64_t total);
-void progress_clear(void);
+/* choice.c. Gives TARGET_LATEST its value. NULL after a failure. */
+const struct archive_history *choose_history(struct replay_source source,
+                                             struct replay_target *target);
+/* The best base for the target among the first `count` of the history; there must be one. */
+const struct archive_base *choose_base(const struct archive_history *history, uint32_t count,
+                                       const struct replay_target *target);
 
 #endif

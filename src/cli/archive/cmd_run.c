@@ -1,15 +1,15 @@
-/* synod archive run: its flags, signals and loop. */
-#include "cli/archive/run/archiver.h"
+/* synod archive run: its flags and signals. */
+#include "cli/archive/run.h"
 
 #include "cli/log_flags.h"
 #include "cli/serve/serve.h"
 #include "front/http/page_server.h"
 
+#include <ctype.h>
 #include <stdlib.h>
 
 #define NS_PER_MS INT64_C(1000000)
 #define TEN_YEARS_NS (NS_PER_MS * 1000 * 86400 * 3650)
-#define IDLE_FLUSHES 6
 #define SPARE_BASES 24 /* for the one before the window, and those after failed verifications */
 /* After a signal, the cluster has this long to answer, and then the bucket as long again. */
 #define STOP_MS 4000
@@ -56,6 +56,8 @@ static const struct options_spec spec = {
 
 struct process {
     struct archiver archiver;
+    struct opened_archive opened;
+    struct verify_child verify;
     struct page_server pages;
     uv_signal_t signals[2];
     uv_timer_t stop;
@@ -74,7 +76,7 @@ static void on_signal(uv_signal_t *handle, int number)
     struct process *process = handle->data;
     if (process->archiver.stop_wall_ms != 0)
         return;
-    process->archiver.stop_wall_ms = archiver_time(&process->archiver);
+    archiver_stop(&process->archiver);
     archiver_log(&process->archiver, LOG_INFO, "received signal; writing the last entries",
                  "signal", number == SIGINT ? "SIGINT" : "SIGTERM");
     serve_notify("STOPPING=1");
@@ -89,32 +91,30 @@ static uint64_t duration_ms(const struct options *options, const char *name)
 static enum exit_code configure(struct archiver *a, const struct options *options)
 {
     bool plain = options_bool(options, "no-encryption");
-    a->options = options;
     a->log = (struct log){STDERR_FILENO, LOG_INFO, .format = log_format_of(options)};
-    a->flush_ms = duration_ms(options, "flush-interval");
-    a->idle_ms = min_u64(IDLE_FLUSHES * a->flush_ms, MINUTE_MS);
-    a->retain_ms = duration_ms(options, "retain");
-    a->base_every_ms = duration_ms(options, "base-every");
+    a->config.flush_ms = duration_ms(options, "flush-interval");
+    a->config.retain_ms = duration_ms(options, "retain");
+    a->config.base_every_ms = duration_ms(options, "base-every");
     if (plain == (options_file(options, "key-file") != NULL))
         return usage_error(options, plain ? "--key-file and --no-encryption are mutually exclusive"
                                           : "an archive needs --key-file (create one with `synod "
                                             "archive keygen FILE`), or else --no-encryption");
     /* Expiry cannot be undone, and "6m" is easily typed for six months. */
-    if (a->retain_ms < a->base_every_ms)
+    if (a->config.retain_ms < a->config.base_every_ms)
         return usage_error(options,
                            "--retain (%s) is shorter than --base-every (%s); check its unit (m is "
                            "minutes, d is days), or lower --base-every",
                            options_text(options, "retain"), options_text(options, "base-every"));
-    if (a->retain_ms / a->base_every_ms > ARCHIVE_BASES_MAX - SPARE_BASES)
+    if (a->config.retain_ms / a->config.base_every_ms > ARCHIVE_BASES_MAX - SPARE_BASES)
         return usage_error(options,
                            "--retain may be at most %u times --base-every; raise --base-every",
                            ARCHIVE_BASES_MAX - SPARE_BASES);
     return EXIT_CODE_OK;
 }
 
-static enum exit_code serve_metrics(struct process *process, struct net_loop *net)
+static enum exit_code serve_metrics(struct process *process, const struct options *options,
+                                    struct net_loop *net)
 {
-    const struct options *options = process->archiver.options;
     const char *url = options_file(options, "listen-metrics-url");
     struct net_address address;
     struct sockaddr_storage found[NET_ADDRESSES_MAX];
@@ -136,78 +136,72 @@ static enum exit_code serve_metrics(struct process *process, struct net_loop *ne
     return error == 0 ? EXIT_CODE_OK : EXIT_CODE_FAILED;
 }
 
-/* Waits while the bucket is down. */
-static enum exit_code open_archive(struct archiver *a, uv_loop_t *loop)
+/* systemd keeps a comment in the value of an environment file. */
+static void announce(struct archiver *a, const struct opened_archive *opened)
 {
-    struct opened_archive *opened = &a->opened;
-    while (a->stop_wall_ms == 0) {
-        char why[ERROR_MAX];
-        struct text error = text_of(why, sizeof why);
-        if (!archiver_may_try(a, ACTIVITY_BUCKET)) {
-            uv_run(loop, UV_RUN_ONCE);
-            continue;
-        }
-        opened->archive =
-            archive_open(opened->bucket, opened->encrypted ? opened->key : NULL, true, &error);
-        if (opened->archive != NULL) {
-            archiver_succeeded(a, ACTIVITY_BUCKET);
-            break;
-        }
-        if (!cli_archive_is_down(opened))
-            return cli_archive_fail(opened, why);
-        (void)archiver_failed(a, ACTIVITY_BUCKET, why);
-    }
-    return EXIT_CODE_OK;
+    char line[LOG_LINE_MAX];
+    struct text fields = text_of(line, sizeof line);
+    const char *location = opened->location;
+    const char *server = bucket_server(opened->bucket);
+    char *absolute = server == NULL ? realpath(location, NULL) : NULL;
+    bool doubtful = isspace((unsigned char)location[0]);
+    for (const char *at = location; *at != '\0'; at++)
+        doubtful |= isspace((unsigned char)*at) && strchr("#;", at[1]) != NULL;
+    log_field_text(&fields, "archive", absolute != NULL ? absolute : location);
+    if (server != NULL)
+        log_field_text(&fields, "server", server);
+    log_write(&a->log, LOG_INFO, "archive", "archiving", line);
+    if (doubtful)
+        log_write(&a->log, LOG_WARN, "archive",
+                  "the archive's name includes a comment or a stray space; if that is a mistake, "
+                  "put the comment on a line of its own, and restart the archiver",
+                  line);
+    free(absolute);
 }
 
-static void finish(struct process *process, uv_loop_t *loop)
+static enum exit_code archive(struct process *process, struct session *session)
 {
+    char why[ARCHIVE_ERROR_SIZE];
+    struct text error = text_of(why, sizeof why);
     struct archiver *a = &process->archiver;
-    if (a->upload.state != UPLOAD_READY)
-        upload_end(a);
-    a->backoffs[ACTIVITY_BUCKET].retry_ms = a->backoffs[ACTIVITY_MEMBER].retry_ms = 0;
-    while (!a->feed.cancelled &&
-           (a->history == NULL || a->history->end.covered_ms < a->stop_wall_ms)) {
-        if (!a->attached)
-            attach_step(a);
-        flush_step(a);
-        uv_run(loop, UV_RUN_ONCE);
-    }
-    bool written = flush_pending(a);
-    archiver_log(a, written ? LOG_INFO : LOG_WARN,
-                 written ? "stopped" : "stopped without writing the last entries",
-                 a->shown.covered_ms != 0 ? "covered" : NULL, format_utc(a->shown.covered_ms).text);
+    a->config.bucket = process->opened.bucket;
+    a->config.key = process->opened.encrypted ? process->opened.key : NULL;
+    a->config.verify = &process->verify.process;
+    a->config.feed = (struct feed_config){.loop = &session->client.loop,
+                                          .grpc = session->client.grpc,
+                                          .endpoints = session->endpoints,
+                                          .endpoints_count = session->endpoints_count,
+                                          .timeout_ms = session->timeout_ms,
+                                          .user = session->login.name,
+                                          .password = session->login.password};
+    panic_hook_install(a->log.format);
+    (void)uv_signal_start(&process->signals[0], on_signal, SIGTERM);
+    (void)uv_signal_start(&process->signals[1], on_signal, SIGINT);
+    announce(a, &process->opened);
+    serve_notify("READY=1");
+    if (archiver_run(a, &error))
+        return EXIT_CODE_OK;
+    if (!a->feed.refused)
+        return cli_archive_fail(&process->opened, why);
+    print_safely(stderr, "synod archive run: %s\n", why);
+    return EXIT_CODE_FAILED;
 }
 
-static enum exit_code follow(struct process *process, uv_loop_t *loop)
+/* The client reads its TLS files only when it connects, and would retry forever. */
+static enum exit_code check_tls(struct session *session)
 {
-    struct archiver *a = &process->archiver;
-    bool accepted = false;
-    while (a->stop_wall_ms == 0) {
-        if (!a->attached)
-            attach_step(a);
-        accepted |= a->attached || a->doubt_epoch != 0;
-        /* During an upgrade, only some members may refuse. */
-        if (!accepted && a->feed.refused &&
-            a->feed.connection.epoch >= grpc_connection_choices(&a->feed.connection)) {
-            print_safely(stderr, "synod archive run: %s\n", a->feed.why);
+    for (size_t i = 0; i < session->endpoints_count; i++) {
+        if (session->endpoints[i].url.tls && grpc_client_tls(session->client.grpc) == NULL) {
+            print_safely(stderr, "synod archive run: %s\n", session->client.grpc->tls_problem);
             return EXIT_CODE_FAILED;
         }
-        bool behind = follow_step(a);
-        upload_step(a);
-        flush_step(a);
-        verifier_step(a);
-        collect_step(a);
-        uv_run(loop, behind ? UV_RUN_NOWAIT : UV_RUN_ONCE);
     }
-    finish(process, loop);
     return EXIT_CODE_OK;
 }
 
-static enum exit_code run(struct session *session, const struct options *options)
+static enum exit_code run_in(struct session *session, struct options *options)
 {
     struct process *process = allocated(calloc(1, sizeof *process));
-    struct archiver *a = &process->archiver;
     struct cli_host *host = &session->client;
     const struct bucket_config config = {options->arguments[0], .create = true, .net = &host->net,
                                          .cancelled = &process->cancelled};
@@ -217,32 +211,33 @@ static enum exit_code run(struct session *session, const struct options *options
         (void)uv_signal_init(&host->loop, &process->signals[i]);
         process->signals[i].data = process;
     }
-    enum exit_code code = configure(a, options);
+    enum exit_code code = configure(&process->archiver, options);
     if (code == EXIT_CODE_OK)
-        code = serve_metrics(process, &host->net);
+        code = check_tls(session);
     if (code == EXIT_CODE_OK)
-        code = cli_archive_prepare(options, config, &a->opened);
-    if (code == EXIT_CODE_OK) {
-        panic_hook_install(a->log.format);
-        (void)uv_signal_start(&process->signals[0], on_signal, SIGTERM);
-        (void)uv_signal_start(&process->signals[1], on_signal, SIGINT);
-        serve_notify("READY=1");
-        code = open_archive(a, &host->loop);
-    }
-    if (a->opened.archive != NULL) {
-        arena_init(&a->pending.arena, cli_mem());
-        feed_open(&a->feed, session);
-        code = follow(process, &host->loop);
-        upload_end(a);
-        verifier_end(a);
-        feed_close(&a->feed);
-        arena_release(&a->pending.arena);
-    }
-    cli_archive_close(&a->opened);
+        code = serve_metrics(process, options, &host->net);
+    if (code == EXIT_CODE_OK && !verify_child_init(&process->verify, options))
+        code = EXIT_CODE_FAILED;
+    if (code == EXIT_CODE_OK)
+        code = cli_archive_prepare(options, config, &process->opened);
+    if (code == EXIT_CODE_OK)
+        code = archive(process, session);
+    cli_archive_close(&process->opened);
     page_server_close(&process->pages);
     cli_host_close_handles(host);
     free(process);
     return code;
 }
 
-const struct subcommand cmd_archive_run = {&spec, .in_session = run};
+static enum exit_code run(struct options *options)
+{
+    struct session session;
+    enum exit_code code = session_open(&session, options);
+    if (code == EXIT_CODE_OK) {
+        code = run_in(&session, options);
+        session_release(&session);
+    }
+    return code;
+}
+
+const struct subcommand cmd_archive_run = {&spec, .run = run};

@@ -1,90 +1,56 @@
-#include "cli/archive/walk.h"
+#include "archive/replay/walk.h"
 
-#include <stdlib.h>
-#include <unistd.h>
-#include <uv.h>
-
-#define PROGRESS_NS (100 * MILLISECOND)
 #define PROGRESS_SLOTS 256U
 
-/* --- Progress --------------------------------------------------------------------------------- */
-
-static uint64_t shown_ns; /* 0: no line is visible */
-
-void progress_show(const char *what, uint64_t done, uint64_t total)
+void replay_warn(const struct replay_observer *observer, const char *format, ...)
 {
-    static int terminal = -1;
-    if (terminal < 0)
-        terminal = isatty(STDERR_FILENO);
-    if (!terminal || uv_hrtime() < shown_ns + PROGRESS_NS)
-        return;
-    shown_ns = uv_hrtime();
-    fprintf(stderr, "\r%s: %" PRIu64 "%%\033[K", what, 100 * done / max_u64(total, 1));
-}
-
-void progress_clear(void)
-{
-    if (shown_ns != 0)
-        fputs("\r\033[K", stderr);
-    shown_ns = 0;
+    char line[2 * ARCHIVE_ERROR_SIZE];
+    struct text text = text_of(line, sizeof line);
+    va_list values;
+    va_start(values, format);
+    text_vprint(&text, format, values);
+    va_end(values);
+    observer->warn(line);
 }
 
 /* --- Histories -------------------------------------------------------------------------------- */
-
-const struct archive_history *history_numbered(struct archive *archive, uint64_t number)
-{
-    for (uint32_t i = 0; i < archive_histories_count(archive); i++) {
-        if (archive_history(archive, i)->number == number)
-            return archive_history(archive, i);
-    }
-    return NULL;
-}
 
 static uint64_t oldest_base_id(const struct archive_history *history)
 {
     return history->catalog.bases_count > 0 ? history->catalog.bases[0].id : 0;
 }
 
-bool history_expired(struct opened_archive *opened, const struct archive_history *history)
+bool history_expired(struct replay_source source, const struct archive_history *history)
 {
-    char ignored[WALK_ERROR_SIZE];
+    char ignored[ARCHIVE_ERROR_SIZE];
     struct text error = text_of(ignored, sizeof ignored);
     uint64_t number = history->number;
     uint64_t first_chunk = history->catalog.first_chunk;
     uint64_t base = oldest_base_id(history);
     bool damaged = history->damage[0] != '\0';
-    if (!archive_load(opened->archive, &error))
+    if (!archive_load(source.archive, &error))
         return false;
-    history = history_numbered(opened->archive, number);
+    history = archive_history_numbered(source.archive, number);
     if (history != NULL && history->catalog.first_chunk == first_chunk &&
         oldest_base_id(history) == base && (history->damage[0] != '\0') == damaged)
         return false;
-    progress_clear();
-    fprintf(stderr, "synod %s: retention has removed objects of history %" PRIu64 " meanwhile\n",
-            opened->command, number);
+    replay_warn(source.observer, "retention has removed objects of history %" PRIu64 " meanwhile",
+                number);
     return true;
 }
 
 /* --- The walk --------------------------------------------------------------------------------- */
 
-/* Going on would give zeros in place of the value. */
-static void on_damage(void *owner, int64_t revision)
+struct walk walk_of(struct replay_source source, const struct archive_history *history)
 {
-    (void)owner;
-    progress_clear();
-    fputs("synod: a value", stderr);
-    if (revision != 0)
-        fprintf(stderr, " of revision %" PRId64, revision);
-    fputs(" does not match its checksum; `synod archive verify` shows whether a base is damaged, "
-          "and otherwise this machine's memory is faulty\n",
-          stderr);
-    exit(EXIT_CODE_FAILED);
+    return (struct walk){source.archive, source.observer, history, .error = source.error};
 }
 
 /* Says where the error has occurred. */
 static bool fail_in_base(struct walk *walk)
 {
     walk->failed = true;
+    walk->blames_base |= machine_slot(walk->replay.machine) <= walk->base->slot;
     return text_fail(walk->error,
                      " (history %" PRIu64 ", base at slot %" PRIu64 ", written by release %s)",
                      walk->history->number, walk->base->slot, walk->base->release);
@@ -93,6 +59,9 @@ static bool fail_in_base(struct walk *walk)
 void walk_from(struct walk *walk, uint64_t chunk)
 {
     walk->reader = (struct archive_reader){.history = walk->history, .next = max_u64(chunk, 1)};
+    walk->chunk = (struct archive_chunk){0};
+    walk->index = 0;
+    walk->failed = false;
 }
 
 bool walk_load(struct walk *walk, const struct archive_base *base)
@@ -101,19 +70,24 @@ bool walk_load(struct walk *walk, const struct archive_base *base)
         walk_from(walk, base->chunk);
     walk->base = base;
     replay_end(&walk->replay);
-    replay_begin(&walk->replay, walk->checks_values, on_damage);
+    walk->blames_base = true;
+    replay_begin(&walk->replay, walk->checks_values, walk->observer->on_damage);
     for (uint64_t i = 0; i * ARCHIVE_PIECE_SIZE < base->size; i++) {
         struct bytes piece;
-        progress_show("Loading a base", i * ARCHIVE_PIECE_SIZE, base->size);
+        walk->observer->progress("Loading a base", i * ARCHIVE_PIECE_SIZE, base->size);
         walk->failed =
             !archive_read_piece(walk->archive, walk->history, base, i, &piece, walk->error);
-        if (walk->failed)
+        if (walk->failed) {
+            walk->blames_base = !archive_is_down(walk->archive);
             return false;
+        }
         if (!replay_load(&walk->replay, piece, walk->error))
             return fail_in_base(walk);
     }
-    return replay_load_end(&walk->replay, walk->history->cluster, base->slot, walk->error) ||
-           fail_in_base(walk);
+    if (!replay_load_end(&walk->replay, walk->history->cluster, base->slot, walk->error))
+        return fail_in_base(walk);
+    walk->blames_base = false;
+    return true;
 }
 
 bool walk_compare(struct walk *walk, struct slot_digests digests)
@@ -181,8 +155,8 @@ bool walk_apply(struct walk *walk, const struct archive_entry *entry)
     uint64_t done = machine_slot(walk->replay.machine) - walk->base->slot;
     if (done % PROGRESS_SLOTS == 0) {
         bool last = next == history->catalog.bases + history->catalog.bases_count;
-        progress_show("Replaying the log", done,
-                      (last ? history->end.next_slot : next->slot) - walk->base->slot);
+        walk->observer->progress("Replaying the log", done,
+                                 (last ? history->end.next_slot : next->slot) - walk->base->slot);
     }
     if (!replay_apply(&walk->replay, entry->entry, walk->error))
         return fail_in_base(walk);
@@ -201,5 +175,4 @@ bool walk_to(struct walk *walk, uint64_t slot)
 void walk_end(struct walk *walk)
 {
     replay_end(&walk->replay);
-    progress_clear();
 }

@@ -1,0 +1,170 @@
+/* Looks at what happened after a replayed state: shard moves, and the growth of counters.
+ *
+ * A cluster keeps the record of a move forever, and its counters never fall. So each history needs
+ * only the beginning of its newest base, which has both, and a search for COMMIT in the entries
+ * after it. */
+#include "archive/replay/walk.h"
+#include "machine/service.h"
+#include "service/shard/command.h"
+#include "world/real.h"
+
+/* For the writes that were not archived: almost 3 hours of 100,000 a second. */
+#define BUMP_MARGIN INT64_C(1000000000)
+
+/* The rows of all keyspaces are interleaved, and precede the store. */
+static bool load_rows(struct replay_source source, const struct archive_history *history,
+                      const struct archive_base *base, struct replay *replay)
+{
+    bool good = true;
+    replay_begin(replay, true, NULL);
+    machine_load_only(replay->loader, KEYSPACE_SHARD);
+    for (uint64_t i = 0; good && machine_load_needs_rows(replay->loader); i++) {
+        struct bytes piece;
+        source.observer->progress("Reading a later base", i * ARCHIVE_PIECE_SIZE, base->size);
+        good = (i * ARCHIVE_PIECE_SIZE < base->size ||
+                text_fail(source.error, "a later base is truncated")) &&
+               archive_read_piece(source.archive, history, base, i, &piece, source.error) &&
+               replay_load(replay, piece, source.error);
+    }
+    return good;
+}
+
+/* Loads the rows of the newest readable base after `slot`, and sets `*ret_base`. If that is not
+ * after `slot`, nothing was loaded. If it is NULL, the history has no base. */
+static bool load_newest_rows(struct replay_source source, const struct archive_history *history,
+                             uint64_t slot, struct replay *replay,
+                             const struct archive_base **ret_base)
+{
+    *ret_base = NULL;
+    for (uint32_t i = history->catalog.bases_count; i-- > 0;) {
+        text_cut(source.error, 0);
+        replay_end(replay);
+        *ret_base = &history->catalog.bases[i];
+        if ((*ret_base)->slot <= slot || load_rows(source, history, *ret_base, replay))
+            return true;
+        if (archive_is_down(source.archive))
+            break;
+    }
+    return *ret_base == NULL;
+}
+
+/* --- Shard moves ------------------------------------------------------------------------------ */
+
+struct search {
+    struct replay_source source;
+    const struct archive_history *history;
+    const struct machine *exported;
+    struct arena arena;
+    bool found;
+};
+
+/* Fails unless the exported state has given up the prefix too. */
+static bool check_move(struct search *search, struct bytes prefix)
+{
+    struct shard known;
+    if (shard_move_covering(search->exported, prefix, &known) && known.phase != SHARD_FROZEN)
+        return true;
+    search->found = true;
+    return text_fail(
+        search->source.error,
+        "the prefix \"%.*s\" was moved to another shard later, so a cluster restored "
+        "from this backup would be its second owner; add --force, and run `synod shard "
+        "repair` before clients return",
+        (int)prefix.size, (const char *)prefix.data);
+}
+
+/* A COMMIT that came too late and was refused counts too. */
+static bool check_entry(struct search *search, struct bytes entry)
+{
+    struct batch_header batch;
+    bool good = true;
+    if (batch_header_load(entry, &batch) != STATUS_OK)
+        return true;
+    struct reader r = reader_of(bytes_from(entry, BATCH_HEADER_SIZE));
+    for (uint32_t i = 0; i < batch.count && good; i++) {
+        struct command command;
+        if (command_decode(read_bytes(&r, read_u32(&r)), &search->arena, &command) == STATUS_OK &&
+            command.kind == COMMAND_SHARD_COMMIT)
+            good = check_move(search, SHARD_COMMAND(&command)->shard.prefix);
+        arena_reset(&search->arena);
+    }
+    return good;
+}
+
+/* Searches what follows `slot`. */
+static bool check_history(struct search *search, uint64_t slot)
+{
+    const struct archive_history *history = search->history;
+    if (history->damage[0] != '\0')
+        return text_fail(search->source.error, "%s", history->damage);
+    struct replay replay = {0};
+    const struct archive_base *base;
+    struct shard move;
+    bool good = load_newest_rows(search->source, history, slot, &replay, &base);
+    for (uint32_t i = 0; good && replay.machine != NULL && shard_move_at(replay.machine, i, &move);
+         i++)
+        good = move.phase == SHARD_FROZEN || check_move(search, move.prefix);
+    replay_end(&replay);
+    if (!good)
+        return false;
+    uint64_t first = base != NULL ? base->chunk : history->catalog.first_chunk;
+    slot = max_u64(slot, base != NULL ? base->slot : 0);
+    struct archive_reader reader = {.history = history, .next = first};
+    while (slot + 1 < history->end.next_slot && reader.next <= history->chunks) {
+        struct archive_chunk chunk;
+        search->source.observer->progress("Looking for later shard moves", reader.next - first,
+                                          history->chunks - first);
+        if (!archive_read_chunk(search->source.archive, &reader, &chunk, search->source.error))
+            return false;
+        for (uint32_t i = 0; i < chunk.entries_count; i++) {
+            if (chunk.first_slot + i > slot && !check_entry(search, chunk.entries[i].entry))
+                return false;
+        }
+    }
+    return true;
+}
+
+bool archive_no_later_move(struct replay_source source, const struct replayed *replayed)
+{
+    struct search search = {.source = source, .exported = replayed->machine};
+    bool good = true;
+    arena_init(&search.arena, mem_system());
+    for (uint32_t i = 0; i < archive_histories_count(source.archive) && good; i++) {
+        search.history = archive_history(source.archive, i);
+        uint64_t number = search.history->number;
+        if (number >= replayed->history)
+            good = check_history(&search, number == replayed->history ? replayed->slot : 0);
+    }
+    if (!good && !search.found)
+        text_add(source.error, "; the requested state is intact, but later shard moves cannot be "
+                               "ruled out: add --force to export it anyway");
+    arena_release(&search.arena);
+    return good;
+}
+
+/* --- Counters --------------------------------------------------------------------------------- */
+
+/* Clients may have seen the counters of any history. One without a readable base may have been
+ * restored from any before it. */
+int64_t archive_overtake(struct replay_source source, const struct replayed *replayed)
+{
+    int64_t highest = replayed->revision;
+    uint32_t unknown = 0; /* histories after the current one */
+    for (uint32_t i = archive_histories_count(source.archive); i-- > 0;) {
+        const struct archive_history *history = archive_history(source.archive, i);
+        bool own = history->number == replayed->history;
+        struct replay replay = {0};
+        const struct archive_base *base;
+        bool loaded = load_newest_rows(source, history, own ? replayed->slot : 0, &replay, &base);
+        if (own)
+            machine_overtake(replayed->machine, replayed->machine, unknown);
+        if (loaded && replay.machine != NULL)
+            machine_overtake(replayed->machine, replay.machine, unknown);
+        else if (!own)
+            unknown++;
+        replay_end(&replay);
+        highest = history->end.revision > highest ? history->end.revision : highest;
+    }
+    text_cut(source.error, 0);
+    return highest - replayed->revision + BUMP_MARGIN;
+}

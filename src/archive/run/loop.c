@@ -1,0 +1,86 @@
+/* The archiver's loop: it opens the archive, runs the steps in turn, and stops. */
+#include "archive/run/archiver.h"
+
+#define IDLE_FLUSHES 6
+
+/* Waits while the bucket is down. */
+static bool open_archive(struct archiver *a, struct text *error)
+{
+    while (a->stop_wall_ms == 0 && a->archive == NULL) {
+        if (!archiver_may_try(a, ACTIVITY_BUCKET)) {
+            uv_run(a->config.feed.loop, UV_RUN_ONCE);
+            continue;
+        }
+        text_cut(error, 0);
+        a->archive = archive_open(a->config.bucket, a->config.key, true, error);
+        if (a->archive != NULL)
+            archiver_succeeded(a, ACTIVITY_BUCKET);
+        else if (!archive_may_retry(NULL) || bucket_refused(a->config.bucket))
+            return false;
+        else
+            (void)archiver_failed(a, ACTIVITY_BUCKET, error->data);
+    }
+    return true;
+}
+
+static void finish(struct archiver *a)
+{
+    if (a->upload.state != UPLOAD_READY)
+        upload_end(a);
+    a->backoffs[ACTIVITY_BUCKET].retry_ms = a->backoffs[ACTIVITY_MEMBER].retry_ms = 0;
+    while (!a->feed.cancelled &&
+           (a->history == NULL || a->history->end.covered_ms < a->stop_wall_ms)) {
+        attach_step(a);
+        flush_step(a);
+        uv_run(a->config.feed.loop, UV_RUN_ONCE);
+    }
+    bool written = flush_pending(a);
+    archiver_log(a, written ? LOG_INFO : LOG_WARN,
+                 written ? "stopped" : "stopped without writing the last entries",
+                 a->shown.covered_ms != 0 ? "covered" : NULL, format_utc(a->shown.covered_ms).text);
+}
+
+static bool follow(struct archiver *a, struct text *error)
+{
+    bool accepted = false;
+    while (a->stop_wall_ms == 0) {
+        attach_step(a);
+        accepted |= a->attached || a->doubt_epoch != 0;
+        /* During an upgrade, only some members may refuse. */
+        if (!accepted && a->feed.refused &&
+            a->feed.connection.epoch >= grpc_connection_choices(&a->feed.connection))
+            return text_fail(error, "%s", a->feed.why);
+        bool behind = follow_step(a);
+        upload_step(a);
+        flush_step(a);
+        verifier_step(a);
+        collect_step(a);
+        if (a->attached)
+            feed_keep(&a->feed, keep_slot_of(a->history));
+        uv_run(a->config.feed.loop, behind ? UV_RUN_NOWAIT : UV_RUN_ONCE);
+    }
+    finish(a);
+    return true;
+}
+
+bool archiver_run(struct archiver *a, struct text *error)
+{
+    a->idle_ms = min_u64(IDLE_FLUSHES * a->config.flush_ms, MINUTE_MS);
+    bool good = open_archive(a, error);
+    if (a->archive == NULL)
+        return good;
+    arena_init(&a->pending.arena, mem_system());
+    feed_open(&a->feed, &a->config.feed);
+    good = follow(a, error);
+    upload_end(a);
+    verifier_end(a);
+    feed_close(&a->feed);
+    arena_release(&a->pending.arena);
+    archive_close(a->archive);
+    return good;
+}
+
+void archiver_stop(struct archiver *a)
+{
+    a->stop_wall_ms = archiver_time(a);
+}
