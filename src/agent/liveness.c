@@ -177,6 +177,13 @@ static struct upstream *next_upstream(struct agent *agent)
     struct liveness *l = &agent->liveness;
     if (l->current != NULL && l->current->renewal == NULL)
         return l->current;
+    /* Most positions are unused, so a random one would favour the first address of a name. */
+    for (size_t i = 0; l->attempt_ms == 0 && i < 4 * agent->upstreams_count; i++) {
+        struct upstream *upstream =
+            &agent->upstreams[hash_u64(uv_hrtime() + i) % agent->upstreams_count];
+        if (upstream->at.ss_family != AF_UNSPEC)
+            return upstream;
+    }
     for (size_t i = 1; i <= agent->upstreams_count; i++) {
         struct upstream *upstream = &agent->upstreams[(l->cursor + i) % agent->upstreams_count];
         if (upstream->at.ss_family != AF_UNSPEC && upstream->renewal == NULL)
@@ -256,7 +263,6 @@ void liveness_member_lost(struct upstream *upstream)
 void liveness_open(struct agent *agent)
 {
     struct liveness *l = &agent->liveness;
-    l->cursor = (size_t)(hash_u64(uv_hrtime()) % agent->upstreams_count);
     l->fence_ms = agent_now() + FENCE_MS;
     snprintf(l->problem, sizeof l->problem, "no member has responded; check --join");
     liveness_tick(agent);

@@ -85,6 +85,8 @@ static enum exit_code save(const struct options *options)
 {
     struct save_output output;
     struct saved saved = {0};
+    if (strlen(options->arguments[1]) + strlen(".part") >= PATH_MAX)
+        return usage_error(options, "the path FILE is too long");
     const char *problem = output_open(&output, options->arguments[1]);
     if (problem != NULL)
         return report_problem(options, output.name, problem);
