@@ -32,3 +32,11 @@ groups:
         annotations:
           summary: "A replay of the archive of {{ $labels.job }} has failed, so some times may not be restorable. Run `synod archive verify`."
           runbook: doc/operations/backup.md
+      - alert: SynodArchiveLostObjects
+        expr: >-
+          increase(synod_archive_failures_total{activity="chain"}[1h]) > 0
+          or (synod_archive_failures_total{activity="chain"} > 0 unless synod_archive_failures_total{activity="chain"} offset 1h)
+        labels: {severity: warning}
+        annotations:
+          summary: "The archive of {{ $labels.job }} has lost objects, so some times may not be restorable. Run `synod archive list`, and check the storage."
+          runbook: doc/operations/archive.md
