@@ -130,8 +130,8 @@ void archive_hash(struct bytes bytes, uint8_t ret_hash[ARCHIVE_HASH_SIZE]);
 
 /* --- Reading ---------------------------------------------------------------------------------- */
 
-/* Reads the state of all retained histories again, and lists their objects to find holes. That ends
- * the life of the earlier ones. */
+/* Reads the state of all retained histories again, and lists their objects to find holes. Unless it
+ * fails, that ends the life of the earlier ones. */
 bool archive_load(struct archive *archive, struct text *error);
 /* The oldest first. */
 uint32_t archive_histories_count(const struct archive *archive);

@@ -23,15 +23,19 @@ static void set_catalog(struct archive_history *history, const struct archive_ca
     mem_free(mem_system(), old.bases, old.bases_count * sizeof *old.bases);
 }
 
-void histories_release(struct archive *archive)
+static void free_histories(struct archive_history *histories, uint32_t count)
 {
-    for (uint32_t i = 0; i < archive->histories_count; i++) {
-        struct archive_history *history = &archive->histories[i];
+    for (uint32_t i = 0; i < count; i++) {
+        struct archive_history *history = &histories[i];
         set_catalog(history, &(struct archive_catalog){0});
         mem_free(mem_system(), history->breaks, history->breaks_count * sizeof *history->breaks);
     }
-    mem_free(mem_system(), archive->histories,
-             archive->histories_count * sizeof *archive->histories);
+    mem_free(mem_system(), histories, count * sizeof *histories);
+}
+
+void histories_release(struct archive *archive)
+{
+    free_histories(archive->histories, archive->histories_count);
     archive->histories = NULL;
     archive->histories_count = 0;
 }
@@ -247,11 +251,19 @@ static bool retention_may_explain(struct archive *archive)
 
 bool archive_load(struct archive *archive, struct text *error)
 {
+    struct archive_history *old = archive->histories;
+    uint32_t old_count = archive->histories_count;
+    archive->histories = NULL;
+    archive->histories_count = 0;
     for (unsigned attempt = 1; load_histories(archive, error); attempt++) {
-        if (attempt == LOAD_ATTEMPTS || !retention_may_explain(archive))
+        if (attempt == LOAD_ATTEMPTS || !retention_may_explain(archive)) {
+            free_histories(old, old_count);
             return true;
+        }
     }
     histories_release(archive);
+    archive->histories = old;
+    archive->histories_count = old_count;
     return false;
 }
 
@@ -276,12 +288,16 @@ enum archive_result archive_begin(struct archive *archive, uint64_t cluster, uin
     ensure(random && start->next_slot > 0);
     buffer_clear(&archive->content);
     code_history(&(struct codec){.out = &archive->content}, &history);
+    struct object_name name = object_name(HISTORY_NAME, history.number);
+    uint8_t hash[ARCHIVE_HASH_SIZE];
     enum archive_result result =
-        object_write(archive, object_name(HISTORY_NAME, history.number).text, NULL,
-                     buffer_bytes(&archive->content), error);
+        object_write(archive, name.text, NULL, buffer_bytes(&archive->content), error);
+    archive_hash(buffer_bytes(&archive->stored), hash);
+    if (result == ARCHIVE_OK)
+        result = object_confirm(archive, name.text, hash, error);
     if (result == ARCHIVE_FAILED || !archive_load(archive, error))
         return ARCHIVE_FAILED;
-    return archive->histories_count > 0 && archive->histories[0].damage[0] == '\0' &&
+    return archive->histories_count > 0 &&
                    memcmp(archive->histories[0].id, history.id, sizeof history.id) == 0
                ? result
                : ARCHIVE_LOST;

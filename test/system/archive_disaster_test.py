@@ -6,6 +6,7 @@ import pathlib
 import shutil
 import signal
 import subprocess
+import time
 
 import archive_replay_test as replay
 import archives
@@ -89,6 +90,53 @@ def secrets(run, check):
     made.stop()
 
 
+def lasting_faults(run, check):
+    made = run.cluster(size=1, name="lasting").start()
+
+    def start(name):
+        server = s3_mock.Server()
+        server.users["id"] = "secret", None
+        archive = archives.Archive(run, name, f"s3://{s3_mock.BUCKET}", (f"--s3-endpoint={server.url}", f"--s3-credentials-file={credentials}"))
+        return server, archive
+
+    credentials = pathlib.Path(run.folder, "credentials")
+    credentials.write_text("[default]\naws_access_key_id=id\naws_secret_access_key=secret\n")
+    for name, fault, words in ("drops", (200, b""), "was accepted, but is not there"), ("damages", "garble", "is damaged"):
+        server, archive = start(name)
+        server.faults["PUT"] = [None, None, *[fault] * 1000]  # after the marker
+        archiver = archive.follow(made.endpoints)
+        archiver.wait_logged(words)
+        began = time.monotonic()
+        cluster.wait_until("five attempts", lambda server=server: len(server.faults["PUT"]) <= 995)
+        check(f"a store that {name} every object is reported, and retried with pauses", time.monotonic() > began + 0.5)
+        server.faults["PUT"] = []
+        archive.wait_covered()
+        archiver.stop()
+
+    archive = archives.Archive(run, "rotting")
+    archiver = archive.follow(made.endpoints)
+    cluster.wait_until("the first base is verified", lambda: archive.newest()["verified_ms"])
+    number = archive.wait_covered()["chunks"]
+    archive.wait_covered()
+    archiver.stop()
+    os.truncate(f"{archive.location}/log/00000001/{number:012}", 60)
+    archiver = archive.follow(made.endpoints)
+    archiver.wait_logged("verified the archive")
+    check("after damage, a restart makes the present restorable again", replay.export(archive, "--as-of=latest").returncode == 0)
+    archiver.stop()
+
+    server, archive = start("unlistable")
+    archiver = archive.follow(made.endpoints, "--flush-interval=20ms")
+    cluster.wait_until("the first base is verified", lambda: archive.newest()["verified_ms"])
+    server.faults["LIST"] = [s3_mock.error(403, "AccessDenied")] * 1000
+    archiver.wait_logged("cannot access the archive")
+    began = time.time()
+    check("archiving goes on while lists fail",
+          cluster.wait_until("a later time", lambda: archiver.metrics()["synod_archive_covered_timestamp_seconds"] > began))
+    archiver.stop()
+    made.stop()
+
+
 def counters(d):
     """Writes to both protocols, and returns the zxid and Consul's index."""
     member = d.members[0]
@@ -120,12 +168,14 @@ def restores_and_a_wipe(run, check):
     last = archive.wait_covered()
     check.equal("`latest` is the restored cluster, without a warning", replay.export(archive, "--as-of=latest").stderr, "")
 
-    d.stop(kill=True)
-    shutil.rmtree(d.members[0].data)
-    d.start()
-    archive.wait_covered()
+    for _ in range(2):
+        d.stop(kill=True)
+        shutil.rmtree(d.members[0].data)
+        d.start()
+        archive.wait_covered()
+        put(d.members[0])
     done = replay.export(archive, "--as-of=latest")
-    check("after a wipe, `latest` asks for a choice", done.returncode == 1 and f"add --history {last['history']} for" in done.stderr, done)
+    check("after two wipes, `latest` names the lost cluster", done.returncode == 1 and f"add --history {last['history']} for" in done.stderr, done)
     check.equal("and that gives the lost cluster", replay.exported(archive, "--as-of=latest", f"--history={last['history']}")["revision"],
                 last["revision"])
     done = archive.command("export", "-", "--as-of=latest", f"--history={last['history']}")
@@ -156,7 +206,7 @@ def rollback(run, check):
 
 def test(run):
     check = cluster.Checks()
-    for story in changing_members, hanging_member, secrets, restores_and_a_wipe, rollback:
+    for story in changing_members, hanging_member, secrets, lasting_faults, restores_and_a_wipe, rollback:
         if run.arguments.only in story.__name__:
             story(run, check)
     check.finish()

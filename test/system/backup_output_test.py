@@ -123,6 +123,16 @@ def wrong_clock(check, synod, folder):
     check("and cause a warning", status == 0 and names[3] in said and "clock" in said, said)
 
 
+def lost_data(run, check, synod, folder):
+    kept = folder / "wiped"
+    kept.mkdir()
+    synod("snapshot", "save", full := kept / "synod-20010101T000000Z.db")
+    empty = run.cluster(1, name="empty").start()
+    status, _, said = Commands(run, empty.endpoints[0])("backup", kept, "--keep", "1")
+    check("a backup of a wiped cluster does not replace a full one", status == 0 and full.exists() and "lost its data" in said, said)
+    empty.stop()
+
+
 def commented_settings(run, check):
     """systemd keeps a comment that follows a value in an EnvironmentFile."""
     def warnings(*words):
@@ -144,6 +154,7 @@ def test(run):
     for n in range(20):
         member.api.Put(api.PutRequest(key=b"%d" % n, value=os.urandom(1000000)), timeout=20)
     wrong_clock(check, synod, folder)
+    lost_data(run, check, synod, folder)
     special_files(check, synod, folder)
     standard_output(check, synod, folder)
     commented_settings(run, check)

@@ -28,9 +28,10 @@ static bool next_range(const struct archive_history *history, enum replay_target
 
 static bool covers(const struct archive_history *history, const struct replay_target *target)
 {
+    if (target->kind == TARGET_LATEST)
+        return history->catalog.bases_count > 0;
     for (struct archive_span span = {0}; next_range(history, target->kind, &span);) {
-        if (target->kind == TARGET_LATEST ||
-            (span.from_ms <= target->value && target->value <= span.to_ms))
+        if (span.from_ms <= target->value && target->value <= span.to_ms)
             return true;
     }
     return false;
@@ -81,10 +82,12 @@ static void add_ranges(struct text *text, struct archive *archive,
 static bool is_after(struct archive *archive, uint32_t index, const struct replay_target *target)
 {
     while (++index < archive_histories_count(archive)) {
+        const struct archive_history *history = archive_history(archive, index);
         struct archive_span span = {0};
-        if (archive_next_span(archive_history(archive, index), &span) &&
-            (target->kind == TARGET_LATEST ||
-             (target->kind == TARGET_TIME && target->value >= span.from_ms)))
+        if (target->kind == TARGET_LATEST
+                ? covers(history, target)
+                : target->kind == TARGET_TIME && archive_next_span(history, &span) &&
+                      target->value >= span.from_ms)
             return true;
     }
     return false;
@@ -110,19 +113,6 @@ static bool check_damage(struct archive *archive, const struct replay_target *ta
     return true;
 }
 
-/* The cluster may have failed before the first coverage of its newest history. */
-static void warn_of_uncovered_history(struct replay_source source)
-{
-    uint32_t count = archive_histories_count(source.archive);
-    const struct archive_history *newest =
-        count > 0 ? archive_history(source.archive, count - 1) : NULL;
-    if (newest != NULL && covered_until(newest) == 0 && newest->catalog.bases_count > 0)
-        replay_warn(source.observer,
-                    "skipping the newest history, which covers no time yet; to use it, pass "
-                    "--history %" PRIu64 " --slot %" PRIu64 " instead of --as-of",
-                    newest->number, newest->end.next_slot - 1);
-}
-
 /* A cluster that was restored or recovered has a generation, and one that began empty has none. */
 static bool replaces(const struct archive_history *history, const struct archive_history *earlier)
 {
@@ -138,21 +128,29 @@ static bool check_latest(struct replay_source source, uint32_t index)
 {
     const struct archive_history *latest = archive_history(source.archive, index);
     const struct archive_history *previous = NULL;
+    const struct archive_history *lost = NULL; /* of several, the one that got furthest */
     while (index-- > 0) {
         const struct archive_history *earlier = archive_history(source.archive, index);
-        if (covered_until(earlier) == 0)
+        if (earlier->catalog.bases_count == 0)
             continue;
-        if (replaces(latest, earlier))
-            return text_fail(
-                source.error,
-                "history %" PRIu64 " is of a new cluster that began empty, and has reached "
-                "revision %" PRId64 "; the cluster before it reached revision %" PRId64
-                " at %s; add --history %" PRIu64 " for that earlier cluster, or --history %" PRIu64
-                " for the new one",
-                latest->number, latest->end.revision, earlier->end.revision,
-                format_utc(covered_until(earlier)).text, earlier->number, latest->number);
+        if (replaces(latest, earlier) &&
+            (lost == NULL || earlier->end.revision > lost->end.revision ||
+             (earlier->end.revision == lost->end.revision &&
+              earlier->end.next_slot > lost->end.next_slot)))
+            lost = earlier;
         previous = previous != NULL ? previous : earlier;
     }
+    if (lost != NULL)
+        return text_fail(source.error,
+                         "history %" PRIu64
+                         " is of a new cluster that began empty, and has reached revision %" PRId64
+                         "; an earlier cluster had reached revision %" PRId64
+                         " at %s; add --history %" PRIu64
+                         " for that earlier cluster, or --history %" PRIu64
+                         " for the new one (`synod archive list` shows all)",
+                         latest->number, latest->end.revision, lost->end.revision,
+                         format_utc(max_u64(covered_until(lost), lost->created_ms)).text,
+                         lost->number, latest->number);
     if (previous != NULL &&
         (latest->generation == 0 || latest->end.revision < previous->end.revision))
         replay_warn(source.observer,
@@ -205,14 +203,11 @@ const struct archive_history *choose_history(struct replay_source source,
             count = target->kind == TARGET_LATEST ? 1 : count + 1;
         }
     }
-    bool any_latest = target->kind == TARGET_LATEST && target->history == 0;
-    if (any_latest)
-        warn_of_uncovered_history(source);
     if (count != 1) {
         explain_no_choice(source, target, count > 1);
         return NULL;
     }
-    if (any_latest && !check_latest(source, chosen))
+    if (target->kind == TARGET_LATEST && target->history == 0 && !check_latest(source, chosen))
         return NULL;
     if (target->kind == TARGET_LATEST)
         target->value = covered_until(archive_history(source.archive, chosen));

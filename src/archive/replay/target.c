@@ -50,6 +50,14 @@ static bool replay_to_revision(struct walk *walk, uint64_t revision)
 
 /* --- A time ----------------------------------------------------------------------------------- */
 
+/* The time, and the last coverage before it and the first at or after it. No slot after the second
+ * was acknowledged by the time. */
+struct cut {
+    uint64_t time_ms;
+    struct archive_position before;
+    struct archive_position after;
+};
+
 /* The first batch that may be before or after the target time, with the state before it. */
 struct doubt {
     uint64_t slot; /* 0: there is none */
@@ -74,23 +82,28 @@ static bool is_new_batch(const struct walk *walk, const struct archive_entry *en
 
 /* A batch was created before its chunk was written or its slot was covered, and normally after the
  * previous chunk's coverage. A timestamp far outside those bounds says nothing. */
-static bool is_skewed(const struct walk *walk, uint64_t wall_ms)
+static bool is_skewed(const struct walk *walk, const struct cut *cut, uint64_t wall_ms)
 {
-    const struct archive_position *end = &walk->chunk.end;
-    uint64_t latest_ms = slot_of(walk) < end->covered_slot ? end->covered_ms : end->written_ms;
+    const struct archive_position *const covering[] = {&walk->chunk.end, &cut->before, &cut->after};
+    uint64_t latest_ms = walk->chunk.end.written_ms;
+    for (size_t i = 0; i < COUNT_OF(covering); i++) {
+        if (slot_of(walk) < covering[i]->covered_slot)
+            latest_ms = min_u64(latest_ms, covering[i]->covered_ms);
+    }
     return wall_ms > latest_ms + ARCHIVE_SKEW_MS || wall_ms + ARCHIVE_SKEW_MS < walk->covered_ms;
 }
 
 /* Stops before the first batch with a later timestamp. A skewed batch belongs to the target only if
  * its chunk or a later batch does. */
-static void replay_by_timestamps(struct walk *walk, uint64_t time_ms, uint64_t last_slot,
-                                 struct doubt *doubt)
+static void replay_by_timestamps(struct walk *walk, const struct cut *cut, struct doubt *doubt)
 {
     const struct archive_entry *entry;
-    while (slot_of(walk) < last_slot && (entry = walk_next(walk, slot_of(walk))) != NULL) {
+    uint64_t time_ms = cut->time_ms;
+    while (slot_of(walk) < cut->after.covered_slot &&
+           (entry = walk_next(walk, slot_of(walk))) != NULL) {
         struct batch_header batch;
         bool counts = is_new_batch(walk, entry, &batch);
-        bool skewed = counts && is_skewed(walk, batch.wall_ms);
+        bool skewed = counts && is_skewed(walk, cut, batch.wall_ms);
         if (walk->chunk.end.written_ms < time_ms || (counts && !skewed && batch.wall_ms <= time_ms))
             *doubt = (struct doubt){0};
         else if (skewed)
@@ -127,19 +140,18 @@ static void check_coverage(struct walk *walk, uint64_t time_ms, uint64_t covered
 
 static bool replay_to_time(struct walk *walk, const struct archive_base *base, uint64_t time_ms)
 {
-    struct archive_position before;
-    struct archive_position coverage; /* no later slot was acknowledged by the time */
+    struct cut cut = {.time_ms = time_ms};
     struct doubt doubt = {0};
     walk->failed = !archive_find_coverage(walk->archive, walk->history, max_u64(base->chunk, 1),
-                                          time_ms, &before, &coverage, walk->error);
+                                          time_ms, &cut.before, &cut.after, walk->error);
     if (walk->failed || !walk_load(walk, base))
         return false;
     /* A time that the archiver has recorded needs no timestamps, so no member's clock matters. */
-    if (coverage.covered_ms == time_ms)
-        return walk_to(walk, coverage.covered_slot);
-    replay_by_timestamps(walk, time_ms, coverage.covered_slot, &doubt);
-    if (!walk->failed && slot_of(walk) >= coverage.covered_slot)
-        check_coverage(walk, time_ms, coverage.covered_ms, &doubt);
+    if (cut.after.covered_ms == time_ms)
+        return walk_to(walk, cut.after.covered_slot);
+    replay_by_timestamps(walk, &cut, &doubt);
+    if (!walk->failed && slot_of(walk) >= cut.after.covered_slot)
+        check_coverage(walk, time_ms, cut.after.covered_ms, &doubt);
     if (walk->failed || doubt.slot == 0)
         return !walk->failed;
     return text_fail(

@@ -18,12 +18,12 @@
 #define MINUTE_MS UINT64_C(60000)
 
 /* The result of `synod archive verify`, which runs in another process. */
-struct verdict {
+struct verify_outcome {
     enum {
-        VERDICT_PASSED,
-        VERDICT_DAMAGED,
-        VERDICT_BUCKET_DOWN,
-        VERDICT_NONE, /* the process could not start, or was killed */
+        OUTCOME_PASSED,
+        OUTCOME_DAMAGED,
+        OUTCOME_BUCKET_DOWN,
+        OUTCOME_NONE, /* the process could not start, or was killed */
     } kind;
     char why[ARCHIVE_ERROR_SIZE];
     uint64_t verified_ms;
@@ -34,7 +34,7 @@ struct verdict {
 struct verify_process {
     void (*start)(struct verify_process *process, uint64_t history, uint64_t base_slot);
     /* Does not block. False: it is still running. */
-    bool (*finish)(struct verify_process *process, struct verdict *ret_verdict);
+    bool (*finish)(struct verify_process *process, struct verify_outcome *ret_outcome);
     void (*kill)(struct verify_process *process);
 };
 
@@ -112,8 +112,9 @@ struct verifier {
     uint64_t from_id;   /* the base at which the last replay began */
     uint64_t newest_id; /* the newest base at that time */
     bool failed;
-    uint64_t useless_id;    /* a base from which the present cannot be restored; 0: none */
-    struct verdict verdict; /* its bases stay until a chunk records them */
+    uint64_t doubted_id; /* the newest base at the start, until a replay from it has passed */
+    uint64_t useless_id; /* a base from which the present cannot be restored; 0: none */
+    struct verify_outcome outcome; /* its bases stay until a chunk records them */
 };
 
 /* Times are on the monotonic clock, unless they are called `wall` or belong to the archive. */
@@ -132,8 +133,10 @@ struct archiver {
     uint64_t holes;                  /* identifies the missing objects that were last reported */
     bool attached;                   /* the connected member continues the history */
     uint64_t announced_epoch;        /* of the connection that the log last named, plus 1 */
-    uint64_t doubt_epoch; /* of the first connection that did not continue it, plus 1; or 0 */
-    bool leads;           /* the last attempt to write a chunk or a history has won */
+    uint64_t doubt_epoch;    /* of the first connection that did not continue it, plus 1; or 0 */
+    bool leads;              /* the last attempt to write a chunk or a history has won */
+    uint64_t begin_ms;       /* no history begins before this time */
+    uint64_t begin_delay_ms; /* it grows with each history, until one has a base */
     bool flush_now;
     uint64_t flushed_ms;
     uint64_t follow_ms; /* when to ask for entries again */

@@ -5,6 +5,7 @@
 #include "archive/run/archiver.h"
 
 #define BEHIND_WAIT_MS 1000
+#define BEGIN_DELAY_MS 100
 #define RELOAD_IDLES                                                                               \
     10                  /* a hole or another archiver's history is noticed within so many idle_ms  \
                          */
@@ -109,18 +110,24 @@ void archiver_unload(struct archiver *a)
     a->reload_ms = 0;
 }
 
-/* `began_ms` is when the load began. */
+/* `began_ms` is when the last load began. */
+static void plan_reload(struct archiver *a, uint64_t began_ms)
+{
+    uint64_t took_ms = min_u64(archiver_now() - began_ms, 3 * a->idle_ms);
+    a->reload_ms = archiver_now() + max_u64(RELOAD_IDLES * a->idle_ms, RELOAD_SHARE * took_ms);
+}
+
 static void take_newest_history(struct archiver *a, uint64_t began_ms)
 {
     uint32_t count = archive_histories_count(a->archive);
     a->history = count > 0 ? archive_history(a->archive, count - 1) : NULL;
     uint64_t number = count > 0 ? a->history->number : 0;
-    uint64_t now = archiver_now();
-    a->reload_ms = now + max_u64(RELOAD_IDLES * a->idle_ms,
-                                 RELOAD_SHARE * min_u64(now - began_ms, 3 * a->idle_ms));
+    plan_reload(a, began_ms);
     if (number != a->number) {
         upload_end(a);
         verifier_end(a);
+        if (a->number == 0 && newest_base(a->history) != NULL)
+            a->verifier.doubted_id = newest_base(a->history)->id;
         a->number = number;
         a->pending.revision = 0;
         a->pending.awaited = (struct coverage){0};
@@ -142,9 +149,12 @@ static bool load(struct archiver *a)
     uint64_t began_ms = archiver_now();
     uint64_t number = a->number;
     uint64_t chunks = a->history != NULL ? a->history->chunks : 0;
-    archiver_unload(a);
-    if (!archive_load(a->archive, &error))
+    if (!archive_load(a->archive, &error)) {
+        if (a->history != NULL) /* archiving goes on even if only lists fail */
+            plan_reload(a, began_ms);
         return archiver_failed(a, ACTIVITY_BUCKET, why);
+    }
+    a->attached = false;
     take_newest_history(a, began_ms);
     if (a->number < number || (a->number == number && chunks > 0 && a->history->chunks < chunks))
         (void)archiver_failed(a, ACTIVITY_CHAIN, "the newest objects have disappeared");
@@ -158,6 +168,9 @@ static void begin_history(struct archiver *a, const Synod__V1__PositionResponse 
     struct text error = text_of(why, sizeof why);
     uint64_t began_ms = archiver_now();
     uint64_t rewind_ms = a->rewind_ms;
+    /* A store that damages what it gets must not be filled with histories. */
+    a->begin_ms = began_ms + a->begin_delay_ms;
+    a->begin_delay_ms = min_u64(2 * a->begin_delay_ms + BEGIN_DELAY_MS, 10 * MINUTE_MS);
     clock_restart(a);
     struct archive_entry last = entry_of((struct bytes){0}, position->digests);
     const struct archive_position start = {.next_slot = position->slot + 1,
@@ -171,6 +184,7 @@ static void begin_history(struct archiver *a, const Synod__V1__PositionResponse 
     if (result != ARCHIVE_OK)
         a->rewind_ms = rewind_ms;
     if (result == ARCHIVE_FAILED) {
+        a->begin_delay_ms = min_u64(a->begin_delay_ms, a->idle_ms);
         (void)archiver_failed(a, ACTIVITY_BUCKET, why);
         return;
     }
@@ -195,6 +209,8 @@ static void give_up_history(struct archiver *a, const Synod__V1__PositionRespons
     uint64_t tried = a->feed.epoch + 2 - a->doubt_epoch;
     if (a->history != NULL && tried < grpc_connection_choices(connection))
         (void)feed_leave(&a->feed, reason);
+    else if (archiver_now() < a->begin_ms)
+        a->backoffs[ACTIVITY_MEMBER].retry_ms = min_u64(a->begin_ms, archiver_now() + a->idle_ms);
     else if (load(a) && a->number == number && (number == 0 || archiver_next_slot(a) == next_slot))
         begin_history(a, position, reason);
 }

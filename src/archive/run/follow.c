@@ -102,15 +102,15 @@ bool follow_step(struct archiver *a)
 static bool next_catalog(struct archiver *a, struct archive_catalog *ret_catalog)
 {
     static struct archive_base bases[ARCHIVE_BASES_MAX];
-    const struct verdict *verdict = &a->verifier.verdict;
+    const struct verify_outcome *outcome = &a->verifier.outcome;
     uint64_t wall_ms = archiver_time(a);
     bool changed = a->upload.state == UPLOAD_READY;
     *ret_catalog = a->history->catalog;
     ret_catalog->bases = bases;
     for (uint32_t i = 0; i < ret_catalog->bases_count; i++) {
         bases[i] = a->history->catalog.bases[i];
-        for (uint32_t k = 0; k < verdict->ids_count; k++) {
-            if (verdict->ids[k] == bases[i].id) {
+        for (uint32_t k = 0; k < outcome->ids_count; k++) {
+            if (outcome->ids[k] == bases[i].id) {
                 bases[i].verified_ms = wall_ms;
                 changed = true;
             }
@@ -130,9 +130,10 @@ static void note_written(struct archiver *a, bool catalog_changed)
     if (a->upload.state == UPLOAD_READY) {
         archiver_log_base(a, "stored a base", &a->upload.base);
         archiver_succeeded(a, ACTIVITY_BASE);
+        a->begin_ms = a->begin_delay_ms = 0;
         upload_end(a);
     }
-    a->verifier.verdict.ids_count = 0;
+    a->verifier.outcome.ids_count = 0;
     if (catalog_changed)
         a->collect_ms = 0;
     if (a->history->catalog.bases_count == ARCHIVE_BASES_MAX)
@@ -155,7 +156,7 @@ bool flush_pending(struct archiver *a)
                                          .covered_ms = pending->covered.wall_ms,
                                          .covered_slot = pending->covered.slot,
                                          .revision = pending->revision,
-                                         .verified_ms = a->verifier.verdict.verified_ms};
+                                         .verified_ms = a->verifier.outcome.verified_ms};
     enum archive_result result =
         archive_append(a->archive, a->history, pending->entries, pending->count, &end,
                        changed ? &catalog : NULL, &error);
@@ -177,7 +178,7 @@ bool flush_pending(struct archiver *a)
         pending->awaited = (struct coverage){0};
     }
     a->flush_now =
-        !a->leads && (a->upload.state == UPLOAD_READY || a->verifier.verdict.ids_count > 0);
+        !a->leads && (a->upload.state == UPLOAD_READY || a->verifier.outcome.ids_count > 0);
     a->flushed_ms = archiver_now();
     if (pending_full(pending))
         a->follow_ms = 0;

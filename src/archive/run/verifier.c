@@ -12,10 +12,16 @@ void verifier_end(struct archiver *a)
     memset(&a->verifier, 0, sizeof a->verifier);
 }
 
+/* The log after it may have been damaged since, so a restart verifies it again. */
+static bool is_verified(const struct archiver *a, const struct archive_base *base)
+{
+    return base->verified_ms != 0 && base->id != a->verifier.doubted_id;
+}
+
 bool verifier_wants_base(const struct archiver *a)
 {
     return a->verifier.failed && a->verifier.from_id == newest_base(a->history)->id &&
-           newest_base(a->history)->verified_ms == 0 && archiver_may_try(a, ACTIVITY_VERIFY);
+           !is_verified(a, newest_base(a->history)) && archiver_may_try(a, ACTIVITY_VERIFY);
 }
 
 static void start(struct archiver *a, const struct archive_base *from)
@@ -30,22 +36,23 @@ static void start(struct archiver *a, const struct archive_base *from)
 static void finish(struct archiver *a)
 {
     struct verifier *verifier = &a->verifier;
-    const struct verdict *verdict = &verifier->verdict;
+    const struct verify_outcome *outcome = &verifier->outcome;
     verifier->running = false;
-    if (verdict->kind == VERDICT_PASSED) {
+    if (outcome->kind == OUTCOME_PASSED) {
         verifier->failed = false;
+        verifier->doubted_id = 0;
         a->flush_now = true;
         archiver_succeeded(a, ACTIVITY_VERIFY);
         archiver_log(a, LOG_INFO, "verified the archive", "up-to",
-                     format_utc(verdict->verified_ms).text);
-    } else if (verdict->kind == VERDICT_BUCKET_DOWN) { /* it starts again after the next chunk */
+                     format_utc(outcome->verified_ms).text);
+    } else if (outcome->kind == OUTCOME_BUCKET_DOWN) { /* it starts again after the next chunk */
         verifier->from_id = verifier->newest_id = 0;
-        (void)archiver_failed(a, ACTIVITY_BUCKET, verdict->why);
+        (void)archiver_failed(a, ACTIVITY_BUCKET, outcome->why);
     } else {
         verifier->failed = true;
-        if (verdict->kind == VERDICT_DAMAGED && verifier->from_id == verifier->newest_id)
+        if (outcome->kind == OUTCOME_DAMAGED && verifier->from_id == verifier->newest_id)
             verifier->useless_id = verifier->from_id;
-        (void)archiver_failed(a, ACTIVITY_VERIFY, verdict->why);
+        (void)archiver_failed(a, ACTIVITY_VERIFY, outcome->why);
         archiver_show(a);
     }
 }
@@ -54,14 +61,14 @@ void verifier_step(struct archiver *a)
 {
     struct verifier *verifier = &a->verifier;
     if (verifier->running) {
-        if (a->config.verify->finish(a->config.verify, &verifier->verdict))
+        if (a->config.verify->finish(a->config.verify, &verifier->outcome))
             finish(a);
         return;
     }
     const struct archive_base *newest = a->attached && a->leads ? newest_base(a->history) : NULL;
-    if (newest != NULL && newest->verified_ms != 0)
+    if (newest != NULL && is_verified(a, newest))
         verifier->failed = false; /* another archiver has verified it */
-    if (newest == NULL || newest->verified_ms != 0 || verifier->verdict.ids_count > 0 ||
+    if (newest == NULL || is_verified(a, newest) || verifier->outcome.ids_count > 0 ||
         a->history->end.covered_ms < newest->time_ms ||
         a->backoffs[ACTIVITY_BUCKET].delay_ms != 0 ||
         newest->id == (verifier->failed ? verifier->from_id : verifier->newest_id))

@@ -1,5 +1,6 @@
 /* synod archive: chooses the action, and implements keygen and list. */
 #include "cli/archive/archive.h"
+#include "world/log.h"
 
 #include <errno.h>
 
@@ -121,27 +122,38 @@ static void add_row(struct table *table, const struct archive_history *history,
     table_cell(table, "%s", span != NULL ? format_utc(span->to_ms).text : "-");
     table_cell(table, "%s", verified_ms != 0 ? format_utc(verified_ms).text : "-");
     table_cell(table, "%" PRIu32, history->catalog.bases_count);
+    table_cell(table, "%" PRId64, history->end.revision);
 }
 
 static void print_table(struct archive *archive)
 {
     struct table table;
-    bool any = false;
+    uint64_t newest_ms = 0;
+    bool has_base = false;
     table_init(&table, (const char *const[]){"HISTORY", "CLUSTER", "FROM", "TO", "VERIFIED",
-                                             ">BASES", NULL});
+                                             ">BASES", ">REVISION", NULL});
     for (uint32_t i = 0; i < archive_histories_count(archive); i++) {
         const struct archive_history *history = archive_history(archive, i);
         bool covers = false;
-        for (struct archive_span span = {0}; archive_next_span(history, &span); covers = true)
+        for (struct archive_span span = {0}; archive_next_span(history, &span); covers = true) {
             add_row(&table, history, &span);
+            newest_ms = max_u64(newest_ms, span.to_ms);
+        }
         if (!covers)
             add_row(&table, history, NULL);
-        any |= covers;
+        has_base |= history->catalog.bases_count > 0;
     }
     table_print(&table, stdout);
     table_release(&table);
-    if (!any)
-        puts("Nothing can be restored yet: `synod archive run` has not stored a complete base.");
+    if (newest_ms > log_wall_us() / 1000 + ARCHIVE_SKEW_MS)
+        fputs("warning: the archive has times in the future; check the clocks of the archiver and "
+              "of this machine\n",
+              stderr);
+    if (newest_ms == 0 && has_base)
+        puts("No time is covered. If that lasts, check the archiver's log and the clocks.\n"
+             "`--as-of latest` needs no covered time.");
+    else if (newest_ms == 0)
+        puts("Nothing can be restored yet: `synod archive run` has not finished its first base.");
 }
 
 static enum exit_code list(struct options *options)

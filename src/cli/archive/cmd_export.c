@@ -165,6 +165,9 @@ static void print_result(const struct options *options, const struct replayed *r
     if (replayed->time_ms != 0)
         printf(", %s", format_utc(replayed->time_ms).text);
     print_safely(stdout, ") to %s, %s.\n", path, format_size(size).text);
+    puts(
+        "If the cluster was restored while no archiver ran, add 1000000000 to --bump-revision for\n"
+        "each such restore.");
     printf("Restore it on each member, with that member's --data-dir, --name and --initial-* "
            "flags:\n%s\n",
            line);

@@ -135,36 +135,36 @@ static void start(struct verify_process *process, uint64_t number, uint64_t base
     arena_release(&arena);
 }
 
-static bool read_result(int output, struct verdict *verdict)
+static bool read_result(int output, struct verify_outcome *outcome)
 {
     json_t *result = lseek(output, 0, SEEK_SET) == 0 ? json_loadfd(output, 0, NULL) : NULL;
     json_t *bases = json_object_get(result, "bases");
     for (size_t i = 0; i < min_u64(json_array_size(bases), ARCHIVE_BASES_MAX); i++) {
         const char *id = json_string_value(json_object_get(json_array_get(bases, i), "id"));
         if (id != NULL)
-            verdict->ids[verdict->ids_count++] = strtoull(id, NULL, 16);
+            outcome->ids[outcome->ids_count++] = strtoull(id, NULL, 16);
     }
-    verdict->verified_ms = (uint64_t)json_integer_value(json_object_get(result, "verified_ms"));
+    outcome->verified_ms = (uint64_t)json_integer_value(json_object_get(result, "verified_ms"));
     json_decref(result);
-    return verdict->ids_count > 0;
+    return outcome->ids_count > 0;
 }
 
 /* `code` is the child's exit code, or -1. */
-static void read_failure(int errors, int code, struct verdict *verdict)
+static void read_failure(int errors, int code, struct verify_outcome *outcome)
 {
-    ssize_t size = pread(errors, verdict->why, sizeof verdict->why - 1, 0);
-    while (size > 0 && verdict->why[size - 1] == '\n')
+    ssize_t size = pread(errors, outcome->why, sizeof outcome->why - 1, 0);
+    while (size > 0 && outcome->why[size - 1] == '\n')
         size--;
     if (size > 0)
-        verdict->why[size] = '\0';
+        outcome->why[size] = '\0';
     else
-        snprintf(verdict->why, sizeof verdict->why, "`synod archive verify` %s",
+        snprintf(outcome->why, sizeof outcome->why, "`synod archive verify` %s",
                  code < 0                ? "could not be started"
                  : code == 128 + SIGKILL ? "was killed; it needs as much memory as a member"
                                          : "gave no result");
-    verdict->kind = code == EXIT_CODE_UNREACHABLE ? VERDICT_BUCKET_DOWN
-                    : code == EXIT_CODE_FAILED    ? VERDICT_DAMAGED
-                                                  : VERDICT_NONE;
+    outcome->kind = code == EXIT_CODE_UNREACHABLE ? OUTCOME_BUCKET_DOWN
+                    : code == EXIT_CODE_FAILED    ? OUTCOME_DAMAGED
+                                                  : OUTCOME_NONE;
 }
 
 static void close_files(struct verify_child *verify)
@@ -173,14 +173,14 @@ static void close_files(struct verify_child *verify)
     close(verify->errors);
 }
 
-static bool finish(struct verify_process *process, struct verdict *ret_verdict)
+static bool finish(struct verify_process *process, struct verify_outcome *ret_outcome)
 {
     struct verify_child *verify = child_of(process);
     if (child_running(&verify->child))
         return false;
-    *ret_verdict = (struct verdict){.kind = VERDICT_PASSED};
-    if (verify->child.code != 0 || !read_result(verify->output, ret_verdict))
-        read_failure(verify->errors, verify->child.code, ret_verdict);
+    *ret_outcome = (struct verify_outcome){.kind = OUTCOME_PASSED};
+    if (verify->child.code != 0 || !read_result(verify->output, ret_outcome))
+        read_failure(verify->errors, verify->child.code, ret_outcome);
     close_files(verify);
     return true;
 }

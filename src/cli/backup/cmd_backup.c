@@ -43,10 +43,33 @@ static int is_backup(const struct dirent *entry)
     return fnmatch("synod-????????T??????Z.db", entry->d_name, 0) == 0;
 }
 
+/* Has the cluster gone back since this older backup, as after the loss of its data? Consul's keys
+ * and znodes have no revision, so for them only their total loss shows that. */
+static bool is_ahead_of(const char *path, const struct restored *newest)
+{
+    char why[256];
+    struct text ignored = text_of(why, sizeof why);
+    struct database database;
+    struct database_status status;
+    struct restored found;
+    struct bytes bytes;
+    if (!file_map(path, &bytes))
+        return false;
+    bool ahead =
+        database_open(bytes, false, &ignored, &database) == STATUS_OK &&
+        database_status(&database, &ignored, &status) == STATUS_OK &&
+        (status.revision > newest->revision ||
+         (status.revision == newest->revision && newest->consul_keys + newest->znodes == 0 &&
+          restore_try(&database, &ignored, &found) && found.consul_keys + found.znodes > 0));
+    file_unmap(bytes);
+    return ahead;
+}
+
 /* Keeps the new backup `name` and the `keep` - 1 before it. Names are timestamps, so they sort
  * oldest first. A later name means that the clock is wrong, or was. Such a file may be the most
  * recent good backup or a stale one, so it is neither deleted nor counted. */
-static void forget(const char *directory, const char *name, int64_t keep)
+static void forget(const char *directory, const char *name, int64_t keep,
+                   const struct restored *newest)
 {
     struct dirent **entries = NULL;
     char path[PATH_MAX];
@@ -62,11 +85,14 @@ static void forget(const char *directory, const char *name, int64_t keep)
                      "delete them\n",
                      directory, COUNTED((uint64_t)(count - dated)), entries[count - 1]->d_name);
     for (int i = 0; i < count; i++) {
-        if (i < dated - keep) {
-            snprintf(path, sizeof path, "%s/%s", directory, entries[i]->d_name);
-            if (unlink(path) != 0)
-                print_safely(stderr, "synod backup: %s: %s\n", path, strerror(errno));
-        }
+        snprintf(path, sizeof path, "%s/%s", directory, entries[i]->d_name);
+        if ((i < dated - keep || i == dated - 2) && is_ahead_of(path, newest))
+            print_safely(stderr,
+                         "warning: %s is ahead of the new backup, so the cluster may have lost its "
+                         "data; --keep never deletes that file. Restore it, or delete it\n",
+                         path);
+        else if (i < dated - keep && unlink(path) != 0)
+            print_safely(stderr, "synod backup: %s: %s\n", path, strerror(errno));
         free(entries[i]);
     }
     free(entries);
@@ -137,7 +163,7 @@ static enum exit_code make(const struct options *options)
     putchar('\n');
     fflush(stdout);
     if (saved.current)
-        forget(directory, name, options_number(options, "keep"));
+        forget(directory, name, options_number(options, "keep"), &found);
     return EXIT_CODE_OK;
 }
 

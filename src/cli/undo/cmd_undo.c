@@ -42,7 +42,7 @@ static const struct options_spec spec = {
         "A compacted time needs --from (see synod help archive). Without --from, --as-of\n"
         "raises the cluster version to at least 3, which every release since 0.2.0 can run.\n"
         "Exit codes: 0 success, 1 conflicts or an error, 2 usage error, 4 cannot connect\n"
-        "(nothing was written), 5 interrupted while writing (repeat the printed command).\n",
+        "(nothing was written), 5 lost the cluster while writing (run the printed command).\n",
     .examples = "  synod undo config/ --as-of 10m            show what would change\n"
                 "  synod undo config/ --revision 42 --apply\n"
                 "  synod undo config/ --as-of 2d --from s3://bucket/prod --key-file backup.key\n"

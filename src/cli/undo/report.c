@@ -69,7 +69,8 @@ void undo_explain_lost_history(struct undo *undo)
     else if (undo->report.history_lost)
         fprintf(stderr,
                 "The cluster no longer has revision %" PRId64
-                ". Read it from an archive, with --from ARCHIVE.\n",
+                ". Read it from an archive, with --from ARCHIVE.\n"
+                "To finish an interrupted undo, run the command with --resume that it printed.\n",
                 undo->source.revision);
 }
 

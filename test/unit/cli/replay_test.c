@@ -279,8 +279,7 @@ static void latest_includes_the_writes_after_the_covered_time(void **state)
     add_base_covered(1010, 0);
     puts_at(1011, 1);
     append(1012, 0, 0, NULL);
-    EXPORTS("--as-of latest", "revision 4 (history 1");
-    assert_non_null(strstr(message, "pass --history 2 --slot 4"));
+    EXPORTS("--as-of latest", "revision 5 (history 2");
     EXPORTS("--history 2 --slot 4", "revision 5 (history 2");
 }
 
@@ -493,6 +492,18 @@ static void a_wrong_clock_matters_only_at_the_cut(void **state)
     EXPORTS("--as-of latest", "slot 8,");
 }
 
+/* The archiver has started while it could not tell that the member's clock was the wrong one. */
+static void a_wrong_clock_is_noticed_in_a_chunk_without_coverage(void **state)
+{
+    (void)state;
+    puts_at(1005 + DAY, 1);
+    append(1010 + DAY, 0, 0, NULL);
+    append(1020 + DAY, 1020, 2, NULL);
+    append(1030 + DAY, 1030, 2, NULL);
+    REFUSES("--as-of @1015", "a revision from 1 to 2");
+    REFUSES("--as-of @1025", "a revision from 1 to 2");
+}
+
 static void coverage_of_the_future_gives_no_old_state(void **state)
 {
     (void)state;
@@ -526,6 +537,7 @@ int main(void)
         TEST(a_lost_catalog_leaves_the_one_before),
         TEST(a_damaged_base_falls_back_to_the_one_before),
         TEST(a_clock_that_was_ahead_leaves_the_next_history_alone),
+        TEST(a_wrong_clock_is_noticed_in_a_chunk_without_coverage),
         TEST(a_wrong_clock_matters_only_at_the_cut),
         TEST(coverage_of_the_future_gives_no_old_state),
     };

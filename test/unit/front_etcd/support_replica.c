@@ -524,6 +524,12 @@ uint64_t replica_now(const struct replica *replica)
     return 1 + replica->passed_ns;
 }
 
+uint16_t replica_uncertainty(const struct replica *r)
+{
+    (void)r;
+    return 1;
+}
+
 uint64_t replica_random(struct replica *replica)
 {
     replica->random = replica->random * UINT64_C(6364136223846793005) + 1442695040888963407U;
