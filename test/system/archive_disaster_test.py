@@ -63,7 +63,8 @@ def secrets(run, check):
             "input": 'AWS_SHARED_CREDENTIALS_FILE=/dev/fd/7 exec "$@" --key-file - <key 7< <(cat credentials)',
             "removed": '"$@" --key-file removed.key --s3-credentials-file removed.credentials'}
     for way, script in ways.items():
-        archive = archives.Archive(run, way, f"s3://{s3_mock.BUCKET}/{way}", (f"--s3-credentials-file={credentials}", f"--s3-endpoint={server.url}"))
+        archive = archives.Archive(run, way, f"s3://{s3_mock.BUCKET}/{way}",
+                                   (f"--s3-credentials-file={credentials}", f"--s3-endpoint={server.url}"))
         shutil.copy(archive.key_file, f"{run.folder}/key")
         shutil.copy(credentials, f"{run.folder}/removed.credentials")
         with open(log := pathlib.Path(run.folder, f"{way}.log"), "wb") as file:
@@ -76,12 +77,14 @@ def secrets(run, check):
             os.remove(archive.key_file)
             os.remove(f"{run.folder}/removed.credentials")
         wanted = log.read_text().count("verifying the archive") + 3
-        cluster.wait_until("two more verifications", lambda log=log, wanted=wanted: log.read_text().count("verifying the archive") >= wanted)
+        cluster.wait_until("two more verifications", lambda log=log,
+                           wanted=wanted: log.read_text().count("verifying the archive") >= wanted)
         process.kill()
         check(f"secrets ({way}): verification works", '"error"' not in log.read_text(), log.read_text())
         check("the log names the archive", f'"archive":"{archive.location}"' in log.read_text(), log.read_text())
 
-    done = archives.Archive(run, "no-certificate").command("run", "--endpoints", made.endpoints[0], "--cert=missing.crt", "--key=missing.key")
+    done = archives.Archive(run, "no-certificate").command("run", "--endpoints", made.endpoints[0], "--cert=missing.crt",
+                                                           "--key=missing.key")
     check("a missing client certificate is refused at the start", done.returncode != 0 and "missing.crt" in done.stderr, done)
     archiver = archives.Archive(run, "comment", f"{run.folder}/prod  # Frankfurt").follow(made.endpoints)
     archiver.wait_logged("following")
@@ -96,7 +99,8 @@ def lasting_faults(run, check):
     def start(name):
         server = s3_mock.Server()
         server.users["id"] = "secret", None
-        archive = archives.Archive(run, name, f"s3://{s3_mock.BUCKET}", (f"--s3-endpoint={server.url}", f"--s3-credentials-file={credentials}"))
+        archive = archives.Archive(run, name, f"s3://{s3_mock.BUCKET}",
+                                   (f"--s3-endpoint={server.url}", f"--s3-credentials-file={credentials}"))
         return server, archive
 
     credentials = pathlib.Path(run.folder, "credentials")
@@ -163,7 +167,8 @@ def restores_and_a_wipe(run, check):
         replay.restore(run, d.members[0], [run.binary], result)
         d.start()
         now = counters(d)
-        check("after each restore, the zxid and Consul's index are higher than any before", now[0] > seen[0] and now[1] > seen[1], (now, seen))
+        check("after each restore, the zxid and Consul's index are higher than any before", now[0] > seen[0] and now[1] > seen[1],
+              (now, seen))
         seen = now
     last = archive.wait_covered()
     check.equal("`latest` is the restored cluster, without a warning", replay.export(archive, "--as-of=latest").stderr, "")
@@ -175,7 +180,8 @@ def restores_and_a_wipe(run, check):
         archive.wait_covered()
         put(d.members[0])
     done = replay.export(archive, "--as-of=latest")
-    check("after two wipes, `latest` names the lost cluster", done.returncode == 1 and f"add --history {last['history']} for" in done.stderr, done)
+    check("after two wipes, `latest` names the lost cluster",
+          done.returncode == 1 and f"add --history {last['history']} for" in done.stderr, done)
     check.equal("and that gives the lost cluster", replay.exported(archive, "--as-of=latest", f"--history={last['history']}")["revision"],
                 last["revision"])
     done = archive.command("export", "-", "--as-of=latest", f"--history={last['history']}")
@@ -200,7 +206,8 @@ def rollback(run, check):
         for name, binary in ("the last release", old), ("this build", new):
             done = subprocess.run([binary, "archive", "export", archive.location, f"{run.folder}/out.db", *archive.flags, "--json",
                                    replay.as_of(moment)], capture_output=True, text=True, check=False)
-            check(f"turn {turn}: {name} exports the last write", done.returncode == 0 and json.loads(done.stdout)["revision"] == revision, done)
+            check(f"turn {turn}: {name} exports the last write", done.returncode == 0 and json.loads(done.stdout)["revision"] == revision,
+                  done)
     made.stop()
 
 

@@ -108,7 +108,8 @@ class Bucket:
         self.writer, self.reader = ((f"s3://{s3_mock.BUCKET}", (f"--s3-endpoint={server.url}", f"--s3-credentials-file={credentials}"))
                                     for server in self.servers)
         busy, empty = s3_mock.error(503, "SlowDown"), b"<ListBucketResult><IsTruncated>false</IsTruncated></ListBucketResult>"
-        self.faults = [("PUT", [(200, b"")]), ("PUT", [(200, b"")] * 3), ("PUT", [s3_mock.error(200, "InternalError")]), ("PUT", ["garble"]),
+        self.faults = [("PUT", [(200, b"")]), ("PUT", [(200, b"")] * 3), ("PUT", [s3_mock.error(200, "InternalError")]),
+                       ("PUT", ["garble"]),
                        ("PUT", ["lost"]), ("PUT", [s3_mock.error(412, "PreconditionFailed")]), ("PUT", [busy] * 3), ("PUT", [0.7]),
                        ("PUT", [s3_mock.error(403, "AccessDenied")] * 2), ("GET", [busy, "cut", 0.5]),
                        ("GET", [None, s3_mock.error(404, "NoSuchKey")]), ("LIST", [(200, empty)])]
@@ -266,7 +267,8 @@ class Trial:
         cluster.wait_until(f"the loss of {name} is reported", lambda: reports() > before, HOLE_SECONDS, 0.05)
 
     def play(self):
-        faults = [self.disappear, self.kill, self.freeze, self.wrong_clock, self.wrong_clock, *[self.misbehave] * (4 if self.store.faults else 0),
+        faults = [self.disappear, self.kill, self.freeze, self.wrong_clock, self.wrong_clock,
+                  *[self.misbehave] * (4 if self.store.faults else 0),
                   *([] if self.expires else [self.hole])]
         self.recovers()
         for _ in range(FAULTS):

@@ -283,7 +283,8 @@ def wrong_clocks(run, check):
     """The member and the archiver share a wrong clock, so neither can correct the other. archive_fault_test.py has the other cases."""
     archive, clock = archives.Archive(run, "clocks"), pathlib.Path(run.folder, "clock")
     variables = archives.wrong_clock(run, clock)
-    made = run.cluster(size=1, name="clock-cluster", server=["env", *(f"{name}={value}" for name, value in variables.items()), *run.server]).start()
+    made = run.cluster(size=1, name="clock-cluster",
+                       server=["env", *(f"{name}={value}" for name, value in variables.items()), *run.server]).start()
     flags = "--base-every=1s", "--retain=15m"
     archiver = archive.follow(made.endpoints, *flags, variables=variables)
     cluster.wait_until("the first base is verified", lambda: archive.newest()["verified_ms"])
@@ -294,7 +295,8 @@ def wrong_clocks(run, check):
         archives.set_clock(clock, days * 86400)
         if restarts:
             archiver = archive.follow(made.endpoints, *flags, variables=variables)
-        cluster.wait_until("a wrong time is verified", lambda: abs((archive.newest()["verified_ms"] or archives.now_ms()) - archives.now_ms()) > 10**9)
+        cluster.wait_until("a wrong time is verified",
+                           lambda: abs((archive.newest()["verified_ms"] or archives.now_ms()) - archives.now_ms()) > 10**9)
         number = archive.newest()["history"]
         archives.set_clock(clock, 0)
         cluster.wait_until("a new history", lambda number=number: archive.newest()["history"] > number and archive.newest().get("to_ms"))

@@ -121,7 +121,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
         with self.server.lock:
             refusal = self.authenticate(kind, path, query, body) or (None if bucket == BUCKET else error(404, "NoSuchBucket"))
             fault = refusal or (self.server.faults[kind].pop(0) if self.server.faults[kind] else None)
-            status, reply = fault if isinstance(fault, tuple) else self.apply(kind, key, query, body[:len(body) // 2] if fault == "garble" else body)
+            stored = body[:len(body) // 2] if fault == "garble" else body
+            status, reply = fault if isinstance(fault, tuple) else self.apply(kind, key, query, stored)
         self.close_connection = isinstance(fault, str)
         if isinstance(fault, float):
             time.sleep(fault)

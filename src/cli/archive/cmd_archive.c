@@ -114,15 +114,18 @@ static void add_row(struct table *table, const struct archive_history *history,
                     const struct archive_span *span)
 {
     uint64_t verified_ms = history->end.verified_ms;
-    if (span != NULL)
-        verified_ms = verified_ms < span->from_ms ? 0 : min_u64(verified_ms, span->to_ms);
+    if (span != NULL && (verified_ms < span->from_ms || verified_ms > span->to_ms))
+        verified_ms = 0;
     table_cell(table, "%" PRIu64, history->number);
     table_cell(table, "%" PRIx64, history->cluster);
     table_cell(table, "%s", span != NULL ? format_utc(span->from_ms).text : "-");
     table_cell(table, "%s", span != NULL ? format_utc(span->to_ms).text : "-");
     table_cell(table, "%s", verified_ms != 0 ? format_utc(verified_ms).text : "-");
     table_cell(table, "%" PRIu32, history->catalog.bases_count);
-    table_cell(table, "%" PRId64, history->end.revision);
+    if (span != NULL && span->to_ms != history->end.covered_ms)
+        table_cell(table, "-");
+    else
+        table_cell(table, "%" PRId64, history->end.revision);
 }
 
 static void print_table(struct archive *archive)
