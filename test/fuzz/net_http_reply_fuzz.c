@@ -29,6 +29,7 @@ static void compare(struct bytes input, struct http_reply_options options)
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     for (unsigned mode = 0; mode < 4; mode++)
-        compare(bytes_of(data, size), (struct http_reply_options){64, mode & 1, mode & 2});
+        compare(bytes_of(data, size),
+                (struct http_reply_options){64, mode & 1, .head_request = mode & 2});
     return 0;
 }
