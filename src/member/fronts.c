@@ -210,6 +210,21 @@ static const char *exposed_url(const struct member_config *config)
     return NULL;
 }
 
+/* The first port of --listen-redis-urls that clients of the advertised host may reach, or 0. */
+static uint16_t redis_port(const struct member_config *config, bool tls)
+{
+    struct net_address address;
+    bool remote = config->client_urls.count > 0 &&
+                  net_address_parse(config->client_urls.of[0], &address) == NULL &&
+                  !is_loopback(&address);
+    for (size_t i = 0; i < config->listen[LISTEN_REDIS].count; i++) {
+        if (net_address_parse_as(config->listen[LISTEN_REDIS].of[i], "redis", &address) == NULL &&
+            !address.local && address.tls == tls && !(remote && is_loopback(&address)))
+            return address.port;
+    }
+    return 0;
+}
+
 /* Whether authentication is enabled is known only now. */
 void fronts_ready(struct local_member *m)
 {
@@ -222,6 +237,8 @@ void fronts_ready(struct local_member *m)
     if (!m->stopping) {
         zookeeper_front_start(m->zookeeper, m->front);
         consul_front_start(m->consul);
+        redis_front_start(m->redis, m->front, redis_port(&m->config, false),
+                          redis_port(&m->config, true));
     }
     for (uint32_t i = 0; i < m->listeners_count; i++) {
         char line[512];
@@ -238,6 +255,7 @@ void fronts_close(struct local_member *m, void (*closed)(void *member))
 {
     zookeeper_front_stop(m->zookeeper);
     consul_front_stop(m->consul);
+    redis_front_stop(m->redis);
     if (m->front != NULL)
         front_close(m->front, closed, m);
     else

@@ -133,6 +133,10 @@ void redis_send(struct redis_request *request)
 {
     struct redis_client *client = request->client;
     struct resp *out = &client->front->out;
+    if (request->hangs_up) {
+        call_finish(client->call);
+        return;
+    }
     if (out->bytes.failed)
         redis_fail(request, redis_too_much);
     if (request->error != NULL)
@@ -160,6 +164,20 @@ void redis_push(struct redis_client *client)
     } else {
         call_write(client->call, push);
     }
+}
+
+void redis_dismiss(struct redis_client *client)
+{
+    struct redis_request *read = client->begun_count > 0 ? redis_oldest(client) : NULL;
+    if (client->call->finished || client->closing != NULL)
+        return;
+    client->closing = "";
+    client->dismissed = true;
+    if (read != NULL && read->blocked && !read->unblocked) {
+        read->unblocked = true;
+        stream_end_wait(&read->request);
+    }
+    call_wake(client->call);
 }
 
 static void send_pushes(struct redis_client *client)
@@ -396,6 +414,7 @@ static bool start_next(struct redis_client *client)
         return false;
     client->work = 0;
     client->last_command = request->command;
+    client->uses_data |= !request->meter.exempt;
     client->active_ns = replica_now(client->front->carrier->replica);
     if (!is_admitted(request))
         client->multi.aborted = client->multi.open;
@@ -461,7 +480,9 @@ static bool client_process(struct redis_client *client)
     bool starved = start_requests(client);
     drop_taken_input(client);
     call_await_input(client->call, starved ? client->input.size - client->input_taken : 0);
-    bool idle = client->begun_count == 0 ? starved : redis_oldest(client)->blocked;
+    const struct redis_request *oldest = client->begun_count > 0 ? redis_oldest(client) : NULL;
+    bool idle =
+        oldest == NULL ? starved : oldest->blocked && (client->ending || !oldest->unblocked);
     if (idle && client->closing != NULL && client->closing[0] != '\0') {
         struct resp *out = redis_out(client);
         resp_line(out, RESP_ERROR, bytes_text(client->closing));
@@ -485,6 +506,7 @@ static struct redis_client *client_of(struct call *call)
     front->clients++;
     client->front = front;
     client->call = call;
+    client->came_to_master = front->sentinel.named || front_status(call->front)->leading;
     /* IDs start at a random multiple of 2^32, so that CLIENT KILL or UNBLOCK sent to the wrong
      * member finds no client. They stay exact in a double. */
     if (front->last_id == 0)
@@ -543,6 +565,8 @@ static void on_over(struct call *call)
     call_hold(call, 0, client->pushes.size);
     list_remove(&client->link);
     (void)map_take(&client->front->client_by_id, client->id);
+    if (client->master_name != NULL)
+        mem_free(client->front->mem, client->master_name, sizeof *client->master_name);
     buffer_release(&client->name);
     buffer_release(&client->library_name);
     buffer_release(&client->library_version);
@@ -565,7 +589,8 @@ struct front_protocol *redis_front_new(struct mem *mem)
     arena_init(&front->arena, mem);
     list_init(&front->connections);
     map_init(&front->client_by_id, mem);
-    pubsub_init(front);
+    list_init(&front->channels);
+    sentinel_init(&front->sentinel);
     return &front->protocol;
 }
 

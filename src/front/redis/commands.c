@@ -85,6 +85,8 @@ static const struct redis_command commands[] = {
     {"sentinel|sentinels", 3, .run = redis_sentinel_sentinels},
     {"sentinel|replicas", 3, .run = redis_sentinel_replicas},
     {"sentinel|slaves", 3, .run = redis_sentinel_replicas},
+    {"sentinel|myid", 2, .run = redis_sentinel_myid},
+    {"sentinel|ckquorum", 3, REDIS_NO_MULTI, .run = redis_sentinel_ckquorum},
     {"sentinel|help", 2, .run = help},
 
     {"ping", -1, REDIS_SUBSCRIBED, .run = redis_ping},

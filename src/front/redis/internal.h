@@ -10,6 +10,7 @@
 
 #include "front/redis/front.h"
 #include "front/redis/resp.h"
+#include "front/redis/sentinel.h"
 #include "front/server/call.h"
 #include "service/stream/local/waiting.h"
 
@@ -47,7 +48,7 @@ struct redis_poll {
 struct redis_front {
     struct front_protocol protocol;
     struct mem *mem;
-    struct front *carrier; /* the client server; NULL before the first client */
+    struct front *carrier; /* the client server; NULL before the start and the first client */
     struct resp out;       /* the answer that is being written */
     struct arena arena;    /* commands, until they are submitted */
     uint64_t last_id;
@@ -59,8 +60,7 @@ struct redis_front {
     struct list channels; /* channels and patterns that have subscribers */
     uint32_t patterns;    /* among them */
     uint32_t pattern_subscriptions;
-    struct timer leader_timer; /* runs while there are channels */
-    uint64_t leader;           /* the last leader announced to subscribers */
+    struct sentinel sentinel;
     struct redis_cursor cursors[REDIS_CURSORS];
     struct redis_poll polls[REDIS_POLLS]; /* a cache: a collision replaces the older poll */
 };
@@ -96,6 +96,13 @@ struct redis_client {
     uint8_t skipped; /* CLIENT REPLY SKIP: replies to omit */
     /* Sent as an error before closing; "": close silently; NULL: stay open. */
     const char *closing;
+
+    /* One port serves as sentinel and as data node, so only its use tells what a connection is. */
+    bool uses_sentinel;
+    bool uses_data;
+    bool came_to_master; /* a sentinel may have sent it here */
+    bool dismissed;
+    struct master_name *master_name; /* the last that it has asked for; or NULL */
 
     /* For CLIENT LIST. */
     struct buffer name;
@@ -148,6 +155,7 @@ struct redis_request {
     bool unblocked;   /* by CLIENT UNBLOCK */
     bool interrupted; /* unblocked with ERROR, so an empty result becomes an error */
     bool failed;      /* its error waits for the replies to earlier requests */
+    bool hangs_up;    /* the connection closes in place of its reply */
     bool unsure;      /* its command may have taken effect, or may still */
 
     /* For the handlers. */
@@ -236,6 +244,9 @@ void redis_send(struct redis_request *request);
 void redis_finish(struct redis_request *request);
 /* Sends what was written as a push. A client that is too far behind is closed. */
 void redis_push(struct redis_client *client);
+/* Closes the connection once the requests in flight are answered. A blocking read is answered only
+ * if it has entries. */
+void redis_dismiss(struct redis_client *client);
 
 /* --- words.c: arguments and errors. Parsing continues harmlessly after an error. -------------- */
 
@@ -306,16 +317,14 @@ void multi_clear(struct redis_client *client);
 redis_run_fn redis_subscribe, redis_unsubscribe, redis_pubsub_channels, redis_pubsub_numsub,
     redis_pubsub_numpat;
 redis_plan_fn redis_publish;
-void pubsub_init(struct redis_front *front);
+/* Sends a sentinel's notice to the client's subscriptions that match it. */
+void pubsub_notify(struct redis_client *client, const char *channel, const char *payload);
 /* Ends all subscriptions of the client, without confirmations. */
 void pubsub_leave(struct redis_client *client);
 
 /* sentinel.c */
 redis_run_fn redis_sentinel_address, redis_sentinel_master, redis_sentinel_masters,
-    redis_sentinel_sentinels, redis_sentinel_replicas;
-/* Tells a subscriber of +switch-master that the member with the id `to` leads. */
-void sentinel_announce(struct redis_client *client, uint64_t from, uint64_t to);
-#define SENTINEL_CHANNEL "+switch-master"
+    redis_sentinel_sentinels, redis_sentinel_replicas, redis_sentinel_myid, redis_sentinel_ckquorum;
 
 /* entries.c: writes to streams */
 redis_plan_fn redis_xadd, redis_xtrim, redis_xdel, redis_xdelex, redis_xsetid, redis_xcfgset,

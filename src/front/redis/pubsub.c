@@ -1,7 +1,5 @@
 /* Redis's pub/sub. Messages come from service/stream/local/waiting.h. This file tracks the
- * subscriptions of each client, for PUBSUB and for the counts in confirmations. Sentinel's
- * +switch-master channel is local to this member and bypasses the log, so no client can publish a
- * false leader.
+ * subscriptions of each client, for PUBSUB and for the counts in confirmations.
  *
  * Shard channels are counted separately, but the log has one kind of broadcast: a shard channel and
  * a plain channel of the same name carry the same messages. */
@@ -29,6 +27,7 @@ struct subscriber {
     struct list of_client;
     struct list of_channel;
     bool confirmed;
+    bool local; /* it receives only notices of this member as a sentinel */
 };
 
 /* --- Channels ---------------------------------------------------------------------------------*/
@@ -48,21 +47,12 @@ static struct channel *channel_find(struct redis_front *front, enum channel_kind
     return found == NULL ? NULL : *found;
 }
 
-static bool is_sentinels(const struct channel *channel)
-{
-    return channel->kind == CHANNEL_PLAIN && bytes_is(channel->name, SENTINEL_CHANNEL);
-}
-
 static struct channel *channel_open(struct redis_front *front, enum channel_kind kind,
                                     struct bytes name)
 {
     struct channel *channel = channel_find(front, kind, name);
     if (channel != NULL)
         return channel;
-    if (list_empty(&front->channels)) {
-        front->leader = front_status(front->carrier)->leader;
-        timer_set(front_timers(front->carrier), &front->leader_timer, FRONT_LEADER_CHECK_MS);
-    }
     channel = mem_zero(front->mem, sizeof *channel + name.size);
     channel->kind = kind;
     channel->name = bytes_of(memcpy(channel + 1, name.data, name.size), name.size);
@@ -80,34 +70,6 @@ static void channel_close(struct redis_front *front, struct channel *channel)
     front->patterns -= channel->kind == CHANNEL_PATTERN;
     list_remove(&channel->link);
     mem_free(front->mem, channel, sizeof *channel + channel->name.size);
-    if (list_empty(&front->channels))
-        timer_clear(front_timers(front->carrier), &front->leader_timer);
-}
-
-static struct redis_client *client_at(struct list *of_channel)
-{
-    return container_of(of_channel, struct subscriber, of_channel)->client;
-}
-
-static void on_leader_check(struct timer *timer)
-{
-    struct redis_front *front = container_of(timer, struct redis_front, leader_timer);
-    struct channel *sentinels = channel_find(front, CHANNEL_PLAIN, bytes_text(SENTINEL_CHANNEL));
-    uint64_t leader = front_status(front->carrier)->leader;
-    timer_set(front_timers(front->carrier), timer, FRONT_LEADER_CHECK_MS);
-    if (leader == 0 || leader == front->leader)
-        return;
-    /* A push may close any client but its own, so the next one is looked up after it. */
-    struct list *all = sentinels != NULL ? &sentinels->subscribers : NULL;
-    for (struct list *at = all != NULL ? all->next : NULL; at != all; at = at->next)
-        sentinel_announce(client_at(at), front->leader, leader);
-    front->leader = leader;
-}
-
-void pubsub_init(struct redis_front *front)
-{
-    list_init(&front->channels);
-    timer_init(&front->leader_timer, on_leader_check);
 }
 
 /* --- Subscribers ------------------------------------------------------------------------------*/
@@ -144,7 +106,7 @@ static void subscriber_free(struct subscriber *subscriber)
     struct redis_client *client = subscriber->client;
     struct redis_front *front = client->front;
     struct channel *channel = subscriber->channel;
-    if (!is_sentinels(channel))
+    if (!subscriber->local)
         stream_unsubscribe(front->carrier->replica, &subscriber->subscription);
     client->subscribed -= subscriber->confirmed;
     client->subscribed_to[channel->kind] -= subscriber->confirmed;
@@ -166,12 +128,10 @@ void pubsub_leave(struct redis_client *client)
         subscriber_free(container_of(at, struct subscriber, of_client));
 }
 
-static void on_message(struct subscription *subscription, struct bytes channel,
-                       struct bytes payload)
+static void deliver(const struct subscriber *subscriber, struct bytes channel, struct bytes payload)
 {
     static const char *const names[] = {
         [CHANNEL_PLAIN] = "message", [CHANNEL_PATTERN] = "pmessage", [CHANNEL_SHARD] = "smessage"};
-    struct subscriber *subscriber = container_of(subscription, struct subscriber, subscription);
     bool pattern = subscriber->channel->kind == CHANNEL_PATTERN;
     if (!subscriber->confirmed || subscriber->client->call->finished)
         return;
@@ -179,10 +139,37 @@ static void on_message(struct subscription *subscription, struct bytes channel,
     resp_header(out, RESP_PUSH, pattern ? 4 : 3);
     resp_text(out, names[subscriber->channel->kind]);
     if (pattern)
-        resp_bulk(out, subscription->channel);
+        resp_bulk(out, subscriber->channel->name);
     resp_bulk(out, channel);
     resp_bulk(out, payload);
     redis_push(subscriber->client);
+}
+
+static void on_message(struct subscription *subscription, struct bytes channel,
+                       struct bytes payload)
+{
+    struct subscriber *subscriber = container_of(subscription, struct subscriber, subscription);
+    if (subscriber->channel->kind != CHANNEL_PATTERN ||
+        !(sentinel_owns(channel) || bytes_is(channel, SENTINEL_GOSSIP)))
+        deliver(subscriber, channel, payload);
+}
+
+void pubsub_notify(struct redis_client *client, const char *channel, const char *payload)
+{
+    struct bytes name = bytes_text(channel);
+    struct channel *plain = channel_find(client->front, CHANNEL_PLAIN, name);
+    const struct subscriber *subscriber = map_get(&client->subscription_of, (uintptr_t)plain);
+    if (subscriber != NULL && subscriber->local)
+        deliver(subscriber, name, bytes_text(payload));
+    if (client->uses_data || client->subscribed_to[CHANNEL_PATTERN] == 0)
+        return;
+    for (struct list *at = client->subscriptions.next; at != &client->subscriptions;
+         at = at->next) {
+        subscriber = container_of(at, struct subscriber, of_client);
+        if (subscriber->channel->kind == CHANNEL_PATTERN &&
+            glob_matches(subscriber->channel->name, name))
+            deliver(subscriber, name, bytes_text(payload));
+    }
 }
 
 /* A NULL `name` means that there was no subscription to end. */
@@ -245,7 +232,10 @@ static void subscriber_add(struct redis_request *request, struct bytes name)
     front->pattern_subscriptions += channel->kind == CHANNEL_PATTERN;
     if (!call_hold_input(client->call, subscriber_weight(name), 0))
         redis_fail(request, redis_busy);
-    if (is_sentinels(channel))
+    subscriber->local = channel->kind == CHANNEL_PLAIN &&
+                        (sentinel_owns(name) ||
+                         (client->uses_sentinel && !client->uses_data && sentinel_resembles(name)));
+    if (subscriber->local)
         return;
     request_init(&subscription->request, on_subscribed);
     subscription->request.who = &client->call->who;
@@ -263,6 +253,8 @@ void redis_publish(struct redis_request *request, struct command *command)
     command->kind = COMMAND_STREAM_BROADCAST;
     STREAM_COMMAND(command)->name = word_next(request);
     STREAM_COMMAND(command)->payload = word_next(request);
+    if (bytes_is(STREAM_COMMAND(command)->name, SENTINEL_GOSSIP))
+        redis_fail(request, "ERR the channel '%1' is reserved for the members: use another name");
 }
 
 void redis_subscribe(struct redis_request *request, struct resp *out)
@@ -273,6 +265,10 @@ void redis_subscribe(struct redis_request *request, struct resp *out)
         (void)redis_allowed(request, REFUSAL_TOO_MANY_OPS);
         return;
     }
+    for (uint32_t i = 1; i < request->count && i <= PATTERNS_MAX; i++)
+        client->uses_sentinel |= kind_of(request) == CHANNEL_PATTERN
+                                     ? sentinel_matches(request->words[i])
+                                     : sentinel_owns(request->words[i]);
     (void)redis_begin(request, NULL);
     request->total = 1;
     while (words_left(request) > 0) {

@@ -196,6 +196,8 @@ static void end_sources(struct redis_request *request, struct resp *out, uint32_
 {
     if (count == 0 && request->interrupted)
         redis_fail(request, "UNBLOCKED client unblocked via CLIENT UNBLOCK");
+    else if (count == 0 && request->unblocked && request->client->dismissed)
+        request->hangs_up = true;
     else if (count == 0)
         resp_null(out, RESP_ARRAY);
     else

@@ -1,23 +1,18 @@
 /* Redis Sentinel's commands. A Sentinel client is given several addresses, and asks any of them
- * where to connect. Every member acts as a sentinel, the leader as the master, and the others as
- * its replicas. All members serve every command, so an outdated answer is harmless. */
+ * where to connect. All members serve every command, so an outdated answer loses no data. */
 #include "front/redis/internal.h"
 
-/* Any master name is accepted. These are used where the client names none. The second is from
- * Redis's examples, and most configurations have kept it. */
-static const char *const master_names[] = {"synod", "mymaster"};
-#define MASTER_NAMES (COUNT_OF(master_names))
+#include <inttypes.h>
 
-/* The members that clients can reach over TCP. */
-struct nodes {
-    uint32_t count;
-    uint64_t ids[MEMBERS_MAX];
-    struct net_address addresses[MEMBERS_MAX];
-};
+#define RUN_ID "%040" PRIx64 /* a member ID, at the length of Redis's */
 
-/* The member's first address that uses TLS if and only if the client does; otherwise its first
- * address. */
-static bool address_of(const struct command_member *member, bool tls, struct net_address *ret)
+/* --- The members ------------------------------------------------------------------------------ */
+
+/* The member's first advertised address that uses TLS if and only if the client does. Otherwise
+ * its first address, with the port of such a Redis listener if it has one. If only this
+ * member has one, the client cannot use the other. If neither has, a proxy may terminate TLS. */
+static bool address_of(const struct redis_front *front, const struct command_member *member,
+                       bool tls, struct net_address *ret)
 {
     bool found = false;
     for (uint32_t i = 0; i < member->client_urls_count; i++) {
@@ -31,31 +26,11 @@ static bool address_of(const struct command_member *member, bool tls, struct net
             *ret = address;
         found = true;
     }
-    return found;
-}
-
-static void nodes_collect(const struct redis_client *client, struct nodes *nodes)
-{
-    struct front *carrier = client->front->carrier;
-    bool tls = client->call->stream.session->secure;
-    uint32_t count;
-    const struct command_member *members =
-        replica_members(carrier->replica, &carrier->slice, &count);
-    nodes->count = 0;
-    for (uint32_t i = 0; i < count && nodes->count < MEMBERS_MAX; i++) {
-        if (address_of(&members[i], tls, &nodes->addresses[nodes->count]))
-            nodes->ids[nodes->count++] = members[i].id;
-    }
-    arena_reset(&carrier->slice);
-}
-
-static const struct net_address *nodes_find(const struct nodes *nodes, uint64_t id)
-{
-    for (uint32_t i = 0; i < nodes->count; i++) {
-        if (nodes->ids[i] == id)
-            return &nodes->addresses[i];
-    }
-    return NULL;
+    if (!found || ret->tls == tls)
+        return found;
+    uint16_t port = gossip_port(front, member->id, tls);
+    ret->port = port != 0 ? port : ret->port;
+    return port != 0 || front->sentinel.gossip.own.of[tls] == 0;
 }
 
 static bool is_up(const struct replica_status *status, uint64_t id)
@@ -66,94 +41,224 @@ static bool is_up(const struct replica_status *status, uint64_t id)
     return up;
 }
 
-/* During an election it is this member, where requests wait for the outcome. NULL if that has taken
- * too long: the client then asks the next sentinel. */
-static const struct net_address *find_master(const struct redis_client *client, struct nodes *nodes)
+void nodes_collect(const struct redis_front *front, bool tls, struct nodes *nodes)
 {
-    const struct replica_status *status = front_status(client->front->carrier);
-    nodes_collect(client, nodes);
-    if (front_leaderless(client->front->carrier))
-        return NULL;
-    const struct net_address *leader = nodes_find(nodes, status->leader);
-    return leader != NULL && is_up(status, status->leader) ? leader
-                                                           : nodes_find(nodes, status->member);
+    struct front *carrier = front->carrier;
+    const struct replica_status *status = front_status(carrier);
+    uint32_t count;
+    const struct command_member *members =
+        replica_members(carrier->replica, &carrier->slice, &count);
+    nodes->count = 0;
+    for (uint32_t i = 0; i < count && nodes->count < MEMBERS_MAX; i++) {
+        struct node *node = &nodes->of[nodes->count];
+        node->id = members[i].id;
+        node->up = is_up(status, node->id);
+        nodes->count += address_of(front, &members[i], tls, &node->address);
+    }
+    arena_reset(&carrier->slice);
 }
 
-/* The first four fields of a map. */
-static void write_node(struct resp *out, struct bytes name, const struct net_address *address,
-                       const char *flags)
+const struct node *nodes_find(const struct nodes *nodes, uint64_t id)
 {
+    for (uint32_t i = 0; i < nodes->count; i++) {
+        if (nodes->of[i].id == id)
+            return &nodes->of[i];
+    }
+    return NULL;
+}
+
+void node_name(const struct node *node, bool as_sentinel, struct text *text)
+{
+    if (as_sentinel)
+        text_print(text, RUN_ID, node->id);
+    else
+        net_address_text(&node->address, text);
+}
+
+uint32_t sentinel_quorum(const struct redis_front *front)
+{
+    struct replica_agreement agreement;
+    replica_agreement(front->carrier->replica, &agreement);
+    return agreement.voters / 2 + 1;
+}
+
+/* --- Questions -------------------------------------------------------------------------------- */
+
+struct view {
+    const struct redis_front *front;
+    struct nodes nodes;
+    const struct node *master; /* NULL: this member has had no leader for too long */
+};
+
+/* Remembers the name for notices: on this connection, and for clients that listen on another. */
+static bool note_name(struct redis_request *request, struct bytes word)
+{
+    struct redis_client *client = request->client;
+    struct master_name *names = client->front->sentinel.names;
+    struct master_name name;
+    if (!bytes_to_string(word, name.text, sizeof name.text))
+        return redis_fail(request, "ERR a master name is limited to 256 bytes");
+    if (client->master_name == NULL)
+        client->master_name = mem_alloc(client->front->mem, sizeof name);
+    *client->master_name = name;
+    size_t at = 0;
+    while (at < SENTINEL_NAMES - 1 && strcmp(names[at].text, name.text) != 0)
+        at++;
+    if (at >= SENTINEL_NAMES_FIXED) {
+        names += SENTINEL_NAMES_FIXED;
+        memmove(names + 1, names, (at - SENTINEL_NAMES_FIXED) * sizeof name);
+        names[0] = name;
+    }
+    return true;
+}
+
+/* Returns false if the request has an error, or waits. It waits for the outcome of an election,
+ * because a client that is sent to another member would stay there. */
+static bool look(struct redis_request *request, struct view *view)
+{
+    struct redis_client *client = request->client;
+    struct front *carrier = client->front->carrier;
+    const struct replica_status *status = front_status(carrier);
+    bool leaderless = front_leaderless(carrier);
+    client->uses_sentinel = true;
+    if ((request->count > 2 && !note_name(request, request->words[2])) ||
+        !redis_spend(request, MEMBERS_MAX) ||
+        (!leaderless && !request->queued && !is_up(status, status->leader) &&
+         !redis_fresh(request)))
+        return false;
+    view->front = client->front;
+    nodes_collect(client->front, client->call->stream.session->secure, &view->nodes);
+    view->master = nodes_find(&view->nodes, status->leader);
+    if (view->master != NULL)
+        gossip_named(client->front);
+    else if (!leaderless) /* the leader has no address for this client */
+        view->master = nodes_find(&view->nodes, status->member);
+    return true;
+}
+
+static void named_decimal(struct resp *out, const char *name, uint64_t number)
+{
+    resp_text(out, name);
+    resp_decimal(out, number);
+}
+
+/* Begins a map with the fields of all roles; `more` will follow. Sentinel's statistics and
+ * settings have no counterpart, but libraries parse them as numbers. */
+static void write_node(struct resp *out, struct bytes name, const struct node *node,
+                       const char *role, int more)
+{
+    char buffer[48];
+    resp_header(out, RESP_MAP, 11 + more);
     resp_text(out, "name");
     resp_bulk(out, name);
-    resp_named_text(out, "ip", address->host);
-    resp_text(out, "port");
-    resp_decimal(out, address->port);
-    resp_named_text(out, "flags", flags);
+    resp_named_text(out, "ip", node->address.host);
+    named_decimal(out, "port", node->address.port);
+    snprintf(buffer, sizeof buffer, RUN_ID, node->id);
+    resp_named_text(out, "runid", buffer);
+    snprintf(buffer, sizeof buffer, node->up ? "%s" : "s_down,%s,disconnected", role);
+    resp_named_text(out, "flags", buffer);
+    named_decimal(out, "link-pending-commands", 0);
+    named_decimal(out, "link-refcount", 1);
+    named_decimal(out, "last-ping-sent", 0);
+    named_decimal(out, "last-ok-ping-reply", 0);
+    named_decimal(out, "last-ping-reply", 0);
+    named_decimal(out, "down-after-milliseconds", 0);
 }
 
-static void write_master(struct resp *out, struct bytes name, const struct net_address *address,
-                         uint32_t members)
+static void write_role(struct resp *out, const char *role)
 {
-    resp_header(out, RESP_MAP, 7);
-    write_node(out, name, address, "master");
-    resp_text(out, "num-slaves");
-    resp_decimal(out, members - 1);
-    resp_text(out, "num-other-sentinels");
-    resp_decimal(out, members - 1);
-    resp_text(out, "quorum");
-    resp_decimal(out, members / 2 + 1);
+    named_decimal(out, "info-refresh", 0);
+    resp_named_text(out, "role-reported", role);
+    named_decimal(out, "role-reported-time", 0);
+}
+
+static void write_master(struct resp *out, struct bytes name, const struct view *view)
+{
+    write_node(out, name, view->master, "master", 9);
+    write_role(out, "master");
+    named_decimal(out, "config-epoch", front_status(view->front->carrier)->term);
+    named_decimal(out, "num-slaves", view->nodes.count - 1);
+    named_decimal(out, "num-other-sentinels", view->nodes.count - 1);
+    named_decimal(out, "quorum", sentinel_quorum(view->front));
+    named_decimal(out, "failover-timeout", 0);
+    named_decimal(out, "parallel-syncs", 1);
+}
+
+static void write_replica(struct resp *out, struct bytes name, const struct node *node,
+                          const struct node *master)
+{
+    write_node(out, name, node, "slave", 10);
+    write_role(out, "slave");
+    named_decimal(out, "master-link-down-time", 0);
+    resp_named_text(out, "master-link-status", node->up && master != NULL ? "ok" : "err");
+    resp_named_text(out, "master-host", master != NULL ? master->address.host : "?");
+    named_decimal(out, "master-port", master != NULL ? master->address.port : 0);
+    named_decimal(out, "slave-priority", 100);
+    named_decimal(out, "slave-repl-offset", 0);
+    named_decimal(out, "replica-announced", 1);
+}
+
+static void write_sentinel(struct resp *out, struct bytes name, const struct node *node)
+{
+    write_node(out, name, node, "sentinel", 3);
+    named_decimal(out, "last-hello-message", 0);
+    resp_named_text(out, "voted-leader", "?");
+    named_decimal(out, "voted-leader-epoch", 0);
 }
 
 void redis_sentinel_address(struct redis_request *request, struct resp *out)
 {
-    struct nodes nodes;
-    const struct net_address *master = find_master(request->client, &nodes);
-    if (master == NULL) {
+    struct view view;
+    if (!look(request, &view))
+        return;
+    if (view.master == NULL) {
         resp_null(out, RESP_ARRAY);
         return;
     }
     resp_header(out, RESP_ARRAY, 2);
-    resp_text(out, master->host);
-    resp_decimal(out, master->port);
+    resp_text(out, view.master->address.host);
+    resp_decimal(out, view.master->address.port);
 }
 
 void redis_sentinel_master(struct redis_request *request, struct resp *out)
 {
-    struct nodes nodes;
-    const struct net_address *master = find_master(request->client, &nodes);
-    if (master == NULL)
+    struct view view;
+    if (!look(request, &view))
+        return;
+    if (view.master == NULL)
         (void)redis_succeeded(request, STATUS_NO_LEADER, false);
     else
-        write_master(out, word_next(request), master, nodes.count);
+        write_master(out, word_next(request), &view);
 }
 
 void redis_sentinel_masters(struct redis_request *request, struct resp *out)
 {
-    struct nodes nodes;
-    const struct net_address *master = find_master(request->client, &nodes);
-    size_t count = master == NULL ? 0 : MASTER_NAMES;
+    struct view view;
+    if (!look(request, &view))
+        return;
+    size_t count = view.master == NULL ? 0 : SENTINEL_NAMES_FIXED;
     resp_header(out, RESP_ARRAY, (int64_t)count);
     for (size_t i = 0; i < count; i++)
-        write_master(out, bytes_text(master_names[i]), master, nodes.count);
+        write_master(out, bytes_text(view.front->sentinel.names[i].text), &view);
 }
 
-static void write_others(const struct redis_client *client, bool replicas, struct resp *out)
+static void write_others(struct redis_request *request, bool replicas, struct resp *out)
 {
-    static const char *const flags[2][2] = {{"s_down,sentinel", "sentinel"},
-                                            {"s_down,slave", "slave"}};
-    const struct replica_status *status = front_status(client->front->carrier);
-    struct nodes nodes;
-    const struct net_address *master = find_master(client, &nodes);
+    struct view view;
     int64_t count = 0;
-    for (uint32_t i = 0; i < nodes.count; i++) {
-        const struct net_address *address = &nodes.addresses[i];
+    if (!look(request, &view))
+        return;
+    for (uint32_t i = 0; i < view.nodes.count; i++) {
+        const struct node *node = &view.nodes.of[i];
         char buffer[2 * NET_HOST_MAX];
         struct text name = text_of(buffer, sizeof buffer);
-        if (replicas ? address == master : nodes.ids[i] == status->member)
+        if (replicas ? node == view.master : node->id == front_status(view.front->carrier)->member)
             continue;
-        net_address_text(address, &name);
-        resp_header(out, RESP_MAP, 4);
-        write_node(out, bytes_text(buffer), address, flags[replicas][is_up(status, nodes.ids[i])]);
+        node_name(node, !replicas, &name);
+        if (replicas)
+            write_replica(out, bytes_text(buffer), node, view.master);
+        else
+            write_sentinel(out, bytes_text(buffer), node);
         count++;
     }
     resp_header_at(out, 0, RESP_ARRAY, count);
@@ -161,30 +266,35 @@ static void write_others(const struct redis_client *client, bool replicas, struc
 
 void redis_sentinel_sentinels(struct redis_request *request, struct resp *out)
 {
-    write_others(request->client, false, out);
+    write_others(request, false, out);
 }
 
 void redis_sentinel_replicas(struct redis_request *request, struct resp *out)
 {
-    write_others(request->client, true, out);
+    write_others(request, true, out);
 }
 
-void sentinel_announce(struct redis_client *client, uint64_t from, uint64_t to)
+void redis_sentinel_myid(struct redis_request *request, struct resp *out)
 {
-    struct nodes nodes;
-    nodes_collect(client, &nodes);
-    const struct net_address *before = nodes_find(&nodes, from);
-    const struct net_address *now = nodes_find(&nodes, to);
-    before = before != NULL ? before : now;
-    for (size_t i = 0; i < MASTER_NAMES && now != NULL && client->subscribed > 0; i++) {
-        char buffer[3 * NET_HOST_MAX];
-        struct text text = text_of(buffer, sizeof buffer);
-        struct resp *out = redis_out(client);
-        text_print(&text, "%s %s %u %s %u", master_names[i], before->host, before->port, now->host,
-                   now->port);
-        resp_header(out, RESP_PUSH, 3);
-        resp_text(out, "message");
-        resp_named_text(out, SENTINEL_CHANNEL, buffer);
-        redis_push(client);
-    }
+    char buffer[48];
+    snprintf(buffer, sizeof buffer, RUN_ID, front_status(request->client->front->carrier)->member);
+    resp_text(out, buffer);
+}
+
+/* A read round proves that there is a quorum. */
+void redis_sentinel_ckquorum(struct redis_request *request, struct resp *out)
+{
+    struct front *carrier = request->client->front->carrier;
+    const struct replica_status *status = front_status(carrier);
+    char buffer[128];
+    uint32_t usable = 1;
+    for (uint32_t i = 0; i < status->peers_count; i++)
+        usable += status->peers[i].up;
+    if (front_leaderless(carrier))
+        redis_fail(request, "NOQUORUM This member has no leader: see `synod status`");
+    if (request->error != NULL || !redis_fresh(request))
+        return;
+    snprintf(buffer, sizeof buffer,
+             "OK %u usable Sentinels. Quorum and failover authorization can be reached", usable);
+    resp_status(out, buffer);
 }

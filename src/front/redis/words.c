@@ -64,11 +64,13 @@ bool redis_allowed(struct redis_request *request, enum refusal refusal)
 }
 
 /* Client libraries retry after TRYAGAIN, so it is sent only if the command cannot have been
- * applied. */
+ * applied. They also reconnect by themselves but raise errors, so a member that stops closes the
+ * connection instead, which claims nothing about the outcome. */
 bool redis_succeeded(struct redis_request *request, enum status status, bool written)
 {
     if (status == STATUS_OK)
         return true;
+    request->hangs_up |= status == STATUS_STOPPED;
     request->meter.refused |= status == STATUS_NO_SPACE || status == STATUS_BUSY;
     if (status == STATUS_NO_SPACE || status == STATUS_TOO_LARGE)
         return redis_fail(request, status == STATUS_NO_SPACE ? no_memory : too_large);

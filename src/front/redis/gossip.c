@@ -1,0 +1,153 @@
+/* What the members tell each other as sentinels: their ports of --listen-redis-urls, and that a
+ * client was sent to the leader. The messages are broadcasts, which change no replicated state and
+ * which older releases ignore. A cluster with neither such ports nor Sentinel clients sends none.
+ *
+ * A message is "MEMBER FLAGS PORT TLS_PORT". It has no host, so it cannot direct clients to a
+ * machine outside the cluster. */
+#include "front/redis/internal.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+
+enum gossip_flag {
+    GOSSIP_PORTS = 1 << 0,
+    GOSSIP_STARTED = 1 << 1, /* the sender needs everybody's ports */
+    GOSSIP_NAMED = 1 << 2,   /* the sender has named the master to a client */
+};
+
+static bool has_ports(const struct gossip *gossip)
+{
+    return gossip->own.of[false] != 0 || gossip->own.of[true] != 0;
+}
+
+/* Has gossip_continue called soon, outside the replica's callback. */
+static void hurry(struct gossip *gossip)
+{
+    struct redis_front *front = container_of(gossip, struct redis_front, sentinel.gossip);
+    if (gossip->due != 0 && gossip->active)
+        timer_set(front_timers(front->carrier), &front->sentinel.timer, 1);
+}
+
+/* The latest sender comes first, so removed members drop out. */
+static void remember(struct gossip *gossip, struct redis_ports ports)
+{
+    size_t at = 0;
+    while (at < MEMBERS_MAX - 1 && gossip->heard[at].member != ports.member)
+        at++;
+    memmove(gossip->heard + 1, gossip->heard, at * sizeof ports);
+    gossip->heard[0] = ports;
+}
+
+static void on_message(struct subscription *subscription, struct bytes channel,
+                       struct bytes payload)
+{
+    struct sentinel *sentinel = container_of(subscription, struct sentinel, gossip.subscription);
+    struct redis_front *front = container_of(sentinel, struct redis_front, sentinel);
+    char buffer[128];
+    char *at = buffer;
+    (void)channel;
+    if (!bytes_to_string(payload, buffer, sizeof buffer))
+        return;
+    struct redis_ports ports = {.member = strtoull(at, &at, 16)};
+    unsigned long flags = strtoul(at, &at, 10);
+    for (size_t i = 0; i < COUNT_OF(ports.of); i++)
+        ports.of[i] = (uint16_t)strtoul(at, &at, 10);
+    remember(&sentinel->gossip, ports);
+    if ((flags & GOSSIP_STARTED) != 0 && ports.member != sentinel->gossip.own.member &&
+        has_ports(&sentinel->gossip))
+        sentinel->gossip.due |= GOSSIP_PORTS;
+    if ((flags & GOSSIP_NAMED) != 0 && front_status(front->carrier)->leading)
+        sentinel->named = true;
+    hurry(&sentinel->gossip);
+}
+
+static void on_subscribed(struct request *request, enum status status, const struct result *result)
+{
+    struct gossip *gossip = container_of(request, struct gossip, subscription.request);
+    gossip->subscribed = gossip->active = status == STATUS_OK && result->refusal == REFUSAL_NONE;
+    hurry(gossip);
+}
+
+static void on_sent(struct request *request, enum status status, const struct result *result)
+{
+    struct gossip *gossip = container_of(request, struct gossip, request);
+    (void)result;
+    gossip->sending = false;
+    if (status != STATUS_OK)
+        gossip->due |= gossip->sent;
+}
+
+static void send_due(struct gossip *gossip, struct replica *replica)
+{
+    char buffer[64];
+    struct text text = text_of(buffer, sizeof buffer);
+    text_print(&text, "%" PRIx64 " %u %u %u", gossip->own.member, gossip->due,
+               gossip->own.of[false], gossip->own.of[true]);
+    const struct command command = {.kind = COMMAND_STREAM_BROADCAST,
+                                    .payload = STREAM_PAYLOAD(.name = bytes_text(SENTINEL_GOSSIP),
+                                                              .payload = bytes_text(buffer))};
+    gossip->sent = gossip->due;
+    gossip->due = 0;
+    gossip->sending = true;
+    request_init(&gossip->request, on_sent);
+    replica_submit(replica, &gossip->request, &command);
+}
+
+void gossip_continue(struct redis_front *front)
+{
+    struct gossip *gossip = &front->sentinel.gossip;
+    struct replica *replica = front->carrier->replica;
+    if (!front->sentinel.running || front_status(front->carrier)->leader == 0)
+        return;
+    if (!gossip->subscribed) {
+        gossip->subscribed = true;
+        gossip->due |= has_ports(gossip) ? GOSSIP_STARTED : 0;
+        request_init(&gossip->subscription.request, on_subscribed);
+        stream_subscribe(replica, &gossip->subscription);
+    }
+    /* Answers could otherwise arrive before the subscription is active. */
+    if (gossip->due != 0 && !gossip->sending && gossip->active)
+        send_due(gossip, replica);
+}
+
+void gossip_named(struct redis_front *front)
+{
+    struct gossip *gossip = &front->sentinel.gossip;
+    const struct replica_status *status = front_status(front->carrier);
+    if (status->leading) {
+        front->sentinel.named = true;
+    } else if (gossip->named_term != status->term) {
+        gossip->named_term = status->term;
+        gossip->due |= GOSSIP_NAMED;
+        gossip_continue(front);
+    }
+}
+
+uint16_t gossip_port(const struct redis_front *front, uint64_t member, bool tls)
+{
+    const struct gossip *gossip = &front->sentinel.gossip;
+    if (member == gossip->own.member)
+        return gossip->own.of[tls];
+    for (size_t i = 0; i < MEMBERS_MAX; i++) {
+        if (gossip->heard[i].member == member)
+            return gossip->heard[i].of[tls];
+    }
+    return 0;
+}
+
+void gossip_start(struct redis_front *front)
+{
+    struct gossip *gossip = &front->sentinel.gossip;
+    gossip->own.member = front_status(front->carrier)->member;
+    gossip->subscription.channel = bytes_text(SENTINEL_GOSSIP);
+    gossip->subscription.on_message = on_message;
+}
+
+void gossip_stop(struct redis_front *front)
+{
+    struct gossip *gossip = &front->sentinel.gossip;
+    if (gossip->subscribed)
+        stream_unsubscribe(front->carrier->replica, &gossip->subscription);
+    if (gossip->sending)
+        replica_cancel(&gossip->request);
+}
