@@ -523,6 +523,7 @@ static struct redis_client *client_of(struct call *call)
     list_init(&client->begun);
     list_init(&client->multi.steps);
     list_init(&client->subscriptions);
+    list_init(&client->noticed);
     map_init(&client->subscription_of, front->mem);
     return client;
 }

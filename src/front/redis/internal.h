@@ -132,6 +132,7 @@ struct redis_client {
     struct rate_delay delay;
 
     struct list subscriptions;
+    struct list noticed;        /* those that receive a sentinel's notices */
     struct map subscription_of; /* by the address of its channel */
     uint32_t subscribed;        /* subscriptions that were confirmed to the client */
     uint32_t subscribed_to[CHANNEL_KINDS];

@@ -31,13 +31,15 @@ bool sentinel_resembles(struct bytes channel)
            bytes_is(channel, "fix-slave-config");
 }
 
-bool sentinel_matches(struct bytes pattern)
+unsigned sentinel_notices(struct bytes name, bool pattern)
 {
-    for (size_t i = 0; i < COUNT_OF(channels); i++) {
-        if (glob_matches(pattern, bytes_text(channels[i])))
-            return true;
-    }
-    return false;
+    bool (*matches)(struct bytes, struct bytes) = pattern ? glob_matches : bytes_equal;
+    unsigned bits = 0;
+    for (size_t i = 0; i < COUNT_OF(channels); i++)
+        bits |= (unsigned)matches(name, bytes_text(channels[i])) << i;
+    if ((bits != 0 || !pattern) && matches(name, bytes_text(any_name_channel)))
+        bits |= 1u << COUNT_OF(channels);
+    return bits;
 }
 
 /* --- Notices ---------------------------------------------------------------------------------- */
@@ -155,7 +157,7 @@ static void announce(struct redis_front *front)
     /* A push may close any client but its own, so the next one is looked up after it. */
     for (struct list *at = front->connections.next; at != &front->connections; at = at->next) {
         struct redis_client *client = container_of(at, struct redis_client, link);
-        if (client->uses_sentinel && client->subscribed > 0)
+        if (!list_empty(&client->noticed))
             tell_client(client, &nodes[client->call->stream.session->secure], leader);
     }
     sentinel->leader = leader;

@@ -26,6 +26,8 @@ struct subscriber {
     struct channel *channel;
     struct list of_client;
     struct list of_channel;
+    struct list of_noticed;
+    unsigned notices; /* from sentinel_notices */
     bool confirmed;
     bool local; /* it receives only notices of this member as a sentinel */
 };
@@ -115,6 +117,7 @@ static void subscriber_free(struct subscriber *subscriber)
     (void)call_hold_input(client->call, 0, subscriber_weight(channel->name));
     list_remove(&subscriber->of_client);
     list_remove(&subscriber->of_channel);
+    list_remove(&subscriber->of_noticed);
     if (list_empty(&client->subscriptions))
         list_remove(&client->call->listening);
     mem_free(front->mem, subscriber, sizeof *subscriber);
@@ -157,17 +160,10 @@ static void on_message(struct subscription *subscription, struct bytes channel,
 void pubsub_notify(struct redis_client *client, const char *channel, const char *payload)
 {
     struct bytes name = bytes_text(channel);
-    struct channel *plain = channel_find(client->front, CHANNEL_PLAIN, name);
-    const struct subscriber *subscriber = map_get(&client->subscription_of, (uintptr_t)plain);
-    if (subscriber != NULL && subscriber->local)
-        deliver(subscriber, name, bytes_text(payload));
-    if (client->uses_data || client->subscribed_to[CHANNEL_PATTERN] == 0)
-        return;
-    for (struct list *at = client->subscriptions.next; at != &client->subscriptions;
-         at = at->next) {
-        subscriber = container_of(at, struct subscriber, of_client);
-        if (subscriber->channel->kind == CHANNEL_PATTERN &&
-            glob_matches(subscriber->channel->name, name))
+    unsigned bit = sentinel_notices(name, false);
+    list_each (at, &client->noticed) {
+        const struct subscriber *subscriber = container_of(at, struct subscriber, of_noticed);
+        if ((subscriber->notices & bit) != 0 && (subscriber->local || !client->uses_data))
             deliver(subscriber, name, bytes_text(payload));
     }
 }
@@ -235,6 +231,13 @@ static void subscriber_add(struct redis_request *request, struct bytes name)
     subscriber->local = channel->kind == CHANNEL_PLAIN &&
                         (sentinel_owns(name) ||
                          (client->uses_sentinel && !client->uses_data && sentinel_resembles(name)));
+    if (subscriber->local || channel->kind == CHANNEL_PATTERN)
+        subscriber->notices = sentinel_notices(name, !subscriber->local);
+    list_init(&subscriber->of_noticed);
+    if (subscriber->notices != 0) {
+        list_push(&client->noticed, &subscriber->of_noticed);
+        client->uses_sentinel = true;
+    }
     if (subscriber->local)
         return;
     request_init(&subscription->request, on_subscribed);
@@ -265,10 +268,8 @@ void redis_subscribe(struct redis_request *request, struct resp *out)
         (void)redis_allowed(request, REFUSAL_TOO_MANY_OPS);
         return;
     }
-    for (uint32_t i = 1; i < request->count && i <= PATTERNS_MAX; i++)
-        client->uses_sentinel |= kind_of(request) == CHANNEL_PATTERN
-                                     ? sentinel_matches(request->words[i])
-                                     : sentinel_owns(request->words[i]);
+    for (uint32_t i = 1; i < request->count; i++)
+        client->uses_sentinel |= sentinel_owns(request->words[i]);
     (void)redis_begin(request, NULL);
     request->total = 1;
     while (words_left(request) > 0) {

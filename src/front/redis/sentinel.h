@@ -10,8 +10,9 @@
 #define SENTINEL_GOSSIP "__sentinel__:hello" /* the channel */
 #define SENTINEL_NAME_MAX 256u               /* bytes in a master name */
 #define SENTINEL_NAMES_FIXED 2u
-#define SENTINEL_NAMES 18u /* the fixed ones, and those that clients have asked for most recently  \
-                            */
+#define SENTINEL_NAMES                                                                             \
+    18u /* the fixed ones, and those that clients have asked for most recently                     \
+         */
 
 struct redis_client;
 struct redis_front;
@@ -75,8 +76,8 @@ void sentinel_init(struct sentinel *sentinel);
 bool sentinel_owns(struct bytes channel);
 /* Is it a channel that Sentinel clients subscribe to along with those? */
 bool sentinel_resembles(struct bytes channel);
-/* Would a subscription to this pattern receive notices? */
-bool sentinel_matches(struct bytes pattern);
+/* The channels of notices that a subscription to this name or pattern receives, as bits. */
+unsigned sentinel_notices(struct bytes name, bool pattern);
 
 /* gossip.c */
 void gossip_start(struct redis_front *front);
