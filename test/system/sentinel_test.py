@@ -65,7 +65,8 @@ def check_moving(check, made):
     early = Listener(new.client_port, "SUBSCRIBE +switch-master")
     follower = Listener(third.client_port, "SUBSCRIBE news")
     application = Listener(third.client_port, "PUBLISH news m", "PSUBSCRIBE *")
-    port = master(third.client_port)
+    port = new.client_port
+    cluster.wait_until("a follower names the leader", lambda: master(third.client_port) == port)
     subscriber, idle = Listener(port, "SUBSCRIBE news"), Listener(port, "PING")
     readers = [Client(port).send(read) for read in ("XREAD BLOCK 0 STREAMS jobs $", "XREADGROUP GROUP g c BLOCK 0 STREAMS jobs >")]
     writer, added = Client(port), []

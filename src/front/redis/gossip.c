@@ -2,8 +2,8 @@
  * client was sent to the leader. The messages are broadcasts, which change no replicated state and
  * which older releases ignore. A cluster with neither such ports nor Sentinel clients sends none.
  *
- * A message is "MEMBER FLAGS PORT TLS_PORT". It has no host, so it cannot direct clients to a
- * machine outside the cluster. */
+ * A message is "MEMBER FLAGS PORT TLS_PORT MASTER". It has no host, so it cannot direct clients to
+ * a machine outside the cluster. */
 #include "front/redis/internal.h"
 
 #include <inttypes.h>
@@ -42,7 +42,6 @@ static void on_message(struct subscription *subscription, struct bytes channel,
                        struct bytes payload)
 {
     struct sentinel *sentinel = container_of(subscription, struct sentinel, gossip.subscription);
-    struct redis_front *front = container_of(sentinel, struct redis_front, sentinel);
     char buffer[128];
     char *at = buffer;
     (void)channel;
@@ -56,7 +55,8 @@ static void on_message(struct subscription *subscription, struct bytes channel,
     if ((flags & GOSSIP_STARTED) != 0 && ports.member != sentinel->gossip.own.member &&
         has_ports(&sentinel->gossip))
         sentinel->gossip.due |= GOSSIP_PORTS;
-    if ((flags & GOSSIP_NAMED) != 0 && front_status(front->carrier)->leading)
+    /* The leadership may have moved on since. */
+    if ((flags & GOSSIP_NAMED) != 0 && strtoull(at, NULL, 16) == sentinel->gossip.own.member)
         sentinel->named = true;
     hurry(&sentinel->gossip);
 }
@@ -81,8 +81,8 @@ static void send_due(struct gossip *gossip, struct replica *replica)
 {
     char buffer[64];
     struct text text = text_of(buffer, sizeof buffer);
-    text_print(&text, "%" PRIx64 " %u %u %u", gossip->own.member, gossip->due,
-               gossip->own.of[false], gossip->own.of[true]);
+    text_print(&text, "%" PRIx64 " %u %u %u %" PRIx64, gossip->own.member, gossip->due,
+               gossip->own.of[false], gossip->own.of[true], gossip->named);
     const struct command command = {.kind = COMMAND_STREAM_BROADCAST,
                                     .payload = STREAM_PAYLOAD(.name = bytes_text(SENTINEL_GOSSIP),
                                                               .payload = bytes_text(buffer))};
@@ -116,8 +116,9 @@ void gossip_named(struct redis_front *front)
     const struct replica_status *status = front_status(front->carrier);
     if (status->leading) {
         front->sentinel.named = true;
-    } else if (gossip->named_term != status->term) {
+    } else if (gossip->named_term != status->term || gossip->named != status->leader) {
         gossip->named_term = status->term;
+        gossip->named = status->leader;
         gossip->due |= GOSSIP_NAMED;
         gossip_continue(front);
     }

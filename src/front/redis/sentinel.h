@@ -36,6 +36,7 @@ struct gossip {
     unsigned due; /* enum gossip_flag */
     unsigned sent;
     uint64_t named_term; /* the last term in which this member has named the master */
+    uint64_t named;      /* the member that it named then */
     struct redis_ports own;
     struct redis_ports heard[MEMBERS_MAX];
 };
