@@ -92,11 +92,14 @@ void net_stream_detached(struct net_stream *stream, struct net_loop *net,
 /* Enables TLS on a stream that was just accepted. The owner sees nothing of the handshake. With
  * `plain_too`, a client that does not begin with a handshake is served without TLS. */
 void net_stream_secure(struct net_stream *stream, struct net_tls *tls, bool plain_too);
+/* Call it right after net_stream_secure. The client may then present no certificate, but one that
+ * it presents must still be valid. */
+void net_stream_allow_anonymous(struct net_stream *stream);
 /* Appends the common name of the peer's verified certificate. False: none was required, or it has
  * no name. Valid from the first `read` on. */
 bool net_stream_name(const struct net_stream *stream, struct text *name);
-/* The same for its whole subject, as RFC 2253 writes it. */
-bool net_stream_subject(const struct net_stream *stream, struct text *subject);
+/* The same for its whole subject, as Java's X500Principal.getName() and as OpenSSL spell it. */
+bool net_stream_subject(const struct net_stream *stream, struct text *java, struct text *openssl);
 
 /* Sets TCP_NODELAY, and enables TCP keepalive after this many idle seconds. */
 void net_stream_tune(struct net_stream *stream, unsigned keepalive_s);

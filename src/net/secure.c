@@ -2,6 +2,7 @@
  * It limits the time for incoming handshakes in each loop iteration, and gathers writes into full
  * records. secure.h states the invariant. */
 #include "net/secure.h"
+#include "net/subject.h"
 
 #include <openssl/err.h>
 #include <openssl/x509v3.h>
@@ -94,6 +95,12 @@ void net_stream_secure(struct net_stream *stream, struct net_tls *tls, bool plai
 {
     secure_attach(stream, secure_begin(tls, NULL));
     stream->secure->plain_too = plain_too;
+}
+
+void net_stream_allow_anonymous(struct net_stream *stream)
+{
+    SSL *ssl = stream->secure->ssl;
+    SSL_set_verify(ssl, SSL_get_verify_mode(ssl) & ~SSL_VERIFY_FAIL_IF_NO_PEER_CERT, NULL);
 }
 
 void secure_release(struct net_stream *stream)
@@ -363,7 +370,7 @@ void secure_input(struct net_stream *stream, struct bytes bytes)
         stream->events->lost(stream, waits < 0 ? waits : error);
 }
 
-/* The peer's certificate, if it was required and verified; otherwise NULL. */
+/* The peer's certificate, if it was requested and verified; otherwise NULL. */
 static X509 *verified(const struct net_stream *stream)
 {
     const SSL *ssl = stream->secure != NULL ? stream->secure->ssl : NULL;
@@ -378,17 +385,8 @@ bool net_stream_name(const struct net_stream *stream, struct text *name)
            verify_common_name(verified(stream), name);
 }
 
-bool net_stream_subject(const struct net_stream *stream, struct text *subject)
+bool net_stream_subject(const struct net_stream *stream, struct text *java, struct text *openssl)
 {
-    const unsigned long in_utf8 = XN_FLAG_RFC2253 & ~(unsigned long)ASN1_STRFLGS_ESC_MSB;
-    BIO *printed = verified(stream) != NULL ? BIO_new(BIO_s_mem()) : NULL;
-    char *data = NULL;
-    bool good =
-        printed != NULL &&
-        X509_NAME_print_ex(printed, X509_get_subject_name(verified(stream)), 0, in_utf8) > 0;
-    long size = good ? BIO_get_mem_data(printed, &data) : 0;
-    if (good)
-        text_bytes(subject, bytes_of(data, (size_t)size));
-    BIO_free(printed);
-    return good && !subject->truncated;
+    return verified(stream) != NULL &&
+           subject_spell(X509_get_subject_name(verified(stream)), java, openssl);
 }

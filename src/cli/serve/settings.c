@@ -239,6 +239,8 @@ static bool read_zookeeper(struct serve *s)
         .hard_quotas = options_bool(o, "zookeeper-enforce-quota"),
         .skip_acls = serve_zoo_skips_acls(s),
         .never_standalone = standalone != NULL && strcasecmp(standalone, "false") == 0,
+        .hides_single_server = s->config.zookeeper.hides_single_server,
+        .certificate_optional = s->config.zookeeper.certificate_optional,
         .command_path = serve_zoo_property(s, "admin.commandURL"),
     };
     const char *problem = problem_of(o, &config);

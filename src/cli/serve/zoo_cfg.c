@@ -516,6 +516,12 @@ static void take_tls(struct zoo_cfg *z, bool quorum)
         take_store(z, trusted, quorum ? "peer-trusted-ca-file" : "trusted-ca-file");
         side->trusted_password = store_password(z, trusted);
     }
+    /* A flag that restricts clients takes precedence. */
+    if (!quorum && strcasecmp(mode, "want") == 0)
+        z->serve->config.zookeeper.certificate_optional =
+            !options_bool(z->options, "client-cert-auth") &&
+            !options_given(z->options, "client-cert-allowed-cn") &&
+            !options_given(z->options, "client-cert-allowed-hostname");
     set(z, quorum ? "peer-client-cert-auth" : "client-cert-auth", asks ? "true" : "");
 }
 
@@ -618,7 +624,11 @@ bool serve_zoo_cfg_read(struct serve *s)
     z->client_port = get(z, "clientPort", "");
     refuse_guards(z);
     take_directory(z);
+    bool advertises = options_given(z->options, "advertise-zookeeper-address");
     take_members(z);
+    s->config.zookeeper.hides_single_server =
+        !advertises && s->config.zookeeper.lines_count <= 1 &&
+        strcasecmp(get(z, "standaloneEnabled", ""), "false") != 0;
     s->config.zoo_cfg = true;
     set(z, "max-learners", "16"); /* ZooKeeper does not limit observers */
     take_listeners(z);

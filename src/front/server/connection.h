@@ -116,10 +116,11 @@ struct front_session {
     /* Constant after the transport has opened, so the core may read them. */
     const struct error_texts *errors;
     struct bytes certified; /* the common name in a verified client certificate; or empty */
-    struct bytes subject;   /* that certificate's whole subject; only on a raw connection */
-    char remote[64];        /* the client's address */
-    uint64_t host_hash;     /* of `remote` */
-    uint64_t number;        /* unique in this process, from 1 */
+    struct bytes subject; /* that certificate's subject in Java's spelling; raw connections only */
+    struct bytes openssl_subject; /* the same in OpenSSL's */
+    char remote[64];              /* the client's address */
+    uint64_t host_hash;           /* of `remote` */
+    uint64_t number;              /* unique in this process, from 1 */
     uint16_t remote_port;
     bool secure; /* TLS */
 

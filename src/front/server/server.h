@@ -137,7 +137,8 @@ struct front_protocol {
     const struct error_texts *errors; /* NULL: those of the front's API */
     uint8_t first_byte;               /* identifies its clients on the shared port */
     bool pooled;                      /* clients may connect long before their first request */
-    bool counts; /* without TLS, the call begins on accept, with an empty message */
+    bool counts;               /* without TLS, the call begins on accept, with an empty message */
+    bool certificate_optional; /* TLS clients without a certificate are admitted */
     /* Appends the protocol's metrics, if it has a listener. May be NULL. */
     void (*metrics)(struct front_protocol *protocol, struct front *front, struct buffer *out);
 };

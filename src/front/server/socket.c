@@ -339,6 +339,8 @@ void front_socket_accept(const struct front_listener *listener, uv_stream_t *que
     io_count(io, NULL, CONNECTIONS_ACCEPTED, 1);
     if (tls != NULL)
         net_stream_secure(&socket->stream, tls, listener->plain);
+    if (tls != NULL && protocol->certificate_optional)
+        net_stream_allow_anonymous(&socket->stream);
     if (error != 0 || net_stream_read(&socket->stream, true) != 0) {
         front_socket_close(socket);
         return;

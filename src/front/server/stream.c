@@ -5,19 +5,30 @@
 #include <openssl/crypto.h>
 
 #define CALLS_FREE_MAX 1024U
-#define SUBJECT_MAX 1024
+#define SUBJECT_MAX 4096
 #define CERTIFIED_MAX 256 /* the longest user name in a certificate, plus one */
 
 /* --- Sessions ---------------------------------------------------------------------------------*/
 
-/* The common name, or the whole subject, of a verified client certificate. Empty: there is none. */
-static struct bytes certified_name(const struct front_socket *socket, bool whole)
+static struct bytes copy_of(const struct front_session *session, const struct text *text)
 {
-    char buffer[SUBJECT_MAX];
-    struct text name = text_of(buffer, whole ? SUBJECT_MAX : CERTIFIED_MAX);
-    if (!(whole ? net_stream_subject : net_stream_name)(&socket->stream, &name))
-        return BYTES_EMPTY;
-    return bytes_of(memcpy(mem_alloc(socket->io->mem, name.size), buffer, name.size), name.size);
+    return bytes_copy(mem_alloc(session->io->mem, text->size), bytes_of(text->data, text->size));
+}
+
+/* Copies the names of a verified client certificate, if there is one. */
+static void take_names(struct front_session *session, bool with_subject)
+{
+    const struct net_stream *stream = &session->socket->stream;
+    char buffers[2][SUBJECT_MAX];
+    struct text name = text_of(buffers[0], CERTIFIED_MAX);
+    if (net_stream_name(stream, &name))
+        session->certified = copy_of(session, &name);
+    struct text java = text_of(buffers[0], SUBJECT_MAX);
+    struct text openssl = text_of(buffers[1], SUBJECT_MAX);
+    if (with_subject && net_stream_subject(stream, &java, &openssl)) {
+        session->subject = copy_of(session, &java);
+        session->openssl_subject = copy_of(session, &openssl);
+    }
 }
 
 struct front_session *front_session_open(struct front_socket *socket, bool with_subject)
@@ -29,9 +40,7 @@ struct front_session *front_session_open(struct front_socket *socket, bool with_
     session->errors = socket->protocol->errors;
     if (session->errors == NULL)
         session->errors = api != NULL ? api->errors : &generic_errors;
-    session->certified = certified_name(socket, false);
-    if (with_subject)
-        session->subject = certified_name(socket, true);
+    take_names(session, with_subject);
     session->secure = socket->stream.secure != NULL;
     session->holds = 1;
     list_init(&session->streams);
@@ -51,6 +60,8 @@ static void session_drop(struct front_session *session)
         return;
     mem_free(session->io->mem, (void *)(uintptr_t)session->certified.data, session->certified.size);
     mem_free(session->io->mem, (void *)(uintptr_t)session->subject.data, session->subject.size);
+    mem_free(session->io->mem, (void *)(uintptr_t)session->openssl_subject.data,
+             session->openssl_subject.size);
     mem_free(session->io->mem, session, sizeof *session);
 }
 

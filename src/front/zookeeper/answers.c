@@ -70,12 +70,13 @@ static void write_acl(struct buffer *out, struct reader list, bool masked)
 static void write_found(struct zk_front *front, int opcode, const struct znode_found *found)
 {
     struct buffer *out = &front->out;
+    const struct znode node = zk_shown_node(front, found->read.path, found->node);
     if (opcode == JUTE_GET_DATA)
-        zk_write_node(out, &found->node);
+        zk_write_node(out, &node);
     else if (found->read.verb == ZNODE_GET_CHILDREN || opcode == JUTE_GET_EPHEMERALS)
         write_names(out, found->names);
     else if (opcode == JUTE_GET_ACL)
-        write_acl(out, znode_acl_list(zk_machine(front), found->node.acl), found->masked);
+        write_acl(out, znode_acl_list(zk_machine(front), node.acl), found->masked);
     else if (opcode == JUTE_GET_ALL_CHILDREN_NUMBER)
         jute_int(out, (int32_t)found->number);
     else if (opcode == JUTE_SYNC)
@@ -83,7 +84,7 @@ static void write_found(struct zk_front *front, int opcode, const struct znode_f
     else if (opcode == JUTE_ADD_WATCH)
         jute_int(out, ZNODE_OK);
     if (opcode == JUTE_EXISTS || opcode == JUTE_GET_CHILDREN2 || opcode == JUTE_GET_ACL)
-        jute_stat(out, &found->node.stat);
+        jute_stat(out, &node.stat);
 }
 
 /* The opcode whose result format this outcome uses. */

@@ -79,8 +79,12 @@ void zk_auth_init(struct zk_client *client)
     /* A Unix socket has no address. */
     if (strpbrk(session->remote, ".:") != NULL && add_id(client, "ip", address))
         client->schemes |= SCHEME_IP;
-    if (session->subject.size > 0 && !bytes_begin(session->subject, bytes_text(SASL_PREFIX)) &&
-        add_proved(client, "x509", session->subject, client->front->config.super_x509))
+    /* Stored ACLs have either spelling, and members of earlier releases know only OpenSSL's. An
+     * `auth` ACL gets both, so it also works through those members and after a rollback. */
+    if (session->subject.size > 0 &&
+        !bytes_begin(session->openssl_subject, bytes_text(SASL_PREFIX)) &&
+        add_proved(client, "x509", session->subject, client->front->config.super_x509) &&
+        add_proved(client, "x509", session->openssl_subject, client->front->config.super_x509))
         client->schemes |= SCHEME_X509;
     if (session->certified.size > 0) { /* a password change never invalidates a certificate */
         client->call->who = (struct principal){session->certified, UINT64_MAX};
@@ -221,6 +225,13 @@ void zk_refuse_unauthenticated(const struct zk_packet *packet)
             "requires");
 }
 
+/* The stored form of a SASL name, or OpenSSL's spelling of the subject. */
+static bool is_alias(const struct zk_client *client, struct znode_id who)
+{
+    return bytes_is(who.scheme, "x509") &&
+           !bytes_equal(who.id, client->call->stream.session->subject);
+}
+
 bool zk_take_who_am_i(struct zk_packet *packet)
 {
     struct zk_client *client = packet->client;
@@ -228,11 +239,11 @@ bool zk_take_who_am_i(struct zk_packet *packet)
     struct buffer *out = zk_begin_answer(client->front, packet->xid, zxid, ZNODE_OK);
     int32_t count = 0;
     for (uint32_t i = 0; i < client->znode.ids.count; i++)
-        count += !is_stored_sasl(client->ids[i]);
+        count += !is_alias(client, client->ids[i]);
     jute_int(out, count);
     for (uint32_t i = 0; i < client->znode.ids.count; i++) {
         const struct znode_id *who = &client->ids[i];
-        if (is_stored_sasl(*who))
+        if (is_alias(client, *who))
             continue;
         jute_bytes(out, who->scheme);
         jute_bytes(out, bytes_is(who->scheme, "digest") ? zk_user_of(who->id) : who->id);

@@ -7,7 +7,6 @@
 
 #include <openssl/rand.h>
 
-#define CONNECT_MS 5000
 #define WARN_PAUSE_MS 1000
 #define SLICE_NS 1000000u /* for one client, before others are served */
 #define REQUEST_COST 256u /* bytes of overhead for a request in the pipeline */
@@ -498,7 +497,7 @@ static struct zk_client *client_of(struct call *call)
     buffer_init(&client->input, front->mem, INT32_MAX);
     buffer_init(&client->audited, front->mem, INT32_MAX);
     timer_init(&client->timer, on_timer);
-    timer_set(front_timers(front->carrier), &client->timer, CONNECT_MS);
+    timer_set(front_timers(front->carrier), &client->timer, ZK_CONNECT_MS);
     zk_auth_init(client);
     uint32_t most = front->config.host_connections_max;
     if (count_host(client, true) > most && most > 0)
@@ -551,6 +550,7 @@ struct front_protocol *zookeeper_front_new(struct mem *mem, const struct zookeep
                                              .message = on_bytes, .half_closed = on_half_closed,
                                              .woken = on_woken,   .over = on_over};
     front->protocol.counts = true;
+    front->protocol.certificate_optional = config->certificate_optional;
     front->protocol.metrics = zk_write_metrics;
     front->started_ns = uv_hrtime();
     front->config = *config;

@@ -26,7 +26,8 @@
 #include "service/znode/jute.h"
 #include "service/znode/local/znodes.h"
 
-#define ZK_LENGTH_SIZE 4u /* in front of each packet */
+#define ZK_LENGTH_SIZE 4u  /* in front of each packet */
+#define ZK_CONNECT_MS 5000 /* for the first packet of a connection */
 #define ZK_ANSWER_BYTES_MAX ((size_t)32 * 1024 * 1024)
 #define ZK_AUTH_REQUIRED ((enum znode_error)(-124)) /* an error of the front end only */
 
@@ -207,6 +208,10 @@ void zk_sasl_release(struct zk_client *client);
 
 /* servers.c */
 void zk_servers_init(struct zk_front *front);
+/* Whether clients see no server list, as with a standalone ZooKeeper. */
+bool zk_hides_servers(const struct zk_front *front);
+/* The node as clients see it. */
+struct znode zk_shown_node(const struct zk_front *front, struct bytes path, struct znode node);
 bool zk_take_reconfig(struct zk_packet *packet);
 
 /* ensemble.c. The peer address of a member. Returns false if it is not a TCP address, or there is

@@ -68,6 +68,25 @@ void zookeeper_front_stop(struct front_protocol *protocol)
         timer_clear(front_timers(front->carrier), &front->announce_timer);
 }
 
+/* A standalone ZooKeeper ignores its server line, which often says localhost. The line is stored
+ * anyway, because it is needed as soon as a second member is added. */
+bool zk_hides_servers(const struct zk_front *front)
+{
+    return front->config.hides_single_server &&
+           machine_era(zk_machine(front))->configuration.count == 1;
+}
+
+struct znode zk_shown_node(const struct zk_front *front, struct bytes path, struct znode node)
+{
+    if (bytes_is(path, ZNODE_CONFIG_PATH) && zk_hides_servers(front)) {
+        node.data = BYTES_EMPTY;
+        node.stat.data_size = 0;
+        node.stat.mzxid = node.stat.mtime = 0;
+        node.stat.version = 0;
+    }
+    return node;
+}
+
 /* --- What a reconfig asks for ---------------------------------------------------------------- */
 
 /* Goes to the next item of a list. False: there is none. */

@@ -9,8 +9,12 @@
 
 /* Reports have Java's signed 64-bit integers. */
 #define LONG(number) ((json_int_t)(number))
+#define ZK_LISTED_CONNECTIONS_MAX 1000u
 
 /* reports.c and listings.c. The caller releases each report. */
+/* Converts a time of the event loop to Unix time. */
+uint64_t zk_wall_ms(const struct zk_front *front, uint64_t loop_ms);
+json_t *zk_address_of(const struct zk_client *client);
 /* "leader", "follower" and so on; NULL if the member serves no clients. */
 const char *zk_mode(struct zk_front *front);
 json_t *zk_report_observers(struct zk_front *front);

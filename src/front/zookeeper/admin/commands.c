@@ -52,6 +52,8 @@ static const struct zk_command {
 
 static const struct zk_command *command_named(struct bytes name)
 {
+    if (bytes_is(name, "config") || bytes_is(name, "env")) /* these two have a third name */
+        name = bytes_text(name.data[0] == 'c' ? "conf" : "envi");
     for (const struct zk_command *command = commands; command->name != NULL; command++) {
         if (bytes_is(name, command->name) || bytes_is(name, command->word))
             return command;

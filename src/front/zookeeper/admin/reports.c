@@ -6,7 +6,6 @@
 
 /* Tools expect the ZooKeeper release whose protocol is served, and some parse its date. */
 #define VERSION "3.9.4-synod-" SYNOD_VERSION ", built on 08/19/2025 19:53 UTC"
-#define CONNECTIONS_MAX 1000u
 #define SILENT_NS (3 * SECOND) /* members report every second */
 
 static void set_number(json_t *object, const char *name, uint64_t number)
@@ -14,7 +13,7 @@ static void set_number(json_t *object, const char *name, uint64_t number)
     json_object_set_new(object, name, json_integer(LONG(number)));
 }
 
-static uint64_t wall_ms(const struct zk_front *front, uint64_t loop_ms)
+uint64_t zk_wall_ms(const struct zk_front *front, uint64_t loop_ms)
 {
     uv_timeval64_t now = {0};
     (void)uv_gettimeofday(&now);
@@ -94,7 +93,7 @@ json_t *zk_report_leader(struct zk_front *front)
 json_t *zk_report_voters(struct zk_front *front)
 {
     json_t *voters = json_object();
-    for (uint32_t i = 0; i < members_of(front)->count; i++) {
+    for (uint32_t i = 0; i < members_of(front)->count && !zk_hides_servers(front); i++) {
         uint64_t id = members_of(front)->members[i].id;
         struct znode_server server;
         struct net_address peer;
@@ -144,6 +143,8 @@ json_t *zk_report_configuration(struct zk_front *front)
     const struct zookeeper_config *config = &front->config;
     struct znode members = {0};
     (void)znode_get(zk_machine(front), bytes_text(ZNODE_CONFIG_PATH), &members);
+    if (zk_hides_servers(front))
+        members.data = bytes_text("");
     json_t *report =
         json_pack("{si si so? so? so?}", "client_port", client_port(front, false),
                   "secure_client_port", client_port(front, true), "data_dir",
@@ -154,7 +155,9 @@ json_t *zk_report_configuration(struct zk_front *front)
     set_number(report, "min_session_timeout", config->timeout_ms_min);
     set_number(report, "max_session_timeout", config->timeout_ms_max);
     set_number(report, "server_id",
-               (uint64_t)number_of(front, front_status(front->carrier)->member));
+               zk_hides_servers(front)
+                   ? 0
+                   : (uint64_t)number_of(front, front_status(front->carrier)->member));
     return report;
 }
 
@@ -273,20 +276,24 @@ static const char *operation_name(enum jute_opcode opcode)
     return opcode > 0 && opcode <= JUTE_CREATE_TTL && names[opcode] != NULL ? names[opcode] : "NA";
 }
 
-static json_t *connection_of(const struct zk_client *client, bool brief)
+json_t *zk_address_of(const struct zk_client *client)
 {
     const char *host = zk_remote(client);
-    json_t *address = json_sprintf(strchr(host, ':') != NULL ? "[%s]:%u" : "%s:%u", host,
-                                   client->call->stream.session->remote_port);
-    json_t *one = json_pack("{so? si}", "remote_socket_address", address, "interest_ops",
-                            client->state != ZK_NEW && !client->call->busy);
+    return json_sprintf(strchr(host, ':') != NULL ? "[%s]:%u" : "%s:%u", host,
+                        client->call->stream.session->remote_port);
+}
+
+static json_t *connection_of(const struct zk_client *client, bool brief)
+{
+    json_t *one = json_pack("{so? si}", "remote_socket_address", zk_address_of(client),
+                            "interest_ops", client->state != ZK_NEW && !client->call->busy);
     add_traffic(one, &client->traffic, client->outstanding);
     if (brief || client->znode.session.id == 0)
         return one;
     json_object_set_new(one, "last_operation", json_string(operation_name(client->last.opcode)));
     set_number(one, "session_id", client->znode.session.id);
     set_number(one, "session_timeout", client->znode.session.timeout_ms);
-    set_number(one, "established", wall_ms(client->front, client->since_ms));
+    set_number(one, "established", zk_wall_ms(client->front, client->since_ms));
     set_number(one, "last_cxid", (uint32_t)client->last.xid);
     set_number(one, "last_zxid", client->last.zxid);
     set_number(one, "last_response_time", client->last.at_ms);
@@ -303,7 +310,7 @@ static json_t *with_connections(json_t *report, struct zk_front *front, bool bri
     json_object_set_new(report, "secure_connections", lists[true]);
     list_each (at, &front->clients) {
         const struct zk_client *client = container_of(at, struct zk_client, link);
-        if (count++ == CONNECTIONS_MAX) {
+        if (count++ == ZK_LISTED_CONNECTIONS_MAX) {
             json_object_set_new(report, "truncated", json_true());
             break;
         }

@@ -3,6 +3,7 @@
 #include "front/zookeeper/admin/admin.h"
 
 #include <stdlib.h>
+#include <time.h>
 
 static void put_value(struct buffer *out, const json_t *value, bool hexadecimal)
 {
@@ -38,6 +39,15 @@ static void put_fields(struct buffer *out, json_t *fields, const char *prefix, c
     }
 }
 
+static void put_items(struct buffer *out, const json_t *list)
+{
+    for (size_t i = 0; i < json_array_size(list); i++) {
+        buffer_text(out, "\n\t");
+        put_value(out, json_array_get(list, i), true);
+    }
+    buffer_text(out, "\n");
+}
+
 /* Paths by session, or sessions by something else. */
 static void put_lists(struct buffer *out, json_t *lists, const char *after_key)
 {
@@ -48,11 +58,7 @@ static void put_lists(struct buffer *out, json_t *lists, const char *after_key)
         else
             buffer_print(out, "0x%llx", strtoull(json_object_iter_key(at), NULL, 10));
         buffer_text(out, after_key);
-        for (size_t i = 0; i < json_array_size(list); i++) {
-            buffer_text(out, "\n\t");
-            put_value(out, json_array_get(list, i), true);
-        }
-        buffer_text(out, "\n");
+        put_items(out, list);
     }
 }
 
@@ -93,15 +99,49 @@ void zk_print_server(struct buffer *out, json_t *report)
     zk_print_form(out, report, "Node count: {node_count}\n");
 }
 
+static int compare_times(const void *a, const void *b)
+{
+    long long x = strtoll(*(const char *const *)a, NULL, 10);
+    long long y = strtoll(*(const char *const *)b, NULL, 10);
+    return (x > y) - (x < y);
+}
+
+/* Lists by Unix time in ms, the earliest first. Dates have the form of Java's Date.toString. */
+static void put_expiries(struct buffer *out, json_t *sets)
+{
+    size_t size = (json_object_size(sets) + 1) * sizeof(const char *);
+    const char **times = mem_alloc(out->mem, size);
+    size_t count = 0;
+    size_t items = 0;
+    for (void *at = json_object_iter(sets); at != NULL; at = json_object_iter_next(sets, at)) {
+        times[count++] = json_object_iter_key(at);
+        items += json_array_size(json_object_iter_value(at));
+    }
+    qsort(times, count, sizeof *times, compare_times);
+    buffer_print(out, "Sets (%zu)/(%zu):\n", count, items);
+    for (size_t i = 0; i < count; i++) {
+        const json_t *set = json_object_get(sets, times[i]);
+        time_t seconds = strtoll(times[i], NULL, 10) / 1000;
+        struct tm parts;
+        char date[64] = "";
+        if (gmtime_r(&seconds, &parts) != NULL)
+            (void)strftime(date, sizeof date, "%a %b %d %H:%M:%S UTC %Y", &parts);
+        buffer_print(out, "%zu expire at %s:", json_array_size(set), date);
+        put_items(out, set);
+    }
+    mem_free(out->mem, times, size);
+}
+
 void zk_print_dump(struct buffer *out, json_t *report)
 {
     json_t *owners = json_object_get(report, "session_id_to_ephemeral_paths");
-    buffer_text(out, "SessionTracker dump:\n");
-    put_lists(out, json_object_get(report, "expiry_time_to_session_ids"),
-              " ms on the log's clock, these sessions expire:");
+    buffer_text(out, "SessionTracker dump:\nSession ");
+    put_expiries(out, json_object_get(report, "expiry_time_to_session_ids"));
     buffer_print(out, "ephemeral nodes dump:\nSessions with Ephemerals (%zu):\n",
                  json_object_size(owners));
     put_lists(out, owners, ":");
+    buffer_text(out, "Connections dump:\nConnections ");
+    put_expiries(out, json_object_get(report, "expiry_time_to_connections"));
 }
 
 void zk_print_watches(struct buffer *out, json_t *report)
@@ -119,7 +159,9 @@ void zk_print_configuration(struct buffer *out, json_t *report)
         "clientPort={client_port}\nsecureClientPort={secure_client_port}\ndataDir={data_dir}\n"
         "dataLogDir={data_log_dir}\ntickTime={tick_time}\nmaxClientCnxns={max_client_cnxns}\n"
         "minSessionTimeout={min_session_timeout}\nmaxSessionTimeout={max_session_timeout}\n"
-        "serverId={server_id}\nmembership: \n");
+        "serverId={server_id}\n");
+    if (membership != NULL && *membership != '\0') /* it is empty for a standalone server */
+        buffer_text(out, "membership: \n");
     for (struct bytes rest = bytes_text(membership != NULL ? membership : ""); rest.size > 0;) {
         buffer_escaped(out, bytes_cut(&rest, '\n'));
         buffer_text(out, rest.size > 0 ? "\n" : "");
