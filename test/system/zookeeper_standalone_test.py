@@ -100,8 +100,9 @@ def dump(check, server, client):
     left = due and time.mktime(time.strptime(due[1], "%a %b %d %H:%M:%S %Z %Y")) - time.time()
     check("the session expires within its timeout", due and 10 < left < 44, left)
     report = command(server, "dump")
-    check.equal("the admin server's dump", (sum(report["expiry_time_to_session_ids"].values(), []), report["session_id_to_ephemeral_paths"]),
-                ([number], {str(number): ["/held"]}))
+    check.equal("the admin server's dump", (list(filter(None, report["expiry_time_to_session_ids"].values())),
+                                            report["session_id_to_ephemeral_paths"]),
+                ([[number]], {str(number): ["/held"]}))
 
 
 def status_script(server):
@@ -110,7 +111,8 @@ def status_script(server):
                           "dpkg -x zookeeper_*.deb package && cp package/usr/share/zookeeper/bin/zkServer.sh .)", ": >zkEnv.sh")
     variables = {**os.environ, "JAVA": "java", "CLASSPATH": classpath(), "ZOOCFG": f"{server.data}.cfg", "JMXDISABLE": "true",
                  "ZOOCFGDIR": os.path.dirname(server.data), "ZOO_LOG_DIR": server.data}
-    done = subprocess.run(["bash", f"{folder}/zkServer.sh", "status"], env=variables, capture_output=True, text=True, timeout=120)
+    done = subprocess.run(["bash", f"{folder}/zkServer.sh", "status"], env=variables, capture_output=True, text=True, timeout=120,
+                          check=False)
     return done.returncode, re.findall("Mode: .*", done.stdout)
 
 
@@ -147,7 +149,8 @@ def curator(run, check, server):
                             stderr=log, text=True)
     for moment in ("at first", "after a broken connection"):
         print(file=program.stdin, flush=True)
-        check.equal(f"Curator uses the given address {moment}", (program.stdout.readline().strip(), bool(relay.links)), (relay.address, True))
+        check.equal(f"Curator uses the given address {moment}",
+                    (program.stdout.readline().strip(), bool(relay.links)), (relay.address, True))
         relay.cut()
     program.kill()
 
@@ -193,7 +196,8 @@ def life_of_a_directory(run, check):
     first.flags = []
     second = Server(run, "second", [first.settings[-1]], synod=True)
     Path(second.data, "myid").write_text("2\n")
-    line = "server.2=localhost:%d:%d;%d" % (*run.take_ports(2), second.port)
+    peer, api = run.take_ports(2)
+    line = f"server.2=localhost:{peer}:{api};{second.port}"
     for server in (first, second):
         server.settings.append(line)
         server.start(wait=False)
@@ -204,7 +208,7 @@ def life_of_a_directory(run, check):
 
 def growth_by_command(run, check):
     server = single(run, "added", True).start()
-    tool(run, run.binary, "member", "add", "server.2", "--learner", "--peer-urls", "http://127.0.0.1:%d" % run.take_ports(1)[0],
+    tool(run, run.binary, "member", "add", "server.2", "--learner", "--peer-urls", f"http://127.0.0.1:{run.take_ports(1)[0]}",
          "--endpoints", f"localhost:{server.api}", "--timeout", "60s")
     check("the line appears with a second member, without a restart",
           cluster.wait_until("the line", lambda: f";localhost:{server.port}\n" in read_config(server)))

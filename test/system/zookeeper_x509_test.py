@@ -71,7 +71,8 @@ class Issuer(Authority):
         self.count += 1
         algorithm = der(0x30, der(6, bytes.fromhex("2a8648ce3d040302")))
         body = der(0x30, der(0xa0, der(2, b"\2")) + der(2, bytes([self.count])) + algorithm + self.name +
-                   der(0x30, der(23, b"200101000000Z") + der(23, until)) + der(0x30, b"".join(der(0x31, one) for one in subject)) + self.public)
+                   der(0x30, der(23, b"200101000000Z") + der(23, until)) +
+                   der(0x30, b"".join(der(0x31, one) for one in subject)) + self.public)
         signature = subprocess.check_output(["openssl", "dgst", "-sha256", "-sign", self.key], input=body)
         text = base64.encodebytes(der(0x30, body + algorithm + der(3, b"\0" + signature))).decode()
         path = f"{self.path}.{self.count}"
