@@ -95,6 +95,11 @@ def python_client():
     return ["/usr/bin/python3", os.path.join(SOURCES, "python/client.py")]
 
 
+def etcd3gw_client():
+    folder = make("etcd3gw", ["pip"], "test -d lib/etcd3gw || pip install -q --target lib etcd3gw==2.8.0")
+    return ["env", f"PYTHONPATH={folder}/lib", "python3", os.path.join(folder, "client.py")]
+
+
 def java(name):
     """Without the class to run."""
     folder = make(name, ["mvn", "javac"], "cmp -s pom.xml lib/pom.xml || (mvn -q -B dependency:copy-dependencies "

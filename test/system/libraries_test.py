@@ -75,6 +75,7 @@ CLIENTS = {
     "etcdctl-3.5": (etcdctl, foreign.etcdctl_3_5),
     "go": (library, foreign.go_client),
     "python-etcd3": (library, foreign.python_client),
+    "etcd3gw": (library, foreign.etcd3gw_client),
     "jetcd": (library, foreign.java_client),
     "npm-etcd3": (library, foreign.node_client),
     "rust-etcd-client": (library, foreign.rust_client),

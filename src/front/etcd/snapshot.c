@@ -116,7 +116,8 @@ static void call_snapshot_over(struct call *call)
 }
 
 const struct method snapshot_methods[] = {
-    {"Snapshot", "/v3/maintenance/snapshot", ACCESS_ROOT, .stream = true, .diagnostic = true,
-     .message = call_snapshot, .woken = call_snapshot_woken, .over = call_snapshot_over},
+    {"Snapshot", "/v3/maintenance/snapshot", ACCESS_ROOT, .stream = true, .download = true,
+     .diagnostic = true, .message = call_snapshot, .woken = call_snapshot_woken,
+     .over = call_snapshot_over},
     {0},
 };

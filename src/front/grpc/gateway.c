@@ -16,8 +16,8 @@
 #define MESSAGE_COST_MIN 64
 
 static const struct failure failure_too_large = {
-    GRPC_RESOURCE_EXHAUSTED,
-    "the response is too large for JSON: request less, for example with a limit"};
+    GRPC_RESOURCE_EXHAUSTED, "the response is too large for JSON: use gRPC, read with a limit, or "
+                             "leave out prev_kv; if the request was a write, it has been applied"};
 
 static const struct failure failure_origin = {
     GRPC_PERMISSION_DENIED,
@@ -365,6 +365,7 @@ static void add_end(struct json_call *json)
     if (json->status == 0)
         json->status = http_status_of(stream->code);
     json->complete = true;
+    json->broken = json->streaming && stream->method->download && stream->code != GRPC_OK;
     framing_release(&json->framing);
     framing_init(&json->framing, json->text.mem, MESSAGE_BYTES_MAX);
 }
@@ -382,6 +383,12 @@ void json_call_produce(struct json_call *json)
             break;
     }
     (void)hold(json);
+}
+
+size_t json_line_size(struct bytes text)
+{
+    const uint8_t *end = text.size > 0 ? memchr(text.data, '\n', text.size) : NULL;
+    return end != NULL ? (size_t)(end - text.data) + 1 : text.size;
 }
 
 struct http_response json_call_response(const struct json_call *json)

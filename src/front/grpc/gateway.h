@@ -24,6 +24,7 @@ struct json_call {
     bool streaming;     /* the response is a sequence of lines */
     struct buffer text; /* the next part of the response; the transport releases it */
     bool complete;      /* nothing follows `text` */
+    bool broken;        /* a download has failed, so the transport must not end it normally */
     size_t sent;        /* HTTP/2: of `text` */
     struct timer stall; /* HTTP/2: runs while `text` waits for the client */
     bool websocket;
@@ -54,6 +55,8 @@ void json_call_request_taken(struct json_call *json);
 void json_call_reject(struct json_call *json, const char *why);
 /* Fills `text`, if it is empty and the call has more output. */
 void json_call_produce(struct json_call *json);
+/* The size of the first line, including its newline if it has one. */
+size_t json_line_size(struct bytes text);
 /* The response with the current status and text. */
 struct http_response json_call_response(const struct json_call *json);
 void json_call_free(struct json_call *json);

@@ -63,12 +63,14 @@ static void websocket_receive(struct stream *stream, struct bytes bytes)
     }
 }
 
-static void websocket_send(struct front_socket *socket, struct bytes lines, bool last)
+static void websocket_send(struct front_socket *socket, const struct json_call *json,
+                           struct bytes lines)
 {
     while (lines.size > 0)
         websocket_write(http1_output(socket), WEBSOCKET_TEXT, bytes_cut(&lines, '\n'));
-    if (last)
-        websocket_close(socket, WEBSOCKET_CLOSE_NORMAL);
+    if (json->complete)
+        websocket_close(socket,
+                        json->broken ? WEBSOCKET_CLOSE_INTERNAL_ERROR : WEBSOCKET_CLOSE_NORMAL);
 }
 
 static bool websocket_congested(struct stream *stream)
@@ -77,6 +79,13 @@ static bool websocket_congested(struct stream *stream)
 }
 
 /* --- Requests and responses -------------------------------------------------------------------*/
+
+/* Clients decode each chunk as one message, because etcd never puts two into a chunk. */
+static void send_chunks(struct front_socket *socket, struct bytes lines)
+{
+    while (lines.size > 0)
+        http1_send_chunk(socket, bytes_take(&lines, json_line_size(lines)));
+}
 
 /* `headers` are for a response that has none of its own. */
 static bool produce_with(struct stream *stream, const struct http_header *headers)
@@ -91,12 +100,14 @@ static bool produce_with(struct stream *stream, const struct http_header *header
     struct buffer text = json->text; /* outlives the stream, which the last part ends */
     buffer_init(&json->text, text.mem, text.limit);
     stream->delivered = json->complete && stream->code == GRPC_OK;
-    if (json->websocket)
-        websocket_send(socket, response.body, json->complete);
-    else if (json->complete)
-        http1_finish(socket, &response, json->streaming);
-    else
-        http1_send_chunk(socket, response.body);
+    if (json->websocket) {
+        websocket_send(socket, json, response.body);
+    } else {
+        if (json->streaming)
+            send_chunks(socket, response.body);
+        if (json->complete)
+            http1_finish(socket, json->broken ? NULL : &response, json->streaming);
+    }
     buffer_release(&text);
     return true;
 }

@@ -39,13 +39,18 @@ static ssize_t read_text(nghttp2_session *nghttp2, int32_t id, uint8_t *into, si
     struct json_call *json = rpc->json;
     json_call_produce(json);
     size_t size = (size_t)min_u64(json->text.size - json->sent, size_max);
-    if (size > 0)
+    if (size == 0 && json->broken)
+        return NGHTTP2_ERR_TEMPORAL_CALLBACK_FAILURE; /* resets the stream */
+    if (size > 0) {
+        /* One message per frame, because a reverse proxy may turn each frame into a chunk. */
+        size = json_line_size(bytes_of(json->text.data + json->sent, size));
         memcpy(into, json->text.data + json->sent, size);
+    }
     json->sent += size;
     if (json->sent == json->text.size) {
         json->sent = 0;
         buffer_release(&json->text);
-        if (json->complete)
+        if (json->complete && !json->broken)
             *flags |= NGHTTP2_DATA_FLAG_EOF;
         json_call_produce(json);
     }

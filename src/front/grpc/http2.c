@@ -2,7 +2,6 @@
  * gRPC. */
 #include "front/grpc/gateway.h"
 
-#define CALLS_MAX 262144U
 #define HEADER_BYTES_MAX 16384U
 #define FIELDS_KEPT 256U /* a larger buffer for header fields is freed after each request */
 #define STREAM_WINDOW (1024 * 1024)
@@ -128,7 +127,8 @@ static int on_begin_headers(nghttp2_session *nghttp2, const nghttp2_frame *frame
     struct http2 *http2 = user;
     if (!is_request(frame))
         return 0;
-    if (atomic_load_explicit(&http2->socket->io->front->calls, memory_order_relaxed) >= CALLS_MAX)
+    if (atomic_load_explicit(&http2->socket->io->front->calls, memory_order_relaxed) >=
+        FRONT_CALLS_MAX)
         return NGHTTP2_ERR_TEMPORAL_CALLBACK_FAILURE;
     buffer_clear(&http2->fields);
     struct rpc *rpc = rpc_new(http2->socket->session, http2, frame->hd.stream_id);

@@ -58,8 +58,9 @@ struct buffer *http1_output(struct front_socket *socket);
 void http1_upgrade(struct front_socket *socket);
 /* Sends a part of a JSON response with status 200. */
 void http1_send_chunk(struct front_socket *socket, struct bytes json);
-/* Ends the call, and its stream is gone. `last` is the whole response, or the last part of a
- * `chunked` one. It is NULL after an upgrade, and the connection then closes. */
+/* Ends the call, and its stream is gone. `last` is the whole response, unless http1_send_chunk has
+ * sent it (`chunked`). With NULL the connection closes: after an upgrade, or to leave a chunked
+ * response incomplete. */
 void http1_finish(struct front_socket *socket, const struct http_response *last, bool chunked);
 
 #endif

@@ -166,14 +166,12 @@ void http1_send_chunk(struct front_socket *socket, struct bytes json)
 void http1_finish(struct front_socket *socket, const struct http_response *last, bool chunked)
 {
     struct http1 *http = socket->state;
-    ensure((last == NULL) == http->upgraded);
-    if (last != NULL && !chunked) {
+    ensure(last == NULL || !http->upgraded);
+    http->ended |= last == NULL;
+    if (last != NULL && !chunked)
         write_response(http, last);
-    } else if (last != NULL) {
-        if (last->body.size > 0)
-            http1_send_chunk(socket, last->body);
+    else if (last != NULL)
         http1_send_chunk(socket, BYTES_EMPTY);
-    }
     /* Responses to pipelined requests add up until the socket has written them. */
     size_t size = last != NULL ? last->body.size : 0;
     (void)input_hold(socket->session, size, 0);

@@ -65,14 +65,17 @@ enum access {
     ACCESS_ANYBODY, /* no authentication */
 };
 
+#define FRONT_CALLS_MAX 262144U /* beyond that many calls, HTTP/2 resets new streams */
+
 /* The handlers of one kind of call. */
 struct method {
     const char *name;
     const char *route; /* a path under which the API also offers the method, or NULL */
     enum access access;
-    bool stream; /* more than one message in at least one direction */
-    bool duplex; /* more than one message in both directions */
-    bool waits;  /* one request, whose response may take arbitrarily long */
+    bool stream;   /* more than one message in at least one direction */
+    bool duplex;   /* more than one message in both directions */
+    bool download; /* a stream whose messages are useless unless all of them arrive */
+    bool waits;    /* one request, whose response may take arbitrarily long */
     /* The request waits until the local state is linearizable, and is authorized on that state. A
      * partitioned member may not know yet that authentication was enabled. */
     bool fresh;
