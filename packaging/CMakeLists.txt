@@ -38,7 +38,7 @@ else()
 endif()
 
 # synod-static is linked from the objects of synod, with the archive of every library that synod links.
-add_executable(synod-static EXCLUDE_FROM_ALL $<TARGET_OBJECTS:synod>)
+add_executable(synod-static EXCLUDE_FROM_ALL $<TARGET_OBJECTS:synod> static.c)
 add_dependencies(synod-static synod)
 set(archives)
 set(seen)
@@ -62,6 +62,9 @@ endwhile()
 target_link_libraries(synod-static PRIVATE -Wl,--start-group ${archives} -Wl,--end-group)
 get_property(options TARGET synod PROPERTY LINK_OPTIONS)
 list(REMOVE_ITEM options -pie)
+foreach(loader dlopen __libc_dlopen_mode)
+    list(APPEND options -Wl,--wrap=${loader},--defsym=__wrap_${loader}=refuse_library)
+endforeach()
 list(TRANSFORM options REPLACE "\\$<TARGET_PROPERTY:NAME>" synod)
 set_target_properties(synod-static PROPERTIES LINKER_LANGUAGE C LINK_OPTIONS "${options};-static-pie"
     RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR})

@@ -6,6 +6,7 @@
 #include "cli/cli.h"
 #include "cli/exec.h"
 #include "cli/serve/stand_in.h"
+#include "cli/signals.h"
 #include "cli/top/top.h"
 #include "cli/undo/undo.h"
 #include "world/cpu.h"
@@ -138,6 +139,7 @@ static int help(int argc, char **argv)
 
 int main(int argc, char **argv)
 {
+    signals_keep_fatal();
     cpu_detect();
     cli_arguments = argv;
     if (serve_runs_as_etcd() && argc > 1 && is_etcd_proxy(argv[1])) {

@@ -229,6 +229,32 @@ def try_systemd(run, check, package):
         check(f"systemd: {wanted}", re.search(wanted, said), said[-2000:])
 
 
+def try_foreign_host(run, check, program):
+    """A host whose configuration names modules. Loading one leaves a mark."""
+    host = os.path.join(run.folder, "host")
+    for folder in "etc", "lib":
+        os.makedirs(f"{host}/{folder}")
+    files = {"module.c": '#include <sys/stat.h>\n__attribute__((constructor)) void mark(void) { mkdir("loaded", 0700); }',
+             "etc/hosts": "127.0.0.1 known.test", "etc/resolv.conf": "nameserver 127.0.0.1", "etc/nsswitch.conf": "hosts: other",
+             "openssl.cnf": f"openssl_conf=a\n[a]\nproviders=b\n[b]\nother=c\n[c]\nmodule={host}/lib/libnss_other.so.2\nactivate=1"}
+    for name, text in files.items():
+        with open(f"{host}/{name}", "w", encoding="utf-8") as file:
+            print(text, file=file)
+    shell("cc -shared -fPIC -o lib/libnss_other.so.2 module.c", cwd=host)
+    command = ["unshare", "--mount", "sh", "-c", f'cd "{host}" && mount --bind etc /etc && exec "$@"', "-",
+               "env", f"LD_LIBRARY_PATH={host}/lib", f"OPENSSL_CONF={host}/openssl.cnf", program]
+    member = run.cluster(1, name="foreign", server=[*command, "serve"]).members[0]
+    member.start("--auto-tls", "--listen-client-urls", f"https://127.0.0.1:{member.client_port}")
+
+    def put(name):
+        return run.spawn([*command, "put", "a", "1", "--insecure-skip-tls-verify", f"--endpoints=https://{name}:{member.client_port}"],
+                         stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL).wait(60)
+    cluster.wait_until("the static program resolves a name and speaks TLS", lambda: put("known.test") == 0, 20)
+    check.equal("an unknown name is a failure to connect", put("unknown.test"), 4)
+    check("the static program loads no module of the host", not os.path.exists(f"{host}/loaded"))
+    member.stop()
+
+
 def test(run):
     check = cluster.Checks()
     made = os.path.join(run.folder, "package")
@@ -237,6 +263,7 @@ def test(run):
     engine = Engine(run, f"{made}/image")
     check("the image has etcd", shell("chroot . /usr/local/bin/etcd --version", cwd=engine.root).startswith("etcd Version: 3."))
     try_image(engine, check)
+    try_foreign_host(run, check, f"{made}/image/synod")
     try_compose(engine, check)
     try_kubernetes(engine, check)
     try_systemd(run, check, package)

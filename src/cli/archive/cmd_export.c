@@ -1,6 +1,7 @@
 /* synod archive export: writes the state at a time, a revision or a slot as an ordinary backup. */
 #include "cli/archive/replay.h"
 #include "cli/backup/backup.h"
+#include "cli/signals.h"
 #include "cli/top/top.h"
 #include "world/real.h"
 
@@ -46,8 +47,7 @@ static void remove_partial(void)
 static void on_signal(int number)
 {
     remove_partial();
-    signal(number, SIG_DFL);
-    raise(number);
+    signal_die(number);
 }
 
 static enum exit_code cannot_write(const char *path, const char *why)

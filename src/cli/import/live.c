@@ -10,6 +10,7 @@
  */
 #include "cli/dial.h"
 #include "cli/import/import.h"
+#include "cli/signals.h"
 
 #include <signal.h>
 
@@ -43,6 +44,7 @@ static void on_signal(int number)
 {
     (void)number;
     switching = 1;
+    signals_keep_fatal();
 }
 
 static bool going(const struct live *l)

@@ -3,6 +3,7 @@
 #include "cli/log_flags.h"
 #include "cli/proxy/etcd_flags.h"
 #include "cli/serve/serve.h"
+#include "cli/signals.h"
 #include "proxy/proxy.h"
 
 #define MIB (UINT64_C(1024) * 1024)
@@ -171,6 +172,7 @@ static void on_signal(uv_signal_t *handle, int signal_number)
     uv_close((uv_handle_t *)&process->watchdog, NULL);
     uv_close((uv_handle_t *)&process->terminate, NULL);
     uv_close((uv_handle_t *)&process->interrupt, NULL);
+    signals_keep_fatal();
     proxy_stop(process->proxy);
 }
 

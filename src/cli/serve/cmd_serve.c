@@ -6,6 +6,7 @@
 #include "cli/serve/feature_gates.h"
 #include "cli/serve/serve.h"
 #include "cli/serve/stand_in.h"
+#include "cli/signals.h"
 #include "world/log_outputs.h"
 
 static const struct options_spec serve_spec = {
@@ -78,6 +79,7 @@ static void on_stopping(void *owner)
     uv_close((uv_handle_t *)&s->watchdog, NULL);
     uv_close((uv_handle_t *)&s->terminate, NULL);
     uv_close((uv_handle_t *)&s->interrupt, NULL);
+    signals_keep_fatal();
 }
 
 static void on_stopped(void *owner, enum member_outcome outcome, const char *error)
@@ -159,10 +161,8 @@ static enum exit_code run_member(struct serve *s)
     listen_signals(s);
     serve_watchdog(&s->loop, &s->watchdog);
     uv_run(&s->loop, UV_RUN_DEFAULT);
-    if (s->signal != 0 && getpid() != 1) {
-        signal(s->signal, SIG_DFL);
-        raise(s->signal);
-    }
+    if (s->signal != 0 && getpid() != 1)
+        signal_die(s->signal);
     return s->outcome != MEMBER_OK && s->signal == 0 ? restart(s) : EXIT_CODE_OK;
 }
 

@@ -2,6 +2,8 @@
  * work before the loop sleeps. */
 #include "cli/session/host.h"
 
+#include "cli/signals.h"
+
 #include <signal.h>
 #include <stdlib.h>
 
@@ -98,12 +100,14 @@ static void close_handle(uv_handle_t *handle, void *spared)
 void cli_host_close_handles(struct cli_host *host)
 {
     uv_walk(&host->loop, close_handle, host);
+    signals_keep_fatal();
     uv_run(&host->loop, UV_RUN_NOWAIT);
 }
 
 void cli_host_release(struct cli_host *host)
 {
     uv_walk(&host->loop, close_handle, NULL);
+    signals_keep_fatal();
     uv_run(&host->loop, UV_RUN_DEFAULT);
     uv_loop_close(&host->loop);
     net_loop_release(&host->net);

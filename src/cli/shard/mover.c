@@ -3,6 +3,8 @@
  * give up, and has the calls that split.c (from Synod) and takeover.c (from etcd) share. */
 #include "cli/shard/mover.h"
 
+#include "cli/signals.h"
+
 #define SETBACKS_MAX 8U     /* failed rounds in a row */
 #define COMPACTIONS_MAX 20U /* rounds that the source's compaction ended */
 #define FREEZES_MAX 4U
@@ -26,6 +28,7 @@ static void on_signal(int number)
 {
     (void)number;
     interrupted = 1;
+    signals_keep_fatal();
 }
 
 /* A second signal kills the process. A lost terminal must not leave etcd read-only either. */

@@ -4,6 +4,8 @@
  * record has a size, a checksum of all records so far, and a body. The last one is the summary. */
 #include "cli/undo/undo.h"
 
+#include "cli/signals.h"
+
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
@@ -99,9 +101,7 @@ static void rewind_plan(struct undo_plan *plan)
 static void on_signal(int number)
 {
     unlink(unfinished);
-    signal(number, SIG_DFL);
-    raise(number);
-    _exit(128 + number);
+    signal_die(number);
 }
 
 static void handle_signals(void (*handler)(int))
@@ -110,6 +110,7 @@ static void handle_signals(void (*handler)(int))
         if (signal(signals[i], handler) == SIG_IGN)
             signal(signals[i], SIG_IGN); /* as under nohup */
     }
+    signals_keep_fatal();
 }
 
 static bool write_buffer(const struct undo_plan *plan)
