@@ -132,6 +132,8 @@ struct command {
 /* The nesting depth of transactions. The maximum is what etcd's 128 operations allow. Below
  * CLUSTER_VERSION_LARGE_WRITES, the limit is the second value. */
 #define COMMAND_TXN_DEPTH_MAX 129
+/* The most operations, at all levels, of a transaction that contains another. */
+#define COMMAND_NESTED_OPS_MAX 2047U
 #define COMMAND_TXN_DEPTH_USUAL 8
 
 /* Compresses or decompresses the values of one command's puts. */

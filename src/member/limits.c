@@ -2,6 +2,8 @@
  * the rest. */
 #include "member/internal.h"
 
+#include "front/synod/synod.h"
+
 #define MIB (UINT64_C(1024) * 1024)
 /* etcd's default, given 4 times as much memory. */
 #define QUOTA_DEFAULT (2048 * MIB)
@@ -17,6 +19,41 @@
 #define THREAD_DESCRIPTORS 8
 #define LOG_BYTES_PER_DESCRIPTOR (8 * MIB)
 #define CONNECTIONS_MAX 16384
+
+static void warn_of_limit(struct local_member *m, const char *message, uint64_t effective)
+{
+    char line[64];
+    struct text fields = text_of(line, sizeof line);
+    log_field_u64(&fields, "effective", effective);
+    member_log(m, LOG_WARN, message, line);
+}
+
+/* Names each flag that asks for more than the member allows. */
+static void warn_of_lower_limits(struct local_member *m)
+{
+    const struct member_config *c = &m->config;
+    if (c->request_bytes_max > m->request_bytes)
+        warn_of_limit(m, "--max-request-bytes exceeds the maximum size of a write; using 32 MiB",
+                      m->request_bytes);
+    if (m->request_bytes * 3 / 2 > m->input_bytes)
+        warn_of_limit(m,
+                      "--max-request-bytes is too large for the memory: requests may use 1/8 of "
+                      "it, and larger ones fail; add RAM",
+                      m->input_bytes * 2 / 3);
+    if (c->txn_ops_max > COMMAND_NESTED_OPS_MAX)
+        warn_of_limit(m,
+                      "--max-txn-ops applies in full only without nesting; a transaction that "
+                      "contains another has a lower limit",
+                      COMMAND_NESTED_OPS_MAX);
+    if (c->streams_max > FRONT_CALLS_MAX)
+        warn_of_limit(
+            m, "--max-concurrent-streams exceeds the number of calls that a member serves at once",
+            FRONT_CALLS_MAX);
+    if (c->quota_bytes < 0)
+        warn_of_limit(m,
+                      "a negative --quota-backend-bytes does not disable the quota; using 64 GiB",
+                      m->quota_bytes);
+}
 
 void limits_choose(struct local_member *m)
 {
@@ -50,7 +87,5 @@ void limits_choose(struct local_member *m)
                   "clients can connect; raise it (ulimit -n, or LimitNOFILE in systemd)";
     member_log(m, warning == NULL ? LOG_INFO : LOG_WARN,
                warning == NULL ? "resource limits" : warning, line);
-    if (request > m->request_bytes)
-        member_log(m, LOG_WARN,
-                   "--max-request-bytes exceeds the maximum size of a write; using 32 MiB", "");
+    warn_of_lower_limits(m);
 }

@@ -162,6 +162,26 @@ def gzip_burst(check, one):
     check.equal("a burst of compressed requests is answered in full", [call.code() for call in calls], [CODE.OK] * 100)
 
 
+def limits(check, run):
+    member = run.cluster(size=1, name="limits", extra=["--max-txn-ops=100000", "--max-request-bytes=3000000"]).start().members[0]
+    one = member.api
+    puts = [{"request_put": {"key": b"k%d" % n}} for n in range(100000)]
+    check.equal("--max-txn-ops is honoured", len(one.Txn(api.TxnRequest(success=puts), timeout=60).responses), len(puts))
+    check("a long transaction is searched for duplicates",
+          "duplicate key" in error_of(lambda: one.Txn(api.TxnRequest(success=puts[:9000] + puts[:1]), timeout=60))[1])
+    with open(member.log_path, encoding="utf-8") as log:
+        check("the log names the limit with nesting", any("--max-txn-ops" in line and "2047" in line for line in log))
+    for n in range(10):
+        one.Put(api.PutRequest(key=b"old/%d" % n, value=bytes(1000000)), timeout=30)
+    keys = {"key": b"old/", "range_end": b"old0"}
+    delete = api.DeleteRangeRequest(**keys, prev_kv=True)
+    for name, call in (("delete", lambda: one.DeleteRange(delete, timeout=30)),
+                       ("transaction", lambda: one.Txn(api.TxnRequest(success=[{"request_delete_range": delete}]), timeout=30))):
+        code, text = error_of(call)
+        check(f"a {name} that returns too much is told about prev_kv", code == CODE.RESOURCE_EXHAUSTED and "prev_kv" in text, text)
+    check.equal("the advice works", one.DeleteRange(api.DeleteRangeRequest(**keys), timeout=30).deleted, 10)
+
+
 def test(run):
     check = cluster.Checks()
     for threads in 0, 2:
@@ -174,6 +194,7 @@ def test(run):
     downgrade(check, member)
     rare_requests(check, member)
     hashed_password(check, member)
+    limits(check, run)
     check.finish()
 
 

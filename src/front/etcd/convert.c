@@ -3,7 +3,7 @@
  * before that structure is allocated. */
 #include "front/etcd/handler.h"
 
-/* The memory limit for one decoded transaction. */
+/* The memory limit for one decoded transaction, unless --max-txn-ops needs more without nesting. */
 #define UNFOLDED_BYTES_MAX ((size_t)32 * 1024 * 1024)
 
 /* --- Fields -----------------------------------------------------------------------------------*/
@@ -247,7 +247,9 @@ static enum status txn_read(struct unfolding *u, struct bytes message, uint32_t 
 enum status convert_txn(struct bytes message, uint32_t ops_max, struct arena *arena,
                         struct command *ret_command)
 {
-    struct unfolding u = {.arena = arena, .left = UNFOLDED_BYTES_MAX, .ops_max = ops_max};
+    size_t flat = (size_t)ops_max * (sizeof(struct compare) + 2 * sizeof(struct command));
+    struct unfolding u = {
+        .arena = arena, .left = (size_t)max_u64(UNFOLDED_BYTES_MAX, flat), .ops_max = ops_max};
     return txn_read(&u, message, 1, ret_command);
 }
 

@@ -81,6 +81,7 @@ extern const struct method range_methods[], shard_range_methods[], kv_methods[],
     barrier_methods[], cluster_methods[], maintenance_methods[], snapshot_methods[], auth_methods[],
     health_methods[];
 reword_fn election_reword;
+reword_fn kv_reword;
 /* synod.Cluster has these methods too. */
 void call_member_add(struct call *call, const void *message);
 void call_member_remove(struct call *call, const void *message);

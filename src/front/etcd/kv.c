@@ -110,6 +110,27 @@ static void call_txn(struct call *call, struct bytes message)
     when_readable(call, command_txn_serializable(&command.txn), txn_ready);
 }
 
+#define TOO_MUCH "grpc: trying to send message larger than max; "
+
+/* The catalog's advice is for a range. */
+void kv_reword(const struct call *call, enum status status, enum refusal refusal,
+               struct failure *failure)
+{
+    const struct method *method = call_method(call);
+    if (status != STATUS_OK || refusal != REFUSAL_READS_TOO_MUCH)
+        return;
+    if (method->message == call_put)
+        failure->text =
+            TOO_MUCH "nothing was written: put without prev_kv, and read the previous value first";
+    else if (method->message == call_delete_range)
+        failure->text =
+            TOO_MUCH "nothing was deleted: delete without prev_kv, or a smaller range at a time";
+    else if (method->message == call_txn)
+        failure->text =
+            TOO_MUCH "nothing was changed: leave out prev_kv, give the transaction's ranges a "
+                     "limit, compare fewer keys, or read outside the transaction";
+}
+
 const struct method kv_methods[] = {
     {"Put", "/v3/kv/put", ACCESS_ASKED, .message = call_put},
     {"Txn", "/v3/kv/txn", ACCESS_ASKED, .message = call_txn, .woken = call_txn_woken},

@@ -114,7 +114,9 @@ static const struct watch_events *encode_events(struct call *call, const struct 
     const struct watch_events *events =
         watch_cache_get(&etcd->watch_cache, front_store(call->front), batch);
     if (events == NULL) {
-        call_refuse(call, REFUSAL_READS_TOO_MUCH);
+        call_fail_text(call, GRPC_RESOURCE_EXHAUSTED,
+                       "grpc: trying to send message larger than max; the events of one revision "
+                       "are too large: watch fewer keys, or without prev_kv");
         return NULL;
     }
     etcd->events += batch->count;

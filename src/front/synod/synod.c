@@ -6,7 +6,7 @@
 /* Methods are looked up in this order, so the busiest come first. */
 const struct grpc_service synod_services[] = {
     {&etcdserverpb__kv__descriptor, range_methods, NULL},
-    {&etcdserverpb__kv__descriptor, kv_methods, NULL},
+    {&etcdserverpb__kv__descriptor, kv_methods, kv_reword},
     {&etcdserverpb__watch__descriptor, watch_methods, NULL},
     {&synod__v1__stream__descriptor, stream_methods, stream_reword},
     {&etcdserverpb__lease__descriptor, lease_methods, NULL},

@@ -2,12 +2,10 @@
  * delete, range and transaction. txn.c executes them. */
 #include "machine/state.h"
 
-/* The most operations in a transaction, including nested ones. The search for duplicate keys is
- * quadratic. */
-#define TXN_OPERATIONS_MAX 2048u
-/* The limit for the number of operations times the total size of their keys. It allows 128
- * operations in the largest request. */
+/* Comparing all pairs of operations is quadratic. This limits their number times the total size of
+ * their keys, and allows 128 operations in the largest request. */
 #define TXN_SEARCH_MAX (UINT64_C(129) * 32 * 1024 * 1024)
+#define SORTED_PUTS_MAX 4096U /* on the stack */
 
 /* A value that shrinks more enters the log as it is, and is compressed in the background. */
 #define COMPRESSION_RATIO_MAX 16U
@@ -271,13 +269,66 @@ static bool branch_has_duplicates(const struct command *commands, uint32_t count
     return false;
 }
 
+static int compare_puts(const void *a, const void *b, const void *branch)
+{
+    const struct command *commands = branch;
+    return bytes_compare(commands[*(const uint32_t *)a].put.key,
+                         commands[*(const uint32_t *)b].put.key);
+}
+
+/* Does commands[index] collide with another of the puts whose indexes are in `sorted`? */
+static bool collides_with_sorted(const struct command *commands, uint32_t index,
+                                 const uint32_t *sorted, uint32_t count)
+{
+    const struct command *command = &commands[index];
+    struct bytes key = command->kind == COMMAND_PUT ? command->put.key : command->delete.range.key;
+    uint32_t low = 0;
+    for (uint32_t high = count; low < high;) {
+        uint32_t middle = low + (high - low) / 2;
+        if (bytes_compare(commands[sorted[middle]].put.key, key) < 0)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    /* Of two equal puts, the later one finds the earlier one, because the sort is stable. */
+    return low < count && sorted[low] != index && collide(command, &commands[sorted[low]]);
+}
+
+/* For a long branch without nested transactions. Sorts its puts, a block at a time. */
+static bool flat_branch_has_duplicates(const struct command *commands, uint32_t count)
+{
+    uint32_t sorted[SORTED_PUTS_MAX];
+    uint32_t scratch[SORTED_PUTS_MAX];
+    for (uint32_t next = 0; next < count;) {
+        uint32_t first = next;
+        uint32_t puts = 0;
+        for (; next < count && puts < SORTED_PUTS_MAX; next++) {
+            if (commands[next].kind == COMMAND_PUT)
+                sorted[puts++] = next;
+        }
+        sort_stable(sorted, scratch, puts, sizeof *sorted, compare_puts, commands);
+        for (uint32_t i = 0; i < count; i++) {
+            bool unchecked = commands[i].kind == COMMAND_DELETE ||
+                             (commands[i].kind == COMMAND_PUT && i >= first);
+            if (unchecked && collides_with_sorted(commands, i, sorted, puts))
+                return true;
+        }
+    }
+    return false;
+}
+
 enum refusal operation_admit(const struct command *command)
 {
     uint64_t key_bytes = 0;
     uint64_t count = count_operations(command, &key_bytes);
-    if (count > TXN_OPERATIONS_MAX || count * key_bytes > TXN_SEARCH_MAX)
+    const struct txn *txn = &command->txn;
+    if (count - 1 <= COMMAND_NESTED_OPS_MAX && count * key_bytes <= TXN_SEARCH_MAX)
+        return branch_has_duplicates(command, 1) ? REFUSAL_DUPLICATE_KEY : REFUSAL_NONE;
+    if (command_txn_depth(txn) > 1)
         return REFUSAL_TOO_MANY_OPS;
-    return branch_has_duplicates(command, 1) ? REFUSAL_DUPLICATE_KEY : REFUSAL_NONE;
+    bool found = flat_branch_has_duplicates(txn->success, txn->success_count) ||
+                 flat_branch_has_duplicates(txn->failure, txn->failure_count);
+    return found ? REFUSAL_DUPLICATE_KEY : REFUSAL_NONE;
 }
 
 /* --- Costs and kinds -------------------------------------------------------------------------- */

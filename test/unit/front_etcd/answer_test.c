@@ -12,8 +12,11 @@
 #define KIB ((size_t)1024)
 #define MIB ((size_t)1024 * 1024)
 #define TOO_LARGE                                                                                  \
-    "grpc: trying to send message larger than max; request less at once: set a limit and read "    \
-    "page by page, or request keys only"
+    "grpc: trying to send message larger than max; nothing was changed: leave out prev_kv, give "  \
+    "the transaction's ranges a limit, compare fewer keys, or read outside the transaction"
+#define DELETE_TOO_LARGE                                                                           \
+    "grpc: trying to send message larger than max; nothing was deleted: delete without prev_kv, "  \
+    "or a smaller range at a time"
 
 static void put(struct rig *rig, const char *key, char mail, size_t size)
 {
@@ -181,7 +184,7 @@ static void a_transaction_that_would_read_too_much_changes_nothing(void **state)
     delete.range_end = rig_data("l");
     delete.prev_kv = true;
     fill(rig, 20, MIB);
-    rig_assert_failed(rig_call(rig, KV "DeleteRange", &delete.base), 8, TOO_LARGE);
+    rig_assert_failed(rig_call(rig, KV "DeleteRange", &delete.base), 8, DELETE_TOO_LARGE);
     delete.prev_kv = false;
     struct exchange *deletion = rig_call(rig, KV "DeleteRange", &delete.base);
     assert_int_equal(deletion->grpc_status, 0);

@@ -3,6 +3,7 @@
 #include "machine/service.h"
 #include "service/support_machine.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -218,6 +219,41 @@ static void operations_are_counted_as_etcd_counts_them(void **state)
     assert_int_equal(command_check(&outer, 8), REFUSAL_NONE);
 }
 
+static void long_transactions_are_searched_for_duplicates(void **state)
+{
+    (void)state;
+    enum {
+        COUNT = 9000
+    };
+    static char keys[COUNT][8];
+    static struct command writes[COUNT];
+    static const size_t places[] = {0, 1, 4095, 4096, 4097, COUNT - 1};
+    for (size_t i = 0; i < COUNT; i++) {
+        snprintf(keys[i], sizeof keys[i], "%04zu", i * 7 % COUNT);
+        writes[i] = put_of(keys[i]);
+    }
+    struct command both = txn_of(writes, COUNT, writes, COUNT);
+    struct command second = txn_of(NULL, 0, writes, COUNT);
+    struct command nested = txn_of(&both, 1, NULL, 0);
+    assert_int_equal(command_check(&both, COUNT), REFUSAL_NONE);
+    assert_int_equal(command_check(&both, COUNT - 1), REFUSAL_TOO_MANY_OPS);
+    assert_int_equal(command_check(&nested, 2 * COUNT), REFUSAL_TOO_MANY_OPS);
+    for (size_t i = 0; i < COUNT_OF(places) * COUNT_OF(places); i++) {
+        size_t at = places[i / COUNT_OF(places)];
+        size_t other = places[i % COUNT_OF(places)];
+        enum refusal wanted = at == other ? REFUSAL_NONE : REFUSAL_DUPLICATE_KEY;
+        writes[at] = put_of(keys[other]);
+        assert_int_equal(command_check(&both, COUNT), wanted);
+        writes[at] = delete_of(keys[other], "");
+        assert_int_equal(command_check(&second, COUNT), wanted);
+        writes[at] = delete_of("0100x", "0102");
+        assert_int_equal(command_check(&both, COUNT), REFUSAL_DUPLICATE_KEY);
+        writes[at] = delete_of("0100x", "0101");
+        assert_int_equal(command_check(&both, COUNT), REFUSAL_NONE);
+        writes[at] = put_of(keys[at]);
+    }
+}
+
 static void many_long_keys_are_not_searched_for_duplicates(void **state)
 {
     (void)state;
@@ -335,6 +371,7 @@ int main(void)
         cmocka_unit_test(unknown_kinds_are_unsupported_and_deep_nesting_is_invalid),
         cmocka_unit_test(no_transaction_touches_a_key_twice),
         cmocka_unit_test(operations_are_counted_as_etcd_counts_them),
+        cmocka_unit_test(long_transactions_are_searched_for_duplicates),
         cmocka_unit_test(many_long_keys_are_not_searched_for_duplicates),
         cmocka_unit_test(what_is_malformed_is_refused_with_the_reason),
         cmocka_unit_test(the_cost_of_a_transaction_is_that_of_its_dearer_branch),
