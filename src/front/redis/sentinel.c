@@ -53,7 +53,8 @@ void nodes_collect(const struct redis_front *front, bool tls, struct nodes *node
         struct node *node = &nodes->of[nodes->count];
         node->id = members[i].id;
         node->up = is_up(status, node->id);
-        nodes->count += address_of(front, &members[i], tls, &node->address);
+        if (address_of(front, &members[i], tls, &node->address))
+            nodes->count++;
     }
     arena_reset(&carrier->slice);
 }
