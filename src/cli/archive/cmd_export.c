@@ -47,7 +47,7 @@ static void remove_partial(void)
 static void on_signal(int number)
 {
     remove_partial();
-    signal_die(number);
+    signal_die(number); /* NOLINT(bugprone-signal-handler): it is made for handlers */
 }
 
 static enum exit_code cannot_write(const char *path, const char *why)

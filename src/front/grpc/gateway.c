@@ -365,7 +365,8 @@ static void add_end(struct json_call *json)
     if (json->status == 0)
         json->status = http_status_of(stream->code);
     json->complete = true;
-    json->broken = json->streaming && stream->method->download && stream->code != GRPC_OK;
+    json->broken = json->streaming && stream->code != GRPC_OK && stream->method != NULL &&
+                   stream->method->download;
     framing_release(&json->framing);
     framing_init(&json->framing, json->text.mem, MESSAGE_BYTES_MAX);
 }
