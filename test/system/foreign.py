@@ -5,6 +5,7 @@ run. What cannot be fetched is `Unavailable`, which a test reports and skips; wh
 build is a failure. Every function returns the command that runs the program.
 """
 import os
+import shlex
 import shutil
 import subprocess
 
@@ -100,10 +101,10 @@ def etcd3gw_client():
     return ["env", f"PYTHONPATH={folder}/lib", "python3", os.path.join(folder, "client.py")]
 
 
-def java(name):
-    """Without the class to run."""
+def java(name, shared=""):
+    """Without the class to run. `shared` is a source file from another folder."""
     folder = make(name, ["mvn", "javac"], "cmp -s pom.xml lib/pom.xml || (mvn -q -B dependency:copy-dependencies "
-                  "-DoutputDirectory=lib && cp pom.xml lib)", "javac -cp 'lib/*' *.java")
+                  "-DoutputDirectory=lib && cp pom.xml lib)", f"javac -cp 'lib/*' -d . *.java {shared and shlex.quote(shared)}")
     return ["java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", f"{folder}:{folder}/lib/*"]
 
 
@@ -137,3 +138,24 @@ def go_redis():
 def ioredis():
     folder = make("ioredis", ["npm", "node"], "npm install --no-audit --no-fund --ignore-scripts --prefix . ioredis@5.6.1")
     return ["node", os.path.join(folder, "client.js")]
+
+
+def sentinel_python(debian=False):
+    return ["env", f"PYTHONPATH={'' if debian else redis_py_source()}", "/usr/bin/python3", os.path.join(SOURCES, "sentinel/redis_py.py")]
+
+
+def sentinel_java(library, *options):
+    return [*java(f"sentinel-{library}", os.path.join(SOURCES, "sentinel/Workload.java")),
+            "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", *options, "Client"]
+
+
+def sentinel_node(package, version):
+    folder = make(f"sentinel-{package}", ["npm", "node"],
+                  f"npm install --no-audit --no-fund --ignore-scripts --prefix . {package}@{version}")
+    return ["env", f"NODE_PATH={folder}/node_modules", "node", os.path.join(SOURCES, "sentinel/node.js"), package]
+
+
+def sentinel_go():
+    folder = make("sentinel-go", ["go"], "(test -f go.mod || go mod init foreign) && go get github.com/redis/go-redis/v9@v9.24.0",
+                  "go build -buildvcs=false -ldflags=-s -o client .")
+    return [os.path.join(folder, "client")]
