@@ -101,10 +101,10 @@ def etcd3gw_client():
     return ["env", f"PYTHONPATH={folder}/lib", "python3", os.path.join(folder, "client.py")]
 
 
-def java(name, shared=""):
-    """Without the class to run. `shared` is a source file from another folder."""
+def java(name, sources="*.java"):
+    """Without the class to run."""
     folder = make(name, ["mvn", "javac"], "cmp -s pom.xml lib/pom.xml || (mvn -q -B dependency:copy-dependencies "
-                  "-DoutputDirectory=lib && cp pom.xml lib)", f"javac -cp 'lib/*' -d . *.java {shared and shlex.quote(shared)}")
+                  "-DoutputDirectory=lib && cp pom.xml lib)", f"javac -cp 'lib/*' -d . {sources}")
     return ["java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", f"{folder}:{folder}/lib/*"]
 
 
@@ -144,9 +144,9 @@ def sentinel_python(debian=False):
     return ["env", f"PYTHONPATH={'' if debian else redis_py_source()}", "/usr/bin/python3", os.path.join(SOURCES, "sentinel/redis_py.py")]
 
 
-def sentinel_java(library, *options):
-    return [*java(f"sentinel-{library}", os.path.join(SOURCES, "sentinel/Workload.java")),
-            "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", *options, "Client"]
+def sentinel_java(library, main, *options):
+    sources = shlex.join(os.path.join(SOURCES, "sentinel", f"{name}.java") for name in ("Workload", main))
+    return [*java(f"sentinel-{library}", sources), "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", *options, main]
 
 
 def sentinel_node(package, version):

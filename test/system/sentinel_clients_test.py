@@ -26,10 +26,12 @@ import resp
 LIBRARIES = {
     "debian-redis-py": lambda: foreign.sentinel_python(debian=True),
     "redis-py": foreign.sentinel_python,
-    "jedis": lambda: foreign.sentinel_java("jedis"),
-    "lettuce": lambda: foreign.sentinel_java("lettuce"),
-    "lettuce-replicas": lambda: foreign.sentinel_java("lettuce", "-Dreplicas=true"),
-    "redisson": lambda: foreign.sentinel_java("redisson"),
+    "jedis": lambda: foreign.sentinel_java("jedis", "JedisWorkload"),
+    "lettuce": lambda: foreign.sentinel_java("lettuce", "LettuceWorkload"),
+    "lettuce-replicas": lambda: foreign.sentinel_java("lettuce", "LettuceWorkload", "-Dreplicas=true"),
+    # Lettuce 6, which Spring Boot 3 uses, subscribes by a pattern. The newer one names its channels.
+    "lettuce-6-replicas": lambda: foreign.sentinel_java("lettuce-6", "LettuceWorkload", "-Dreplicas=true"),
+    "redisson": lambda: foreign.sentinel_java("redisson", "RedissonWorkload"),
     "node-redis": lambda: foreign.sentinel_node("redis", "6.4.0"),
     "ioredis": lambda: foreign.sentinel_node("ioredis", "6.2.0"),
     "go-redis": foreign.sentinel_go,
@@ -222,6 +224,8 @@ def test(run):
     made.make_leader(first)
     trial = Trial(run, made, commands)
     trial.all_work("at the start", 90)
+    if trial.check.bad:  # every later step would wait for that client in vain
+        trial.check.finish()
     trial.all_quiet("at the start")
     with trial.fault("a freeze"):
         first.send(signal.SIGSTOP)

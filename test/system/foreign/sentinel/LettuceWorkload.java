@@ -8,13 +8,13 @@ import io.netty.handler.timeout.ReadTimeoutHandler;
 import java.util.*;
 
 /** A plain connection by a sentinel URI, or with -Dreplicas=true a master/replica connection. */
-public class Client extends Workload {
+public class LettuceWorkload extends Workload {
     private static final boolean REPLICAS = Boolean.getBoolean("replicas");
     private final RedisClient client = REPLICAS ? RedisClient.create() : RedisClient.create(closingSilentConnections());
     private final RedisCommands<String, String> writer, reader;
     private String last = "0";
 
-    Client(String[] arguments) {
+    LettuceWorkload(String[] arguments) {
         super(arguments);
         writer = connect();
         reader = connect();
@@ -55,6 +55,6 @@ public class Client extends Workload {
     }
 
     public static void main(String[] arguments) {
-        new Client(arguments).run();
+        new LettuceWorkload(arguments).run();
     }
 }

@@ -6,11 +6,11 @@ import org.redisson.api.stream.*;
 import org.redisson.client.codec.StringCodec;
 import org.redisson.config.Config;
 
-public class Client extends Workload {
+public class RedissonWorkload extends Workload {
     private final RStream<String, String> entries;
     private StreamMessageId last = new StreamMessageId(0, 0);
 
-    Client(String[] arguments) {
+    RedissonWorkload(String[] arguments) {
         super(arguments);
         var config = new Config();
         var servers = config.useSentinelServers().setMasterName(name);
@@ -35,6 +35,6 @@ public class Client extends Workload {
     }
 
     public static void main(String[] arguments) {
-        new Client(arguments).run();
+        new RedissonWorkload(arguments).run();
     }
 }

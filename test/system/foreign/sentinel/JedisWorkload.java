@@ -3,11 +3,11 @@ import java.util.stream.Collectors;
 import redis.clients.jedis.*;
 import redis.clients.jedis.params.*;
 
-public class Client extends Workload {
+public class JedisWorkload extends Workload {
     private final UnifiedJedis client;
     private StreamEntryID last = new StreamEntryID();
 
-    Client(String[] arguments) {
+    JedisWorkload(String[] arguments) {
         super(arguments);
         client = RedisSentinelClient.builder().masterName(name)
             .sentinels(sentinels.stream().map(HostAndPort::from).collect(Collectors.toCollection(LinkedHashSet::new)))
@@ -31,6 +31,6 @@ public class Client extends Workload {
     }
 
     public static void main(String[] arguments) {
-        new Client(arguments).run();
+        new JedisWorkload(arguments).run();
     }
 }
