@@ -208,6 +208,12 @@ class Trial:
                 self.check.equal(f"{one.name} has read them all", sorted(numbers - set(one.read)), [])
 
 
+def transfer(made, member):
+    """A transfer includes its notices, and ends when the former leader closes its connections, about 1 s later."""
+    made.make_leader(member)
+    time.sleep(2)
+
+
 def test(run):
     commands = {}
     for name in run.arguments.only or LIBRARIES:
@@ -221,7 +227,7 @@ def test(run):
     made = RedisCluster(run) if run.arguments.control else run.cluster()
     made.start()
     first = made.members[0]  # the hardest one to lose as the leader: it is also the sentinel that clients ask first
-    made.make_leader(first)
+    transfer(made, first)
     trial = Trial(run, made, commands)
     trial.all_work("at the start", 90)
     if trial.check.bad:  # every later step would wait for that client in vain
@@ -232,7 +238,7 @@ def test(run):
         trial.all_work("while the old leader is frozen")
         first.send(signal.SIGCONT)
     with trial.fault("a leadership transfer"):
-        made.make_leader(first)
+        transfer(made, first)
     with trial.fault("a kill"):
         first.stop(signal.SIGKILL)
         trial.all_work("while the old leader is dead")
