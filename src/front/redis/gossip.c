@@ -1,6 +1,7 @@
 /* What the members tell each other as sentinels: their ports of --listen-redis-urls, and that a
- * client was sent to the leader. The messages are broadcasts, which change no replicated state and
+ * client was sent to the leader. The messages are broadcasts, which store nothing and
  * which older releases ignore. A cluster with neither such ports nor Sentinel clients sends none.
+ * They wait for the cluster version of streams, which they would otherwise raise.
  *
  * A message is "MEMBER FLAGS PORT TLS_PORT MASTER". It has no host, so it cannot direct clients to
  * a machine outside the cluster. */
@@ -11,7 +12,7 @@
 
 enum gossip_flag {
     GOSSIP_PORTS = 1 << 0,
-    GOSSIP_STARTED = 1 << 1, /* the sender needs everybody's ports */
+    GOSSIP_STARTED = 1 << 1, /* the sender needs the other members' ports */
     GOSSIP_NAMED = 1 << 2,   /* the sender has named the master to a client */
 };
 
@@ -106,7 +107,8 @@ void gossip_continue(struct redis_front *front)
         stream_subscribe(replica, &gossip->subscription);
     }
     /* Answers could otherwise arrive before the subscription is active. */
-    if (gossip->due != 0 && !gossip->sending && gossip->active)
+    if (gossip->due != 0 && !gossip->sending && gossip->active &&
+        machine_era(replica_machine(replica))->cluster_version >= CLOCK_CLUSTER_VERSION)
         send_due(gossip, replica);
 }
 
@@ -119,7 +121,7 @@ void gossip_named(struct redis_front *front)
     } else if (gossip->named_term != status->term || gossip->named != status->leader) {
         gossip->named_term = status->term;
         gossip->named = status->leader;
-        gossip->due |= GOSSIP_NAMED;
+        gossip->due |= GOSSIP_NAMED | GOSSIP_STARTED; /* it may have missed the leader's ports */
         gossip_continue(front);
     }
 }

@@ -1,4 +1,4 @@
-/* What a sentinel does unasked: it announces changes of the cluster, and it closes the connections
+/* Announces changes of the cluster as Sentinel does, and closes the connections
  * to a former master. Notices are local to this member and bypass the log, so no client can publish
  * a false leader. */
 #include "front/redis/glob.h"

@@ -236,7 +236,8 @@ static void subscriber_add(struct redis_request *request, struct bytes name)
     list_init(&subscriber->of_noticed);
     if (subscriber->notices != 0) {
         list_push(&client->noticed, &subscriber->of_noticed);
-        client->uses_sentinel = true;
+        /* Applications also use patterns that begin with a wildcard. */
+        client->uses_sentinel |= name.data[0] != '*' && name.data[0] != '?';
     }
     if (subscriber->local)
         return;

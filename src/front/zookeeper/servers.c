@@ -277,7 +277,9 @@ static enum znode_error validate(struct zk_packet *packet, const struct znode *c
     for (uint32_t i = 0; client->front->config.advertised.size == 0 && i < goal->lines_count; i++)
         goal->lines[i].server.client_address = BYTES_EMPTY;
     if (client->progress.step == 1 && goal->version != UINT64_MAX &&
-        goal->version != config->stat.mzxid)
+        goal->version != config->stat.mzxid &&
+        goal->version !=
+            zk_shown_node(client->front, bytes_text(ZNODE_CONFIG_PATH), *config).stat.mzxid)
         return ZNODE_BAD_VERSION;
     return client->progress.step > STEPS_MAX ? ZNODE_RECONFIG_IN_PROGRESS
                                              : match_members(client->front, goal);
