@@ -330,7 +330,8 @@ static void handle_error(struct synod_task *task, const struct grpc_status *stat
     if (token_expired(status) && !half_read(task) && task_log_in_again(task))
         return;
     if (status->oversized || says(status, "grpc: trying to send")) {
-        task->in_doubt |= (method->flags & SYNOD_CALL_READS) == 0;
+        task->in_doubt |=
+            (method->flags & SYNOD_CALL_READS) == 0 && !says(status, "; nothing was ");
         task_end(task, SYNOD_REFUSED, GRPC_RESOURCE_EXHAUSTED, status->message);
     } else if (begins(status, GRPC_PREFIX_MOVING_HEAD) ||
                (begins(status, MOVED_DURING_CALL) && (method->flags & HARMLESS) != 0)) {

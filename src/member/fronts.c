@@ -225,6 +225,19 @@ static uint16_t redis_port(const struct member_config *config, bool tls)
     return 0;
 }
 
+static void start_redis(struct local_member *m)
+{
+    struct net_address loopback = {0};
+    for (size_t i = m->config.listen[LISTEN_REDIS].count; i-- > 0;) {
+        struct net_address address;
+        if (net_address_parse_as(m->config.listen[LISTEN_REDIS].of[i], "redis", &address) == NULL &&
+            !address.local && !address.tls && is_loopback(&address))
+            loopback = address;
+    }
+    redis_front_start(m->redis, m->front, redis_port(&m->config, false),
+                      redis_port(&m->config, true), &loopback);
+}
+
 /* Whether authentication is enabled is known only now. */
 void fronts_ready(struct local_member *m)
 {
@@ -237,8 +250,7 @@ void fronts_ready(struct local_member *m)
     if (!m->stopping) {
         zookeeper_front_start(m->zookeeper, m->front);
         consul_front_start(m->consul);
-        redis_front_start(m->redis, m->front, redis_port(&m->config, false),
-                          redis_port(&m->config, true));
+        start_redis(m);
     }
     for (uint32_t i = 0; i < m->listeners_count; i++) {
         char line[512];

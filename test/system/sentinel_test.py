@@ -3,6 +3,7 @@
 With --control, their answers and notices are compared with those of a real Redis with three sentinels.
 """
 import os
+import pathlib
 import re
 import signal
 import ssl
@@ -68,6 +69,9 @@ def check_moving(check, made):
     port = new.client_port
     cluster.wait_until("a follower names the leader", lambda: master(third.client_port) == port)
     subscriber, idle = Listener(port, "SUBSCRIBE news"), Listener(port, "PING")
+    wildcard = Listener(port, "PSUBSCRIBE *-*", "SUBSCRIBE +4915")
+    Client(third.client_port)("PUBLISH +4915 call")
+    wildcard.expect("+4915", "call")
     readers = [Client(port).send(read) for read in ("XREAD BLOCK 0 STREAMS jobs $", "XREADGROUP GROUP g c BLOCK 0 STREAMS jobs >")]
     writer, added = Client(port), []
     made.make_leader(old)
@@ -77,11 +81,11 @@ def check_moving(check, made):
             added.append(writer("XADD log * f v"))
     except ConnectionError:
         pass
-    cluster.wait_until("the former master closes its clients", lambda: subscriber.closed and idle.closed, 10)
+    cluster.wait_until("the former master closes its clients", lambda: subscriber.closed and idle.closed and wildcard.closed, 10)
     check.equal("blocked readers are closed without a reply", [reader.rest() for reader in readers], [[], []])
     check.equal("every write that it applied was answered", Client(port)("XLEN log"), len(added))
     check.equal("listeners, and clients of other members, stay", [early.closed, follower.closed, direct.closed], [False] * 3)
-    check.equal("an application's pattern brings no notice", application.heard, [])
+    check.equal("an application's pattern brings no notice", application.heard, [("+4915", "call")])
 
 
 def check_notices(check, made):
@@ -164,6 +168,25 @@ def check_ports(check, run):
     cluster.wait_until("the others learn its new port", agree, 10)
     check.equal("plain clients get the client port", master(moved.client_port), moved.client_port)
     made.stop()
+
+
+def check_local_port(check, run):
+    """The client port has TLS and another host's address, and the plain port is on loopback."""
+    _, certificate, _, key = tls_test.Authority(run.folder, "local-authority").issue("server")
+    client, peer, port = run.take_ports(3)
+    for host in "192.0.2.1", "127.0.0.1":
+        with open(path := os.path.join(run.folder, f"{host}.log"), "w+", encoding="utf-8") as log:
+            process = run.spawn([*run.server, f"--data-dir={host}", f"--cert-file={certificate}", f"--key-file={key}",
+                                 f"--listen-client-urls=https://127.0.0.1:{client}", f"--advertise-client-urls=https://{host}:{client}",
+                                 f"--listen-peer-urls=http://127.0.0.1:{peer}", f"--listen-redis-urls=redis://127.0.0.1:{port}",
+                                 "--value-compression=off"], stderr=log)
+            cluster.wait_until("it serves", lambda path=path: "ready to serve" in pathlib.Path(path).read_text(encoding="utf-8"))
+            check.equal(f"advertised as {host}: a plain client gets the plain port",
+                        Client(port)("SENTINEL get-master-addr-by-name m"), ["127.0.0.1", str(port)])
+            time.sleep(0.5)
+            process.terminate()
+            process.wait(30)
+        check("sentinels do not raise the cluster version", "znodes" not in pathlib.Path(path).read_text(encoding="utf-8"))
 
 
 class Ours:
@@ -306,6 +329,7 @@ def test(run):
         check_users(check, run, made)
         made.stop()
         check_ports(check, run)
+        check_local_port(check, run)
     check.finish()
 
 

@@ -123,8 +123,8 @@ void kv_reword(const struct call *call, enum status status, enum refusal refusal
         failure->text =
             TOO_MUCH "nothing was written: put without prev_kv, and read the previous value first";
     else if (method->message == call_delete_range)
-        failure->text =
-            TOO_MUCH "nothing was deleted: delete without prev_kv, or a smaller range at a time";
+        failure->text = TOO_MUCH "nothing was deleted: delete without the previous values "
+                                 "(prev_kv), or a smaller range at a time";
     else if (method->message == call_txn)
         failure->text =
             TOO_MUCH "nothing was changed: leave out prev_kv, give the transaction's ranges a "

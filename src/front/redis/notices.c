@@ -206,12 +206,13 @@ void sentinel_init(struct sentinel *sentinel)
 }
 
 void redis_front_start(struct front_protocol *protocol, struct front *carrier, uint16_t port,
-                       uint16_t tls_port)
+                       uint16_t tls_port, const struct net_address *loopback)
 {
     struct redis_front *front = container_of(protocol, struct redis_front, protocol);
     front->carrier = carrier;
     front->sentinel.running = true;
     front->sentinel.gossip.own = (struct redis_ports){.of = {port, tls_port}};
+    front->sentinel.loopback = *loopback;
     gossip_start(front);
     on_check(&front->sentinel.timer);
 }

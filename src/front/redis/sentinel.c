@@ -28,6 +28,12 @@ static bool address_of(const struct redis_front *front, const struct command_mem
     }
     if (!found || ret->tls == tls)
         return found;
+    /* The client is on this host, and can use no other address. */
+    if (!tls && front->sentinel.gossip.own.of[tls] == 0 && front->sentinel.loopback.port != 0 &&
+        front->carrier->config.tls != NULL) {
+        *ret = front->sentinel.loopback;
+        return member->id == front->sentinel.gossip.own.member;
+    }
     uint16_t port = gossip_port(front, member->id, tls);
     ret->port = port != 0 ? port : ret->port;
     return port != 0 || front->sentinel.gossip.own.of[tls] == 0;

@@ -15,7 +15,8 @@
     "grpc: trying to send message larger than max; nothing was changed: leave out prev_kv, give "  \
     "the transaction's ranges a limit, compare fewer keys, or read outside the transaction"
 #define DELETE_TOO_LARGE                                                                           \
-    "grpc: trying to send message larger than max; nothing was deleted: delete without prev_kv, "  \
+    "grpc: trying to send message larger than max; nothing was deleted: delete without the "       \
+    "previous values (prev_kv), "                                                                  \
     "or a smaller range at a time"
 
 static void put(struct rig *rig, const char *key, char mail, size_t size)
