@@ -37,8 +37,8 @@ LIBRARIES = {
     "go-redis": foreign.sentinel_go,
 }
 RESUME_SECONDS = 30
-# go-redis's log has no levels. These lines report no problem.
-INFORMATION = re.compile(r"sentinel: (new master=|discovered new sentinel=|selected addr=)")
+# go-redis's log has no levels. These lines report no problem. It asks all sentinels at once, and cancels the slower calls.
+INFORMATION = re.compile(r"sentinel: (new master=|discovered new sentinel=|selected addr=|GetMasterAddr.*: context canceled$)")
 
 
 class Application:
