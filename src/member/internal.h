@@ -12,7 +12,7 @@
 #include <unistd.h>
 
 #define LISTEN_MAX 16 /* listeners for clients, of all kinds together */
-#define COMPACTOR_SAMPLES 10
+#define COMPACTOR_SAMPLES 12
 
 struct tls_side {
     struct net_tls *accept; /* NULL: no TLS */
@@ -21,9 +21,19 @@ struct tls_side {
     char key[4096];
 };
 
+struct revision_sample {
+    int64_t revision;
+    uint64_t age_ms; /* the member has run for this long since it had the revision */
+};
+
 struct compactor {
     uv_timer_t timer;
-    int64_t samples[COMPACTOR_SAMPLES]; /* past revisions, the oldest first */
+    uint64_t ticked_ms;
+    uint64_t delay_ms;
+    struct revision_sample samples[COMPACTOR_SAMPLES]; /* the oldest first */
+    uint32_t count;
+    bool saving;
+    bool save_failed;
     struct request request;
     bool busy;
 };
