@@ -12,6 +12,9 @@ struct machine *machine_vacate(struct machine *machine)
         data->keyspaces[i] = machine->keyspaces[i];
         machine->keyspaces[i] = empty;
     }
+    struct keyspace *none = data->derived;
+    data->derived = machine->derived;
+    machine->derived = none;
     services_each (number) {
         void *empty = data->caches[number];
         data->caches[number] = machine->caches[number];
@@ -25,5 +28,5 @@ bool machine_discard(struct machine *machine, uint64_t budget)
     bool more = store_discard(machine->store, &budget);
     for (unsigned i = 0; i < machine->keyspaces_count; i++)
         more |= keyspace_discard(machine->keyspaces[i], &budget);
-    return more;
+    return keyspace_discard(machine->derived, &budget) || more;
 }

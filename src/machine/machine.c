@@ -81,6 +81,7 @@ struct machine *machine_new(struct mem *mem, const struct era *era)
     }
     for (unsigned i = 0; i < machine->keyspaces_count; i++)
         machine->keyspaces[i] = keyspace_new(mem);
+    machine->derived = keyspace_new(mem);
     arena_init(&machine->scratch, mem);
     buffer_init(&machine->row, mem, KEYSPACE_ROW_MAX);
     users_init(&machine->users, mem);
@@ -99,6 +100,7 @@ void machine_free(struct machine *machine)
     store_free(machine->store);
     for (unsigned i = 0; i < machine->keyspaces_count; i++)
         keyspace_free(machine->keyspaces[i]);
+    keyspace_free(machine->derived);
     services_each (number) {
         mem_free(machine->mem, machine->caches[number], services[number]->cache_size);
     }

@@ -54,6 +54,9 @@ struct machine {
     struct keyspace *keyspaces[KEYSPACES_MAX];
     unsigned keyspaces_count;
     void *caches[SERVICES_MAX];
+    /* Indexes that services derive from their rows, and rebuild in `loaded`. A key begins with the
+     * service's number. They are not part of snapshots, the digest or the quota. */
+    struct keyspace *derived;
     const struct service *fence; /* the service with that hook; or NULL */
     struct clock clock;
     uint64_t incarnation;  /* of the batch that is being applied */

@@ -40,44 +40,32 @@ static void call_add(struct call *call, const void *message)
     call_submit(call, &command, reply_empty);
 }
 
-static int compare_ids(const void *a, const void *b, const void *context)
-{
-    (void)context;
-    return bytes_compare(((const struct consul_token *)a)->id,
-                         ((const struct consul_token *)b)->id);
-}
-
-/* Tokens are stored in the order of their hashes, which a response must not reveal. */
 static void call_list(struct call *call, const void *message)
 {
     const Synod__V1__ListTokensRequest *request = message;
     Synod__V1__ListTokensResponse response = SYNOD__V1__LIST_TOKENS_RESPONSE__INIT;
     struct arena *arena = &call->front->arena;
     struct bytes user = message_bytes(request->user);
-    struct consul_cursor cursor = consul_tokens(front_machine(call->front));
+    struct bytes after = message_bytes(request->after);
     struct consul_token *tokens = NULL;
     size_t count = 0;
     if (user.size > 0 && users_find(front_users(call->front), user) == NULL) {
         call_refuse(call, REFUSAL_USER_NOT_FOUND);
         return;
     }
-    for (struct consul_token token; consul_tokens_next(&cursor, &token);) {
-        if ((user.size > 0 && !bytes_equal(token.user, user)) ||
-            bytes_compare(token.id, message_bytes(request->after)) <= 0)
-            continue;
+    size_t size = 0;
+    for (struct consul_token token;
+         consul_token_after(front_machine(call->front), user, after, &token); after = token.id) {
+        response.more = size >= PAGE_BYTES;
+        if (response.more)
+            break;
+        size += TOKEN_OVERHEAD + token.user.size + token.description.size;
         tokens = arena_more(arena, tokens, count, sizeof *tokens);
         tokens[count++] = token;
     }
-    if (count > 1)
-        sort_stable(tokens, arena_alloc(arena, count * sizeof *tokens), count, sizeof *tokens,
-                    compare_ids, NULL);
-    size_t taken = 0;
-    for (size_t size = 0; taken < count && size < PAGE_BYTES; taken++)
-        size += TOKEN_OVERHEAD + tokens[taken].user.size + tokens[taken].description.size;
-    response.tokens = message_list(arena, &synod__v1__consul_token__descriptor, taken);
-    response.n_tokens = taken;
-    response.more = taken < count;
-    for (size_t i = 0; i < taken; i++)
+    response.tokens = message_list(arena, &synod__v1__consul_token__descriptor, count);
+    response.n_tokens = count;
+    for (size_t i = 0; i < count; i++)
         describe(response.tokens[i], &tokens[i]);
     call_reply(call, &response.base);
 }

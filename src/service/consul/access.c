@@ -1,8 +1,6 @@
 /* Access control for Consul's API. Consul resources are checked against the cluster's key
- * permissions (read.h has the mapping), and an ACL token is another credential of a user. */
+ * permissions (read.h has the mapping). */
 #include "service/consul/mutation.h"
-
-#define TOKENS_MAX 100000u
 
 enum refusal consul_authorize(const struct authority *authority, const struct principal *who,
                               enum consul_resource resource, struct bytes name,
@@ -95,66 +93,4 @@ enum refusal consul_authorize_command(const struct authority *authority,
     if (refusal == REFUSAL_NONE && command->kind == COMMAND_CONSUL_SESSION_CREATE)
         refusal = authorize_creation(authority, command);
     return refusal;
-}
-
-/* --- Tokens ----------------------------------------------------------------------------------- */
-
-bool consul_token_with_id(const struct machine *machine, struct bytes id,
-                          struct consul_token *ret_token)
-{
-    struct consul_cursor cursor = consul_tokens(machine);
-    while (consul_tokens_next(&cursor, ret_token)) {
-        if (bytes_equal(ret_token->id, id))
-            return true;
-    }
-    return false;
-}
-
-enum refusal token_apply_add(struct mutation *m, const struct command *command)
-{
-    struct consul_token token = *CONSUL_COMMAND(command)->token;
-    struct consul_token other;
-    struct row_key key;
-    if (users_find(&m->machine->users, token.user) == NULL)
-        return REFUSAL_USER_NOT_FOUND;
-    if (consul_token(m->machine, token.hash, &other) ||
-        consul_token_with_id(m->machine, token.id, &other))
-        return REFUSAL_CONSUL_EXISTS;
-    if (rows_of_type(m->machine, ROW_TOKEN) >= TOKENS_MAX)
-        return REFUSAL_NO_SPACE;
-    struct codec c = mutation_encoder(m);
-    code_consul_token(&c, &token);
-    mutation_put_encoded(m, key_of(&key, ROW_TOKEN, token.hash));
-    m->changed = true;
-    return REFUSAL_NONE;
-}
-
-enum refusal token_apply_delete(struct mutation *m, const struct command *command)
-{
-    struct consul_token token;
-    struct row_key key;
-    if (!consul_token_with_id(m->machine, CONSUL_COMMAND(command)->id, &token))
-        return REFUSAL_CONSUL_NO_TOKEN;
-    mutation_delete(m, key_of(&key, ROW_TOKEN, token.hash));
-    return REFUSAL_NONE;
-}
-
-/* A later user of the same name must not inherit the tokens. */
-void tokens_remove_user(struct machine *machine, struct bytes user)
-{
-    struct mutation m = mutation_begin(machine);
-    struct consul_cursor cursor = consul_tokens(machine);
-    struct bytes *hashes = NULL;
-    size_t count = 0;
-    for (struct consul_token token; consul_tokens_next(&cursor, &token);) {
-        if (!bytes_equal(token.user, user))
-            continue;
-        hashes = arena_more(&machine->scratch, hashes, count, sizeof *hashes);
-        hashes[count++] = mutation_keep(&m, token.hash);
-    }
-    for (size_t i = 0; i < count; i++) {
-        struct row_key key;
-        mutation_delete(&m, key_of(&key, ROW_TOKEN, hashes[i]));
-    }
-    mutation_end(&m);
 }

@@ -107,8 +107,12 @@ void members_lost(struct mutation *m);
 /* access.c */
 enum refusal consul_authorize_command(const struct authority *authority,
                                       const struct command *command);
+
+/* tokens.c */
 enum refusal token_apply_add(struct mutation *m, const struct command *command);
 enum refusal token_apply_delete(struct mutation *m, const struct command *command);
+/* Builds the derived rows, after a snapshot was loaded. */
+void tokens_load(struct machine *machine);
 void tokens_remove_user(struct machine *machine, struct bytes user);
 
 /* codec.c */

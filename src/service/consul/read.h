@@ -111,7 +111,9 @@ struct consul_probers consul_probers(const struct machine *machine,
 bool consul_at_origin(const struct consul_definition *definition, struct bytes member_address);
 
 bool consul_token(const struct machine *machine, struct bytes hash, struct consul_token *ret_token);
-/* Takes linear time. */
+/* The user's token with the lowest ID above `id`. An empty user means any user. */
+bool consul_token_after(const struct machine *machine, struct bytes user, struct bytes id,
+                        struct consul_token *ret_token);
 bool consul_token_with_id(const struct machine *machine, struct bytes id,
                           struct consul_token *ret_token);
 struct consul_cursor consul_tokens(const struct machine *machine);

@@ -218,6 +218,7 @@ static enum status loaded(struct machine *machine, bool backup)
 {
     if (!rows_load(machine))
         return STATUS_INVALID;
+    tokens_load(machine);
     if (backup && consul_indexes(machine)->latest != 0) {
         struct mutation m = mutation_begin(machine);
         raise_index(&m, bump_target(machine));

@@ -132,6 +132,12 @@ static void tokens_are_managed_by_root_and_end_with_their_user(void **state)
     assert_int_equal(add_token('b', 1, bob.name), REFUSAL_CONSUL_EXISTS);
     assert_int_equal(add_token('b', 2, ann.name), REFUSAL_NONE);
     assert_int_equal(add_token('c', 3, bob.name), REFUSAL_NONE);
+    assert_true(consul_token_after(MACHINE, ann.name, session_id(1), &token));
+    assert_true(bytes_equal(token.id, session_id(2)));
+    assert_false(consul_token_after(MACHINE, ann.name, session_id(2), &token));
+    assert_true(consul_token_after(MACHINE, BYTES_EMPTY, session_id(2), &token));
+    assert_text(token.user, "bob");
+    assert_false(consul_token_with_id(MACHINE, BYTES_EMPTY, &token));
     change((struct users_change){USERS_DELETE, .name = ann.name});
     assert_int_equal(consul_totals(MACHINE).tokens, 1);
     assert_true(consul_token(MACHINE, bytes_of(hash, sizeof hash), &token));

@@ -53,6 +53,28 @@ static void a_snapshot_keeps_rows_indexes_and_timers(void **state)
     machine_free(copy);
 }
 
+static void loading_rebuilds_the_index_of_tokens(void **state)
+{
+    static const uint8_t hash[CONSUL_TOKEN_HASH_SIZE] = {1};
+    struct consul_token token = {bytes_of(hash, sizeof hash), session_id(1), .user = T("ann")};
+    struct users_change add = {USERS_ADD, .passwordless = true, .name = token.user};
+    struct command command = {.kind = COMMAND_USERS,
+                              .payload = PAYLOAD_OF(struct users_change, add)};
+    (void)state;
+    assert_int_equal(feed_apply(&consul_feed, &command)->refusal, REFUSAL_NONE);
+    APPLY(TOKEN_ADD, .token = &token);
+    for (int backup = 0; backup < 2; backup++) {
+        struct machine *copy = reload(backup);
+        assert_true(consul_token_with_id(copy, session_id(1), &token));
+        assert_true(consul_token_after(copy, T("ann"), BYTES_EMPTY, &token));
+        struct machine *data = machine_vacate(copy);
+        while (machine_discard(data, 4096))
+            continue;
+        machine_free(data);
+        machine_free(copy);
+    }
+}
+
 static void a_restored_backup_leaps_and_keeps_sessions(void **state)
 {
     struct consul_entry entry;
@@ -146,6 +168,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         CONSUL_TEST(a_snapshot_keeps_rows_indexes_and_timers),
+        CONSUL_TEST(loading_rebuilds_the_index_of_tokens),
         CONSUL_TEST(a_restored_backup_leaps_and_keeps_sessions),
         CONSUL_TEST(a_backup_without_consul_data_needs_no_newer_version),
         CONSUL_TEST(the_index_never_falls_and_is_bounded),
