@@ -41,8 +41,8 @@ def registration(node: str, service: str, instance: str, status: str, address: s
 class Store:
     """One member, with as many keys as instances, and a tenth as many sessions."""
 
-    def __init__(self, run: cluster.Run, shape: str) -> None:
-        self.made = consul_cluster.Synod(run, 1, dns=True, ttl_min="100ms", name=shape.replace(" ", "-")).start()
+    def __init__(self, run: cluster.Run, shape: str, name: str = "") -> None:
+        self.made = consul_cluster.Synod(run, 1, dns=True, ttl_min="100ms", name=name or shape.replace(" ", "-")).start()
         self.member, self.shape, self.size = self.made.members[0], shape, 0
         self.connections = [consul_wire.Connection(self.member.consul_port) for _ in range(200)]
         self.udp = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)

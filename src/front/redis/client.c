@@ -412,7 +412,7 @@ static bool start_next(struct redis_client *client)
         return false;
     if (!is_due(request))
         return false;
-    client->work = 0;
+    client->work = client->skips = 0;
     client->last_command = request->command;
     client->uses_data |= !request->meter.exempt;
     client->active_ns = replica_now(client->front->carrier->replica);

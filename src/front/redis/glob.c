@@ -30,6 +30,14 @@ static bool element_matches(struct bytes pattern, size_t *at, uint8_t c)
     return found != negated;
 }
 
+struct bytes glob_prefix(struct bytes pattern)
+{
+    size_t size = 0;
+    while (size < pattern.size && strchr("*?[\\", pattern.data[size]) == NULL)
+        size++;
+    return bytes_of(pattern.data, size);
+}
+
 /* After a mismatch, only the last star needs to backtrack, by matching one more byte. */
 bool glob_matches(struct bytes pattern, struct bytes name)
 {

@@ -9,6 +9,8 @@
 /* 8 steps for each byte of the longest name. A match that needs more steps fails. */
 #define GLOB_STEPS_MAX 8192u
 
+/* Every name that matches begins with this. */
+struct bytes glob_prefix(struct bytes pattern);
 bool glob_matches(struct bytes pattern, struct bytes name);
 
 #endif

@@ -5,7 +5,18 @@
 #include "front/redis/internal.h"
 
 #define FULL_COUNT_DEFAULT 10u
+#define CHECK_ROWS_MAX 32u
 #define SCAN_STREAMS 1000u /* that one SCAN examines */
+
+/* Like redis_spend, for rows that are examined and may not be part of the reply. */
+static bool examine(struct redis_request *request, uint64_t rows)
+{
+    request->client->skips += rows;
+    if (request->client->skips > REDIS_SKIPS_MAX)
+        redis_fail(request, "ERR too many entries or names to examine: use a smaller range of "
+                            "IDs, a pattern that begins with a prefix, or SCAN");
+    return request->error == NULL;
+}
 
 static uint64_t log_time(const struct redis_request *request)
 {
@@ -69,11 +80,14 @@ static void write_pending(struct redis_request *request, const struct group_info
     size_t begin = out->bytes.size;
     uint64_t count = 0;
     struct pending_info pending;
-    while (count < query.range.count &&
-           streams_pending_from(streams, group, query.consumer, query.range.least, &pending) &&
-           stream_id_compare(pending.id, query.range.greatest) <= 0 && redis_spend(request, 2)) {
+    uint64_t most =
+        min_u64(query.range.count, streams_idle_most(streams, group, query.idle_ms, now));
+    struct stream_walk walk =
+        streams_pendings(streams, group, query.consumer, query.range.least, query.range.greatest);
+    while (count < most && streams_pendings_next(streams, group, &walk, &pending) &&
+           examine(request, query.consumer == 0 ? 1 : REDIS_WORK_SEARCH)) {
         uint64_t idle = streams_idle(&pending, now);
-        if (idle >= query.idle_ms) {
+        if (idle >= query.idle_ms && redis_spend(request, 2)) {
             int64_t time = query.full ? time_of_day(idle) : (int64_t)idle;
             int64_t never = query.full ? 0 : -1; /* for an entry without an owner */
             resp_header(out, RESP_ARRAY, with_owner ? 4 : 3);
@@ -84,11 +98,40 @@ static void write_pending(struct redis_request *request, const struct group_info
             resp_count(out, pending.dead ? INT64_MAX : pending.deliveries);
             count++;
         }
-        query.range.least = pending.id;
-        if (!stream_id_next(&query.range.least))
-            break;
     }
     resp_header_at(out, begin, RESP_ARRAY, (int64_t)count);
+}
+
+static int compare_names(const void *a, const void *b, const void *context)
+{
+    (void)context;
+    return bytes_compare(((const struct consumer_info *)a)->name,
+                         ((const struct consumer_info *)b)->name);
+}
+
+/* The consumers that have pending entries, by name. */
+static void write_owners(struct redis_request *request, const struct group_info *group,
+                         struct resp *out)
+{
+    const struct keyspace *streams = redis_streams(request);
+    struct arena *arena = &request->client->front->arena;
+    struct consumer_info *owners = NULL;
+    size_t count = 0;
+    for (uint64_t number = 0;
+         streams_owner_next(streams, group, &number) && redis_spend(request, REDIS_WORK_SEARCH);) {
+        owners = arena_more(arena, owners, count, sizeof *owners);
+        owners[count++] = (struct consumer_info){
+            .name = streams_consumer_name(streams, group, number), .number = number};
+    }
+    if (count > 1)
+        sort_stable(owners, arena_alloc(arena, count * sizeof *owners), count, sizeof *owners,
+                    compare_names, NULL);
+    resp_header(out, RESP_ARRAY, (int64_t)count);
+    for (size_t i = 0; i < count; i++) {
+        resp_header(out, RESP_ARRAY, 2);
+        resp_bulk(out, owners[i].name);
+        resp_decimal(out, streams_consumer_pending(streams, group, owners[i].number));
+    }
 }
 
 static void write_summary(struct redis_request *request, const struct group_info *group,
@@ -107,18 +150,7 @@ static void write_summary(struct redis_request *request, const struct group_info
     }
     resp_id(out, first.id);
     resp_id(out, last.id);
-    struct consumer_info consumer = {.number = 0};
-    size_t begin = out->bytes.size;
-    int64_t count = 0;
-    for (uint64_t pending; next_consumer(request, group, &consumer, &pending);) {
-        if (pending == 0)
-            continue;
-        resp_header(out, RESP_ARRAY, 2);
-        resp_bulk(out, consumer.name);
-        resp_decimal(out, pending);
-        count++;
-    }
-    resp_header_at(out, begin, RESP_ARRAY, count);
+    write_owners(request, group, out);
 }
 
 void redis_xpending(struct redis_request *request, struct resp *out)
@@ -310,14 +342,33 @@ void redis_exists(struct redis_request *request, struct resp *out)
     resp_count(out, count);
 }
 
+/* The check reads each of the user's permissions, so it counts as more rows if there are many. */
+static bool may_list(struct redis_request *request, struct bytes name)
+{
+    const struct call *call = request->client->call;
+    const struct users *users = front_users(call->front);
+    const struct user *user = users->enabled ? users_find(users, call->who.name) : NULL;
+    uint64_t rows = 2;
+    for (uint32_t i = 0; user != NULL && i < user->roles_count && rows < CHECK_ROWS_MAX; i++) {
+        const struct user_role *role = users_role(users, user->roles[i]);
+        rows += 1 + (role != NULL ? role->permissions_count / 2 : 0);
+    }
+    return examine(request, min_u64(rows, CHECK_ROWS_MAX)) &&
+           redis_readable(request, name) == REFUSAL_NONE;
+}
+
 void redis_dbsize(struct redis_request *request, struct resp *out)
 {
-    struct stream_info stream;
+    const struct key_range all = {.key = bytes_of("", 1), .end = bytes_of("", 1)};
+    struct stream_walk walk = streams_names(redis_streams(request), BYTES_EMPTY, NULL);
     uint64_t count = 0;
-    for (const struct bytes *after = NULL;
-         redis_spend(request, 2) && streams_next(redis_streams(request), after, &stream);
-         after = &stream.name)
-        count += redis_readable(request, stream.name) == REFUSAL_NONE;
+    if (access_range(request->client->call, &all) == REFUSAL_NONE &&
+        redis_readable(request, BYTES_EMPTY) == REFUSAL_NONE) {
+        resp_count(out, walk.left);
+        return;
+    }
+    for (struct bytes name; request->error == NULL && streams_names_next(&walk, &name);)
+        count += may_list(request, name);
     resp_count(out, count);
 }
 
@@ -330,9 +381,8 @@ void redis_type(struct redis_request *request, struct resp *out)
 bool redis_list_name(struct redis_request *request, struct bytes pattern, struct bytes name,
                      struct resp *out)
 {
-    bool listed =
-        redis_spend(request, 2 + min_u64(pattern.size * name.size, GLOB_STEPS_MAX) / 256) &&
-        glob_matches(pattern, name) && redis_readable(request, name) == REFUSAL_NONE;
+    bool listed = examine(request, 1 + min_u64(pattern.size * name.size, GLOB_STEPS_MAX) / 64) &&
+                  glob_matches(pattern, name) && may_list(request, name) && redis_spend(request, 2);
     if (listed)
         resp_bulk(out, name);
     return listed;
@@ -344,15 +394,11 @@ static bool write_names(struct redis_request *request, struct bytes pattern,
                         const struct bytes *after, uint32_t most, struct bytes *ret_last)
 {
     struct resp *out = &request->client->front->out;
-    struct stream_info stream;
+    struct stream_walk walk = streams_names(redis_streams(request), glob_prefix(pattern), after);
     size_t begin = out->bytes.size;
     int64_t count = 0;
-    for (;
-         most > 0 && request->error == NULL && streams_next(redis_streams(request), after, &stream);
-         most--, after = ret_last) {
-        count += redis_list_name(request, pattern, stream.name, out);
-        *ret_last = stream.name;
-    }
+    for (; most > 0 && request->error == NULL && streams_names_next(&walk, ret_last); most--)
+        count += redis_list_name(request, pattern, *ret_last, out);
     resp_header_at(out, begin, RESP_ARRAY, count);
     return most == 0;
 }

@@ -21,6 +21,8 @@
 /* The work limit of one reply, in entries read sequentially; and the cost of one search. */
 #define REDIS_WORK_MAX 25000u
 #define REDIS_WORK_SEARCH 5u
+/* The rows that one reply may skip. This bounds the time for which it occupies the core thread. */
+#define REDIS_SKIPS_MAX 500000u
 
 #define REDIS_CURSORS 64u
 #define REDIS_POLLS 1024u
@@ -126,8 +128,9 @@ struct redis_client {
     struct redis_request *next; /* parsed, but not started */
     struct list begun;
     uint32_t begun_count;
-    bool resumes;  /* the request in flight must run again */
-    uint64_t work; /* spent on the current answer */
+    bool resumes;   /* the request in flight must run again */
+    uint64_t work;  /* spent on the current answer */
+    uint64_t skips; /* likewise */
     struct redis_multi multi;
     struct rate_delay delay;
 

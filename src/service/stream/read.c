@@ -19,7 +19,45 @@ static bool name_after(const struct keyspace *keys, struct bytes prefix, const s
     return ret_name->size <= STREAM_NAME_MAX;
 }
 
+static struct stream_walk walk_of(const struct keyspace *keys, struct bytes stem, struct bytes from,
+                                  struct bytes end)
+{
+    struct stream_walk walk = {.left = rows_count(keys, from, end), .stem = stem.size};
+    (void)keyspace_seek(keys, from, &walk.row);
+    return walk;
+}
+
+static bool walk_next(struct stream_walk *walk, struct found *ret_found)
+{
+    if (walk->left == 0)
+        return false;
+    *ret_found = (struct found){walk->row, reader_of(bytes_from(walk->row.key, walk->stem))};
+    if (--walk->left > 0)
+        (void)keyspace_next(&walk->row);
+    return true;
+}
+
 /* --- Streams and entries --------------------------------------------------------------------- */
+
+struct stream_walk streams_names(const struct keyspace *keys, struct bytes prefix,
+                                 const struct bytes *after)
+{
+    uint8_t end[KEY_NAMED_SIZE];
+    struct bytes stem = KEY(0, ROW_STREAM);
+    struct bytes first = NAMED(stem, prefix);
+    bool resumes = after != NULL && bytes_compare(*after, prefix) >= 0;
+    return walk_of(keys, stem, resumes ? NAMED(NAMED(stem, *after), bytes_of("", 1)) : first,
+                   bytes_of(end, prefix_end(first.data, first.size, end)));
+}
+
+bool streams_names_next(struct stream_walk *walk, struct bytes *ret_name)
+{
+    struct found found;
+    if (!walk_next(walk, &found))
+        return false;
+    *ret_name = read_rest(&found.rest);
+    return ret_name->size <= STREAM_NAME_MAX;
+}
 
 bool streams_find(const struct keyspace *keys, struct bytes name, struct stream_info *ret_stream)
 {
@@ -288,6 +326,52 @@ bool streams_pending(const struct keyspace *keys, const struct group_info *group
     if (!keyspace_get(keys, GROUP_KEY(group, ROW_PENDING, id.ms, id.seq), &value))
         return false;
     code_pending(READING(value), ret_pending);
+    return true;
+}
+
+bool streams_owner_next(const struct keyspace *keys, const struct group_info *group,
+                        uint64_t *consumer)
+{
+    struct found found;
+    uint64_t last = *consumer;
+    if (!rows_from(keys, GROUP_KEY(group, ROW_OWNED), GROUP_KEY(group, ROW_OWNED, last + 1),
+                   &found))
+        return false;
+    *consumer = found_number(&found);
+    return *consumer > last;
+}
+
+uint64_t streams_idle_most(const struct keyspace *keys, const struct group_info *group,
+                           uint64_t idle_ms, uint64_t now_ms)
+{
+    if (idle_ms == 0)
+        return group->pending;
+    uint64_t recent = now_ms + GIVEN_OFFSET + 1 - min_u64(idle_ms, now_ms + GIVEN_OFFSET + 1);
+    return group->pending -
+           rows_count(keys, GROUP_KEY(group, ROW_IDLE, recent), GROUP_KEY(group, ROW_IDLE + 1));
+}
+
+struct stream_walk streams_pendings(const struct keyspace *keys, const struct group_info *group,
+                                    uint64_t consumer, struct stream_id least,
+                                    struct stream_id greatest)
+{
+    struct bytes stem =
+        consumer == 0 ? GROUP_KEY(group, ROW_PENDING) : GROUP_KEY(group, ROW_OWNED, consumer);
+    return walk_of(keys, stem, NAMED(stem, KEY(least.ms, least.seq)),
+                   NAMED(stem, KEY(greatest.ms, greatest.seq, 0)));
+}
+
+/* A row of ROW_OWNED has no value. */
+bool streams_pendings_next(const struct keyspace *keys, const struct group_info *group,
+                           struct stream_walk *walk, struct pending_info *ret_pending)
+{
+    struct found found;
+    if (!walk_next(walk, &found))
+        return false;
+    if (found.row.value.size == 0)
+        return streams_pending(keys, group, found_id(&found), ret_pending);
+    *ret_pending = (struct pending_info){.id = found_id(&found), .due_ms = STREAM_NEVER};
+    code_pending(READING(found.row.value), ret_pending);
     return true;
 }
 

@@ -58,6 +58,17 @@ struct pending_info {
     bool dead;
 };
 
+/* Steps through rows without a search for each. It is valid until the keyspace changes. */
+struct stream_walk {
+    struct row row;
+    uint64_t left; /* rows, including `row` */
+    size_t stem;   /* the size of the prefix that their keys share */
+};
+
+/* The names that begin with `prefix`, and follow `after` unless that is NULL. */
+struct stream_walk streams_names(const struct keyspace *keys, struct bytes prefix,
+                                 const struct bytes *after);
+bool streams_names_next(struct stream_walk *walk, struct bytes *ret_name);
 bool streams_find(const struct keyspace *keys, struct bytes name, struct stream_info *ret_stream);
 bool streams_next(const struct keyspace *keys, const struct bytes *after,
                   struct stream_info *ret_stream);
@@ -111,6 +122,18 @@ uint64_t streams_consumer_pending(const struct keyspace *keys, const struct grou
 
 bool streams_pending(const struct keyspace *keys, const struct group_info *group,
                      struct stream_id id, struct pending_info *ret_pending);
+/* Steps to the next number of a consumer that has pending entries. Begin with 0. */
+bool streams_owner_next(const struct keyspace *keys, const struct group_info *group,
+                        uint64_t *consumer);
+/* An upper bound for the number of pending entries that have been idle for `idle_ms`. */
+uint64_t streams_idle_most(const struct keyspace *keys, const struct group_info *group,
+                           uint64_t idle_ms, uint64_t now_ms);
+/* The pending entries in a range of ids, of the consumer with that number; 0: of any consumer. */
+struct stream_walk streams_pendings(const struct keyspace *keys, const struct group_info *group,
+                                    uint64_t consumer, struct stream_id least,
+                                    struct stream_id greatest);
+bool streams_pendings_next(const struct keyspace *keys, const struct group_info *group,
+                           struct stream_walk *walk, struct pending_info *ret_pending);
 /* The first pending entry with an id of at least `least`, of the consumer with that number; 0: of
  * any consumer. */
 bool streams_pending_from(const struct keyspace *keys, const struct group_info *group,
