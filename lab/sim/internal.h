@@ -281,8 +281,9 @@ struct sim {
     struct oracle *oracle;
     struct divergence *divergence; /* NULL: members send no reports */
     struct archivers *archivers;
-    struct move *move; /* NULL: this run has none */
-    const char *label; /* in the trace of a run with two clusters; else NULL */
+    struct sim_repack *repack; /* NULL until it is needed */
+    struct move *move;         /* NULL: this run has none */
+    const char *label;         /* in the trace of a run with two clusters; else NULL */
     uint64_t hash;
     struct sim_member *running; /* whose product code is on the stack */
     bool over;
@@ -303,6 +304,10 @@ struct sim {
 void archivers_start(struct sim *sim);
 /* True once every archiver has the slot at which the members have settled. */
 bool archivers_settled(const struct sim *sim);
+
+/* repack.c */
+/* Call between two loop iterations of the member. */
+void repack_sometimes(struct sim_member *m);
 
 /* divergence.c */
 void divergence_start(struct sim *sim);

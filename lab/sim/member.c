@@ -216,6 +216,7 @@ void member_iteration(struct sim_member *m)
     if (m->replica->installing && m->sim->nemesis.phase == PHASE_SAFETY &&
         draw_chance(prng_of(m), m->sim->options.install_faults))
         member_crash_now(m, DEATH_KILL);
+    repack_sometimes(m);
     m->world_events.on_iteration(m->world_events.owner);
     m->sim->running = NULL;
     after_iteration(m);

@@ -22,6 +22,7 @@
 
 #define CLASS_FIRST_LOG2 4
 #define SMALL_MAX ((size_t)16 * 1024)
+#define POISON 0xdd /* fills freed small allocations, so that a stale pointer is noticed */
 #define BLOCK_LOG2_MIN 16
 #define BLOCK_LOG2_MAX 40
 
@@ -157,7 +158,7 @@ static void *take(struct pool *pool, size_t size)
 static void give(struct pool *pool, void *at, size_t size)
 {
     if (size <= SMALL_MAX) {
-        struct pool_free *first = at;
+        struct pool_free *first = memset(at, POISON, size);
         first->next = pool->free[class_of(size)];
         pool->free[class_of(size)] = first;
         return;

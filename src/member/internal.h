@@ -70,6 +70,7 @@ struct local_member {
     struct restored imported; /* from etcd, by this start; revision 0: nothing */
     struct identity identity;
     bool fresh;                     /* this start has created it */
+    bool joined;                    /* and the cluster existed before */
     struct identity *next_identity; /* to restart with; usually NULL */
     bool restarts;                  /* it stops with MEMBER_RESTART */
     member_set absent;

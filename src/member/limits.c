@@ -3,6 +3,7 @@
 #include "member/internal.h"
 
 #include "front/synod/synod.h"
+#include "replica/small_file.h"
 
 #define MIB (UINT64_C(1024) * 1024)
 /* etcd's default, given 4 times as much memory. */
@@ -19,6 +20,7 @@
 #define THREAD_DESCRIPTORS 8
 #define LOG_BYTES_PER_DESCRIPTOR (8 * MIB)
 #define CONNECTIONS_MAX 16384
+#define MARKER_NAME "memory-high"
 
 static void warn_of_limit(struct local_member *m, const char *message, uint64_t effective)
 {
@@ -55,16 +57,39 @@ static void warn_of_lower_limits(struct local_member *m)
                       m->quota_bytes);
 }
 
+static uint64_t quota_for(uint64_t memory)
+{
+    return min_u64(memory / QUOTA_PART, QUOTA_DEFAULT);
+}
+
+/* memory.high counts only in a cluster that began under it, which a file records. Any other cluster
+ * may already hold more, and would refuse all writes with the lower quota. */
+static uint64_t default_quota(struct local_member *m, uint64_t memory, uint64_t unthrottled)
+{
+    struct world *world = real_world_world(m->real);
+    const struct small_file marker = {
+        MARKER_NAME, .contents = bytes_text("The default quota follows memory.high.\n")};
+    uint8_t raw[64];
+    struct bytes found;
+    if (quota_for(unthrottled) == quota_for(memory))
+        return quota_for(memory);
+    enum status status = m->fresh && !m->joined
+                             ? small_file_write(world, mem_system(), &marker)
+                             : small_file_read(world, MARKER_NAME, raw, sizeof raw, &found, NULL);
+    return quota_for(status == STATUS_OK ? unthrottled : memory);
+}
+
 void limits_choose(struct local_member *m)
 {
     int64_t quota = m->config.quota_bytes;
     uint64_t request = m->config.request_bytes_max;
     uint64_t threads = m->config.front_threads;
     uint64_t memory = memory_limit("");
+    uint64_t unthrottled = memory_unthrottled("");
     uint64_t descriptors = raise_descriptor_limit();
     m->quota_bytes = quota > 0   ? (uint64_t)quota
                      : quota < 0 ? QUOTA_OFF
-                                 : min_u64(memory / QUOTA_PART, QUOTA_DEFAULT);
+                                 : default_quota(m, memory, unthrottled);
     m->input_bytes = min_u64(memory / INPUT_PART, INPUT_BYTES_MAX);
     m->request_bytes = min_u64(request, REPLICA_WRITE_BYTES_MAX);
     uint64_t own =
@@ -82,6 +107,10 @@ void limits_choose(struct local_member *m)
     if (m->quota_bytes / 2 * 3 + min_u64(REQUESTS_BYTES, memory / 2) > memory)
         warning = "the quota is too large for the memory: with a full store, this member may "
                   "run out of memory and fail to restart; lower --quota-backend-bytes or add RAM";
+    else if (m->quota_bytes / 2 * 3 + min_u64(REQUESTS_BYTES, unthrottled / 2) > unthrottled)
+        warning = "the quota is too large for the cgroup's memory.high: with a full store, the "
+                  "kernel may throttle this member; lower --quota-backend-bytes or raise "
+                  "memory.high (MemoryHigh in systemd)";
     else if (m->connections < CONNECTIONS_MAX / 16)
         warning = "the limit on open files is low and the log reserves most of them, so few "
                   "clients can connect; raise it (ulimit -n, or LimitNOFILE in systemd)";

@@ -8,7 +8,9 @@
 #include "compress/compress.h"
 #include "front/zookeeper/front.h"
 #include "monitor/monitor.h"
+#include "replica/repack.h"
 #include "service/local/part.h"
+#include "world/packer.h"
 
 /* With few descriptors, unauthenticated connections to the peer port must leave enough for the
  * journal. */
@@ -223,7 +225,6 @@ static bool open_world(struct local_member *m)
         c->on_locked(c->owner);
     if (!data_dir_check(m))
         return false;
-    limits_choose(m);
     return tls_open(m);
 }
 
@@ -270,6 +271,7 @@ static bool open_replica(struct local_member *m)
     real_world_set_self(m->real, identity_link(&m->identity), m->identity.self);
     if (replica_open(&config, &m->error, &m->replica) != STATUS_OK)
         return false;
+    replica_use_packer(m->replica, mem_system_packer());
     local_parts_open(m->replica,
                      &(struct local_config){.wait_bytes = m->input_bytes / 4,
                                             .checkpoint_ns = c->checkpoint_ns,
@@ -309,6 +311,7 @@ static enum member_outcome start(struct local_member *m)
         return wait_for_host_name(m) ? MEMBER_RESTART : MEMBER_FAILED;
     if (!identity_establish(m))
         return MEMBER_FAILED;
+    limits_choose(m);
     if (zoo_lines_grow_from_one(m))
         return prepare_growth(m) ? MEMBER_RESTART : MEMBER_FAILED;
     if (!identity_take_name(m) || !open_replica(m))

@@ -96,6 +96,7 @@ struct replica {
     struct snapshots *snapshots;
     struct compaction *compaction;
     struct compression_pace *compression;
+    struct repacking *repacking;
     struct discard *discard;
     struct source *source;
     struct retention *retention;

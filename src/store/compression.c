@@ -77,9 +77,8 @@ void compression_on_append(struct store *store, const struct version *v)
     compression->backlog += v->size;
 }
 
-/* Replaces `old` with `moved`, and frees `old`. `next` is its successor, or NULL. */
-static void replace(struct store *store, struct version *old, struct version *moved,
-                    struct version *next)
+void version_replace(struct store *store, struct version *old, struct version *moved,
+                     struct version *next)
 {
     struct version *prev = old->prev;
     moved->prev = prev;
@@ -136,7 +135,7 @@ static bool compress_version(struct store *store, struct version *v, struct vers
     bool smaller = capacity > 0 &&
                    compression_encode(store, v, as_delta ? next : NULL, capacity, arena, &change);
     if (smaller)
-        replace(store, v, version_new(&store->mem, v->key, &change), next);
+        version_replace(store, v, version_new(&store->mem, v->key, &change), next);
     arena_reset(arena);
     return smaller;
 }

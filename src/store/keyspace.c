@@ -5,6 +5,8 @@
  * copy lives only until the next step of the snapshot, however long the whole takes. */
 #include "store/keyspace.h"
 
+#include "store/repack_internal.h"
+
 #define FINGERS 16u
 
 struct keyspace {
@@ -283,6 +285,24 @@ bool keyspace_delete(struct keyspace *keyspace, struct bytes key)
     tree_remove_at(&keyspace->rows, &finger->path);
     row_free(keyspace, row);
     return true;
+}
+
+static void move_row(void *owner, struct repack *pass, const struct tree_path *path,
+                     struct key *old)
+{
+    struct keyspace *keyspace = owner;
+    struct key *moved =
+        repack_copy(pass, &keyspace->mem, old, row_size((size_t)old->size + old->value_size));
+    if (moved == NULL)
+        return;
+    tree_replace(&keyspace->rows, path, moved);
+    row_free(keyspace, old);
+}
+
+bool keyspace_repack(struct keyspace *keyspace, struct repack *pass)
+{
+    before_change(keyspace, NULL); /* savers point to nodes */
+    return tree_repack(&keyspace->rows, pass, keyspace, move_row);
 }
 
 /* --- Saving ---------------------------------------------------------------------------------- */

@@ -18,8 +18,8 @@
 
 struct keyspace;
 
-/* Key and value are borrowed until that row is put again or deleted. `at`, which keyspace_next and
- * keyspace_prev need, is valid until the next put or deletion of any row. */
+/* Key and value are borrowed until that row is put again, deleted or repacked. `at`, which
+ * keyspace_next and keyspace_prev need, is valid until that happens to any row. */
 struct row {
     struct bytes key;
     struct bytes value;

@@ -238,7 +238,7 @@ enum refusal range_walk_next(const struct store *store, struct range_walk *walk,
 
 /* An item in a heap of the first pairs so far. The last of them is on top, so a limit bounds the
  * heap's size. It is sorted in place once all keys were seen. An item can point to its key, because
- * a key is not freed while a revision that has it is readable. */
+ * a key is not freed while a revision that has it is readable, nor moved while keys are pinned. */
 struct ordered {
     uint64_t rank;    /* the primary sort key; lower comes first */
     uint32_t ordinal; /* the index in key order, which breaks ties */

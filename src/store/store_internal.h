@@ -69,6 +69,7 @@ struct store {
     struct compression compression;
     struct tree_finger deleted; /* where the last key was deleted */
     struct list savers;         /* the active savers */
+    uint32_t key_pins;          /* see store_pin_keys */
     struct watch_index watches;
     struct store_counts counts;
     struct prefix_counter *counters; /* sorted; not part of the state (counters.h) */
@@ -101,6 +102,10 @@ void value_report_old_damage(const struct store *store, const struct version *v)
 /* version_kv with store_value. */
 struct kv store_kv(const struct store *store, const struct version *v, struct arena *arena);
 
+/* Replaces `old` with `moved`, which has the same content, and frees `old`. `next` is its
+ * successor, or NULL. */
+void version_replace(struct store *store, struct version *old, struct version *moved,
+                     struct version *next);
 void compression_on_append(struct store *store, const struct version *v);
 /* The largest output for which it is worth replacing so many stored bytes; 0: none. */
 size_t compression_capacity(size_t size);

@@ -4,6 +4,8 @@
  * inserting and removing keys at one position does not repeatedly split and merge nodes. */
 #include "store/tree.h"
 
+#include "store/repack_internal.h"
+
 #define LEAF_CAPACITY_FIRST 4u
 #define MERGE_BELOW (TREE_FANOUT / 4)
 #define MERGE_INTO (TREE_FANOUT * 3 / 4)
@@ -566,6 +568,51 @@ void tree_remove_at(struct tree *tree, const struct tree_path *path)
     }
     if (tree->count == 0)
         tree_release(tree);
+}
+
+/* --- Repacking -------------------------------------------------------------------------------- */
+
+void tree_repack_path(struct tree *tree, struct tree_path *path, struct repack *pass)
+{
+    struct tree_node **link = &tree->root;
+    for (uint32_t level = 0; level < tree->depth; level++) {
+        struct tree_step *step = &path->steps[level];
+        struct tree_node *old = step->node;
+        struct tree_node *moved =
+            repack_copy(pass, tree->mem, old, node_size(old->capacity, old->leaf));
+        if (moved != NULL) {
+            if (moved->prev != NULL)
+                moved->prev->next = moved;
+            if (moved->next != NULL)
+                moved->next->prev = moved;
+            *link = step->node = moved;
+            node_free(tree->mem, old);
+            tree->shape++;
+        }
+        if (!step->node->leaf)
+            link = &node_children(step->node)[step->index];
+    }
+}
+
+bool tree_repack(struct tree *tree, struct repack *pass, void *owner,
+                 void (*visit)(void *owner, struct repack *pass, const struct tree_path *path,
+                               struct key *key))
+{
+    struct tree_path path;
+    struct tree_cursor at = tree_seek(tree, buffer_bytes(&pass->from));
+    for (; at.node != NULL && pass->budget > 0; tree_next(&at)) {
+        struct key *key = tree_find(tree, key_bytes(tree_key(&at)), &path);
+        ensure(key != NULL);
+        repack_spend(pass, READ_KEY_COST + key->size);
+        if (at.index == 0)
+            tree_repack_path(tree, &path, pass);
+        visit(owner, pass, &path, key);
+        at = tree_cursor_of(tree, &path);
+    }
+    buffer_clear(&pass->from);
+    if (at.node != NULL)
+        buffer_append(&pass->from, key_bytes(tree_key(&at)));
+    return at.node != NULL;
 }
 
 /* --- Ranks and cursors ------------------------------------------------------------------------ */

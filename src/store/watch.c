@@ -93,6 +93,7 @@ void store_adopt_watchers(struct store *to, struct store *from)
     struct watcher *watcher;
     memcpy(to->watches.on_ready, from->watches.on_ready, sizeof to->watches.on_ready);
     to->generation = from->generation + 1;
+    to->key_pins = from->key_pins;
     while ((watcher = watch_index_any(&from->watches)) != NULL)
         watch_adopt(to, from, watcher);
 }

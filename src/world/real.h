@@ -110,6 +110,8 @@ struct mem mem_for_threads(uint32_t threads);
 /* The machine's memory, or the cgroup limit (version 1 or 2) if that is lower. `root` is prepended
  * to /proc and /sys: "" outside tests. */
 uint64_t memory_limit(const char *root);
+/* The same, or memory.high if that is lower. Above it, the kernel throttles the process. */
+uint64_t memory_unthrottled(const char *root);
 /* Raises the limit on open files as far as is allowed, and returns it. */
 uint64_t raise_descriptor_limit(void);
 

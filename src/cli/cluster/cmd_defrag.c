@@ -15,11 +15,11 @@ static const struct option flags[] = {
 
 static const struct options_spec spec = {
     .command = "defrag",
-    .summary = "release space freed by compaction (needed only for etcd)",
+    .summary = "release space freed by deletions and compaction now",
     .description =
-        "Synod members release space automatically during compaction, and respond immediately.\n"
-        "This command exists for scripts written for etcd, and for etcd members, which may\n"
-        "need a longer --timeout. Endpoints are processed one at a time.\n"
+        "Synod members return freed memory in the background. This command does it at once, and\n"
+        "the member keeps serving meanwhile. A large store may need a longer --timeout.\n"
+        "Endpoints are processed one at a time.\n"
         "Exit codes: 0 all succeeded, 1 some failed, 2 usage error, 4 none responded.\n",
     .examples = "  synod compact now && synod defrag --cluster\n",
     .tables = {flags, session_flags},

@@ -2,6 +2,8 @@
  * which answers nearly everything from its local state. */
 #include "front/etcd/handler.h"
 
+#include "replica/repack.h"
+
 #define HASH_SLICE ((uint64_t)1024 * 1024)              /* about 2,000 small keys */
 #define QUOTA_DEFAULT (INT64_C(2) * 1024 * 1024 * 1024) /* what etcd shows when none is set */
 
@@ -195,12 +197,26 @@ static void call_hash(struct call *call, struct bytes message)
 
 /* --- Defragment and MoveLeader, which have no header in their answers --------------------------*/
 
-/* There is no fragmented file: compaction frees memory as it proceeds. */
+static void call_defragment_woken(struct call *call)
+{
+    const uint64_t *pass = call->state;
+    Etcdserverpb__DefragmentResponse reply = ETCDSERVERPB__DEFRAGMENT_RESPONSE__INIT;
+    enum status status = replica_repacked(call->front->replica, *pass);
+    if (status == STATUS_OK)
+        call_reply(call, &reply.base);
+    else if (status == STATUS_BUSY)
+        call_wake(call);
+    else
+        call_fail(call, failure_of_status(status));
+}
+
+/* There is no fragmented file, so this repacks the member's memory. */
 static void call_defragment(struct call *call, struct bytes message)
 {
     (void)message;
-    Etcdserverpb__DefragmentResponse reply = ETCDSERVERPB__DEFRAGMENT_RESPONSE__INIT;
-    call_reply(call, &reply.base);
+    uint64_t *pass = call_state(call, sizeof *pass);
+    *pass = replica_repack(call->front->replica);
+    call_defragment_woken(call);
 }
 
 static void on_transferred(struct request *request, enum status status, const struct result *result)
@@ -287,7 +303,8 @@ const struct method maintenance_methods[] = {
      .woken = call_hash_woken},
     {"HashKV", "/v3/maintenance/hashkv", ACCESS_ROOT, .diagnostic = true, .request = call_hash_kv,
      .woken = call_hash_woken},
-    {"Defragment", "/v3/maintenance/defragment", ACCESS_ROOT, .message = call_defragment},
+    {"Defragment", "/v3/maintenance/defragment", ACCESS_ROOT, .message = call_defragment,
+     .woken = call_defragment_woken},
     {"MoveLeader", "/v3/maintenance/transfer-leadership", ACCESS_ROOT, .request = call_move_leader},
     {"Downgrade", "/v3/maintenance/downgrade", ACCESS_ROOT, .request = call_downgrade},
     {0},

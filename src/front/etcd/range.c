@@ -11,6 +11,8 @@
  * fails. */
 #include "front/etcd/handler.h"
 
+#include "store/repack.h"
+
 /* The budget of a response that is built at once (store_range_within): a few hundred keys. */
 #define AT_ONCE ((uint64_t)FRONT_OUTPUT_HIGH)
 #define SLICE_KEYS 1024U /* looked at in one slice */
@@ -233,6 +235,7 @@ static void call_range_over(struct call *call)
     if (range->order == NULL)
         return;
     call_hold(call, 0, range_order_size(range->order));
+    store_unpin_keys(front_store(call->front));
     range_order_release(range->order);
     mem_free(call->front->mem, range->order, sizeof *range->order);
 }
@@ -250,6 +253,7 @@ static void range_walk(struct call *call, struct range *range)
         range->phase = phase_of_pairs(call);
     } else {
         range->order = mem_zero(front->mem, sizeof *range->order);
+        store_pin_keys(store);
         refusal = range_order_begin(store, &range->query, front->mem, range->order);
         range->phase = RANGE_SORTING;
     }

@@ -132,6 +132,7 @@ static void maintain_storage(struct replica *r, uint64_t now)
     disks_tick(r, now);
     compaction_tick(r);
     compression_tick(r);
+    repacking_tick(r, now);
     if (!download_active(r))
         snapshots_start_if_due(r, install_on_written);
 }
@@ -167,6 +168,7 @@ static void arm(struct replica *r)
     wake = min_u64(wake, probes_wake(r));
     wake = min_u64(wake, compaction_wake(r));
     wake = min_u64(wake, compression_wake(r));
+    wake = min_u64(wake, repacking_wake(r));
     arm_at(r, wake);
 }
 

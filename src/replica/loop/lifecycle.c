@@ -147,6 +147,7 @@ static void init_parts(struct replica *r)
     snapshots_init(r);
     compaction_init(r);
     compression_init(r);
+    repacking_init(r);
     discard_init(r);
     source_init(r);
     retention_init(r);
@@ -327,6 +328,7 @@ void replica_close(struct replica *r)
     mem_free(r->mem, r->effects, sizeof *r->effects);
     machine_free(r->machine);
     discard_release(r);
+    repacking_release(r);
     arena_release(&r->parts);
     mem_free(r->mem, r, sizeof *r);
 }

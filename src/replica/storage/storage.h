@@ -121,4 +121,12 @@ void compression_on_applied(struct replica *r, size_t size);
 void compression_tick(struct replica *r);
 uint64_t compression_wake(const struct replica *r);
 
+/* --- repack.c: returning the memory of sparse pages ------------------------------------------- */
+
+void repacking_init(struct replica *r);
+void repacking_release(struct replica *r);
+/* Runs one slice, if there is work. */
+void repacking_tick(struct replica *r, uint64_t now);
+uint64_t repacking_wake(const struct replica *r);
+
 #endif

@@ -43,7 +43,7 @@ static uint64_t least_above(const char *root, const char *tree, char *group, con
 
 /* A line of /proc/self/cgroup: number, controllers, path, with colons between. Version 2 has one
  * tree, without names of controllers. */
-static uint64_t group_limit(const char *root, char *line)
+static uint64_t group_limit(const char *root, char *line, const char *v2_file)
 {
     char *controllers = strchr(line, ':');
     char *group = controllers == NULL ? NULL : strchr(controllers + 1, ':');
@@ -52,24 +52,34 @@ static uint64_t group_limit(const char *root, char *line)
     *group++ = '\0';
     group[strcspn(group, "\n")] = '\0';
     if (controllers[1] == '\0')
-        return least_above(root, "/sys/fs/cgroup", group, "memory.max");
+        return least_above(root, "/sys/fs/cgroup", group, v2_file);
     if (strstr(controllers, "memory") == NULL)
         return UINT64_MAX;
     return least_above(root, "/sys/fs/cgroup/memory", group, "memory.limit_in_bytes");
 }
 
-uint64_t memory_limit(const char *root)
+static uint64_t least_of_groups(const char *root, const char *v2_file)
 {
     uint64_t least = (uint64_t)sysconf(_SC_PHYS_PAGES) * (uint64_t)sysconf(_SC_PAGESIZE);
     char line[PATH_SIZE];
     (void)snprintf(line, sizeof line, "%s/proc/self/cgroup", root);
     FILE *groups = fopen(line, "re");
     while (groups != NULL && fgets(line, sizeof line, groups) != NULL) {
-        least = min_u64(least, group_limit(root, line));
+        least = min_u64(least, group_limit(root, line, v2_file));
     }
     if (groups != NULL)
         (void)fclose(groups);
     return least;
+}
+
+uint64_t memory_limit(const char *root)
+{
+    return least_of_groups(root, "memory.max");
+}
+
+uint64_t memory_unthrottled(const char *root)
+{
+    return min_u64(memory_limit(root), least_of_groups(root, "memory.high"));
 }
 
 uint64_t raise_descriptor_limit(void)

@@ -61,9 +61,15 @@ static size_t class_size(size_t class)
     return (class < FINE_CLASSES ? class + 1 : PAGE_STEPS / (class - FINE_CLASSES)) * SLAB_STEP;
 }
 
-static struct page *page_of(void *block)
+static struct page *page_of(const void *block)
 {
     return (struct page *)((uintptr_t)block & ~(uintptr_t)(SLAB_PAGE - 1));
+}
+
+/* The bytes of all its blocks. */
+static size_t page_capacity(const struct page *page)
+{
+    return (SLAB_PAGE - PAGE_FIRST) / page->size * page->size;
 }
 
 void slabs_init(struct slabs *slabs)
@@ -145,6 +151,7 @@ static struct page *page_take(struct slabs *slabs, size_t class)
     page->fresh = PAGE_FIRST;
     page->used = 0;
     page->size = (uint32_t)size;
+    slabs->slack += page_capacity(page);
     list_push(&slabs->partial[class], &page->link);
     return page;
 }
@@ -170,6 +177,7 @@ void *slabs_alloc(struct slabs *slabs, size_t size)
         page->fresh += page->size;
     }
     page->used++;
+    slabs->slack -= page->size;
     if (page_full(page))
         list_remove(&page->link);
     return block;
@@ -178,6 +186,7 @@ void *slabs_alloc(struct slabs *slabs, size_t size)
 static void page_empty(struct slabs *slabs, struct page *page)
 {
     list_remove(&page->link);
+    slabs->slack -= page_capacity(page);
     if (slabs->warm_count < EMPTY_KEPT || slabs->keep) {
         list_push(&slabs->warm, &page->link);
         slabs->warm_count++;
@@ -206,8 +215,17 @@ void slabs_free(struct slabs *slabs, void *at, size_t size)
     bool was_full = page_full(page);
     block->next = page->freed;
     page->freed = block;
+    slabs->slack += page->size;
     if (was_full)
         list_push(&slabs->partial[class_of(size)], &page->link);
     if (--page->used == 0)
         page_empty(slabs, page);
+}
+
+/* Blocks come from the first page of the list until it is full, so no block moves twice. */
+bool slabs_should_move(const struct slabs *slabs, const void *at, size_t size)
+{
+    const struct page *page = page_of(at);
+    return (size_t)page->used * page->size * 16 < page_capacity(page) * 15 &&
+           slabs->partial[class_of(size)].next != &page->link;
 }

@@ -32,6 +32,7 @@ struct slabs {
     size_t warm_count;
     struct cold_pages *cold; /* empty pages without memory */
     size_t regions;          /* mapped, never unmapped */
+    size_t slack;            /* bytes of free blocks in pages that are not empty */
     bool keep;               /* all empty pages stay warm */
 };
 
@@ -44,6 +45,10 @@ static inline bool slabs_take(size_t size)
 void *slabs_alloc(struct slabs *slabs, size_t size);
 /* `size` is the size that was asked for. */
 void slabs_free(struct slabs *slabs, void *at, size_t size);
+/* Whether the block's page is sparse, and the next block of its size would come from another one.
+ * Moving every such block once leaves pages that are at least 15/16 full, and one more for each
+ * size. */
+bool slabs_should_move(const struct slabs *slabs, const void *at, size_t size);
 /* Returns about this much memory of empty pages to the system, if more than usual are kept. */
 void slabs_trim(struct slabs *slabs, size_t bytes);
 

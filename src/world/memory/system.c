@@ -14,6 +14,7 @@
 
 #include "world/memory/pages.h"
 #include "world/memory/slab.h"
+#include "world/packer.h"
 
 #include <malloc.h>
 #include <stdatomic.h>
@@ -155,6 +156,25 @@ struct mem *mem_system(void)
         tune_malloc(0);
     }
     return &mem;
+}
+
+/* Under a sanitizer every small block moves, so that a stale pointer is found. */
+static bool system_should_move(struct packer *packer, const void *at, size_t size)
+{
+    (void)packer;
+    return slabs_take(size) && (!MEM_SLABS || slabs_should_move(&slabs, at, size));
+}
+
+static size_t system_slack(struct packer *packer)
+{
+    (void)packer;
+    return slabs.slack;
+}
+
+struct packer *mem_system_packer(void)
+{
+    static struct packer packer = {system_should_move, system_slack};
+    return &packer;
 }
 
 static void *mem_thread_resize(struct mem *mem, void *at, size_t size_old, size_t size_new)

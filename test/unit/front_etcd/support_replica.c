@@ -4,6 +4,7 @@
 #include "libc_mem.h"
 #include "quorum/support_era.h"
 #include "replica/feed.h"
+#include "replica/repack.h"
 #include "service/consul/local/consul.h"
 #include "service/stream/local/waiting.h"
 #include "service/znode/local/znodes.h"
@@ -380,6 +381,19 @@ int64_t *lease_ids(struct replica *replica, struct arena *arena, uint32_t *ret_c
     for (uint32_t i = 0; i < *ret_count; i++)
         ids[i] = leases[i].id;
     return ids;
+}
+
+uint64_t replica_repack(struct replica *replica)
+{
+    (void)replica;
+    return 0;
+}
+
+enum status replica_repacked(const struct replica *replica, uint64_t pass)
+{
+    (void)replica;
+    (void)pass;
+    return STATUS_OK;
 }
 
 void replica_transfer(struct replica *replica, struct request *request, uint64_t member)

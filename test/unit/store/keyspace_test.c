@@ -87,9 +87,16 @@ static void each_saver_gives_the_rows_of_its_beginning_once(void **state)
     struct array model = {0};
     struct array owed[2] = {model, model};
     struct keyspace_saver *savers[2] = {keyspace_save(keyspace), keyspace_save(keyspace)};
+    struct repack pass;
+    repack_init(&pass, &test_packer, &mem);
     for (uint32_t step = 0; step < 140000; step++) {
         size_t i = prng_below(&prng, 4) == 0;
         change(keyspace, &model, &prng, step / 30000 % 2 == 0);
+        if (step % 16 == 0) { /* between two steps of a saver, with no other change */
+            (void)save_one(savers[i], &owed[i]);
+            pass.budget = step % 20000;
+            (void)keyspace_repack(keyspace, &pass);
+        }
         if (!save_one(savers[i], &owed[i])) {
             keyspace_save_end(savers[i]);
             savers[i] = keyspace_save(keyspace);
@@ -98,6 +105,8 @@ static void each_saver_gives_the_rows_of_its_beginning_once(void **state)
         if (step % 10000 == 0)
             compare(keyspace, &model, &mem);
     }
+    assert_true(pass.moved > 0);
+    repack_release(&pass);
     keyspace_save_end(savers[0]);
     keyspace_free(keyspace);
     keyspace_save_end(savers[1]);

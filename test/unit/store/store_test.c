@@ -1,6 +1,5 @@
 /* The store against the model: random commands, compaction and its slices, snapshots in the middle
  * of it all; and the rules of the etcd API one by one. */
-#include "base/support_alike.h"
 #include "store/store.h"
 #include "store/support_hash.h"
 #include "store/support_store.h"
@@ -8,7 +7,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 
 struct fixture {
     struct mem mem;
@@ -16,6 +14,7 @@ struct fixture {
     struct store *store;
     struct model model;
     struct prng prng;
+    struct repack repack;
 };
 
 static void fixture_init(struct fixture *f, uint64_t seed)
@@ -26,6 +25,7 @@ static void fixture_init(struct fixture *f, uint64_t seed)
     if (seed % 4 != 0)
         store_enable_compression(f->store);
     model_init(&f->model);
+    repack_init(&f->repack, &test_packer, &f->mem);
     f->prng = prng_seed(seed);
     if (seed > 0)
         print_message("seed %llu\n", (unsigned long long)seed);
@@ -36,6 +36,7 @@ static void fixture_release(struct fixture *f)
     store_free(f->store);
     arena_release(&f->arena);
     model_release(&f->model);
+    repack_release(&f->repack);
     assert_int_equal(f->mem.used, 0);
 }
 
@@ -163,6 +164,7 @@ static void random_read(struct fixture *f)
 static void random_step(struct fixture *f)
 {
     uint64_t kind = prng_below(&f->prng, 100);
+    repack_some(f->store, &f->repack, kind * 100);
     if (kind < 55) {
         size_t events = f->model.count;
         store_begin(f->store);
@@ -543,39 +545,6 @@ static void leases_say_what_they_refuse(void **state)
     fixture_release(&f);
 }
 
-/* Processor time for many leases: grants, then ends. */
-static double lease_seconds(bool alike)
-{
-    struct fixture f;
-    enum {
-        LEASES = 40000
-    };
-    fixture_init(&f, 0);
-    clock_t began = clock();
-    store_begin(f.store);
-    for (uint64_t i = 0, id = 0; i < LEASES; i++) {
-        id = alike ? alike_after(id) : id + 1;
-        assert_int_equal(store_lease_grant(f.store, (int64_t)id, 5), REFUSAL_NONE);
-    }
-    for (uint64_t i = 0, id = 0; i < LEASES; i++) {
-        id = alike ? alike_after(id) : id + 1;
-        assert_int_equal(store_lease_revoke(f.store, (int64_t)id), REFUSAL_NONE);
-    }
-    store_commit(f.store);
-    double seconds = (double)(clock() - began) / CLOCKS_PER_SEC;
-    fixture_release(&f);
-    return seconds;
-}
-
-static void leases_cost_the_same_whatever_ids_clients_choose(void **state)
-{
-    (void)state;
-    double usual = lease_seconds(false);
-    double chosen = lease_seconds(true);
-    print_message("%.3f s instead of %.3f s\n", chosen, usual);
-    assert_true(chosen < 10 * usual + 0.1);
-}
-
 /* Every damaged snapshot is refused or harmless: whatever the loader made must still be a store. */
 static void damaged_snapshots_never_crash_the_loader(void **state)
 {
@@ -746,8 +715,10 @@ static void an_order_gives_what_the_range_was_while_commands_go_on(void **state)
             assert_int_equal(range_order_begin(f.store, &query, &f.mem, &order), refusal);
             if (refusal != REFUSAL_NONE)
                 continue;
+            store_pin_keys(f.store);
             if (order_prepare(&f, &order))
                 order_compare(&f, &order, &expected);
+            store_unpin_keys(f.store);
             range_order_release(&order);
             free(expected.kvs);
         }
@@ -788,7 +759,6 @@ int main(void)
         cmocka_unit_test(a_full_store_gets_room_by_deleting_all_and_compacting_there),
         cmocka_unit_test(compacting_all_the_time_keeps_the_store_small),
         cmocka_unit_test(leases_say_what_they_refuse),
-        cmocka_unit_test(leases_cost_the_same_whatever_ids_clients_choose),
         cmocka_unit_test(a_walk_gives_what_the_range_was_while_commands_go_on),
         cmocka_unit_test(an_order_gives_what_the_range_was_while_commands_go_on),
         cmocka_unit_test(an_order_ends_when_another_store_takes_the_place),

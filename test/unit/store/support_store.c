@@ -336,3 +336,27 @@ struct store *store_copy(struct store *store, struct mem *mem, struct prng *prng
     buffer_release(&buffer);
     return copy;
 }
+
+static bool always_move(struct packer *packer, const void *at, size_t size)
+{
+    (void)packer;
+    (void)at;
+    (void)size;
+    return true;
+}
+
+struct packer test_packer = {.should_move = always_move};
+
+void repack_some(struct store *store, struct repack *pass, uint64_t budget)
+{
+    struct mem *mem = pass->from.mem;
+    uint64_t size = store_size(store);
+    uint64_t in_use = store_size_in_use(store);
+    pass->budget = budget;
+    if (!store_repack(store, pass)) {
+        repack_release(pass);
+        repack_init(pass, &test_packer, mem);
+    }
+    assert_int_equal(store_size(store), size);
+    assert_int_equal(store_size_in_use(store), in_use);
+}

@@ -4,7 +4,7 @@
 #define SYNOD_TEST_SUPPORT_STORE_H
 
 #include "base/hash.h"
-#include "store/store.h"
+#include "store/repack.h"
 #include "test.h"
 
 /* An allocator over malloc. Ensure that `used` is 0 at the end. */
@@ -57,6 +57,10 @@ struct range_query random_query(struct prng *prng, const struct model *model);
 void assert_store_is_model(const struct store *store, const struct model *model);
 /* An empty store that can compress even the short values of test_value. */
 struct store *test_store_new(struct mem *mem);
+/* Wants every block to move. */
+extern struct packer test_packer;
+/* One slice of repacking. A pass that ends is followed by a new one. */
+void repack_some(struct store *store, struct repack *pass, uint64_t budget);
 #define TEST_VALUE_MAX 300
 /* A compressible value that resembles the others of its key. */
 struct bytes test_value(uint8_t room[TEST_VALUE_MAX], uint32_t key, struct prng *prng);

@@ -64,6 +64,18 @@ static void the_least_of_the_groups_above_counts(void **state)
     assert_int_equal(memory_limit(root), 100 * MIB);
 }
 
+static void throttling_begins_at_the_lower_of_both_limits(void **state)
+{
+    (void)state;
+    file("/proc/self/cgroup", "0::/a/b\n");
+    file("/sys/fs/cgroup/a/b/memory.max", "209715200\n");
+    file("/sys/fs/cgroup/a/b/memory.high", "max\n");
+    assert_int_equal(memory_unthrottled(root), 200 * MIB);
+    file("/sys/fs/cgroup/a/memory.high", "104857600\n");
+    assert_int_equal(memory_unthrottled(root), 100 * MIB);
+    assert_int_equal(memory_limit(root), 200 * MIB);
+}
+
 static void version_1_names_its_controllers(void **state)
 {
     (void)state;
@@ -87,6 +99,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(without_groups_it_is_the_machine, setup, teardown),
         cmocka_unit_test_setup_teardown(the_least_of_the_groups_above_counts, setup, teardown),
+        cmocka_unit_test_setup_teardown(throttling_begins_at_the_lower_of_both_limits, setup,
+                                        teardown),
         cmocka_unit_test_setup_teardown(version_1_names_its_controllers, setup, teardown),
         cmocka_unit_test_setup_teardown(a_container_finds_its_own_limit_at_the_top, setup,
                                         teardown),

@@ -112,12 +112,43 @@ static void kept_pages_stay_warm_until_they_are_trimmed(void **state)
     assert_in_range(slabs.warm_count, 1, 64);
 }
 
+static void one_pass_of_moves_removes_the_slack(void **state)
+{
+    (void)state;
+    struct slabs slabs;
+    static struct held all[HELD];
+    slabs_init(&slabs);
+    for (size_t i = 0; i < HELD; i++) {
+        all[i] = (struct held){slabs_alloc(&slabs, 1000), 1000};
+        fill(&all[i]);
+    }
+    for (size_t i = 0; i < HELD; i++) {
+        if (i % 25 != 0)
+            slabs_free(&slabs, all[i].at, 1000);
+    }
+    assert_true(slabs.slack > HELD * 900);
+    for (size_t i = 0; i < HELD; i += 25) {
+        uint8_t *old = all[i].at;
+        if (!slabs_should_move(&slabs, old, 1000))
+            continue;
+        all[i].at = memcpy(slabs_alloc(&slabs, 1000), old, 1000);
+        slabs_free(&slabs, old, 1000);
+    }
+    assert_true(slabs.slack < SLAB_PAGE);
+    for (size_t i = 0; i < HELD; i += 25)
+        assert_true(intact(&all[i]) && !slabs_should_move(&slabs, all[i].at, 1000));
+    for (size_t i = 0; i < HELD; i += 25)
+        slabs_free(&slabs, all[i].at, 1000);
+    assert_int_equal(slabs.slack, 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(blocks_of_all_sizes_keep_to_themselves),
         cmocka_unit_test(pages_without_blocks_serve_every_size),
         cmocka_unit_test(what_is_too_large_or_nothing_is_not_taken),
+        cmocka_unit_test(one_pass_of_moves_removes_the_slack),
         cmocka_unit_test(kept_pages_stay_warm_until_they_are_trimmed),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
