@@ -81,7 +81,7 @@ static void on_tick(uv_timer_t *timer)
     links_tick(agent);
     liveness_tick(agent);
     agent_requests_advance(agent);
-    bool idle = agent->front->calls == 0 && !agent->sync.busy;
+    bool idle = front_calls(agent->front) == 0 && !agent->sync.busy;
     if (agent->stop_ms != 0 && (idle || agent_now() >= agent->stop_ms + STOP_MS))
         uv_stop(timer->loop);
 }

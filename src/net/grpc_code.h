@@ -2,6 +2,10 @@
 #ifndef SYNOD_NET_GRPC_CODE_H
 #define SYNOD_NET_GRPC_CODE_H
 
+/* An HTTP/2 setting from the experimental range, which other servers ignore. The `synod` command
+ * sends it, so that a member can admit the operator when a leak has used up its connections. */
+#define GRPC_SETTING_OPERATOR 0xf5d0
+
 enum grpc_code {
     GRPC_OK = 0,
     GRPC_CANCELED = 1,

@@ -96,7 +96,8 @@ static void on_tick(uv_timer_t *timer)
         relays_sweep(proxy);
         identity_refresh(proxy);
     }
-    if (proxy->stop_ms != 0 && (proxy->front->calls == 0 || proxy_now(proxy) >= proxy->stop_ms))
+    if (proxy->stop_ms != 0 &&
+        (front_calls(proxy->front) == 0 || proxy_now(proxy) >= proxy->stop_ms))
         close_all(proxy);
 }
 

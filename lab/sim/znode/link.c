@@ -265,7 +265,8 @@ static void on_closed(struct znode_client *client, enum znode_closed why)
 
 void tree_link_connect(struct tree_link *link)
 {
-    static const struct znode_callbacks callbacks = {on_open, on_answer, on_event, on_closed};
+    static const struct znode_callbacks callbacks = {on_open, on_answer, on_event,
+                                                     .on_closed = on_closed};
     link->client.callbacks = &callbacks;
     link->client.sender = (struct sender){.connection = UINT64_MAX - sim_now(link->oracle->sim)};
     link->wanted = link->client.session.id;

@@ -108,6 +108,7 @@ enum exit_code session_open(struct session *session, const struct options *optio
     session->endpoints = session->synod->endpoints;
     session->endpoints_count = session->synod->endpoints_count;
     cli_host_init(&session->client, session->synod);
+    session->client.grpc->of_operator = true;
     rpc_init(&session->rpc);
     return EXIT_CODE_OK;
 }

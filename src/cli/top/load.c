@@ -153,6 +153,21 @@ static void json_slow(struct json *json, const struct top_slow *slow)
     json_object_end(json);
 }
 
+static void json_holders(struct json *json, const struct top_member *member)
+{
+    for (size_t i = 0; member->load != NULL && i < member->load->n_holders; i++) {
+        const Synod__V1__Holder *holder = member->load->holders[i];
+        json_object_begin(json, NULL);
+        json_text(json, "member", member->name);
+        json_text(json, "resource", holder->resource);
+        json_text(json, "host", holder->host);
+        json_u64(json, "held", holder->held);
+        json_u64(json, "total", holder->total);
+        json_u64(json, "limit", holder->limit);
+        json_object_end(json);
+    }
+}
+
 void top_load_json(const struct top_load *load, const char *command)
 {
     struct json json = json_begin();
@@ -177,6 +192,10 @@ void top_load_json(const struct top_load *load, const char *command)
     json_array_begin(&json, "slow");
     for (size_t i = 0; i < load->counts[TOP_SLOW]; i++)
         json_slow(&json, &load->slow[i]);
+    json_array_end(&json);
+    json_array_begin(&json, "holders");
+    for (size_t i = 0; i < load->poll->members_count; i++)
+        json_holders(&json, &load->poll->members[i]);
     json_array_end(&json);
     if (command[0] != '\0')
         json_text(&json, "suggestion", command);

@@ -156,6 +156,18 @@ static void print_overview(const struct top_load *load, size_t lines, size_t col
         print_list(load, lists[i], rows[i], columns, out);
 }
 
+static void print_holders(const struct top_member *member, FILE *out)
+{
+    for (size_t i = 0; member->load != NULL && i < member->load->n_holders; i++) {
+        const Synod__V1__Holder *holder = member->load->holders[i];
+        print_safely(out,
+                     "%s: host %s holds %" PRIu64 " %s; all hosts hold %" PRIu64
+                     ", and the limit is %" PRIu64 "\n",
+                     member->name, holder->host, holder->held, holder->resource, holder->total,
+                     holder->limit);
+    }
+}
+
 /* Returns the number of lines. */
 static size_t print_header(const struct top_load *load, size_t columns, FILE *out)
 {
@@ -175,6 +187,8 @@ static size_t print_header(const struct top_load *load, size_t columns, FILE *ou
         if (poll->members[i].load == NULL)
             print_safely(header, "%s is not counted: %s\n", poll->members[i].name,
                          poll->members[i].problem);
+    for (size_t i = 0; i < poll->members_count; i++)
+        print_holders(&poll->members[i], header);
     fclose(header);
     size_t lines = screen_lines(bytes_of(text, size), columns);
     fputs(text, out);

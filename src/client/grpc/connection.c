@@ -28,13 +28,16 @@
 static bool session_open(struct grpc_connection *connection)
 {
     const nghttp2_settings_entry settings[] = {
+        {GRPC_SETTING_OPERATOR, 1},
         {NGHTTP2_SETTINGS_ENABLE_PUSH, 0},
         {NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, connection->relays ? WINDOW_RELAYED : WINDOW_STREAM},
     };
+    size_t skipped = !connection->client->of_operator;
     nghttp2_session *session = connection->session = call_session_new(connection);
     connection->out = malloc(GRPC_OUT_CAPACITY);
     return session != NULL && connection->out != NULL &&
-           nghttp2_submit_settings(session, NGHTTP2_FLAG_NONE, settings, COUNT_OF(settings)) == 0 &&
+           nghttp2_submit_settings(session, NGHTTP2_FLAG_NONE, settings + skipped,
+                                   COUNT_OF(settings) - skipped) == 0 &&
            nghttp2_session_set_local_window_size(session, NGHTTP2_FLAG_NONE, 0,
                                                  WINDOW_CONNECTION) == 0;
 }

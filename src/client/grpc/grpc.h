@@ -95,6 +95,7 @@ struct grpc_client {
     struct list timers;
     bool any_size;     /* answers may exceed GRPC_MESSAGE_MAX */
     char *token;       /* sent with each call, owned; NULL: none */
+    bool of_operator;  /* its connections send GRPC_SETTING_OPERATOR */
     bool async_lookup; /* resolves names in a thread, without blocking */
     uint8_t read_buffer[64 * 1024];
 };

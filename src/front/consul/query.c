@@ -7,6 +7,7 @@
 
 #define WAIT_DEFAULT_NS (300 * SECOND)
 #define WAIT_MAX_NS (600 * SECOND)
+#define WAIT_COST 256U /* bytes that a waiting query takes at most, besides twice its name */
 
 bool query_value(const struct query *query, const char *name, struct bytes *ret_value)
 {
@@ -255,6 +256,11 @@ static void answer(struct query *query)
         render(query, index);
         return;
     }
+    uint32_t cost = WAIT_COST + 2 * (uint32_t)query->wait.name.size;
+    if (call->shared_held == 0 && !call_take_shared(call, RESOURCE_QUERIES, cost)) {
+        call_fail(call, call_failure(call, STATUS_BUSY, REFUSAL_NONE));
+        return;
+    }
     if (!query->stale)
         call_listen(call, true);
     struct consul_wait wait = wait_of(query, index);
@@ -319,6 +325,23 @@ static void on_written(struct request *request, enum status status, const struct
         query->applied(query, CONSUL_RESULT(result));
 }
 
+/* Does it only delete or release keys, perhaps under conditions? */
+static bool only_frees(const struct consul_command *fields)
+{
+    bool frees = false;
+    for (uint32_t i = 0; i < fields->ops_count; i++) {
+        const struct consul_op *op = &fields->ops[i];
+        if (op->verb == CONSUL_DELETE || op->verb == CONSUL_DELETE_CAS ||
+            op->verb == CONSUL_DELETE_TREE ||
+            (op->verb == CONSUL_UNLOCK && (fields->ops_count == 1 || op->value.size == 0)))
+            frees = true;
+        else if (op->verb != CONSUL_CHECK_INDEX && op->verb != CONSUL_CHECK_SESSION &&
+                 op->verb != CONSUL_CHECK_NOT_EXISTS)
+            return false;
+    }
+    return frees;
+}
+
 void query_submit(struct query *query, enum command_kind kind, const struct consul_command *fields,
                   void (*applied)(struct query *query, const struct consul_result *result))
 {
@@ -330,7 +353,7 @@ void query_submit(struct query *query, enum command_kind kind, const struct cons
             bytes_of(query->token_hash, sizeof query->token_hash);
     call->meter.exempt = kind == COMMAND_CONSUL_CHECK_UPDATE ||
                          kind == COMMAND_CONSUL_SESSION_DESTROY ||
-                         (fields->ops_count == 1 && fields->ops[0].verb == CONSUL_UNLOCK);
+                         kind == COMMAND_CONSUL_DEREGISTER || only_frees(fields);
     if (!call_may_submit(call, &command))
         return;
     query->applied = applied;

@@ -63,7 +63,8 @@ void etcd_metrics(struct front *front, struct buffer *out)
                    etcd_of(front)->events);
     metric_gauge(out, "etcd_debugging_mvcc_slow_watcher_total", "Watches with unsent events.",
                  etcd_of(front)->watches_behind);
-    metric_gauge(out, "synod_front_watches", "Open client watches.", etcd_of(front)->watches);
+    metric_gauge(out, "synod_front_watches", "Open client watches.",
+                 hosts_total(&front->hosts, RESOURCE_WATCHES));
     lock_metrics_write(front, out);
     space_limits_metrics(front, out);
 }

@@ -65,7 +65,6 @@ struct etcd {
     struct watch_cache watch_cache;
     uint32_t snapshots;      /* being sent */
     uint32_t space_walks;    /* running now (front/synod/space.c) */
-    uint64_t watches;        /* open now */
     uint64_t watches_behind; /* of those, with events that they have not been sent yet */
     uint64_t events;         /* sent to watches, since the start */
     uint64_t reads[READ_KINDS];

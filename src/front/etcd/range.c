@@ -310,6 +310,8 @@ static void range_answer(struct call *call, const struct range_query *query)
     enum refusal refusal = access_range(call, &query->range);
     if (refusal == REFUSAL_NONE)
         refusal = call_fence_range(call, &query->range);
+    /* That is how `synod compact now` learns the revision. */
+    call->meter.exempt |= query->count_only && key_range_single(&query->range);
     if (refusal == REFUSAL_NONE && !rates_admit(call))
         return;
     if (refusal == REFUSAL_NONE && (call_method(call)->stream || !call_can_write(call)))

@@ -13,7 +13,6 @@
 #define BATCH_BYTES ((uint64_t)1024 * 1024)
 #define PULLS_PER_WAKE 64U
 #define PARTS_PER_WAKE 4U
-#define WATCHES_MAX 1000000U
 #define ID_NONE (-1) /* the whole stream, or a watch that was refused */
 #define REASON_MAX 160
 
@@ -219,7 +218,7 @@ static void watch_drop(struct watch *watch)
     struct watch_stream *stream = watch->stream;
     id_tree_remove(&stream->watches, &watch->id);
     watch_dequeue(watch);
-    etcd_of(stream->call->front)->watches--;
+    call_return_shared(stream->call, 1);
     watch_close(stream_store(stream), watcher_of(watch));
 }
 
@@ -430,8 +429,6 @@ static const char *create_refusal(struct watch_stream *stream,
         return "mvcc: watcher range is empty";
     if (request->watch_id != 0 && id_tree_find(&stream->watches, request->watch_id) != NULL)
         return "mvcc: duplicate watch ID provided on the WatchStream";
-    if (etcd_of(stream->call->front)->watches >= WATCHES_MAX)
-        return failure_too_many_requests.text;
     return NULL;
 }
 
@@ -459,6 +456,11 @@ static void watch_create(struct watch_stream *stream,
         return;
     }
     const char *reason = create_refusal(stream, request, &spec.range);
+    if (denied == REFUSAL_NONE && reason == NULL &&
+        !call_take_shared(stream->call, RESOURCE_WATCHES, 1)) {
+        reason = failure_too_many_requests.text;
+        meter_refusal(stream->call, &stream->call->meter);
+    }
     if (denied != REFUSAL_NONE || reason != NULL) {
         notify(stream->call, (struct notice){ID_NONE, .created = true, .cancelled = true,
                                              .reason = reason, .denied = denied});
@@ -477,7 +479,6 @@ static void watch_create(struct watch_stream *stream,
     struct watch *opened = watch_owner(watch_open(front_store(front), &spec));
     watch_settle(opened);
     id_tree_add(&stream->watches, &opened->id);
-    etcd_of(front)->watches++;
     if (watch.progress_notify && !heap_contains(&stream->tick.item))
         stream_set_tick(stream);
 }

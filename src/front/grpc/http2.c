@@ -127,9 +127,10 @@ static int on_begin_headers(nghttp2_session *nghttp2, const nghttp2_frame *frame
     struct http2 *http2 = user;
     if (!is_request(frame))
         return 0;
-    if (atomic_load_explicit(&http2->socket->io->front->calls, memory_order_relaxed) >=
-        FRONT_CALLS_MAX)
+    if (!host_admits(http2->socket->host, RESOURCE_CALLS, 1, http2->socket->of_operator)) {
+        limit_log_socket(http2->socket, LIMIT_CALLS, "");
         return NGHTTP2_ERR_TEMPORAL_CALLBACK_FAILURE;
+    }
     buffer_clear(&http2->fields);
     struct rpc *rpc = rpc_new(http2->socket->session, http2, frame->hd.stream_id);
     (void)nghttp2_session_set_stream_user_data(nghttp2, frame->hd.stream_id, rpc);
@@ -372,6 +373,15 @@ static enum recognition http2_recognize(struct bytes first)
     return bytes_begin(preface, first) ? RECOGNIZED_MORE : RECOGNIZED_NO;
 }
 
+/* The command sends the preface and its SETTINGS in one write, with this setting first. */
+static bool http2_is_operator(struct bytes first)
+{
+    const size_t frame_at = NGHTTP2_CLIENT_MAGIC_LEN;
+    const size_t setting_at = frame_at + 9;
+    return first.size >= setting_at + 2 && first.data[frame_at + 3] == NGHTTP2_SETTINGS &&
+           (first.data[setting_at] << 8 | first.data[setting_at + 1]) == GRPC_SETTING_OPERATOR;
+}
+
 static void create_session(struct http2 *http2)
 {
     nghttp2_session_callbacks *callbacks = NULL;
@@ -495,6 +505,7 @@ static const struct transport http2_transport = {.recognize = http2_recognize,
                                                  .close = http2_close,
                                                  .check_uploads = http2_check_uploads,
                                                  .stop = http2_stop,
+                                                 .is_operator = http2_is_operator,
                                                  .written = keepalive_heard};
 
 const struct transport *const http_transports[] = {&http2_transport, &http1_transport, NULL};

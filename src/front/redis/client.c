@@ -398,6 +398,7 @@ static bool is_due(struct redis_request *request)
     meter->waits = client->multi.open && !has_flag(request, REDIS_UNQUEUED); /* for EXEC */
     if (!meter->exempt)
         meter_key(client->call, meter, LOAD_REDIS, first_name(request));
+    meter->exempt |= meter->write && has_flag(request, REDIS_FREES);
     if (rates_pace(client->call, meter, &client->delay))
         return true;
     meter->operation = NULL; /* it has not begun */

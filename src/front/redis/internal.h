@@ -61,7 +61,6 @@ struct redis_front {
     void *channels_by_name;
     struct list channels; /* channels and patterns that have subscribers */
     uint32_t patterns;    /* among them */
-    uint32_t pattern_subscriptions;
     struct sentinel sentinel;
     struct redis_cursor cursors[REDIS_CURSORS];
     struct redis_poll polls[REDIS_POLLS]; /* a cache: a collision replaces the older poll */
@@ -195,6 +194,7 @@ enum redis_flag {
     REDIS_FAMILY = 1 << 8,        /* it has subcommands, in the rows that follow */
     REDIS_PATTERN = 1 << 9,       /* its arguments are patterns */
     REDIS_SHARD = 1 << 10,        /* its arguments are shard channels */
+    REDIS_FREES = 1 << 11, /* a write that only releases or deletes, so no rate limit delays it */
 };
 
 /* Runs a command that is not a write. It replies at once, sets `error`, or calls redis_begin and

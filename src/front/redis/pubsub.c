@@ -9,7 +9,6 @@
 #include <search.h>
 
 #define SUBSCRIPTIONS_MAX 16384u /* of a client */
-#define PATTERNS_MAX 1024u       /* on one member; every message is matched against all */
 
 /* A channel or a pattern. It exists as long as it has subscribers. */
 struct channel {
@@ -112,7 +111,8 @@ static void subscriber_free(struct subscriber *subscriber)
         stream_unsubscribe(front->carrier->replica, &subscriber->subscription);
     client->subscribed -= subscriber->confirmed;
     client->subscribed_to[channel->kind] -= subscriber->confirmed;
-    front->pattern_subscriptions -= channel->kind == CHANNEL_PATTERN;
+    if (channel->kind == CHANNEL_PATTERN)
+        call_return_shared(client->call, 1);
     (void)map_take(&client->subscription_of, (uintptr_t)channel);
     (void)call_hold_input(client->call, 0, subscriber_weight(channel->name));
     list_remove(&subscriber->of_client);
@@ -225,7 +225,6 @@ static void subscriber_add(struct redis_request *request, struct bytes name)
     map_put(&client->subscription_of, (uintptr_t)channel, subscriber);
     call_listen(client->call, true);
     channel->count++;
-    front->pattern_subscriptions += channel->kind == CHANNEL_PATTERN;
     if (!call_hold_input(client->call, subscriber_weight(name), 0))
         redis_fail(request, redis_busy);
     subscriber->local = channel->kind == CHANNEL_PLAIN &&
@@ -281,7 +280,7 @@ void redis_subscribe(struct redis_request *request, struct resp *out)
             (void)redis_allowed(request, REFUSAL_TOO_LARGE);
         else if (client->subscription_of.count >= SUBSCRIPTIONS_MAX ||
                  (kind_of(request) == CHANNEL_PATTERN &&
-                  client->front->pattern_subscriptions >= PATTERNS_MAX))
+                  !call_take_shared(client->call, RESOURCE_PATTERNS, 1)))
             redis_fail(request, "ERR too many subscriptions: a connection may have 16384, and a "
                                 "member 1024 to patterns");
         else

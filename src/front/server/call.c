@@ -94,6 +94,8 @@ static void call_gone(struct call *call)
     access_log_out(call);
     decompress_cancel(call);
     ensure(call->input_held == 0);
+    if (call->shared_held > 0)
+        call_return_shared(call, call->shared_held);
     output_drop_held(call);
     list_remove(&call->woken);
     list_remove(&call->lasting);
@@ -514,11 +516,12 @@ bool call_may_submit(struct call *call, const struct command *command)
     call->meter.write = true;
     if (call->front->rate_limited) {
         const struct command_type *type = command_type(command->kind);
-        call->meter.exempt |= !type->data || type->renews;
+        call->meter.exempt |= !type->data || type->renews || rates_exempts(command);
     }
     meter_command(call, command);
     return call_passes(call, call_admit(call, command)) && rates_admit(call) &&
-           (call->front->space_limits == NULL || space_limits_admit(call, command));
+           (call->front->space_limits == NULL || rates_exempts(command) ||
+            space_limits_admit(call, command));
 }
 
 /* A write that was submitted before the cluster version allowed a scope, or that names another

@@ -31,22 +31,24 @@ struct call {
     bool default_user;    /* the client is anonymous, and `who` only lends it permissions */
     struct password_job *password; /* the job that it waits for */
     size_t input_held;             /* of the input budget, by its handler */
-    char *audit;                   /* the fields of its audit log line; or NULL */
-    struct list listening;         /* in front->listening */
-    bool needs_leader;             /* while it is in that list, or in a proxy */
-    struct list lasting;           /* in front->lasting */
-    bool scope_logged;             /* its command names its scope */
-    struct held_output *pending;   /* output that waits for capacity */
-    struct list holding;           /* in front->holders */
-    size_t held;                   /* of the output budget */
-    size_t message_size;           /* of the current message */
-    uint8_t *message;              /* a copy of it, while it waits for a linearizable state */
-    struct blob *compressed;       /* a message that waits for a later loop iteration */
-    struct list deferred;          /* in front->deferred while it does */
-    struct request request;        /* its replica request in progress, if any */
-    call_then_fn then;             /* the continuation of that request */
-    call_applied_fn applied;       /* used if `then` is NULL */
-    void *state;                   /* the handler's; freed with the call */
+    enum resource shared;          /* the one kind that it has taken with call_take_shared */
+    uint32_t shared_held;
+    char *audit;                 /* the fields of its audit log line; or NULL */
+    struct list listening;       /* in front->listening */
+    bool needs_leader;           /* while it is in that list, or in a proxy */
+    struct list lasting;         /* in front->lasting */
+    bool scope_logged;           /* its command names its scope */
+    struct held_output *pending; /* output that waits for capacity */
+    struct list holding;         /* in front->holders */
+    size_t held;                 /* of the output budget */
+    size_t message_size;         /* of the current message */
+    uint8_t *message;            /* a copy of it, while it waits for a linearizable state */
+    struct blob *compressed;     /* a message that waits for a later loop iteration */
+    struct list deferred;        /* in front->deferred while it does */
+    struct request request;      /* its replica request in progress, if any */
+    call_then_fn then;           /* the continuation of that request */
+    call_applied_fn applied;     /* used if `then` is NULL */
+    void *state;                 /* the handler's; freed with the call */
     size_t state_size;
     struct meter meter;                             /* of its current request */
     _Alignas(16) uint8_t buffer[CALL_STATE_INLINE]; /* holds a small state */
@@ -109,6 +111,10 @@ bool call_hold_input(struct call *call, size_t more, size_t less);
 void call_await_input(struct call *call, size_t size);
 /* Logs that a limit ends the call, with the client's address. Rate-limited. */
 void call_log_limit(struct call *call, enum limit limit);
+/* Takes some of a shared resource for the call's host (hosts.h). False: it is refused, and that was
+ * logged. What the call has not returned is returned when it is gone. */
+bool call_take_shared(struct call *call, enum resource resource, uint32_t amount) MUST_CHECK;
+void call_return_shared(struct call *call, uint32_t amount);
 
 /* --- Ending a call -----------------------------------------------------------------------------*/
 

@@ -48,7 +48,9 @@ struct transport {
     /* The client has shut down its sending side, but may still read, as netcat does. False: close
      * the connection now, which is the default. */
     bool (*half_closed)(struct front_socket *socket);
-    /* Its connections stay on the core thread, and may use the slots reserved for health checks. */
+    /* Do the first bytes show that the client is the `synod` command? */
+    bool (*is_operator)(struct bytes first);
+    /* Its connections stay on the core thread, and may be spares, for health checks. */
     bool local;
 };
 
@@ -65,6 +67,8 @@ extern const struct transport raw_transport;
 struct front_socket {
     struct list link;
     struct list dirty;
+    struct list spare; /* in front->spares, or in no list */
+    struct host *host;
     struct io_thread *io;
     struct net_stream stream;
     struct front_protocol *protocol;
@@ -78,7 +82,8 @@ struct front_socket {
     uint8_t silent_checks;             /* by stall_timer, since the last byte arrived */
     uint8_t sniffed_size;
     uint8_t sniffed[SOCKET_SNIFF_MAX];
-    bool uncounted; /* it was refused, or has moved to another I/O thread */
+    bool uncounted;   /* in its host: it is a spare, was refused, or has moved */
+    bool of_operator; /* see transport.is_operator */
     bool closing;
     bool ending;  /* further input is ignored */
     bool aborted; /* close at the end of this loop iteration, without waiting for the client */
@@ -90,8 +95,9 @@ void front_socket_accept(const struct front_listener *listener, uv_stream_t *que
  * appends it to `into`. */
 struct front_socket *front_socket_detached(struct io_thread *io);
 void front_socket_take(struct front_socket *socket, struct buffer *into);
-/* Takes over a connection whose first `bytes` another I/O thread has read. */
-void front_socket_adopt(struct io_thread *io, const struct net_handoff *handoff,
+/* Takes over a connection whose first `bytes` another I/O thread has read, and a hold on its host.
+ */
+void front_socket_adopt(struct io_thread *io, const struct net_handoff *handoff, struct host *host,
                         struct front_protocol *protocol, struct bytes bytes);
 /* Starts or pauses reading. */
 void front_socket_read(struct front_socket *socket, bool on);
@@ -120,7 +126,9 @@ struct front_session {
     struct bytes openssl_subject; /* the same in OpenSSL's */
     char remote[64];              /* the client's address */
     uint64_t host_hash;           /* of `remote` */
-    uint64_t number;              /* unique in this process, from 1 */
+    struct host *host;
+    bool of_operator; /* see transport.is_operator */
+    uint64_t number;  /* unique in this process, from 1 */
     uint16_t remote_port;
     bool secure; /* TLS */
 

@@ -47,11 +47,12 @@ struct front {
     struct io_thread core;     /* runs on the core thread */
     struct io_thread *threads; /* the others */
     uint32_t threads_count;
-    uint32_t threads_left;        /* not ended yet */
-    uint32_t thread_next;         /* for the next connection */
-    uv_async_t wake;              /* signals events; open while there are other I/O threads */
-    _Atomic uint32_t connections; /* this and the next two are totals over all I/O threads */
-    _Atomic uint32_t calls;
+    uint32_t threads_left; /* not ended yet */
+    uint32_t thread_next;  /* for the next connection */
+    uv_async_t wake;       /* signals events; open while there are other I/O threads */
+    struct hosts hosts;
+    struct list spares; /* sockets that their host's share did not admit, oldest first */
+    uint32_t spares_count;
     _Atomic uint64_t input_bytes; /* in use of the input budget */
     _Atomic uint64_t sessions_opened;
 
@@ -132,7 +133,12 @@ static inline uint64_t front_now_ns(const struct front *front)
 
 static inline uint32_t front_connections(const struct front *front)
 {
-    return atomic_load_explicit(&front->connections, memory_order_relaxed);
+    return (uint32_t)hosts_total(&front->hosts, RESOURCE_CONNECTIONS) + front->spares_count;
+}
+
+static inline uint32_t front_calls(const struct front *front)
+{
+    return (uint32_t)hosts_total(&front->hosts, RESOURCE_CALLS);
 }
 
 /* The default error texts, used if neither the protocol nor an API supplies any. */

@@ -176,11 +176,13 @@ static void io_adopt(struct io_thread *io, struct front_protocol *protocol, stru
 {
     struct net_handoff handoff;
     memcpy(&handoff, bytes.data, sizeof handoff);
-    struct bytes read = bytes_of(bytes.data + sizeof handoff, bytes.size - sizeof handoff);
+    struct host *host;
+    memcpy((void *)&host, bytes.data + sizeof handoff, sizeof(struct host *));
+    struct bytes read = bytes_from(bytes, sizeof handoff + sizeof(struct host *));
     if (io->closing)
         net_handoff_close(&handoff);
     else
-        front_socket_adopt(io, &handoff, protocol, read);
+        front_socket_adopt(io, &handoff, host, protocol, read);
 }
 
 static void read_action(void *owner, const struct mail *action, struct bytes bytes)

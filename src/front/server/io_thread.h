@@ -11,6 +11,7 @@
 #ifndef SYNOD_FRONT_SERVER_IO_THREAD_H
 #define SYNOD_FRONT_SERVER_IO_THREAD_H
 
+#include "front/server/hosts.h"
 #include "front/server/server.h"
 #include "net/net.h"
 
@@ -84,7 +85,7 @@ enum io_action {
     ACTION_NEXT,         /* the message was handled, and the next may come */
     ACTION_PING,         /* check that the client is alive */
     ACTION_RELEASED,     /* the core has forgotten the call */
-    ACTION_ADOPT,        /* a connection: its descriptor, and what was read of it */
+    ACTION_ADOPT,        /* a connection: its descriptor, its host, and what was read of it */
     ACTION_STOP,         /* no new calls; streams end */
     ACTION_CLOSE,        /* everything ends now */
     ACTION_RESUME_READS, /* the core has caught up */
@@ -92,8 +93,9 @@ enum io_action {
 
 /* Limits that are logged when they close a connection or reject a request (limit_log.c). */
 enum limit {
-    LIMIT_CONNECTIONS,
-    LIMIT_HANDSHAKE,
+    LIMIT_CONNECTIONS = RESOURCE_CONNECTIONS, /* the shared resources come first */
+    LIMIT_CALLS = RESOURCE_CALLS,
+    LIMIT_HANDSHAKE = RESOURCES,
     LIMIT_IDLE,
     LIMIT_WRITE_STALL,
     LIMIT_UPLOAD_STALL,
@@ -107,6 +109,11 @@ enum limit {
     LIMIT_PROTOCOL,
     LIMITS,
 };
+
+static inline enum limit limit_of_resource(enum resource resource)
+{
+    return (enum limit)resource;
+}
 
 #define METHODS_MAX 128
 

@@ -5,10 +5,15 @@
 #define PAUSE_MS 10000
 
 static const struct {
-    const char *name;
+    const char *name; /* NULL: that of the resource */
     const char *message;
 } limits[LIMITS] = {
-    [LIMIT_CONNECTIONS] = {"connections", "refusing clients: the connection limit is reached"},
+    [RESOURCE_CONNECTIONS] = {.message = "refusing clients: the connection limit is reached"},
+    [RESOURCE_CALLS] = {.message = "refusing calls: the limit of open calls is reached"},
+    [RESOURCE_WATCHES] = {.message = "refusing watches: the watch limit is reached"},
+    [RESOURCE_PATTERNS] = {.message = "refusing PSUBSCRIBE: the limit of patterns is reached"},
+    [RESOURCE_ZNODE_WATCHES] = {.message = "refusing ZooKeeper watches: their memory is used up"},
+    [RESOURCE_QUERIES] = {.message = "refusing blocking queries: their memory is used up"},
     [LIMIT_HANDSHAKE] = {"handshake-timeout",
                          "closed a client connection: its handshake or request header did not "
                          "arrive in time"},
@@ -38,8 +43,17 @@ static const struct {
 
 void limit_log_write(struct front *front, enum limit limit, const char *fields)
 {
+    char line[768];
+    struct text all = text_of(line, sizeof line);
+    const struct host *largest =
+        limit < LIMIT_HANDSHAKE ? hosts_largest(&front->hosts, (enum resource)limit) : NULL;
+    text_add(&all, fields);
+    if (largest != NULL) { /* the refused client may be innocent */
+        describe_text(&all, "largest-holder", bytes_text(largest->name));
+        describe_number(&all, "held", (int64_t)largest->held[limit]);
+    }
     /* Idle keep-alive connections expire in normal operation. */
-    front_log(front, limit == LIMIT_IDLE ? LOG_INFO : LOG_WARN, limits[limit].message, fields);
+    front_log(front, limit == LIMIT_IDLE ? LOG_INFO : LOG_WARN, limits[limit].message, line);
 }
 
 static bool is_due(struct io_thread *io, enum limit limit)
@@ -55,7 +69,9 @@ static void report(struct io_thread *io, enum limit limit, const char *host, uin
 {
     char line[512];
     struct text fields = text_of(line, sizeof line);
-    describe_text(&fields, "limit", bytes_text(limits[limit].name));
+    const char *name = limits[limit].name;
+    describe_text(&fields, "limit",
+                  bytes_text(name != NULL ? name : resource_name((enum resource)limit)));
     describe_text(&fields, "remote-addr", bytes_text(host));
     describe_number(&fields, "remote-port", port);
     describe_number(&fields, "suppressed", io->limit_logs[limit].suppressed);

@@ -58,7 +58,8 @@ void front_metrics_write(struct front *front, struct buffer *out)
                    "Bytes received from clients.", front_counted(front, NULL, BYTES_RECEIVED));
     metric_counter(out, "etcd_network_client_grpc_sent_bytes_total", "Bytes sent to clients.",
                    front_counted(front, NULL, BYTES_SENT));
-    metric_gauge(out, "synod_front_connections", "Open client connections.", front->connections);
+    metric_gauge(out, "synod_front_connections", "Open client connections.",
+                 front_connections(front));
     metric_counter(out, "synod_front_connections_accepted_total", "Client connections accepted.",
                    front_counted(front, NULL, CONNECTIONS_ACCEPTED));
     metric_counter(out, "synod_front_connections_refused_total",
@@ -68,7 +69,7 @@ void front_metrics_write(struct front *front, struct buffer *out)
                    "Client connections closed for sending too many pings or stream resets.",
                    front_counted(front, NULL, CONNECTIONS_ABUSED));
     metric_gauge(out, "synod_front_calls", "Calls in progress.",
-                 front->calls - (front->calls > 0)); /* except this request */
+                 front_calls(front) - (front_calls(front) > 0)); /* except this request */
     metric_gauge(out, "synod_front_input_bytes",
                  "Memory held for requests that are arriving or waiting, in bytes.",
                  front->input_bytes);

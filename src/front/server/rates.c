@@ -5,6 +5,8 @@
 #include "base/unicode.h"
 
 #define LOG_PAUSE_MS 10000
+#define COMPACTION_KEY "compact_rev_key"
+#define COMPACTION_VALUE_MAX 32U /* it is a revision, in decimal */
 #define FULL_NS_MAX (UINT64_C(1) << 62)
 
 enum rate_kind {
@@ -156,6 +158,47 @@ void rates_free(struct front *front)
     release_limits(front->rates, front->mem);
     mem_free(front->mem, front->rates, sizeof *front->rates);
     front->rates = NULL;
+}
+
+/* --- Exemptions ------------------------------------------------------------------------------- */
+
+static bool is_compaction_key(const struct key_range *range)
+{
+    return key_range_single(range) && bytes_is(range->key, COMPACTION_KEY);
+}
+
+static bool begins_compaction(const struct txn *txn)
+{
+    return txn->compares_count == 1 && is_compaction_key(&txn->compares->range) &&
+           txn->compares->value.size <= COMPACTION_VALUE_MAX && txn->success_count == 1 &&
+           txn->success->kind == COMMAND_PUT && bytes_is(txn->success->put.key, COMPACTION_KEY) &&
+           !txn->success->put.ignore_value &&
+           txn->success->put.value.size <= COMPACTION_VALUE_MAX &&
+           (txn->failure_count == 0 ||
+            (txn->failure_count == 1 && txn->failure->kind == COMMAND_RANGE &&
+             is_compaction_key(&txn->failure->range.range)));
+}
+
+/* A conditional delete often reads its key if the condition fails, as Kubernetes' does. */
+static bool only_deletes(const struct txn *txn)
+{
+    bool deletes = false;
+    for (uint32_t i = 0; i < txn->success_count + txn->failure_count; i++) {
+        const struct command *op =
+            i < txn->success_count ? &txn->success[i] : &txn->failure[i - txn->success_count];
+        if (op->kind == COMMAND_DELETE)
+            deletes = true;
+        else if (op->kind != COMMAND_RANGE || !key_range_single(&op->range.range))
+            return false;
+    }
+    return deletes;
+}
+
+bool rates_exempts(const struct command *command)
+{
+    return command->kind == COMMAND_DELETE ||
+           (command->kind == COMMAND_TXN &&
+            (only_deletes(&command->txn) || begins_compaction(&command->txn)));
 }
 
 /* --- Requests --------------------------------------------------------------------------------- */

@@ -28,6 +28,9 @@ uint64_t rates_exceeded(const struct front *front, const struct client_limit *li
 void rates_metrics_write(const struct front *front, struct buffer *out);
 void rates_free(struct front *front);
 
+/* Is it an operation on the store that only deletes, or the transaction with which Kubernetes
+ * begins a compaction? No rate or space limit applies to those. */
+bool rates_exempts(const struct command *command);
 /* Counts the call's request. False: it exceeds a limit, and the call has failed. */
 bool rates_admit(struct call *call);
 void rates_charge_read(struct call *call, size_t size);

@@ -246,6 +246,10 @@ enum status front_open(const struct front_config *config, struct text *error,
     buffer_init(&front->posting, front->mem, SIZE_MAX / 2);
     logins_init(&front->logins, front->mem);
     list_init(&front->passwords.waiting);
+    list_init(&front->spares);
+    /* A member gives Consul's waiting queries as much (local_config.wait_bytes). */
+    uint64_t query_bytes = front->config.input_bytes_max / 4;
+    hosts_init(&front->hosts, front->mem, front->config.connections_max, query_bytes);
     meters_open(front);
     if (config->api != NULL)
         front->api_state = config->api->open(front);
@@ -293,6 +297,7 @@ static void front_free(struct front *front)
     space_limits_free(front);
     meters_free(front);
     rates_free(front);
+    hosts_release(&front->hosts);
     mem_free(front->mem, front, sizeof *front);
     if (closed != NULL)
         closed(owner);

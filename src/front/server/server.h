@@ -65,7 +65,7 @@ enum access {
     ACCESS_ANYBODY, /* no authentication */
 };
 
-#define FRONT_CALLS_MAX 262144U /* beyond that many calls, HTTP/2 resets new streams */
+#define FRONT_CALLS_MAX 262144U /* beyond that and the reserve, HTTP/2 resets new streams */
 
 /* The handlers of one kind of call. */
 struct method {

@@ -8,7 +8,7 @@
 #define READ_BURST_MAX (128U * 1024)
 #define KEEPALIVE_S 60
 #define WRITE_STALL_MS 60000
-#define PROBES_MAX 16u    /* connections beyond the limit, so that health checks still answer */
+#define SPARES_MAX 16U    /* connections beyond the limit, for health checks and the operator */
 #define REJECTING_MS 1000 /* between log lines about TLS failures */
 
 void front_socket_expire(struct front_socket *socket, enum limit limit, uint64_t ms)
@@ -41,6 +41,7 @@ static struct front_socket *socket_new(struct io_thread *io, struct front_protoc
     socket->io = io;
     socket->protocol = protocol;
     list_init(&socket->dirty);
+    list_init(&socket->spare);
     list_push(&io->sockets, &socket->link);
     timer_init(&socket->timer, on_timer);
     input_init(socket);
@@ -54,7 +55,8 @@ static void on_closed(struct net_stream *stream)
     bool detached = stream->detached;
     list_remove(&socket->link);
     if (!socket->uncounted)
-        atomic_fetch_sub_explicit(&io->front->connections, 1, memory_order_relaxed);
+        host_subtract(socket->host, RESOURCE_CONNECTIONS, 1);
+    host_drop(socket->host);
     mem_free(io->mem, socket, sizeof *socket);
     io_check_end(io);
     if (!detached)
@@ -67,6 +69,9 @@ void front_socket_close(struct front_socket *socket)
         return;
     socket->closing = true;
     list_remove(&socket->dirty);
+    if (!list_empty(&socket->spare))
+        socket->io->front->spares_count--;
+    list_remove(&socket->spare);
     if (socket->session != NULL)
         front_session_close(socket->session);
     timer_clear(&socket->io->timers, &socket->timer);
@@ -99,6 +104,11 @@ static void open_transport(struct front_socket *socket, const struct transport *
     transport->open(socket);
 }
 
+static bool is_operator(const struct transport *transport, struct bytes first)
+{
+    return transport->is_operator != NULL && transport->is_operator(first);
+}
+
 static void pass_input(struct front_socket *socket, struct bytes bytes)
 {
     if (bytes.size > 0 && !socket->ending)
@@ -115,6 +125,8 @@ static bool socket_move(struct front_socket *socket, struct bytes bytes)
     struct buffer *mail = &socket->io->gather;
     buffer_clear(mail);
     buffer_append(mail, bytes_of(&handoff, sizeof handoff));
+    struct host *host = host_hold(socket->host);
+    buffer_append(mail, bytes_of((const void *)&host, sizeof(struct host *)));
     buffer_append(mail, bytes_of(socket->sniffed, socket->sniffed_size));
     buffer_append(mail, bytes);
     io_send_action(io, &(struct mail){.kind = ACTION_ADOPT, .about = socket->protocol},
@@ -150,12 +162,15 @@ static void receive_first(struct front_socket *socket, struct bytes bytes)
         socket->sniffed_size = (uint8_t)first.size;
         return;
     }
-    if (!transport->local && front_connections(front) > front->config.connections_max) {
+    bool spare = !list_empty(&socket->spare);
+    socket->of_operator = is_operator(transport, bytes);
+    if (spare && !transport->local && !socket->of_operator) {
         log_refusal(socket);
         front_socket_close(socket);
         return;
     }
-    if (!transport->local && socket->protocol != front->monitoring && socket_move(socket, bytes))
+    if (!spare && !transport->local && socket->protocol != front->monitoring &&
+        socket_move(socket, bytes))
         return;
     open_transport(socket, transport);
     pass_input(socket, bytes_of(socket->sniffed, socket->sniffed_size));
@@ -316,6 +331,46 @@ static const struct net_events events = {.burst_max = READ_BURST_MAX,
                                          .lost = on_lost,
                                          .closed = on_closed};
 
+/* Closes the oldest spare, but the operator's last. So a leak cannot keep the spares for itself. */
+static void close_a_spare(struct front *front)
+{
+    struct front_socket *oldest = container_of(front->spares.next, struct front_socket, spare);
+    list_each (at, &front->spares) {
+        struct front_socket *socket = container_of(at, struct front_socket, spare);
+        if (!socket->of_operator) {
+            oldest = socket;
+            break;
+        }
+    }
+    log_refusal(oldest);
+    front_socket_close(oldest);
+}
+
+/* Counts a new connection in its host's share, or else makes it a spare until its first bytes show
+ * who it is. False: it is neither. */
+static bool socket_admit(struct front_socket *socket)
+{
+    struct front *front = socket->io->front;
+    char name[sizeof socket->host->name];
+    struct text peer = text_of(name, sizeof name);
+    (void)net_stream_peer(&socket->stream, &peer);
+    socket->host = host_open(&front->hosts, bytes_text(name));
+    socket->uncounted = !host_admits(socket->host, RESOURCE_CONNECTIONS, 1, false);
+    if (!socket->uncounted) {
+        host_add(socket->host, RESOURCE_CONNECTIONS, 1);
+        return true;
+    }
+    if (socket->protocol != front->clients && socket->protocol != front->monitoring) {
+        log_refusal(socket);
+        return false;
+    }
+    if (front->spares_count == SPARES_MAX)
+        close_a_spare(front);
+    list_push(&front->spares, &socket->spare);
+    front->spares_count++;
+    return true;
+}
+
 /* A connection over the limit is accepted and closed, so that its client can try another member at
  * once. */
 void front_socket_accept(const struct front_listener *listener, uv_stream_t *queue)
@@ -324,18 +379,13 @@ void front_socket_accept(const struct front_listener *listener, uv_stream_t *que
     struct io_thread *io = &front->core;
     struct net_tls *tls = listener->tls ? front->config.tls : NULL;
     struct front_protocol *protocol = listener->protocol;
-    uint32_t probes = protocol == front->clients || protocol == front->monitoring ? PROBES_MAX : 0;
     struct front_socket *socket = socket_new(io, protocol);
     io->handles++;
     int error = net_stream_accept(&socket->stream, &io->net, queue, &events);
-    if (io->stopping || front_connections(front) >= front->config.connections_max + probes) {
-        if (!io->stopping)
-            log_refusal(socket);
-        socket->uncounted = true;
+    if (!socket_admit(socket) || io->stopping) {
         front_socket_close(socket);
         return;
     }
-    atomic_fetch_add_explicit(&front->connections, 1, memory_order_relaxed);
     io_count(io, NULL, CONNECTIONS_ACCEPTED, 1);
     if (tls != NULL)
         net_stream_secure(&socket->stream, tls, listener->plain);
@@ -354,10 +404,11 @@ void front_socket_accept(const struct front_listener *listener, uv_stream_t *que
     }
 }
 
-void front_socket_adopt(struct io_thread *io, const struct net_handoff *handoff,
+void front_socket_adopt(struct io_thread *io, const struct net_handoff *handoff, struct host *host,
                         struct front_protocol *protocol, struct bytes bytes)
 {
     struct front_socket *socket = socket_new(io, protocol);
+    socket->host = host;
     io->handles++;
     if (net_stream_adopt(&socket->stream, &io->net, handoff, &events) != 0) {
         front_socket_close(socket);
@@ -366,6 +417,7 @@ void front_socket_adopt(struct io_thread *io, const struct net_handoff *handoff,
     front_socket_expire(socket, LIMIT_HANDSHAKE, SOCKET_HANDSHAKE_MS);
     const struct transport *transport = recognize(protocol, bytes);
     ensure(transport != NULL); /* the accepting thread has recognized the same bytes */
+    socket->of_operator = is_operator(transport, bytes);
     open_transport(socket, transport);
     transport->input(socket, bytes); /* they were counted where they were read */
     if (!io->waiting && net_stream_read(&socket->stream, true) != 0)
@@ -377,8 +429,8 @@ void front_socket_adopt(struct io_thread *io, const struct net_handoff *handoff,
 struct front_socket *front_socket_detached(struct io_thread *io)
 {
     struct front_socket *socket = socket_new(io, io->front->clients);
-    atomic_fetch_add_explicit(&io->front->connections, 1, memory_order_relaxed);
     net_stream_detached(&socket->stream, &io->net, &events);
+    (void)socket_admit(socket); /* the client port always has a spare */
     return socket;
 }
 

@@ -42,6 +42,8 @@ struct front_session *front_session_open(struct front_socket *socket, bool with_
         session->errors = api != NULL ? api->errors : &generic_errors;
     take_names(session, with_subject);
     session->secure = socket->stream.secure != NULL;
+    session->host = host_hold(socket->host);
+    session->of_operator = socket->of_operator;
     session->holds = 1;
     list_init(&session->streams);
     list_init(&session->blocked);
@@ -62,6 +64,7 @@ static void session_drop(struct front_session *session)
     mem_free(session->io->mem, (void *)(uintptr_t)session->subject.data, session->subject.size);
     mem_free(session->io->mem, (void *)(uintptr_t)session->openssl_subject.data,
              session->openssl_subject.size);
+    host_drop(session->host);
     mem_free(session->io->mem, session, sizeof *session);
 }
 
@@ -117,7 +120,7 @@ struct stream *stream_new(struct front_session *session, const struct stream_ops
     buffer_init(&stream->token, io->mem, INT32_MAX);
     buffer_init(&stream->scope, io->mem, FENCE_PREFIX_MAX);
     session->holds++;
-    atomic_fetch_add_explicit(&io->front->calls, 1, memory_order_relaxed);
+    host_add(session->host, RESOURCE_CALLS, 1);
     return stream;
 }
 
@@ -297,7 +300,7 @@ void stream_gone(struct stream *stream)
     stream->output_sent = 0;
     list_remove(&stream->woken);
     list_remove(&stream->link);
-    atomic_fetch_sub_explicit(&io->front->calls, 1, memory_order_relaxed);
+    host_subtract(stream->session->host, RESOURCE_CALLS, 1);
     if (!stream->finished)
         count_end(stream, GRPC_CANCELED);
     stream->gone = true;

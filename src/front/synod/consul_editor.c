@@ -69,6 +69,8 @@ static void call_write_key(struct call *call, const void *message)
                                  .index = request->index};
     const struct command command = {.kind = COMMAND_CONSUL_KV,
                                     .payload = CONSUL_PAYLOAD(.ops = &op, .ops_count = 1)};
+    call->meter.exempt =
+        op.verb == CONSUL_DELETE || op.verb == CONSUL_DELETE_CAS || op.verb == CONSUL_DELETE_TREE;
     call_submit(call, &command, on_changed);
 }
 

@@ -263,6 +263,7 @@ static void call_stream_settle(struct call *call, struct bytes message)
                                   .settle = {.items = items,
                                              .items_count = (uint32_t)request->n_items,
                                              .txn = txn.kind == COMMAND_TXN ? &txn.txn : NULL})};
+    call->meter.exempt = txn.kind != COMMAND_TXN || rates_exempts(&txn);
     call_submit(call, &command, on_settled);
 }
 
@@ -671,8 +672,10 @@ const struct method stream_methods[] = {
      .request = call_stream_configure},
     {"Describe", "/synod/v1/stream/describe", ACCESS_ASKED, .fresh = true,
      .request = call_stream_describe},
-    {"Delete", "/synod/v1/stream/delete", ACCESS_ASKED, .request = call_stream_delete},
+    {"Delete", "/synod/v1/stream/delete", ACCESS_ASKED, .unlimited = true,
+     .request = call_stream_delete},
     {"Retry", "/synod/v1/stream/retry", ACCESS_ASKED, .request = call_stream_retry},
-    {"Purge", "/synod/v1/stream/purge", ACCESS_ASKED, .fresh = true, .request = call_stream_purge},
+    {"Purge", "/synod/v1/stream/purge", ACCESS_ASKED, .fresh = true, .unlimited = true,
+     .request = call_stream_purge},
     {0},
 };

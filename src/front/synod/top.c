@@ -71,6 +71,25 @@ static void mark_limited(const struct front *front, enum limit_subject subject,
     }
 }
 
+static void list_holders(struct arena *arena, const struct hosts *hosts,
+                         Synod__V1__TopResponse *response)
+{
+    response->holders = message_list(arena, &synod__v1__holder__descriptor, RESOURCES);
+    for (enum resource resource = 0; resource < RESOURCES; resource++) {
+        uint64_t total = hosts_total(hosts, resource);
+        const struct host *host =
+            2 * total >= hosts->limits[resource] ? hosts_largest(hosts, resource) : NULL;
+        if (host == NULL)
+            continue;
+        Synod__V1__Holder *holder = response->holders[response->n_holders++];
+        holder->resource = arena_string(arena, bytes_text(resource_name(resource)));
+        holder->host = arena_string(arena, bytes_text(host->name));
+        holder->held = host->held[resource];
+        holder->total = total;
+        holder->limit = hosts->limits[resource];
+    }
+}
+
 static struct bytes own_name(struct front *front)
 {
     uint32_t count;
@@ -103,6 +122,7 @@ static void call_load(struct call *call, const void *message)
     response.prefixes =
         list_busiest(arena, &load->prefixes, limit, window_ms, &response.n_prefixes);
     response.slow = list_slow(arena, load, limit, &response.n_slow);
+    list_holders(arena, &call->front->hosts, &response);
     /* Listing the load does not add to it. */
     call->meter.operation = NULL;
     reply_now(call, &response.base);

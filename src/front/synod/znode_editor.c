@@ -357,6 +357,7 @@ static void call_write_znode(struct call *call, const void *message)
     const struct command write = write_command(call);
     const struct command join = {.kind = COMMAND_ZNODE_CONNECT,
                                  .payload = ZNODE_PAYLOAD(.session = edit->session)};
+    call->meter.exempt = request->verb == SYNOD__V1__WRITE_ZNODE_REQUEST__VERB__DELETE;
     /* A request that is going to be refused opens no session. */
     if (!call_may_submit(call, &write) || !call_passes(call, access_command(call, &write)))
         return;

@@ -236,6 +236,17 @@ static const char *read_name(const struct znode_request *request)
     return request->count == 1 ? verbs[request->reads[0].verb] : "multiRead";
 }
 
+static bool only_deletes(const struct znode_request *request)
+{
+    bool deletes = false;
+    for (uint32_t i = 0; i < request->count; i++) {
+        if (request->ops[i].verb != ZNODE_DELETE && request->ops[i].verb != ZNODE_CHECK)
+            return false;
+        deletes |= request->ops[i].verb == ZNODE_DELETE;
+    }
+    return deletes;
+}
+
 bool zk_pace(const struct zk_packet *packet, const struct znode_request *request)
 {
     struct zk_client *client = packet->client;
@@ -245,7 +256,8 @@ bool zk_pace(const struct zk_packet *packet, const struct znode_request *request
                packet->size, front_now_ns(client->front->carrier));
     meter->write = write;
     meter->waits = true; /* only the timed request can be slow */
-    meter->exempt = !write && (request->count == 0 || request->reads[0].verb > ZNODE_SYNC);
+    meter->exempt =
+        write ? only_deletes(request) : request->count == 0 || request->reads[0].verb > ZNODE_SYNC;
     if (request->count > 0)
         meter_key(client->call, meter, LOAD_ZOOKEEPER,
                   write ? request->ops[0].path : request->reads[0].path);
@@ -478,10 +490,22 @@ static void on_timer(struct timer *timer)
            "it did not send a connect request in time");
 }
 
+static bool on_watch_bytes(struct znode_client *znode, int32_t bytes)
+{
+    struct call *call = client_at(znode)->call;
+    if (bytes > 0)
+        return call_take_shared(call, RESOURCE_ZNODE_WATCHES, (uint32_t)bytes);
+    call_return_shared(call, (uint32_t)-bytes);
+    return true;
+}
+
 static struct zk_client *client_of(struct call *call)
 {
-    static const struct znode_callbacks callbacks = {
-        .on_open = on_open, .on_answer = on_answer, .on_event = on_event, .on_closed = on_closed};
+    static const struct znode_callbacks callbacks = {.on_open = on_open,
+                                                     .on_answer = on_answer,
+                                                     .on_event = on_event,
+                                                     .on_watch_bytes = on_watch_bytes,
+                                                     .on_closed = on_closed};
     if (call->state != NULL)
         return call->state;
     struct zk_front *front = container_of(call_method(call), struct zk_front, protocol.method);

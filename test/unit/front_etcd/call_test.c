@@ -308,7 +308,7 @@ static void a_read_by_a_lease_that_ran_out_is_made_again(void **state)
     rig->replica->leases_lapsed = 2;
     assert_value(call_range(rig, "k"), "v");
     assert_int_equal(rig->replica->reads_checked, 3);
-    assert_int_equal(rig->front->calls, 0);
+    assert_int_equal(front_calls(rig->front), 0);
     rig_close(rig);
 }
 
@@ -349,7 +349,7 @@ static void a_call_that_the_client_resets_is_forgotten(void **state)
     rig_turn(rig);
     rig_reset(exchange);
     rig_turn(rig);
-    assert_int_equal(rig->front->calls, 0);
+    assert_int_equal(front_calls(rig->front), 0);
     fake_replica_release(rig->replica);
     rig_turn(rig);
     rig_close(rig);
@@ -363,7 +363,7 @@ static void a_closed_connection_takes_its_calls_with_it(void **state)
     for (int i = 0; i < 10; i++)
         (void)call_put(rig, "k", "v");
     rig_reconnect(rig);
-    assert_int_equal(rig->front->calls, 0);
+    assert_int_equal(front_calls(rig->front), 0);
     fake_replica_release(rig->replica);
     rig_close(rig);
 }
@@ -649,6 +649,48 @@ static void a_client_too_many_is_closed_and_a_probe_is_heard(void **state)
     rig_close(rig);
 }
 
+static void leaked_calls_leave_a_reserve(void **state)
+{
+    (void)state;
+    struct rig *rig = rig_open();
+    struct hosts *hosts = &rig->front->hosts;
+    hosts->limits[RESOURCE_CALLS] = 16;
+    hosts->reserves[RESOURCE_CALLS] = 8;
+    for (int i = 0; i < 20; i++)
+        (void)rig_begin(rig, PUT, NULL, NULL);
+    rig_turn(rig);
+    assert_int_equal(rig->exchanges_closed, 4);
+    assert_int_equal(front_calls(rig->front), 16);
+    for (char name[] = "a"; name[0] <= 'e'; name[0]++) { /* 4 other hosts get 2 calls each */
+        struct host *other = host_open(hosts, bytes_text(name));
+        while (host_admits(other, RESOURCE_CALLS, 1, false))
+            host_add(other, RESOURCE_CALLS, 1);
+        assert_int_equal(other->held[RESOURCE_CALLS], name[0] < 'e' ? 2 : 0);
+    }
+    assert_ptr_equal(hosts_largest(hosts, RESOURCE_CALLS), rig->socket->host);
+    rig->socket->of_operator = true;
+    for (int i = 0; i < 4; i++)
+        (void)rig_begin(rig, PUT, NULL, NULL);
+    rig_turn(rig);
+    assert_int_equal(rig->socket->host->held[RESOURCE_CALLS], 18);
+    rig_close(rig);
+}
+
+static void hosts_without_connections_are_forgotten(void **state)
+{
+    (void)state;
+    struct rig *rig = rig_open();
+    struct hosts *hosts = &rig->front->hosts;
+    for (int i = 0; i < 1000; i++) {
+        char name[16];
+        snprintf(name, sizeof name, "%d", i);
+        host_drop(host_open(hosts, bytes_text(name)));
+    }
+    assert_in_range(hosts->by_hash.count, 1, 66);
+    assert_ptr_equal(hosts_largest(hosts, RESOURCE_CONNECTIONS), rig->socket->host);
+    rig_close(rig);
+}
+
 static void pages_and_calls_share_a_port(void **state)
 {
     (void)state;
@@ -677,6 +719,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(what_was_put_is_read),
         cmocka_unit_test(a_client_too_many_is_closed_and_a_probe_is_heard),
+        cmocka_unit_test(leaked_calls_leave_a_reserve),
+        cmocka_unit_test(hosts_without_connections_are_forgotten),
         cmocka_unit_test(pages_and_calls_share_a_port),
         cmocka_unit_test(a_connection_may_arrive_in_pieces_of_any_size),
         cmocka_unit_test(a_large_value_crosses_both_ways),

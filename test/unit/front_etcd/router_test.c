@@ -272,7 +272,7 @@ static void client_half_close(const char *requests)
         client_turn();
     }
     assert_null(client.socket);
-    assert_int_equal(client.rig->front->calls, 0);
+    assert_int_equal(front_calls(client.rig->front), 0);
 }
 
 static void a_half_close_does_not_cut_a_response(void **state)
@@ -353,7 +353,7 @@ static void a_disconnect_ends_a_parked_request(void **state)
     client.rig->socket = client.http2 ? NULL : client.rig->socket;
     client_turn();
     assert_int_equal(api.ended, 1);
-    assert_int_equal(client.rig->front->calls, 0);
+    assert_int_equal(front_calls(client.rig->front), 0);
     client_close();
 }
 
@@ -391,7 +391,7 @@ static void parked_connections_are_small(void **state)
     for (unsigned i = 0; i < count; i++)
         front_socket_receive(connect_http1(), bytes_text("GET /wait HTTP/1.1\r\nHost: a\r\n\r\n"));
     client_turn();
-    assert_int_equal(client.rig->front->calls, count);
+    assert_int_equal(front_calls(client.rig->front), count);
     size_t each = (fake_mem()->used - before) / count;
     print_message("a parked HTTP/1.1 request holds %zu bytes\n", each);
     assert_in_range(each, 1, 4096);

@@ -175,7 +175,7 @@ static void what_cannot_be_watched_is_refused_with_a_reason(void **state)
     rig_turn(rig);
     assert_refused(stream, "mvcc: watcher range is empty");
     assert_refused(stream, "etcdserver: mvcc: required revision has been compacted");
-    assert_int_equal(etcd_of(rig->front)->watches, 0);
+    assert_int_equal(hosts_total(&rig->front->hosts, RESOURCE_WATCHES), 0);
     rig_close(rig);
 }
 
@@ -216,7 +216,7 @@ static void a_compacted_watch_is_told_in_a_second_message(void **state)
     assert_int_equal(message->header->revision, 0);
     assert_string_equal(message->cancel_reason, "");
     free_response(message);
-    assert_int_equal(etcd_of(rig->front)->watches, 0);
+    assert_int_equal(hosts_total(&rig->front->hosts, RESOURCE_WATCHES), 0);
     create = create_of("a", 4); /* at the compaction is not below it */
     send_create(stream, &create);
     rig_turn(rig);
@@ -343,7 +343,7 @@ static void a_slow_reader_gets_everything_in_order_and_costs_little(void **state
             free_response(message);
         }
     }
-    assert_int_equal(etcd_of(rig->front)->watches, 1);
+    assert_int_equal(hosts_total(&rig->front->hosts, RESOURCE_WATCHES), 1);
     rig_close(rig);
 }
 
@@ -397,7 +397,7 @@ static void a_watch_outlives_the_sending_side(void **state)
     rig_turn(rig);
     assert_created(stream, 0);
     assert_false(stream->closed);
-    assert_int_equal(etcd_of(rig->front)->watches, 1);
+    assert_int_equal(hosts_total(&rig->front->hosts, RESOURCE_WATCHES), 1);
     rig_close(rig);
 }
 
@@ -425,7 +425,7 @@ static double watch_seconds(bool alike)
             free_response(message);
         }
     }
-    assert_int_equal(etcd_of(rig->front)->watches, WATCHES);
+    assert_int_equal(hosts_total(&rig->front->hosts, RESOURCE_WATCHES), WATCHES);
     rig_close(rig);
     return (double)(clock() - began) / CLOCKS_PER_SEC;
 }
@@ -448,11 +448,11 @@ static void watches_die_with_their_connection(void **state)
     for (int i = 0; i < 100; i++)
         send_create(stream, &create);
     rig_turn(rig);
-    assert_int_equal(etcd_of(rig->front)->watches, 100);
+    assert_int_equal(hosts_total(&rig->front->hosts, RESOURCE_WATCHES), 100);
     fake_replica_put(rig->replica, "a", "1"); /* all are ready */
     rig_reconnect(rig);
     rig_turn(rig);
-    assert_int_equal(etcd_of(rig->front)->watches, 0);
+    assert_int_equal(hosts_total(&rig->front->hosts, RESOURCE_WATCHES), 0);
     fake_replica_put(rig->replica, "a", "2");
     rig_turn(rig);
     rig_close(rig);

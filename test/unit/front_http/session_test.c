@@ -159,7 +159,7 @@ static void pages_that_wait_keep_the_order_of_requests(void **state)
     page->replica->hold = true;
     assert_true(page_send(page, bytes_text(both)));
     assert_string_equal(page_output(page), "");
-    assert_int_equal(page->front->calls, 1);
+    assert_int_equal(front_calls(page->front), 1);
     fake_replica_release(page->replica);
     assert_true(io_busy(&page->front->core)); /* the output was announced */
     const char *answers = page_output(page);
@@ -167,7 +167,7 @@ static void pages_that_wait_keep_the_order_of_requests(void **state)
     assert_non_null(second);
     assert_true(strstr(answers, "\"health\":\"true\"") < second);
     assert_int_equal(page->socket->timer_limit, LIMIT_IDLE);
-    assert_int_equal(page->front->calls, 0);
+    assert_int_equal(front_calls(page->front), 0);
     page_close(page);
 }
 

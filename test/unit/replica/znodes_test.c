@@ -54,7 +54,8 @@ static void on_closed(struct znode_client *client, enum znode_closed why)
 
 static bool connects(struct probe *p, uint32_t member)
 {
-    static const struct znode_callbacks callbacks = {on_open, on_answer, on_event, on_closed};
+    static const struct znode_callbacks callbacks = {on_open, on_answer, on_event,
+                                                     .on_closed = on_closed};
     p->client.callbacks = &callbacks;
     p->client.session.timeout_ms = TIMEOUT_S * 1000;
     znode_connect(cluster_replica(c, member), &p->client);

@@ -70,6 +70,13 @@ static void account_watch(struct znode_connection *c, struct bytes path, bool ad
         (void)keyspace_delete(z->watches, by_connection(buffer, c->number, path));
 }
 
+static bool report_bytes(struct znode_connection *c, struct bytes path, bool added)
+{
+    int32_t bytes = (int32_t)(WATCH_COST + 2 * path.size);
+    return c->client == NULL || c->client->callbacks->on_watch_bytes == NULL ||
+           c->client->callbacks->on_watch_bytes(c->client, added ? bytes : -bytes);
+}
+
 uint8_t znode_watch(struct znode_connection *c, struct bytes path, unsigned add, unsigned remove)
 {
     struct znodes *z = c->znodes;
@@ -83,14 +90,17 @@ uint8_t znode_watch(struct znode_connection *c, struct bytes path, unsigned add,
     if (has == had)
         return had;
     if (had == 0 &&
-        (c->watch_bytes > CONNECTION_BYTES_MAX || keyspace_size(z->watches) > MEMBER_BYTES_MAX)) {
+        (c->watch_bytes > CONNECTION_BYTES_MAX || keyspace_size(z->watches) > MEMBER_BYTES_MAX ||
+         !report_bytes(c, path, true))) {
         znode_close(c, ZNODE_CLOSED_WATCHES);
         return had;
     }
     z->recursive += (has & ZNODE_WATCH_RECURSIVE) != 0;
     z->recursive -= (had & ZNODE_WATCH_RECURSIVE) != 0;
-    if (has == 0)
+    if (has == 0) {
+        (void)report_bytes(c, path, false);
         (void)keyspace_delete(z->watches, key);
+    }
     if (has == 0 || had == 0)
         account_watch(c, path, had == 0);
     if (has != 0)

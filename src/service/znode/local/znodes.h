@@ -103,6 +103,9 @@ struct znode_callbacks {
     /* The zxid is UINT64_MAX for what a REWATCH finds. */
     void (*on_event)(struct znode_client *client, enum znode_event event, struct bytes path,
                      uint64_t zxid);
+    /* Optional: its watches are about to take more memory, or less if `bytes` is negative. False
+     * refuses more, which closes the connection. It is not called once the connection is closed. */
+    bool (*on_watch_bytes)(struct znode_client *client, int32_t bytes);
     /* The final callback. The front end sends the pending answers and closes the socket. It may
      * free the client. */
     void (*on_closed)(struct znode_client *client, enum znode_closed why);
