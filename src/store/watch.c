@@ -279,6 +279,12 @@ enum watch_state watch_part(const struct store *store, const struct watcher *wat
     return WATCH_EVENTS;
 }
 
+void watch_put_back(struct watcher *watcher, const struct watch_batch *batch)
+{
+    ensure(watcher->ready && batch->count > 0);
+    watcher->next = batch->events[0].kv.mod_revision;
+}
+
 void watch_pass(struct watcher *watcher, int64_t revision)
 {
     ensure(watcher->ready && watcher->next == revision);

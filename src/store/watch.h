@@ -61,6 +61,8 @@ struct watch_batch {
 enum watch_state watch_next(const struct store *store, struct watcher *watcher, struct arena *arena,
                             uint64_t bytes_max, uint32_t revisions_max,
                             struct watch_batch *ret_batch);
+/* Takes back the WATCH_EVENTS that watch_next has just returned, so that they are read again. */
+void watch_put_back(struct watcher *watcher, const struct watch_batch *batch);
 /* A position in a revision that is read in parts. Start with {revision, 0}. */
 struct watch_position {
     int64_t revision;

@@ -77,8 +77,6 @@ struct query {
     bool stale;             /* it uses the local state */
     bool plain_text;        /* the response is not JSON */
     bool hashed;            /* its index is presented as a content hash */
-    bool blocked;           /* it has waited for a change */
-    bool resuming;          /* it has asked for call_wake */
     uint64_t max_stale_ns;  /* 0: no limit */
     struct bytes tags;      /* a list of the decoded ?tag parameters; see selection_prepare */
     struct bytes node_meta; /* the same for ?node-meta */
@@ -159,8 +157,6 @@ uint64_t consul_wait_ns(int64_t requested);
 bool query_read_options(struct query *query);
 /* Runs the endpoint's `get` on a state that is recent enough, after blocking if requested. */
 void query_read(struct query *query);
-/* The route's `woken`. */
-void query_woken(struct call *call);
 void query_submit(struct query *query, enum command_kind kind, const struct consul_command *fields,
                   void (*applied)(struct query *query, const struct consul_result *result));
 /* An empty buffer with the limit of a response. The caller releases it. */

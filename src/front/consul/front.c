@@ -65,8 +65,7 @@ struct consul_front *consul_front_new(struct mem *mem, const struct consul_confi
     struct http_route route = {.path = "*",
                                .handle = consul_dispatch,
                                .needs_data = consul_needs_data,
-                               .decodes_path = true,
-                               .woken = query_woken};
+                               .decodes_path = true};
     api->routes[0] = api->routes[1] = route;
     api->routes[0].method = "GET";
     api->routes[0].waits = true;

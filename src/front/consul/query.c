@@ -169,8 +169,8 @@ void respond_success(struct query *query, const struct consul_result *result)
 }
 
 /* `index` is 0 for a read that has none. A transaction still gets the other headers, and a content
- * hash comes alone. */
-static void render(struct query *query, uint64_t index)
+ * hash comes alone. False: the response waits for the output budget. */
+static bool render(struct query *query, uint64_t index)
 {
     char index_text[24];
     char contact_text[24];
@@ -190,15 +190,19 @@ static void render(struct query *query, uint64_t index)
     struct buffer out = query_buffer(query);
     struct json json = json_into(&out);
     unsigned status = selection_render(query, &json);
+    bool waits =
+        !out.failed && !query->endpoint->local && !call_await_budget(query->call, out.size);
     if (out.failed)
         fail_response_size(query, &out);
-    else if (!query->call->finished && query->snapshot == NULL) /* a snapshot is streamed */
+    else if (!waits && !query->call->finished &&
+             query->snapshot == NULL) /* a snapshot is streamed */
         respond_with(query, status,
                      index != 0                      ? headers
                      : query->endpoint->reads_by_put ? headers + 1
                                                      : NULL,
                      buffer_bytes(&out));
     buffer_release(&out);
+    return !waits;
 }
 
 /* --- Reads ------------------------------------------------------------------------------------ */
@@ -229,19 +233,23 @@ static struct consul_wait wait_of(const struct query *query, uint64_t index)
     return wait;
 }
 
+static void read_again(struct call *call)
+{
+    query_read(call->state);
+}
+
+/* One change can wake thousands of queries. */
 static void on_waited(struct call *call)
 {
-    struct query *query = call->state;
-    query->blocked = true;
-    query_read(query);
+    call_later(call, read_again);
 }
 
 /* A linearizable query fails when its member loses the leader for long. That is how a lock holder
  * learns that it may have lost the lock. */
-static void answer(struct query *query)
+static void answer(struct call *call)
 {
+    struct query *query = call->state;
     const struct endpoint *endpoint = query->endpoint;
-    struct call *call = query->call;
     bool early = endpoint->early && front_readable(call->front) == STATUS_CATCHING_UP;
     if ((!early && !call_require_store(call)) || (!endpoint->anonymous && !query_identify(query)) ||
         (endpoint->admits != NULL && !endpoint->admits(query)))
@@ -253,7 +261,8 @@ static void answer(struct query *query)
     if (!rates_admit(call))
         return;
     if (!blocks) {
-        render(query, index);
+        if (!render(query, index))
+            call->again = answer;
         return;
     }
     uint32_t cost = WAIT_COST + 2 * (uint32_t)query->wait.name.size;
@@ -267,48 +276,17 @@ static void answer(struct query *query)
     consul_wait(call->front->replica, call_then(call, on_waited), &wait);
 }
 
-/* One change can wake thousands of queries. The server spreads woken calls over loop iterations. */
-static void on_recent(struct call *call)
-{
-    struct query *query = call->state;
-    query->resuming = query->blocked;
-    if (query->resuming)
-        call_wake(call);
-    else
-        answer(query);
-}
-
-void query_woken(struct call *call)
-{
-    struct query *query = call->state;
-    if (!query->resuming)
-        return;
-    query->resuming = false;
-    answer(query);
-}
-
-/* The state only gets newer, so it may be read after this check. */
-static void on_fresh(struct call *call)
-{
-    if (call_read_holds(call))
-        on_recent(call);
-}
-
 void query_read(struct query *query)
 {
     struct call *call = query->call;
     if (query->max_stale_ns > 0 && query_last_contact_ms(query) * MILLISECOND > query->max_stale_ns)
         query->stale = false;
     if (query->endpoint->local)
-        answer(query);
+        answer(call);
     else if (!query->stale)
-        call_when_fresh(call, on_fresh);
-    else if (!call_passes(call, call_check_corrupt(call)))
-        return;
-    else if (call_recent(call))
-        on_recent(call);
-    else
-        replica_read_recent(call->front->replica, call_then(call, on_recent));
+        call_when_fresh(call, answer);
+    else if (call_passes(call, call_check_corrupt(call)))
+        call_when_recent(call, answer);
 }
 
 /* --- Writes ----------------------------------------------------------------------------------- */

@@ -43,7 +43,6 @@ static void call_compact(struct call *call, const void *message)
 
 /* A read-only transaction that is waiting. Its message follows, and is decoded when it runs. */
 struct txn_wait {
-    bool ready; /* the local state is fresh enough */
     size_t size;
     uint8_t message[];
 };
@@ -55,41 +54,35 @@ static bool txn_decode(struct call *call, struct bytes message, struct command *
         call, convert_txn(message, front->config.txn_ops_max, &front->arena, ret_command));
 }
 
-/* Runs it on the local state, like a range. */
-static void txn_read(struct call *call, const struct command *command)
+/* Runs it on the local state, like a range. False: its response waits for the output budget. */
+static bool txn_read(struct call *call, const struct command *command)
 {
     struct front *front = call->front;
     struct result result = {.refusal = access_command(call, command)};
     if (result.refusal == REFUSAL_NONE)
         result.refusal = call_fence_command(call, command);
     if (result.refusal == REFUSAL_NONE && !rates_admit(call))
-        return;
+        return true;
     if (result.refusal == REFUSAL_NONE)
         machine_txn_read(front_machine(front), &command->txn, &front->arena,
                          response_bytes_max(front), &result);
+    ProtobufCMessage *reply =
+        result.refusal == REFUSAL_NONE ? message_result(&front->arena, &result) : NULL;
+    if (reply != NULL && !call_await_budget(call, protobuf_c_message_get_packed_size(reply)))
+        return false;
     if (read_stands(call, command_txn_serializable(&command->txn)) &&
         call_passes(call, result.refusal))
-        reply_result(call, &result);
-}
-
-/* Runs at the end of the loop iteration. These responses may be large, so concurrent ones are
- * spread over several iterations. */
-static void call_txn_woken(struct call *call)
-{
-    struct txn_wait *wait = call->state;
-    struct command command;
-    if (!wait->ready)
-        return;
-    wait->ready = false;
-    if (txn_decode(call, bytes_of(wait->message, wait->size), &command))
-        txn_read(call, &command);
+        reply_at(call, reply, result.revision);
+    return true;
 }
 
 static void txn_ready(struct call *call)
 {
-    struct txn_wait *wait = call->state;
-    wait->ready = true;
-    call_wake(call);
+    const struct txn_wait *wait = call->state;
+    struct command command;
+    if (txn_decode(call, bytes_of(wait->message, wait->size), &command) &&
+        !txn_read(call, &command))
+        call->again = txn_ready;
 }
 
 static void call_txn(struct call *call, struct bytes message)
@@ -133,7 +126,7 @@ void kv_reword(const struct call *call, enum status status, enum refusal refusal
 
 const struct method kv_methods[] = {
     {"Put", "/v3/kv/put", ACCESS_ASKED, .message = call_put},
-    {"Txn", "/v3/kv/txn", ACCESS_ASKED, .message = call_txn, .woken = call_txn_woken},
+    {"Txn", "/v3/kv/txn", ACCESS_ASKED, .message = call_txn},
     {"DeleteRange", "/v3/kv/deleterange", ACCESS_ASKED, .message = call_delete_range},
     {"Compact", "/v3/kv/compaction", ACCESS_ASKED, .unlimited = true, .fresh = true,
      .request = call_compact},

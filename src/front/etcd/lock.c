@@ -305,6 +305,11 @@ static void call_observe_woken(struct call *call)
     struct observation seen;
     if (call_method(call)->stream && !call_await_space(call))
         return;
+    /* An observation cannot be taken back, so the current leader's value stands in for its size. */
+    if (lock_leader(front_store(front), observing->observer.name, &front->arena, &seen.leader) ==
+            REFUSAL_NONE &&
+        !call_await_budget(call, seen.leader.value.size))
+        return;
     struct key_range queue = lock_keys(&front->arena, observing->observer.name);
     enum refusal refusal = call_check_corrupt(call);
     if (refusal == REFUSAL_NONE)

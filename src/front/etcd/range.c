@@ -197,9 +197,16 @@ static void range_step(struct call *call, struct range *range)
         range_sort_slice(call, range);
         return;
     }
+    const struct range_walk walk = range->walk;
+    uint32_t at = range->at;
     if (!call_passes(call, slice_take(call->front, range,
                                       measuring ? UINT64_MAX : call_piece_size(call), &slice)))
         return;
+    if (!measuring && !call_await_budget(call, slice.size)) {
+        range->walk = walk;
+        range->at = at;
+        return;
+    }
     /* The walk's position is borrowed from the store only until the loop iteration ends. */
     buffer_clear(&range->from);
     buffer_append(&range->from, range->walk.from);
@@ -265,12 +272,10 @@ static void range_walk(struct call *call, struct range *range)
 
 void when_readable(struct call *call, bool serializable, call_then_fn then)
 {
-    if (!serializable)
-        call_when_fresh(call, then);
-    else if (call_recent(call))
-        then(call);
+    if (serializable)
+        call_when_recent(call, then);
     else
-        replica_read_recent(call->front->replica, call_then(call, then));
+        call_when_fresh(call, then);
 }
 
 bool read_stands(struct call *call, bool serializable)

@@ -180,11 +180,16 @@ static void large_step(struct call *call, struct watch_large *large)
 {
     struct front *front = call->front;
     struct watch_batch batch;
+    const struct watch_position from = large->position;
     uint64_t bytes_max = large->measured ? OUTPUT_PIECE : UINT64_MAX;
     arena_reset(&front->slice);
     if (watch_part(front_store(front), watcher_of(large->watch), &large->position, &front->slice,
                    bytes_max, &batch) == WATCH_COMPACTED) {
         call_fail(call, failure_not_taken); /* in the middle of a message; the client retries */
+        return;
+    }
+    if (large->measured && !call_await_budget(call, watch_events_size(&batch))) {
+        large->position = from;
         return;
     }
     if (large->measured)
@@ -284,7 +289,10 @@ static uint32_t watch_pull(struct watch *watch)
     switch (watch_next(stream_store(stream), watcher_of(watch), arena,
                        batch_bytes(stream->call->front), BATCH_REVISIONS, &batch)) {
     case WATCH_EVENTS:
-        send_events(watch, &batch);
+        if (call_await_budget(stream->call, watch_events_size(&batch)))
+            send_events(watch, &batch);
+        else
+            watch_put_back(watcher_of(watch), &batch);
         watch_enqueue(watch);
         break;
     case WATCH_AGAIN:

@@ -6,7 +6,6 @@
 
 #define BEGUN_MAX 1024u /* writes of one client in flight, and their bytes */
 #define BEGUN_BYTES_MAX ((size_t)4 * 1024 * 1024)
-#define SLICE_NS 1000000u /* for one client, before others are served */
 /* The memory limit for a subscriber's unsent messages. The buffer grows by doubling, so at least
  * half of it is used. */
 #define BEHIND_MAX ((size_t)16 * 1024 * 1024)
@@ -405,6 +404,17 @@ static bool is_due(struct redis_request *request)
     return false;
 }
 
+/* Returns false if the answer to a read waits for the output budget. The read then runs again. */
+static bool run_within_budget(struct redis_request *request)
+{
+    struct redis_client *client = request->client;
+    const struct buffer *answer = &client->front->out.bytes;
+    redis_run(request);
+    return client->next != request || !has_flag(request, REDIS_READ) || request->error != NULL ||
+           answer->failed || request->command->run == redis_exec ||
+           call_await_budget(client->call, answer->size);
+}
+
 /* Starts, queues or answers `next`. Returns false if it must wait. */
 static bool start_next(struct redis_client *client)
 {
@@ -413,6 +423,7 @@ static bool start_next(struct redis_client *client)
         return false;
     if (!is_due(request))
         return false;
+    bool waits = false;
     client->work = client->skips = 0;
     client->last_command = request->command;
     client->uses_data |= !request->meter.exempt;
@@ -424,8 +435,10 @@ static bool start_next(struct redis_client *client)
     else if (request->command->plan != NULL)
         submit(request);
     else if (!has_flag(request, REDIS_READ) || redis_fresh(request))
-        redis_run(request);
+        waits = !run_within_budget(request);
     arena_reset(&client->front->arena);
+    if (waits)
+        return false;
     if (client->next != NULL && client->begun_count == 0) {
         client->next = NULL;
         if (request->command != NULL && request->command->run == redis_exec)
@@ -438,7 +451,6 @@ static bool start_next(struct redis_client *client)
 /* Starts as many requests as possible. Returns true if no complete request is left. */
 static bool start_requests(struct redis_client *client)
 {
-    uint64_t end = uv_hrtime() + SLICE_NS;
     while (!client->call->finished) {
         if (client->resumes) {
             ensure(client->next == NULL);
@@ -451,12 +463,9 @@ static bool start_requests(struct redis_client *client)
             break;
         if (!parse_next(client))
             return true;
-        if (!call_await_space(client->call) || !start_next(client))
+        if (!call_await_space(client->call) || !call_await_turn(client->call) ||
+            !start_next(client))
             break;
-        if (uv_hrtime() > end) {
-            call_wake(client->call);
-            break;
-        }
     }
     return false;
 }

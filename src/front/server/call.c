@@ -158,7 +158,8 @@ static void call_drained(struct call *call)
 {
     if (call->backlogged)
         call_next(call);
-    if (call->pending != NULL || (!call->finished && call_method(call)->woken != NULL))
+    if (call->pending != NULL ||
+        (!call->finished && (call_method(call)->woken != NULL || call->again != NULL)))
         call_wake(call);
 }
 
@@ -191,8 +192,6 @@ static void call_handle(struct call *call, struct bytes message)
 
 static void on_fresh(struct call *call)
 {
-    if (!call_read_holds(call))
-        return;
     bool several = method_takes_several(call_method(call));
     call->busy = false;
     call_handle(call, bytes_of(call->message, call->message_size));
@@ -313,15 +312,6 @@ void call_resume(struct call *call)
         call_next(call);
 }
 
-void call_wake(struct call *call)
-{
-    if (!list_empty(&call->woken) && !call->set_aside)
-        return;
-    call->set_aside = false;
-    list_move(&call->front->woken, &call->woken);
-    front_wake(call->front);
-}
-
 void call_ping(struct call *call)
 {
     call_send_action(call, (struct mail){.kind = ACTION_PING}, BYTES_EMPTY);
@@ -333,10 +323,24 @@ void call_metadata(struct call *call, struct bytes bytes)
         call_send_action(call, (struct mail){.kind = ACTION_METADATA}, bytes);
 }
 
+static void call_run_again(struct call *call)
+{
+    call_then_fn again = call->again;
+    call->again = NULL;
+    call->front->turn_of = NULL; /* this is its step */
+    if (call_method(call)->duplex && call_method(call)->woken != NULL)
+        call_wake(call); /* it may have been woken for both */
+    if (call_passes(call, call_admitted(call)))
+        again(call);
+}
+
 static void call_run_or_park(struct call *call)
 {
-    enum status status = call_method(call)->anytime ? STATUS_OK : call_readable(call);
-    if (status == STATUS_OK) {
+    bool anytime = call_method(call)->anytime && call->again == NULL;
+    enum status status = anytime ? STATUS_OK : call_readable(call);
+    if (status == STATUS_OK && call->again != NULL) {
+        call_run_again(call);
+    } else if (status == STATUS_OK) {
         call_method(call)->woken(call);
     } else if (status == STATUS_CORRUPT) {
         call_refuse(call, REFUSAL_CORRUPT);
@@ -353,7 +357,8 @@ void call_run_woken(struct call *call)
         call_end(call);
     if (call->pending != NULL)
         output_send_held(call);
-    else if (!call->finished && call->state != NULL && call_method(call)->woken != NULL)
+    else if (!call->finished &&
+             (call->again != NULL || (call->state != NULL && call_method(call)->woken != NULL)))
         call_run_or_park(call);
     output_wake_blocked(call);
     handler_leave(front);
@@ -481,6 +486,7 @@ struct sender call_sender(const struct call *call)
 
 void call_ask(struct call *call, request_done_fn done)
 {
+    call->confirmed = false;
     request_init(&call->request, done);
     call->request.who = access_who(call);
     call->request.sender = call_sender(call);
@@ -580,14 +586,40 @@ void call_submit(struct call *call, const struct command *command, call_applied_
                    call->scope_logged ? &scoped : command);
 }
 
+/* The leader's lease is checked before the call waits for its turn. The state then has every write
+ * that was complete when the request arrived, and it only gets newer. */
+static void on_read(struct request *request, enum status status, const struct result *result)
+{
+    (void)result;
+    struct call *call = call_done(request, status);
+    if (call == NULL || !call_read_holds(call))
+        return;
+    call->confirmed = true;
+    struct front *front = handler_enter(call);
+    call_in_turn(call, call->then);
+    handler_leave(front);
+}
+
 void call_when_fresh(struct call *call, call_then_fn then)
 {
     call->then = then;
-    call_read(call, on_done);
+    call_read(call, on_read);
+}
+
+void call_when_recent(struct call *call, call_then_fn then)
+{
+    if (call_recent(call)) {
+        call_in_turn(call, then);
+        return;
+    }
+    call->then = then;
+    call_ask(call, on_read);
+    replica_read_recent(call->front->replica, &call->request);
 }
 
 void call_read(struct call *call, request_done_fn done)
 {
+    call->confirmed = false;
     request_init(&call->request, done);
     replica_read(call->front->replica, &call->request);
 }
@@ -599,7 +631,7 @@ bool call_recent(const struct call *call)
 
 bool call_read_holds(struct call *call)
 {
-    if (replica_read_holds(call->front->replica, &call->request))
+    if (call->confirmed || replica_read_holds(call->front->replica, &call->request))
         return true;
     call_read(call, call->request.done);
     return false;

@@ -18,13 +18,14 @@ typedef void (*call_applied_fn)(struct call *call, const struct result *result);
 struct call {
     struct stream stream; /* the core reads only its constant fields and its counters */
     struct front *front;
-    struct list woken;    /* in front->woken, session->crowded or front->parked */
-    bool set_aside;       /* it is in one of the latter two */
-    bool busy;            /* further messages wait for call_resume */
-    bool backlogged;      /* further messages wait until the client reads its output */
-    bool finished;        /* for the handlers; the I/O thread may still be sending */
-    bool over;            /* method->over has run */
-    bool written;         /* it has submitted a write */
+    struct list woken; /* in front->woken, session->blocked, front->queued or front->parked */
+    bool set_aside;    /* it is in one of the latter three */
+    bool confirmed;    /* its last replica request was a read, and any later state may answer it */
+    bool busy;         /* further messages wait for call_resume */
+    bool backlogged;   /* further messages wait until the client reads its output */
+    bool finished;     /* for the handlers; the I/O thread may still be sending */
+    bool over;         /* method->over has run */
+    bool written;      /* it has submitted a write */
     struct login *login;  /* of its token; NULL: none, or not checked yet */
     struct principal who; /* the user that access.c has identified */
     bool logged_in;       /* a raw connection logged in with a password; it owns who.name */
@@ -47,6 +48,8 @@ struct call {
     struct list deferred;        /* in front->deferred while it does */
     struct request request;      /* its replica request in progress, if any */
     call_then_fn then;           /* the continuation of that request */
+    call_then_fn again;            /* runs instead of method->woken when the call is next woken */
+    size_t wanted; /* the size of its response while it is in front->queued; otherwise 0 */
     call_applied_fn applied;     /* used if `then` is NULL */
     void *state;                 /* the handler's; freed with the call */
     size_t state_size;
@@ -79,6 +82,12 @@ void decompress_cancel(struct call *call);
 /* Once per loop iteration: renews the allowance and spends it on waiting messages first. */
 void decompress_resume(struct front *front);
 
+/* turn.c: runs the waiting calls at the end of a loop iteration, for a bounded time. */
+void turns_run(struct front *front);
+
+void output_init(struct front *front);
+/* The call that the output budget admits next; NULL if there is none, or it does not fit yet. */
+struct call *output_next_queued(const struct front *front);
 /* For a write that was applied, but whose response is too large. */
 extern const struct failure failure_response_lost;
 /* Wakes calls that wait for capacity on this call's connection. */
@@ -97,6 +106,13 @@ void call_message(struct call *call, struct bytes message);
 void call_resume(struct call *call);
 /* Schedules method->woken for the end of this loop iteration. */
 void call_wake(struct call *call);
+/* Likewise for `then`. The call is authorized again first, and waits while a snapshot is installed.
+ */
+void call_later(struct call *call, call_then_fn then);
+/* May the call make another step in this loop iteration? If not, it is woken when it may. */
+bool call_await_turn(struct call *call);
+/* Runs `then` now if the call may make a step, and otherwise like call_later. */
+void call_in_turn(struct call *call, call_then_fn then);
 /* Calls method->alive when the client answers a ping. On a transport without pings, the open
  * connection counts as the answer. */
 void call_ping(struct call *call);
@@ -144,8 +160,10 @@ struct request *call_when_applied(struct call *call, call_applied_fn applied);
 void call_submit(struct call *call, const struct command *command, call_applied_fn applied);
 /* Only those checks, for a write that is submitted elsewhere. False: the call has failed. */
 bool call_may_submit(struct call *call, const struct command *command);
-/* Waits until the local state is linearizable. */
+/* These wait until the local state is linearizable, or recent enough for a serializable read, and
+ * then for the call's turn. */
 void call_when_fresh(struct call *call, call_then_fn then);
+void call_when_recent(struct call *call, call_then_fn then);
 /* May a serializable read use the local state now? */
 bool call_recent(const struct call *call);
 /* Call this after reading the state. False: the read is not linearizable after all. It was then
@@ -177,10 +195,9 @@ enum refusal call_fence_command(struct call *call, const struct command *command
 /* Output waits in two places. The I/O thread has up to the connection's share of the output budget,
  * plus one piece. A handler that can produce its output in pieces asks for capacity first, and uses
  * no memory while there is none. Output that had to be produced at once (a transaction's response,
- * a large value) is held on the core and sent piece by piece. When held output exceeds the budget,
- * the call whose client has not read for the longest time fails.
- *
- * So backpressure is per connection: a slow reader never delays other clients. */
+ * a large value) is held on the core and sent piece by piece. A read asks for the budget first
+ * (call_await_budget). When output that cannot wait exceeds the budget, the call whose client has
+ * not read for the longest time fails. */
 
 /* A response that is produced at once may have this size, */
 #define WHOLE_RESPONSE_MAX ((size_t)8 * 1024 * 1024)
@@ -215,6 +232,10 @@ bool call_can_write(const struct call *call);
 size_t call_piece_size(const struct call *call);
 /* Like call_can_write. If there is none, the call is woken when there is. */
 bool call_await_space(struct call *call);
+/* May the call write a response of this size now? If not, the handler drops it and builds it anew
+ * when the call is woken, in method->woken or call->again. Only a response that would be held waits
+ * for other connections. */
+bool call_await_budget(struct call *call, size_t size);
 /* The call holds `more` bytes more and `less` bytes less until its client reads. If both are 0, it
  * records that the client has read something. */
 void call_hold(struct call *call, size_t more, size_t less);

@@ -56,11 +56,18 @@ struct front {
     _Atomic uint64_t input_bytes; /* in use of the input budget */
     _Atomic uint64_t sessions_opened;
 
-    struct list woken;     /* calls to resume before this loop iteration ends */
-    struct list holders;   /* calls with unsent output on the core, least recently read first */
-    uint64_t held_bytes;   /* by all holders */
-    uint64_t calls_cut;    /* calls that were failed to free that memory */
-    struct list listening; /* calls whose clients wait for events (call_listen) */
+    struct list woken;        /* calls to resume before this loop iteration ends */
+    uint64_t turn_end_ns;     /* when waiting work must yield; 0: none has run yet (turn.c) */
+    struct call *turn_of;     /* the woken call that runs, until it has made its first step */
+    struct list queued;       /* calls that wait for the output budget, oldest first */
+    bool newest_next;         /* the end of that queue that is served next */
+    struct call *admitted;    /* the call from that queue that runs */
+    struct timer stall_timer; /* finds the clients that keep that queue waiting */
+    uint64_t unsent_bytes;    /* the part of held_bytes that is encoded responses */
+    struct list holders;      /* calls with unsent output on the core, least recently read first */
+    uint64_t held_bytes;      /* by all holders */
+    uint64_t calls_cut;       /* calls that were failed to free that memory */
+    struct list listening;    /* calls whose clients wait for events (call_listen) */
     struct timer leader_timer;
     struct list lasting;   /* calls that can last indefinitely, such as watches */
     uint64_t fence_digest; /* the fence's hash at the last front_check_fence */

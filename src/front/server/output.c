@@ -1,5 +1,6 @@
 /* The output budget, which bounds the memory for responses that clients have not read. Each
- * connection has a share. Output beyond it is held on the core thread, where all of this runs. When
+ * connection has a share. Output beyond it is held on the core thread, where all of this runs.
+ * Reads wait while half of the budget is held. The other half is for output that cannot wait. When
  * held output exceeds the budget, the call whose client has not read for the longest time fails. */
 #include "front/server/call.h"
 
@@ -8,6 +9,12 @@
 #define SHARE_MIN ((uint64_t)64 * 1024)
 #define SHARE_MAX ((uint64_t)4 * 1024 * 1024)
 #define WOKEN_AT_ONCE 16U
+#define FRAMING_MAX ((size_t)1024) /* what a protocol may add to the size that a handler names */
+/* While reads wait for the budget, a client must take STALL_BYTES within this many checks. Counting
+ * checks rather than time does not blame the client for a pause of this member. */
+#define STALL_CHECKS 10U
+#define STALL_CHECK_MS 100
+#define STALL_BYTES ((uint64_t)256 * 1024)
 
 const struct failure failure_response_lost = {
     GRPC_RESOURCE_EXHAUSTED,
@@ -17,7 +24,9 @@ const struct failure failure_response_lost = {
 struct held_output {
     struct buffer bytes;
     size_t sent;
-    size_t held; /* the part that counts against the budget */
+    size_t held;   /* the part that counts against the budget */
+    uint64_t mark; /* the connection's held_sent when `checks` was 0 */
+    unsigned checks;
 };
 
 /* --- Checking the size of a response in advance ----------------------------------------------- */
@@ -108,6 +117,8 @@ size_t call_piece_size(const struct call *call)
 
 bool call_await_space(struct call *call)
 {
+    if (call->wanted > 0)
+        return false; /* it waits for the budget */
     if (call_can_write(call))
         return true;
     /* If the call has much output of its own, EVENT_DRAINED wakes it. */
@@ -129,6 +140,90 @@ void output_wake_blocked(struct call *call)
     }
 }
 
+/* --- Waiting for the budget ------------------------------------------------------------------- */
+
+static bool budget_fits(const struct front *front, size_t size)
+{
+    return front->unsent_bytes == 0 ||
+           front->unsent_bytes + size <= front->config.output_bytes_max / 2;
+}
+
+/* The oldest and the newest call take turns. So every call is served, and a new one does not wait
+ * for a whole crowd of clients that will not read. */
+struct call *output_next_queued(const struct front *front)
+{
+    if (list_empty(&front->queued))
+        return NULL;
+    struct call *call = container_of(front->newest_next ? front->queued.prev : front->queued.next,
+                                     struct call, woken);
+    return budget_fits(front, call->wanted) ? call : NULL;
+}
+
+bool call_await_budget(struct call *call, size_t size)
+{
+    struct front *front = call->front;
+    if (size <= OUTPUT_TINY || call->finished)
+        return true;
+    if (!call_await_space(call))
+        return false;
+    if (size + FRAMING_MAX <= FRONT_OUTPUT_HIGH ||
+        ((list_empty(&front->queued) || front->admitted == call) && budget_fits(front, size)))
+        return true;
+    if (!heap_contains(&front->stall_timer.item))
+        timer_set(front_timers(front), &front->stall_timer, STALL_CHECK_MS);
+    list_move(&front->queued, &call->woken);
+    call->set_aside = true;
+    call->wanted = size;
+    front_wake(front);
+    return false;
+}
+
+static void cut_unread(struct call *call)
+{
+    call->front->calls_cut++;
+    call_log_limit(call, LIMIT_OUTPUT);
+    call_cut(call, FAULT_UNREAD);
+}
+
+/* Progress is that of the connection, because its calls take turns. */
+static bool check_stalled(struct call *call)
+{
+    struct held_output *pending = call->pending;
+    uint64_t sent = call->stream.session->held_sent;
+    if (sent - pending->mark >= STALL_BYTES) {
+        pending->mark = sent;
+        pending->checks = 0;
+    } else if (list_empty(&call->woken) || call->set_aside) { /* it waits for its client */
+        pending->checks++;
+    }
+    return pending->checks >= STALL_CHECKS;
+}
+
+static void on_stall_check(struct timer *timer)
+{
+    struct front *front = container_of(timer, struct front, stall_timer);
+    if (list_empty(&front->queued))
+        return;
+    timer_set(front_timers(front), timer, STALL_CHECK_MS);
+    /* Ending one call can end others, so no position in the list is kept across it. */
+    struct list unchecked;
+    list_init(&unchecked);
+    list_splice(&unchecked, &front->holders);
+    while (!list_empty(&unchecked)) {
+        struct call *call = container_of(unchecked.next, struct call, holding);
+        list_move(&front->holders, &call->holding);
+        if (call->pending != NULL && check_stalled(call))
+            cut_unread(call);
+    }
+}
+
+void output_init(struct front *front)
+{
+    list_init(&front->holders);
+    list_init(&front->queued);
+    timer_init(&front->stall_timer, on_stall_check);
+}
+
 /* --- Held output ------------------------------------------------------------------------------ */
 
 void call_hold(struct call *call, size_t more, size_t less)
@@ -141,12 +236,8 @@ void call_hold(struct call *call, size_t more, size_t less)
     if (call->held > 0)
         list_push(holders, &call->holding);
     while (more > 0 && front->held_bytes > front->config.output_bytes_max &&
-           holders->next != &call->holding) {
-        struct call *slowest = container_of(holders->next, struct call, holding);
-        front->calls_cut++;
-        call_log_limit(slowest, LIMIT_OUTPUT);
-        call_cut(slowest, FAULT_UNREAD);
-    }
+           holders->next != &call->holding)
+        cut_unread(container_of(holders->next, struct call, holding));
 }
 
 /* Returns space for output, counted as unread. On the core's I/O thread it is in the stream's
@@ -186,6 +277,7 @@ uint8_t *call_extend(struct call *call, size_t size)
             return io_extend(call, size);
         call->pending = mem_zero(call->front->mem, sizeof *call->pending);
         buffer_init(&call->pending->bytes, call->front->mem, INT32_MAX);
+        call->pending->mark = call->stream.session->held_sent;
     }
     uint8_t *at = buffer_extend(&call->pending->bytes, size);
     if (at == NULL)
@@ -202,6 +294,7 @@ void call_push(struct call *call)
     }
     size_t more = pending->bytes.capacity - pending->held;
     pending->held += more;
+    call->front->unsent_bytes += more;
     call_wake(call);
     call_hold(call, more, 0);
 }
@@ -217,6 +310,7 @@ void output_send_held(struct call *call)
         memcpy(io_extend(call, size), pending->bytes.data + pending->sent, size);
         io_push(call);
         pending->sent += size;
+        call->stream.session->held_sent += size;
         left -= size;
         call_hold(call, 0, 0);
     }
@@ -235,6 +329,7 @@ void output_drop_held(struct call *call)
     if (pending == NULL)
         return;
     call->pending = NULL;
+    front->unsent_bytes -= pending->held;
     call_hold(call, 0, pending->held);
     buffer_release(&pending->bytes);
     mem_free(front->mem, pending, sizeof *pending);

@@ -5,7 +5,6 @@
 #include "front/server/space_limits.h"
 
 #define MIB (UINT64_C(1024) * 1024)
-#define WOKEN_BUDGET_NS UINT64_C(4000000) /* the time for woken calls in one loop iteration */
 
 const struct replica_status *front_status(struct front *front)
 {
@@ -58,23 +57,6 @@ void front_log(struct front *front, enum log_level level, const char *message, c
 
 /* --- The end of a loop iteration -------------------------------------------------------------- */
 
-/* The time is bounded, because many woken calls add up. The rest run first in the next iteration.
- */
-static void run_calls(struct front *front)
-{
-    struct list woken;
-    uint64_t end = uv_hrtime() + WOKEN_BUDGET_NS;
-    list_init(&woken);
-    list_splice(&woken, &front->woken);
-    while (!list_empty(&woken) && uv_hrtime() < end) {
-        struct call *call = container_of(woken.next, struct call, woken);
-        list_remove(&call->woken);
-        call_run_woken(call);
-    }
-    list_splice(&woken, &front->woken);
-    list_splice(&front->woken, &woken);
-}
-
 /* Fails the long-lived calls once this member's state is corrupt. Watches and subscriptions would
  * otherwise wait in silence, instead of moving to another member. An `anytime` method checks the
  * state itself, so its call is spared unless it is waiting for events. */
@@ -100,12 +82,14 @@ void front_end_iteration(struct front *front)
         list_each (at, &front->parked)
             call_wake(container_of(at, struct call, woken));
     }
-    run_calls(front);
+    turns_run(front);
     passwords_start_jobs(front);
     io_flush(&front->core);
+    front->turn_end_ns = 0;
     for (uint32_t i = 0; i < front->threads_count; i++)
         io_signal(&front->threads[i]);
-    if (list_empty(&front->woken) && list_empty(&front->deferred) && !io_busy(&front->core))
+    if (list_empty(&front->woken) && list_empty(&front->deferred) && !io_busy(&front->core) &&
+        output_next_queued(front) == NULL)
         (void)uv_idle_stop(&front->core.idle);
     if (front->space_limits != NULL)
         space_limits_count(front);
@@ -236,7 +220,7 @@ enum status front_open(const struct front_config *config, struct text *error,
     front->mem = config->mem;
     list_init(&front->woken);
     list_init(&front->parked);
-    list_init(&front->holders);
+    output_init(front);
     list_init(&front->deferred);
     list_init(&front->listening);
     list_init(&front->lasting);
@@ -316,6 +300,7 @@ void front_close(struct front *front, void (*closed)(void *owner), void *owner)
     front->closed = closed;
     front->closed_owner = owner;
     timer_clear(front_timers(front), &front->leader_timer);
+    timer_clear(front_timers(front), &front->stall_timer);
     timer_clear(front_timers(front), &front->load_timer);
     front_listeners_close(front);
     front_broadcast(front, ACTION_CLOSE);

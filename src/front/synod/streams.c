@@ -297,6 +297,7 @@ static bool read_piece(struct call *call, struct reading *reading)
     Synod__V1__ReadResponse reply = SYNOD__V1__READ_RESPONSE__INIT;
     struct stream_info stream;
     struct stream_id least = *after;
+    const struct reading before = *reading;
     uint32_t count = 0;
     if (streams_find(call_streams(call), reading->place.name, &stream) && stream_id_next(&least))
         count = streams_range(call_streams(call), &stream, least, STREAM_ID_MAX, false, entries,
@@ -307,12 +308,18 @@ static bool read_piece(struct call *call, struct reading *reading)
         reply.lost = true;
         *after = stream.trimmed;
     }
-    for (size_t bytes = 0; reply.n_entries < count && bytes < OUTPUT_PIECE && reading->left > 0;
-         reading->left--) {
+    size_t bytes = 0;
+    for (; reply.n_entries < count && bytes < OUTPUT_PIECE && reading->left > 0; reading->left--) {
         const struct stream_entry *entry = &entries[reply.n_entries];
         messages[reply.n_entries++] = message_entry(arena, entry);
         bytes += entry->fields.encoded.size;
         *after = entry->id;
+    }
+    if (!call_await_budget(call, bytes)) {
+        *after = before.place.after;
+        reading->stream = before.stream;
+        reading->left = before.left;
+        return true;
     }
     reply.entries = messages;
     reply.upto = message_stream_id(arena, *after);

@@ -8,7 +8,6 @@
 #include <openssl/rand.h>
 
 #define WARN_PAUSE_MS 1000
-#define SLICE_NS 1000000u /* for one client, before others are served */
 #define REQUEST_COST 256u /* bytes of overhead for a request in the pipeline */
 #define NAME_SIZE_USUAL 32u
 #define EXPECTED_MAX ((uint64_t)4 * 1024 * 1024)
@@ -155,13 +154,29 @@ static void audit_later(struct zk_client *client, const struct znode_request *re
 /* Estimates the size of a read's reply. A read between two writes must run between them, even if
  * the output buffer is full. So reads are admitted to the pipeline only while their replies will
  * probably fit. */
-static void expect(struct zk_client *client, const struct znode_read *read)
+static uint64_t expected_size(const struct zk_client *client, const struct znode_read *read)
 {
     struct znode node;
     bool data = read->verb == ZNODE_GET_DATA;
     if ((data || read->verb == ZNODE_GET_CHILDREN) &&
         znode_get(zk_machine(client->front), read->path, &node))
-        client->expected += data ? node.data.size : (uint64_t)node.stat.children * NAME_SIZE_USUAL;
+        return data ? node.data.size : (uint64_t)node.stat.children * NAME_SIZE_USUAL;
+    return 0;
+}
+
+/* The size is estimated only while output is held, to spare other reads a second lookup. */
+static bool may_read(struct znode_client *znode, const struct znode_request *request)
+{
+    struct zk_client *client = client_at(znode);
+    const struct front *carrier = client->front->carrier;
+    uint64_t size = 0;
+    if (front_readable(carrier) == STATUS_OK &&
+        (carrier->unsent_bytes > 0 || !list_empty(&carrier->queued))) {
+        for (uint32_t i = 0; i < request->count; i++)
+            size += expected_size(client, &request->reads[i]);
+    }
+    znode->congested = !call_await_turn(client->call) || !call_await_budget(client->call, size);
+    return !znode->congested;
 }
 
 void zk_ask(const struct zk_packet *packet, struct znode_request *request)
@@ -178,7 +193,7 @@ void zk_ask(const struct zk_packet *packet, struct znode_request *request)
         audit_later(client, request);
     if (request->kind == ZNODE_REQUEST_READ) {
         for (uint32_t i = 0; client->outstanding > 0 && i < request->count; i++)
-            expect(client, &request->reads[i]);
+            client->expected += expected_size(client, &request->reads[i]);
         client->znode.linearizable = client->linearizable || !call_recent(client->call);
     }
     (void)call_hold_input(client->call, held, 0);
@@ -425,16 +440,13 @@ static bool take_packet(struct zk_client *client, struct bytes *input)
 /* Processes as many packets as possible. Returns true if no complete packet is left. */
 static bool take_packets(struct zk_client *client, struct bytes *input)
 {
-    uint64_t end = input->size > 0 ? uv_hrtime() + SLICE_NS : 0;
     while (input->size > 0) {
         if (client->call->finished || !may_take(client))
             return false;
         if (!take_packet(client, input))
             break;
-        if (input->size > 0 && uv_hrtime() > end) {
-            call_wake(client->call);
+        if (input->size > 0 && !call_await_turn(client->call))
             return false;
-        }
     }
     return true;
 }
@@ -445,7 +457,7 @@ static bool process(struct zk_client *client, struct bytes arrived)
 {
     struct buffer before = client->input;
     size_t held = before.size;
-    if (client->znode.congested && call_can_write(client->call)) {
+    if (client->znode.congested && call_await_space(client->call)) {
         client->znode.congested = false;
         znode_resume(&client->znode);
     }
@@ -505,7 +517,7 @@ static struct zk_client *client_of(struct call *call)
                                                      .on_answer = on_answer,
                                                      .on_event = on_event,
                                                      .on_watch_bytes = on_watch_bytes,
-                                                     .on_closed = on_closed};
+                                                     .on_closed = on_closed, .may_read = may_read};
     if (call->state != NULL)
         return call->state;
     struct zk_front *front = container_of(call_method(call), struct zk_front, protocol.method);

@@ -230,10 +230,16 @@ static void copy_reads(struct pending *pending, const struct znode_request *call
     count_bytes(pending, size);
 }
 
+static bool may_read(const struct znode_connection *c, const struct znode_request *call)
+{
+    const struct znode_callbacks *callbacks = c->client->callbacks;
+    return call->count == 0 || callbacks->may_read == NULL || callbacks->may_read(c->client, call);
+}
+
 static void enqueue_read(struct znode_connection *c, const struct znode_request *call)
 {
     bool round = call->count > 0 && !c->read_only && znode_needs_round(c, &call->reads[0]);
-    if (!round && c->length == 0) {
+    if (!round && c->length == 0 && may_read(c, call)) {
         znode_read(c, call, c->client->ids.count);
         return;
     }
@@ -251,6 +257,8 @@ static bool answer_first(struct znode_connection *c)
 {
     struct pending *pending = pending_at(c->pipeline.next);
     if (pending->state != PENDING_READY || (c->client->congested && c->writes == 0))
+        return false;
+    if (pending->call.kind == ZNODE_REQUEST_READ && c->writes == 0 && !may_read(c, &pending->call))
         return false;
     pending_leave(pending);
     if (pending->call.kind == ZNODE_REQUEST_READ)

@@ -106,6 +106,9 @@ struct znode_callbacks {
     /* Optional: its watches are about to take more memory, or less if `bytes` is negative. False
      * refuses more, which closes the connection. It is not called once the connection is closed. */
     bool (*on_watch_bytes)(struct znode_client *client, int32_t bytes);
+    /* Optional; asked before a read that is able to wait. To make it wait, set `congested` and
+     * return false. */
+    bool (*may_read)(struct znode_client *client, const struct znode_request *request);
     /* The final callback. The front end sends the pending answers and closes the socket. It may
      * free the client. */
     void (*on_closed)(struct znode_client *client, enum znode_closed why);

@@ -1,0 +1,202 @@
+#!/usr/bin/python3
+"""200 clients that read promptly get a large value at once, through each way to read or wait in each protocol.
+
+The cluster has the quota of the Kubernetes manifest, so the responses are several times the output budget. No client may fail,
+the leader must stay, and memory must stay within the stated bound. Then clients that do not read use up the budget.
+"""
+import base64
+import json
+import os
+import pathlib
+import re
+import selectors
+import signal
+import socket
+import struct
+import threading
+import time
+
+import cluster
+import consul_cluster
+import etcd_api as api
+import http2
+import jute
+import resp
+
+CLIENTS = 200
+SIZE = 500_000
+QUOTA = 256 << 20
+BOUND = 2 * (QUOTA // 16) + CLIENTS * (256 << 10)  # twice the output budget, and 256 KiB per connection
+VALUE = base64.b64encode(os.urandom(SIZE))[:SIZE]
+ENCODED = SIZE * 4 // 3
+WIDE = (http2.PREFACE + http2.frame(http2.SETTINGS, struct.pack(">HI", 4, 1 << 30))
+        + http2.frame(http2.WINDOW, struct.pack(">I", 1 << 30)))
+
+
+def metric(member, name):
+    return float(re.search(rf"(?m)^synod_front_{name} (\S+)", cluster.http_get(member.client_url + "/metrics", 30)[1])[1])
+
+
+def connect(port, first=b""):
+    client = socket.create_connection(("127.0.0.1", port), 60)
+    client.sendall(first)
+    return client
+
+
+def field(number, value):
+    return bytes([number << 3 | 2, len(value)]) + value
+
+
+# Each of these returns a function that connects, a request, and the least size of the response.
+
+def grpc_call(member, path, message, end=True):
+    body = message if isinstance(message, bytes) else message.SerializeToString()
+    return lambda: connect(member.client_port), WIDE + http2.call(struct.pack(">BI", 0, len(body)) + body, 1, path.encode(), end), SIZE
+
+
+def http_call(port, line, body=None):
+    text = "" if body is None else json.dumps(body)
+    return lambda: connect(port), f"{line} HTTP/1.1\r\nHost: localhost\r\nContent-Length: {len(text)}\r\n\r\n{text}".encode(), ENCODED
+
+
+def redis_call(member, command):
+    return lambda: connect(member.client_port), resp.encode(command), SIZE
+
+
+def zookeeper_call(member, *requests):
+    return lambda: jute.Connection(member.zk_port).socket, b"".join(jute.packet(i + 1, *r) for i, r in enumerate(requests)), SIZE
+
+
+def ways(member, redis):
+    """The name, whether the short form has it, the call, and for a way to wait the write that ends the wait."""
+    def put(key):
+        return lambda: member.api.Put(api.PutRequest(key=key, value=VALUE), timeout=30)
+
+    def add(stream):
+        return lambda: redis(["XADD", stream, "*", "f", VALUE])
+
+    def watch(**keys):
+        return grpc_call(member, "/etcdserverpb.Watch/Watch", api.WatchRequest(create_request=api.WatchCreateRequest(**keys)), False)
+
+    get = api.RangeRequest(key=b"big")
+    name = base64.b64encode(b"big").decode()
+    consul, index = member.consul_port, member.http.get("kv/big").headers["X-Consul-Index"]
+    return [
+        ("etcd Range", True, grpc_call(member, "/etcdserverpb.KV/Range", get), None),
+        ("etcd serializable Range", False, grpc_call(member, "/etcdserverpb.KV/Range", api.RangeRequest(key=b"big", serializable=True)), None),
+        ("etcd sorted Range", False, grpc_call(
+            member, "/etcdserverpb.KV/Range", api.RangeRequest(key=b"big", range_end=b"bih", sort_order=2, sort_target=3)), None),
+        ("etcd RangeStream", False, grpc_call(member, "/etcdserverpb.KV/RangeStream", get), None),
+        ("etcd Txn", True, grpc_call(member, "/etcdserverpb.KV/Txn", api.TxnRequest(success=[api.RequestOp(request_range=get)])), None),
+        ("etcd Watch", True, watch(key=b"watched"), put(b"watched")),
+        ("etcd Watch of a prefix", False, watch(key=b"w/", range_end=b"w0"), put(b"w/1")),
+        ("etcd Watch of history", False, watch(key=b"big", start_revision=1), None),
+        ("etcd Leader", False, grpc_call(member, "/v3electionpb.Election/Leader", field(1, b"led")), None),
+        ("etcd Observe", False, grpc_call(member, "/v3electionpb.Election/Observe", field(1, b"open")), put(b"open/1")),
+        ("JSON range", False, http_call(member.client_port, "POST /v3/kv/range", {"key": name}), None),
+        ("JSON watch", False, http_call(member.client_port, "POST /v3/watch", {"create_request": {"key": name}}), put(b"big")),
+        ("Consul get", True, http_call(consul, "GET /v1/kv/big"), None),
+        ("Consul stale recurse", False, http_call(consul, "GET /v1/kv/big?recurse&stale"), None),
+        ("Consul txn", False, http_call(consul, "PUT /v1/txn", [{"KV": {"Verb": "get", "Key": "big"}}]), None),
+        ("Consul blocking query", True, http_call(consul, f"GET /v1/kv/big?index={index}"), lambda: member.http.put("kv/big", VALUE[::-1])),
+        ("Redis XRANGE", True, redis_call(member, "XRANGE big - +"), None),
+        ("Redis XREAD", False, redis_call(member, "XREAD STREAMS big 0"), None),
+        ("Redis XREAD BLOCK", True, redis_call(member, "XREAD BLOCK 0 STREAMS awaited 0"), add("awaited")),
+        ("Stream Read", False, grpc_call(member, "/synod.v1.Stream/Read", field(1, b"big")), None),
+        ("Stream Read that follows", False, grpc_call(member, "/synod.v1.Stream/Read", field(1, b"next") + b"\x20\x01"), add("next")),
+        ("ZooKeeper getData", True, zookeeper_call(member, ("getData", "/big", False)), None),
+        ("ZooKeeper sync and getData", False, zookeeper_call(member, ("sync", "/"), ("getData", "/big", True)), None),
+    ]
+
+
+def read_all(member, clients, size):
+    """Returns how many clients did not get `size` bytes, and the member's largest resident memory meanwhile."""
+    left, most, deadline = dict.fromkeys(clients, size), 0, time.monotonic() + 30
+    with selectors.DefaultSelector() as selector:
+        for client in clients:
+            selector.register(client, selectors.EVENT_READ)
+        while selector.get_map() and time.monotonic() < deadline:
+            most = max(most, cluster.resident_bytes(member.process.pid))
+            for key, _ in selector.select(0.05):
+                try:
+                    got = len(key.fileobj.recv(1 << 20))
+                except ConnectionError:
+                    got = 0
+                left[key.fileobj] -= got
+                if got == 0 or left[key.fileobj] <= 0:
+                    selector.unregister(key.fileobj)
+    return sum(rest > 0 for rest in left.values()), most
+
+
+def crowd(check, member, name, call, write, sanitized):
+    opener, request, size = call
+    clients = [opener() for _ in range(CLIENTS)]
+    before, cut = cluster.resident_bytes(member.process.pid), metric(member, "calls_cut_total")
+    member.send(signal.SIGSTOP)  # so that the requests arrive together
+    for client in clients:
+        client.sendall(request)
+    member.send(signal.SIGCONT)
+    writer = threading.Timer(0.3, write or (lambda: None))
+    writer.start()
+    failed, most = read_all(member, clients, size)
+    if write is None:
+        writer.cancel()
+    writer.join()
+    check.equal(f"{name}: clients that failed, and that were cut off", (failed, metric(member, "calls_cut_total") - cut), (0, 0))
+    cluster.say(f"  {name}: {(most - before) >> 20} MiB more resident")
+    if not sanitized:
+        check(f"{name}: memory stays within the bound", most - before <= BOUND, f"{most - before} bytes")
+    for client in clients:
+        client.close()
+
+
+def behind_deaf_clients(check, member, redis, zookeeper):
+    """Without a window, they take nothing. Served in order, they would hold the budget for about 30 s."""
+    txn = api.TxnRequest(success=[api.RequestOp(request_range=api.RangeRequest(key=b"big"))] * 12)
+    opener, request, _ = grpc_call(member, "/etcdserverpb.KV/Txn", txn)
+    deaf = [opener() for _ in range(30)]
+    for client in deaf:
+        client.sendall(request.replace(WIDE, http2.START))
+    cluster.wait_until("the budget is in use", lambda: metric(member, "held_bytes") > 0)
+    cut = metric(member, "calls_cut_total")
+    member.api.Put(api.PutRequest(key=b"small", value=b"x"), timeout=30)
+    check("writes, small reads and the status work", all([
+        member.api.Range(api.RangeRequest(key=b"small"), timeout=30).count == 1, member.status(30),
+        member.http.put("kv/small", "x").status == 200, member.http.get("kv/small").status == 200,
+        isinstance(redis("XADD small * f v"), str), zookeeper("create", "/small", b"", jute.OPEN, 0).error == 0]))
+    check("a prompt reader gets a large value", member.api.Range(api.RangeRequest(key=b"big"), timeout=30).kvs[0].value == VALUE)
+    check("it did not wait for the whole crowd", metric(member, "calls_cut_total") - cut < len(deaf) / 2)
+    cluster.wait_until("a client that does not read is cut off", lambda: metric(member, "calls_cut_total") > cut)
+    for client in deaf:
+        client.close()
+    cluster.wait_until("the budget is free", lambda: metric(member, "held_bytes") == 0)
+
+
+def test(run):
+    check = cluster.Checks()
+    made = consul_cluster.Synod(run, extra=["--quota-backend-bytes", str(QUOTA), "--election-timeout", "1000"])
+    for member in made.members:
+        jute.start(member, "--zookeeper-max-client-connections=0")
+    leader = made.wait_ready().leader()
+    term = leader.status(30).raftTerm
+    redis, zookeeper = resp.Client(leader.client_port), jute.Connection(leader.zk_port)
+    for key in (b"big", b"led/1"):
+        leader.api.Put(api.PutRequest(key=key, value=VALUE), timeout=30)
+    leader.http.put("kv/big", VALUE)
+    redis(["XADD", "big", "*", "f", VALUE])
+    zookeeper("create", "/big", VALUE, jute.OPEN, 0)
+    sanitized = re.search(rb"__[at]san_init", pathlib.Path(f"/proc/{leader.process.pid}/exe").read_bytes()) is not None
+    if sanitized:
+        cluster.skip_part("the bound on memory: a sanitizer keeps freed memory")
+    for name, short, call, write in ways(leader, redis):
+        if short or run.arguments.all:
+            crowd(check, leader, name, call, write, sanitized)
+    behind_deaf_clients(check, leader, redis, zookeeper)
+    check.equal("the leader stays", [member.status(30).raftTerm for member in made.members], [term] * 3)
+    check.finish()
+
+
+if __name__ == "__main__":
+    parser = cluster.parser(__doc__)
+    parser.add_argument("--all", action="store_true", help="every way to read or wait (default: the most common in each protocol)")
+    cluster.main(test, parser.parse_args())
