@@ -63,6 +63,23 @@ def redis_call(member, command):
     return lambda: connect(member.client_port), resp.encode(command), SIZE
 
 
+def in_own_group(member, redis):
+    """The request is sent when the client connects, because each names another group."""
+    groups = iter(range(CLIENTS))
+
+    def opener():
+        group = next(groups)
+        redis(f"XGROUP CREATE jobs g{group} 0 MKSTREAM")
+        return connect(member.client_port, resp.encode(f"XREADGROUP GROUP g{group} c BLOCK 0 STREAMS jobs >"))
+    return opener, b"", SIZE
+
+
+def subscriber(member):
+    client = resp.Client(member.client_port)
+    client("SUBSCRIBE news")
+    return client.socket
+
+
 def zookeeper_call(member, *requests):
     return lambda: jute.Connection(member.zk_port).socket, b"".join(jute.packet(i + 1, *r) for i, r in enumerate(requests)), SIZE
 
@@ -83,7 +100,8 @@ def ways(member, redis):
     consul, index = member.consul_port, member.http.get("kv/big").headers["X-Consul-Index"]
     return [
         ("etcd Range", True, grpc_call(member, "/etcdserverpb.KV/Range", get), None),
-        ("etcd serializable Range", False, grpc_call(member, "/etcdserverpb.KV/Range", api.RangeRequest(key=b"big", serializable=True)), None),
+        ("etcd serializable Range", False, grpc_call(
+            member, "/etcdserverpb.KV/Range", api.RangeRequest(key=b"big", serializable=True)), None),
         ("etcd sorted Range", False, grpc_call(
             member, "/etcdserverpb.KV/Range", api.RangeRequest(key=b"big", range_end=b"bih", sort_order=2, sort_target=3)), None),
         ("etcd RangeStream", False, grpc_call(member, "/etcdserverpb.KV/RangeStream", get), None),
@@ -102,6 +120,8 @@ def ways(member, redis):
         ("Redis XRANGE", True, redis_call(member, "XRANGE big - +"), None),
         ("Redis XREAD", False, redis_call(member, "XREAD STREAMS big 0"), None),
         ("Redis XREAD BLOCK", True, redis_call(member, "XREAD BLOCK 0 STREAMS awaited 0"), add("awaited")),
+        ("Redis XREADGROUP BLOCK", False, in_own_group(member, redis), add("jobs")),
+        ("Redis SUBSCRIBE", True, (lambda: subscriber(member), b"", 3 * SIZE), lambda: redis.pipeline(*[["PUBLISH", "news", VALUE]] * 3)),
         ("Stream Read", False, grpc_call(member, "/synod.v1.Stream/Read", field(1, b"big")), None),
         ("Stream Read that follows", False, grpc_call(member, "/synod.v1.Stream/Read", field(1, b"next") + b"\x20\x01"), add("next")),
         ("ZooKeeper getData", True, zookeeper_call(member, ("getData", "/big", False)), None),

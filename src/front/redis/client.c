@@ -143,7 +143,8 @@ void redis_send(struct redis_request *request)
     meter_output(client->call, &request->meter, out->bytes.size);
     if ((!client->silent && client->skipped == 0) ||
         (request->error == NULL && has_flag(request, REDIS_PUSHED)))
-        call_write(client->call, buffer_bytes(&out->bytes));
+        (has_flag(request, REDIS_READ) ? call_write : call_write_shared)(client->call,
+                                                                         buffer_bytes(&out->bytes));
 }
 
 void redis_push(struct redis_client *client)
@@ -161,7 +162,7 @@ void redis_push(struct redis_client *client)
         buffer_append(&client->pushes, push);
         call_hold(client->call, push.size, 0);
     } else {
-        call_write(client->call, push);
+        call_write_shared(client->call, push);
     }
 }
 

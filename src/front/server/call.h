@@ -48,10 +48,10 @@ struct call {
     struct list deferred;        /* in front->deferred while it does */
     struct request request;      /* its replica request in progress, if any */
     call_then_fn then;           /* the continuation of that request */
-    call_then_fn again;            /* runs instead of method->woken when the call is next woken */
+    call_then_fn again;          /* runs instead of method->woken when the call is next woken */
     size_t wanted; /* the size of its response while it is in front->queued; otherwise 0 */
-    call_applied_fn applied;     /* used if `then` is NULL */
-    void *state;                 /* the handler's; freed with the call */
+    call_applied_fn applied; /* used if `then` is NULL */
+    void *state;             /* the handler's; freed with the call */
     size_t state_size;
     struct meter meter;                             /* of its current request */
     _Alignas(16) uint8_t buffer[CALL_STATE_INLINE]; /* holds a small state */
@@ -215,6 +215,9 @@ uint64_t response_bytes_max(const struct front *front);
 bool response_too_large(struct front *front, const struct command *command);
 
 void call_write(struct call *call, struct bytes bytes);
+/* For output that cannot wait, and that many calls get alike. If it is held, they share one copy.
+ */
+void call_write_shared(struct call *call, struct bytes bytes);
 /* Writes without a copy: call_extend returns space, or NULL if the call has ended. Fill the space,
  * then call call_push. */
 uint8_t *call_extend(struct call *call, size_t size);

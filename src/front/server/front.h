@@ -64,6 +64,7 @@ struct front {
     struct call *admitted;    /* the call from that queue that runs */
     struct timer stall_timer; /* finds the clients that keep that queue waiting */
     uint64_t unsent_bytes;    /* the part of held_bytes that is encoded responses */
+    struct list shared;       /* held output that calls may share, oldest first */
     struct list holders;      /* calls with unsent output on the core, least recently read first */
     uint64_t held_bytes;      /* by all holders */
     uint64_t calls_cut;       /* calls that were failed to free that memory */

@@ -21,10 +21,23 @@ const struct failure failure_response_lost = {
     "grpc: trying to send message larger than max; the request was applied, but its response is "
     "too large to send: read the data separately, with a limit"};
 
+#define SHARED_SEARCHED 32U
+
+/* Bytes that several calls hold. They count once against the budget, and in full for each call. */
+struct shared_output {
+    struct list link; /* in front->shared */
+    size_t holders;
+    size_t size;
+    uint8_t data[];
+};
+
+/* The shared parts are sent first, and then `bytes`. */
 struct held_output {
+    struct buffer shared; /* pointers to struct shared_output */
+    size_t shared_size;   /* of all that they point to */
     struct buffer bytes;
-    size_t sent;
-    size_t held;   /* the part that counts against the budget */
+    size_t sent;   /* of the first part */
+    size_t held;   /* how much of `bytes` counts against the budget */
     uint64_t mark; /* the connection's held_sent when `checks` was 0 */
     unsigned checks;
 };
@@ -85,7 +98,8 @@ size_t call_output_waiting(const struct call *call)
 size_t call_output_unread(const struct call *call)
 {
     const struct held_output *pending = call->pending;
-    return call_output_waiting(call) + (pending != NULL ? pending->bytes.size - pending->sent : 0);
+    return call_output_waiting(call) +
+           (pending != NULL ? pending->shared_size + pending->bytes.size - pending->sent : 0);
 }
 
 /* How much unread output the call's connection may have. */
@@ -221,6 +235,7 @@ void output_init(struct front *front)
 {
     list_init(&front->holders);
     list_init(&front->queued);
+    list_init(&front->shared);
     timer_init(&front->stall_timer, on_stall_check);
 }
 
@@ -266,19 +281,31 @@ static void io_push(struct call *call)
         buffer_release(posting);
 }
 
+static bool leaves_at_once(const struct call *call, size_t size)
+{
+    return call->pending == NULL &&
+           ((size <= OUTPUT_TINY && call_output_waiting(call) < UNREAD_HIGH) ||
+            (size <= FRONT_OUTPUT_HIGH && call_can_write(call)));
+}
+
+static void begin_holding(struct call *call)
+{
+    if (call->pending != NULL)
+        return;
+    call->pending = mem_zero(call->front->mem, sizeof *call->pending);
+    buffer_init(&call->pending->shared, call->front->mem, INT32_MAX);
+    buffer_init(&call->pending->bytes, call->front->mem, INT32_MAX);
+    call->pending->mark = call->stream.session->held_sent;
+}
+
 uint8_t *call_extend(struct call *call, size_t size)
 {
     if (call->finished)
         return NULL;
     meter_output(call, &call->meter, size);
-    if (call->pending == NULL) {
-        if ((size <= OUTPUT_TINY && call_output_waiting(call) < UNREAD_HIGH) ||
-            (size <= FRONT_OUTPUT_HIGH && call_can_write(call)))
-            return io_extend(call, size);
-        call->pending = mem_zero(call->front->mem, sizeof *call->pending);
-        buffer_init(&call->pending->bytes, call->front->mem, INT32_MAX);
-        call->pending->mark = call->stream.session->held_sent;
-    }
+    if (leaves_at_once(call, size))
+        return io_extend(call, size);
+    begin_holding(call);
     uint8_t *at = buffer_extend(&call->pending->bytes, size);
     if (at == NULL)
         call_refuse(call, REFUSAL_READS_TOO_MUCH);
@@ -299,20 +326,48 @@ void call_push(struct call *call)
     call_hold(call, more, 0);
 }
 
+static struct shared_output *first_shared(const struct held_output *pending)
+{
+    return *(struct shared_output **)(void *)pending->shared.data;
+}
+
+static void drop_first_shared(struct call *call, struct held_output *pending)
+{
+    struct front *front = call->front;
+    struct shared_output *shared = first_shared(pending);
+    buffer_consume(&pending->shared, sizeof(void *));
+    pending->shared_size -= shared->size;
+    pending->sent = 0;
+    call_hold(call, 0, shared->size);
+    if (--shared->holders > 0) {
+        front->held_bytes += shared->size;
+        return;
+    }
+    front->unsent_bytes -= shared->size;
+    list_remove(&shared->link);
+    mem_free(front->mem, shared, sizeof *shared + shared->size);
+}
+
 void output_send_held(struct call *call)
 {
     struct held_output *pending = call->pending;
-    size_t left = pending->bytes.size - pending->sent;
+    size_t left = pending->shared_size + pending->bytes.size - pending->sent;
     size_t piece = min_u64(connection_share(call), FRONT_OUTPUT_HIGH);
     while (left > 0 && call_output_waiting(call) < FRONT_OUTPUT_HIGH &&
            connection_has_space(call)) {
-        size_t size = left < piece ? left : piece;
-        memcpy(io_extend(call, size), pending->bytes.data + pending->sent, size);
+        bool shared = pending->shared.size > 0;
+        struct bytes part = shared
+                                ? bytes_of(first_shared(pending)->data, first_shared(pending)->size)
+                                : buffer_bytes(&pending->bytes);
+        size_t size = min_u64(part.size - pending->sent, piece);
+        memcpy(io_extend(call, size), part.data + pending->sent, size);
         io_push(call);
         pending->sent += size;
         call->stream.session->held_sent += size;
         left -= size;
         call_hold(call, 0, 0);
+        if (shared && pending->sent == part.size)
+            drop_first_shared(call, pending);
     }
     if (left > 0) {
         (void)call_await_space(call);
@@ -329,6 +384,9 @@ void output_drop_held(struct call *call)
     if (pending == NULL)
         return;
     call->pending = NULL;
+    while (pending->shared.size > 0)
+        drop_first_shared(call, pending);
+    buffer_release(&pending->shared);
     front->unsent_bytes -= pending->held;
     call_hold(call, 0, pending->held);
     buffer_release(&pending->bytes);
@@ -342,4 +400,41 @@ void call_write(struct call *call, struct bytes bytes)
         return;
     memcpy(at, bytes.data, bytes.size);
     call_push(call);
+}
+
+/* Returns a recent copy of the bytes, or a new one without holders. */
+static struct shared_output *shared_for(struct front *front, struct bytes bytes)
+{
+    struct list *at = front->shared.prev;
+    for (unsigned i = 0; i < SHARED_SEARCHED && at != &front->shared; i++, at = at->prev) {
+        struct shared_output *recent = container_of(at, struct shared_output, link);
+        if (recent->size == bytes.size && memcmp(recent->data, bytes.data, bytes.size) == 0)
+            return recent;
+    }
+    struct shared_output *shared = mem_alloc(front->mem, sizeof *shared + bytes.size);
+    shared->holders = 0;
+    shared->size = bytes.size;
+    memcpy(shared->data, bytes.data, bytes.size);
+    list_init(&shared->link);
+    list_push(&front->shared, &shared->link);
+    front->unsent_bytes += bytes.size;
+    return shared;
+}
+
+void call_write_shared(struct call *call, struct bytes bytes)
+{
+    if (bytes.size <= UNREAD_HIGH || call->finished || leaves_at_once(call, bytes.size) ||
+        (call->pending != NULL && call->pending->bytes.size > 0)) {
+        call_write(call, bytes);
+        return;
+    }
+    meter_output(call, &call->meter, bytes.size);
+    begin_holding(call);
+    struct shared_output *shared = shared_for(call->front, bytes);
+    if (shared->holders++ > 0)
+        call->front->held_bytes -= bytes.size; /* call_hold adds it again */
+    buffer_append(&call->pending->shared, bytes_of(&shared, sizeof(void *)));
+    call->pending->shared_size += bytes.size;
+    call_wake(call);
+    call_hold(call, bytes.size, 0);
 }

@@ -517,7 +517,8 @@ static struct zk_client *client_of(struct call *call)
                                                      .on_answer = on_answer,
                                                      .on_event = on_event,
                                                      .on_watch_bytes = on_watch_bytes,
-                                                     .on_closed = on_closed, .may_read = may_read};
+                                                     .on_closed = on_closed,
+                                                     .may_read = may_read};
     if (call->state != NULL)
         return call->state;
     struct zk_front *front = container_of(call_method(call), struct zk_front, protocol.method);

@@ -155,12 +155,34 @@ static void of_what_has_to_be_kept_the_oldest_goes(void **state)
     rig->lazy = true;
     struct exchange *calls[4]; /* of 800 KiB each */
     for (int i = 0; i < 4; i++)
-        calls[i] = rig_call(rig, KV "Txn", reading_of(&reading, 1, false));
+        calls[i] = rig_call(rig, KV "Txn", reading_of(&reading, 1, true));
     assert_true(waiting(rig) < 3 * MIB);
     take_all(rig);
     for (int i = 0; i < 2; i++)
         rig_assert_failed(calls[i], 14, failure_not_taken.text);
     for (int i = 2; i < 4; i++) {
+        Etcdserverpb__TxnResponse *reply =
+            rig_reply(calls[i], &etcdserverpb__txn_response__descriptor);
+        assert_int_equal(reply->responses[0]->response_range->n_kvs, 8);
+        etcdserverpb__txn_response__free_unpacked(reply, NULL);
+    }
+    assert_int_equal(rig->front->held_bytes, 0);
+    rig_close(rig);
+}
+
+static void reads_wait_for_the_budget(void **state)
+{
+    (void)state;
+    struct rig *rig = rig_open_with((struct front_config){.output_bytes_max = 2 * MIB});
+    struct reading reading;
+    fill(rig, 8, 100 * KIB);
+    rig->lazy = true;
+    struct exchange *calls[4]; /* of 800 KiB each */
+    for (int i = 0; i < 4; i++)
+        calls[i] = rig_call(rig, KV "Txn", reading_of(&reading, 1, false));
+    assert_true(rig->front->held_bytes <= MIB);
+    take_all(rig);
+    for (int i = 0; i < 4; i++) {
         Etcdserverpb__TxnResponse *reply =
             rig_reply(calls[i], &etcdserverpb__txn_response__descriptor);
         assert_int_equal(reply->responses[0]->response_range->n_kvs, 8);
@@ -410,6 +432,7 @@ int main(void)
         cmocka_unit_test(a_range_that_is_not_read_is_not_made),
         cmocka_unit_test(a_connection_has_its_share_whatever_it_asks_for),
         cmocka_unit_test(of_what_has_to_be_kept_the_oldest_goes),
+        cmocka_unit_test(reads_wait_for_the_budget),
         cmocka_unit_test(a_transaction_that_would_read_too_much_changes_nothing),
         cmocka_unit_test(an_answer_that_grew_on_its_way_is_lost_and_what_was_written_stands),
         cmocka_unit_test(what_cannot_be_asked_for_in_parts_is_given_whole),
