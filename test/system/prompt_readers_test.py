@@ -170,10 +170,11 @@ def crowd(check, member, name, call, write, sanitized):
         client.close()
 
 
-def behind_deaf_clients(check, member, redis, zookeeper):
+def behind_deaf_clients(check, member, redis):
     """Without a window, they take nothing. Served in order, they would hold the budget for about 30 s."""
     txn = api.TxnRequest(success=[api.RequestOp(request_range=api.RangeRequest(key=b"big"))] * 12)
     opener, request, _ = grpc_call(member, "/etcdserverpb.KV/Txn", txn)
+    zookeeper = jute.Connection(member.zk_port)
     deaf = [opener() for _ in range(30)]
     for client in deaf:
         client.sendall(request.replace(WIDE, http2.START))
@@ -211,7 +212,7 @@ def test(run):
     for name, short, call, write in ways(leader, redis):
         if short or run.arguments.all:
             crowd(check, leader, name, call, write, sanitized)
-    behind_deaf_clients(check, leader, redis, zookeeper)
+    behind_deaf_clients(check, leader, redis)
     check.equal("the leader stays", [member.status(30).raftTerm for member in made.members], [term] * 3)
     check.finish()
 
