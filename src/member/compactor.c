@@ -83,11 +83,15 @@ static void record_save(struct local_member *m)
 /* --- Sampling and compacting ------------------------------------------------------------------ */
 
 /* Returns the newest revision that is known to be older than the retention, or 0. */
-static int64_t sample(struct local_member *m, const struct store *store, uint64_t elapsed_ms)
+static int64_t sample(struct local_member *m, const struct store *store, bool leading,
+                      uint64_t elapsed_ms)
 {
     struct compactor *c = &m->compactor;
     uint64_t retention = m->config.history_ms;
     int64_t revision = store_revision(store);
+    /* Such samples are from a log that was reverted, and would name writes that are yet to come. */
+    while (leading && c->count > 0 && c->samples[c->count - 1].revision > revision)
+        c->count--;
     for (uint32_t i = 0; i < c->count; i++)
         c->samples[i].age_ms += elapsed_ms;
     while (c->count > 1 && c->samples[1].age_ms > retention)
@@ -127,7 +131,9 @@ static void on_tick(uv_timer_t *timer)
     struct command command = {.kind = COMMAND_COMPACT};
     struct replica_status status;
     uint64_t now = now_ms(m);
-    int64_t old = keep > 0 ? store_revision(store) - keep : sample(m, store, now - c->ticked_ms);
+    int64_t old = keep > 0 ? store_revision(store) - keep
+                           : sample(m, store, status.leading && replica_unapplied(m->replica) == 0,
+                                    now - c->ticked_ms);
     c->ticked_ms = now;
     c->delay_ms = min_u64(2 * c->delay_ms, interval_ms(&m->config));
     uv_timer_start(timer, on_tick, c->delay_ms, 0);

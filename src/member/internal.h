@@ -81,10 +81,11 @@ struct local_member {
     struct compactor compactor;
     struct zoo_lines zoo_lines;
 
-    uint64_t quota_bytes;   /* of the store */
-    uint64_t request_bytes; /* of one write */
-    uint64_t input_bytes;   /* of all requests that are still arriving */
-    uint32_t connections;   /* of clients */
+    uint64_t quota_bytes;     /* of the store */
+    bool follows_memory_high; /* the default quota does */
+    uint64_t request_bytes;   /* of one write */
+    uint64_t input_bytes;     /* of all requests that are still arriving */
+    uint32_t connections;     /* of clients */
 
     struct tls_side client_tls;
     struct tls_side peer_tls;
@@ -138,6 +139,8 @@ bool data_dir_check(struct local_member *m);
 /* limits.c */
 /* Derives the quota and the limits for clients from the machine's resources, and logs them. */
 void limits_choose(struct local_member *m);
+/* Warns about a default that does not fit the data. Call it once the member has caught up. */
+void limits_check(struct local_member *m);
 
 /* tls.c: checks the settings, loads the certificates, and starts to watch for their expiry. */
 bool tls_open(struct local_member *m);

@@ -76,7 +76,20 @@ static uint64_t default_quota(struct local_member *m, uint64_t memory, uint64_t 
     enum status status = m->fresh && !m->joined
                              ? small_file_write(world, mem_system(), &marker)
                              : small_file_read(world, MARKER_NAME, raw, sizeof raw, &found, NULL);
+    m->follows_memory_high = status == STATUS_OK;
     return quota_for(status == STATUS_OK ? unthrottled : memory);
+}
+
+/* A member that has lost its disk, and reaches no peer at its start, takes its cluster for new. */
+void limits_check(struct local_member *m)
+{
+    if (m->follows_memory_high &&
+        store_size(machine_store(replica_machine(m->replica))) > m->quota_bytes)
+        member_log(
+            m, LOG_WARN,
+            "the store exceeds this member's default quota, which follows the cgroup's "
+            "memory.high; restart it with --quota-backend-bytes, or with a higher memory.high",
+            "");
 }
 
 void limits_choose(struct local_member *m)

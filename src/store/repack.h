@@ -1,5 +1,5 @@
 /* Repacking moves keys, versions, rows and their indexes out of sparse pages, in slices (bounded
- * steps). A slice ends all borrowing from the store or the keyspace, as a command does.
+ * steps). A slice invalidates pointers that were borrowed from the store or the keyspace.
  *
  * Invariant: only addresses change. Contents, sizes and digests stay the same. */
 #ifndef SYNOD_STORE_REPACK_H

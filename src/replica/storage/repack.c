@@ -12,6 +12,7 @@
 #define GROWTH_PART 8U                       /* of the memory in use */
 #define MOVED_LITTLE ((uint64_t)1024 * 1024) /* another pass would gain nothing */
 #define PAUSE_NS (1000 * MILLISECOND)        /* between two passes that nobody asked for */
+#define PAUSE_FACTOR 4U                      /* or so many times the duration of the last one */
 
 struct repacking {
     struct packer *packer; /* NULL: it never repacks */
@@ -21,6 +22,7 @@ struct repacking {
     uint64_t ended;
     size_t slack_at_start;
     size_t slack_accepted;
+    uint64_t began_ns;
     uint64_t next_ns;
 };
 
@@ -65,6 +67,7 @@ static bool begin_if_due(struct replica *r, uint64_t now)
         slack - p->slack_accepted < max_u64(GROWTH_MIN, r->config.mem->used / GROWTH_PART))
         return false;
     p->slack_at_start = slack;
+    p->began_ns = now;
     p->begun++;
     repack_init(&p->pass, p->packer, r->config.mem);
     return true;
@@ -81,7 +84,7 @@ void repacking_tick(struct replica *r, uint64_t now)
         p->slack_accepted = min_u64(p->slack_at_start, p->packer->slack(p->packer));
     repack_release(&p->pass);
     p->ended++;
-    p->next_ns = now + PAUSE_NS;
+    p->next_ns = now + max_u64(PAUSE_NS, PAUSE_FACTOR * (now - p->began_ns));
 }
 
 uint64_t repacking_wake(const struct replica *r)
