@@ -131,13 +131,13 @@ static void on_tick(uv_timer_t *timer)
     struct command command = {.kind = COMMAND_COMPACT};
     struct replica_status status;
     uint64_t now = now_ms(m);
-    int64_t old = keep > 0 ? store_revision(store) - keep
-                           : sample(m, store, status.leading && replica_unapplied(m->replica) == 0,
-                                    now - c->ticked_ms);
+    replica_status(m->replica, &status);
+    bool leading = status.leading && replica_unapplied(m->replica, &(uint64_t){0}) == 0;
+    int64_t old =
+        keep > 0 ? store_revision(store) - keep : sample(m, store, leading, now - c->ticked_ms);
     c->ticked_ms = now;
     c->delay_ms = min_u64(2 * c->delay_ms, interval_ms(&m->config));
     uv_timer_start(timer, on_tick, c->delay_ms, 0);
-    replica_status(m->replica, &status);
     if (!status.leading || c->busy || old <= 0 || old <= store_compacted(store))
         return;
     COMPACT_COMMAND(&command)->revision = old;

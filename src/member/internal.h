@@ -140,7 +140,7 @@ bool data_dir_check(struct local_member *m);
 /* Derives the quota and the limits for clients from the machine's resources, and logs them. */
 void limits_choose(struct local_member *m);
 /* Warns about a default that does not fit the data. Call it once the member has caught up. */
-void limits_check(struct local_member *m);
+void limits_warn_of_store(struct local_member *m);
 
 /* tls.c: checks the settings, loads the certificates, and starts to watch for their expiry. */
 bool tls_open(struct local_member *m);

@@ -81,7 +81,7 @@ static uint64_t default_quota(struct local_member *m, uint64_t memory, uint64_t 
 }
 
 /* A member that has lost its disk, and reaches no peer at its start, takes its cluster for new. */
-void limits_check(struct local_member *m)
+void limits_warn_of_store(struct local_member *m)
 {
     if (m->follows_memory_high &&
         store_size(machine_store(replica_machine(m->replica))) > m->quota_bytes)

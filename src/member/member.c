@@ -126,7 +126,7 @@ static void on_ready(void *owner)
     if (m->config.on_ready != NULL)
         m->config.on_ready(m->config.owner);
     m->zoo_lines.ready = true;
-    limits_check(m);
+    limits_warn_of_store(m);
     fronts_ready(m);
 }
 
