@@ -74,6 +74,8 @@ class Trial:
              RATE, SPACE, QUOTA),
             ("a delete with a put", lambda: self.post("kv/txn", success=[
                 {"request_delete_range": {"key": b64("c/4")}}, {"request_put": {"key": b64("moved")}}]), RATE, QUOTA),
+            ("many reads beside a delete", lambda: self.post("kv/txn", success=[
+                {"request_delete_range": {"key": b64("c/none")}}, *[{"request_range": {"key": b64("c/4")}}] * 9]), RATE),
             ("Compact", lambda: self.post("kv/compaction", revision=2)),
             ("synod compact", lambda: self.synod("compact now")),
             ("Defragment", lambda: self.post("maintenance/defragment") is not None)]

@@ -427,7 +427,7 @@ static bool start_next(struct redis_client *client)
     bool waits = false;
     client->work = client->skips = 0;
     client->last_command = request->command;
-    client->uses_data |= !request->meter.exempt;
+    client->uses_data |= request->meter.write || !request->meter.exempt;
     client->active_ns = replica_now(client->front->carrier->replica);
     if (!is_admitted(request))
         client->multi.aborted = client->multi.open;

@@ -179,19 +179,20 @@ static bool begins_compaction(const struct txn *txn)
              is_compaction_key(&txn->failure->range.range)));
 }
 
-/* A conditional delete often reads its key if the condition fails, as Kubernetes' does. */
+/* A conditional delete often reads its key if the condition fails, as Kubernetes' does. More
+ * reads than deletions would make it a way around the limits. */
 static bool only_deletes(const struct txn *txn)
 {
-    bool deletes = false;
+    uint32_t deletes = 0;
     for (uint32_t i = 0; i < txn->success_count + txn->failure_count; i++) {
         const struct command *op =
             i < txn->success_count ? &txn->success[i] : &txn->failure[i - txn->success_count];
         if (op->kind == COMMAND_DELETE)
-            deletes = true;
+            deletes++;
         else if (op->kind != COMMAND_RANGE || !key_range_single(&op->range.range))
             return false;
     }
-    return deletes;
+    return deletes > 0 && 2 * deletes >= txn->success_count + txn->failure_count;
 }
 
 bool rates_exempts(const struct command *command)
