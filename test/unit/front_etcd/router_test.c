@@ -252,7 +252,7 @@ static void a_page_is_served_when_the_input_budget_is_used_up(void **state)
     client.rig->front->input_bytes += MIB;
     client_send("GET", target, BYTES_EMPTY);
     (void)client_response(200, true);
-    memcpy(target, "/echo", 5);
+    (void)bytes_copy((uint8_t *)target, bytes_text("/echo"));
     client_send("GET", target, BYTES_EMPTY);
     (void)client_response(429, false);
     client.rig->front->input_bytes -= MIB;
