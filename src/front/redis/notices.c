@@ -144,12 +144,23 @@ static bool nodes_differ(const struct nodes *a, const struct nodes *b)
     return differ;
 }
 
+void sentinel_note_leader(struct redis_front *front)
+{
+    uint64_t leader = front_status(front->carrier)->leader;
+    if (leader != 0 && leader != front->sentinel.leader)
+        front->sentinel.interim = leader;
+}
+
 static void announce(struct redis_front *front)
 {
     struct sentinel *sentinel = &front->sentinel;
     uint64_t leader = front_status(front->carrier)->leader;
     struct nodes nodes[2]; /* without and with TLS */
     leader = leader != 0 ? leader : sentinel->leader;
+    /* The leadership may have gone and returned between two checks. */
+    if (leader == sentinel->leader && sentinel->interim != 0)
+        sentinel->leader = sentinel->interim;
+    sentinel->interim = 0;
     nodes_collect(front, false, &nodes[false]);
     if (leader == sentinel->leader && !nodes_differ(&nodes[false], &sentinel->nodes))
         return;

@@ -235,6 +235,7 @@ static void subscriber_add(struct redis_request *request, struct bytes name)
     list_init(&subscriber->of_noticed);
     if (subscriber->notices != 0) {
         list_push(&client->noticed, &subscriber->of_noticed);
+        sentinel_note_leader(front);
         /* Applications also use patterns that begin with a wildcard. */
         client->uses_sentinel |= name.data[0] != '*' && name.data[0] != '?';
     }

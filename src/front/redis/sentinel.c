@@ -134,6 +134,7 @@ static bool look(struct redis_request *request, struct view *view)
          !redis_fresh(request)))
         return false;
     view->front = client->front;
+    sentinel_note_leader(client->front);
     nodes_collect(client->front, client->call->stream.session->secure, &view->nodes);
     view->master = nodes_find(&view->nodes, status->leader);
     if (view->master != NULL)

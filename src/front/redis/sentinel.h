@@ -58,6 +58,7 @@ struct sentinel {
     struct timer timer;
     uint64_t leader;    /* as last announced */
     struct nodes nodes; /* likewise */
+    uint64_t interim;   /* another leader that clients have seen since then; 0: none */
     struct master_name names[SENTINEL_NAMES];
     bool named;       /* clients were told that this member is the master, and may still be here */
     uint64_t move_ns; /* when their connections are closed; 0: not planned */
@@ -73,6 +74,8 @@ void node_name(const struct node *node, bool as_sentinel, struct text *text);
 uint32_t sentinel_quorum(const struct redis_front *front);
 
 /* notices.c */
+/* Call it when a client learns of the leader, or begins to listen for the next one. */
+void sentinel_note_leader(struct redis_front *front);
 void sentinel_init(struct sentinel *sentinel);
 /* Is it a channel on which only the member itself publishes? */
 bool sentinel_owns(struct bytes channel);
