@@ -253,8 +253,10 @@ static bool join_cluster(struct local_member *m, struct identity *wanted)
                          "member the same peer TLS flags as the other members");
     struct spellings spellings = {.count = 1};
     memcpy(spellings.urls[0], own, IDENTITY_URL_MAX);
-    if (exists)
+    if (exists) {
+        member_log(m, LOG_INFO, "contacting the other members to join their cluster", "");
         peer_urls_spellings(m->config.bootstrap.peer_urls, self_of(wanted), &spellings);
+    }
     for (uint32_t tries = 0; tries < TRIES_EXISTING; tries++) {
         /* Connecting, TLS and the question take several round trips: up to 5 s for a slow link. */
         uint32_t timeout_ms = TRY_MS * (1 + tries / 2);
