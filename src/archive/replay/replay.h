@@ -41,8 +41,8 @@ struct replayed {
     uint64_t cluster;
     uint64_t slot;
     int64_t revision;
-    /* The target's time, which for TARGET_LATEST is the newest covered time. For the other kinds,
-     * the timestamp of the newest write; 0: unknown. */
+    /* The target's time, which for TARGET_LATEST is the history's last covered time. For the other
+     * kinds, the timestamp of the newest write; 0: unknown. */
     uint64_t time_ms;
 };
 
