@@ -210,7 +210,7 @@ echo "malformed: $(systemctl show -P ActiveState synod) $(systemctl show -P Exec
 def make_package(run):
     """Packages the build under test. Returns the path of the Debian package; the image's context is beside it."""
     made = os.path.join(run.folder, "package")
-    with cluster.exclusively("package"):
+    with cluster.exclusively("release-build"):  # script/test holds this lock while it builds
         shell(f"script/package --build '{os.path.dirname(run.binary)}' --output '{made}'", cwd=cluster.ROOT)
     package, = glob.glob(f"{made}/*.deb")
     return package

@@ -31,7 +31,7 @@ def test(run):
         cluster.skip("the gate can be green only as root on x86-64")
     root, check = pathlib.Path(run.folder, "project"), cluster.Checks()
     for name, text in {"script/test": STUB, "script/planted": STUB, "script/fresh": STUB, "script/package": STUB,
-                       ".gitignore": "build\n", "test/system/runs.txt": "\n".join(RUNS)}.items():
+                       "script/deps": "#!/bin/sh\n", ".gitignore": "build\n", "test/system/runs.txt": "\n".join(RUNS)}.items():
         write(root / name, text)
     shutil.copy(f"{cluster.ROOT}/script/release", root / "script")
 
@@ -60,7 +60,7 @@ def test(run):
     check.equal("a changed test runs, but not its line that script/test has", [counts[line] for line in RUNS[:6]], [0, 1, 1, 1, 1, 1])
     check.equal("10 of the others run, and the table names the rest",
                 sorted((counts[line], line.split()[1] in text) for line in RUNS[6:]), 40 * [(0, True)] + 10 * [(1, False)])
-    check.equal("planted bugs are bounded", (calls.count("CHANGED_"), calls.count("BUG_")), (60, 20))
+    check.equal("planted bugs are bounded", (calls.count("CHANGED_"), calls.count("BUG_")), (30, 10))
     check("a failure names its log", status == 1 and "FAILED: build/gate/planted-2.log" in text, text)
     status, calls, text = release(SKIPS="package_test")
     check("a skipped stage is not green", (status, calls) == (1, 2) and "not run" in text and "needs a tool" in text, text)
@@ -77,15 +77,20 @@ def test(run):
     write(root / "fix", "once more")
     fourth = commit()
     status, _, text = release("--keep")
-    check.equal("the failed sample runs again, beside the new one", selections()[0].count("BUG_"), 40)
+    check.equal("the failed sample runs again, beside the new one", selections()[0].count("BUG_"), 20)
     check("--keep repeats the tests and the failed stage, but not one that passed",
           status == 0 and all(row in text for row in (f"| test | {fourth} |", f"| planted | {fourth} |", f"| tsan | {first} |")), text)
     write(root / "fix", "a late one")
     commit()
-    status, _, text = release("test", "planted", INTERRUPTS="CHANGED")
+    status, _, text = release("planted", INTERRUPTS="CHANGED")
     check("an interrupted stage does not show its earlier result", status == 1 and "incomplete: 2 of 2 steps left" in text, text)
     status, _, text = release("planted", SKIPS="OTHER")
     check("a step that skipped all its tests is not green", status == 1 and "not run: all tests were skipped in" in text, text)
+    write(root / "test/system/runs.txt", "nightly kubernetes_test\nnightly old_0_test\n")
+    commit()
+    text, calls = release("sampled")[2], selections()[0]
+    check("a test that is too long for the sample is named instead",
+          "old_0_test" in calls and "kubernetes_test" not in calls and "system tests: kubernetes_test" in text, text)
     check.finish()
 
 
