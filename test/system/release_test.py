@@ -22,7 +22,7 @@ case "$*" in
 *) echo "2 passed, 0 failed, 0 skipped" ;;
 esac
 """
-RUNS = ["normal one_test", "nightly one_test --engine", "slow upgrade_test", "nightly package_test", "nightly arm64_test",
+RUNS = ["normal one_test", "nightly one_test --more --engine", "slow upgrade_test", "nightly package_test", "nightly arm64_test",
         "slow python_install_test", *(f"nightly old_{number}_test" for number in range(50))]
 
 
@@ -58,8 +58,8 @@ def test(run):
     calls, counts = selections()
     check.equal("script/test runs once, in the fresh install", (calls.count("script/fresh"), calls.count("script/test \n")), (1, 0))
     check.equal("a changed test runs, but not its line that script/test has", [counts[line] for line in RUNS[:6]], [0, 1, 1, 1, 1, 1])
-    check.equal("10 of the others run, and the table names the rest",
-                sorted((counts[line], line.split()[1] in text) for line in RUNS[6:]), 40 * [(0, True)] + 10 * [(1, False)])
+    check.equal("5 of the others run, and the table names the rest",
+                sorted((counts[line], line.split()[1] in text) for line in RUNS[6:]), 45 * [(0, True)] + 5 * [(1, False)])
     check.equal("planted bugs are bounded", (calls.count("CHANGED_"), calls.count("BUG_")), (30, 10))
     check("a failure names its log", status == 1 and "FAILED: build/gate/planted-2.log" in text, text)
     status, calls, text = release(SKIPS="package_test")
@@ -91,6 +91,12 @@ def test(run):
     text, calls = release("sampled")[2], selections()[0]
     check("a test that is too long for the sample is named instead",
           "old_0_test" in calls and "kubernetes_test" not in calls and "system tests: kubernetes_test" in text, text)
+    repeats = ["nightly one_test --set=a=b", "nightly one_test --more --real", "slow one_test --more --seconds 9"]
+    write(root / "test/system/runs.txt", "\n".join(RUNS[:2] + repeats))
+    commit()
+    text, calls = release("system")[2], selections()[0]
+    check("a run that repeats a changed test is left to the sample",
+          calls.count("one_test") == 1 and RUNS[1] in calls and all(line.split(maxsplit=1)[1] in text for line in repeats), calls + text)
     check.finish()
 
 
