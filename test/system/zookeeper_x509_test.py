@@ -147,12 +147,20 @@ def add_tls(run, server, authority):
     return server
 
 
+def listens(port):
+    with socket.socket() as probe:
+        return probe.connect_ex(("127.0.0.1", port)) == 0
+
+
 def single(run, authority, name, *settings, scheme="http", flags=()):
     server = add_tls(run, Server(run, name, settings, synod=not run.arguments.real), authority)
     server.api, peer = run.take_ports(2)
     server.flags = [f"listen-client-urls={scheme}://127.0.0.1:{server.api}", f"advertise-client-urls={scheme}://127.0.0.1:{server.api}",
                     f"listen-peer-urls=http://127.0.0.1:{peer}", *flags]
-    return server.start()
+    server.start()
+    if not server.synod:  # ZooKeeper opens its TLS port only after the plain one serves
+        cluster.wait_until("the TLS port is open", lambda: listens(server.secure))
+    return server
 
 
 def subjects(run, check, authority):
