@@ -76,8 +76,12 @@ def separate_stores(run, check):
         member.advertised, made.founders = member.peer_url, made.members
     made.wait_ready()
     check("flags that match cause no warning", "--initial-cluster" not in one.log_tail(1000), one.log_tail(1000))
-    check.equal("two addresses of one member are one store",
-                synod(run, [], "status", "--endpoints", f"{one.endpoint},localhost:{one.client_port}")[0], 0)
+
+    def status_without_slow_disk():  # other tests share the disk, so that warning can be true
+        code, text = synod(run, [], "status", "--endpoints", f"{one.endpoint},localhost:{one.client_port}")
+        return "has a slow disk" not in text and (code, text)
+    code, text = cluster.wait_until("a disk that is not slow", status_without_slow_disk, pause=0.3)
+    check("two addresses of one member are one store", code == 0, text)
     for member in made.members:
         member.stop()
         member.start()
