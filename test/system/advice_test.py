@@ -79,7 +79,7 @@ def separate_stores(run, check):
 
     def status_without_slow_disk():  # other tests share the disk, so that warning can be true
         code, text = synod(run, [], "status", "--endpoints", f"{one.endpoint},localhost:{one.client_port}")
-        return "has a slow disk" not in text and (code, text)
+        return ("separate stores" in text or "has a slow disk" not in text) and (code, text)
     code, text = cluster.wait_until("a disk that is not slow", status_without_slow_disk, pause=0.3)
     check("two addresses of one member are one store", code == 0, text)
     for member in made.members:
