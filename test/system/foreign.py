@@ -118,7 +118,7 @@ def node_client():
 
 
 def rust_client():
-    return [os.path.join(make("rust", ["cargo", "protoc"], "cargo fetch", "cargo build"), "target/debug/client")]
+    return [os.path.join(make("rust", ["cargo", "protoc"], "cargo fetch", "CARGO_PROFILE_DEV_DEBUG=0 cargo build"), "target/debug/client")]
 
 
 def redis_py_source():
