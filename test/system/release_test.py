@@ -14,6 +14,7 @@ STUB = """#!/bin/sh
 [ "$1 $2" != "--list --since" ] || exec seq -f CHANGED_%g 100
 [ "$1" != --list ] || { seq -f CHANGED_%g 100; exec seq -f BUG_%g 100; }
 echo "$0 $*" >> build/calls
+echo "$SYNOD_TEST_DAY" >> build/days
 case "$*" in *CHANGED_*) set -- CHANGED ;; *BUG_*) set -- OTHER ;; esac
 case "$*" in
 *"${FAILS:-none}"*) echo "1 passed, 1 failed, 0 skipped"; exit 1 ;;
@@ -97,6 +98,8 @@ def test(run):
     text, calls = release("system")[2], selections()[0]
     check("a run that repeats a changed test is left to the sample",
           calls.count("one_test") == 1 and RUNS[1] in calls and all(line.split(maxsplit=1)[1] in text for line in repeats), calls + text)
+    days = set((root / "build/days").read_text().splitlines())
+    check("neither the date nor a new commit changes the engine of a retry", len(days) == 1 and "" not in days, str(days))
     check.finish()
 
 

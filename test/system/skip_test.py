@@ -45,10 +45,10 @@ def copy_project(run):
 def test(run):
     root, check = copy_project(run), cluster.Checks()
 
-    def script_test(*arguments):
+    def script_test(*arguments, **variables):
         environment = {name: value for name, value in os.environ.items() if not name.startswith("SYNOD_")}
         environment.update(PATH=f"{root}/bin:{os.environ['PATH']}", PYTHONPATH=os.path.dirname(cluster.__file__),
-                           SYNOD_TEST_RUNS=f"{root}/runs")
+                           SYNOD_TEST_RUNS=f"{root}/runs", **variables)
         done = subprocess.run([f"{root}/script/test", "system", *arguments], env=environment, text=True, check=False,
                               stdout=subprocess.PIPE, stderr=subprocess.STDOUT, timeout=300)
         return done.returncode, done.stdout.splitlines()
@@ -66,6 +66,9 @@ def test(run):
                               (["--nightly", "--once", "--match", "^nightly"], (0, "1 passed, 0 failed, 0 skipped"))):
         status, lines = script_test(*arguments)
         check.equal(" ".join(arguments), (status, lines[-1]), wanted)
+    for day, engine in enumerate(("multipaxos", "raft")):
+        text = "\n".join(script_test("--nightly", "--once", "--match", "^nightly", SYNOD_TEST_DAY=str(day))[1])
+        check(f"SYNOD_TEST_DAY={day} chooses {engine}", f"--engine={engine}" in text, text)
     check.finish()
 
 
