@@ -15,6 +15,7 @@ import signal
 import socket
 import subprocess
 import sys
+import time
 
 import cluster
 import jute
@@ -209,9 +210,24 @@ def engines(run, check):
     check("two others accept each put, and say so", near["messages_per_put"] >= 4, str(near))
 
 
+def paused_engines(run, check):
+    """The members freeze at the first put, for longer than --duration."""
+    port = ports_in_a_row(run, 9)
+    bench = run.spawn([run.binary, "bench", "engines", "--engines", "multipaxos", "--json", "--near-only",
+                       "--duration", "200ms", "--port", port], stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
+    get = [run.binary, "get", "bench/", "--prefix", "--endpoints", f"127.0.0.1:{port}"]
+    while bench.poll() is None and b"bench/" not in subprocess.run(get, capture_output=True, check=False).stdout:
+        pass
+    subprocess.run(["pkill", "-STOP", "-P", str(bench.pid)], check=False)
+    time.sleep(0.4)
+    subprocess.run(["pkill", "-CONT", "-P", str(bench.pid)], check=False)
+    output, errors = bench.communicate(timeout=120)
+    check("a pause does not fail the benchmark", bench.returncode == 0 and min(json.loads(output)["near"][0]["put_us"]) > 0, errors)
+
+
 def test(run):
     check = cluster.Checks()
-    for part in (demonstration, members, no_quorum, next_endpoint, alarms, mirror, engines):
+    for part in (demonstration, members, no_quorum, next_endpoint, alarms, mirror, engines, paused_engines):
         cluster.say(part.__name__.replace("_", " "))
         part(run, check)
     check.finish()

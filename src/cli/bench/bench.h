@@ -54,6 +54,7 @@ struct bench_config {
     size_t streams; /* workers on each connection */
     uint64_t total; /* 0: by duration */
     uint64_t duration_ns;
+    bool until_success; /* measure beyond the duration if no request has succeeded yet */
     uint64_t warmup_ns;
     uint64_t timeout_ms;
     uint64_t rate; /* requests a second over all workers; 0: as fast as answers come */

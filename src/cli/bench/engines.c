@@ -111,6 +111,13 @@ struct race {
     struct results apart;
 };
 
+static const char *failure_cause(const struct bench *bench)
+{
+    if (bench->interrupted)
+        return "interrupted";
+    return bench->messages_count > 0 ? bench->messages[0].status.message : "no answer";
+}
+
 /* Puts through `count` members from `first` on. Returns their latency, or under `full` load their
  * rate. */
 static double measure_puts(struct race *race, size_t first, size_t count, bool full)
@@ -127,6 +134,7 @@ static double measure_puts(struct race *race, size_t first, size_t count, bool f
                                          .connections = (full ? CONNECTIONS : 1) * count,
                                          .streams = full ? STREAMS : 1,
                                          .duration_ns = race->load_ns,
+                                         .until_success = true,
                                          .warmup_ns = race->load_ns / 4,
                                          .timeout_ms = 10000,
                                          .keys = 10000,
@@ -138,7 +146,10 @@ static double measure_puts(struct race *race, size_t first, size_t count, bool f
     cli_host_init(&host, NULL);
     if (!bench_run(&bench) || puts->count == 0 || bench.interrupted)
         demo_fail(demo, "%s: puts through %s failed: %s", demo->engine, demo->members[first].name,
-                  bench.interrupted ? "interrupted" : bench.messages[0].status.message);
+                  failure_cause(&bench));
+    else if (puts->count <= bench.config.connections * bench.config.streams)
+        fprintf(stderr, "%s: too few puts through %s for a reliable figure; raise --duration\n",
+                demo->engine, demo->members[first].name);
     cli_host_release(&host);
     demo->interrupted |= bench.interrupted;
     if (full)

@@ -178,6 +178,12 @@ static bool open_lanes(struct bench *bench)
     return ready > 0;
 }
 
+static bool needs_success(const struct bench *bench)
+{
+    return bench->config.until_success && bench->phase == BENCH_MEASURE &&
+           bench->windows_count == 0;
+}
+
 /* Runs for `limit_ns`, unless the phase has a number of requests. */
 static void run_phase(struct bench *bench, enum bench_phase phase, uint64_t limit_ns)
 {
@@ -189,7 +195,8 @@ static void run_phase(struct bench *bench, enum bench_phase phase, uint64_t limi
     if (bench->interrupted || bench->stalled)
         return;
     on_pace(&bench->pace);
-    for (double share = 0; share < 1 && !bench->interrupted && !bench->stalled;) {
+    for (double share = 0;
+         (share < 1 || needs_success(bench)) && !bench->interrupted && !bench->stalled;) {
         cli_host_poll_transport(bench->client);
         uint64_t now = bench->ended_ns = uv_hrtime();
         bench->stalled = now > bench->progress_ns + STALL_LIMIT_NS;
