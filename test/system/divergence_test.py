@@ -215,6 +215,8 @@ def altered_value(scene):
     scene.show(m1, headline + ".*")
     scene.backups_skip(m2, m1, b"two hundred")
     scene.check("/health names the cause", "ALARM CORRUPT" in cluster.http_get(m2.client_url + "/health", 60)[1])
+    scene.check.equal("probes take the member out of service, but do not restart it",
+                      [cluster.http_get(m2.client_url + page, 60)[0] for page in ("/livez", "/readyz?exclude=data_corruption")], [200, 503])
     for words in (["put", "skipped", "v"], ["get", "skipped"]):
         codes = [command(scene.run, scene.run.binary, *words, "--endpoints", f"{m2.endpoint},{other.endpoint}")[0]
                  for other in (m1, m2)]

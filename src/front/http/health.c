@@ -59,9 +59,9 @@ static const char *check_problem(struct http_pages *pages, const struct replica_
         if (status->installing ||
             status->catching_up) /* a restart would only repeat the transfer */
             return readiness ? read_problem(pages->errors, front_readable(pages->front)) : NULL;
-        return status->serving && !status->diverged
-                   ? NULL
-                   : pages->errors->of_refusal(REFUSAL_UNKNOWN_COMMAND).text;
+        if (status->diverged && !readiness) /* after a restart it could serve its wrong state */
+            return NULL;
+        return status->serving ? NULL : pages->errors->of_refusal(REFUSAL_UNKNOWN_COMMAND).text;
     case CHECK_LINEARIZABLE_READ:
         return read_problem(pages->errors, read);
     default:
