@@ -177,6 +177,39 @@ bool quorum_phase2(const struct quorum_system *system, uint64_t set)
     return quorum_holds(system, system->phase2, set);
 }
 
+/* Takes the heaviest members, or the smallest groups, until the node's threshold is reached. */
+static uint32_t smallest_size(const struct quorum_system *system, uint32_t index)
+{
+    const struct quorum_node *node = &system->nodes[index];
+    if (node->kind == QUORUM_COUNT)
+        return node->threshold;
+    uint32_t size = 0;
+    uint32_t reached = 0;
+    uint64_t left =
+        node->kind == QUORUM_WEIGHT ? node->set : quorum_first_indexes(node->child_count);
+    uint32_t weights[32] = {0};
+    uint32_t sizes[32] = {0};
+    for (uint32_t i = 0; left >> i != 0; i++) {
+        weights[i] = node->kind == QUORUM_WEIGHT ? node->weights[i] : 1;
+        sizes[i] = node->kind == QUORUM_WEIGHT ? 1 : smallest_size(system, node->child_first + i);
+    }
+    while (left != 0 && reached < node->threshold) {
+        uint32_t best = (uint32_t)__builtin_ctzll(left);
+        for (uint32_t i = best; left >> i != 0; i++)
+            if ((left >> i & 1) && (weights[i] > weights[best] || sizes[i] < sizes[best]))
+                best = i;
+        left &= ~(UINT64_C(1) << best);
+        reached += weights[best];
+        size += sizes[best];
+    }
+    return size;
+}
+
+uint32_t quorum_phase2_size(const struct quorum_system *system)
+{
+    return smallest_size(system, system->phase2);
+}
+
 bool quorum_suffices(const struct quorum_system *system, uint64_t set)
 {
     return quorum_phase1(system, set) && quorum_phase2(system, set);

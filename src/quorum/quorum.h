@@ -58,6 +58,8 @@ struct quorum_system quorum_reindexed(const struct quorum_system *system, const 
 uint64_t quorum_voters(const struct quorum_system *system);
 bool quorum_phase1(const struct quorum_system *system, uint64_t set);
 bool quorum_phase2(const struct quorum_system *system, uint64_t set);
+/* The number of members in the smallest Q2 of a valid system whose groups do not overlap. */
+uint32_t quorum_phase2_size(const struct quorum_system *system);
 /* Both Q1 and Q2: these members can elect a leader and choose values on their own. */
 bool quorum_suffices(const struct quorum_system *system, uint64_t set);
 /* Whether a Q2 remains if any `failures` voters fail. Tries every combination, so the number must

@@ -60,6 +60,7 @@ struct replica_agreement {
     bool direct_acks;
     /* The quorum expression over the voters; empty if it cannot be written as one. */
     char quorums[4096];
+    uint32_t copies; /* the fewest members that store a committed write */
     uint32_t voters;
     char names[MEMBERS_MAX][256]; /* of the voters; the ID for one without a name */
 };

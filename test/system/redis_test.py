@@ -238,6 +238,13 @@ def check_bench(check, run, made):
     check.equal("synod bench leaves nothing behind", Client(port)("KEYS *"), [])
 
 
+def check_wait(check, run):
+    made = run.cluster(3, ["--engine=multipaxos"], "flexible").start()
+    users_test.must(users_test.Shell(run, made)("member", "quorum", "q1=3", "q2=1"))
+    check.equal("WAIT counts only the replicas that a write quorum must have",
+                Client(made.members[0].client_port).pipeline("XADD s 1 f v", "WAIT 1 0"), ["1-0", 0])
+
+
 def check_users(check, run, made, authority):
     shell, member, secret = users_test.Shell(run, made), made.members[0], users_test.SECRETS
     early = Client(member.client_port).send("XREAD BLOCK 0 STREAMS secret $")
@@ -343,6 +350,7 @@ def test(run):
     check_users(check, run, made, authority)
     check_no_quorum(check, made)
     check_limits(check, run)
+    check_wait(check, run)
     check.finish()
 
 

@@ -203,7 +203,7 @@ void redis_wait(struct redis_request *request, struct resp *out)
     if (!redis_spend(request, MEMBERS_MAX))
         return;
     replica_agreement(request->client->front->carrier->replica, &agreement);
-    resp_count(out, agreement.voters / 2);
+    resp_count(out, agreement.copies > 0 ? agreement.copies - 1 : 0);
 }
 
 /* After an error for COMMAND DOCS, redis-cli falls back on its built-in help. */

@@ -240,6 +240,7 @@ void replica_agreement(const struct replica *r, struct replica_agreement *ret_ag
                                                 .engine = r->ops->name,
                                                 .direct_acks = r->era.direct_acks};
     find_voters(r, &r->era.configuration, ret_agreement, &voters);
+    ret_agreement->copies = quorum_phase2_size(&r->era.configuration.quorums);
     struct quorum_system system = quorum_reindexed(&r->era.configuration.quorums, voters.among);
     struct text text = text_of(ret_agreement->quorums, sizeof ret_agreement->quorums);
     (void)quorum_text_print(&system, voters.names, voters.count, &text);

@@ -201,6 +201,33 @@ static void members_are_found_by_node(void **state)
     assert_int_equal(configuration_all(&configuration), 7);
 }
 
+static void assert_phase2_size(struct quorum_system system, uint32_t members)
+{
+    uint32_t smallest = members;
+    for (uint64_t set = 0; set < 1ull << members; set++)
+        if (quorum_phase2(&system, set) && count_of(set) < smallest)
+            smallest = count_of(set);
+    assert_int_equal(quorum_phase2_size(&system), smallest);
+}
+
+static void the_smallest_write_quorum_is_what_brute_force_says(void **state)
+{
+    (void)state;
+    const uint64_t groups[] = {0x1f, 0x20, 0x1c0};
+    struct prng prng = prng_seed(1);
+    assert_phase2_size(quorum_hierarchical(groups, 3), 9);
+    assert_phase2_size(quorum_grid(groups, 3), 9);
+    assert_phase2_size(quorum_flexible(5, 4, 2), 5);
+    for (uint32_t round = 0; round < 200; round++) {
+        uint32_t n = 1 + round % 8;
+        uint8_t weights[8] = {1};
+        for (uint32_t i = 1; i < n; i++)
+            weights[i] = (uint8_t)prng_below(&prng, 9);
+        assert_phase2_size(quorum_weighted(n, weights), n);
+        assert_phase2_size(quorum_majority(n), n);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -213,6 +240,7 @@ int main(void)
         cmocka_unit_test(malformed_trees_are_refused),
         cmocka_unit_test(large_flat_systems_are_proved_by_counting),
         cmocka_unit_test(members_are_found_by_node),
+        cmocka_unit_test(the_smallest_write_quorum_is_what_brute_force_says),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
