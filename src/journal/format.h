@@ -27,7 +27,7 @@ struct segment_header {
     uint64_t number;
     uint64_t size;  /* of the whole file */
     uint64_t nonce; /* random */
-    uint32_t seed;  /* for this segment's record checks; set by encode and decode */
+    uint32_t seed;  /* set by encode and decode; a constant (see doc/formats/journal.md) */
 };
 
 /* Writes SEGMENT_HEADER_SIZE bytes and sets the seed. */
