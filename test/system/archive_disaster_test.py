@@ -75,7 +75,11 @@ def secrets(run, check):
         cluster.wait_until("it has started", lambda log=log: "following" in log.read_text())
         if way == "removed":
             os.remove(archive.key_file)
-            os.remove(f"{run.folder}/removed.credentials")
+            # The FIFO holds the next verification at its start, so that the file goes away exactly then.
+            os.mkfifo(f"{run.folder}/fifo")
+            os.rename(f"{run.folder}/fifo", f"{run.folder}/removed.credentials")
+            with open(f"{run.folder}/removed.credentials", "wb"):
+                os.remove(f"{run.folder}/removed.credentials")
         wanted = log.read_text().count("verifying the archive") + 3
         cluster.wait_until("two more verifications", lambda log=log,
                            wanted=wanted: log.read_text().count("verifying the archive") >= wanted)

@@ -15,6 +15,7 @@ const char *archiver_page(void *owner, struct bytes path, struct bytes *ret_body
 struct kept_file {
     const char *path; /* NULL: none is used */
     bool rereads;     /* it is a regular file, which may be renewed */
+    bool path_given;  /* the last child got `path`, not `copy` */
     char copy[32];    /* a path that a child can read too */
 };
 
@@ -30,6 +31,8 @@ struct verify_child {
     const struct options *options;
     struct kept_file kept[KEPT_FILES];
     struct child child;
+    uint64_t history; /* which it verifies, from the base at `base_slot` */
+    uint64_t base_slot;
     int output; /* files in memory, while the child runs */
     int errors;
 };

@@ -73,15 +73,26 @@ static const char *path_of(const struct options *options, size_t index)
 }
 
 /* The key of an archive never changes, but the other files may be renewed. */
-static const char *value_for_child(const struct verify_child *verify, const char *flag)
+static const char *value_for_child(struct verify_child *verify, const char *flag)
 {
     for (size_t i = 0; i < KEPT_FILES; i++) {
-        const struct kept_file *kept = &verify->kept[i];
-        if (kept->path != NULL && strcmp(flag, secrets[i].flag) == 0)
-            return i != KEPT_KEY && kept->rereads && access(kept->path, R_OK) == 0 ? kept->path
-                                                                                   : kept->copy;
+        struct kept_file *kept = &verify->kept[i];
+        if (kept->path == NULL || strcmp(flag, secrets[i].flag) != 0)
+            continue;
+        kept->path_given = i != KEPT_KEY && kept->rereads && access(kept->path, R_OK) == 0;
+        return kept->path_given ? kept->path : kept->copy;
     }
     return options_given(verify->options, flag) ? options_text(verify->options, flag) : NULL;
+}
+
+/* A file can be removed after value_for_child has checked it, and before the child opens it. */
+static bool lost_secret(const struct verify_child *verify)
+{
+    for (size_t i = 0; i < KEPT_FILES; i++) {
+        if (verify->kept[i].path_given && access(verify->kept[i].path, R_OK) != 0)
+            return true;
+    }
+    return false;
 }
 
 /* --- The child -------------------------------------------------------------------------------- */
@@ -117,6 +128,8 @@ static void start(struct verify_process *process, uint64_t number, uint64_t base
     struct arena arena;
     char *argv[ARGUMENTS_MAX] = {"/proc/self/exe", "archive", "verify", "--json", history, slot};
     size_t count = 6;
+    verify->history = number;
+    verify->base_slot = base_slot;
     snprintf(history, sizeof history, "--history=%" PRIu64, number);
     snprintf(slot, sizeof slot, "--from-base=%" PRIu64, base_slot);
     arena_init(&arena, cli_mem());
@@ -178,6 +191,11 @@ static bool finish(struct verify_process *process, struct verify_outcome *ret_ou
     struct verify_child *verify = child_of(process);
     if (child_running(&verify->child))
         return false;
+    if (verify->child.code != 0 && lost_secret(verify)) {
+        close_files(verify);
+        start(process, verify->history, verify->base_slot);
+        return false;
+    }
     *ret_outcome = (struct verify_outcome){.kind = OUTCOME_PASSED};
     if (verify->child.code != 0 || !read_result(verify->output, ret_outcome))
         read_failure(verify->errors, verify->child.code, ret_outcome);
