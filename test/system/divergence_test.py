@@ -183,7 +183,10 @@ def altered_value(scene):
         with contextlib.suppress(FileNotFoundError):
             return any(b"one hundred" in path.read_bytes() for path in pathlib.Path(m2.data, "snap").glob("*.snap"))
     cluster.wait_until("m2 has a snapshot", in_a_snapshot)
-    for member in (m2, m3, m1):  # m1 would remember the majority's digest, and so break the tie
+    m2.stop()
+    for _ in range(2):  # m1 must restart ahead of the altered snapshot, or it would install it
+        put(m1, b"filler")
+    for member in (m3, m1):  # m1 would remember the majority's digest, and so break the tie
         member.stop()
     alter_snapshot(m2, b"one hundred", b"two hundred")
     m1.start()
