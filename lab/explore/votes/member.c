@@ -155,8 +155,12 @@ void votes_adopt(struct model *x, uint32_t index, const uint8_t disks[MODEL_MEMB
     struct model_member *m = member_at(x, index);
     memcpy(m->initial_disks, disks, MODEL_MEMBERS);
     m->knows_disks = m->heard = true;
-    votes_report(x, index,
-                 (struct evidence){EVIDENCE_INITIAL_DISKS, .listed = disks[index] == m->disk}, 0);
+    struct evidence evidence = {EVIDENCE_INITIAL_DISKS, .listed = disks[index] == m->disk,
+                                .restarted = votes_incarnation(m) >> 32 > 1,
+                                .has_state = votes_has_state(x, index)};
+    for (uint32_t i = 0; i < MODEL_MEMBERS; i++)
+        evidence.unanswered |= i != index && !m->reports[i].known;
+    votes_report(x, index, evidence, 0);
 }
 
 static struct message handshake_of(struct model *x, uint32_t from, uint32_t to)

@@ -31,7 +31,7 @@ struct verify_child {
     const struct options *options;
     struct kept_file kept[KEPT_FILES];
     struct child child;
-    uint64_t history; /* which it verifies, from the base at `base_slot` */
+    uint64_t history; /* the history that the child verifies */
     uint64_t base_slot;
     int output; /* files in memory, while the child runs */
     int errors;

@@ -196,6 +196,11 @@ struct evidence bootstrap_adopt(struct replica *r, struct bytes disks)
         r->metadata->disks[i] = read_u64(&reader);
     ensure(reader_done(&reader));
     r->voter->patience_ns = replica_now(r) + PATIENCE * r->config.heartbeat_ns;
-    return (struct evidence){EVIDENCE_INITIAL_DISKS,
+    bool unanswered = false;
+    for (member_set left = others(r); left != 0; left &= left - 1)
+        unanswered |= !r->handshakes->of[__builtin_ctzll(left)].known;
+    return (struct evidence){EVIDENCE_INITIAL_DISKS, .unanswered = unanswered,
+                             .restarted = r->incarnation >> 32 > 1,
+                             .has_state = machine_slot(r->machine) > 0,
                              .listed = index >= 0 && r->metadata->disks[index] == identity->disk};
 }

@@ -63,12 +63,17 @@ static void on_start(struct vote_step *s, const struct evidence *e)
         s->effects |= VOTE_STOP;
 }
 
+/* Peers accept an incarnation that claims no vote without checking it. A restarted or restored
+ * member may run on an image from before the bootstrap. A peer that has not answered may know that,
+ * and would discard its evidence if the same incarnation now claimed a vote. */
 static void on_initial_disks(struct vote_step *s, const struct evidence *e)
 {
     s->effects = VOTE_STORE;
     if (vote_is_unused(s->vote) && e->listed) {
         become(s, VOTER_INTACT, VOTE_ANNOUNCE);
         s->vote.bootstrapped = true;
+        if (e->unanswered && (e->restarted || e->has_state))
+            s->effects |= VOTE_RENUMBER;
     } else if (vote_is_unused(s->vote)) {
         lose(s);
     }

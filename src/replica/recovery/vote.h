@@ -61,6 +61,8 @@ struct evidence {
     bool alone;      /* the operator has given up all other members */
     bool on_request; /* an empty member bootstraps only when a client asks */
     bool listed;     /* see EVIDENCE_INITIAL_DISKS */
+    bool unanswered; /* a peer has not yet answered the current incarnation's handshake */
+    bool restarted;  /* this is not the first incarnation on its disk */
     bool forgotten;  /* it had a vote in an incarnation, or with a log, that this disk lacks */
     bool reused;     /* another process has used its incarnation number, or a higher one */
     bool reverted;   /* its memory went back with its disk, and other voters have continued */

@@ -1,6 +1,6 @@
 /* Faults that make a member forget, or seem to: long crash loops, a virtual machine that is
  * reverted with its memory, and an erased member that starts with its bootstrap flags. */
-#include "replica/recovery/recovery.h"
+#include "replica/recovery/state.h"
 #include "replica/support_cluster.h"
 #include "test.h"
 
@@ -120,6 +120,45 @@ static void an_old_copy_does_not_restart_its_way_to_a_vote(void **state)
     assert_int_equal(cluster_run_until_leader(c, 10 * SECOND), -1);
     assert_false(cluster_votes(c, 2));
     cluster_restart(c, 0);
+    finish(c, 7);
+}
+
+/* A handshake whose answer is lost. */
+static void hear_status(struct peer_record *record, const struct replica *r,
+                        enum voter_status status)
+{
+    struct message m = {MESSAGE_HANDSHAKE, .incarnation = r->incarnation,
+                        .voter_status = (uint8_t)status, .records = UINT64_MAX};
+    assert_int_equal(r->metadata->vote.status, status);
+    (void)peer_record_update(record, &m);
+}
+
+/* Only member 0 has seen member 2 vote. Its warning is lost until member 1 has told the old image
+ * that it is one of the initial disks. */
+static void an_image_from_before_the_bootstrap_erases_no_evidence(void **state)
+{
+    (void)state;
+    struct cluster *c = cluster_new_founded(1, 3, 3, 0);
+    isolate(c, 2);
+    run(c, SECOND);
+    cluster_keep_disk(c, 2);
+    cluster_heal(c);
+    cluster_cut(c, 2, 1, true);
+    run(c, 5 * SECOND);
+    put(c, 0, 5);
+    struct peer_record record = metadata_of(cluster_replica(c, 0), 3);
+    uint64_t voted = record.voted;
+    assert_int_not_equal(voted, 0);
+    isolate(c, 2);
+    cluster_put_disk_back(c, 2);
+    run(c, SECOND);
+    hear_status(&record, cluster_replica(c, 2), VOTER_NEW);
+    cluster_cut(c, 1, 2, false);
+    cluster_cut(c, 2, 1, false);
+    for (uint32_t i = 0; i < 2000 && voter_is_new(cluster_replica(c, 2)); i++)
+        run(c, MILLISECOND);
+    hear_status(&record, cluster_replica(c, 2), VOTER_INTACT);
+    assert_int_equal(record.voted, voted);
     finish(c, 7);
 }
 
@@ -278,6 +317,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_crash_loop_costs_no_vote),
         cmocka_unit_test(an_old_copy_does_not_restart_its_way_to_a_vote),
+        cmocka_unit_test(an_image_from_before_the_bootstrap_erases_no_evidence),
         cmocka_unit_test(a_reverted_follower_acknowledges_no_lost_write),
         cmocka_unit_test(a_reverted_leader_replaces_no_entry),
         cmocka_unit_test(a_reverted_leader_that_is_cut_off_keeps_none_of_its_new_entries),
