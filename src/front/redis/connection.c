@@ -199,7 +199,8 @@ void redis_wait(struct redis_request *request, struct resp *out)
 {
     struct replica_agreement agreement;
     (void)word_integer(request, NULL);
-    (void)word_integer(request, NULL);
+    if (word_integer(request, "ERR timeout is not an integer or out of range") < 0)
+        redis_fail(request, "ERR timeout is negative");
     if (!redis_spend(request, MEMBERS_MAX))
         return;
     replica_agreement(request->client->front->carrier->replica, &agreement);
