@@ -51,8 +51,9 @@ static const struct options_spec spec = {
     .command = "bench engines",
     .summary = "compare the consensus algorithms",
     .description =
-        "Starts a cluster for each engine, measures it, and kills its leader (the first\n"
-        "member). Then repeats this with simulated latency between regions.\n\n"
+        "Starts a cluster for each engine, measures it, and kills its leader. Then repeats\n"
+        "this with simulated latency between regions. The first member leads, unless a stall\n"
+        "causes an election, so use an idle machine.\n\n"
         "  VIA m1, ...   median put latency through this member, with no other writers\n"
         "  ALL AT ONCE   the same, with one client writing through each member\n"
         "  PUTS/S        throughput with 200 puts in flight at each member\n"
