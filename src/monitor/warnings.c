@@ -536,7 +536,7 @@ static void find_lost_writes(const struct view *view, uint32_t index, struct clu
     const struct view_member *member = &view->members[index];
     health_warn(
         health, "lost writes", MEMBER_BIT(index),
-        "%s has writes that the cluster has lost, up to its revision %" PRIu64
+        "%s has writes that the cluster has lost, at least up to its revision %" PRIu64
         ": a member ran on an old copy of its disk, and the majority continued from there\n"
         "%s has stopped serving. Save its state with `synod snapshot save FILE --endpoints %s`. "
         "Then stop it, move its data directory aside and keep it, and start it with an empty "

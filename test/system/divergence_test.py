@@ -260,9 +260,12 @@ def old_image(scene):
     m2.start()
     headline = "Degraded: m2 has writes that the cluster has lost"
     scene.wait_for(headline)
+    scene.check("the applied revision is given as a lower bound", "at least up to" in " ".join(scene.synod("status")[1].split()))
     with scene.trickle(m1):
         scene.stays_reported(headline)
     m2.stop()
+    output = command(scene.run, scene.run.binary, "recover", shutil.copytree(m2.data, m2.data + "-copy"), "--force")[1]
+    scene.check("recover does not advise against reading the fork", "unless you need a forked history" in output, output)
     m2.start()
     scene.wait_for(headline)
     scene.check("m2 stays stopped after a restart", not m2.healthy() and "writes that the cluster has lost" in m2.log_tail(20))

@@ -40,8 +40,8 @@ static void describe_data(const struct recovery_report *report)
                " on, even if they were never acknowledged.\n",
                report->slot_applied + 1);
     if (!report->votes)
-        printf("          This member was not a voter, so its log may be far behind. Prefer a "
-               "voter.\n");
+        printf("          This member cannot vote, so it may lack many of the cluster's writes.\n"
+               "          Prefer a member that can, unless you need a forked history.\n");
 }
 
 static void describe(const struct recovery_report *report)
