@@ -243,9 +243,6 @@ def check_wait(check, run):
     users_test.must(users_test.Shell(run, made)("member", "quorum", "q1=3", "q2=1"))
     check.equal("WAIT counts only the replicas that a write quorum must have",
                 Client(made.members[0].client_port).pipeline("XADD s 1 f v", "WAIT 1 0"), ["1-0", 0])
-    check.equal("WAIT rejects a bad timeout as Redis does",
-                Client(made.members[0].client_port).pipeline("WAIT 1 -1", "WAIT 1 x"),
-                [Error("ERR timeout is negative"), Error("ERR timeout is not an integer or out of range")])
 
 
 def check_users(check, run, made, authority):

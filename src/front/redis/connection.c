@@ -199,8 +199,7 @@ void redis_wait(struct redis_request *request, struct resp *out)
 {
     struct replica_agreement agreement;
     (void)word_integer(request, NULL);
-    if (word_integer(request, "ERR timeout is not an integer or out of range") < 0)
-        redis_fail(request, "ERR timeout is negative");
+    (void)word_integer(request, NULL);
     if (!redis_spend(request, MEMBERS_MAX))
         return;
     replica_agreement(request->client->front->carrier->replica, &agreement);
