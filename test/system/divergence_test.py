@@ -265,7 +265,7 @@ def old_image(scene):
         scene.stays_reported(headline)
     m2.stop()
     output = command(scene.run, scene.run.binary, "recover", shutil.copytree(m2.data, m2.data + "-copy"), "--force")[1]
-    scene.check("recover does not advise against reading the fork", "unless you need a forked history" in output, output)
+    scene.check("recover does not advise against reading the fork", "unless this one has writes that were lost" in output, output)
     m2.start()
     scene.wait_for(headline)
     scene.check("m2 stays stopped after a restart", not m2.healthy() and "writes that the cluster has lost" in m2.log_tail(20))

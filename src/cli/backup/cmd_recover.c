@@ -41,7 +41,7 @@ static void describe_data(const struct recovery_report *report)
                report->slot_applied + 1);
     if (!report->votes)
         printf("          This member cannot vote, so it may lack many of the cluster's writes.\n"
-               "          Prefer a member that can, unless you need a forked history.\n");
+               "          Prefer a member that can, unless this one has writes that were lost.\n");
 }
 
 static void describe(const struct recovery_report *report)
