@@ -123,9 +123,11 @@ static void print_added(const struct change *change, const Etcdserverpb__Member 
         print_safely(stdout,
                      "\nAdd --data-dir (the default is ./%s.etcd), and the remaining flags of the "
                      "other members:\n"
-                     "TLS, --auth-token, --engine, --listen-zookeeper-urls, --listen-consul-urls "
+                     "TLS, --auth-token, --listen-zookeeper-urls, --listen-consul-urls "
                      "and so on.\n",
                      change->who);
+        if (urls_count == 0)
+            printf("Check its client URLs, which assume the peer port minus 1.\n");
         if (added->n_peerurls > 0 && strncmp(added->peerurls[0], "https://", 8) == 0)
             printf("Its peer URL uses TLS, so it needs a certificate for its own address.\n");
         if (added->islearner)
