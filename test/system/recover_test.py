@@ -37,6 +37,12 @@ def recover(run, member, *flags):
     return done.returncode, done.stdout + done.stderr
 
 
+def status(run, members):
+    done = subprocess.run([run.binary, "status", "--endpoints", ",".join(member.endpoint for member in members)],
+                          capture_output=True, text=True, timeout=60, check=False)
+    return done.returncode, done.stdout + done.stderr
+
+
 def serves(member):
     member.start()
     cluster.wait_until(f"{member.name} serves", member.healthy)
@@ -72,7 +78,12 @@ def by_command(run, check):
     lost[0].start()
     time.sleep(3)
     check("an old member stays outside", not lost[0].healthy() and left.healthy())
+    for asked in ([lost[0]], [left, lost[0]]):
+        code, text = status(run, asked)
+        check("the status reports it", code == 1 and f"{lost[0].name} is not a member" in text, text)
     lost[0].kill()
+    code, text = status(run, [left, lost[0]])
+    check("until it is stopped", "is not a member" not in text, text)
 
     made.members = [left]
     for machine in made.machines[3:]:

@@ -1,5 +1,5 @@
-/* Recognizes endpoints that do not share their data: those of another cluster, and separate stores
- * with the same cluster ID and member ID.
+/* Recognizes endpoints that do not share their data: those of another cluster, former members, and
+ * separate stores with the same cluster ID and member ID.
  *
  * Such stores are told apart by their processes. A member that restarts has two processes too, but
  * never at the same time. So the endpoints are asked in two rounds, and only processes that answer
@@ -99,4 +99,32 @@ void stores_report_foreign(struct survey *survey, const struct session *session)
         degrade(health, "Degraded: the endpoints belong to different clusters",
                 json_pack("{ss s[] so ss}", "kind", "other cluster", "members", "text",
                           json_sprintf("another cluster answers at %s", list), "advice", advice));
+}
+
+/* The documents cannot show which side is outdated, so the advice covers both. */
+void stores_report_unlisted(struct survey *survey)
+{
+    static const char advice[] =
+        "If it has no data yet, add it (`synod help member`). If `synod recover` has removed it, "
+        "stop it and move its data directory aside, because such members serve stale reads and can "
+        "form a second cluster. Otherwise keep its data, which may be the newest: check whether "
+        "the members that serve were started on old or empty data directories.";
+    if (strcmp(survey_health(survey, "health"), "unavailable") == 0)
+        return; /* the member list may be outdated */
+    for (void *at = json_object_iter(survey->round); at != NULL;
+         at = json_object_iter_next(survey->round, at)) {
+        const char *id = json_object_iter_key(at);
+        const json_t *self = survey_member(json_object_get(survey->answers, id), id);
+        if (self == NULL || survey_member(survey->best, id) != NULL)
+            continue;
+        const json_t *endpoint =
+            json_object_iter_value(json_object_iter(json_object_iter_value(at)));
+        degrade(json_object_get(survey->best, "verdict"),
+                "Degraded: an endpoint is not a member of the cluster that serves",
+                json_pack(
+                    "{ss s[s] so ss}", "kind", "not a member", "members", id, "text",
+                    json_sprintf("%s is not a member of the cluster that serves, but answers at %s",
+                                 survey_text(self, "name"), json_string_value(endpoint)),
+                    "advice", advice));
+    }
 }

@@ -229,6 +229,8 @@ void survey_take(struct survey *survey, struct session *session)
     stores_report_foreign(survey, session);
     if (survey->split[0] != NULL)
         split_report(json_object_get(survey->best, "verdict"), survey->split[0], survey->split[1]);
+    else
+        stores_report_unlisted(survey);
 }
 
 static json_int_t cluster_version(const json_t *document)

@@ -63,6 +63,8 @@ void stores_report(json_t *document, json_t *first, const json_t *second);
 /* Warns of the session's endpoints that belong to another cluster, unless the clusters are shards.
  */
 void stores_report_foreign(struct survey *survey, const struct session *session);
+/* Warns of endpoints that consider themselves members, although the serving members do not. */
+void stores_report_unlisted(struct survey *survey);
 
 /* shards.c */
 /* Adds the prefixes and endpoints that the best document hides, if the session may list them. */
