@@ -77,7 +77,8 @@ static bool can_report_to(const struct divergence *d, const struct sim_member *f
 {
     const struct link *link = &d->sim->links[from->index][to->index];
     return from->healed && member_works(from) && link->up && !link->cut &&
-           d->sim->now >= d->sim->sick.drained_ns && link->incarnations[1] == to->incarnation &&
+           d->sim->now >= max_u64(d->sim->sick.drained_ns, d->sim->nemesis.slow_jobs_end) &&
+           link->incarnations[1] == to->incarnation &&
            machine_slot(from->replica->machine) >= d->slot &&
            metadata_of(from->replica, (uint16_t)(to->index + 1)).cluster_version >=
                REPORT_CLUSTER_VERSION;

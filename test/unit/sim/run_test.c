@@ -127,9 +127,21 @@ static void damage_everywhere_ends_in_halting(void **state)
     assert_true(halted > 0);
 }
 
+/* A learner begins a sync of 11 s before the faults end, and its state is altered meanwhile. */
+static void the_deadline_for_divergence_starts_after_the_last_slow_sync(void **state)
+{
+    (void)state;
+    struct sim_options options;
+    struct sim_result result;
+    sim_options_draw(&options, engine_multipaxos.id, 4263231748114);
+    sim_run(&options, &result);
+    assert_false(result.failed);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(the_deadline_for_divergence_starts_after_the_last_slow_sync),
         cmocka_unit_test(seeds_pass_and_do_the_same_again),
         cmocka_unit_test(another_seed_is_another_trace),
         cmocka_unit_test(a_cluster_that_cannot_work_fails_by_liveness),
