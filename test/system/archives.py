@@ -15,13 +15,18 @@ def now_ms() -> int:
     return int(time.time() * 1000)
 
 
-def wrong_clock(run: cluster.Run, path: os.PathLike[str] | str) -> dict[str, str]:
-    """The variables for a process whose clock set_clock changes."""
+def bad_machine(run: cluster.Run, **faults: str) -> dict[str, str]:
+    """The variables for a process that has the given faults of bad_machine.c."""
     library = os.path.join(run.folder, "bad_machine.so")
     if not os.path.exists(library):
         subprocess.run(["cc", "-shared", "-fPIC", "-o", library, f"{cluster.ROOT}/test/system/bad_machine.c"], check=True)
-    return {"LD_PRELOAD": library, "BAD_CLOCK": os.fspath(path),
+    return {"LD_PRELOAD": library, **faults,
             "ASAN_OPTIONS": f"{os.environ.get('ASAN_OPTIONS', '')}:verify_asan_link_order=0"}
+
+
+def wrong_clock(run: cluster.Run, path: os.PathLike[str] | str) -> dict[str, str]:
+    """The variables for a process whose clock set_clock changes."""
+    return bad_machine(run, BAD_CLOCK=os.fspath(path))
 
 
 def set_clock(path: os.PathLike[str], error_seconds: int) -> None:

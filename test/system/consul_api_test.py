@@ -18,6 +18,7 @@ import time
 
 import cluster
 import consul_cluster
+from archives import bad_machine
 from backup_test import restore
 from tls_test import Authority
 
@@ -158,6 +159,8 @@ def restored(run, check, made):
     again = consul_cluster.Synod(run, 1, name="restored")
     member = again.members[0]
     restore(run, again, backup)
+    # On a slow disk, the member serves the backup's catalog before it has registered itself.
+    again.server = ["env", *(f"{name}={value}" for name, value in bad_machine(run, BAD_DISK=run.folder).items()), *run.server]
     again.start()
     check.equal("a backup has keys, flags and locks, and a client with a lost index hears of it",
                 member.http.get(f"kv/kept?index={lost}&wait=60s", timeout=20).json(), before)

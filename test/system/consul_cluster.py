@@ -71,11 +71,14 @@ class Client:
 
 
 def serves(member):
-    """Whether the member answers a linearizable read and lists the `consul` service."""
+    """Whether the member answers a linearizable read and has registered its `consul` service.
+
+    The name alone does not show that: a restored catalog can have an old member of the same name."""
     if not member.alive():
         raise cluster.Failure(f"{member.name} exited with status {member.process.returncode}: see {member.log_path}")
     reply = member.http.get("catalog/service/consul?consistent", timeout=10)
-    return reply.status == 200 and member.name in [entry["Node"] for entry in reply.json()]
+    port = member.rpc_port if isinstance(member, Server) else member.consul_port
+    return reply.status == 200 and (member.name, port) in [(entry["Node"], entry["ServicePort"]) for entry in reply.json()]
 
 
 class Member(cluster.Member):
