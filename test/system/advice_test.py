@@ -13,7 +13,7 @@ import subprocess
 import sys
 
 import cluster
-from recover_test import keys_of, names, put
+from recover_test import keys_of, names, put, wait_logged
 
 
 def synod(run, members, *words):
@@ -131,6 +131,7 @@ def lost_votes(run, check):
         await_healthy(run, made.members)
     made.make_leader(three)
     put(three, names(b"last"))
+    wait_logged(three, names(b"last"))
     made.stop()
     for member in (one, two):
         shutil.rmtree(member.data)

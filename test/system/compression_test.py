@@ -200,7 +200,7 @@ def transfer(run, check):
 
 
 def lost_quorum(run, check):
-    made = run.cluster(name="recover", extra=SNAPSHOTS).start()
+    made = run.cluster(2, name="recover", extra=SNAPSHOTS).start()  # of three members, the survivor could lack a write
     member = made.members[0]
     revisions = write(member, range(5))
     cluster.wait_until("a snapshot", lambda: metric(member, "synod_snapshot_slot") > 0)

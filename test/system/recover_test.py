@@ -48,12 +48,18 @@ def serves(member):
     cluster.wait_until(f"{member.name} serves", member.healthy)
 
 
+def wait_logged(member, keys):
+    """Any quorum commits a write, so even the leader may acknowledge it before its own log has it."""
+    def logged():
+        log = b"".join(path.read_bytes() for path in pathlib.Path(member.data, "log").glob("*.log"))
+        return all(key in log for key in keys)
+    cluster.wait_until(f"the log of {member.name} has all writes", logged)
+
+
 def lose_two(made):
     """The last member misses what the others write behind its back, and then they are gone."""
     lost, left = made.members[:-1], made.members[-1]
-    first = min(pathlib.Path(left.data, "log").glob("*.log"))
-    # A member applies what the others have chosen before it has written that itself.
-    cluster.wait_until("it has all in its log", lambda: all(key in first.read_bytes() for key in names(b"before")))
+    wait_logged(left, names(b"before"))
     left.kill()
     put(made.leader(), names(b"behind"))
     for member in lost:
