@@ -161,6 +161,7 @@ def restored(run, check, made):
     restore(run, again, backup)
     # On a slow disk, the member serves the backup's catalog before it has registered itself.
     again.server = ["env", *(f"{name}={value}" for name, value in bad_machine(run, BAD_DISK=run.folder).items()), *run.server]
+    again.extra += [f"--{setting}" for setting in run.settings]
     again.start()
     check.equal("a backup has keys, flags and locks, and a client with a lost index hears of it",
                 member.http.get(f"kv/kept?index={lost}&wait=60s", timeout=20).json(), before)
