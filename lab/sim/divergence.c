@@ -6,6 +6,8 @@
  *     its beginning, and neither does 5 s after its end;
  *   - only the altered member is outvoted, and it is within 5 s of reaching a sound majority.
  *
+ * These deadlines start after the last injected slow disk operation.
+ *
  * Only the store's content digest is altered, as by a value that changed in memory. The log and all
  * answers stay correct, so the other oracles still apply. A restart or a snapshot repairs it.
  * In the safety phase, an outvoted member stops as in production, and is then restarted. */

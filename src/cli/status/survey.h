@@ -1,6 +1,7 @@
 /* A survey: the status documents (/status.json, src/monitor/README.md) collected from a cluster's
  * members. The health that is shown is that of the best-informed member. The client itself detects
- * only what no member can see: a split cluster, separate stores, or a prefix with two owners. */
+ * only what no member can see: a split cluster, separate stores, a prefix with two owners, or an
+ * endpoint that is not a member. */
 #ifndef SYNOD_CLI_STATUS_SURVEY_H
 #define SYNOD_CLI_STATUS_SURVEY_H
 
