@@ -198,6 +198,16 @@ enum status identity_abandon_log(struct world *world, struct mem *mem, struct id
     return identity_write(world, mem, identity, error);
 }
 
+enum status identity_renew_disk(struct world *world, struct mem *mem, struct identity *identity,
+                                struct text *error)
+{
+    if (!identity->existed || identity->log != 0) /* the ID is new, or gives no vote */
+        return STATUS_OK;
+    identity->disk = world->ops->random(world) | 1;
+    /* An outdated file is rewritten only by identity_migrate. */
+    return identity->outdated ? STATUS_OK : identity_write(world, mem, identity, error);
+}
+
 enum status identity_separate(struct world *world, struct mem *mem, struct identity *identity,
                               struct text *error)
 {
@@ -386,9 +396,11 @@ enum status identity_open(struct world *world, struct mem *mem, const struct ide
     if (status == STATUS_OK) {
         if (is_foreign(ret_identity, wanted, error))
             return STATUS_MISMATCH;
+        ret_identity->existed = true;
         status = journal_expect(world, &why);
     } else {
         *ret_identity = *wanted;
+        ret_identity->existed = false;
         if (status == STATUS_NOT_FOUND && wanted->members_count > 0)
             status = create(world, mem, wanted, segment_bytes, &why);
     }

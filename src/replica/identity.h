@@ -2,7 +2,7 @@
  * at bootstrap or on joining. Afterwards flags can change only the member's name, and the list
  * of members follows the log. Format: doc/formats/identity.md.
  *
- * `disk` is a random ID that is drawn when the directory is created. The cluster records the
+ * `disk` is a random ID that is drawn before the first log record. The cluster records the
  * disk IDs of its initial members, so a member that returns with another one is known to have
  * lost its data and its promises. `log` is drawn again whenever a damaged or missing log is
  * abandoned, so that files of the earlier log are recognised. */
@@ -44,6 +44,7 @@ struct identity {
     uint32_t members_count;
     struct identity_member members[MEMBERS_MAX];
     bool outdated; /* it was read from a file of an older format */
+    bool existed;  /* identity_open found the file, instead of creating it */
 };
 
 /* NOT_FOUND if the directory has no identity yet. Any other failure, such as CORRUPT,
@@ -74,6 +75,11 @@ bool identity_check_with_peer(const struct identity *found, const struct identit
 enum status identity_open(struct world *world, struct mem *mem, const struct identity *wanted,
                           uint64_t segment_bytes, struct text *error,
                           struct identity *ret_identity) MUST_CHECK;
+/* For a directory whose log has no record. A member announces its disk ID only after its first
+ * record is durable, so peers can know the stored ID only from another copy of this directory,
+ * which may have voted. With a new ID, this copy cannot claim that vote. */
+enum status identity_renew_disk(struct world *world, struct mem *mem, struct identity *identity,
+                                struct text *error) MUST_CHECK;
 /* A question that begins with this asks for the peer URL of the member whose name follows. */
 #define QUESTION_BY_NAME '?'
 /* A question that begins with this has no answer. It says that the cluster whose ID follows, in

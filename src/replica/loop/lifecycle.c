@@ -128,6 +128,8 @@ static enum status boot(struct replica *r, struct scan_skip *skip, struct text *
     status = boot_journal(r, skip, error);
     if (status == STATUS_OK && r->observer.on_recovered != NULL)
         r->observer.on_recovered(r->observer.owner, journal_last(r->journal));
+    if (status == STATUS_OK && journal_last(r->journal) == 0 && !r->config.alone)
+        status = identity_renew_disk(r->world, r->mem, r->config.identity, error);
     return status;
 }
 

@@ -162,6 +162,29 @@ static void an_image_from_before_the_bootstrap_erases_no_evidence(void **state)
     finish(c, 7);
 }
 
+/* The image has an identity and an empty log, like a restored directory before its first start.
+ * Member 1 has missed the writes and has never seen member 2 vote, so the two must be no quorum. */
+static void an_image_without_log_records_needs_no_witness(void **state)
+{
+    (void)state;
+    struct cluster *c = cluster_new_founded(1, 3, 3, 0);
+    while (cluster_replica(c, 2) == NULL || !cluster_replica(c, 2)->started)
+        run(c, MILLISECOND / 1000);
+    cluster_keep_disk(c, 2);
+    cluster_cut(c, 2, 1, true);
+    run(c, 5 * SECOND);
+    isolate(c, 1);
+    run(c, 5 * SECOND);
+    put(c, 0, 5);
+    cluster_crash(c, 0, false);
+    cluster_put_disk_back(c, 2);
+    cluster_heal(c);
+    run(c, 5 * SECOND);
+    assert_true(voter_is_lost(cluster_replica(c, 2)));
+    cluster_restart(c, 0);
+    finish(c, 7);
+}
+
 /* --- Memory and disk go back together -------------------------------------------------------- */
 
 /* The new writes get the batch numbers and slots of the old ones. They may fail, but the oracles
@@ -318,6 +341,7 @@ int main(void)
         cmocka_unit_test(a_crash_loop_costs_no_vote),
         cmocka_unit_test(an_old_copy_does_not_restart_its_way_to_a_vote),
         cmocka_unit_test(an_image_from_before_the_bootstrap_erases_no_evidence),
+        cmocka_unit_test(an_image_without_log_records_needs_no_witness),
         cmocka_unit_test(a_reverted_follower_acknowledges_no_lost_write),
         cmocka_unit_test(a_reverted_leader_replaces_no_entry),
         cmocka_unit_test(a_reverted_leader_that_is_cut_off_keeps_none_of_its_new_entries),
