@@ -9,6 +9,9 @@ extern char **environ;
 /* A prefix comes before those that it begins with. */
 static const char *const prefixes[] = {"SYNOD_ARCHIVE_", "SYNOD_", "ETCD_"};
 
+/* An encryption key. In the other commands, the flag of the same name is a TLS key. */
+static const char archive_key[] = "SYNOD_ARCHIVE_KEY_FILE";
+
 /* Patterns of NAME=VALUE. These are no mistake, unless the command has a flag of that name. */
 static const char *const expected[] = {
     /* for the client commands in the same shell */
@@ -81,7 +84,9 @@ bool options_env_unknown(const struct options_spec *spec, size_t *cursor,
             continue;
         if (flag != NULL && flag->help != NULL)
             option_env_name(spec, flag, flag->name, ret_found->right, sizeof ret_found->right);
-        ret_found->flag = ret_found->right[0] != '\0' ? flag : NULL;
+        bool related =
+            strcmp(ret_found->name, archive_key) != 0 && strcmp(ret_found->right, archive_key) != 0;
+        ret_found->flag = related && ret_found->right[0] != '\0' ? flag : NULL;
         return true;
     }
     return false;

@@ -35,7 +35,7 @@ def test(run):
         "SYNOD_CLIENT_CERT_AUTH": "synod serve reads ETCD_CLIENT_CERT_AUTH instead",
         "ETCD_ENGINE": "synod serve reads SYNOD_ENGINE instead",
         "SYNOD_LISTEN_PEER_URLS": "--listen-peer-urls applies instead", "SYNOD_VERSION": unknown, "ETCD_NMAE": unknown,
-        "SYNOD_JOIN": unknown,
+        "SYNOD_JOIN": unknown, "SYNOD_ARCHIVE_KEY_FILE": unknown,
     }, SYNOD_ENDPOINTS=client, SYNOD_USER="root:" + SECRET, SYNOD_STRICT_EXIT_CODE="1", ETCD_LOG_LEVEL="info")
     pathlib.Path(run.folder, "member.yml").write_text(json.dumps({**urls, "data-dir": "from-file"}))
     warns("member with a file", ["serve", "--config-file=member.yml"], "ready to serve", {"SYNOD_CLIENT_CERT_AUTH": unknown})
@@ -47,7 +47,7 @@ def test(run):
                     f"--listen-consul-urls=http://127.0.0.1:{http}", f"--listen-consul-dns=127.0.0.1:{dns}"], '"info"', {
         "ETCD_TOKEN_FILE": "synod agent reads SYNOD_TOKEN_FILE instead", "SYNOD_TRUSTED_CA_FILE": unknown}, SYNOD_NODE="web")
     warns("archiver", ["archive", "run", "archive", "--no-encryption"], "archiving", {
-        "SYNOD_RETAIN": "synod archive run reads SYNOD_ARCHIVE_RETAIN instead", "ETCD_NAME": unknown,
+        "SYNOD_RETAIN": "synod archive run reads SYNOD_ARCHIVE_RETAIN instead", "ETCD_NAME": unknown, "ETCD_KEY_FILE": unknown,
         "SYNOD_ARCHIVE_CACERT": "synod archive run reads SYNOD_CACERT instead"}, SYNOD_ARCHIVE="archive", SYNOD_ENDPOINTS=client)
     check.finish()
 
