@@ -52,7 +52,7 @@ def guards(run, check):
     guarded("add", "m2", "--learner", "--peer-urls", two.peer_url)
     two.joined = made.machines
     two.start()
-    cluster.wait_until("m2 serves", two.healthy)
+    cluster.wait_until("m2 has published its name", lambda: "m2" in member("list")[1])
     guarded("promote", "m2")
     guarded("rank", "m2", "0")
     code, text = member("update", "m2", "--peer-urls", two.peer_url, f"--era={era()}")
@@ -107,7 +107,15 @@ def separate_stores(run, check):
                            "--initial-cluster", ",".join(f"{each.name}={each.peer_url}" for each in made.members))
         check(f"and restored on {member.name}", code == 0, text)
         os.remove(member.log_path)
-    made.start()
+    os.rename(one.data, one.data + ".restored")
+    for member in reversed(made.members):
+        member.start()
+    cluster.wait_until("advice for a member that was not restored",
+                       lambda: all("from the same snapshot" in member.log_tail(100) for member in made.members))
+    one.kill()
+    shutil.rmtree(one.data)
+    os.rename(one.data + ".restored", one.data)
+    one.start()
     await_healthy(run, made.members)
     check.equal("the advice gives one cluster with that data", keys_of(three), names(b"kept"))
     check("which no longer warns", "--initial-cluster describes" not in one.log_tail(1000))

@@ -82,6 +82,13 @@ static const char *warning_text(const struct replica *r, member_set *ret_members
         return "waiting for these initial members to be asked for the bootstrap too. A member "
                "forgets the request when it restarts: run `synod apply DIR --bootstrap` again";
     }
+    if (r->config.identity->generation != 0 && !metadata_cluster_exists(r)) {
+        *ret_members |= is_new ? 0 : (member_set)1 << self_index(r);
+        if (*ret_members != 0)
+            return "the restored cluster cannot bootstrap, because these members were not restored "
+                   "or have lost their data: if it has not served clients yet, stop them, move "
+                   "their data directories aside, and restore them from the same snapshot";
+    }
     if (is_new && *ret_members != 0)
         return "no member has the cluster's bootstrap record, and these members have lost their "
                "data: if the cluster never served clients, restart them with empty data "
