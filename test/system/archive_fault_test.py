@@ -227,6 +227,15 @@ class Trial:
         cluster.wait_until("the faults are used", self.store.is_quiet)
         self.check_for(0.1)
 
+    def discard(self):
+        """The server acknowledges objects without storing them, until the claim has been checked."""
+        server = self.store.servers[0]
+        server.faults["PUT"] = [(200, b"")] * 1000
+        cluster.wait_until("an object is discarded", lambda: len(server.faults["PUT"]) < 1000)
+        self.check_for(0.1)
+        with server.lock:
+            server.faults["PUT"] = []
+
     def kill(self):
         self.archiver.kill()
         time.sleep(self.rng.uniform(0, 0.2))
@@ -271,8 +280,8 @@ class Trial:
                   *[self.misbehave] * (4 if self.store.faults else 0),
                   *([] if self.expires else [self.hole])]
         self.recovers()
-        for _ in range(FAULTS):
-            fault = self.rng.choice(faults)
+        for number in range(FAULTS + bool(self.store.faults)):
+            fault = self.rng.choice(faults) if number < FAULTS else self.discard
             self.story.append(fault.__name__)
             fault()
             self.recovers()
