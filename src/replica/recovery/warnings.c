@@ -87,7 +87,8 @@ static const char *warning_text(const struct replica *r, member_set *ret_members
         if (*ret_members != 0)
             return "the restored cluster cannot bootstrap, because these members were not restored "
                    "or have lost their data: if it has not served clients yet, stop them, move "
-                   "their data directories aside, and restore them from the same snapshot";
+                   "their data directories aside, and restore them from the same snapshot, or "
+                   "repeat the import. Otherwise see doc/operations/disks.md";
     }
     if (is_new && *ret_members != 0)
         return "no member has the cluster's bootstrap record, and these members have lost their "
