@@ -11,6 +11,9 @@
 
 #define NO_QUORUM UINT64_MAX /* the cost of a member that reaches none; elections deal with it */
 #define CLEARLY 4            /* an outdone member costs more than this many times as much */
+/* While a slow apply may explain a delay, evidence grows this many times more slowly. It still
+ * grows, or steady slow applies would protect a sick leader for ever. */
+#define EXCUSED_DIVISOR 32
 /* In periods, which are 1 s by default. */
 #define EVIDENCE_MIN 2   /* a member is outdone from this much evidence on */
 #define EVIDENCE_MAX 4   /* a leader has had time to hand over */
@@ -233,10 +236,12 @@ static void weigh(struct replica *r, uint32_t index, uint64_t gap, uint64_t elap
     struct record *record = &r->health->of[index];
     uint64_t period = health_period(r);
     bool hung = disk_wait(r, index) >= period;
-    if (gap == 0 || (replica_now(r) < r->health->blocked_until && !hung)) {
+    if (gap == 0) {
         record->evidence_ns = beyond(record->evidence_ns, elapsed / 4);
         return;
     }
+    if (replica_now(r) < r->health->blocked_until && !hung)
+        elapsed /= EXCUSED_DIVISOR;
     record->evidence_ns += elapsed / 100 * min_u64(gap / (period / 500 + 1), 100);
     if (hung)
         record->evidence_ns = max_u64(record->evidence_ns, EVIDENCE_MIN * period);

@@ -26,6 +26,7 @@ struct missed_link {
 
 struct slow {
     uint64_t last_slot;        /* the highest accepted slot whose entry is slow to apply */
+    uint64_t first_slot;       /* the first slow entry of the current backlog */
     uint64_t applying_ns;      /* spent in the applies of the current step */
     uint64_t credit_used_ns;   /* of the credit that postpones expiries */
     uint64_t credit_used_at;   /* when it was last used, without the time credited before */

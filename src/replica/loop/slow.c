@@ -55,6 +55,8 @@ void slow_on_accepted(struct replica *r, uint64_t slot, struct bytes entry)
     uint64_t ns = entry.size > 0 && slot > machine_slot(r->machine) ? allowance(r, entry) : 0;
     if (ns == 0)
         return;
+    if (machine_slot(r->machine) >= r->loop->slow.last_slot)
+        r->loop->slow.first_slot = slot;
     r->loop->slow.last_slot = max_u64(r->loop->slow.last_slot, slot);
     expect_silence(r, slot, ns);
 }
@@ -67,10 +69,12 @@ struct slow_entry slow_take_pending(struct replica *r)
 }
 
 /* Once this member has applied the entry, it knows how long that takes. The estimate then no longer
- * counts: a peer that is cut off never applies it, and would stop all judgement. */
+ * counts: a peer that is cut off never applies it, and would stop all judgement. So would a leader
+ * whose backlog always holds a slow entry, if more than the first of them counted. */
 void slow_excuse_peers(struct replica *r)
 {
-    if (machine_slot(r->machine) < r->loop->slow.last_slot && engine_excused_silence(r->engine) > 0)
+    bool unmeasured = machine_slot(r->machine) < r->loop->slow.first_slot;
+    if (unmeasured && engine_excused_silence(r->engine) > 0)
         health_on_slow_apply(r, health_period(r) / PROBES_PER_PERIOD);
 }
 

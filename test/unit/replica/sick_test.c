@@ -229,6 +229,25 @@ static void a_leader_on_a_slow_link_is_replaced_and_named(void **state)
     finish(&s);
 }
 
+/* The leader's backlog always holds an unapplied entry that looks slow. */
+static void a_backlog_of_entries_that_look_slow_does_not_protect_a_leader(void **state)
+{
+    struct scene s = begin(3);
+    (void)state;
+    for (uint32_t i = 0; i < 3; i++)
+        cluster_replica(s.c, i)->config.apply_allowance = overestimate;
+    cluster_set_value_size(s.c, 1000);
+    sicken(&s, s.first, SICK_THROTTLED, 4000);
+    for (uint32_t tick = 0; tick < 200; tick++) {
+        cluster_put(s.c, tick % 3);
+        cluster_run(s.c, 100 * MS);
+    }
+    assert_int_not_equal(cluster_run_until_leader(s.c, 0), s.first);
+    run(&s, s.next, 10);
+    assert_prompt(&s, s.next);
+    finish(&s);
+}
+
 /* The leader still has a prompt quorum. */
 static void one_late_link_counts_like_a_cut(void **state)
 {
@@ -432,6 +451,21 @@ static void late_answers_during_a_slow_apply_do_not_count_against_the_leader(voi
     finish(&s);
 }
 
+static void steady_slow_applies_do_not_protect_a_leader_for_ever(void **state)
+{
+    struct scene s = begin(3);
+    (void)state;
+    cluster_set_value_size(s.c, 8000);
+    sicken(&s, s.first, SICK_THROTTLED, 2000);
+    for (uint32_t second = 0; second < 180 && s.changes == 0; second++) {
+        for (uint32_t i = 0; i < 3; i++)
+            health_on_slow_apply(cluster_replica(s.c, i), 2 * SECONDS);
+        run(&s, s.next, 1);
+    }
+    assert_int_equal(s.changes, 1);
+    finish(&s);
+}
+
 /* Both ends of a cut link are outdone before they lead. If the one that is elected were ignored
  * while its read lease delays its transfer, the other would win the next election, and so on. */
 static void a_new_leader_that_reaches_fewer_members_gets_time_to_transfer(void **state)
@@ -467,6 +501,7 @@ int main(void)
         cmocka_unit_test(a_witness_that_alone_reaches_all_keeps_the_leadership),
         cmocka_unit_test(members_with_different_timeouts_find_each_other_healthy),
         cmocka_unit_test(a_leader_on_a_slow_link_is_replaced_and_named),
+        cmocka_unit_test(a_backlog_of_entries_that_look_slow_does_not_protect_a_leader),
         cmocka_unit_test(one_late_link_counts_like_a_cut),
         cmocka_unit_test(a_follower_on_a_slow_link_does_not_slow_writes_for_long),
         cmocka_unit_test(a_slow_owner_is_sick_although_it_alone_reaches_a_member),
@@ -481,6 +516,7 @@ int main(void)
         cmocka_unit_test(jitter_below_the_distance_of_a_voter_is_no_sickness),
         cmocka_unit_test(a_malformed_probe_is_dropped),
         cmocka_unit_test(late_answers_during_a_slow_apply_do_not_count_against_the_leader),
+        cmocka_unit_test(steady_slow_applies_do_not_protect_a_leader_for_ever),
     };
     for (uint32_t i = 0; engines_all[i] != NULL; i++) {
         cluster_use_engine(engines_all[i]);
