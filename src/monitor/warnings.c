@@ -482,7 +482,8 @@ static void find_state(const struct view *view, uint32_t index, struct cluster_h
                 ? "Keep all other members running: it recovers from them and then votes. Start or "
                   "remove any voter that is down."
                 : "Keep all members running, start any voter that is down, and do not empty any "
-                  "data directory.",
+                  "data directory. If you have just restored the cluster, follow the advice in "
+                  "a member's log instead.",
             report->rolled_back ? ""
                                 : " If the directory was only moved, restart the member once with "
                                   "--data-dir-moved.");

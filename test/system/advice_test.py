@@ -112,6 +112,8 @@ def separate_stores(run, check):
         member.start()
     cluster.wait_until("advice for a member that was not restored",
                        lambda: all("from the same snapshot" in member.log_tail(100) for member in made.members))
+    cluster.wait_until("the status refers to that advice",
+                       lambda: "just restored" in warnings(run, made.members)[1].get("no vote", {}).get("advice", ""), pause=0.3)
     one.kill()
     shutil.rmtree(one.data)
     os.rename(one.data + ".restored", one.data)
