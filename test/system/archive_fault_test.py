@@ -26,7 +26,7 @@ from archives import now_ms
 
 FLUSH_MS = 20
 HOLE_SECONDS = 60 * FLUSH_MS / 1000 + 10  # the stated time, and some for a busy machine
-FAULTS = 5  # for each seed
+FAULTS = 5  # random ones, for each seed
 
 
 def require(holds, problem):

@@ -14,7 +14,7 @@ import time
 
 import cluster
 import consul_cluster
-from archives import Archive
+from archives import Archive, bad_machine
 from browser_api_test import Api, b64, raw
 from consul_dashboard_test import put
 from etcd_api import prefix_end
@@ -245,9 +245,7 @@ def interruptions(undo, other):
 
 def wrong_clock(run, check):
     error = pathlib.Path(run.folder, "clock")
-    subprocess.run(["cc", "-shared", "-fPIC", "-o", f"{error}.so", f"{cluster.ROOT}/test/system/bad_machine.c"], check=True)
-    server = ["env", f"LD_PRELOAD={error}.so", f"BAD_CLOCK={error}",
-              f"ASAN_OPTIONS={os.environ.get('ASAN_OPTIONS', '')}:verify_asan_link_order=0", *run.server]
+    server = ["env", *map("=".join, bad_machine(run, BAD_CLOCK=str(error)).items()), *run.server]
     undo = Undo(run, check, "--value-compression", "off", name="clocks", kind=cluster.Cluster, server=server)
     undo.write({"t/a": "first"})
     early = now()
