@@ -63,8 +63,8 @@ void health_init(struct replica *r);
 /* In every loop iteration. Publishes r->sick, and returns true after each round. */
 bool health_tick(struct replica *r, uint64_t now);
 void health_on_reconfigured(struct replica *r);
-/* An entry blocks members while they apply it. That is load, so for this long only a hung disk is
- * evidence. */
+/* An entry blocks members while they apply it. That is load, so for this long evidence grows much
+ * more slowly, unless a disk is hung. */
 void health_on_slow_apply(struct replica *r, uint64_t ns);
 /* The voters that clearly outdo this member, if it is outdone; otherwise none. */
 member_set health_better(const struct replica *r);

@@ -11,8 +11,8 @@
 
 #define NO_QUORUM UINT64_MAX /* the cost of a member that reaches none; elections deal with it */
 #define CLEARLY 4            /* an outdone member costs more than this many times as much */
-/* While a slow apply may explain a delay, evidence grows this many times more slowly. It still
- * grows, or steady slow applies would protect a sick leader for ever. */
+/* While a slow apply may explain a delay, evidence grows this many times more slowly, but fades as
+ * usual. So steady slow applies cannot hide a fault that shows in nearly every round. */
 #define EXCUSED_DIVISOR 32
 /* In periods, which are 1 s by default. */
 #define EVIDENCE_MIN 2   /* a member is outdone from this much evidence on */

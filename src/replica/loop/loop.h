@@ -74,7 +74,7 @@ void host_free_engine(struct replica *r);
 void slow_on_accepted(struct replica *r, uint64_t slot, struct bytes entry);
 /* Returns what the engine has not been told yet. */
 struct slow_entry slow_take_pending(struct replica *r);
-/* While peers may be applying a slow entry ahead of this member, their delays are no sickness. */
+/* While peers may be applying a slow entry ahead of this member, their delays count far less. */
 void slow_excuse_peers(struct replica *r);
 /* May these effects apply a slow entry? */
 bool slow_may_block(const struct replica *r, const struct effects *fx);

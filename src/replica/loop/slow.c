@@ -69,7 +69,7 @@ struct slow_entry slow_take_pending(struct replica *r)
 }
 
 /* Once this member has applied the entry, it knows how long that takes. The estimate then no longer
- * counts: a peer that is cut off never applies it, and would stop all judgement. So would a leader
+ * counts: a peer that is cut off never applies it, and would slow all judgement. So would a leader
  * whose backlog always holds a slow entry, if more than the first of them counted. */
 void slow_excuse_peers(struct replica *r)
 {

@@ -434,7 +434,7 @@ static void a_malformed_probe_is_dropped(void **state)
     finish(&s);
 }
 
-static void late_answers_during_a_slow_apply_do_not_count_against_the_leader(void **state)
+static void late_answers_during_a_slow_apply_do_not_replace_the_leader(void **state)
 {
     struct scene s = begin(3);
     (void)state;
@@ -515,7 +515,7 @@ int main(void)
         cmocka_unit_test(a_distant_leader_stays),
         cmocka_unit_test(jitter_below_the_distance_of_a_voter_is_no_sickness),
         cmocka_unit_test(a_malformed_probe_is_dropped),
-        cmocka_unit_test(late_answers_during_a_slow_apply_do_not_count_against_the_leader),
+        cmocka_unit_test(late_answers_during_a_slow_apply_do_not_replace_the_leader),
         cmocka_unit_test(steady_slow_applies_do_not_protect_a_leader_for_ever),
     };
     for (uint32_t i = 0; engines_all[i] != NULL; i++) {
