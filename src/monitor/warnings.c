@@ -135,10 +135,15 @@ static void find_refusal(const struct view *view, uint32_t index, struct cluster
                         ? ""
                         : "Check the status on the other members to see which one. ");
     else
-        health_warn(health, "rejected", blamed,
-                    "%s does not accept %s as its peer: %s\n"
-                    "Check which process listens at %s, and read the logs of both members.",
-                    member->name, self, member->reason, member->peer_url);
+        health_warn(
+            health, "rejected", blamed,
+            "%s does not accept %s as its peer: %s\n"
+            "Check which process listens at %s, and read the logs of both members.%s",
+            member->name, self, member->reason, member->peer_url,
+            strstr(member->reason, "another cluster") == NULL
+                ? ""
+                : " If you have just restored the cluster, stop each member that was not "
+                  "restored, move its data directory aside, and restore it like the others.");
 }
 
 static void warn_of_connecting(const struct view *view, uint32_t index, member_set peers,

@@ -108,12 +108,20 @@ def separate_stores(run, check):
         check(f"and restored on {member.name}", code == 0, text)
         os.remove(member.log_path)
     os.rename(one.data, one.data + ".restored")
+    os.rename(one.data + ".aside", one.data)
     for member in reversed(made.members):
         member.start()
-    cluster.wait_until("advice for a member that was not restored",
+
+    def advice(kind):
+        return warnings(run, [two])[1].get(kind, {}).get("advice", "")
+    cluster.wait_until("advice for a member that kept its old data", lambda: "was not restored" in advice("rejected"), pause=0.3)
+    one.kill()
+    shutil.rmtree(one.data)
+    os.remove(one.log_path)
+    one.start()
+    cluster.wait_until("advice for an empty member that was not restored",
                        lambda: all("from the same snapshot" in member.log_tail(100) for member in made.members))
-    cluster.wait_until("the status refers to that advice",
-                       lambda: "just restored" in warnings(run, made.members)[1].get("no vote", {}).get("advice", ""), pause=0.3)
+    cluster.wait_until("the status refers to that advice", lambda: "just restored" in advice("no vote"), pause=0.3)
     one.kill()
     shutil.rmtree(one.data)
     os.rename(one.data + ".restored", one.data)
