@@ -138,10 +138,22 @@ static void the_deadline_for_divergence_starts_after_the_last_slow_sync(void **s
     assert_false(result.failed);
 }
 
+/* A throttled link holds over 5 s of backlog when the faults end, so no report arrives. */
+static void the_deadline_for_divergence_starts_after_a_link_has_drained(void **state)
+{
+    (void)state;
+    struct sim_options options;
+    struct sim_result result;
+    sim_options_draw(&options, engine_multipaxos.id, 208400001758);
+    sim_run(&options, &result);
+    assert_false(result.failed);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(the_deadline_for_divergence_starts_after_the_last_slow_sync),
+        cmocka_unit_test(the_deadline_for_divergence_starts_after_a_link_has_drained),
         cmocka_unit_test(seeds_pass_and_do_the_same_again),
         cmocka_unit_test(another_seed_is_another_trace),
         cmocka_unit_test(a_cluster_that_cannot_work_fails_by_liveness),
