@@ -368,9 +368,10 @@ class Cluster:
         self.members = [m for m in self.members if m is not member]
 
         def call(one):
-            found = one.MemberList(api.MemberListRequest(linearizable=True), timeout=5).members
-            number = next(m.ID for m in found if member.advertised in m.peerURLs)
-            one.MemberRemove(api.MemberRemoveRequest(ID=number), timeout=5)
+            # An earlier call with an unknown outcome may have removed it by now.
+            for found in one.MemberList(api.MemberListRequest(linearizable=True), timeout=5).members:
+                if member.advertised in found.peerURLs:
+                    one.MemberRemove(api.MemberRemoveRequest(ID=found.ID), timeout=5)
         self.change(f"{member.name} is removed", call,
                     lambda found: all(member.advertised not in m.peerURLs for m in found))
 
