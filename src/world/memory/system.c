@@ -24,7 +24,7 @@
 #define MEM_MMAP_THRESHOLD (1024 * 1024)
 #define MEM_TRIM_THRESHOLD (8 * 1024 * 1024) /* a snapshot transfer reuses this much */
 /* Blocks from BLOCK_MIN up to the mmap threshold are counted. Up to BLOCKS_KEPT bytes of freed ones
- * stay resident for reuse. */
+ * stay resident for reuse, by the estimate below. */
 #define BLOCK_MIN (SLAB_MAX + 1)
 #define BLOCKS_KEPT ((size_t)16 * 1024 * 1024)
 
@@ -44,8 +44,8 @@ static struct slabs slabs;
 
 /* --- Blocks of malloc -------------------------------------------------------------------------*/
 
-/* Totals of all threads. The resident size is estimated as the peak use minus what was released:
- * malloc does not say where it puts a block, but the sum is right. */
+/* Totals of all threads. The resident size is estimated as the peak use minus what was released.
+ * That is too low if malloc puts a block in released pages while kept ones are free. */
 static _Atomic size_t blocks_used;
 static _Atomic size_t blocks_resident;
 
