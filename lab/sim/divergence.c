@@ -7,7 +7,7 @@
  *   - only the altered member is outvoted, and it is within 5 s of reaching a sound majority.
  *
  * These deadlines start after the last injected slow disk operation, and once a throttled link has
- * less than a second of backlog, because reports wait behind it.
+ * sent the backlog that built up during the faults, because reports wait behind it.
  *
  * Only the store's content digest is altered, as by a value that changed in memory. The log and all
  * answers stay correct, so the other oracles still apply. A restart or a snapshot repairs it.
@@ -80,8 +80,7 @@ static bool can_report_to(const struct divergence *d, const struct sim_member *f
 {
     const struct link *link = &d->sim->links[from->index][to->index];
     return from->healed && member_works(from) && link->up && !link->cut &&
-           d->sim->now >= max_u64(d->sim->sick.drained_ns, d->sim->nemesis.slow_jobs_end) &&
-           link->busy_until <= d->sim->now + REPORT_NS &&
+           d->sim->now >= max_u64(link->drained_ns, d->sim->nemesis.slow_jobs_end) &&
            link->incarnations[1] == to->incarnation &&
            machine_slot(from->replica->machine) >= d->slot &&
            metadata_of(from->replica, (uint16_t)(to->index + 1)).cluster_version >=

@@ -193,6 +193,7 @@ struct link {
     uint64_t clog_until;      /* messages are delayed until then */
     uint64_t arrival;         /* of the last in-order message */
     uint64_t busy_until;      /* a slow link has transmitted all that was sent by then */
+    uint64_t drained_ns;      /* the same for what was sent in the safety phase or while sick */
     uint64_t bytes_sent;
     uint64_t bytes_received;
     uint64_t packets_sent;
@@ -237,10 +238,9 @@ struct sick_write {
 };
 
 struct sick {
-    uint64_t began_ns;   /* 0: no member has fallen sick yet */
-    uint64_t steady_ns;  /* since when the healthy members serve without a fault */
-    uint64_t drained_ns; /* when throttled links will have sent what they held at the cure */
-    uint64_t served_ns;  /* when they had first been steady for long enough; 0: not yet */
+    uint64_t began_ns;  /* 0: no member has fallen sick yet */
+    uint64_t steady_ns; /* since when the healthy members serve without a fault */
+    uint64_t served_ns; /* when they had first been steady for long enough; 0: not yet */
     bool long_run;
     uint32_t starved; /* a bit for each machine that has had that sickness */
     uint32_t ticks;   /* since served_ns */
@@ -360,8 +360,6 @@ enum sick_outcome sickness_watch(struct sim *sim);
  * reach each other. */
 bool sickness_excuses(const struct sim *sim, const struct sim_member *m,
                       const struct sim_member *leader);
-/* Ends the member's sickness. Cut links and a pause remain. */
-void sickness_cure(struct sim_member *m);
 
 /* regions.c */
 /* The minimum one-way delay between two members. */

@@ -366,7 +366,8 @@ static void heal(struct sim *sim, struct sim_member *m)
     m->healed = true;
     m->batches_before = m->state == MEMBER_UP ? m->replica->counts.batches : 0;
     m->disk_slow_until = m->disk_full_until = 0;
-    sickness_cure(m);
+    m->sickness = SICK_NONE;
+    m->disk_hangs = 0;
     member_resume(m);
     if (m->state == MEMBER_DOWN)
         member_boot_later(m, draw_between(prng_of(sim), 0, 100 * MS));

@@ -147,7 +147,7 @@ void network_link_due(struct sim *sim, uint32_t from, uint32_t to)
     link->up = true;
     link->incarnations[0] = m->incarnation;
     link->incarnations[1] = peer->incarnation;
-    link->arrival = link->busy_until = sim->now;
+    link->arrival = link->busy_until = link->drained_ns = sim->now;
     notify_link(sim, from, to, true);
 }
 
@@ -291,6 +291,8 @@ static void launch(struct sim *sim, struct packet *packet, bool ordered)
         leaves = link->busy_until = leaves + bytes * SECONDS / limit;
     else if (throttled(sim, packet))
         leaves = link->busy_until = transmitted_at(&sim->options, leaves, bytes);
+    if (limit != 0 || sim->now < sim->options.safety_ns)
+        link->drained_ns = link->busy_until;
     link->bytes_sent += bytes;
     uint64_t at = leaves + regions_delay_ns(&sim->options, packet->from, packet->to) +
                   draw_exponential(prng_of(sim), sim->options.delay_ns);

@@ -161,18 +161,6 @@ bool sickness_begin(struct sim *sim)
     return true;
 }
 
-void sickness_cure(struct sim_member *m)
-{
-    struct sim *sim = m->sim;
-    for (uint32_t i = 0; i < sim->options.members && m->sickness == SICK_THROTTLED; i++) {
-        uint64_t end =
-            max_u64(sim->links[m->index][i].busy_until, sim->links[i][m->index].busy_until);
-        sim->sick.drained_ns = max_u64(sim->sick.drained_ns, end);
-    }
-    m->sickness = SICK_NONE;
-    m->disk_hangs = 0;
-}
-
 /* --- The liveness check ---------------------------------------------------------------------- */
 
 static bool cut_between(const struct sim *sim, uint32_t a, uint32_t b)

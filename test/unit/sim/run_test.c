@@ -127,26 +127,27 @@ static void damage_everywhere_ends_in_halting(void **state)
     assert_true(halted > 0);
 }
 
+static void assert_seed_passes(uint64_t seed)
+{
+    struct sim_options options;
+    struct sim_result result;
+    sim_options_draw(&options, engine_multipaxos.id, seed);
+    sim_run(&options, &result);
+    assert_false(result.failed);
+}
+
 /* A learner begins a sync of 11 s before the faults end, and its state is altered meanwhile. */
 static void the_deadline_for_divergence_starts_after_the_last_slow_sync(void **state)
 {
     (void)state;
-    struct sim_options options;
-    struct sim_result result;
-    sim_options_draw(&options, engine_multipaxos.id, 4263231748114);
-    sim_run(&options, &result);
-    assert_false(result.failed);
+    assert_seed_passes(4263231748114);
 }
 
 /* A throttled link holds over 5 s of backlog when the faults end, so no report arrives. */
 static void the_deadline_for_divergence_starts_after_a_link_has_drained(void **state)
 {
     (void)state;
-    struct sim_options options;
-    struct sim_result result;
-    sim_options_draw(&options, engine_multipaxos.id, 208400001758);
-    sim_run(&options, &result);
-    assert_false(result.failed);
+    assert_seed_passes(208400001758);
 }
 
 int main(void)
