@@ -105,7 +105,7 @@ struct mem *mem_system(void);
 /* See world_ops.keep_memory. Returning pages and faulting them in again would double the CPU time
  * of loading a snapshot. */
 void mem_system_keep(bool keep);
-/* An allocator over plain malloc, for each of `threads` connection threads to copy. */
+/* An allocator without slabs, for each of `threads` connection threads to copy. */
 struct mem mem_for_threads(uint32_t threads);
 
 /* Resource limits of this process. */

@@ -5,30 +5,23 @@
  *   More arenas only hold freed memory that other threads cannot use.
  * - A fixed mmap threshold. By default glibc raises it whenever a large block is freed, and large
  *   blocks then lie between small ones and pin the heap. Above 1 MiB (growing vectors, snapshot
- *   pages), blocks use mmap and mremap and leave no hole. Below it (batches of commands), they are
- *   reused without a page fault.
+ *   pages), blocks use mmap and mremap and leave no hole.
  * - Free memory at the top of the heap returns to the system beyond a few MiB. So do freed blocks
- *   of several pages in the middle of the heap, above all the output buffers of slow clients.
+ *   of several pages in the middle of the heap, such as the buffers of slow clients (blocks.h).
  */
 #include "world/real.h"
 
-#include "world/memory/pages.h"
+#include "world/memory/blocks.h"
 #include "world/memory/slab.h"
 #include "world/packer.h"
 
 #include <malloc.h>
-#include <stdatomic.h>
 #include <stdlib.h>
 
 #define MEM_ARENAS 2
-#define MEM_MMAP_THRESHOLD (1024 * 1024)
-#define MEM_TRIM_THRESHOLD (8 * 1024 * 1024) /* a snapshot transfer reuses this much */
-/* Blocks from BLOCK_MIN up to the mmap threshold are counted. Up to BLOCKS_KEPT bytes of freed ones
- * stay resident for reuse, by the estimate below. */
-#define BLOCK_MIN (SLAB_MAX + 1)
-#define BLOCKS_KEPT ((size_t)16 * 1024 * 1024)
+#define MEM_TRIM_THRESHOLD (8 * 1024 * 1024)
 
-/* Sanitizers track only malloc's blocks, so their builds use no slabs. */
+/* Sanitizers track only malloc's blocks, so their builds use no slabs and no cache. */
 #if defined(__SANITIZE_ADDRESS__) || defined(__SANITIZE_THREAD__)
 #define MEM_SLABS false
 #elif defined(__has_feature)
@@ -42,80 +35,45 @@
 
 static struct slabs slabs;
 
-/* --- Blocks of malloc -------------------------------------------------------------------------*/
-
-/* Totals of all threads. The resident size is estimated as the peak use minus what was released.
- * That is too low if malloc puts a block in released pages while kept ones are free. */
-static _Atomic size_t blocks_used;
-static _Atomic size_t blocks_resident;
-
 /* musl has no such settings: it has one arena, and unmaps what is free. */
 static void tune_malloc(uint32_t threads)
 {
 #ifdef M_ARENA_MAX
     mallopt(M_ARENA_MAX, (int)(MEM_ARENAS + threads));
-    mallopt(M_MMAP_THRESHOLD, MEM_MMAP_THRESHOLD);
+    mallopt(M_MMAP_THRESHOLD, (int)BLOCKS_MMAP_THRESHOLD);
     mallopt(M_TRIM_THRESHOLD, MEM_TRIM_THRESHOLD);
 #else
     (void)threads;
 #endif
 }
 
-static bool accounted(size_t size)
+static bool is_block(size_t size)
 {
-    return size >= BLOCK_MIN && size < MEM_MMAP_THRESHOLD;
+    return MEM_SLABS && size > SLAB_MAX;
 }
-
-static void *block_alloc(size_t size)
-{
-    if (accounted(size)) {
-        size_t used = atomic_fetch_add_explicit(&blocks_used, size, memory_order_relaxed) + size;
-        if (used > atomic_load_explicit(&blocks_resident, memory_order_relaxed))
-            atomic_store_explicit(&blocks_resident, used, memory_order_relaxed);
-    }
-    return malloc(size);
-}
-
-/* The whole pages inside a block hold no metadata of malloc, so they can be released before
- * free. */
-static void block_free(void *at, size_t size)
-{
-    if (at != NULL && accounted(size)) {
-        size_t used = atomic_fetch_sub_explicit(&blocks_used, size, memory_order_relaxed) - size;
-        size_t resident = atomic_load_explicit(&blocks_resident, memory_order_relaxed);
-        if (resident > used + BLOCKS_KEPT) {
-            pages_release(at, size);
-            atomic_store_explicit(&blocks_resident, resident - size, memory_order_relaxed);
-        }
-    }
-    free(at);
-}
-
-/* --- Slabs for the core thread, blocks for all ------------------------------------------------*/
 
 static inline void *resize(bool with_slabs, void *at, size_t size_old, size_t size_new)
 {
-    bool slab_old = with_slabs && slabs_take(size_old);
-    bool slab_new = with_slabs && slabs_take(size_new);
-    if (at != NULL && size_new > 0 && !slab_old && !slab_new) {
-        if (!accounted(size_old) && !accounted(size_new))
-            return realloc(at, size_new);
-        if (accounted(size_old) && accounted(size_new) && size_new < size_old) {
-            atomic_fetch_sub_explicit(&blocks_used, size_old - size_new, memory_order_relaxed);
-            return realloc(at, size_new); /* it stays where it is */
-        }
-    }
+    if (at != NULL && is_block(size_old) && is_block(size_new))
+        return blocks_resize(at, size_old, size_new);
+    if (size_new > 0 && !with_slabs && !is_block(size_old) && !is_block(size_new))
+        return realloc(at, size_new);
     void *moved = NULL;
     if (size_new > 0) {
-        moved = slab_new ? slabs_alloc(&slabs, size_new) : block_alloc(size_new);
+        if (is_block(size_new))
+            moved = blocks_alloc(size_new);
+        else
+            moved = with_slabs ? slabs_alloc(&slabs, size_new) : malloc(size_new);
         if (at == NULL || moved == NULL)
             return moved;
         memcpy(moved, at, min_u64(size_old, size_new));
     }
-    if (at != NULL && slab_old)
+    if (at != NULL && is_block(size_old))
+        blocks_free(at);
+    else if (at != NULL && with_slabs && slabs_take(size_old))
         slabs_free(&slabs, at, size_old);
     else
-        block_free(at, size_old);
+        free(at);
     return moved;
 }
 
@@ -126,7 +84,7 @@ static size_t below_peak;
 static void make_way(size_t size_old, size_t size_new)
 {
     size_t wanted = slabs_take(size_new) ? 0 : size_new;
-    below_peak = min_u64(below_peak + (slabs_take(size_old) ? 0 : size_old), BLOCKS_KEPT);
+    below_peak = min_u64(below_peak + (slabs_take(size_old) ? 0 : size_old), BLOCKS_CACHE_BYTES);
     if (wanted > below_peak)
         slabs_trim(&slabs, wanted - below_peak);
     below_peak -= min_u64(wanted, below_peak);

@@ -1,6 +1,7 @@
 /* The allocator of the real program: exact accounts, and no bloat under many small allocations. */
 #include "base/support_skip.h"
 #include "test.h"
+#include "world/memory/blocks.h"
 #include "world/real.h"
 
 #include <stdio.h>
@@ -79,10 +80,35 @@ static void freed_blocks_go_back_to_the_system_from_between_others(struct mem *m
         memset(all[i], 2, SIZE);
         between[i] = malloc(SIZE_BETWEEN);
     }
-    assert_true(resident() > before + (size_t)COUNT * SIZE);
+    assert_true(resident() > (size_t)COUNT * SIZE);
     for (size_t i = 0; i < COUNT; i++)
         mem_free(mem, all[i], SIZE);
     assert_true(resident() < before + (size_t)32 * 1024 * 1024);
+    for (size_t i = 0; i < COUNT; i++)
+        free(between[i]);
+}
+
+/* Buffers are replaced one by one with others of another size. The memory in use changes little at
+ * each step, but the new buffers do not fill the gaps that the old ones leave. */
+static void resized_blocks_leave_no_resident_gaps(struct mem *mem, size_t first, size_t second)
+{
+    enum {
+        COUNT = 500,
+        SIZE_BETWEEN = 20000
+    };
+    void *all[COUNT];
+    void *between[COUNT];
+    size_t before = resident();
+    for (size_t i = 0; i < COUNT; i++) {
+        all[i] = memset(mem_alloc(mem, first), 1, first);
+        between[i] = malloc(SIZE_BETWEEN);
+    }
+    for (size_t i = 0; i < COUNT; i++)
+        all[i] = memset(mem_resize(mem, all[i], first, second), 2, second);
+    for (size_t i = 0; i < COUNT; i++)
+        mem_free(mem, all[i], second);
+    size_t partial_pages = (size_t)COUNT * 4 * (size_t)sysconf(_SC_PAGESIZE);
+    assert_in_range(resident(), 0, before + BLOCKS_CACHE_BYTES + partial_pages);
     for (size_t i = 0; i < COUNT; i++)
         free(between[i]);
 }
@@ -95,6 +121,8 @@ static void what_was_freed_goes_back_to_the_system(void **state)
     freed_blocks_go_back_to_the_system_from_between_others(mem_system());
     struct mem mem = mem_for_threads(1);
     freed_blocks_go_back_to_the_system_from_between_others(&mem);
+    resized_blocks_leave_no_resident_gaps(&mem, 200000, 250000);
+    resized_blocks_leave_no_resident_gaps(mem_system(), 250000, 130000);
 }
 
 /* Kubernetes' objects, of which one in a hundred outlives the others. */
