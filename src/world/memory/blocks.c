@@ -20,6 +20,8 @@ static struct {
     struct block blocks[BLOCKS_CACHE_BYTES / SLAB_MAX]; /* oldest first */
     size_t count;
     size_t bytes;
+    size_t used;  /* bytes of the blocks that callers hold */
+    size_t limit; /* of bytes: the peak of used, up to BLOCKS_CACHE_BYTES */
 } cache;
 
 static struct block cache_remove(size_t index)
@@ -39,6 +41,14 @@ static void release(struct block block)
     free(block.at);
 }
 
+static void account(size_t size_old, size_t size_new)
+{
+    pthread_mutex_lock(&mutex);
+    cache.used = cache.used - size_old + size_new;
+    cache.limit = max_u64(cache.limit, min_u64(cache.used, BLOCKS_CACHE_BYTES));
+    pthread_mutex_unlock(&mutex);
+}
+
 static bool fits(size_t capacity, size_t size)
 {
     return capacity >= size && capacity - size <= size / 8;
@@ -54,15 +64,23 @@ void *blocks_alloc(size_t size)
             at = cache_remove(i).at;
     }
     pthread_mutex_unlock(&mutex);
-    return at != NULL ? at : malloc(size);
+    if (at == NULL)
+        at = malloc(size);
+    account(0, malloc_usable_size(at));
+    return at;
 }
 
 void *blocks_resize(void *at, size_t size_old, size_t size_new)
 {
-    if (fits(malloc_usable_size(at), size_new))
+    size_t capacity = malloc_usable_size(at);
+    if (fits(capacity, size_new))
         return at;
-    if (size_old >= BLOCKS_MMAP_THRESHOLD && size_new >= BLOCKS_MMAP_THRESHOLD)
-        return realloc(at, size_new); /* remaps the pages instead of copying them */
+    if (size_old >= BLOCKS_MMAP_THRESHOLD && size_new >= BLOCKS_MMAP_THRESHOLD) {
+        void *remapped = realloc(at, size_new);
+        if (remapped != NULL)
+            account(capacity, malloc_usable_size(remapped));
+        return remapped;
+    }
     size_t least = size_new > size_old ? size_old + size_old / 16 : 0;
     void *moved = blocks_alloc(max_u64(size_new, least));
     if (moved != NULL) {
@@ -76,12 +94,13 @@ void blocks_free(void *at)
 {
     struct block block = {at, malloc_usable_size(at)};
     ensure(block.size > SLAB_MAX);
+    account(block.size, 0);
     if (block.size > CACHED_SIZE_MAX) {
         release(block);
         return;
     }
     pthread_mutex_lock(&mutex);
-    while (cache.bytes + block.size > BLOCKS_CACHE_BYTES) {
+    while (cache.bytes + block.size > cache.limit) {
         struct block oldest = cache_remove(0);
         pthread_mutex_unlock(&mutex); /* other threads do not wait for the system call */
         release(oldest);

@@ -1,7 +1,8 @@
 /*
  * Blocks that are too large for a slab. They come from malloc, which does not return memory from
  * the middle of its heap. So the most recently freed blocks are cached for reuse without page
- * faults, and the pages of all others are released before malloc gets them back.
+ * faults, and the pages of all others are released before malloc gets them back. The cache never
+ * holds more than was once in use, so that a small process, such as an agent, stays small.
  *
  * Thread-safe. All threads share one cache.
  */

@@ -6,6 +6,17 @@
 #include <pthread.h>
 #include <string.h>
 
+/* This runs first, while few bytes have been in use at once. */
+static void a_small_process_caches_little(void **state)
+{
+    (void)state;
+    blocks_free(memset(blocks_alloc(200000), 7, 200000));
+    blocks_free(blocks_alloc(300000));
+    uint8_t *again = blocks_alloc(200000);
+    assert_int_not_equal(again[100000], 7);
+    blocks_free(again);
+}
+
 static void a_freed_block_keeps_its_pages_for_a_similar_size(void **state)
 {
     (void)state;
@@ -75,6 +86,7 @@ static void threads_never_get_the_same_block(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_small_process_caches_little),
         cmocka_unit_test(a_freed_block_keeps_its_pages_for_a_similar_size),
         cmocka_unit_test(small_steps_rarely_move_a_block),
         cmocka_unit_test(threads_never_get_the_same_block),
