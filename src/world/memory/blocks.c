@@ -73,7 +73,7 @@ void *blocks_alloc(size_t size)
 void *blocks_resize(void *at, size_t size_old, size_t size_new)
 {
     size_t capacity = malloc_usable_size(at);
-    if (fits(capacity, size_new))
+    if (size_new >= size_old ? size_new <= capacity : fits(capacity, size_new))
         return at;
     if (size_old >= BLOCKS_MMAP_THRESHOLD && size_new >= BLOCKS_MMAP_THRESHOLD) {
         void *remapped = realloc(at, size_new);

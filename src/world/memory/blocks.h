@@ -1,8 +1,11 @@
 /*
  * Blocks that are too large for a slab. They come from malloc, which does not return memory from
- * the middle of its heap. So the most recently freed blocks are cached for reuse without page
- * faults, and the pages of all others are released before malloc gets them back. The cache never
- * holds more than was once in use, so that a small process, such as an agent, stays small.
+ * the middle of its heap. So the most recently freed blocks of up to 2 MiB are cached for reuse
+ * without page faults, and the pages of other freed blocks are released. The cache never holds more
+ * than was once in use, so that a small process, such as an agent, stays small.
+ *
+ * Above the mmap threshold, resizing uses realloc to avoid a copy. If malloc took that block from
+ * its heap, the pages that realloc gives up stay resident.
  *
  * Thread-safe. All threads share one cache.
  */

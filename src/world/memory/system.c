@@ -5,7 +5,7 @@
  *   More arenas only hold freed memory that other threads cannot use.
  * - A fixed mmap threshold. By default glibc raises it whenever a large block is freed, and large
  *   blocks then lie between small ones and pin the heap. Above 1 MiB (growing vectors, snapshot
- *   pages), blocks use mmap and mremap and leave no hole.
+ *   pages), blocks use mmap and mremap unless the heap has room for them.
  * - Free memory at the top of the heap returns to the system beyond a few MiB. So do freed blocks
  *   of several pages in the middle of the heap, such as the buffers of slow clients (blocks.h).
  */

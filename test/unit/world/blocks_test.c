@@ -48,6 +48,16 @@ static void small_steps_rarely_move_a_block(void **state)
     blocks_free(at);
 }
 
+static void a_growing_block_uses_all_its_spare_room(void **state)
+{
+    (void)state;
+    void *at = blocks_alloc(800000);
+    blocks_free(blocks_alloc(950000));
+    at = blocks_resize(at, 800000, 830000);
+    assert_ptr_equal(blocks_resize(at, 830000, 830064), at);
+    blocks_free(at);
+}
+
 /* Overfills the cache with its smallest blocks. Returns NULL if another thread wrote to one. */
 static void *churn(void *mark)
 {
@@ -89,6 +99,7 @@ int main(void)
         cmocka_unit_test(a_small_process_caches_little),
         cmocka_unit_test(a_freed_block_keeps_its_pages_for_a_similar_size),
         cmocka_unit_test(small_steps_rarely_move_a_block),
+        cmocka_unit_test(a_growing_block_uses_all_its_spare_room),
         cmocka_unit_test(threads_never_get_the_same_block),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
