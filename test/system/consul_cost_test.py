@@ -14,7 +14,7 @@ def growth(check, store):
     costs = []
     for size in (SMALL, LARGE):
         store.grow(size)
-        costs.append({what: store.cost_us(work, 3) for what, work in store.reads().items()})
+        costs.append(store.costs_us(store.reads()))
     for what, small in costs[0].items():
         check(f"{what} does not grow", costs[1][what] < 4 * small + 300, f"{small:.0f} us, then {costs[1][what]:.0f} us")
 

@@ -109,6 +109,11 @@ class Store:
             costs.append((self.cpu_us() - before) / count)
         return min(costs)
 
+    def costs_us(self, commands: dict[str, Callable[[], Any]]) -> dict[str, float]:
+        """Takes two passes, because background work after a bulk load can outlast all rounds of the first command."""
+        first = {what: self.cost_us(work, 3) for what, work in commands.items()}
+        return {what: min(first[what], self.cost_us(work, 3)) for what, work in commands.items()}
+
     def reads(self) -> dict[str, Callable[[], Any]]:
         def get(path: str) -> Callable[[], Any]:
             return lambda: self.call("GET", path)

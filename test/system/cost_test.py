@@ -205,7 +205,7 @@ def survey(check, store, protocol):
     costs = []
     for numbers in (range(SMALL), range(SMALL, LARGE)):
         grow(numbers)
-        costs.append({what: store.cost_us(work, 5) for what, work in commands.items()})
+        costs.append(store.costs_us(commands))
     for what, small in costs[0].items():
         figures = f"{small:.0f} us, then {costs[1][what]:.0f} us"
         cluster.say(f"  {protocol.__name__}: {what}: {figures}")
