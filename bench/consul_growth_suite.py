@@ -15,7 +15,7 @@ def measure(run: cluster.Run, shape: str) -> Table:
     store, costs = consul_growth.Store(run, shape), []
     for size in SIZES:
         store.grow(size)
-        costs.append({**{what: store.cost_us(work, 3) for what, work in {**store.reads(), **store.writes()}.items()},
+        costs.append({**store.costs_us({**store.reads(), **store.writes()}),
                       **{what: store.cost_us(work, 1) for what, work in store.periodic().items()}})
     store.stop()
     for what, small in costs[0].items():
