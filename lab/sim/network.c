@@ -249,8 +249,9 @@ struct world_link network_link_state(struct sim *sim, uint32_t index, uint32_t p
     const struct link *in = &sim->links[peer][index];
     bool receiving = in->up && in->busy_until > sim->now && link_sound(sim, peer, index);
     bool flows = receiving && in->clog_until <= sim->now && !stalled(&sim->options, sim->now);
+    bool queued = out->busy_until > sim->now + sim->options.buffer_ns;
     return (struct world_link){.up = out->up,
-                               .sending = out->up && out->busy_until > sim->now,
+                               .sending = out->up && queued,
                                .receiving = receiving,
                                .heard_ns = flows ? member_clock(&sim->members[index]) : 0,
                                .bytes_sent = out->bytes_sent,

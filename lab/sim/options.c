@@ -69,6 +69,7 @@ static const struct field fields[] = {
     WIDE(bandwidth, 0, UINT64_C(1) << 40),
     WIDE(stall_ns, 0, 100 * SECONDS),
     WIDE(flow_ns, 0, 1000 * SECONDS),
+    WIDE(buffer_ns, 0, 100 * SECONDS),
     FLAG(hints),
     FLAG(rejoin),
     WIDE(disk_ns, 1, 100 * SECONDS),
@@ -540,10 +541,12 @@ static void draw_slow_links(struct sim_options *o)
                                             : (uint32_t)draw_between(&prng, 1, all);
     uint64_t workload_bytes = (uint64_t)o->operations * (o->value_bytes / 2 + 100);
     o->bandwidth = 8000 + workload_bytes * SECONDS / draw_logarithmic(&prng, 250 * MS, 5 * SECONDS);
-    if (draw_percent(&prng, 40))
-        return;
-    o->stall_ns = draw_between(&prng, 200 * MS, 3 * SECONDS);
-    o->flow_ns = draw_between(&prng, o->stall_ns, 3 * o->stall_ns);
+    if (!draw_percent(&prng, 40)) {
+        o->stall_ns = draw_between(&prng, 200 * MS, 3 * SECONDS);
+        o->flow_ns = draw_between(&prng, o->stall_ns, 3 * o->stall_ns);
+    }
+    if (draw_percent(&prng, 25))
+        o->buffer_ns = draw_logarithmic(&prng, 100 * MS, 5 * SECONDS);
 }
 
 static void draw_ranks(struct prng *prng, struct sim_options *o)

@@ -59,6 +59,7 @@ struct sim_options {
     uint64_t bandwidth;  /* bytes a second in each direction; 0: unlimited */
     uint64_t stall_ns;   /* length of such a link's pauses */
     uint64_t flow_ns;    /* time between its pauses */
+    uint64_t buffer_ns;  /* a proxy buffers this much of a backlog, which the sender cannot see */
 
     /* Disk. */
     uint64_t disk_ns;    /* mean time of a sync */

@@ -282,7 +282,7 @@ void mencius_owner_tick(struct mencius *m)
         uint32_t ticks = member->stuck_ticks++;
         bool due = (ticks & (ticks - 1)) == 0 || ticks % RESEND_TICKS_MAX == 0;
         if (!due || i == p->my.index ||
-            ticks * p->my.config.heartbeat_ns <= 2 * peer->round_trip_ns)
+            ticks * p->my.config.heartbeat_ns <= multipaxos_resend_wait(p, peer, upto + 1))
             continue;
         bool busy = peer_backlogged(&p->my, peer);
         if (!busy || (ticks >= RESEND_TICKS_MAX && (ticks & (ticks - 1)) == 0)) {

@@ -45,6 +45,9 @@ static void send_heartbeat(struct multipaxos *p, struct peer *peer, struct effec
         message.flags |= FLAG_LEADING;
     if (peer_hears(&p->my, peer) && multipaxos_may_vote(p)) /* a non-voter cannot help a leader */
         message.flags |= FLAG_HEARS_YOU;
+    if (peer_arriving(&p->my, peer) &&
+        local_passed(&p->my, peer->stamp_ns, p->my.config.heartbeat_ns * 3 / 2))
+        message.flags |= FLAG_RECEIVING;
     message.stamp = p->my.now;
     message.echo = peer_echo(&p->my, peer);
     multipaxos_send(p, fx, peer->node, &message, NULL);
@@ -93,6 +96,8 @@ void multipaxos_on_heartbeat(struct multipaxos *p, struct peer *peer,
                              const struct multipaxos_message *message, struct effects *fx)
 {
     peer_measure(&p->my, peer, message->stamp, message->echo);
+    if (message->flags & FLAG_RECEIVING)
+        peer->receiving_ns = p->my.now;
     if (election_on_beat(&p->election, &p->my, peer, (message->flags & FLAG_HEARS_YOU) != 0))
         send_heartbeat(p, peer, fx);
     if (message->flags & FLAG_LEADING) {

@@ -7,6 +7,8 @@
 
 /* Resends to a silent peer back off: after 1, 2, 4, ... heartbeats, up to this many. */
 #define RESEND_PAUSE_MAX 16
+/* Smaller entries are cheap to send twice. */
+#define LARGE_ENTRY_BYTES 8192
 
 /* The first slot that is not proposed yet in this ballot. */
 static uint64_t leader_frontier(const struct multipaxos *p)
@@ -145,7 +147,15 @@ static void leader_pump_resend(struct multipaxos *p, const struct peer *peer, st
     acceptor->resend_next = 0;
 }
 
-/* Resends, with backoff, proposals that went unanswered for a whole heartbeat interval. */
+/* A peer needs time to report that a large entry is still arriving (FLAG_RECEIVING). */
+uint64_t multipaxos_resend_wait(const struct multipaxos *p, const struct peer *peer, uint64_t slot)
+{
+    const struct window_cell *cell = window_find(&p->log, slot);
+    bool large = cell != NULL && blob_bytes(cell->entry).size >= LARGE_ENTRY_BYTES;
+    return 2 * peer->round_trip_ns + (large ? 3 * p->my.config.heartbeat_ns : 0);
+}
+
+/* Resends, with backoff, proposals that went unanswered for at least a heartbeat interval. */
 void multipaxos_resend_if_stalled(struct multipaxos *p, const struct peer *peer)
 {
     struct multipaxos_acceptor *acceptor = &p->acceptors[peer->index];
@@ -154,7 +164,7 @@ void multipaxos_resend_if_stalled(struct multipaxos *p, const struct peer *peer)
     if (unacked == 0 || unacked != acceptor->unacked_slot) {
         acceptor->unacked_slot = unacked;
         acceptor->resend_pause = heartbeat_ns;
-        acceptor->resend_at = p->my.now + 2 * peer->round_trip_ns;
+        acceptor->resend_at = p->my.now + multipaxos_resend_wait(p, peer, unacked);
         return;
     }
     if (p->my.now < acceptor->resend_at || !peer_up(&p->my, peer) || peer_backlogged(&p->my, peer))

@@ -32,7 +32,7 @@ static const struct header_kind kinds[MESSAGE_KINDS] = {
 };
 
 const struct header_format multipaxos_messages = {
-    .flags = {"leading", "hears-you", NULL, "willing", "report", "chosen", "floor", "last"},
+    .flags = {"leading", "hears-you", "receiving", "willing", "report", "chosen", "floor", "last"},
     .fields = multipaxos_fields,
     .kinds = kinds,
     .kinds_count = MESSAGE_KINDS,

@@ -42,6 +42,7 @@ enum multipaxos_kind {
 enum {
     FLAG_LEADING = 1,   /* HEARTBEAT: I lead in the ballot of this message */
     FLAG_HEARS_YOU = 2, /* HEARTBEAT: your messages reach me */
+    FLAG_RECEIVING = 4, /* HEARTBEAT: data from you is arriving, and your heartbeat is late */
     FLAG_WILLING = 8,   /* PRE_PROMISE: yes */
     FLAG_REPORT = 16,   /* PROMISE: `slot` holds a value */
     FLAG_CHOSEN = 32,   /* PROMISE, record: and it is known to be chosen */
@@ -266,6 +267,8 @@ void multipaxos_on_accepted(struct multipaxos *p, struct peer *peer,
                             const struct multipaxos_message *message);
 void multipaxos_on_transfer(void *engine, const struct input *input, struct effects *fx);
 void multipaxos_resend(struct multipaxos *p, const struct peer *peer);
+/* How long the slot must go unanswered before it is first resent. */
+uint64_t multipaxos_resend_wait(const struct multipaxos *p, const struct peer *peer, uint64_t slot);
 void multipaxos_resend_if_stalled(struct multipaxos *p, const struct peer *peer);
 /* Discards the replies of a peer that has lost its state. */
 void multipaxos_peer_lost(struct multipaxos *p, uint32_t index);

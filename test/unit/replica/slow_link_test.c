@@ -181,6 +181,58 @@ static void a_large_forwarded_write_is_not_repeated(void **state)
     assert_in_range(write_large(true, true, SLOW), 1, has_one_proposer ? once * 5 / 4 : once * 2);
 }
 
+/* Writes at many phases of the heartbeat. Returns the bytes that the leader sent to a follower. */
+static uint64_t write_through_proxies(uint64_t bandwidth, uint64_t buffer_ns)
+{
+    struct scene s = begin(0);
+    const struct link *link = &s.sim->links[s.leader][s.lags];
+    uint64_t before = link->bytes_sent;
+    throttle(&s, 7, bandwidth);
+    s.sim->options.buffer_ns = buffer_ns;
+    s.sim->streams[STREAM_WORKLOAD] = prng_seed(1);
+    cluster_set_value_size(s.c, LARGE_VALUE);
+    for (uint32_t i = 0; i < 10; i++) {
+        uint64_t slot = cluster_slot(s.c, s.lags);
+        cluster_put(s.c, s.leader);
+        cluster_run(s.c, 12 * SECONDS + 10 * MS);
+        assert_true(cluster_slot(s.c, s.lags) > slot);
+    }
+    uint64_t bytes = link->bytes_sent - before;
+    finish(&s);
+    return bytes;
+}
+
+/* The leader's socket is empty long before the entry has arrived. */
+static void a_large_write_in_the_buffer_of_a_proxy_is_not_repeated(void **state)
+{
+    (void)state;
+    uint64_t once = write_through_proxies(0, 0);
+    assert_in_range(write_through_proxies(SLOW, 2 * SECONDS), 1, once * 21 / 20);
+    assert_in_range(write_through_proxies(SLOW, 60 * SECONDS), 1, once * 21 / 20);
+}
+
+static void a_large_write_that_is_lost_behind_another_is_resent(void **state)
+{
+    (void)state;
+    struct scene s = begin(0);
+    const struct store *store = machine_store(cluster_replica(s.c, s.leader)->machine);
+    int64_t revision = store_revision(store);
+    throttle(&s, 7, SLOW);
+    s.sim->options.buffer_ns = 60 * SECONDS;
+    cluster_set_value_size(s.c, LARGE_VALUE);
+    for (uint32_t i = 0; i < 4; i++) {
+        cluster_put(s.c, s.leader);
+        cluster_run(s.c, 300 * MS);
+        s.sim->links[s.leader][s.lags].cut = s.sim->links[s.leader][s.third].cut = true;
+        cluster_put(s.c, s.leader);
+        cluster_run(s.c, 50 * MS);
+        s.sim->links[s.leader][s.lags].cut = s.sim->links[s.leader][s.third].cut = false;
+        cluster_run(s.c, 30 * SECONDS);
+        assert_int_equal(store_revision(store), revision += 2);
+    }
+    finish(&s);
+}
+
 /* --- Snapshots ------------------------------------------------------------------------------- */
 
 static const struct download *download(struct scene *s)
@@ -454,6 +506,8 @@ int main(void)
         cmocka_unit_test(a_late_answer_of_the_lessor_counts),
         cmocka_unit_test(a_large_write_causes_no_election_and_is_not_repeated),
         cmocka_unit_test(a_large_forwarded_write_is_not_repeated),
+        cmocka_unit_test(a_large_write_in_the_buffer_of_a_proxy_is_not_repeated),
+        cmocka_unit_test(a_large_write_that_is_lost_behind_another_is_resent),
         cmocka_unit_test(pauses_do_not_repeat_any_chunk),
         cmocka_unit_test(a_transfer_resumes_after_the_connection_broke),
         cmocka_unit_test(another_source_starts_from_the_first_byte),
