@@ -111,6 +111,8 @@ void multipaxos_pump_pages(struct multipaxos *p, struct effects *fx)
         struct bytes header = effects_header(fx, &multipaxos_messages, &page);
         effects_send(fx, p->page_ballot.node, header, entry);
         bytes += blob_bytes(entry).size;
+        if (bytes >= LARGE_ENTRY_BYTES)
+            local_peer(&p->my, p->page_ballot.node)->in_transit_ns = p->my.now;
         p->page_next = page.slot + 1;
         if (page.flags & FLAG_LAST)
             p->paging = false;

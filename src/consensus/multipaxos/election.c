@@ -46,18 +46,25 @@ static void send_heartbeat(struct multipaxos *p, struct peer *peer, struct effec
     if (peer_hears(&p->my, peer) && multipaxos_may_vote(p)) /* a non-voter cannot help a leader */
         message.flags |= FLAG_HEARS_YOU;
     if (peer_arriving(&p->my, peer) &&
-        local_passed(&p->my, peer->stamp_ns, p->my.config.heartbeat_ns * 3 / 2))
+        local_passed(&p->my, peer->stamp_ns, p->my.config.heartbeat_ns * 3 / 2)) {
         message.flags |= FLAG_RECEIVING;
+        peer->in_transit_ns = p->my.now; /* its answers wait behind that data too */
+    }
     message.stamp = p->my.now;
     message.echo = peer_echo(&p->my, peer);
     multipaxos_send(p, fx, peer->node, &message, NULL);
 }
 
+void multipaxos_send_heartbeats(struct multipaxos *p, struct effects *fx)
+{
+    peers_each (peer, &p->my)
+        send_heartbeat(p, peer, fx);
+}
+
 void multipaxos_election_start(struct multipaxos *p, struct effects *fx)
 {
     election_start(&p->election, &p->my);
-    peers_each (peer, &p->my)
-        send_heartbeat(p, peer, fx);
+    multipaxos_send_heartbeats(p, fx);
 }
 
 void multipaxos_heard(struct multipaxos *p, struct peer *peer,
@@ -97,7 +104,7 @@ void multipaxos_on_heartbeat(struct multipaxos *p, struct peer *peer,
 {
     peer_measure(&p->my, peer, message->stamp, message->echo);
     if (message->flags & FLAG_RECEIVING)
-        peer->receiving_ns = p->my.now;
+        peer->in_transit_ns = p->my.now;
     if (election_on_beat(&p->election, &p->my, peer, (message->flags & FLAG_HEARS_YOU) != 0))
         send_heartbeat(p, peer, fx);
     if (message->flags & FLAG_LEADING) {
@@ -235,8 +242,7 @@ void multipaxos_on_time(void *engine, const struct input *input, struct effects 
         return;
     if (multipaxos_leads(p) && !election_leader_tick(&p->election, &p->my, followers(p)))
         fail(p);
-    peers_each (peer, &p->my)
-        send_heartbeat(p, peer, fx);
+    multipaxos_send_heartbeats(p, fx);
     if (multipaxos_leads(p))
         peers_each (peer, &p->my)
             multipaxos_resend_if_stalled(p, peer);

@@ -7,8 +7,8 @@
 
 /* Resends to a silent peer back off: after 1, 2, 4, ... heartbeats, up to this many. */
 #define RESEND_PAUSE_MAX 16
-/* Smaller entries are cheap to send twice. */
-#define LARGE_ENTRY_BYTES 8192
+/* Data in transit may be other traffic, so it delays a resend by at most this many heartbeats. */
+#define IN_TRANSIT_WAIT_MAX 100
 
 /* The first slot that is not proposed yet in this ballot. */
 static uint64_t leader_frontier(const struct multipaxos *p)
@@ -128,7 +128,7 @@ void multipaxos_resend(struct multipaxos *p, const struct peer *peer)
     acceptor->resend_end = end;
 }
 
-static void leader_pump_resend(struct multipaxos *p, const struct peer *peer, struct effects *fx)
+static void leader_pump_resend(struct multipaxos *p, struct peer *peer, struct effects *fx)
 {
     struct multipaxos_acceptor *acceptor = &p->acceptors[peer->index];
     if (acceptor->resend_next != 0 && acceptor->resend_next <= p->log.delivered_upto)
@@ -141,13 +141,14 @@ static void leader_pump_resend(struct multipaxos *p, const struct peer *peer, st
         if ((cell->acks & peer_bit(peer)) == 0) {
             struct multipaxos_message accept = leader_accept(p, cell->slot);
             multipaxos_send(p, fx, peer->node, &accept, cell->entry);
+            if (blob_bytes(cell->entry).size >= LARGE_ENTRY_BYTES)
+                peer->in_transit_ns = p->my.now;
         }
         acceptor->resend_next++;
     }
     acceptor->resend_next = 0;
 }
 
-/* A peer needs time to report that a large entry is still arriving (FLAG_RECEIVING). */
 uint64_t multipaxos_resend_wait(const struct multipaxos *p, const struct peer *peer, uint64_t slot)
 {
     const struct window_cell *cell = window_find(&p->log, slot);
@@ -156,7 +157,7 @@ uint64_t multipaxos_resend_wait(const struct multipaxos *p, const struct peer *p
 }
 
 /* Resends, with backoff, proposals that went unanswered for at least a heartbeat interval. */
-void multipaxos_resend_if_stalled(struct multipaxos *p, const struct peer *peer)
+void multipaxos_resend_if_stalled(struct multipaxos *p, struct peer *peer)
 {
     struct multipaxos_acceptor *acceptor = &p->acceptors[peer->index];
     uint64_t heartbeat_ns = p->my.config.heartbeat_ns;
@@ -167,6 +168,8 @@ void multipaxos_resend_if_stalled(struct multipaxos *p, const struct peer *peer)
         acceptor->resend_at = p->my.now + multipaxos_resend_wait(p, peer, unacked);
         return;
     }
+    if (p->my.now >= acceptor->resend_at + IN_TRANSIT_WAIT_MAX * heartbeat_ns)
+        peer->in_transit_ns = 0;
     if (p->my.now < acceptor->resend_at || !peer_up(&p->my, peer) || peer_backlogged(&p->my, peer))
         return;
     multipaxos_resend(p, peer);

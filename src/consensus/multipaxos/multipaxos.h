@@ -21,6 +21,10 @@
 #include "consensus/shared/read_index.h"
 #include "consensus/shared/window.h"
 
+/* An entry or a promise of this size can delay the heartbeats on a slow link. The peer needs up to
+ * 3 heartbeats to report that (FLAG_RECEIVING). */
+#define LARGE_ENTRY_BYTES 8192
+
 enum multipaxos_kind {
     MESSAGE_HEARTBEAT = 1, /* all to all; a leader's also renews its followers' timers */
     MESSAGE_PRE_PREPARE,   /* pre-vote; changes nothing at the acceptor */
@@ -223,6 +227,7 @@ void multipaxos_on_forget(void *engine, const struct input *input, struct effect
 void multipaxos_on_recover(void *engine, const struct input *input, struct effects *fx);
 
 /* election.c */
+void multipaxos_send_heartbeats(struct multipaxos *p, struct effects *fx);
 void multipaxos_election_start(struct multipaxos *p, struct effects *fx);
 /* Updates what is known of the sender of any message. */
 void multipaxos_heard(struct multipaxos *p, struct peer *peer,
@@ -269,7 +274,7 @@ void multipaxos_on_transfer(void *engine, const struct input *input, struct effe
 void multipaxos_resend(struct multipaxos *p, const struct peer *peer);
 /* How long the slot must go unanswered before it is first resent. */
 uint64_t multipaxos_resend_wait(const struct multipaxos *p, const struct peer *peer, uint64_t slot);
-void multipaxos_resend_if_stalled(struct multipaxos *p, const struct peer *peer);
+void multipaxos_resend_if_stalled(struct multipaxos *p, struct peer *peer);
 /* Discards the replies of a peer that has lost its state. */
 void multipaxos_peer_lost(struct multipaxos *p, uint32_t index);
 void multipaxos_pump_votes(struct multipaxos *p);

@@ -160,6 +160,15 @@ static struct blob *takeover_pick(const struct window_cell *cell)
     return order > 0 ? cell->entry : cell->reported_entry;
 }
 
+/* The first ACCEPT usually announces the leader. A large one can take longer than the election
+ * timeout, and followers wait for arriving data only if they know that it is their leader's. */
+static void takeover_announce(struct multipaxos *p, struct effects *fx)
+{
+    const struct blob *first = takeover_pick(window_find(&p->log, p->takeover_next));
+    if (blob_bytes(first).size >= LARGE_ENTRY_BYTES)
+        multipaxos_send_heartbeats(p, fx);
+}
+
 static void takeover_propose(struct multipaxos *p, struct effects *fx)
 {
     while (p->takeover_next < p->next_slot) {
@@ -181,8 +190,10 @@ static void takeover_propose(struct multipaxos *p, struct effects *fx)
 
 void multipaxos_pump_takeover(struct multipaxos *p, struct effects *fx)
 {
-    if (p->election.phase == PHASE_CANDIDATE && takeover_promised(p))
+    if (p->election.phase == PHASE_CANDIDATE && takeover_promised(p)) {
         takeover_begin(p);
+        takeover_announce(p, fx);
+    }
     if (p->election.phase == PHASE_TAKING_OVER)
         takeover_propose(p, fx);
 }

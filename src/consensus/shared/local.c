@@ -199,11 +199,11 @@ void peer_on_backlog(const struct local *my, struct peer *peer)
 }
 
 /* After a long backlog the buffers along the path are full, and need time to drain too. A proxy
- * can buffer any amount, which only the peer sees. A report lasts long enough for a usual sync. */
+ * can buffer any amount, which only the receiver sees. 4 heartbeats leave time for a report. */
 bool peer_backlogged(const struct local *my, const struct peer *peer)
 {
     uint64_t drain = min_u64(peer->backlog_ns - peer->backlog_began_ns, my->config.election_ns);
-    return !local_passed(my, peer->receiving_ns, 4 * my->config.heartbeat_ns) ||
+    return !local_passed(my, peer->in_transit_ns, 4 * my->config.heartbeat_ns) ||
            !local_passed(my, peer->backlog_ns,
                          2 * my->config.heartbeat_ns + peer->round_trip_ns + drain);
 }

@@ -254,6 +254,32 @@ static void a_torn_promise_is_asked_for_again(void **state)
     }
 }
 
+static void other_traffic_delays_a_resend_for_a_bounded_time(void **state)
+{
+    (void)state;
+    struct cluster *c = cluster_of(&engine_multipaxos, 3, 1);
+    uint32_t leader = elect(c);
+    write_values(c, 2);
+    uint64_t delivered = c->delivered_max;
+    cluster_isolate(c, leader, true);
+    assert_true(cluster_propose(c, leader));
+    cluster_run_for(c, 20 * MS);
+    cluster_heal(c);
+    uint32_t rounds = 0;
+    for (; rounds < 300 && c->delivered_max == delivered; rounds++) {
+        for (uint32_t i = 1; i < 3; i++) {
+            uint32_t from = (leader + i) % 3;
+            struct multipaxos_message report =
+                multipaxos_compose(cluster_engine(c, from), MESSAGE_HEARTBEAT);
+            report.flags = FLAG_HEARS_YOU | FLAG_RECEIVING;
+            inject(c, leader, c->members[from].host.node, &report, NULL);
+        }
+        cluster_run_for(c, 100 * MS);
+    }
+    assert_in_range(rounds, 20, 110);
+    cluster_free(c);
+}
+
 static void a_follower_drops_what_lies_beyond_its_window(void **state)
 {
     (void)state;
@@ -299,6 +325,7 @@ int main(void)
         cmocka_unit_test(a_commit_counts_only_for_what_was_accepted_in_its_ballot),
         cmocka_unit_test(a_new_leader_adopts_the_value_of_the_highest_ballot),
         cmocka_unit_test(a_torn_promise_is_asked_for_again),
+        cmocka_unit_test(other_traffic_delays_a_resend_for_a_bounded_time),
         cmocka_unit_test(a_follower_drops_what_lies_beyond_its_window),
         cmocka_unit_test(foreign_and_malformed_messages_are_counted_and_dropped),
     };

@@ -233,6 +233,45 @@ static void a_large_write_that_is_lost_behind_another_is_resent(void **state)
     finish(&s);
 }
 
+/* The followers have a large entry, but no commit for it, when they lose their leader. Asserts
+ * that they commit it, and returns the bytes that they were sent. */
+static uint64_t take_over_large_entry(uint64_t buffer_ns, bool leader_restarts)
+{
+    struct scene s = begin(0);
+    uint64_t slot = cluster_slot(s.c, s.lags);
+    s.sim->links[s.lags][s.leader].cut = s.sim->links[s.third][s.leader].cut = true;
+    s.sim->streams[STREAM_WORKLOAD] = prng_seed(1);
+    cluster_set_value_size(s.c, LARGE_VALUE);
+    cluster_put(s.c, s.leader);
+    cluster_run(s.c, 50 * MS);
+    cluster_crash(s.c, s.leader, false);
+    s.sim->links[s.lags][s.leader].cut = s.sim->links[s.third][s.leader].cut = false;
+    throttle(&s, 7, SLOW);
+    s.sim->options.buffer_ns = buffer_ns;
+    cluster_run(s.c, 500 * MS);
+    if (leader_restarts)
+        cluster_restart(s.c, s.leader);
+    cluster_run(s.c, 20 * SECONDS);
+    assert_true(cluster_slot(s.c, s.lags) > slot);
+    uint64_t bytes = bytes_to(&s, s.lags) + bytes_to(&s, s.third);
+    finish(&s);
+    return bytes;
+}
+
+static void a_takeover_ends_although_an_entry_takes_several_election_timeouts(void **state)
+{
+    (void)state;
+    (void)take_over_large_entry(0, true);
+    (void)take_over_large_entry(60 * SECONDS, true);
+}
+
+static void a_takeover_through_proxies_sends_no_more_copies(void **state)
+{
+    (void)state;
+    uint64_t direct = take_over_large_entry(0, false);
+    assert_in_range(take_over_large_entry(60 * SECONDS, false), 1, direct * 11 / 10);
+}
+
 /* --- Snapshots ------------------------------------------------------------------------------- */
 
 static const struct download *download(struct scene *s)
@@ -508,6 +547,8 @@ int main(void)
         cmocka_unit_test(a_large_forwarded_write_is_not_repeated),
         cmocka_unit_test(a_large_write_in_the_buffer_of_a_proxy_is_not_repeated),
         cmocka_unit_test(a_large_write_that_is_lost_behind_another_is_resent),
+        cmocka_unit_test(a_takeover_ends_although_an_entry_takes_several_election_timeouts),
+        cmocka_unit_test(a_takeover_through_proxies_sends_no_more_copies),
         cmocka_unit_test(pauses_do_not_repeat_any_chunk),
         cmocka_unit_test(a_transfer_resumes_after_the_connection_broke),
         cmocka_unit_test(another_source_starts_from_the_first_byte),
