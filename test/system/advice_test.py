@@ -109,13 +109,17 @@ def separate_stores(run, check):
         os.remove(member.log_path)
     os.rename(one.data, one.data + ".restored")
     os.rename(one.data + ".aside", one.data)
-    for member in reversed(made.members):
-        member.start()
+    one.start()
+    cluster.wait_until("the old store serves", one.healthy)  # it refuses to start once a restored member runs
+    two.start()
+    three.start()
 
     def advice(kind):
         return warnings(run, [two])[1].get(kind, {}).get("advice", "")
     cluster.wait_until("advice for a member that kept its old data", lambda: "was not restored" in advice("rejected"), pause=0.3)
     one.kill()
+    one.start()
+    check("the old store now refuses to start", one.process.wait(60) != 0 and "belong to cluster" in one.log_tail(), one.log_tail())
     shutil.rmtree(one.data)
     os.remove(one.log_path)
     one.start()
@@ -154,8 +158,10 @@ def lost_votes(run, check):
     for member in (one, two):
         shutil.rmtree(member.data)
         os.rename(member.data + ".image", member.data)
-    for member in reversed(made.members):
-        member.start()
+    three.start()  # only this member knows that the others have forgotten writes
+    cluster.wait_until("the intact member runs", lambda: three.status(5, patient=True))
+    two.start()
+    one.start()
     cluster.wait_until("advice", lambda: "quorum lost" in warnings(run, [one])[1], 30, 0.3)
     two.kill()
     check("there is no advice to recover while a voter is down", "quorum lost" not in warnings(run, [one])[1])
