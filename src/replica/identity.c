@@ -306,7 +306,8 @@ bool identity_check_with_peer(const struct identity *found, const struct identit
                          "the data directory belongs to the member \"%s\" of cluster %" PRIx64
                          ", but the members in --initial-cluster belong to cluster %" PRIx64
                          ": keep the directory, and either give this member its own --data-dir, or "
-                         "correct --initial-cluster",
+                         "correct --initial-cluster. If you have just restored the other members, "
+                         "move the directory aside, and restore this member like the others",
                          self_of(found)->name, found->cluster, reported->cluster);
     if (reported->self != found->self && is_renamed(found, wanted)) {
         name_owner(found, wanted, error);

@@ -120,6 +120,7 @@ def separate_stores(run, check):
     one.kill()
     one.start()
     check("the old store now refuses to start", one.process.wait(60) != 0 and "belong to cluster" in one.log_tail(), one.log_tail())
+    check("and advises a restore", "restore this member like the others" in one.log_tail(), one.log_tail())
     shutil.rmtree(one.data)
     os.remove(one.log_path)
     one.start()
