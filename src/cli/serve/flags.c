@@ -230,8 +230,8 @@ const struct option serve_flags[] = {
      .help = "bcrypt hash of root's first password. Until authentication is first enabled, serve "
              "only etcd's gRPC API, and only to root with that password"},
     {"audit-log", OPTION_STRING, .preset = "none", .hint = "CHANGES", .choice = audit_choice,
-     .help = "log changes and the users who made them. admin covers all changes except those to "
-             "keys and leases"},
+     .help = "log changes and the users who made them. admin covers logins and administrative "
+             "requests, but not data writes"},
     {"bcrypt-cost", OPTION_NUMBER, .preset = "10", .minimum = 4, .maximum = 31, .hint = "N",
      .rules = OPTION_RESET,
      .help = "bcrypt cost of new password hashes; each increment doubles the work"},

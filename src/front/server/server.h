@@ -160,7 +160,7 @@ struct front_api {
 /* Which changes are written to the audit log. */
 enum audit_mode {
     AUDIT_NONE,
-    AUDIT_ADMIN, /* all except changes of keys and leases */
+    AUDIT_ADMIN, /* logins and administrative requests */
     AUDIT_ALL,
 };
 
