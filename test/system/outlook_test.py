@@ -188,6 +188,8 @@ def lost_archive(run, check):
             os.mkdir(archive.location)
         found = await_warnings(member, "archive behind")["backup"]["archive"]
         check.equal(f"an archive that is {what} covers nothing", found["covered_ms"], 0)
+        if what == "emptied":  # a write that was in progress may have created its parent directories there
+            os.rename(archive.location, archive.location + "-emptied")
         os.rename(archive.location + "-away", archive.location)
         await_warnings(member)
     archiver.stop()
