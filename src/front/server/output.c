@@ -147,14 +147,17 @@ bool call_await_space(struct call *call)
         call->set_aside = false; /* its client is not the cause */
         return false;
     }
-    if (call_can_write(call))
-        return true;
-    /* If the call has much output of its own, EVENT_DRAINED wakes it. */
-    if (call_output_waiting(call) < FRONT_OUTPUT_HIGH && !connection_has_space(call)) {
+    /* An I/O thread can lower these two counts at any time, so each is read only once. */
+    if (call_output_waiting(call) >= FRONT_OUTPUT_HIGH)
+        return false; /* EVENT_DRAINED wakes it */
+    if (!connection_has_space(call)) {
         list_move(&call->stream.session->blocked, &call->woken);
         call->set_aside = true;
+        return false;
     }
-    return false;
+    if (call->pending != NULL)
+        call_wake(call); /* to send its held output */
+    return call->pending == NULL;
 }
 
 /* Each woken call does this again after it has run, so that all are woken eventually. */
