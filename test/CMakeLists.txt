@@ -5,6 +5,9 @@ if(HAVE_LLD AND NOT CMAKE_CROSSCOMPILING AND NOT CMAKE_INTERPROCEDURAL_OPTIMIZAT
     add_link_options(-fuse-ld=lld)
 endif()
 
+add_library(test_environment OBJECT unit/environment.c)
+target_link_libraries(test_environment PRIVATE PkgConfig::CMOCKA)
+
 # test/unit/<module>/<name>_test.c becomes the program <module>_<name>_test, linked with its module alone.
 set(modules base bolt quorum consensus store service journal replica net world monitor front_http front_etcd
     front_redis front_zookeeper front_consul member client proxy agent archive terminal cli check sim explore)
@@ -46,7 +49,7 @@ foreach(module ${modules})
     foreach(test ${tests})
         get_filename_component(stem ${test} NAME_WE)
         add_executable(${module}_${stem} ${test} ${objects})
-        target_link_libraries(${module}_${stem} PRIVATE test_${module})
+        target_link_libraries(${module}_${stem} PRIVATE test_${module} test_environment)
         # A test's own lines take longer to optimise than to run.
         target_compile_options(${module}_${stem} PRIVATE -O0 -U_FORTIFY_SOURCE)
         add_test(NAME unit.${module}.${stem} COMMAND ${module}_${stem})

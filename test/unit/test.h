@@ -13,4 +13,7 @@
 #include <cmocka.h>
 #undef stop /* a macro of cmocka 2, and a function in several tests */
 
+/* The seed of random campaigns: SYNOD_TEST_SEED, or 1. Only nightly runs draw new ones. */
+uint64_t test_seed(void);
+
 #endif

@@ -7,14 +7,13 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 
 static void allocations_are_aligned_and_do_not_overlap(void **state)
 {
     (void)state;
     struct test_mem mem;
     struct arena arena;
-    uint64_t seed = (uint64_t)time(NULL);
+    uint64_t seed = test_seed();
     print_message("seed %llu\n", (unsigned long long)seed);
     struct prng prng = prng_seed(seed);
     test_mem_init(&mem);

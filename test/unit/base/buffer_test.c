@@ -7,14 +7,13 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 
 static void appending_and_consuming_agree_with_an_array(void **state)
 {
     (void)state;
     struct test_mem mem;
     struct buffer buffer;
-    uint64_t seed = (uint64_t)time(NULL);
+    uint64_t seed = test_seed();
     print_message("seed %llu\n", (unsigned long long)seed);
     struct prng prng = prng_seed(seed);
     enum {

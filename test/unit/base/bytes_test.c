@@ -6,7 +6,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 
 static void spans_compare_as_unsigned_bytes_with_the_prefix_first(void **state)
 {
@@ -106,7 +105,7 @@ static void a_writer_that_is_full_latches_and_keeps_a_prefix(void **state)
 static void a_varint_comes_back_and_has_the_told_size(void **state)
 {
     (void)state;
-    uint64_t seed = (uint64_t)time(NULL);
+    uint64_t seed = test_seed();
     print_message("seed %llu\n", (unsigned long long)seed);
     struct prng prng = prng_seed(seed);
     for (int i = 0; i < 100000; i++) {

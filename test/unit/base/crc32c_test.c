@@ -10,7 +10,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/auxv.h>
-#include <time.h>
 
 static void the_published_vectors_hold(void **state)
 {
@@ -57,7 +56,7 @@ static void the_instruction_and_the_table_agree(void **state)
     crc32c_use_instruction();
 #endif
 #if defined(__x86_64__) || defined(__aarch64__)
-    uint64_t seed = (uint64_t)time(NULL);
+    uint64_t seed = test_seed();
     print_message("seed %llu\n", (unsigned long long)seed);
     struct prng prng = prng_seed(seed);
     static uint8_t raw[12288];

@@ -7,7 +7,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 
 enum {
     ITEMS = 200
@@ -31,7 +30,7 @@ static void the_top_is_always_the_least(void **state)
     struct test_mem mem;
     struct heap heap;
     static struct heap_item items[ITEMS];
-    uint64_t seed = (uint64_t)time(NULL);
+    uint64_t seed = test_seed();
     print_message("seed %llu\n", (unsigned long long)seed);
     struct prng prng = prng_seed(seed);
     test_mem_init(&mem);

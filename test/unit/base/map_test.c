@@ -7,7 +7,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 
 enum {
     KEYS = 1500
@@ -36,7 +35,7 @@ static void the_map_agrees_with_an_array(void **state)
     static uint8_t values[KEYS];
     static void *model[KEYS];
     size_t count = 0;
-    uint64_t seed = (uint64_t)time(NULL);
+    uint64_t seed = test_seed();
     print_message("seed %llu\n", (unsigned long long)seed);
     struct prng prng = prng_seed(seed);
     test_mem_init(&mem);

@@ -9,7 +9,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 
 #define HEADER "{\"format\":\"synod-history\",\"version\":1}\n"
 #define BEFORE "{\"client\":1,\"call\":5,\"return\":6,\"outcome\":\"ok\",\"revision\":2,\"do\":"
@@ -91,7 +90,7 @@ static void random_histories_survive_the_file(void **state)
 {
     (void)state;
     struct test_mem mem;
-    uint64_t seed = (uint64_t)time(NULL);
+    uint64_t seed = test_seed();
     print_message("seed %llu\n", (unsigned long long)seed);
     struct prng prng = prng_seed(seed);
     test_mem_init(&mem);
@@ -263,7 +262,7 @@ static void damaged_files_do_no_harm(void **state)
 {
     (void)state;
     struct test_mem mem;
-    uint64_t seed = (uint64_t)time(NULL);
+    uint64_t seed = test_seed();
     print_message("seed %llu\n", (unsigned long long)seed);
     struct prng prng = prng_seed(seed);
     uint32_t accepted = 0;

@@ -11,7 +11,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 
 static uint64_t seed;
 
@@ -259,8 +258,7 @@ int main(void)
         cmocka_unit_test(names_and_wider_intervals_do_not_matter),
         cmocka_unit_test(a_part_of_the_clients_is_no_violation),
     };
-    const char *text = getenv("SYNOD_TEST_SEED");
-    seed = text != NULL ? strtoull(text, NULL, 10) : (uint64_t)time(NULL);
+    seed = test_seed();
     print_message("seed %llu\n", (unsigned long long)seed);
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -7,7 +7,6 @@
 
 #include <stdio.h>
 #include <stdlib.h>
-#include <time.h>
 
 #define VALUES 20000
 
@@ -25,7 +24,7 @@ static void quantiles_are_within_one_percent_of_the_truth(void **state)
 {
     (void)state;
     static const double shares[] = {0.001, 0.1, 0.5, 0.9, 0.99, 0.999, 1.0};
-    uint64_t seed = (uint64_t)time(NULL);
+    uint64_t seed = test_seed();
     struct prng prng = prng_seed(seed);
     printf("seed %llu\n", (unsigned long long)seed);
     for (unsigned bits = 4; bits < 44; bits += 4) {

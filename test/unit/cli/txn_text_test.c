@@ -8,7 +8,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 
 static bool parse(struct txn_text *txn, char **ret_text, const char *text)
 {
@@ -107,7 +106,7 @@ static void any_text_is_parsed_or_refused(void **state)
     static const char *const words[] = {"if",       "then", "else", "put", "get", "del", "version",
                                         "\"",       "\\x",  "a",    "=",   "0",   "\n",  "#",
                                         "--prefix", "\t",   " ",    " ",   " ",   " ",   "value"};
-    uint64_t seed = (uint64_t)time(NULL);
+    uint64_t seed = test_seed();
     struct prng prng = prng_seed(seed);
     printf("seed %llu\n", (unsigned long long)seed);
     for (size_t round = 0; round < 20000; round++) {

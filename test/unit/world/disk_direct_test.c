@@ -68,7 +68,7 @@ static void expect_model(int file, size_t size)
 static void direct_and_cached_writes_agree(void **state)
 {
     (void)state;
-    uint64_t seed = (uint64_t)getpid();
+    uint64_t seed = test_seed();
     print_message("seed %llu\n", (unsigned long long)seed);
     struct prng prng = prng_seed(seed);
     static uint8_t source[(size_t)2 * 1024 * 1024];

@@ -9,7 +9,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 
 #define LIMIT ((size_t)1024 * 1024)
 
@@ -167,7 +166,7 @@ static uint32_t decode_in_pieces(struct bytes stream, struct prng *prng, size_t 
 static void frames_come_out_as_they_went_in_however_the_stream_is_cut(void **state)
 {
     (void)state;
-    uint64_t seed = (uint64_t)time(NULL);
+    uint64_t seed = test_seed();
     print_message("seed %llu\n", (unsigned long long)seed);
     struct prng prng = prng_seed(seed);
     enum {

@@ -8,7 +8,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 
 static int setup(void **state)
 {
@@ -119,7 +118,7 @@ static void messages_leave_before_the_log_job_of_their_turn(void **state)
 static void messages_arrive_in_order_and_intact_whatever_their_size(void **state)
 {
     struct net *net = *state;
-    uint64_t seed = (uint64_t)time(NULL);
+    uint64_t seed = test_seed();
     struct prng prng = prng_seed(seed);
     print_message("seed %llu\n", (unsigned long long)seed);
     start(net, 2);

@@ -10,7 +10,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 
 static const uint16_t all[] = {1, 2, 3};
 
@@ -237,7 +236,7 @@ static void members_may_be_removed_from_inside_any_event(void **state)
 static void whatever_happened_in_between_the_last_word_counts(void **state)
 {
     struct net *net = *state;
-    uint64_t seed = (uint64_t)time(NULL);
+    uint64_t seed = test_seed();
     struct prng prng = prng_seed(seed);
     print_message("seed %llu\n", (unsigned long long)seed);
     start(net, 3);
