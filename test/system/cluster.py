@@ -30,6 +30,7 @@ import urllib.request
 import grpc
 
 import etcd_api as api
+import production
 from fault_proxy import FaultProxy
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
@@ -124,7 +125,7 @@ def has_ended(pid):
 
 def http_get(url, timeout=3):
     """(status, body); status 0 when there was no answer."""
-    opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+    opener = urllib.request.build_opener(urllib.request.ProxyHandler({}), urllib.request.HTTPSHandler(context=production.TLS))
     try:
         with opener.open(url, timeout=timeout) as reply:
             return reply.status, reply.read().decode(errors="replace")
@@ -156,13 +157,15 @@ class Member:
         self.name = f"m{index + 1}"
         self.client_port, self.peer_port = cluster.run.take_ports(2)
         self.endpoint = f"127.0.0.1:{self.client_port}"
-        self.client_url = f"http://127.0.0.1:{self.client_port}"
-        self.peer_url = self.advertised = f"http://127.0.0.1:{self.peer_port}"
+        self.client_url = f"{cluster.scheme}://127.0.0.1:{self.client_port}"
+        self.peer_url = self.advertised = f"{cluster.scheme}://127.0.0.1:{self.peer_port}"
+        api.SECURED[self.endpoint] = cluster.access
         if cluster.proxy:
             # Members dial each other, and clients that shall feel faults dial them, by the proxy.
             between, before = cluster.run.take_ports(2)
-            self.advertised = f"http://127.0.0.1:{between}"
+            self.advertised = f"{cluster.scheme}://127.0.0.1:{between}"
             self.far_endpoint = f"127.0.0.1:{before}"
+            api.SECURED[self.far_endpoint] = cluster.access
             cluster.proxy.listen(self.name, self.peer_port, between)
             cluster.proxy.listen(self.name, self.client_port, before, "clients")
         self.data = os.path.join(cluster.folder, self.name)
@@ -177,6 +180,7 @@ class Member:
         engine = self.cluster.run.engine if own else None
         return [*(["--engine", engine] if engine else []),
                 *(f"--{setting}" for setting in (self.cluster.run.settings if own else [])),
+                *(self.cluster.profile.member_flags() if self.cluster.profile else []),
                 "--name", self.name, "--data-dir", self.data,
                 "--listen-client-urls", self.client_url, "--advertise-client-urls", self.client_url,
                 "--listen-peer-urls", self.peer_url,
@@ -240,10 +244,14 @@ class Member:
 
 
 class Cluster:
-    """`members` belong to it; `machines` are these, those that left, and `spare` ones that may join."""
+    """`members` belong to it; `machines` are these, those that left, and `spare` ones that may join. It has the run's
+    profile, unless it is `plain` or of another `server`."""
 
-    def __init__(self, run, size=3, extra=(), name="cluster", proxied=False, server=None, spare=0):
+    def __init__(self, run, size=3, extra=(), name="cluster", proxied=False, server=None, spare=0, plain=False):
         self.run = run
+        self.profile = None if plain or server else run.profile
+        self.access = api.Access(self.profile.ca) if self.profile else None
+        self.scheme = "https" if self.profile else "http"
         self.server = server  # the command of another system than the run's
         self.proxy = FaultProxy(run) if proxied else None
         self.extra = list(extra)
@@ -263,9 +271,38 @@ class Cluster:
     def wait_ready(self, seconds=60):
         """Healthy, and connected to: no test shall meet what happens to a channel that is being made."""
         self.wait_healthy(seconds)
+        if self.profile and not self.access.root:
+            self.create_users()
+            self.log_in()
         for member in self.members:
             wait_until(f"a connection to {member.name}", lambda m=member: m.status(5, patient=True), seconds)
         return self
+
+    def client_flags(self, user=production.APP):
+        """What synod's commands and etcdctl need besides the endpoints."""
+        return self.profile.client_flags(user) if self.profile else []
+
+    def as_root(self, *words):
+        """Runs a synod command that must succeed, and returns its output."""
+        done = subprocess.run([self.run.binary, *words, "--endpoints", ",".join(m.client_url for m in self.living()), "--timeout=60s",
+                               *self.client_flags(production.ROOT)], env=self.run.environment(), stdin=subprocess.DEVNULL,
+                              capture_output=True, text=True, check=False)
+        if done.returncode != 0:
+            raise Failure(f"`synod {' '.join(words)}` exited with {done.returncode}: {done.stdout}{done.stderr}")
+        return done.stdout
+
+    def create_users(self):
+        if "enabled" not in self.as_root("auth", "status"):  # restored data has its users
+            for words in production.user_commands():
+                self.as_root(*words)
+
+    def log_in(self):
+        def token(user):
+            request = api.AuthenticateRequest(name=user.name, password=user.password)
+            return (("token", self.members[0].api.Authenticate(request, timeout=60, wait_for_ready=True).token),)
+        self.access.root, self.access.app = token(production.ROOT), token(production.APP)
+        for member in self.members:  # after a linearizable read, it knows the users
+            member.api.Range(api.RangeRequest(key=b"-"), timeout=60, wait_for_ready=True)
 
     def wait_healthy(self, seconds=60):
         def all_healthy():
@@ -312,14 +349,16 @@ class Cluster:
     def settle(self, seconds=20):
         """Waits until all living members have applied the same. An answer through one member says
         nothing about what the others have seen, unless the question was a linearizable one."""
+        applied = {}
+
         def settled():
-            found = {status and status.raftAppliedIndex for status in
-                     (member.status(5) for member in self.living())}
-            return len(found) == 1 and None not in found
+            nonlocal applied
+            applied = {member.name: getattr(member.status(5), "raftAppliedIndex", None) for member in self.living()}
+            return len(set(applied.values())) == 1 and None not in applied.values()
         try:
             wait_until("all members have applied the same", settled, seconds, 0.005)
-        except Failure:
-            pass  # what is asked next will show it
+        except Failure as failure:
+            raise Failure(f"{failure}; their applied indexes: {applied}") from None
 
     def watches(self, index):
         """How many watches are open at a member, by its metrics; None: it does not say."""
@@ -399,7 +438,7 @@ class Run:
         self.settings = arguments.set if self.system == "synod" else []
         # Keeps a test from depending on the number of CPUs. Later flags win. Benchmarks keep the member's own choice.
         threads = [f"--{setting}" for setting in self.settings if setting.startswith("front-threads=")]
-        self.pinned = (threads or ["--front-threads=0"]) if is_system_test() else []
+        self.pinned = (threads or ["--front-threads=2"]) if is_system_test() else []
         self.binary = binary
         if not binary or not os.access(binary, os.X_OK):
             sys.exit(f"{binary}: not there; build it first or name it with --binary")
@@ -415,6 +454,8 @@ class Run:
         self.clusters = []
         self.processes = []
         self.starter = concurrent.futures.ThreadPoolExecutor(1)
+        secured = self.system == "synod" and getattr(arguments, "profile", None) == "production"
+        self.profile = production.Profile(self) if secured else None
 
     def take_ports(self, count):
         """Free ports below the range that the kernel gives to outgoing connections."""
@@ -492,7 +533,7 @@ class Checks:
         say(f"{self.good} checks held")
 
 
-def parser(description):
+def parser(description, profile="plain"):
     made = argparse.ArgumentParser(description=description,
                                    formatter_class=argparse.RawDescriptionHelpFormatter)
     made.add_argument("--binary", help="the server (default: build/release/synod, or etcd)")
@@ -500,7 +541,9 @@ def parser(description):
     made.add_argument("--engine", help="synod's consensus engine (default: synod's own choice)")
     made.add_argument("--set", action="append", default=[], metavar="FLAG=VALUE",
                       help="a flag of synod serve, for every member; may be repeated")
-    made.add_argument("--seed", type=int, default=int(time.time()),
+    made.add_argument("--profile", choices=["production", "plain"], default=profile,
+                      help=f"production: with TLS and authentication, if the test supports that (default: {profile})")
+    made.add_argument("--seed", type=int, default=os.environ.get("SYNOD_TEST_SEED", "1"),
                       help="of everything that is drawn at random")
     made.add_argument("--keep", action="store_true", help="keep logs and data")
     return made
@@ -545,7 +588,7 @@ def main(test, arguments):
     # A shell starts what runs in the background deaf to this one, and so would be all that is started here.
     signal.signal(signal.SIGINT, signal.default_int_handler)
     say(f"{os.path.basename(sys.argv[0])}: {run.system}"
-        + (f" --engine {run.engine}" if run.engine else "")
+        + (f" --engine {run.engine}" if run.engine else "") + (" --profile production" if run.profile else "")
         + "".join(f" --{setting}" for setting in run.settings) + f", seed {arguments.seed}")
     try:
         test(run)

@@ -239,8 +239,9 @@ def build_messages():
                 field.type_name = ".t." + rest[1:]
     pool = descriptor_pool.DescriptorPool()
     pool.Add(file)
-    factory = message_factory.MessageFactory(pool)
-    return {m.name: factory.GetPrototype(pool.FindMessageTypeByName("t." + m.name))
+    # protobuf 4.22 added the first function, and 6 removed the second.
+    message_class = getattr(message_factory, "GetMessageClass", None) or message_factory.MessageFactory(pool).GetPrototype
+    return {m.name: message_class(pool.FindMessageTypeByName("t." + m.name))
             for m in file.message_type}
 
 
@@ -254,17 +255,56 @@ OPTIONS = [("grpc.enable_retries", 0), ("grpc.max_receive_message_length", 64 <<
            ("grpc.max_reconnect_backoff_ms", 100)]
 
 
+ROOT_METHODS = ("Auth", "User", "Role", "MemberAdd", "MemberRemove", "MemberUpdate", "MemberPromote", "Alarm", "Compact",
+                "Defragment", "Hash", "Snapshot", "MoveLeader")  # the prefixes of their names
+SECURED = {}  # endpoint -> Access, for servers under the production profile
+
+
+class Access:
+    """The CA of a cluster, and the metadata with each user's token once the cluster has started."""
+
+    def __init__(self, ca_path):
+        with open(ca_path, "rb") as file:
+            self.credentials = grpc.ssl_channel_credentials(file.read())
+        self.root = self.app = ()
+
+
+class AuthenticatedCall:
+    """Adds a token to a method's calls, unless they have one: root's if the method needs it, or else the application user's."""
+
+    def __init__(self, call, access, as_root=False):
+        self.call, self.access, self.as_root = call, access, as_root
+
+    def with_token(self, metadata):
+        metadata = tuple(metadata or ())
+        return metadata if "token" in dict(metadata) else metadata + (self.access.root if self.as_root else self.access.app)
+
+    def __call__(self, request, metadata=None, **options):
+        return self.call(request, metadata=self.with_token(metadata), **options)
+
+    def future(self, request, metadata=None, **options):
+        return self.call.future(request, metadata=self.with_token(metadata), **options)
+
+    def with_call(self, request, metadata=None, **options):
+        return self.call.with_call(request, metadata=self.with_token(metadata), **options)
+
+
 class Api:
-    """One connection to one member: api.Put(PutRequest(...), timeout=2)."""
+    """One connection to one member: api.Put(PutRequest(...), timeout=2). To an endpoint in SECURED it uses TLS and is logged
+    in, unless the caller brings its own credentials."""
 
     def __init__(self, endpoint, options=(), credentials=None):
         self.endpoint = endpoint
         options = OPTIONS + list(options)
+        self.access = None if credentials else SECURED.get(endpoint)
+        credentials = self.access.credentials if self.access else credentials
         self.channel = (grpc.secure_channel(endpoint, credentials, options=options) if credentials
                         else grpc.insecure_channel(endpoint, options=options))
         for name, (path, request, response, kind) in METHODS.items():
             call = getattr(self.channel, kind)("/" + path, MESSAGES[request].SerializeToString,
                                                MESSAGES[response].FromString)
+            if self.access and name != "Authenticate":
+                call = AuthenticatedCall(call, self.access, name.startswith(ROOT_METHODS))
             setattr(self, name, call)
 
     def close(self):
