@@ -144,8 +144,7 @@ class Trial:
         self.reader = archives.Archive(run, f"{self.name}/reader", *self.store.reader)
         shutil.copy(self.archive.key_file, self.reader.key_file)
         self.expires = self.rng.random() < 0.3
-        self.made = run.cluster(size=1, name=f"{self.name}-cluster", extra=["--unsafe-no-fsync"],
-                                server=["env", *(f"{name}={value}" for name, value in self.clock("member").items()), *run.server]).start()
+        self.made = archives.start_member(run, self.clock("member"), name=f"{self.name}-cluster", extra=["--unsafe-no-fsync"])
         self.model = Model(self.made.members[0], random.Random(seed))
         self.start_archiver()
 

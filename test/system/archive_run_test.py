@@ -15,6 +15,7 @@ import archives
 import cluster
 import etcd_api as api
 import grpc
+from production import APP, ROOT
 
 
 def synod(run, *arguments):
@@ -24,6 +25,13 @@ def synod(run, *arguments):
 def put(member, value=b"v"):
     with api.Api(member.endpoint) as one:
         return one.Put(api.PutRequest(key=b"k", value=value), timeout=30, wait_for_ready=True).header.revision
+
+
+def wipe(member):
+    """Removes the data of a cluster's only member. The users go with it, so the next wait_ready() must set them up again."""
+    shutil.rmtree(member.data)
+    if access := member.cluster.access:
+        access.root = access.app = ()
 
 
 class Load:
@@ -116,6 +124,7 @@ def failover_and_disaster(run, check):
     archiver = archive.follow([m1.endpoint], "--flush-interval=1s")
     archive.wait_covered()
     load = Load(m1, 100)
+    cluster.wait_until("a write is acknowledged", lambda: load.acknowledged)
     time.sleep(1.8)
     m1.send(signal.SIGKILL)
     load.stop()
@@ -130,7 +139,7 @@ def new_histories(run, check):
     member = made.members[0]
     archive = archives.Archive(run, "histories-archive")
     backup = os.path.join(run.folder, "backup.db")
-    synod(run, "snapshot", "save", backup, "--endpoints", member.endpoint)
+    made.as_root("snapshot", "save", backup)
     archivers = [archive.follow(made.endpoints) for _ in range(2)]
 
     def after(story, number, prepare, writes=3):
@@ -149,15 +158,15 @@ def new_histories(run, check):
         check.equal(f"{story}: the history and its revision", (history["history"], history["revision"]), (number, revision))
 
     def restore():
-        shutil.rmtree(member.data)
+        wipe(member)
         synod(run, "snapshot", "restore", backup, "--data-dir", member.data, "--name", member.name,
               "--initial-cluster", f"{member.name}={member.peer_url}", "--initial-advertise-peer-urls", member.peer_url,
               "--initial-cluster-token", made.token)
 
     archive.wait_covered()
     after("a restart", 1, lambda: None)
-    after("wiped, with a shorter log", 2, lambda: shutil.rmtree(member.data), writes=1)
-    after("wiped, with a longer log", 3, lambda: shutil.rmtree(member.data), writes=30)
+    after("wiped, with a shorter log", 2, lambda: wipe(member), writes=1)
+    after("wiped, with a longer log", 3, lambda: wipe(member), writes=30)
     after("restored", 4, restore)
     after("restored from the same file", 5, restore, writes=30)
     cluster.wait_until("both archivers follow", lambda: all(one.metrics()["synod_archive_history"] == 5 for one in archivers))
@@ -188,7 +197,7 @@ def forgotten_digests(run, check):
     archive = archives.Archive(run, "forgotten-archive")
 
     def resume(writes):
-        run.spawn([run.binary, "bench", "put", f"--total={writes}", "--quiet", "--endpoints", member.endpoint],
+        run.spawn([run.binary, "bench", "put", f"--total={writes}", "--quiet", "--endpoints", member.endpoint, *made.client_flags()],
                   stdout=subprocess.DEVNULL).wait()
         archiver = archive.follow(made.endpoints)
         archive.wait_covered()
@@ -198,7 +207,7 @@ def forgotten_digests(run, check):
 
     resume(1)
     member.stop()
-    shutil.rmtree(member.data)
+    wipe(member)
     made.start()
     check.equal("without digests, a wiped cluster begins a new history", resume(67000), (2, True))
     check.equal("and the same cluster continues it", resume(67000), (2, False))
@@ -283,8 +292,7 @@ def wrong_clocks(run, check):
     """The member and the archiver share a wrong clock, so neither can correct the other. archive_fault_test.py has the other cases."""
     archive, clock = archives.Archive(run, "clocks"), pathlib.Path(run.folder, "clock")
     variables = archives.wrong_clock(run, clock)
-    made = run.cluster(size=1, name="clock-cluster",
-                       server=["env", *(f"{name}={value}" for name, value in variables.items()), *run.server]).start()
+    made = archives.start_member(run, variables, name="clock-cluster")
     flags = "--base-every=1s", "--retain=15m"
     archiver = archive.follow(made.endpoints, *flags, variables=variables)
     cluster.wait_until("the first base is verified", lambda: archive.newest()["verified_ms"])
@@ -364,9 +372,10 @@ def outage_and_signal(run, check, made):
 def errors_and_users(run, check, made):
     member = made.members[0]
     archive = archives.Archive(run, "users")
+    connection = ["--endpoints", member.endpoint, *([f"--cacert={made.profile.ca}"] if made.profile else [])]
 
     def refuses(story, code, words, *flags):
-        done = archive.command("run", "--endpoints", member.endpoint, *flags)
+        done = archive.command("run", *connection, *flags)
         check(f"{story}: exit code {code} and the cause", done.returncode == code and words in done.stderr, done)
 
     refuses("no key", 2, "--no-encryption", "--key-file=")
@@ -376,15 +385,16 @@ def errors_and_users(run, check, made):
     check("the password in a mistaken URL is not shown",
           done.returncode == 1 and "s3://" in done.stderr and "hunter2" not in done.stderr, done)
     refuses("a metrics URL with TLS", 2, "--listen-metrics-url", "--listen-metrics-url=https://127.0.0.1:1")
-    for words in ("user add root:secret", "role add root", "user grant-role root root", "user add app:secret", "auth enable"):
-        synod(run, *words.split(), "--endpoints", member.endpoint)
+    if not made.profile:
+        for words in (f"user add {ROOT.login}", "role add root", "user grant-role root root", f"user add {APP.login}", "auth enable"):
+            synod(run, *words.split(), *connection)
     refuses("no user", 1, "needs the root role")
-    refuses("a user without root", 1, "needs the root role", "--user=app:secret")
+    refuses("a user without root", 1, "needs the root role", f"--user={APP.login}")
     refuses("a wrong password", 1, "authentication failed", "--user=root:wrong")
     refuses("a wrong key", 1, "key", "--key-file", archives.Archive(run, "other").key_file)
-    archiver = archive.follow(made.endpoints, "--user=root:secret")
+    archiver = archive.follow(made.endpoints, f"--user={ROOT.login}")
     archive.wait_covered()
-    synod(run, "user", "add", "root2:secret", "--endpoints", member.endpoint, "--user=root:secret")
+    synod(run, "user", "add", "root2:secret", *connection, f"--user={ROOT.login}")
     member.stop()
     member.start()
     check.equal("root logs in again after the member's restart", archive.wait_covered()["history"], 1)

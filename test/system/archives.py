@@ -9,6 +9,8 @@ import time
 from typing import Any
 
 import cluster
+import etcd_api as api
+import production
 
 
 def now_ms() -> int:
@@ -27,6 +29,14 @@ def bad_machine(run: cluster.Run, **faults: str) -> dict[str, str]:
 def wrong_clock(run: cluster.Run, path: os.PathLike[str] | str) -> dict[str, str]:
     """The variables for a process whose clock set_clock changes."""
     return bad_machine(run, BAD_CLOCK=os.fspath(path))
+
+
+def start_member(run: cluster.Run, variables: dict[str, str], **options: Any) -> cluster.Cluster:
+    """A cluster of one member that has these variables, and the run's profile."""
+    made: cluster.Cluster = run.cluster(size=1, **options)
+    made.server = ["env", *(f"{name}={value}" for name, value in variables.items()), *run.server]
+    made.start()
+    return made
 
 
 def set_clock(path: os.PathLike[str], error_seconds: int) -> None:
@@ -78,6 +88,8 @@ class Archiver:
         self.archive = archive
         self.log_path = os.path.join(run.folder, f"{archive.name}-{archive.started}.log")
         self.url = f"http://127.0.0.1:{run.take_ports(1)[0]}"
+        if api.SECURED.get(endpoints[0]):
+            flags = (*run.profile.client_flags(production.ROOT), *flags)  # reading the log needs the root role
         with open(self.log_path, "wb") as log:
             self.process = run.spawn([run.binary, "archive", "run", archive.location, *archive.flags, "--flush-interval=100ms",
                                       "--endpoints", ",".join(endpoints), "--listen-metrics-url", self.url, *flags], stderr=log,

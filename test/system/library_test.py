@@ -4,6 +4,8 @@
  - deaths: the examples go on while the leader, which all of them talk to, is killed; by night also frozen.
  - promises: library/promises.c, over TLS and as a user.
  - hunger: every allocation of every example fails in turn (library/starve.c).
+
+The production profile applies to Synod only, so a run with it leaves etcd out.
 """
 import functools
 import os
@@ -14,6 +16,7 @@ import sys
 
 import cluster
 import etcd_api as api
+import production
 
 
 class Scene:
@@ -25,6 +28,8 @@ class Scene:
         self.one = self.made.members[0]
         self.secure = f"https://127.0.0.1:{run.take_ports(1)[0]}"
         self.variables = {"SYNOD_ENDPOINTS": self.one.endpoint, "SYNOD_TIMEOUT": "60s"}
+        if self.made.profile:
+            self.variables.update(SYNOD_CACERT=self.made.profile.ca, SYNOD_USER=production.APP.login, SYNOD_TEST_ROOT=production.ROOT.login)
 
     def start(self, name, *arguments, stdin=subprocess.PIPE, **variables):
         return self.run.spawn([f"{self.run.arguments.programs}/test/library_{name}", *arguments], text=True, stdin=stdin,
@@ -56,8 +61,8 @@ class Scene:
         cluster.wait_until(f"{count} keys under {prefix}", lambda: len(self.pairs(prefix)) >= count, pause=0.005)
 
     def synod(self, words):
-        subprocess.run([self.run.binary, *words.split(), "--endpoints", self.one.endpoint, "--timeout=60s"], check=True,
-                       stdout=subprocess.DEVNULL, timeout=90)
+        subprocess.run([self.run.binary, *words.split(), "--endpoints", self.one.endpoint, "--timeout=60s", *self.made.client_flags()],
+                       check=True, stdout=subprocess.DEVNULL, timeout=90)
 
 
 def deaths(s, blow=signal.SIGKILL):
@@ -104,7 +109,7 @@ def add_user(s):
     s.variables["SYNOD_USER"] = "root:secret"
 
 
-def promises(s):
+def start_with_own_security(s):
     key, certificate = (os.path.join(s.made.folder, name) for name in ("key", "certificate"))
     subprocess.run([*"openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=m".split(), "-addext",
                     "subjectAltName=IP:127.0.0.1", "-keyout", key, "-out", certificate], check=True, capture_output=True)
@@ -113,6 +118,13 @@ def promises(s):
     s.made.start()
     add_user(s)
     s.variables.update(SYNOD_ENDPOINTS=s.secure, SYNOD_CACERT=certificate)
+
+
+def promises(s):
+    if s.made.profile:
+        s.made.start()
+    else:
+        start_with_own_security(s)
     s.ends("all are kept", s.start("promises", *([] if s.etcd else ["queues"])))
     s.ends("a wrong password", s.start("reloader", SYNOD_USER="root:guess"), status=1, says="authentication failed")
 
@@ -124,7 +136,8 @@ def hunger(s):
     if not s.etcd:
         s.synod("queue push words" + " spare" * 60)  # for the jobs that runs take and lose
         runs.append(("length/", "worker", "word"))
-        add_user(s)
+        if not s.made.profile:
+            add_user(s)
     with open(os.path.join(s.made.folder, "input"), "w+", encoding="ascii") as file:
         print("attack", file=file, flush=True)
         started = [s.start(*command, STARVE=prefix, stdin=file if command[0] == "leader" else subprocess.DEVNULL) for prefix, *command in runs]
@@ -144,7 +157,7 @@ def test(run):
         scene.made.stop()
     names = list(parts) if cluster.LEVEL == "nightly" else run.arguments.parts.split(",")
     cluster.side_by_side([functools.partial(play, parts[name][0], Scene(run, check, system, name, parts[name][1]))
-                          for name in names for system in ("synod", "etcd")], 400)
+                          for name in names for system in (["synod"] if run.profile else ["synod", "etcd"])], 400)
     check.finish()
 
 

@@ -25,6 +25,18 @@ static const struct synod_reply *next(struct synod_task *task, enum synod_status
     return reply;
 }
 
+/* Compaction needs the root role. SYNOD_TEST_ROOT has root's login if SYNOD_USER does not. */
+static void compact(void)
+{
+    struct synod_config config = synod_environment();
+    const char *root = getenv("SYNOD_TEST_ROOT");
+    if (root != NULL)
+        config.user = root;
+    struct synod *db = synod_open(&config, NULL);
+    GOOD(synod_call(db, "/etcdserverpb.KV/Compact", T("\x08\x03"), 0));
+    synod_close(db);
+}
+
 static void keys(struct synod *db)
 {
     int64_t first = GOOD(synod_put(db, T("p\xff\xff"), T("old"), 0))->revision;
@@ -46,7 +58,7 @@ static void keys(struct synod *db)
     NEXT(synod_delete(db, synod_prefix(NULL)), SYNOD_REFUSED);
     MUST(GOOD(synod_delete(db, synod_prefix("p\xff")))->total == 1);
     MUST(NEXT(synod_put(db, T("q"), T(""), 12345), SYNOD_REFUSED)->grpc_code == 5);
-    GOOD(synod_call(db, "/etcdserverpb.KV/Compact", T("\x08\x03"), 0));
+    compact();
     NEXT(synod_get(db, synod_key("q"), &(struct synod_get_options){.revision = 1}),
          SYNOD_COMPACTED);
     struct synod_task *late =

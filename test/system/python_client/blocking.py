@@ -38,7 +38,7 @@ def keys(rig, db):
     error = rig.raises("a refusal", synod.RefusedError, lambda: db.put("k", "v", lease=12345), "lease not found")
     copy = pickle.loads(pickle.dumps(error))
     check.equal("survives pickling", (type(copy), copy.status, copy.grpc_code), (synod.RefusedError, "SYNOD_REFUSED", 5))
-    rig.command("compact", str(done.revision))
+    rig.cluster.as_root("compact", str(done.revision))
     rig.raises("a compacted read", synod.CompactedError, lambda: db.get("k/a", revision=first))
     rig.raises("a compacted watch", synod.CompactedError, lambda: next(db.watch("k/a", revision=first)))
 
@@ -129,12 +129,13 @@ def queues(rig, db):
     queue.push("e")
     queue.take(PATIENCE).retry(3600)
     check.equal("acknowledged, rejected and postponed jobs stay away", queue.take(0), None)
-    rig.command("limit", "set", "--prefix", "full/", "--space", "1")
+    rig.cluster.as_root("limit", "set", "--prefix", "full/", "--space", "1")
     queue.push("f")
     rig.raises("a result over a space limit is refused", synod.RefusedError,
                lambda: queue.take(PATIENCE).ack(then=[Put("full/result", "f")]), "space limit exceeded")
-    check.equal("and is not retried", [limit["exceeded"] for limit in json.loads(rig.command("limit", "list", "--json"))["limits"]], [1])
-    rig.command("limit", "remove", "--prefix", "full/")
+    limits = json.loads(rig.cluster.as_root("limit", "list", "--json"))["limits"]
+    check.equal("and is not retried", [limit["exceeded"] for limit in limits], [1])
+    rig.cluster.as_root("limit", "remove", "--prefix", "full/")
 
 
 def threads(rig, db):

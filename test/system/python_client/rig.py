@@ -8,6 +8,7 @@ import textwrap
 from pathlib import Path
 
 import cluster
+import production
 
 PATIENCE = 60  # seconds, for what should take milliseconds
 
@@ -24,6 +25,8 @@ class Rig:
         self.cluster = run.cluster(extra=["--bcrypt-cost=4"]).start()
         self.endpoints = ",".join(self.cluster.endpoints)
         os.environ["SYNOD_ENDPOINTS"] = self.endpoints  # no test may reach the default address
+        if run.profile:  # for every connection, program and command
+            os.environ.update(SYNOD_CACERT=run.profile.ca, SYNOD_USER=production.APP.login)
         self.nowhere = f"127.0.0.1:{run.take_ports(1)[0]}"
         self.background = concurrent.futures.ThreadPoolExecutor(16).submit
 

@@ -10,11 +10,14 @@ import tls_test
 from .rig import PATIENCE
 
 
+@mock.patch.dict(os.environ)
 def test(rig):
+    for name in "SYNOD_CACERT", "SYNOD_USER":  # the profile's do not fit this cluster
+        os.environ.pop(name, None)
     authority, other = (tls_test.Authority(rig.run.folder, name) for name in ("ca", "other-ca"))
     for name in "server", "client":
         authority.issue(name)
-    made = rig.run.cluster(name="secure", extra=["--bcrypt-cost=4"])
+    made = rig.run.cluster(name="secure", extra=["--bcrypt-cost=4"], plain=True)
     for member in made.members:
         member.start("--listen-client-urls", f"{member.client_url},{tls_test.https(member)}", "--cert-file", authority.file("server"),
                      "--key-file", authority.file("server", "key"), "--trusted-ca-file", authority.path, "--client-cert-auth")
