@@ -9,6 +9,7 @@ contract of newer etcd versions than Debian's, on synod only.
 At the end python3-etcd3, a client library of others, is used the way its users do.
 """
 import difflib
+import functools
 import queue
 import sys
 import threading
@@ -18,6 +19,7 @@ import grpc
 
 import cluster
 import etcd_api as api
+import production
 from etcd_api import (CompactionRequest, Compare, DeleteRangeRequest, LeaseGrantRequest,
                       LeaseRevokeRequest, LeaseTimeToLiveRequest, PutRequest, RangeRequest,
                       RequestOp, TxnRequest, WatchCancelRequest, WatchCreateRequest,
@@ -599,6 +601,8 @@ def malformed(side):
         except grpc.RpcError as error:
             side.note(f"unknown {path}", error.code().name)
     call = side.api.channel.unary_unary("/etcdserverpb.KV/Range", lambda x: x, lambda x: x)
+    if side.api.access:
+        call = api.AuthenticatedCall(call, side.api.access)
     for name, body in (("no message at all is a message", b""), ("broken field", b"\x0a\xff\x01"),
                        ("wrong wire type", b"\x08\x01"), ("group that does not end", b"\x0b")):
         try:
@@ -708,10 +712,15 @@ def failing_reads(check, side):
 # --- python3-etcd3, as its users use it -----------------------------------------------------------
 
 
-def python_etcd3(check, made):
+def etcd3_client(made, port, timeout, user=production.APP):
     import etcd3
+    login = {"ca_cert": made.profile.ca, "user": user.name, "password": user.password} if made.profile else {}
+    return etcd3.client(host="127.0.0.1", port=port, timeout=timeout, **login)
+
+
+def python_etcd3(check, made):
     member = made.members[2]
-    client = etcd3.client(host="127.0.0.1", port=member.client_port, timeout=20)
+    client = etcd3_client(made, member.client_port, 20)
     client.put("py/a", "1")
     check.equal("get", client.get("py/a")[0], b"1")
     check.equal("get of nothing", client.get("py/none"), (None, None))
@@ -747,6 +756,9 @@ def python_etcd3(check, made):
     check.equal("delete_prefix", client.delete_prefix("py/").deleted, 4)
     check.equal("members", sorted(m.name for m in client.members), ["m1", "m2", "m3"])
     check("status", client.status().leader is not None)
+    client = etcd3_client(made, member.client_port, 20, production.ROOT)
+    # The library omits the token from this one call.
+    client.maintenancestub.Hash = functools.partial(client.maintenancestub.Hash, metadata=client.metadata)
     check.equal("alarms", list(client.list_alarms()), [])
     check("hash", isinstance(client.hash(), int))
     with open("/dev/null", "wb") as sink:

@@ -6,6 +6,8 @@
 
 A proxy has the attributes of a cluster.Member that clients use (name, endpoint, client_port, client_url, api), so
 helpers written for a member accept it. Its ports outlive its process. Not to be confused with fault_proxy.py.
+
+In front of a cluster with the production profile, the proxy uses TLS on both sides, and `api` is logged in.
 """
 import contextlib
 import os
@@ -20,7 +22,13 @@ import grpc
 
 
 def as_url(endpoint: str) -> str:
-    return endpoint if "://" in endpoint else f"http://{endpoint}"
+    scheme = "https" if api.SECURED.get(endpoint) else "http"
+    return endpoint if "://" in endpoint else f"{scheme}://{endpoint}"
+
+
+def tls_flags(run: cluster.Run) -> list[str]:
+    """For both sides of a proxy under the run's profile."""
+    return [f"--cacert={run.profile.ca}", *run.profile.server_flags()] if run.profile else []
 
 
 class Proxy:
@@ -30,10 +38,13 @@ class Proxy:
         self.endpoints = [as_url(endpoint) for endpoint in endpoints]
         self.client_port, metrics_port = run.take_ports(2)
         self.endpoint = f"127.0.0.1:{self.client_port}"
+        access = api.SECURED[self.endpoint] = api.SECURED.get(self.endpoints[0].partition("://")[2])
+        if access:
+            scheme, self.flags = "https", [*tls_flags(run), *flags]
         self.client_url = f"{scheme}://{self.endpoint}"
         self.metrics_url = f"http://127.0.0.1:{metrics_port}"
         self.log_path = os.path.join(run.folder, f"{name}-{self.client_port}.log")
-        self.api = api.Api(self.endpoint)  # without TLS
+        self.api = api.Api(self.endpoint)  # with TLS only under the profile
         self.environment: dict[str, str] = run.environment()
         self.process: subprocess.Popen[bytes] | None = None
 
@@ -50,7 +61,7 @@ class Proxy:
     def start(self) -> "Proxy":
         """Starts the process and waits until it has a member and `api` is connected."""
         self.launch().wait_for("/readyz")
-        if self.client_url.startswith("http:"):
+        if self.api.access or self.client_url.startswith("http:"):
             grpc.channel_ready_future(self.api.channel).result(60)
         return self
 

@@ -156,8 +156,9 @@ def full_load(run, check, made, seconds):
     end, done, errors = time.monotonic() + seconds, 0, 0
     while time.monotonic() < end:
         report = json.loads(subprocess.run(
-            [run.binary, "bench", "mixed", "--endpoints", front.endpoint, "--connections=50", "--streams=20", "--timeout=60s",
-             f"--duration={min(seconds, 10)}s", "--json", "--quiet"], env=run.environment(), capture_output=True, check=True).stdout)
+            [run.binary, "bench", "mixed", "--endpoints", front.client_url, "--connections=50", "--streams=20", "--timeout=60s",
+             f"--duration={min(seconds, 10)}s", "--json", "--quiet", *made.client_flags()],
+            env=run.environment(), capture_output=True, check=True).stdout)
         done += sum(series["done"] for series in report["operations"].values())
         errors += sum(series["errors"] for series in report["operations"].values())
         revision = front.api.Put(api.PutRequest(key=b"compact"), timeout=60).header.revision

@@ -15,8 +15,8 @@ import subprocess
 import sys
 
 import cluster
-import etcd3
 import etcd_api as api
+import gateway_client
 import gateway_test
 import gateway_transports_test as transports
 import grpc
@@ -24,7 +24,7 @@ import grpc_semantics as semantics
 import proxy_members
 import shards
 
-from proxy import Proxy
+from proxy import Proxy, tls_flags
 
 SCENES = [scene for scene in semantics.SCENES if scene not in (semantics.headers, semantics.maintenance, semantics.through_each_member)]
 NOT_FORWARDED = ["MemberAdd", "MemberRemove", "MemberUpdate", "MemberPromote", "Snapshot", "HashKV", "Defragment", "MoveLeader", "Hold"]
@@ -71,7 +71,7 @@ def over_json(check, front):
     gateway_test.follow(check, front, gateway_test.Client(front))
     gateway_test.large(check, front, gateway_test.Client(front))
     transports.post(front, "kv/put", transports.KEY)
-    transports.over_http2(check, front, transports.Http2(transports.connect(front.client_port)))
+    transports.over_http2(check, front, transports.Http2(gateway_client.connect(front.client_port, "h2")))
     transports.over_websocket(check, front)
     check.equal("a foreign origin may not write", transports.post(front, "kv/put", transports.KEY, {"Origin": "http://x"})[0], 403)
     check.equal("a truncated body is refused", transports.ask(front, "/v3/kv/range", b'{"key":')[0], 400)
@@ -130,10 +130,15 @@ def membership(run, check, made, front):
     check.equal("with the cluster's ID", listed.header.cluster_id, direct.header.cluster_id)
     members = transports.post(front, "cluster/member/list", {})[1]["members"]
     check.equal("also in JSON", {url for member in members for url in member.get("clientURLs", [])}, {front.client_url})
-    status, text = command(run, "etcdctl", "--endpoints", front.endpoint, "--command-timeout=60s", "endpoint", "status", "--cluster")
+    etcdctl, synced = ["etcdctl", "--command-timeout=60s", *made.client_flags()], [front.endpoint, "--cluster"]
+    if made.profile:  # with --cluster, etcdctl 3.4 requests the member list without logging in
+        etcdctl.append("--dial-timeout=60s")  # which bounds the login
+        members = json.loads(command(run, *etcdctl, "member", "list", "-w", "json", "--endpoints", front.endpoint)[1])["members"]
+        synced = [",".join(url for member in members for url in member.get("clientURLs", []))]
+    status, text = command(run, *etcdctl, "endpoint", "status", "--endpoints", *synced)
     check("a client that syncs its endpoints stays with the proxy", status == 0 and front.endpoint in text
           and not any(endpoint in text for endpoint in made.endpoints), text)
-    urls = {f"http://127.0.0.1:{port}" for port in run.take_ports(2)}
+    urls = {f"{made.scheme}://127.0.0.1:{port}" for port in run.take_ports(2)}
     named = Proxy(run, made.endpoints, "--advertise-client-urls", ",".join(urls)).start()
     check.equal("--advertise-client-urls", {url for member in named.api.MemberList(api.MemberListRequest(), timeout=30).members
                                             for url in member.clientURLs}, urls)
@@ -149,8 +154,8 @@ def membership(run, check, made, front):
     check.equal("gRPC's health check", front.api.HealthCheck(api.HealthCheckRequest(), timeout=30).status, 1)
 
 
-def real_clients(run, check, front):
-    etcdctl = ["etcdctl", "--endpoints", front.endpoint, "--command-timeout=60s", "--dial-timeout=60s"]
+def real_clients(run, check, made, front):
+    etcdctl = ["etcdctl", "--endpoints", front.endpoint, "--command-timeout=60s", "--dial-timeout=60s", *made.client_flags()]
     for words, given, wanted in (("put c/a 1", "", "OK"), ("get c/a", "", "c/a\n1"), ("lease grant 100", "", "granted"),
                                  ("txn", 'value("c/a") = "1"\n\nput c/b 2\n\n\n', "SUCCESS"), ("endpoint health", "", "is healthy"),
                                  ("lock c/lock echo held", "", "held"), ("del c/b", "", "1")):
@@ -161,9 +166,9 @@ def real_clients(run, check, front):
         steps += [("lock c/own -- echo held", "held"), ("queue push jobs one", ""), ("queue show jobs", "jobs")]
     for words, wanted in steps:
         verb, *rest = words.split()
-        status, text = command(run, run.binary, verb, "--endpoints", front.endpoint, "--timeout=60s", *rest)
+        status, text = command(run, run.binary, verb, "--endpoints", front.endpoint, "--timeout=60s", *made.client_flags(), *rest)
         check(f"synod {words}", status == 0 and wanted in text, text)
-    client = etcd3.client(host="127.0.0.1", port=front.client_port, timeout=30)
+    client = semantics.etcd3_client(made, front.client_port, 30)
     lease = client.lease(60)
     revision = client.put("c/python", "1", lease=lease).header.revision
     check.equal("python-etcd3: watch", client.watch_once("c/python", timeout=30, start_revision=revision).value, b"1")
@@ -192,12 +197,13 @@ def pages(run, check, made, front):
     check.equal("each metric has its help and type", [name for name in set(re.findall(r"(?m)^synod_proxy_\w+", page)) if not all(
         f"# {kind} {re.sub('_(bucket|sum|count)$', '', name)}" in page for kind in ("HELP", "TYPE"))], [])
     port, = run.take_ports(1)
+    api.SECURED[f"127.0.0.1:{port}"] = made.access
     with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager:
         manager.bind(f"\0synod-proxy-test-{os.getpid()}")
         manager.settimeout(60)
-        process = run.spawn([run.binary, "proxy"], stderr=subprocess.DEVNULL, env={
+        process = run.spawn([run.binary, "proxy", *tls_flags(run)], stderr=subprocess.DEVNULL, env={
             **run.environment(), "NOTIFY_SOCKET": f"@synod-proxy-test-{os.getpid()}", "SYNOD_ENDPOINTS": made.endpoints[0],
-            "SYNOD_LISTEN_CLIENT_URLS": f"http://127.0.0.1:{port}"})
+            "SYNOD_LISTEN_CLIENT_URLS": f"{made.scheme}://127.0.0.1:{port}"})
         cluster.wait_until("READY=1", lambda: b"READY=1" in manager.recv(256))
         with api.Api(f"127.0.0.1:{port}") as one:
             check.equal("configured by its environment, it serves once it has notified systemd",
@@ -212,7 +218,8 @@ def bad_flags(run, check, made, front):
     secure, ftp, too_high = f"https://127.0.0.1:{port}", f"ftp://127.0.0.1:{port}", str(port + 65536)
     for flags, named in (({"--endpoints": ftp}, "ftp"), ({"--endpoints": f"http://127.0.0.1:{too_high}"}, too_high),
                          ({"--listen-client-urls": ftp}, "ftp"),
-                         ({"--listen-client-urls": front.client_url}, str(front.client_port)), ({"--listen-client-urls": secure}, "cert"),
+                         ({"--listen-client-urls": f"http://{front.endpoint}"}, str(front.client_port)),
+                         ({"--listen-client-urls": secure}, "cert"),
                          ({"--listen-client-urls": secure, "--cert-file": "missing.crt", "--key-file": "missing.key"}, "missing"),
                          ({"--endpoints": "https://" + made.endpoints[0], "--cacert": "missing.crt"}, "missing.crt"),
                          ({"--advertise-client-urls": ftp}, "ftp"), ({"--log-level": "loud"}, "loud"),
@@ -224,16 +231,17 @@ def bad_flags(run, check, made, front):
 
 def etcd_flags(run, check, made):
     port, metrics_port = run.take_ports(2)
+    api.SECURED[f"127.0.0.1:{port}"] = made.access
     process = run.spawn([run.binary, "proxy", f"--endpoints={made.endpoints[0]}", f"--listen-addr=127.0.0.1:{port}",
                          f"--metrics-addr=http://127.0.0.1:{metrics_port}", "--advertise-client-url=proxy.test:1", "--data-dir=x",
                          "--max-send-bytes=2000000", "--auto-tls=false", "--debug", "--grpc-keepalive-interval=1s",
-                         "--grpc-keepalive-timeout=1s"],
+                         "--grpc-keepalive-timeout=1s", *tls_flags(run)],
                         env={**run.environment(), "SYNOD_NAMESPACE": "other"}, stderr=subprocess.PIPE, text=True)
     cluster.wait_until("--metrics-addr", lambda: cluster.http_get(f"http://127.0.0.1:{metrics_port}/proxy/health")[0] == 200)
     with api.Api(f"127.0.0.1:{port}") as one:
         check.equal("it takes the command line of etcd grpc-proxy",
-                    list(one.MemberList(api.MemberListRequest(), timeout=30).members[0].clientURLs), ["http://proxy.test:1"])
-    with socket.create_connection(("127.0.0.1", port), 30) as silent:
+                    list(one.MemberList(api.MemberListRequest(), timeout=30).members[0].clientURLs), [f"{made.scheme}://proxy.test:1"])
+    with gateway_client.connect(port, "h2", 30) as silent:
         silent.sendall(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + bytes.fromhex("000000040000000000 000000040100000000"))
         received = b"".join(iter(lambda: silent.recv(4096), b""))
     check("a silent client is pinged, and then dropped", bytes.fromhex("000008060000000000") in received, received)
@@ -276,6 +284,10 @@ def wrong_clusters(run, check):
     member.kill()
     shutil.rmtree(member.data)
     member.start("--initial-cluster-token=restored")
+    if one.profile:  # the users were deleted with the data
+        one.wait_healthy()
+        one.create_users()
+        one.log_in()
     cluster.wait_until("a write", lambda: outcome(front.api, "Put", api.PutRequest(key=b"k"))[0] == "OK")
     check("it accepts a new cluster ID from the same members", "the cluster has a new ID" in front.log(), front.log())
 
@@ -310,7 +322,7 @@ def test(run):
     over_json(check, front)
     large(run, check, made, front)
     membership(run, check, made, front)
-    real_clients(run, check, front)
+    real_clients(run, check, made, front)
     pages(run, check, made, front)
     if run.arguments.members == "synod":
         bad_flags(run, check, made, front)
