@@ -26,12 +26,16 @@ def saved(agent):
 
 
 def secure(run, made, **users):
-    """Enables authentication, and returns the tokens. Each is also in a file of its user's name."""
+    """Enables authentication unless the profile has, and returns the tokens. Each is also in a file of its user's name."""
     admin, tokens = Admin(run, made.members[0]), {}
     for name, grants in {"root": [], **users}.items():
-        admin.add_user(name, *grants)
+        if name != "root" or not made.profile:
+            admin.add_user(name, *grants)
         tokens[name] = admin.add_token(name)["secret"]
         pathlib.Path(made.folder, name).write_text(tokens[name])
+    if made.profile:
+        made.settle()  # every member knows the tokens
+        return tokens
     admin("auth", "enable")
     for member in made.members:
         member.http.token = tokens["root"]
@@ -54,12 +58,12 @@ def proxied(made, intercept):
         do_PUT = do_GET
     server = ThreadingHTTPServer(("127.0.0.1", 0), Handler)
     threading.Thread(target=server.serve_forever, daemon=True).start()
-    return types.SimpleNamespace(run=made.run, folder=made.folder,
+    return types.SimpleNamespace(run=made.run, folder=made.folder, profile=None,
                                  members=[types.SimpleNamespace(consul_address=f"127.0.0.1:{server.server_port}")])
 
 
 def alone(run, check):
-    made = members(run, "alone")
+    made = members(run, "alone", plain=True)  # with authentication, changes need the members: see with_tokens
     agent, member = Agent(made, "host").start(), made.members[0]
     http = agent.http
     server, tcp = listener()
@@ -108,7 +112,7 @@ def alone(run, check):
 def with_tokens(run, check):
     made = members(run, "tokens", 3)
     tokens = secure(run, made, node=[("readwrite", "_consul/"), ("readwrite", "lock")], other=[("readwrite", "x")])
-    agent = Agent(made, "host", "--token-file", f"{made.folder}/node").start()
+    agent = Agent(made, "host", "--token-file", f"{made.folder}/node", own_tokens=True).start()
     http = agent.http
     http.token = tokens["node"]
     agent.register("web")
@@ -128,7 +132,7 @@ def with_tokens(run, check):
 
 
 def enabled_meanwhile(run, check):
-    made = members(run, "meanwhile")
+    made = members(run, "meanwhile", plain=True)
     agent, member = Agent(made, "host").start(), made.members[0]
     agent.register("web", Port=1)
     wait_until("the agent knows that authentication is disabled", lambda: "Self" in saved(agent))
@@ -149,7 +153,7 @@ def enabled_meanwhile(run, check):
 
 
 def locked_out(run, check):
-    made = members(run, "locked")
+    made = members(run, "locked", plain=True)
     agent = Agent(made, "host").start()
     agent.register("web")
     secure(run, made)
@@ -164,7 +168,7 @@ def ghosts(run, check):
                     web=[("readwrite", "_consul/service/web")])
     root, config = made.members[0].http, pathlib.Path(made.folder, "web.json")
     config.write_text(json.dumps({"service": {"name": "web-file", "token": tokens["web"]}}))
-    agent = Agent(made, "host", "--token-file", f"{made.folder}/node", "--config-file", config).start()
+    agent = Agent(made, "host", "--token-file", f"{made.folder}/node", "--config-file", config, own_tokens=True).start()
     agent.http.token = tokens["web"]
     agent.register("web", Check=TTL_CHECK)
     session = root.put("session/create", {"Node": "host", "Checks": []}).json()["ID"]
@@ -189,7 +193,7 @@ def wrong_token(run, check):
         config = pathlib.Path(made.folder, f"{kind}.json")
         config.write_text(json.dumps({"acl": {"tokens": {kind: tokens["node"]}},
                                       "service": {"name": "web", "check": {"tcp": tcp["TCP"], "interval": "1s"}}}))
-        agent = Agent(made, kind, "--config-file", config).start()
+        agent = Agent(made, kind, "--config-file", config, own_tokens=True).start()
         agent.wait_checks({"service:web": "passing"})
         config.write_text(config.read_text().replace(tokens["node"], "wrong"))
         agent.http.token = tokens["node"]
@@ -203,7 +207,7 @@ def wrong_token(run, check):
 
 
 def cut_off(run, check):
-    made, state = members(run, "cut"), types.SimpleNamespace(cut=False, taken=False)
+    made, state = members(run, "cut", plain=True), types.SimpleNamespace(cut=False, taken=False)
 
     def intercept(path, forward):
         if state.taken and path.endswith("/renew"):
@@ -222,7 +226,7 @@ def cut_off(run, check):
 
 def haunted(run, name, intercept):
     """Returns an agent that has not started, and whose token may not remove the service on its node."""
-    made = members(run, name)
+    made = members(run, name, plain=True)
     tokens = secure(run, made, node=[("readwrite", "_consul/node/host"), ("read", "_consul/service/")])
     agent = Agent(proxied(made, intercept), "host", "--token-file", f"{made.folder}/node").start()
     agent.http.token = tokens["root"]

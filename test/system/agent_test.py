@@ -15,6 +15,7 @@ import uuid
 
 import cluster
 import consul_cluster
+import production
 import upgrade_test
 from backup_test import restore
 from cluster import wait_until
@@ -32,20 +33,27 @@ def members(run, name, size=1, **options):
 
 
 class Agent:
-    def __init__(self, made, node, *flags):
+    """Under the production profile it reaches the members over TLS. Unless the test brings its `own_tokens`, the node, DNS
+    and `http` then use the token of production.APP."""
+
+    def __init__(self, made, node, *flags, own_tokens=False):
         self.made, self.node, self.flags = made, node, flags
         with PORTS:
             self.port, self.dns_port = made.run.take_ports(2)
         self.home = pathlib.Path(made.folder, f"{node}-{self.port}")
         self.log = self.home.with_suffix(".log")
         self.http = consul_cluster.Client(self.port)
+        self.profile_flags = ["--cacert", made.profile.ca] if made.profile else []
+        if made.profile and not own_tokens:
+            self.profile_flags += ["--token-file", made.token_file(), "--default-token-file", made.token_file()]
+            self.http.token = production.APP.consul_token
 
     def spawn(self):
         with self.log.open("w") as log:
             self.process = self.made.run.spawn(
                 [self.made.run.binary, "agent", "--join", ",".join(m.consul_address for m in self.made.members),
                  "--node", self.node, "--data-dir", self.home, "--listen-consul-urls", f"http://127.0.0.1:{self.port}",
-                 "--listen-consul-dns", f"127.0.0.1:{self.dns_port}", *self.flags], stderr=log)
+                 "--listen-consul-dns", f"127.0.0.1:{self.dns_port}", *self.profile_flags, *self.flags], stderr=log)
         return self
 
     def logs(self, text):
@@ -256,6 +264,8 @@ def restoring(run, check):
         member.kill()
         member.data += "-restored"
     restore(run, made, backup)
+    if made.profile:
+        made.access.root = made.access.app = ()  # a restore ends logins, but keeps Consul tokens
     agent.logs("cannot renew the node")
     made.start()
     began = time.monotonic()
@@ -266,7 +276,7 @@ def restoring(run, check):
 
 
 def permissions(run, check):
-    made = members(run, "permissions")
+    made = members(run, "permissions", plain=True)
     admin, tokens = Admin(run, made.members[0]), {}
     for name, kind, prefix in [("root", "readwrite", "x"), ("node", "readwrite", "_consul/"), ("guest", "read", "_consul/"),
                                ("web", "readwrite", "_consul/service/web")]:

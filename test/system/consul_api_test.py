@@ -18,6 +18,7 @@ import time
 
 import cluster
 import consul_cluster
+import production
 from archives import bad_machine
 from backup_test import restore
 from tls_test import Authority
@@ -104,7 +105,7 @@ def nodes(check, made):
         return [entry["Node"]["Node"] for entry in retried(lambda: first.http.get("health/service/consul?passing")).json()]
     first, second, third = made.members
     cluster.wait_until("all members pass", lambda: alive() == ["m1", "m2", "m3"])
-    one, same, other = (consul_cluster.Client(member.consul_port, source=source) for member, source in
+    one, same, other = (consul_cluster.app_client(made, member.consul_port, source) for member, source in
                         ((first, "127.0.0.2"), (second, "127.0.0.2"), (second, "127.0.0.3")))
     for client in (one, other):
         client.put("agent/service/register", {"Name": "web", "Check": {"TTL": "1h"}})
@@ -151,7 +152,8 @@ def restored(run, check, made):
     first.http.put(f"kv/kept?flags=18446744073709551615&acquire={held}", "old")
     before = first.http.get("kv/kept").json()
     backup = os.path.join(run.folder, "backup.db")
-    subprocess.run([run.binary, "snapshot", "save", backup, "--endpoints", first.endpoint], check=True, capture_output=True)
+    subprocess.run([run.binary, "snapshot", "save", backup, "--endpoints", first.endpoint, *made.client_flags(production.ROOT)],
+                   check=True, capture_output=True)
     first.http.put("kv/kept", "lost")
     lost = first.http.get("kv/kept").index
     made.stop()
@@ -176,7 +178,7 @@ def transports(run, check):
     authority = Authority(run.folder, "ca")
     authority.issue("server")
     identity = authority.issue("m1")
-    made = consul_cluster.Synod(run, 1, name="tls", extra=[
+    made = consul_cluster.Synod(run, 1, name="tls", plain=True, extra=[
         "--cert-file", authority.file("server"), "--key-file", authority.file("server", "key"), "--trusted-ca-file", authority.path,
         "--quota-backend-bytes", "4000000"])
     member = made.members[0]
@@ -245,8 +247,8 @@ def bounds(check, member):
                                                      for some in (checks[:64], checks[:64], checks[64:])], [200, 200, 400])
     check.equal("a probe cannot write", client.put("kv/a", "x", headers={"X-Synod-Health-Check": "1"}).status, 403)
     client.put("catalog/register", {"Node": "127.0.0.7-client", "Address": "a"})
-    check.equal("a similar node does not capture a caller",
-                consul_cluster.Client(member.consul_port, source="127.0.0.7").get("agent/self").json()["Config"]["NodeName"], "127.0.0.7")
+    caller = consul_cluster.app_client(member.cluster, member.consul_port, "127.0.0.7")
+    check.equal("a similar node does not capture a caller", caller.get("agent/self").json()["Config"]["NodeName"], "127.0.0.7")
     for i in range(70):
         retried(lambda i=i: client.put(f"kv/big/{i}", bytes(500000)))
     guard, delete, write = ({"KV": {"Verb": verb, "Key": key}}

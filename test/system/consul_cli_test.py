@@ -37,7 +37,7 @@ class Cli:
 
     def start(self, *arguments):
         return Program(self.run, f"consul-{arguments[0]}", [*consul_programs.consul(), *arguments],
-                       CONSUL_HTTP_ADDR=self.target.consul_address)
+                       CONSUL_HTTP_ADDR=self.target.consul_address, **self.target.http.variables())
 
     def __call__(self, *arguments):
         return self.start(*arguments).succeed().strip()

@@ -2,6 +2,8 @@
 
 `Synod` and `Reference` have the same interface: `members`, `start()`, `living()`, `leader()`, `wait_ready()`. Each member
 has `http` (a `Client`), `consul_port`, `consul_address`, `dns_port`, `start()`, `kill()` and `alive()`.
+
+Under the production profile, Synod serves only HTTPS, and `http` sends the token of production.APP.
 """
 import contextlib
 import dataclasses
@@ -13,6 +15,7 @@ import threading
 
 import cluster
 import consul_programs
+import production
 
 
 @dataclasses.dataclass
@@ -39,17 +42,25 @@ class Reply:
 class Client:
     """An HTTP client that opens one connection per request, so threads can share it.
 
-    `source` is the loopback address to connect from, which names the caller's node in Synod."""
+    `source` is the loopback address to connect from, which names the caller's node in Synod. With a `profile`, it uses
+    HTTPS."""
 
-    def __init__(self, port, token=None, source=None):
-        self.port, self.token, self.source = port, token, source
+    def __init__(self, port, token=None, source=None, profile=None):
+        self.port, self.token, self.source, self.profile = port, token, source, profile
+
+    def variables(self):
+        """The environment variables that give Consul's programs the same CA and token."""
+        return {**({"CONSUL_HTTP_SSL": "true", "CONSUL_CACERT": self.profile.ca} if self.profile else {}),
+                **({"CONSUL_HTTP_TOKEN": self.token} if self.token else {})}
 
     def request(self, method, path, body=None, headers=None, timeout=30):
         """`path` is relative to /v1/ unless it starts with a slash. A body that is not bytes or text is sent as JSON."""
         if not isinstance(body, (bytes, str, type(None))):
             body = json.dumps(body)
         headers = {**({"X-Consul-Token": self.token} if self.token else {}), **(headers or {})}
-        connection = http.client.HTTPConnection("127.0.0.1", self.port, timeout, (self.source, 0) if self.source else None)
+        options = {"host": "127.0.0.1", "port": self.port, "timeout": timeout, "source_address": (self.source, 0) if self.source else None}
+        connection = (http.client.HTTPSConnection(**options, context=production.TLS) if self.profile
+                      else http.client.HTTPConnection(**options))
         try:
             connection.request(method, path if path.startswith("/") else f"/v1/{path}",
                                body.encode() if isinstance(body, str) else body, headers)
@@ -70,6 +81,11 @@ class Client:
         return self.request("DELETE", path, **options)
 
 
+def app_client(made, port, source=None):
+    """An application's client for a member or a balancer of this cluster."""
+    return Client(port, production.APP.consul_token if made.profile else None, source, made.profile)
+
+
 def serves(member):
     """Whether the member answers a linearizable read and has registered its `consul` service.
 
@@ -88,11 +104,11 @@ class Member(cluster.Member):
         super().__init__(made, index)
         self.consul_port, self.dns_port = made.run.take_ports(2)
         self.consul_address = f"127.0.0.1:{self.consul_port}"
-        self.http = Client(self.consul_port)
+        self.http = app_client(made, self.consul_port)
         self.dns = dns
 
     def flags(self):
-        return [*super().flags(), "--listen-consul-urls", f"http://{self.consul_address}",
+        return [*super().flags(), "--listen-consul-urls", f"{self.cluster.scheme}://{self.consul_address}",
                 *(["--listen-consul-dns", f"127.0.0.1:{self.dns_port}"] if self.dns else [])]
 
 
@@ -103,6 +119,18 @@ class Synod(cluster.Cluster):
         super().__init__(run, 0, [*extra, *(["--consul-session-ttl-min", ttl_min] if ttl_min else [])], **options)
         self.machines = [Member(self, index, dns) for index in range(size + spare)]
         self.founders = self.members = self.machines[:size]
+
+    def token_file(self, user=production.APP):
+        return os.path.join(self.folder, f"{user.name}.token")
+
+    def create_users(self):
+        super().create_users()
+        restored = json.loads(self.as_root("user", "token", "list", "--json"))["tokens"]
+        for user in (production.ROOT, production.APP):
+            with open(self.token_file(user), "w", encoding="ascii") as file:
+                file.write(user.consul_token)
+            if not restored:
+                self.as_root("user", "token", "add", user.name, "--secret-file", self.token_file(user))
 
     def wait_ready(self, seconds=60):
         super().wait_ready(seconds)
@@ -152,7 +180,7 @@ class Reference:
     """Consul 1.7.3 servers. `config` overrides entries of their configuration file. DNS is always on."""
 
     def __init__(self, run, size=3, ttl_min=None, name="reference", config=None):
-        self.run = run
+        self.run, self.profile = run, None
         self.config = {**({"session_ttl_min": ttl_min} if ttl_min else {}), **(config or {})}
         self.folder = os.path.join(run.folder, name)
         os.makedirs(self.folder, exist_ok=True)
@@ -217,7 +245,7 @@ class Balancer:
         self.members, self.preferred = made.members, preferred or made.members[0]
         self.consul_port, = made.run.take_ports(1)
         self.consul_address = f"127.0.0.1:{self.consul_port}"
-        self.http = Client(self.consul_port)
+        self.http = app_client(made, self.consul_port)
         self.connections = set()
         self.listener = socket.create_server(("127.0.0.1", self.consul_port), backlog=128)
         threading.Thread(target=self.accept, daemon=True).start()

@@ -10,6 +10,7 @@ import subprocess
 
 import cluster
 import consul_cluster
+import production
 
 CHOSEN = "0b1c2d3e-secret-from-consul"
 DENIED, UNKNOWN = (403, "Permission denied"), (403, "ACL not found")
@@ -19,10 +20,12 @@ class Admin:
     """Runs commands as root."""
 
     def __init__(self, run, member):
-        self.run, self.member, self.user = run, member, None
+        self.run, self.member, self.profile = run, member, member.cluster.profile
+        self.user = production.ROOT.login if self.profile else None
 
     def attempt(self, *arguments, given=b"", user=None):
         login = ["--user", user or self.user] if user or self.user else []
+        login += ["--cacert", self.profile.ca] if self.profile else []
         done = subprocess.run([self.run.binary, *arguments, "--endpoints", self.member.endpoint, "--timeout", "30s", *login],
                               input=given, capture_output=True, env=self.run.environment(), timeout=120, check=False)
         return done.returncode, (done.stdout + done.stderr).decode()
@@ -40,7 +43,7 @@ class Admin:
         return json.loads(self("user", "token", "add", user, "--json"))
 
     def client(self, secret):
-        return consul_cluster.Client(self.member.consul_port, secret)
+        return consul_cluster.Client(self.member.consul_port, secret, profile=self.profile)
 
     def add_user(self, name, *grants):
         self("user", "add", f"{name}:password")
