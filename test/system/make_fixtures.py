@@ -19,6 +19,7 @@ import archives
 import cluster
 import fixture
 import fixture_data
+import fixture_init
 from fixture import Deployment
 
 DIGEST_SLOTS = 256
@@ -63,6 +64,7 @@ PLANS = {
     "shards": Plan(1, "raft", ("shards",), backup=True, low=True),
     "archive": Plan(1, "multipaxos", SERVICES, archive=True),
     "archive-consul": Plan(1, "raft", ("keys", "consul"), archive=True),
+    "init": Plan(1, "multipaxos", ("init",)),
 }
 
 
@@ -145,8 +147,18 @@ def make_archive(d: Deployment, version: str, notes: fixture_data.Notes, names: 
     pack(d, ["expected.json", "archive", "archive.key"])
 
 
+def make_init(d: Deployment) -> None:
+    fixture_init.write(d)
+    with open(os.path.join(d.folder, "expected.json"), "w", encoding="ascii") as file:
+        json.dump({"features": d.features}, file, indent=1)
+    pack(d, ["expected.json", "site", "m1"])
+
+
 def make(run: cluster.Run, version: str, name: str, plan: Plan) -> None:
     d = Deployment(run, f"{version}-{name}", plan.size, list(plan.features))
+    if "init" in plan.features:
+        make_init(d)
+        return
     notes: fixture_data.Notes = {}
     names = [answer for answer, (feature, _) in fixture_data.READERS.items() if feature in plan.features]
     write = functools.partial(write_part, d, notes=notes)

@@ -3,6 +3,7 @@
 
 Every member must give the answers that the program which wrote the fixture gave. Unless the fixture predates rollback support,
 its file formats and its cluster version must stay as they are. make_fixtures.py writes the fixtures in test/system/data/.
+A directory of `synod init` keeps its CAs, passwords and keys, and still manages its cluster (fixture_init.py).
 """
 import concurrent.futures
 import fnmatch
@@ -17,6 +18,7 @@ from typing import Any
 import cluster
 import fixture
 import fixture_data
+import fixture_init
 import grpc
 import jute
 from fixture import Deployment
@@ -130,6 +132,8 @@ def check_fixture(run: cluster.Run, check: cluster.Checks, name: str) -> None:
     with open(os.path.join(folder, "expected.json"), encoding="ascii") as file:
         expected = json.load(file)
     cases = []
+    if "init" in expected["features"]:
+        cases.append((name, 1, fixture_init.check))
     if "answers" in expected:
         cases.append((name, len(expected["answers"]), lambda d: check_directories(d, expected)))
     if "archive" in expected:

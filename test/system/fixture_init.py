@@ -1,0 +1,114 @@
+"""The fixture of a `synod init` directory, with the data of the member that `synod apply` bootstrapped from it.
+
+It is written and opened at a fixed time in 2001. By the real clock its CAs have expired already, so the date cannot change the result.
+"""
+import json
+import os
+import shutil
+import subprocess
+import tempfile
+import urllib.parse
+from pathlib import Path
+
+import cluster
+import fixture
+from init_test import contents, differing, variables
+
+WRITTEN_S = 1_000_000_000
+YEAR_S = 365 * 86400
+DESCRIPTION = """# The operator's comment.
+members:
+  m1: {host}
+peer-port: {ports[0]}
+client-port: {ports[1]}
+metrics-port: {ports[2]}
+client-certificates: true
+archive: /srv/archive
+users:
+  app: {{readwrite: [app/]}}
+  auditor: {{read: [app/, logs/]}}
+settings:
+  bcrypt-cost: 4
+"""
+
+
+class Site:
+    """A directory of `synod init`, and its member."""
+
+    def __init__(self, d: fixture.Deployment, folder: Path) -> None:
+        self.run, self.member, self.folder = d.run, d.members[0], folder
+        self.binary = os.path.abspath(d.run.binary)
+        clock = Path(d.folder, "clock.so").absolute()
+        subprocess.run(["cc", "-shared", "-fPIC", "-o", clock, Path(__file__).with_name("fixture_clock.c")], check=True)
+        self.environment = {**d.run.environment(), "LD_PRELOAD": str(clock), "FIXTURE_TIME": str(WRITTEN_S),
+                            "ASAN_OPTIONS": f"{os.environ.get('ASAN_OPTIONS', '')}:verify_asan_link_order=0"}
+
+    def command(self, *words: str, user: str = "") -> str:
+        login = variables(self.folder / f"{user}.env") if user else {}
+        done = subprocess.run([self.binary, *words], cwd=self.folder, env={**self.environment, **login},
+                              capture_output=True, text=True, timeout=300, check=False)
+        if done.returncode != 0:
+            raise cluster.Failure(f"synod {' '.join(words)} exited with {done.returncode}: {done.stdout}{done.stderr}")
+        return done.stdout
+
+    def start(self) -> None:
+        settings = {name: value.replace("/etc/synod", str(self.folder / "m1"))
+                    for name, value in variables(self.folder / "m1/synod.default").items()}
+        with open(self.member.log_path, "ab") as log:
+            self.member.process = self.run.spawn([self.binary, "serve", *self.run.pinned, "--data-dir", self.member.data],
+                                                 env={**self.environment, **settings}, stderr=log)
+
+    def settings(self) -> set[tuple[str, str, str]]:
+        return {(path.name, *item) for path in self.folder.glob("*/*.default") for item in variables(path).items()}
+
+    def changed_by_init(self) -> set[str]:
+        """A release may add files, and may rewrite scripts and settings as long as each setting keeps its value."""
+        before, settings = contents(self.folder), self.settings()
+        self.command("init", ".")
+        if lost := settings - self.settings():
+            raise cluster.Failure(f"synod init dropped or changed the settings {sorted(lost)}")
+        return {name for name in differing(before, self.folder) & before.keys()
+                if not (name.endswith(("/install", ".default", ".env", ".gitignore")) and (self.folder / name).exists())}
+
+    def check_cluster(self) -> None:
+        report = json.loads(self.command("apply", ".", "--prune", "--json"))
+        if report["changes"] or report["made"]:
+            raise cluster.Failure(f"synod apply changed the cluster: {report}")
+
+    def check_logins(self) -> None:
+        for user in "root", "app", "auditor":
+            if "stored" not in self.command("get", "app/key", "--timeout=60s", user=user):
+                raise cluster.Failure(f"{user} does not read the stored value")
+
+
+def write(d: fixture.Deployment) -> None:
+    """Leaves `site` and `m1` in the deployment's folder."""
+    with tempfile.TemporaryDirectory(dir="/tmp") as neutral:  # the *.env files contain its path
+        site = Site(d, Path(neutral))
+        host = urllib.parse.urlsplit(site.member.peer_url).hostname
+        (site.folder / "cluster.yaml").write_text(DESCRIPTION.format(host=host, ports=[fixture.PEER_PORT - n for n in range(3)]))
+        site.command("init", ".")
+        site.start()
+        site.command("apply", ".", "--bootstrap")
+        site.command("put", "app/key", "stored", "--timeout=60s", user="app")
+        d.stop()
+        shutil.copytree(site.folder, Path(d.folder, "site"))
+
+
+def check(d: fixture.Deployment) -> None:
+    site = Site(d, Path(d.folder, "site").absolute())
+    site.start()
+    site.check_cluster()
+    if changed := site.changed_by_init():
+        raise cluster.Failure(f"synod init changed {sorted(changed)}")
+    site.check_logins()
+    d.stop()
+
+    site.environment["FIXTURE_TIME"] = str(WRITTEN_S + 3 * YEAR_S)  # only the CAs are still valid
+    expired = {name.removesuffix(".crt") + suffix for name in contents(site.folder) for suffix in (".crt", ".key")
+               if name.endswith(".crt") and not name.endswith("-ca.crt")}
+    if (changed := site.changed_by_init()) != expired:
+        raise cluster.Failure(f"synod init should renew {sorted(expired)}, but changed {sorted(changed)}")
+    site.start()
+    site.check_cluster()
+    site.check_logins()
