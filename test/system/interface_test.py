@@ -3,41 +3,29 @@
 
 interface/record/ lists it, one fact per line. Each collector in interface/ observes one part of a build.
 New facts pass; a recorded fact that is no longer observed fails. At a release, --record adds the new facts.
+The check runs each collector once, so a collector must wait for the state in which its facts show.
 """
 import os
 
 import cluster
-from interface import c_library, commands, flags, members, protocol, python_module, record, shards, tools
+from interface import c_library, commands, deployment, flags, members, protocol, python_module, record, shards, tools
 from interface.build import Build
 
-PARTS = {"flags": flags, "commands": commands, "tools": tools, "members": members, "shards": shards,
+PARTS = {"flags": flags, "commands": commands, "tools": tools, "members": members, "shards": shards, "deployment": deployment,
          "protocol": protocol, "c_library": c_library, "python_module": python_module}
-ATTEMPTS = 3
+RECORDINGS = 3
 
 
 def missing_facts(build, part):
-    """A busy machine can hide a fact, for example through an election. A removed fact stays missing in every attempt."""
     recorded = record.read(part)
     if not recorded:
         raise cluster.Failure(f"{record.path(part)} is missing or empty")
-    missing = set(recorded)
-    for attempt in range(1, ATTEMPTS + 1):
-        try:
-            missing -= PARTS[part].collect(build, recorded)
-        except cluster.Failure as failure:
-            if attempt == ATTEMPTS:
-                raise
-            cluster.say(f"  {part}, attempt {attempt}: {failure}")
-            continue
-        if not missing:
-            break
-        cluster.say(f"  {part}, attempt {attempt}: {len(missing)} not observed, such as: {min(missing)}")
-    return missing
+    return recorded - PARTS[part].collect(build, recorded)
 
 
 def add_facts(build, part):
-    """Only facts that every attempt observes are recorded, so that the check does not depend on timing."""
-    stable = set.intersection(*(PARTS[part].collect(build, record.read(part)) for _ in range(ATTEMPTS)))
+    """Only facts that every recording observes are recorded, so that the check does not depend on timing."""
+    stable = set.intersection(*(PARTS[part].collect(build, record.read(part)) for _ in range(RECORDINGS)))
     cluster.say(f"  {part}: {record.add(part, stable)} facts added")
 
 

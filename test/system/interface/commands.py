@@ -1,4 +1,7 @@
 """The client commands and their subcommands, run against a single member."""
+import json
+
+import cluster
 from import_files_test import snapshot
 
 from .build import Build
@@ -82,7 +85,6 @@ LOCKS = """
     barrier wait gate --json
 """
 MAINTENANCE = """
-    top --once --json
     top --by user --once
     top --slow --once
     top --space --depth 1 --json
@@ -93,6 +95,7 @@ MAINTENANCE = """
     alarm list --json
     alarm disarm --json
     snapshot save {dir}/saved.db --json
+    snapshot save -
     snapshot status {dir}/saved.db --json
     snapshot verify {dir}/saved.db --json
     snapshot restore {dir}/saved.db --data-dir {dir}/restored --json
@@ -126,6 +129,8 @@ USERS = """
     role grant reader read a --prefix --json
     role grant-permission reader readwrite b
     role grant reader write c
+    role add web
+    role grant web --consul-policy {dir}/policy.hcl --json
     role get reader --json
     role list --json
     role revoke reader a --prefix --json
@@ -174,12 +179,20 @@ def waiting_commands(shell: Shell) -> None:
     party.terminate()
 
 
+def top_shows_load(shell: Shell) -> bool:
+    """It lists only the clients and prefixes of recent requests."""
+    shell.run("get a --json")
+    load = json.loads(shell.run("top --once --json") or "{}")
+    return bool(load.get("clients") and load.get("prefixes"))
+
+
 def collect(build: Build, _recorded: set[str]) -> set[str]:
     source, destination = build.new_cluster(1), build.new_cluster(1)
     member, other = source.members[0], destination.members[0]
     shell = Shell(build, member.endpoint, other=other.endpoint, data=member.data)
     (shell.directory / "zookeeper").mkdir()
     (shell.directory / "zookeeper/snapshot.1").write_bytes(snapshot((b"/a", 1)))
+    (shell.directory / "policy.hcl").write_text('key_prefix "app/" { policy = "read" }\n')
     try:
         other.start()
         source.start()
@@ -189,6 +202,7 @@ def collect(build: Build, _recorded: set[str]) -> set[str]:
         shell.run("txn --require", "if version missing > 0\nthen get a\n")
         for lines in (STREAMS, LOCKS, MAINTENANCE):
             shell.script(lines)
+        cluster.wait_until("synod top shows a client and a prefix", lambda: top_shows_load(shell), pause=0.1)
         waiting_commands(shell)
         shell.script(LIMITS)
         shell.script(BENCHMARKS)

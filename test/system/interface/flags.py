@@ -6,7 +6,9 @@ from typing import Any
 
 from .build import Build
 
-NESTED = ["bench engines", "bench lock", "bench queue", "bench topic"]  # subcommands with their own flags
+# Subcommands with their own flags.
+NESTED = ["bench engines", "bench lock", "bench queue", "bench topic",
+          "archive keygen", "archive run", "archive list", "archive verify", "archive export", "archive retire"]
 SAMPLES = ["text", "2", "2s", "10000"]  # the first that a flag accepts shows the kind of its value
 
 

@@ -9,14 +9,13 @@ from .build import Build
 from .shell import Shell
 
 LISTENERS = {"client-http": "http", "metrics": "http", "redis": "redis", "zookeeper": "zk", "zookeeper-admin": "http"}
+PATIENT = "--election-timeout=10000"  # a pause of the machine must not depose the leader in the middle of a change
 CHANGES = """
     member list --json
     member engine --json
     member quorum --json
     member acks --json
-    member rank m1 1 --json
     member remove missing
-    member add m4 --peer-urls {spare} --learner --json
 """
 CHANGES_OF_AGREEMENT = ["member acks direct --json", "member acks leader", "member quorum q1=2 q2=2 --json", "member engine raft --json"]
 
@@ -26,23 +25,40 @@ def start(build: Build, member: cluster.Member, getenv_log: Path) -> dict[str, s
     tls_port, *ports = build.run.take_ports(1 + len(LISTENERS))
     urls = {name: f"{scheme}://127.0.0.1:{port}" for (name, scheme), port in zip(LISTENERS.items(), ports)}
     command = ["env", f"LD_PRELOAD={build.getenv_log}", f"GETENV_LOG={getenv_log}", build.binary, "serve", *member.flags(),
-               f"--listen-client-urls=https://127.0.0.1:{tls_port}", "--auto-tls", "--zookeeper-words=*",
+               f"--listen-client-urls=https://127.0.0.1:{tls_port}", "--auto-tls", "--zookeeper-words=*", PATIENT,
                *(f"--listen-{name}-urls={url}" for name, url in urls.items())]
     with open(member.log_path, "ab") as log:
         member.process = build.run.spawn(command, stdout=log, stderr=log, env={"PATH": os.environ["PATH"]})
     return {"client": member.client_url, **urls}
 
 
+def observe_roles(build: Build, recorded: set[str], group: cluster.Cluster, urls: dict[cluster.Member, dict[str, str]]) -> set[str]:
+    """Routes and metrics depend on the member's role. Returns no facts if the leadership moved, or a member was silent."""
+    leader = group.leader()
+    follower = next(member for member in group.members if member is not leader)
+    cluster.wait_until("a sample in the history", lambda: "[[" in cluster.http_get(f"{leader.client_url}/status.json?history")[1])
+    before = leader.status(30, patient=True)
+    facts = routes.probe(build, recorded, urls[leader])
+    for role, member in (("leader", leader), ("follower", follower)):
+        facts |= metrics.scrape(role, urls[member]["metrics"])
+    after = leader.status(30, patient=True)
+    stayed = before and after and before.raftTerm == after.raftTerm and before.leader == after.leader == after.header.member_id
+    return facts if stayed and not any(".unreported[]" in fact for fact in facts) else set()
+
+
 def change_members(shell: Shell, group: cluster.Cluster) -> None:
     spare = group.machines[3]
     shell.script(CHANGES)
+    shell.until("member add m4 --peer-urls {spare} --learner --json")
     spare.joined = group.machines
-    spare.start()
+    spare.start(PATIENT)
     shell.until("member promote m4 --json")
     shell.until("member update m4 --peer-urls {spare} --json")
     shell.until("member remove m4 --json")
     for line in CHANGES_OF_AGREEMENT:
         shell.until(line)
+    shell.until("member rank m1 1 --json")  # last, because it moves the leadership
+    group.make_leader(group.members[0])
 
 
 def lose_quorum(shell: Shell, group: cluster.Cluster) -> None:
@@ -50,9 +66,9 @@ def lose_quorum(shell: Shell, group: cluster.Cluster) -> None:
     first, second = (member for member in group.members if member is not leader)
     shell.variables["SYNOD_ENDPOINTS"] = leader.endpoint
     shell.facts.add(f"exit serve, after SIGTERM: {first.stop()}")
-    shell.until("status --json", 1, "silent_ms")
+    shell.until("status --json", 1, '"unreported":["')
     second.kill()
-    shell.run("put a 1 --timeout 500ms")
+    shell.until("put a 1 --timeout 500ms", 5)  # 4 if the time ran out before it was connected
     shell.until("status --timeout 1s", 3)
 
 
@@ -64,16 +80,10 @@ def collect(build: Build, recorded: set[str]) -> set[str]:
         urls = {member: start(build, member, getenv_log) for member in group.members}
         group.wait_ready()
         shell.script("put a 1\nqueue push jobs one\nqueue work jobs --drain -- true\ntopic publish news one")
-        shell.until("status --json")
+        shell.until("status --json", containing='"unreported":[]')
         shell.run('plan "rtt from {endpoint}" "layout m1 m2 m3"')
-        leader = group.leader()
-        follower = next(member for member in group.members if member is not leader)
-        cluster.wait_until("a sample in the history", lambda: "[[" in cluster.http_get(f"{leader.client_url}/status.json?history")[1])
-        facts = routes.probe(build, recorded, urls[leader]) | routes.synod_responses(leader.client_url)
-        for role, member in (("leader", leader), ("follower", follower)):
-            facts |= metrics.scrape(role, urls[member]["metrics"])
-        if group.leader() is not leader:
-            raise cluster.Failure("the leader changed while its metrics were read")
+        facts = routes.synod_responses(group.leader().client_url)
+        facts |= cluster.wait_until("a steady leader that hears all members", lambda: observe_roles(build, recorded, group, urls))
         change_members(shell, group)
         lose_quorum(shell, group)
     finally:

@@ -3,7 +3,8 @@ import base64
 import http.client
 import json
 import re
-import time
+
+import cluster
 
 from . import json_shape
 from .build import Build
@@ -11,6 +12,7 @@ from .build import Build
 # Paths that are not whole string literals in the source.
 COMPOSED = {"/", "/commands", "/status.json?history", "/livez/serializable_read",
             *(f"/readyz/{check}" for check in ("data_corruption", "serializable_read", "linearizable_read", "non_learner"))}
+HEALTH_CHECKS = ("/health", "/livez", "/readyz")
 
 
 def request(url: str, method: str, path: str, body: str | None = None) -> tuple[int, str, str]:
@@ -26,6 +28,11 @@ def request(url: str, method: str, path: str, body: str | None = None) -> tuple[
         connection.close()
 
 
+def healthy_response(url: str, path: str) -> tuple[int, str, str]:
+    """A health check responds with 503 while the member is slow."""
+    return cluster.wait_until(f"{url}{path} is healthy", lambda: (reply := request(url, "GET", path))[0] != 503 and reply)
+
+
 def candidates(build: Build, urls: dict[str, str]) -> set[tuple[str, str, str]]:
     paths = build.candidates("src/front", r'"(/[a-z][a-z0-9/._-]*)"') | COMPOSED
     paths |= {path.replace("/v3/", "/v3beta/") for path in paths}
@@ -39,7 +46,10 @@ def probe(build: Build, recorded: set[str], urls: dict[str, str]) -> set[str]:
     wanted = {(found[1], found[2], found[3]) for fact in recorded if (found := re.match(r"route (\S+) (\S+) (\S+):", fact))}
     facts = set()
     for listener, method, path in sorted(wanted | (candidates(build, urls) if build.discover else set())):
-        status, media_type, body = request(urls[listener], method, path, "{" if method == "POST" else None)
+        if method == "GET" and path.startswith(HEALTH_CHECKS):
+            status, media_type, body = healthy_response(urls[listener], path)
+        else:
+            status, media_type, body = request(urls[listener], method, path, "{" if method == "POST" else None)
         if status == (400 if method == "POST" else 200):
             facts.add(f"route {listener} {method} {path}: {media_type}")
             if method == "GET" and listener in ("client", "zookeeper-admin"):
@@ -61,8 +71,7 @@ def synod_responses(url: str) -> set[str]:
     post("stream/publish", stream=name, entries=[{"fields": [{"name": name, "value": name}]}])
     post("stream/read", stream=name, after="0-0", count=1)
     taken = post("stream/take", streams=[name], group=name, consumer=name, count=1).get("deliveries", [])
-    time.sleep(0.01)  # the gateway omits oldest_ms while it is 0
-    post("stream/describe", stream=name)
+    cluster.wait_until("oldest_ms, which the gateway omits while it is 0", lambda: "oldest_ms" in str(post("stream/describe", stream=name)))
     post("stream/settle", stream=name, group=name, items=[{"id": job["entry"]["id"], "token": job["token"]} for job in taken])
     post("stream/retry", stream=name, group=name)
     post("stream/delete", stream=name)

@@ -1,4 +1,4 @@
-"""A shard split behind a proxy, and a source that serves Consul's API: their commands, routes and metrics."""
+"""A shard split behind a proxy, and a source that serves Consul's API to an agent: their commands, routes and metrics."""
 import cluster
 
 from . import json_shape, metrics, routes
@@ -19,8 +19,8 @@ SPLIT = """
     shard split /jobs/ --to {target} --json
     shard list --json
     shard list --endpoints {target} --json
-    status --json
-    status --endpoints {target} --json
+"""
+DROP = """
     shard drop /jobs/ --json
     shard split /other/ --to {target}
     shard no-such-subcommand
@@ -40,10 +40,22 @@ def proxy_routes(url: str) -> set[str]:
     cluster.wait_until("the proxy is healthy", lambda: routes.request(url, "GET", "/health")[0] == 200)
     facts = metrics.scrape("proxy", url)
     for path in ("/health", "/livez", "/readyz", "/version", "/proxy/health", "/proxy/metrics"):
-        status, media_type, body = routes.request(url, "GET", path)
+        status, media_type, body = routes.healthy_response(url, path)
         if status == 200:
             facts |= {f"proxy GET {path}: {media_type}", *json_shape.facts(f"proxy GET {path}", body)}
     return facts
+
+
+def agent_facts(shell: Shell) -> set[str]:
+    url, metrics_url = (f"http://127.0.0.1:{port}" for port in shell.build.run.take_ports(2))
+    shell.values |= {"agent": url, "metrics": metrics_url}
+    line = ("agent --join {consul} --node web --data-dir {dir}/agent --listen-consul-urls {agent} --listen-consul-dns= "
+            "--listen-metrics-url {metrics}")
+    process, files = shell.start(line)
+    cluster.wait_until("the agent is connected", lambda: "\nsynod_agent_connected 1" in routes.request(metrics_url, "GET", "/metrics")[2])
+    facts = metrics.scrape("agent", metrics_url)
+    process.terminate()
+    return facts | shell.finish(line, process, files)[2]
 
 
 def collect(build: Build, _recorded: set[str]) -> set[str]:
@@ -59,8 +71,11 @@ def collect(build: Build, _recorded: set[str]) -> set[str]:
             group.wait_ready()
         facts = consul_routes(consul) | proxy_routes(proxy)
         shell.script(SPLIT)
+        shell.until("status --json")
+        shell.until("status --endpoints {target} --json")
+        shell.script(DROP)
         shell.script(CONSUL)
-        facts |= metrics.scrape("source", source.client_url)
+        facts |= metrics.scrape("source", source.client_url) | agent_facts(shell)
     finally:
         process.kill()
         source.kill()

@@ -10,7 +10,7 @@ import cluster
 from . import json_shape
 from .build import Build
 
-HAS_SUBCOMMANDS = {"alarm", "auth", "barrier", "bench", "journal", "lease", "limit", "member", "queue", "role", "shard",
+HAS_SUBCOMMANDS = {"alarm", "archive", "auth", "barrier", "bench", "journal", "lease", "limit", "member", "queue", "role", "shard",
                    "snapshot", "topic", "user"}
 
 
@@ -68,17 +68,22 @@ class Shell:
             self.run(line.strip())
 
     def until(self, line: str, code: int = 0, containing: str = "") -> None:
-        """Repeats a line until the cluster has reached a state. If it never does, the line's facts are missing."""
+        """Repeats a line until the cluster has reached a state."""
+        last = ""
+
         def reached() -> bool:
-            got, output, facts = self.finish(line, *self.start(line))
+            nonlocal last
+            process, files = self.start(line)
+            got, output, facts = self.finish(line, process, files)
+            last = f"it exited with {got}: {output}{files.with_suffix('.err').read_text()}"
             if got == code and containing in output:
                 self.facts |= facts
                 return True
             return False
         try:
-            cluster.wait_until(f"synod {line} exits with {code}", reached, 30, 0.1)
+            cluster.wait_until(f"synod {line} exits with {code}", reached, pause=0.1)
         except cluster.Failure as failure:
-            cluster.say(f"  {failure}")
+            raise cluster.Failure(f"{failure}; {last}") from None
 
     def interrupt(self, line: str) -> None:
         """For a command that runs until it is stopped: sends SIGTERM after its first line of output."""

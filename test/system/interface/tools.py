@@ -29,7 +29,7 @@ LINES = """
     demo --once --port {port} --json
     bench engines --engines multipaxos --regions virginia,virginia,virginia --duration 100ms --port {port} --json
 """
-PORTS = 15  # demo takes five consecutive ports for each member
+PORTS = 18  # demo takes six consecutive ports for each member
 
 
 def collect(build: Build, _recorded: set[str]) -> set[str]:
