@@ -26,7 +26,9 @@ IDLE_S = 4  # long enough for the records that a member writes when its log is q
 
 # The commit of the last release: members of one release and the next work together. Whoever makes a release
 # writes it here.
-RELEASE = "c4d0cfe9"
+RELEASE = "4d34e5d9"
+# The last release that ignores --era, and spells x509 identities as OpenSSL does.
+RELEASE_0_4 = "c4d0cfe9"
 # Other tests need this build as a member that has Consul's API, but is too old for agents.
 BEFORE_0_4 = "99dc942e"
 # Other tests need 0.2.0 as a member that is too old for Consul's API, sharding and compression.
@@ -36,7 +38,7 @@ RELEASE_0_2 = "4733f3a"
 IGNORED = ["--feature-gates=LeaseCheckpoint=true", "--experimental-enable-lease-checkpoint"]
 
 # For each release, the flags of the first start, which keep a new cluster at version 1.
-BOOTSTRAP = {RELEASE: ["--value-compression=off"], BEFORE_0_4: ["--value-compression=off"], RELEASE_0_2: IGNORED}
+BOOTSTRAP = {commit: ["--value-compression=off"] for commit in (RELEASE, RELEASE_0_4, BEFORE_0_4)} | {RELEASE_0_2: IGNORED}
 
 # Flags that turn on a feature which the release lacks. It waits for the last member, and then rules out a rollback.
 NEWS = {RELEASE_0_2: ["--lease-checkpoint-interval=100ms"]}
@@ -124,7 +126,7 @@ class Upgrade:
 
     def set_limit(self, old):
         """Leaves a file of limits on the members, which the old release must read or ignore after the rollback."""
-        if self.run.arguments.release == RELEASE:
+        if self.run.arguments.release not in (BEFORE_0_4, RELEASE_0_2):
             self.command("limit", "set", "--host", "192.0.2.1", "--writes", "1")
             return
 
@@ -136,10 +138,11 @@ class Upgrade:
             for text in (f"missed {old.name}: it runs an older release", "in effect on 2 of 3")), pause=0.5)
 
     def era_is_refused(self, old):
-        """A member that cannot check --era must not make the change."""
+        """An old member must not make a change with a wrong --era, even if it cannot check the flag."""
+        reason = "cannot check --era" if self.run.arguments.release in (RELEASE_0_4, BEFORE_0_4, RELEASE_0_2) else "has changed the cluster"
         done = subprocess.run([self.run.binary, "member", "remove", old.name, "--force", "--era=9999", "--endpoints", old.endpoint],
                               text=True, capture_output=True, check=False)
-        if done.returncode != 1 or "cannot check --era" not in done.stderr:
+        if done.returncode != 1 or reason not in done.stderr:
             raise cluster.Failure(f"--era at the old version: {done}")
 
     def too_late(self, member):
