@@ -16,6 +16,10 @@ enum gossip_flag {
     GOSSIP_NAMED = 1 << 2,   /* the sender has named the master to a client */
 };
 
+/* With authentication, members use the channel as root, which always exists then. No password
+ * change invalidates this revision. redis_publish keeps clients from sending on the channel. */
+static const struct principal as_root = {{(const uint8_t *)ROOT, sizeof ROOT - 1}, UINT64_MAX};
+
 static bool has_ports(const struct gossip *gossip)
 {
     return gossip->own.of[false] != 0 || gossip->own.of[true] != 0;
@@ -72,13 +76,13 @@ static void on_subscribed(struct request *request, enum status status, const str
 static void on_sent(struct request *request, enum status status, const struct result *result)
 {
     struct gossip *gossip = container_of(request, struct gossip, request);
-    (void)result;
     gossip->sending = false;
-    if (status != STATUS_OK)
+    /* Authentication may have been enabled while the message was in flight. */
+    if (status != STATUS_OK || result->refusal == REFUSAL_USER_EMPTY)
         gossip->due |= gossip->sent;
 }
 
-static void send_due(struct gossip *gossip, struct replica *replica)
+static void send_due(struct gossip *gossip, struct front *carrier)
 {
     char buffer[64];
     struct text text = text_of(buffer, sizeof buffer);
@@ -91,7 +95,8 @@ static void send_due(struct gossip *gossip, struct replica *replica)
     gossip->due = 0;
     gossip->sending = true;
     request_init(&gossip->request, on_sent);
-    replica_submit(replica, &gossip->request, &command);
+    gossip->request.who = front_users(carrier)->enabled ? &as_root : NULL;
+    replica_submit(carrier->replica, &gossip->request, &command);
 }
 
 void gossip_continue(struct redis_front *front)
@@ -104,12 +109,13 @@ void gossip_continue(struct redis_front *front)
         gossip->subscribed = true;
         gossip->due |= has_ports(gossip) ? GOSSIP_STARTED : 0;
         request_init(&gossip->subscription.request, on_subscribed);
+        gossip->subscription.request.who = &as_root;
         stream_subscribe(replica, &gossip->subscription);
     }
     /* Answers could otherwise arrive before the subscription is active. */
     if (gossip->due != 0 && !gossip->sending && gossip->active &&
         machine_era(replica_machine(replica))->cluster_version >= CLOCK_CLUSTER_VERSION)
-        send_due(gossip, replica);
+        send_due(gossip, front->carrier);
 }
 
 void gossip_named(struct redis_front *front)
