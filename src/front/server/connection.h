@@ -79,7 +79,11 @@ struct front_socket {
     enum limit timer_limit;            /* which of these it is */
     size_t unsent;                     /* bytes of the pending write when the timer was set */
     struct timer stall_timer;          /* runs while a request may be unfinished */
-    uint8_t silent_checks;             /* by stall_timer, since the last byte arrived */
+    struct packet_cursor {             /* for record_per_packet: a packet can span several writes */
+        uint32_t left;                 /* bytes of its body, once the header is complete */
+        uint8_t header_taken;
+    } packet;
+    uint8_t silent_checks; /* by stall_timer, since the last byte arrived */
     uint8_t sniffed_size;
     uint8_t sniffed[SOCKET_SNIFF_MAX];
     bool uncounted;   /* in its host: it is a spare, was refused, or has moved */

@@ -142,6 +142,7 @@ struct front_protocol {
     bool pooled;                      /* clients may connect long before their first request */
     bool counts;               /* without TLS, the call begins on accept, with an empty message */
     bool certificate_optional; /* TLS clients without a certificate are admitted */
+    bool record_per_packet;    /* with TLS, a record ends after each length-prefixed packet */
     /* Appends the protocol's metrics, if it has a listener. May be NULL. */
     void (*metrics)(struct front_protocol *protocol, struct front *front, struct buffer *out);
 };

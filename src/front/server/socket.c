@@ -258,14 +258,18 @@ static void on_written(struct net_stream *stream)
     front_socket_touch(socket);
 }
 
-/* Takes a packet that begins with its length in 4 bytes, as in ZooKeeper's protocol. Output of any
- * other form is taken whole. */
-static struct bytes take_packet(struct bytes *rest)
+/* Takes bytes up to the end of the current packet, which begins with its length in 4 bytes, as in
+ * ZooKeeper's protocol. The text that answers a four-letter word counts as one very long packet. */
+static struct bytes take_packet(struct packet_cursor *cursor, struct bytes *rest)
 {
-    size_t size = rest->size;
-    if (size >= sizeof(uint32_t))
-        size = min_u64(size, sizeof(uint32_t) + (uint64_t)__builtin_bswap32(load_u32(rest->data)));
-    return bytes_take(rest, size);
+    size_t header = 0;
+    for (; cursor->header_taken < sizeof(uint32_t) && header < rest->size; cursor->header_taken++)
+        cursor->left = cursor->left << 8 | rest->data[header++];
+    uint32_t body = (uint32_t)min_u64(cursor->left, rest->size - header);
+    cursor->left -= body;
+    if (cursor->header_taken == sizeof(uint32_t) && cursor->left == 0)
+        cursor->header_taken = 0;
+    return bytes_take(rest, header + body);
 }
 
 /* Gives each packet its own TLS record. kazoo reads one packet and then polls the socket, so it
@@ -273,11 +277,12 @@ static struct bytes take_packet(struct bytes *rest)
 static int write_packets(struct front_socket *socket, struct bytes bytes)
 {
     unsigned count = 0;
-    for (struct bytes rest = bytes; rest.size > 0; (void)take_packet(&rest))
+    struct packet_cursor ahead = socket->packet;
+    for (struct bytes rest = bytes; rest.size > 0; (void)take_packet(&ahead, &rest))
         count += 2;
     uv_buf_t *vectors = mem_zero(socket->io->mem, count * sizeof *vectors);
     for (unsigned i = 0; i < count; i += 2) {
-        struct bytes packet = take_packet(&bytes);
+        struct bytes packet = take_packet(&socket->packet, &bytes);
         vectors[i] = net_vector(packet.data, packet.size);
     }
     int waits = net_stream_write(&socket->stream, vectors, count, true);
@@ -290,7 +295,7 @@ static bool socket_write(struct front_socket *socket, struct bytes bytes)
 {
     uv_buf_t buf = uv_buf_init((char *)(uintptr_t)bytes.data, (unsigned)bytes.size);
     io_count(socket->io, NULL, BYTES_SENT, bytes.size);
-    int waits = socket->transport == &raw_transport && socket->stream.secure != NULL
+    int waits = socket->stream.secure != NULL && socket->protocol->record_per_packet
                     ? write_packets(socket, bytes)
                     : net_stream_write(&socket->stream, &buf, 1, true);
     if (waits > 0) {

@@ -606,6 +606,7 @@ struct front_protocol *zookeeper_front_new(struct mem *mem, const struct zookeep
                                              .message = on_bytes, .half_closed = on_half_closed,
                                              .woken = on_woken,   .over = on_over};
     front->protocol.counts = true;
+    front->protocol.record_per_packet = true;
     front->protocol.certificate_optional = config->certificate_optional;
     front->protocol.metrics = zk_write_metrics;
     front->started_ns = uv_hrtime();
