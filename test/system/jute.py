@@ -8,6 +8,8 @@ import socket
 import struct
 
 import cluster
+import etcd_api as api
+import production
 
 Stat = collections.namedtuple("Stat", "czxid mzxid ctime mtime version cversion aversion owner size children pzxid")
 Answer = collections.namedtuple("Answer", "name zxid error fields")  # an event has the name "event"
@@ -68,10 +70,18 @@ def packet(xid, name, *fields):
     return pack("s", pack("ii" + REQUESTS[name][1], xid, REQUESTS[name][0], *fields))
 
 
-class Connection:
-    """Asks for a new session, or for that of `of`. Then `session` is its id; 0: expired; None: no answer."""
+def login(port, user=production.APP):
+    """The requests that log in at this port: none without the production profile."""
+    return [("auth", 0, "synod", user.login)] if user and api.SECURED.get(f"127.0.0.1:{port}") else []
 
-    def __init__(self, port, of=None, timeout=10 ** 6, zxid=0, read_only=False, tls=None):
+
+class Connection:
+    """Asks for a new session, or for that of `of`. Then `session` is its id; 0: expired; None: no answer.
+    At a port in api.SECURED it uses TLS and logs in as `user`, unless the caller brings its own `tls`."""
+
+    def __init__(self, port, of=None, timeout=10 ** 6, zxid=0, read_only=False, tls=None, user=production.APP):
+        secured = not tls and api.SECURED.get(f"127.0.0.1:{port}")
+        tls = production.TLS if secured else tls
         self.socket = socket.create_connection(("127.0.0.1", port), timeout=60)
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         if tls:
@@ -82,6 +92,12 @@ class Connection:
         if source := self.packet():
             _, self.timeout, self.session, self.password = unpack("iiqs", source)
             self.read_only = source.read()
+        if secured and user and self.session:
+            answer, = self.pipeline(*login(port, user))
+            if answer is None:
+                self.session = None
+            elif answer.error:
+                raise cluster.Failure(f"{user.name} cannot log in at port {port}: {answer}")
 
     def packet(self):
         try:
@@ -132,8 +148,14 @@ def start(member, *flags):
     """Starts a member of a cluster.py with an address for ZooKeeper's clients, which is its `zk_port`."""
     if not hasattr(member, "zk_port"):
         member.zk_port, = member.cluster.run.take_ports(1)
-    member.start(f"--listen-zookeeper-urls=zk://127.0.0.1:{member.zk_port}",
+    api.SECURED[f"127.0.0.1:{member.zk_port}"] = member.cluster.access
+    member.start(f"--listen-zookeeper-urls={'zks' if member.cluster.profile else 'zk'}://127.0.0.1:{member.zk_port}",
                  *(flag.replace("PORT", str(member.zk_port)) for flag in flags))
+
+
+def library_options(made):
+    """What kazoo needs to connect to this cluster."""
+    return {"use_ssl": True, "ca": made.profile.ca, "auth_data": [("synod", production.APP.login)]} if made.profile else {}
 
 
 def wait_listed(made):

@@ -1,7 +1,8 @@
 #!/usr/bin/python3
 """Redis's protocol, as far as no comparison with Redis 7.0 and nobody else's suite shows it: the ports, commands of
 later versions (by their documentation), waiting, transactions, broadcasts, clients that misbehave, the death of the
-leader under a library that speaks SENTINEL, users and TLS. One member has --front-threads.
+leader under a library that speaks SENTINEL, users and TLS. The first member has threads even with --set=front-threads=0,
+except under the production profile.
 """
 import json
 import re
@@ -15,6 +16,8 @@ import time
 import redis.sentinel
 
 import cluster
+import etcd_api as api
+import production
 import resp
 import tls_test
 import users_test
@@ -37,28 +40,33 @@ def ids(answer):
     return [entry[0] for _, entries in answer for entry in entries]
 
 
-def typed(port, text):
-    client = Client(port)
+def typed(port, text, **options):
+    client = Client(port, **options)
+    if isinstance(client.socket, ssl.SSLSocket):  # members have no half-close with TLS
+        client.socket.sendall(text + b"QUIT\r\n")
+        return [answer for answer in client.rest() if answer != "+OK"]
     client.socket.sendall(text)
     client.socket.shutdown(socket.SHUT_WR)
     return client.rest()
 
 
 def check_ports(check, member):
-    said = subprocess.run(["redis-cli", "-p", str(member.client_port), "XADD", "jobs", "*", "data", "hello"],
+    profile, app = member.cluster.profile, production.APP
+    flags = ["--tls", "--cacert", profile.ca, "--user", app.name, "--pass", app.password] if profile else []
+    said = subprocess.run(["redis-cli", *flags, "-p", str(member.client_port), "XADD", "jobs", "*", "data", "hello"],
                           capture_output=True, text=True, check=True, timeout=60).stdout
     check("redis-cli adds an entry at the client port; its id is the time",
           abs(int(said.split("-")[0]) / 1000 - time.time()) < 600, said)
     check.equal("typed commands are answered, also when the client has stopped sending",
                 typed(member.redis_port, b'PING\nXADD typed 1 f "a b"\r\nXRANGE typed - +\nDEL typed\n'),
                 ["+PONG", "1-0", [["1-0", ["f", "a b"]]], 1])
-    check.equal("a browser's post is not obeyed", typed(member.redis_port, b"POST / HTTP/1.1\r\n\r\nPING\r\n"), [])
+    check.equal("a browser's post is not obeyed", typed(member.redis_port, b"POST / HTTP/1.1\r\n\r\nPING\r\n", user=None), [])
     check.equal("what is no request ends the connection, behind the answers before it",
                 list(map(code, typed(member.client_port, resp.encode("DEL none") + b"*1\r\n$999999999\r\n"))), [0, "ERR"])
     check.equal("what libraries ask first", list(map(code, Client(member.redis_port).send(
         "HELLO 4", "SELECT 0", "SELECT 1", "CLIENT SETINFO LIB-NAME x", "CLIENT TRACKING on", "CLIENT SETNAME n",
         "CLIENT GETNAME", "CONFIG GET x", "COMMAND", "ROLE", "WAIT 1 0", "AUTH x", "QUIT", "PING").rest())),
-        ["NOPROTO", "+OK", "ERR", "+OK", "ERR", "+OK", "n", [], [], ["master", 0, []], 1, "ERR", "+OK"])
+        ["NOPROTO", "+OK", "ERR", "+OK", "ERR", "+OK", "n", [], [], ["master", 0, []], 1, "WRONGPASS" if profile else "ERR", "+OK"])
 
 
 def check_later_commands(check, c):
@@ -143,14 +151,16 @@ def check_order(check, made):
     check.equal("its steps share what may be taken at once", sum(len(ids(one)) for one in taken), 4096)
 
 
-def check_many_streams(check, c):
+def check_many_streams(check, port):
+    c = Client(port)
     c.pipeline(*(f"XADD many{i} 1 f v" for i in range(2100)))
     cursor, deleted = None, 0
     while cursor != "0":
         cursor, names = c(f"SCAN {cursor or 0} MATCH many*[05]")
         deleted += c(["DEL", "none", *names])
     check.equal("SCAN misses nothing while streams are deleted", deleted, 420)
-    check.equal("FLUSHALL takes as many rounds as it needs", c.pipeline("FLUSHALL", "KEYS *"), ["+OK", []])
+    root = Client(port, user=production.ROOT)
+    check.equal("FLUSHALL takes as many rounds as it needs", root.pipeline("FLUSHALL", "KEYS *"), ["+OK", []])
 
 
 def check_greed(check, member):
@@ -175,10 +185,11 @@ def check_greed(check, member):
                        lambda: metric(member, "held_bytes") == 0 and metric(member, "input_bytes") < 10000)
 
 
-def check_failover(check, made, start):
+def check_failover(check, made):
     """Programs as one would write them: they know three sentinels, and try again when a connection breaks."""
+    options = {"socket_timeout": 30, **resp.library_options(made)}
     sentinel = redis.sentinel.Sentinel([("127.0.0.1", m.client_port) for m in made.members], min_other_sentinels=2,
-                                       socket_timeout=30)
+                                       sentinel_kwargs=options, **options)
     server = sentinel.master_for("mymaster")
     server.xgroup_create("work", "g", 0, mkstream=True)
     sent, done, enough = [], [], threading.Event()
@@ -232,7 +243,7 @@ def check_bench(check, run, made):
         def figures():
             said = users_test.must(users_test.Shell(run, made)(
                 "bench", load, "--duration=200ms", "--publishers=2", "--consumers=2", "--backlog=100", "--json",
-                "--timeout=60s", f"--redis=redis://127.0.0.1:{port}"))
+                "--timeout=60s", f"--redis=redis://127.0.0.1:{port}", *made.client_flags()))
             return [name for name, one in json.loads(said).items() if one["consumed_per_second"] > 0]
         cluster.wait_until(f"bench {load} measures both", lambda: figures() == ["synod", "redis"])
     check.equal("synod bench leaves nothing behind", Client(port)("KEYS *"), [])
@@ -240,7 +251,7 @@ def check_bench(check, run, made):
 
 def check_wait(check, run):
     made = run.cluster(3, ["--engine=multipaxos"], "flexible").start()
-    users_test.must(users_test.Shell(run, made)("member", "quorum", "q1=3", "q2=1"))
+    users_test.must(users_test.Shell(run, made)("member", "quorum", "q1=3", "q2=1", *made.client_flags(production.ROOT)))
     check.equal("WAIT counts only the replicas that a write quorum must have",
                 Client(made.members[0].client_port).pipeline("XADD s 1 f v", "WAIT 1 0"), ["1-0", 0])
 
@@ -292,11 +303,13 @@ def check_no_quorum(check, made):
     c, listener = Client(last.client_port), Client(last.client_port)
     cluster.wait_until("nobody has to log in", lambda: c("XLEN s") == 0)
     listener("SUBSCRIBE news")
+    unsure = Client(last.client_port)  # a login needs a quorum
+    unsure("PING")
     stopped = Client(others[0].client_port).send("XREAD BLOCK 0 STREAMS s $")
     await_blocked(others[0], 1)
     check.equal("a member stops although a client waits", (others[0].stop(), stopped.rest()), (-signal.SIGTERM, []))
     others[1].kill()
-    unsure = Client(last.client_port).send("XADD s * f v")
+    unsure.send("XADD s * f v")
     check.equal("a member that is cut off closes subscribers", listener.rest(), [])
     check.equal("and sends others away", c.pipeline("XADD s * f v", "XLEN s", "SENTINEL get-master-addr-by-name any"),
                 [Error("TRYAGAIN no leader; nothing was changed")] * 2 + [Null("*")])
@@ -306,8 +319,9 @@ def check_no_quorum(check, made):
 
 def check_limits(check, run):
     """A member with 200 descriptors and 8 MiB for its data."""
-    member, = run.cluster(1, [f"--quota-backend-bytes={8 << 20}"], "small",
-                          server=["prlimit", "--nofile=200", *run.server]).start().members
+    made = run.cluster(1, [f"--quota-backend-bytes={8 << 20}"], "small")
+    made.server = ["prlimit", "--nofile=200", *run.server]  # as an argument, it would turn the profile off
+    member, = made.start().members
     c = Client(member.client_port)
     add = ["XADD", "s", "*", "f", PIECE]
     check("publishers are refused before the quota is used up", any(code(c(add)) == "OOM" for _ in range(80)))
@@ -317,37 +331,52 @@ def check_limits(check, run):
     try:
         while True:
             crowd.append(Client(member.client_port, 3))
-    except ConnectionError:
+    except (ConnectionError, ssl.SSLEOFError):
         check("connections leave descriptors for the log and for probes",
               c("XADD s 1 f v") == "1-0" and metric(member, "connections_refused_total") > 0)
+
+
+def start(member):
+    address = f"127.0.0.1:{member.redis_port}"
+    api.SECURED[address] = member.cluster.access
+    if member.cluster.profile:
+        member.start("--listen-redis-urls", f"rediss://{address}")
+    else:
+        member.start("--listen-client-urls", f"{member.client_url},https://{member.endpoint}",
+                     "--listen-redis-urls", f"redis://{address},rediss://{address}",
+                     *["--front-threads=2"] * (member is member.cluster.members[0]))
+
+
+def start_cluster(run, authority, **options):
+    made = run.cluster(extra=["--bcrypt-cost=4", "--audit-log=admin", f"--quota-backend-bytes={256 << 20}"], **options)
+    if not made.profile:
+        _, certificate, _, key = authority.issue("server")
+        made.extra += ["--cert-file", certificate, "--key-file", key, "--client-cert-auth", "--trusted-ca-file", authority.path]
+    for member, member.redis_port in zip(made.members, run.take_ports(3)):
+        start(member)
+    return made.wait_ready()
 
 
 def test(run):
     check = cluster.Checks()
     authority = tls_test.Authority(run.folder, "authority")
-    _, certificate, _, key = authority.issue("server")
-    made = run.cluster(extra=["--bcrypt-cost=4", "--audit-log=admin", f"--quota-backend-bytes={256 << 20}",
-                              "--cert-file", certificate, "--key-file", key, "--client-cert-auth",
-                              "--trusted-ca-file", authority.path])
-
-    def start(member):
-        member.start("--listen-client-urls", f"{member.client_url},https://{member.endpoint}", "--listen-redis-urls",
-                     f"redis://127.0.0.1:{member.redis_port},rediss://127.0.0.1:{member.redis_port}",
-                     *["--front-threads=2"] * (member is made.members[0]))
-    for member, member.redis_port in zip(made.members, run.take_ports(3)):
-        start(member)
-    made.wait_ready()
+    made = start_cluster(run, authority)
     for member in made.members[:2]:
         check_ports(check, member)
     check_later_commands(check, Client(made.members[1].client_port))
     check_waiting(check, made)
     check_order(check, made)
-    check_many_streams(check, Client(made.members[0].client_port))
-    check_failover(check, made, start)
+    check_many_streams(check, made.members[0].client_port)
+    check_failover(check, made)
     for member in made.members[:cluster.by_level(1, 1, 2)]:
         check_greed(check, member)
     check_bench(check, run, made)
-    check_users(check, run, made, authority)
+    if run.profile:  # this part enables authentication itself, and needs client certificates
+        own = start_cluster(run, authority, name="users", plain=True)
+        check_users(check, run, own, authority)
+        own.stop()
+    else:
+        check_users(check, run, made, authority)
     check_no_quorum(check, made)
     check_limits(check, run)
     check_wait(check, run)

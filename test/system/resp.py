@@ -5,6 +5,8 @@ import socket
 import subprocess
 
 import cluster
+import etcd_api as api
+import production
 
 
 @dataclasses.dataclass(frozen=True)
@@ -43,14 +45,19 @@ def code(answer):
 
 
 class Client:
-    """Strings come as text; a status with its "+"."""
+    """Strings come as text; a status with its "+". At a port in api.SECURED it uses TLS and logs in as `user`, unless the
+    caller brings its own `tls`."""
 
-    def __init__(self, port, version=2, tls=None):
+    def __init__(self, port, version=2, tls=None, user=production.APP):
+        secured = not tls and api.SECURED.get(f"127.0.0.1:{port}")
+        tls = production.TLS if secured else tls
         self.socket = socket.create_connection(("127.0.0.1", port), 120)
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         if tls:
             self.socket = tls.wrap_socket(self.socket, server_hostname="127.0.0.1")
         self.file = self.socket.makefile("rb")
+        if secured and user and (answer := self(["AUTH", user.name, user.password])) != "+OK":
+            raise cluster.Failure(f"{user.name} cannot log in at port {port}: {answer}")
         if version == 3:
             self("HELLO 3")
 
@@ -94,10 +101,17 @@ class Client:
             return answers
 
 
+def library_options(made):
+    """What redis-py needs to connect to this cluster."""
+    if not made.profile:
+        return {}
+    return {"ssl": True, "ssl_ca_certs": made.profile.ca, "username": production.APP.name, "password": production.APP.password}
+
+
 def start_redis(run, *settings, program="redis-server"):
     """Returns its port."""
     if not shutil.which(program):
-        raise cluster.Unavailable(f"{program} is not installed (script/deps test)")
+        raise cluster.Unavailable(f"{program} is not installed (script/deps full)")
     port, = run.take_ports(1)
     run.spawn([program, "--bind", "127.0.0.1", "--port", str(port), "--save", "", *settings],
               stdout=subprocess.DEVNULL)

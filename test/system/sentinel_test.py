@@ -12,6 +12,7 @@ import threading
 import time
 
 import cluster
+import production
 import resp
 import tls_test
 import users_test
@@ -79,7 +80,7 @@ def check_moving(check, made):
     try:
         while time.monotonic() < end:
             added.append(writer("XADD log * f v"))
-    except ConnectionError:
+    except (ConnectionError, ssl.SSLEOFError):
         pass
     cluster.wait_until("the former master closes its clients", lambda: subscriber.closed and idle.closed and wildcard.closed, 10)
     check.equal("blocked readers are closed without a reply", [reader.rest() for reader in readers], [[], []])
@@ -97,9 +98,13 @@ def check_notices(check, made):
     check.equal("a name has a limit", code(asker("SENTINEL master " + "n" * 257)), "ERR")
     everything, lettuce = Listener(port, "PSUBSCRIBE *"), Listener(port, LETTUCE)
     forged = asker.pipeline("PUBLISH +switch-master forged", "PUBLISH __sentinel__:hello forged")
+    early = Client(port)  # a login would wait for the election
+
+    def named_now():
+        return int(early("SENTINEL get-master-addr-by-name mymaster")[1])
     old.kill()
-    named_at_once = master(port)
-    cluster.wait_until("the dead leader is not named", lambda: master(port) != old.client_port)
+    named_at_once = named_now()
+    cluster.wait_until("the dead leader is not named", lambda: named_now() != old.client_port)
     new = made.leader()
     check("no follower is named during an election", named_at_once in (old.client_port, new.client_port))
     own.expect("+switch-master", f"orders 127.0.0.1 {old.client_port} 127.0.0.1 {new.client_port}$")
@@ -127,10 +132,14 @@ def check_stops(check, made):
 
 def check_users(check, run, made):
     old = made.leader()
-    users_test.make_users(users_test.Shell(run, made))
+    if made.profile:  # as in make_users, the user gets no permission for the channels of notices
+        made.as_root("role", "revoke", production.APP.name, "", "--prefix")
+        made.settle()
+    else:
+        users_test.make_users(users_test.Shell(run, made))
     new = others(made, old)[0]
-    login = f"AUTH app {users_test.SECRETS['app']}"
-    check.equal("a sentinel wants a login", code(Client(new.client_port)("SENTINEL masters")), "NOAUTH")
+    login = f"AUTH app {production.APP.password if made.profile else users_test.SECRETS['app']}"
+    check.equal("a sentinel wants a login", code(Client(new.client_port, user=None)("SENTINEL masters")), "NOAUTH")
     listener = Listener(new.client_port, login, LETTUCE)
     check.equal("notices need no permission", code(listener.answers[1]), ["subscribe", "failover-end", 1])
     old.kill()
@@ -146,7 +155,7 @@ def check_ports(check, run):
     authority = tls_test.Authority(run.folder, "authority")
     _, certificate, _, key = authority.issue("server")
     context = ssl.create_default_context(cafile=authority.path)
-    made = run.cluster(3, ["--cert-file", certificate, "--key-file", key], "ports")
+    made = run.cluster(3, ["--cert-file", certificate, "--key-file", key], "ports", plain=True)
     ports = dict(zip(made.members, run.take_ports(3)))
 
     def start(member):
@@ -176,7 +185,7 @@ def check_local_port(check, run):
     client, peer, port = run.take_ports(3)
     for host in "192.0.2.1", "127.0.0.1":
         with open(path := os.path.join(run.folder, f"{host}.log"), "w+", encoding="utf-8") as log:
-            process = run.spawn([*run.server, f"--data-dir={host}", f"--cert-file={certificate}", f"--key-file={key}",
+            process = run.spawn([*run.server, *run.pinned, f"--data-dir={host}", f"--cert-file={certificate}", f"--key-file={key}",
                                  f"--listen-client-urls=https://127.0.0.1:{client}", f"--advertise-client-urls=https://{host}:{client}",
                                  f"--listen-peer-urls=http://127.0.0.1:{peer}", f"--listen-redis-urls=redis://127.0.0.1:{port}",
                                  "--value-compression=off"], stderr=log)

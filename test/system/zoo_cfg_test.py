@@ -33,8 +33,8 @@ class Server:
     def start(self):
         with open(f"{self.data}.log", "ab") as log:
             variables = {**self.run.environment(), "JVMFLAGS": "-Dzookeeper.admin.enableServer=false", **self.variables}
-            self.process = self.run.spawn([*self.run.server, "--zoo-cfg", f"{self.data}.cfg", *self.flags], stdout=log, stderr=log,
-                                          env=variables)
+            self.process = self.run.spawn([*self.run.server, *self.run.pinned, "--zoo-cfg", f"{self.data}.cfg", *self.flags],
+                                          stdout=log, stderr=log, env=variables)
         return self
 
     def log(self):

@@ -162,7 +162,7 @@ class Game:
 
 
 def test(run):
-    real = zookeeper_real.Server(run, settings=["forceSync=no", "maxSessionTimeout=600000",
+    real = zookeeper_real.Server(run, settings=["clientPortAddress=127.0.0.1", "forceSync=no", "maxSessionTimeout=600000",
                                                 "authProvider.1=org.apache.zookeeper.server.auth.X509AuthenticationProvider",
                                                 f"DigestAuthenticationProvider.superDigest={SUPER}"],
                                  java=["-XX:TieredStopAtLevel=1", "-Dznode.container.checkIntervalMs=2000000000"]).start()
@@ -181,5 +181,5 @@ def test(run):
 
 if __name__ == "__main__":
     parser = cluster.parser(__doc__)
-    parser.add_argument("--operations", type=int, default=100000)
+    parser.add_argument("--operations", type=int, default=cluster.by_level(5000, 20000, 100000))
     cluster.main(test, parser.parse_args())

@@ -46,7 +46,7 @@ class Server:
                                   "extendedTypesEnabled=true", *self.settings, ""]))
         if self.synod:
             flags = [*self.flags, *self.run.settings, *([f"engine={self.run.engine}"] if self.run.engine else [])]
-            command = [*self.run.server, *(f"--{flag}" for flag in flags), "--zoo-cfg"]
+            command = [*self.run.server, *self.run.pinned, *(f"--{flag}" for flag in flags), "--zoo-cfg"]
         else:
             command = ["java", *self.java, "-cp", classpath(), "org.apache.zookeeper.server.quorum.QuorumPeerMain"]
         with open(f"{self.data}.log", "a") as log:

@@ -1,8 +1,9 @@
 #!/usr/bin/python3
 """ZooKeeper's clients against three members, through kazoo and packet by packet: order, watches, identities, limits,
-sessions that move and expire, a killed leader, reconfig, a lost quorum. One member has --front-threads.
+sessions that move and expire, a killed leader, reconfig, a lost quorum. Under the production profile all members have
+connection threads; otherwise only one has.
 
-That each answer is ZooKeeper's is shown by night: zookeeper_differential_test.py, zookeeper_clients_test.py.
+That each answer is ZooKeeper's is shown by zookeeper_differential_test.py and zookeeper_clients_test.py.
 """
 import logging
 import queue
@@ -17,6 +18,7 @@ from kazoo.security import make_digest_acl_credential
 
 import cluster
 import jute
+import production
 import tls_test
 import users_test
 from jute import OPEN, Connection
@@ -28,8 +30,10 @@ LARGE = bytes(500000)
 
 def start(member, number=None):
     number = number or int(member.name[1:])
-    jute.start(member, "--listen-zookeeper-urls=zks://127.0.0.1:PORT", "--advertise-zookeeper-address=127.0.0.1:PORT",
-               f"--zookeeper-id={number if number < 4 else -1}", f"--front-threads={int(number == 2)}",
+    tls = [] if member.cluster.profile else ["--listen-zookeeper-urls=zks://127.0.0.1:PORT"]
+    threads = [] if member.cluster.run.profile else [f"--front-threads={int(number == 2)}"]
+    jute.start(member, *tls, "--advertise-zookeeper-address=127.0.0.1:PORT",
+               f"--zookeeper-id={number if number < 4 else -1}", *threads,
                f"--audit-log={'all' if number == 3 else 'none'}", f"--zookeeper-reconfig={number != 2}",
                f"--zookeeper-max-client-connections={2 * (number == 4)}")
 
@@ -87,8 +91,8 @@ def check_sessions(check, made):
     owner("create", "/silent", "", OPEN, 1)
     other.pipeline(("sync", "/"), ("exists", "/silent", True))
     began = time.monotonic()
-    silent = connect(made.members[1], of=owner, timeout=1)
-    silent.send(("addWatch", "/silent", 0))
+    silent = connect(made.members[1], of=owner, timeout=1, user=None)  # it may expire before a login is answered
+    silent.send(*jute.login(made.members[1].zk_port), ("addWatch", "/silent", 0))
     check.equal("a silent session expires, not before its time",
                 (silent.timeout, brief([other.next()]), time.monotonic() - began > 0.29), (300, [(DELETED, "/silent")], True))
     check("its connection ends without another event", all(one.name != "event" for one in iter(silent.next, None)))
@@ -134,6 +138,20 @@ def check_users(check, made, tls):
     began = time.monotonic()
     check("a new password closes who would miss its events", watcher.next() is None and time.monotonic() < began + 8)
     users_test.must(shell("auth", "disable", user="root"))
+
+
+def check_tls_records(check, member, tls):
+    """kazoo needs a record to end with each packet. A large packet is sent in pieces, whose data must not be taken for lengths."""
+    one = connect(member, tls=tls)
+    for data in (LARGE, b"x" * len(LARGE)):
+        one("create", "/records", data, OPEN, 0)
+        one.send(("getData", "/records", False), ("exists", "/records", False))
+        ends, wanted = [0], [len(data) + 92, len(data) + 92 + 88]
+        while ends[-1] < wanted[-1] and (record := one.socket.recv(1 << 16)):
+            ends.append(ends[-1] + len(record))
+        check("a large answer has few TLS records, and shares none", len(ends) < 200 and ends[-2:] == wanted, (len(ends), ends[-2:]))
+        one.asked.clear()
+        one("delete", "/records", -1)
 
 
 def check_limits(check, made):
@@ -184,7 +202,8 @@ def check_killed_leader(check, made):
     leader = made.leader()
     members = sorted(made.members, key=lambda member: member is not leader)
     holder, waiter = (KazooClient(",".join(f"127.0.0.1:{member.zk_port}" for member in order), timeout=120, randomize_hosts=False,
-                                  command_retry={"max_tries": -1, "deadline": 60}) for order in (members, members[::-1]))
+                                  command_retry={"max_tries": -1, "deadline": 60}, **jute.library_options(made))
+                      for order in (members, members[::-1]))
     holder.start(60)
     waiter.start(60)
     session, lock, seen = holder.client_id, holder.Lock("/lock", "holder"), queue.Queue()
@@ -207,7 +226,7 @@ def check_killed_leader(check, made):
 
 
 def check_reconfig(check, made):
-    spare, admin = made.machines[3], connect(made.members[0])
+    spare, admin = made.machines[3], connect(made.members[0], user=production.ROOT)
     line = f"server.9=127.0.0.1:{spare.peer_port}:0"
 
     def reconfig(joining=None, leaving=None, members=None, version=-1):
@@ -219,7 +238,7 @@ def check_reconfig(check, made):
             nonlocal admin
             answer = reconfig(**how)
             if answer is None:
-                admin = connect(made.members[0], of=admin)
+                admin = connect(made.members[0], of=admin, user=production.ROOT)
                 admin(*SUPER)
             return answer and answer.fields
         return cluster.wait_until(f"reconfig {how}", answered, pause=0.1)[0].decode()
@@ -272,25 +291,38 @@ def check_no_quorum(check, made):
     check.equal("a member stops with clients connected", (last.stop(), back.next()), (-signal.SIGTERM, None))
 
 
+def start_cluster(run, authority, **options):
+    made = run.cluster(**options, extra=[
+        "--bcrypt-cost=4", "--zookeeper-min-session-timeout=300ms", "--zookeeper-max-session-timeout=10m", "--zookeeper-read-only",
+        "--zookeeper-enforce-quota", "--zookeeper-super-digest", make_digest_acl_credential("super", "secret")])
+    if not made.profile:
+        _, certificate, _, key = authority.issue("server")
+        made.extra += ["--cert-file", certificate, "--key-file", key, "--trusted-ca-file", authority.path]
+    for member in made.members:
+        start(member)
+    jute.wait_listed(made)
+    return made
+
+
 def test(run):
     logging.getLogger("kazoo").setLevel(logging.CRITICAL)
     check = cluster.Checks()
     authority = tls_test.Authority(run.folder, "authority")
-    _, certificate, _, key = authority.issue("server")
     tls = ssl.create_default_context(cafile=authority.path)
     tls.load_cert_chain(*authority.issue("app", "app/O=a, b")[1::2])
-    made = run.cluster(spare=1, extra=[
-        "--bcrypt-cost=4", "--cert-file", certificate, "--key-file", key, "--trusted-ca-file", authority.path,
-        "--zookeeper-min-session-timeout=300ms", "--zookeeper-max-session-timeout=10m", "--zookeeper-read-only",
-        "--zookeeper-enforce-quota", "--zookeeper-super-digest", make_digest_acl_credential("super", "secret")])
-    for member in made.members:
-        start(member)
-    jute.wait_listed(made)
+    made = start_cluster(run, authority, spare=1)
     mute = socket.create_connection(("127.0.0.1", made.members[0].zk_port), timeout=60)
     check_order(check, made)
     check_sessions(check, made)
-    check_identities(check, made, tls)
-    check_users(check, made, tls)
+    own = made
+    if run.profile:  # these two parts need client certificates, and one enables authentication itself
+        own = start_cluster(run, authority, name="users", plain=True)
+        connect(own.members[2]).pipeline(("create", "/m1", "", OPEN, 0), ("create", "/m2", "", OPEN, 0))
+    check_tls_records(check, made.members[1], None if run.profile else tls)
+    check_identities(check, own, tls)
+    check_users(check, own, tls)
+    if run.profile:
+        own.stop()
     check_limits(check, made)
     check_effort(check, made)
     check.equal("who never says anything does not keep its connection", mute.recv(1), b"")
