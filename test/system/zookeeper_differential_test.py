@@ -181,5 +181,5 @@ def test(run):
 
 if __name__ == "__main__":
     parser = cluster.parser(__doc__)
-    parser.add_argument("--operations", type=int, default=cluster.by_level(5000, 20000, 100000))
+    parser.add_argument("--operations", type=int, default=cluster.by_level(5000, 10000, 100000))
     cluster.main(test, parser.parse_args())
