@@ -5,6 +5,22 @@ if(HAVE_LLD AND NOT CMAKE_CROSSCOMPILING AND NOT CMAKE_INTERPROCEDURAL_OPTIMIZAT
     add_link_options(-fuse-ld=lld)
 endif()
 
+# program_test(SUITE.NAME LABELS PROGRAM [argument...]). The other suites are in suites/, which also repeats the unit tests
+# under the sanitizers.
+function(program_test name labels program)
+    set(variable "")
+    if(name MATCHES "\\.mailboxes$")
+        set(variable SYNOD_TEST_MAILBOXES=1)
+    endif()
+    add_test(NAME ${name}
+        COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/suites/run ${name} compute ${CMAKE_CROSSCOMPILING_EMULATOR} $<TARGET_FILE:${program}> ${ARGN})
+    set_tests_properties(${name} PROPERTIES LABELS "${labels}" RESOURCE_GROUPS cores:1 ENVIRONMENT "${variable}")
+    if(name MATCHES "^unit\\.(.*)")
+        string(JOIN "|" entry ${CMAKE_MATCH_1} "${variable}" ${program} ${ARGN})
+        set_property(GLOBAL APPEND PROPERTY unit_tests ${entry})
+    endif()
+endfunction()
+
 add_library(test_environment OBJECT unit/environment.c)
 target_link_libraries(test_environment PRIVATE PkgConfig::CMOCKA)
 
@@ -52,11 +68,12 @@ foreach(module ${modules})
         target_link_libraries(${module}_${stem} PRIVATE test_${module} test_environment)
         # A test's own lines take longer to optimise than to run.
         target_compile_options(${module}_${stem} PRIVATE -O0 -U_FORTIFY_SOURCE)
-        add_test(NAME unit.${module}.${stem} COMMAND ${module}_${stem})
+        string(REPLACE front_ "" area ${module})
+        string(REGEX REPLACE "^(sim|explore|check)$" lab area ${area}) # the first two are the labels of suites
+        program_test(unit.${module}.${stem} "unit;quick;${area}" ${module}_${stem})
         # Once more with the connection on another lane than the core's.
         if(module STREQUAL front_etcd)
-            add_test(NAME unit.${module}.${stem}.mailboxes COMMAND ${module}_${stem})
-            set_tests_properties(unit.${module}.${stem}.mailboxes PROPERTIES ENVIRONMENT SYNOD_TEST_MAILBOXES=1)
+            program_test(unit.${module}.${stem}.mailboxes "unit;quick;${area}" ${module}_${stem})
         endif()
     endforeach()
 endforeach()
@@ -73,7 +90,7 @@ target_sources(replica_counter_test PRIVATE ${counter})
 if(TARGET synod_consensus)
     add_executable(engine_transcript ${CMAKE_CURRENT_SOURCE_DIR}/engine/transcript.c)
     target_link_libraries(engine_transcript PRIVATE synod_transcript)
-    add_test(NAME unit.transcripts COMMAND engine_transcript ${CMAKE_CURRENT_SOURCE_DIR}/engine
+    program_test(unit.transcripts "unit;quick;consensus" engine_transcript ${CMAKE_CURRENT_SOURCE_DIR}/engine
         ${PROJECT_SOURCE_DIR}/lab/learn/stories)
 endif()
 
@@ -107,14 +124,14 @@ if(TARGET synod_journal)
         target_link_libraries(crash_${name} PRIVATE synod_sim)
     endforeach()
     # A small part among the unit tests, for the sanitizers; the whole is a suite of its own.
-    add_test(NAME unit.crash_states COMMAND crash_states 3000 1 100)
-    add_test(NAME unit.crash_damage COMMAND crash_damage 2)
-    add_test(NAME crash.states COMMAND crash_states 150000)
-    add_test(NAME crash.damage COMMAND crash_damage 60)
+    program_test(unit.crash_states "unit;quick;journal" crash_states 3000 1 100)
+    program_test(unit.crash_damage "unit;quick;journal" crash_damage 2)
+    program_test(crash.states "crash;normal;journal" crash_states 150000)
+    program_test(crash.damage "crash;normal;journal" crash_damage 60)
     set_tests_properties(crash.states crash.damage PROPERTIES TIMEOUT 600)
 endif()
 
-# test/fuzz/<module>_<name>_fuzz.c, linked with that module; script/test runs each for a while.
+# test/fuzz/<module>_<name>_fuzz.c, linked with that module; script/test --full runs each for a while.
 if(SYNOD_FUZZ)
     foreach(module ${modules})
         file(GLOB targets CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/fuzz/${module}_*_fuzz.c)

@@ -147,7 +147,8 @@ def unit(run, check):
         tests += rf"({'|'.join(GATE_MODULES)})\."
     with cluster.exclusively("arm64"):
         output(run, "cmake", "--build", BUILD, "-j2", "--target", *targets, seconds=7200)
-    report = output(run, "env", "SYNOD_TEST_LEVEL=quick", "ctest", "--test-dir", BUILD, "-j2", "-R", tests,
+    report = output(run, "env", "SYNOD_TEST_LEVEL=quick", f"SYNOD_TEST_LOGS={BUILD}/test-logs",
+                    "ctest", "--test-dir", BUILD, "-j2", "-R", tests,
                     "--timeout", "3000", "--output-on-failure", "--no-tests=error", "--output-log", "ctest.log", seconds=7200)
     check(re.search(r".*tests passed.*", report)[0], "100% tests passed" in report)
 

@@ -14,6 +14,7 @@ import concurrent.futures
 import contextlib
 import faulthandler
 import fcntl
+import importlib.util
 import os
 import random
 import re
@@ -71,6 +72,19 @@ def skip(reason):
     """Ends a test that cannot run here at all, before or inside main()."""
     skip_part(reason)
     sys.exit(SKIPPED)
+
+
+def need_module(name):
+    """Imports a client library, or raises Unavailable."""
+    if not importlib.util.find_spec(name.partition(".")[0]):
+        raise Unavailable(f"the Python module {name} is not installed")
+    return importlib.import_module(name)
+
+
+def need_program(name):
+    if not shutil.which(name):
+        raise Unavailable(f"{name} is not installed")
+    return name
 
 
 def wait_until(what, condition, seconds=60, pause=0.02):
@@ -245,11 +259,11 @@ class Member:
 
 class Cluster:
     """`members` belong to it; `machines` are these, those that left, and `spare` ones that may join. It has the run's
-    profile, unless it is `plain` or of another `server`."""
+    profile, unless it is `plain` or its `server` is another program."""
 
     def __init__(self, run, size=3, extra=(), name="cluster", proxied=False, server=None, spare=0, plain=False):
         self.run = run
-        self.profile = None if plain or server else run.profile
+        self.profile = None if plain or (server and run.binary not in server) else run.profile
         self.access = api.Access(self.profile.ca) if self.profile else None
         self.scheme = "https" if self.profile else "http"
         self.server = server  # the command of another system than the run's
@@ -447,7 +461,7 @@ class Run:
         name = os.path.basename(sys.argv[0]).removesuffix(".py")
         self.folder = os.path.join(top, f"{name}-{os.getpid()}")
         os.makedirs(self.folder, exist_ok=True)
-        first, last = os.environ.get("SYNOD_TEST_PORTS", "15000-15999").split("-")
+        first, last = (os.environ.get("SYNOD_TEST_PORTS") or wait_until("a free block of ports", self.reserve_ports, 300)).split("-")
         self.ports = iter(range(int(first), int(last) + 1))
         for _ in range(os.getpid() * 37 % max(1, (int(last) - int(first)) // 2)):
             next(self.ports)
@@ -456,6 +470,15 @@ class Run:
         self.starter = concurrent.futures.ThreadPoolExecutor(1)
         secured = self.system == "synod" and getattr(arguments, "profile", None) == "production"
         self.profile = production.Profile(self) if secured else None
+
+    def reserve_ports(self):
+        """Returns a range that no other test uses. An abstract socket name holds it until this process exits."""
+        self.reservation = socket.socket(socket.AF_UNIX)
+        for first in range(15000, 32000, 1000):
+            with contextlib.suppress(OSError):
+                self.reservation.bind(f"\0synod-system-test-ports-{first}")
+                return f"{first}-{first + 999}"
+        return None
 
     def take_ports(self, count):
         """Free ports below the range that the kernel gives to outgoing connections."""

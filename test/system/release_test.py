@@ -14,7 +14,7 @@ STUB = """#!/bin/sh
 [ "$1 $2" != "--list --since" ] || exec seq -f CHANGED_%g 100
 [ "$1" != --list ] || { seq -f CHANGED_%g 100; exec seq -f BUG_%g 100; }
 echo "$0 $*" >> build/calls
-echo "$SYNOD_TEST_DAY" >> build/days
+echo "$SYNOD_TEST_SEED" >> build/seeds
 case "$*" in *CHANGED_*) set -- CHANGED ;; *BUG_*) set -- OTHER ;; esac
 case "$*" in
 *"${FAILS:-none}"*) echo "1 passed, 1 failed, 0 skipped"; exit 1 ;;
@@ -23,7 +23,7 @@ case "$*" in
 *) echo "2 passed, 0 failed, 0 skipped" ;;
 esac
 """
-RUNS = ["normal one_test", "nightly one_test --more --engine", "slow upgrade_test", "nightly package_test", "nightly arm64_test",
+RUNS = ["normal one_test", "nightly one_test --more --engine=raft,all", "slow upgrade_test", "nightly package_test", "nightly arm64_test",
         "slow python_install_test", *(f"nightly old_{number}_test" for number in range(50))]
 
 
@@ -98,8 +98,8 @@ def test(run):
     text, calls = release("system")[2], selections()[0]
     check("a run that repeats a changed test is left to the sample",
           calls.count("one_test") == 1 and RUNS[1] in calls and all(line.split(maxsplit=1)[1] in text for line in repeats), calls + text)
-    days = set((root / "build/days").read_text().splitlines())
-    check("neither the date nor a new commit changes the engine of a retry", len(days) == 1 and "" not in days, str(days))
+    seeds = set((root / "build/seeds").read_text().splitlines())
+    check("neither the date nor a new commit changes the seed of a system test", len(seeds) == 1 and "" not in seeds, str(seeds))
     check.finish()
 
 

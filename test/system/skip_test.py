@@ -1,9 +1,10 @@
 #!/usr/bin/python3
-"""script/test counts a skip as a skip, and names it with its reason.
+"""script/test selects the right tests, counts a skip as a skip, and names it with its reason.
 
 It runs in a copy of the project that has a few small system tests and nothing to build.
 """
 import os
+import re
 import shutil
 import subprocess
 
@@ -17,7 +18,15 @@ TESTS = {
     "hides": "cluster.Checks()('wrong', False); cluster.skip('the rest')",
     "empty": "cluster.Checks().finish()",
     "fails": "raise cluster.Failure('wrong')",
+    "unexplained": "raise SystemExit(cluster.SKIPPED)",
+    "once": "open('ran-once', 'x')",
 }
+RUNS = "".join(f"normal {name}\n" for name in TESTS if name != "once") + """slow once
+[consul agent]
+quick passes --set=a=1
+slow passes --set=a=2
+nightly passes --engine=raft,all
+"""
 
 
 def write(path, text):
@@ -29,46 +38,60 @@ def write(path, text):
 
 def copy_project(run):
     root = os.path.join(run.folder, "project")
-    for stub in ("script/deps", "bin/cmake", "build/release/synod"):
+    for stub in ("script/deps", "script/planted", "build/release/synod", "build/quick/synod"):
         write(f"{root}/{stub}", "#!/bin/sh\n")
-    shutil.copy(f"{cluster.ROOT}/script/test", f"{root}/script")
+    for path in ("script/test", "CMakePresets.json"):
+        shutil.copy(f"{cluster.ROOT}/{path}", f"{root}/{path}")
+    shutil.copytree(f"{cluster.ROOT}/test/suites", f"{root}/test/suites")
+    write(f"{root}/CMakeLists.txt",
+          "cmake_minimum_required(VERSION 3.25)\nproject(copy NONE)\nenable_testing()\nadd_subdirectory(test/suites)\n")
     for engine in ("multipaxos", "raft"):
         os.makedirs(f"{root}/src/consensus/{engine}")
     write(f"{root}/test/fuzz/one_fuzz.c", "")
     for name, body in TESTS.items():
         write(f"{root}/test/system/{name}.py",
               f"import cluster\ndef test(run):\n    {body}\ncluster.main(test, cluster.parser('').parse_args())\n")
-    write(f"{root}/test/system/runs.txt", "".join(f"normal {name}\n" for name in TESTS) + "nightly passes --engine\nslow passes\n")
+    write(f"{root}/test/system/runs.txt", RUNS)
     return root
 
 
 def test(run):
     root, check = copy_project(run), cluster.Checks()
 
-    def script_test(*arguments, **variables):
+    def script_test(arguments):
         environment = {name: value for name, value in os.environ.items() if not name.startswith("SYNOD_")}
-        environment.update(PATH=f"{root}/bin:{os.environ['PATH']}", PYTHONPATH=os.path.dirname(cluster.__file__),
-                           SYNOD_TEST_RUNS=f"{root}/runs", **variables)
-        done = subprocess.run([f"{root}/script/test", "system", *arguments], env=environment, text=True, check=False,
+        environment.update(PYTHONPATH=os.path.dirname(cluster.__file__), SYNOD_TEST_RUNS=f"{root}/runs")
+        done = subprocess.run([f"{root}/script/test", *arguments.split()], env=environment, text=True, check=False,
                               stdout=subprocess.PIPE, stderr=subprocess.STDOUT, timeout=300)
         return done.returncode, done.stdout.splitlines()
 
-    status, lines = script_test()
-    check.equal("a failure fails the run", (status, lines[-1]), (1, "2 passed, 3 failed, 4 skipped"))
-    check.equal("each skip is named above the last line", sorted(lines[-5:-1]),
-                ["skipped system: hides: the rest", "skipped system: partly: one part",
-                 "skipped system: skips: not here", "skipped system: unavailable: no such program"])
-    for arguments, wanted in ((["--match", "skips"], (0, "0 passed, 0 failed, 1 skipped")),
-                              (["--match", "nothing"], (1, "0 passed, 1 failed, 0 skipped")),
-                              (["--slow", "--match", "passes"], (0, "2 passed, 0 failed, 0 skipped")),
-                              (["--nightly", "--match", "^slow"], (0, "1 passed, 0 failed, 0 skipped")),
-                              (["--nightly", "--match", "^nightly"], (0, "2 passed, 0 failed, 0 skipped")),
-                              (["--nightly", "--once", "--match", "^nightly"], (0, "1 passed, 0 failed, 0 skipped"))):
-        status, lines = script_test(*arguments)
-        check.equal(" ".join(arguments), (status, lines[-1]), wanted)
-    for day, engine in enumerate(("multipaxos", "raft")):
-        text = "\n".join(script_test("--nightly", "--once", "--match", "^nightly", SYNOD_TEST_DAY=str(day))[1])
-        check(f"SYNOD_TEST_DAY={day} chooses {engine}", f"--engine={engine}" in text, text)
+    status, lines = script_test("system --full")
+    check.equal("a failure fails the run", (status, lines[-1]), (1, "3 passed, 4 failed, 4 skipped"))
+    check.equal("each skip is named", sorted(line for line in lines if line.startswith("skipped ")),
+                ["skipped system.hides: the rest", "skipped system.partly: one part",
+                 "skipped system.skips: not here", "skipped system.unavailable: no such program"])
+    for arguments, wanted in (("--full --rerun-failed", (1, "0 passed, 4 failed, 1 skipped")),
+                              ("system", (0, "1 passed, 0 failed, 0 skipped")),
+                              ("unit", (0, "0 passed, 0 failed, 1 skipped")),
+                              ("--full -R skips", (0, "0 passed, 0 failed, 1 skipped")),
+                              ("--full -R nothing", (1, "0 passed, 1 failed, 0 skipped")),
+                              ("--slow -L consul", (0, "2 passed, 0 failed, 0 skipped")),
+                              ("--slow system --match passes", (0, "3 passed, 0 failed, 0 skipped")),
+                              ("--slow -R once --repeat until-fail:3", (1, "0 passed, 1 failed, 0 skipped")),
+                              ("--nightly system --match ^nightly", (0, "2 passed, 0 failed, 0 skipped")),
+                              ("--nightly system --once --match ^nightly", (0, "1 passed, 0 failed, 0 skipped"))):
+        status, lines = script_test(arguments)
+        check.equal(arguments, (status, lines[-1]), wanted)
+    check.equal("a test is never retried", script_test("--repeat until-pass:2")[0], 2)
+    for level, fixed in ("--full", True), ("--nightly", False):
+        seeds = re.findall(r", seed (\d+)", "\n".join(script_test(f"{level} -V -R partly")[1]))
+        check(f"{level}: the seed is {'fixed' if fixed else 'new'}", len(seeds) == 1 and (seeds[0] == "1") == fixed, str(seeds))
+    write(f"{root}/build/asan", "")  # this tree cannot be built
+    status, lines = script_test("fuzz")
+    check.equal("a test without its build has failed", (status, lines[-1]), (1, "0 passed, 2 failed, 0 skipped"))
+    for name, line in ("an unknown level", "nromal passes"), ("a repeated run", "slow fails"):
+        write(f"{root}/test/system/runs.txt", f"{RUNS}{line}\n")
+        check.equal(f"{name} in runs.txt is an error", script_test("system")[0], 1)
     check.finish()
 
 

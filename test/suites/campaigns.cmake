@@ -1,0 +1,31 @@
+# The simulator and the model checker. The script `campaign` sizes them for the level.
+set(campaign ${suites}/campaign ${tree})
+
+if(NOT unit_tests)
+    register(unit.all quick COMMAND sh -c "echo 'SKIPPED: cmocka is not installed' && exit 77")
+endif()
+
+register(sim.runs quick ALL_CORES COMMAND ${campaign} runs)
+foreach(move split etcd)
+    register(sim.moves.${move} quick ALL_CORES COMMAND ${campaign} moves ${move})
+endforeach()
+register(sim.leases nightly ALL_CORES COMMAND ${campaign} leases 0)
+register(sim.shares nightly ALL_CORES COMMAND ${campaign} leases 7)
+
+function(explore level)
+    list(JOIN ARGN " " flags)
+    register("explore ${flags}" ${level} COMMAND ${campaign} explore ${ARGN})
+endfunction()
+
+explore(quick --votes=all)
+foreach(engine ${engines})
+    explore(quick --engine=${engine})
+    explore(normal --engine=${engine} --losses=1 --breaks=0 --crashes=0)
+    explore(normal --engine=${engine} --losses=1 --breaks=0 --timeouts=0)
+    explore(normal --engine=${engine} --voters=12,3 --breaks=0 --crashes=0)
+    explore(normal --engine=${engine} --voters=12,23 --breaks=0 --timeouts=0)
+    explore(nightly --engine=${engine} --losses=1 --breaks=0)
+    explore(nightly --engine=${engine} --voters=12,23 --breaks=0)
+endforeach()
+explore(nightly --engine=raft --timeouts=2 --crashes=0 --breaks=2)
+explore(nightly --engine=raft --proposals=2)
