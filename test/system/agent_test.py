@@ -45,7 +45,7 @@ class Agent:
         self.http = consul_cluster.Client(self.port)
         self.profile_flags = ["--cacert", made.profile.ca] if made.profile else []
         if made.profile and not own_tokens:
-            self.profile_flags += ["--token-file", made.token_file(), "--default-token-file", made.token_file()]
+            self.profile_flags += ["--token-file", made.profile.token_file(), "--default-token-file", made.profile.token_file()]
             self.http.token = production.APP.consul_token
 
     def spawn(self):

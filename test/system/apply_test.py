@@ -47,7 +47,7 @@ class Site:
     def describe(self, numbers, users=USERS, init=True):
         """Replaces the members and users, and keeps what init has recorded."""
         rest = "client-port: {}\npeer-port: {}\nmetrics-port: {}\n".format(*self.ports)
-        rest += "settings:\n  front-threads: 0\n"
+        rest += "settings:\n  front-threads: 2\n"
         if os.path.exists(self.path("cluster.yaml")):
             text = self.read("cluster.yaml")
             rest = text[text.index("client-port"):]

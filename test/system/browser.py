@@ -16,7 +16,7 @@ class Browser:
 
     def __init__(self, run, *flags):
         if not shutil.which("chromium"):
-            raise cluster.Unavailable("chromium is not installed (script/deps test)")
+            raise cluster.Unavailable("chromium is not installed (script/deps full)")
         self.process = run.spawn(
             ["sh", "-c", 'exec chromium "$@" 3<&0 4>&1 </dev/null >chromium.log 2>&1', "sh", "--headless",
              *(["--no-sandbox"] if os.geteuid() == 0 else []), "--disable-quic", "--disable-sync",

@@ -120,17 +120,11 @@ class Synod(cluster.Cluster):
         self.machines = [Member(self, index, dns) for index in range(size + spare)]
         self.founders = self.members = self.machines[:size]
 
-    def token_file(self, user=production.APP):
-        return os.path.join(self.folder, f"{user.name}.token")
-
     def create_users(self):
         super().create_users()
-        restored = json.loads(self.as_root("user", "token", "list", "--json"))["tokens"]
-        for user in (production.ROOT, production.APP):
-            with open(self.token_file(user), "w", encoding="ascii") as file:
-                file.write(user.consul_token)
-            if not restored:
-                self.as_root("user", "token", "add", user.name, "--secret-file", self.token_file(user))
+        if not json.loads(self.as_root("user", "token", "list", "--json"))["tokens"]:  # restored data has its tokens
+            for user in (production.ROOT, production.APP):
+                self.as_root("user", "token", "add", user.name, "--secret-file", self.profile.token_file(user))
 
     def wait_ready(self, seconds=60):
         super().wait_ready(seconds)

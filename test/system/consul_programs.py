@@ -110,7 +110,7 @@ def patroni():
 
 def dig():
     if not shutil.which("dig"):
-        raise cluster.Unavailable("dig is not installed: run `script/deps test`, or install the package bind9-dnsutils")
+        raise cluster.Unavailable("dig is not installed: run `script/deps full`, or install the package bind9-dnsutils")
     return ["dig"]
 
 

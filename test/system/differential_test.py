@@ -565,8 +565,6 @@ def test(run):
 
 if __name__ == "__main__":
     parser = cluster.parser(__doc__)
-    if cluster.LEVEL != "nightly":  # the same calls each time, so that a commit is judged by what it changed
-        parser.set_defaults(seed=1)
     parser.add_argument("--seeds", type=int, default=cluster.by_level(2, 2, 60))
     parser.add_argument("--ops", type=int, default=cluster.by_level(600, 1500, 4000),
                         help="calls for each seed")

@@ -4,13 +4,13 @@ cluster and members. And what clients of it do for long: watches, keep-alives, l
 tokens.
 """
 import base64
-import http.client
 import json
 import re
 import shutil
 import sys
 
 import cluster
+from gateway_client import Http1
 
 
 def b64(text):
@@ -40,7 +40,7 @@ REQUESTS = [
 
 class Client:
     def __init__(self, member):
-        self.connection = http.client.HTTPConnection("127.0.0.1", member.client_port, timeout=30)
+        self.connection = Http1(member)
 
     def ask(self, path, body, **headers):
         """(status, answer); all on one connection."""
@@ -67,7 +67,7 @@ def compare(check, ours, theirs):
 
 def follow(check, member, client):
     """A watch gives each event as a line of its own, as soon as it happens."""
-    watch = http.client.HTTPConnection("127.0.0.1", member.client_port, timeout=30)
+    watch = Http1(member)
     watch.request("POST", "/v3/watch", json.dumps({"create_request": {"key": b64("w")}}))
     reply = watch.getresponse()
     check("a watch begins", json.loads(reply.readline())["result"]["created"])
@@ -86,7 +86,7 @@ def large(check, member, client):
                 client.ask("kv/put", {"key": b64("big"), "value": b64("x" * 1700000)})[1]["message"],
                 "etcdserver: request is too large")
     body = json.dumps({"key": b64("chunks"), "value": value}).encode()
-    chunked = http.client.HTTPConnection("127.0.0.1", member.client_port, timeout=30)
+    chunked = Http1(member)
     chunked.request("POST", "/v3/kv/put", iter([body[:7], body[7:500000], body[500000:]]), encode_chunked=True,
                     headers={"Transfer-Encoding": "chunked"})
     check.equal("a chunked body is taken", chunked.getresponse().status, 200)

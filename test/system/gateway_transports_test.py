@@ -17,6 +17,7 @@ import sys
 
 import cluster
 import http2
+from gateway_client import Http1, connect, login
 
 TEXT, CONTINUATION, CLOSE, PING, PONG = 1, 0, 8, 9, 10
 
@@ -33,14 +34,8 @@ def encode(body):
     return body if isinstance(body, bytes) else json.dumps(body).encode()
 
 
-def connect(port):
-    connection = socket.create_connection(("127.0.0.1", port), timeout=40)
-    connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-    return connection
-
-
 def ask(member, path, body=b"", headers=None, method="POST"):
-    connection = http.client.HTTPConnection("127.0.0.1", member.client_port, timeout=30)
+    connection = Http1(member)
     connection.request(method, path, encode(body), headers or {})
     reply = connection.getresponse()
     return reply.status, reply.read()
@@ -66,7 +61,8 @@ class Http2:
         connection.sendall(http2.START)
 
     def open(self, path, headers=None, method="POST"):
-        fields = {":method": method, ":scheme": "https", ":path": path, ":authority": self.authority, **(headers or {})}
+        fields = {":method": method, ":scheme": "https", ":path": path, ":authority": self.authority,
+                  **login(self.authority, path), **(headers or {})}
         self.last += 2
         self.data[self.last] = b""
         self.socket.sendall(http2.frame(http2.HEADERS, b"".join(http2.literal(k.encode(), v.encode()) for k, v in fields.items()),
@@ -115,7 +111,7 @@ class WebSocket:
     def __init__(self, member, path, headers=None):
         key = b64(os.urandom(16))
         fields = {"Host": member.endpoint, "Connection": "keep-alive, Upgrade", "Upgrade": "websocket",
-                  "Sec-WebSocket-Version": "13", "Sec-WebSocket-Key": key, **(headers or {})}
+                  "Sec-WebSocket-Version": "13", "Sec-WebSocket-Key": key, **login(member.endpoint, path), **(headers or {})}
         self.socket = connect(member.client_port)
         self.socket.sendall(f"GET {path} HTTP/1.1\r\n".encode() + "".join(f"{k}: {v}\r\n" for k, v in fields.items()).encode() + b"\r\n")
         self.input = self.socket.makefile("rb")

@@ -199,6 +199,4 @@ def test(run):
 if __name__ == "__main__":
     parser = cluster.parser(__doc__)
     parser.add_argument("--real", action="store_true", help="from a real ZooKeeper")
-    if cluster.LEVEL != "nightly":  # the same writes by day, so that a commit is judged by what it changed
-        parser.set_defaults(seed=1)
     cluster.main(test, parser.parse_args())

@@ -92,7 +92,7 @@ def check_the_checks(check, folder, headers, musl):
 def test(run):
     build = os.path.dirname(run.binary)
     if not all(map(shutil.which, ("musl-gcc", "gcc", "nm", "ldd"))):
-        cluster.skip("musl-gcc, gcc, nm or ldd is not installed (script/deps test)")
+        cluster.skip("musl-gcc, gcc, nm or ldd is not installed (script/deps full)")
     if not os.path.exists(os.path.join(build, "compile_commands.json")):
         cluster.skip("the program is not in a build directory")
     check = cluster.Checks()

@@ -41,7 +41,7 @@ def make_project(root, files, flags):
 
 def test(run):
     if not all(map(shutil.which, ("gcc", "nm", "clang-format", "clang-tidy", "git"))):
-        cluster.skip("gcc, nm or a tool of script/lint is not installed (script/deps test)")
+        cluster.skip("gcc, nm or a tool of script/lint is not installed (script/deps full)")
     check = cluster.Checks()
     for flags in (["-O0"], ["-O2", "-flto", "-ffat-lto-objects"]):
         for number, (name, (files, kind, symbols)) in enumerate(CASES.items()):

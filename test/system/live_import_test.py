@@ -43,7 +43,7 @@ def etcd_command(run):
         with cluster.exclusively("etcd"):
             return foreign.etcd()
     if not shutil.which("etcd"):
-        raise cluster.Unavailable("etcd is not installed: run `script/deps test`")
+        raise cluster.Unavailable("etcd is not installed: run `script/deps full`")
     return ["etcd"]
 
 

@@ -35,6 +35,8 @@ class Profile:
                        stdout=subprocess.DEVNULL, check=True)
         self.folder = pathlib.Path(run.folder, "profile/m1")
         (self.folder / "root.hash").write_text(ROOT_HASH)
+        for user in ROOT, APP:
+            pathlib.Path(self.token_file(user)).write_text(user.consul_token)
         self.ca = str(self.folder / "client-ca.crt")
         TLS.load_verify_locations(self.ca)
 
@@ -52,9 +54,7 @@ class Profile:
         return [f"--cacert={self.ca}", f"--user={user.login}"]
 
     def token_file(self, user=APP):
-        path = self.folder / f"{user.name}.token"
-        path.write_text(user.consul_token)
-        return str(path)
+        return str(self.folder / f"{user.name}.token")
 
 
 def user_commands():

@@ -26,7 +26,7 @@ def server(run: cluster.Run) -> Any:
     """The command of the first member. None selects the Synod under test."""
     kind = run.arguments.members
     if kind == "etcd" and not shutil.which("etcd"):
-        raise cluster.Unavailable("etcd is not installed: run `script/deps test`")
+        raise cluster.Unavailable("etcd is not installed: run `script/deps full`")
     if kind == "current":
         with cluster.exclusively("etcd"):
             return foreign.etcd()

@@ -311,6 +311,4 @@ if __name__ == "__main__":
     options = cluster.parser(__doc__)
     options.add_argument("--commands", type=int, default=cluster.by_level(2000, 4000, 100000))
     options.add_argument("--redis-server", default="redis-server", help="the program to compare with: Redis 7.0, or 8.8 and later")
-    if cluster.LEVEL != "nightly":  # the same commands by day, so that a commit is judged by what it changed
-        options.set_defaults(seed=1)
     cluster.main(test, options.parse_args())

@@ -115,7 +115,7 @@ def test(run):
         etcd.make_leader(etcd.members[0])
         per_endpoint_status(run, check, etcd)
     else:
-        cluster.skip_part("status against etcd: etcd is not installed (script/deps test)")
+        cluster.skip_part("status against etcd: etcd is not installed (script/deps full)")
     check.finish()
 
 

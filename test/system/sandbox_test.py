@@ -16,7 +16,7 @@ UNITS = {"serve": os.path.join(cluster.ROOT, "packaging/systemd/synod.service"),
          "proxy": os.path.join(cluster.ROOT, "packaging/systemd/synod-proxy.service"),
          "agent": os.path.join(cluster.ROOT, "packaging/systemd/synod-agent.service"),
          "archive": os.path.join(cluster.ROOT, "packaging/systemd/synod-archive.service")}
-SUITE = ["stop_test", "tls_test", "grpc_semantics --set=front-threads=2", "kill_test", "members_test", "restore_test",
+SUITE = ["stop_test", "tls_test", "grpc_semantics --set=front-threads=0", "kill_test", "members_test", "restore_test",
          "recover_test", "backup_test", "users_test", "gateway_test", "redis_test", "zookeeper_test", "zookeeper_sasl_test",
          "consul_api_test", "consul_dns_test", "proxy_test", "proxy_security_test", "archive_run_test --only=retention",
          "agent_files_test --no-dev"]

@@ -106,7 +106,7 @@ class RedisCluster:
 
     def __init__(self, run):
         if not shutil.which("redis-server"):
-            raise cluster.Unavailable("redis-server is not installed (script/deps test)")
+            raise cluster.Unavailable("redis-server is not installed (script/deps full)")
         self.name, self.members = run.arguments.master_name, []
         for index in range(3):
             self.members.append(RedisHost(run, index, self.members[0] if index else None))
