@@ -9,7 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* `runs` by default, and at least one. A quarter in script/test. A tenth when it has to be quick,
+/* `runs` by default, and at least one. A quarter in script/test --full. A tenth in script/test,
  * and in builds with a sanitizer, which take ten times as long. */
 static inline uint64_t effort(uint64_t runs)
 {
