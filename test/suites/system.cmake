@@ -19,7 +19,7 @@ foreach(line ${lines})
     set(level ${CMAKE_MATCH_1})
     set(run ${CMAKE_MATCH_2})
     if(DEFINED ENV{SYNOD_TEST_MATCH} AND NOT line MATCHES "$ENV{SYNOD_TEST_MATCH}")
-        set(level unmatched) # still registered, because --rerun-failed selects tests by their numbers
+        set(level unmatched) # still registered, because ctest --rerun-failed selects tests by their numbers
     endif()
     string(REGEX REPLACE "(--engine=[a-z]+),all$" "\\1" first "${run}")
     register_run(${level} "${first}")

@@ -441,7 +441,7 @@ class Run:
     def __init__(self, arguments):
         self.arguments = arguments
         self.system = arguments.system
-        binary = arguments.binary
+        binary = arguments.binary and os.path.abspath(arguments.binary)
         if self.system == "etcd":
             binary = shutil.which("etcd") if binary is None else binary
             self.server = [binary]

@@ -341,7 +341,7 @@ def test(run):
     check = cluster.Checks()
     if OPTIONS.etcd:
         exercise(run, check, "etcd", server=[OPTIONS.etcd])
-    exercise(run, check, "core")
+    exercise(run, check, "core", ["--front-threads", "0"])
     exercise(run, check, "threads", ["--front-threads", "2"])
     without_leader(run, check)
     check.finish()

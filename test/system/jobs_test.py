@@ -76,12 +76,14 @@ def work(endpoints):
             insist(members, "Settle", request)
 
 
-def keep_working(endpoints):
+def keep_working(endpoints, seed):
     """This process may fork: it makes no channel, so grpc starts no thread in it."""
     assert len(os.listdir("/proc/self/task")) == 1
     while os.fork() != 0:
         if os.waitstatus_to_exitcode(os.wait()[1]) != -signal.SIGALRM:
             sys.exit(1)
+        seed += 1
+    random.seed(seed)
     work(endpoints)
 
 
@@ -148,8 +150,8 @@ def test(run):
     clients = [member.api for member in members.members]
     jobs = range(run.arguments.jobs)
     insist(clients, "Configure", streams.queue(b"jobs", int(HOLD * 1000), max_deliveries=DELIVERIES, dead=b"dead"))
-    workers = [run.spawn([sys.executable, os.path.abspath(__file__), "--work", *members.endpoints], start_new_session=True)
-               for _ in range(WORKERS)]
+    workers = [run.spawn([sys.executable, os.path.abspath(__file__), f"--seed={run.random.getrandbits(48)}", "--work", *members.endpoints],
+                         start_new_session=True) for _ in range(WORKERS)]
 
     def length():
         if killer.done() or any(worker.poll() is not None for worker in workers):
@@ -180,5 +182,6 @@ if __name__ == "__main__":
     parser.add_argument("--work", nargs="+", metavar="ENDPOINT", help="be a worker of this test")
     arguments = parser.parse_args()
     if arguments.work:
-        keep_working(arguments.work)
+        keep_working(arguments.work, arguments.seed)
+    random.seed(arguments.seed)
     cluster.main(test, arguments)

@@ -44,7 +44,8 @@ def typed(port, text, **options):
     client = Client(port, **options)
     if isinstance(client.socket, ssl.SSLSocket):  # members have no half-close with TLS
         client.socket.sendall(text + b"QUIT\r\n")
-        return [answer for answer in client.rest() if answer != "+OK"]
+        answers = client.rest()
+        return answers[:-1] if answers[-1:] == ["+OK"] else answers
     client.socket.sendall(text)
     client.socket.shutdown(socket.SHUT_WR)
     return client.rest()

@@ -70,6 +70,7 @@ def test(run):
     check.equal("each skip is named", sorted(line for line in lines if line.startswith("skipped ")),
                 ["skipped system.hides: the rest", "skipped system.partly: one part",
                  "skipped system.skips: not here", "skipped system.unavailable: no such program"])
+    write(f"{root}/test/system/runs.txt", f"slow empty --set=inserted=1\n{RUNS}")
     for arguments, wanted in (("--full --rerun-failed", (1, "0 passed, 4 failed, 1 skipped")),
                               ("system", (0, "1 passed, 0 failed, 0 skipped")),
                               ("unit", (0, "0 passed, 0 failed, 1 skipped")),

@@ -41,7 +41,7 @@ class Client:
 
 
 class Etcd(Client):
-    lost = subprocess.CalledProcessError
+    lost = subprocess.CalledProcessError  # etcdctl has no exit code of its own for that
 
     def __init__(self, members):
         super().__init__(members)

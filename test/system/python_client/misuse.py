@@ -44,6 +44,7 @@ WAITS = ["db.lock('taken').acquire()", "next(db.watch('quiet'))", "db.queue('qui
          "import asyncio\n  async def f(): await (await synod.aio.connect()).lock('taken').acquire()\n  asyncio.run(f())"]
 INTERRUPTS = """
     import gc, random, signal, sys, time
+    random.seed(1)
     def interrupt(*_):
         raise KeyboardInterrupt
     signal.signal(signal.SIGALRM, interrupt)
