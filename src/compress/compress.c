@@ -16,6 +16,8 @@
 /* For a larger base. By default, the level looks back only 512 KiB, and forgets most of that. */
 #define FAR_WINDOW_LOG 23
 #define FAR_HASH_LOG 17
+/* Newer Zstandard indexes at most this much of a base for each hash table entry. */
+#define BYTES_PER_HASH ((size_t)8)
 #define CACHE_LINE 64U
 #define PREFETCH_MAX 16384U
 #define SAMPLE_WINDOWS 8U
@@ -84,8 +86,11 @@ static size_t zstd_compress(struct bytes value, struct bytes base, uint8_t *out,
         return 0;
     (void)ZSTD_CCtx_reset(encoder, ZSTD_reset_session_only); /* the last frame may have failed */
     bool far = base.size > FAST_BASE_MAX;
+    int hash_log = FAR_HASH_LOG;
+    while (BYTES_PER_HASH << hash_log < base.size)
+        hash_log++;
     (void)ZSTD_CCtx_setParameter(encoder, ZSTD_c_windowLog, far ? FAR_WINDOW_LOG : 0);
-    (void)ZSTD_CCtx_setParameter(encoder, ZSTD_c_hashLog, far ? FAR_HASH_LOG : 0);
+    (void)ZSTD_CCtx_setParameter(encoder, ZSTD_c_hashLog, far ? hash_log : 0);
     if (ZSTD_isError(ZSTD_CCtx_refPrefix(encoder, base.data, base.size)))
         return 0;
     size_t size = ZSTD_compress2(encoder, out, capacity, value.data, value.size);
