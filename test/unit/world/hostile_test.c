@@ -5,11 +5,12 @@
 #include "world/peer/frame.h"
 #include "world/support_world.h"
 
-#include "world/real.h"
+#include "world/real_internal.h"
 
 #include <arpa/inet.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <netinet/tcp.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -439,11 +440,24 @@ static void a_damaged_proof_is_no_greeting(void **state)
     assert_int_equal(stage->got_size, 0);
 }
 
+static uint32_t accept_queue_length(const struct member *member)
+{
+    int file;
+    struct tcp_info info;
+    assert_int_equal(uv_fileno(&member->real->listeners[0].handle.any, &file), 0);
+    assert_int_equal(getsockopt(file, IPPROTO_TCP, TCP_INFO, &info, &(socklen_t){sizeof info}), 0);
+    return info.tcpi_unacked;
+}
+
 /* Two members and somebody who says to each of them, all the while, that he is the other one. */
 static bool met_while_he_talks(void *context)
 {
     struct stage *stage = context;
     for (uint16_t node = 1; node <= 2; node++) {
+        /* Newer libuv accepts one connection per iteration. With a full queue, connect() would
+         * block the thread that runs the members. */
+        if (accept_queue_length(&stage->net.members[node]) > 2)
+            continue;
         struct handshake greeting = hello();
         greeting.from = (uint16_t)(3 - node);
         greeting.to = node;
