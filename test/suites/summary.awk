@@ -63,7 +63,8 @@ END {
         all_skipped += skipped[suite]
     }
     if (all_passed + all_failed + all_skipped == 0) {
-        failures = "No test matches at this level. --full, --slow and --nightly have more tests, and -N lists them.\n"
+        failures = "No test matches at this level. -N and --print-labels list its names and labels.\n" \
+            "The levels --full, --slow and --nightly have more tests.\n"
         all_failed = 1
     }
     printf "%s%s%d passed, %d failed, %d skipped\n", notes, failures, all_passed, all_failed, all_skipped
