@@ -320,8 +320,7 @@ def check_no_quorum(check, made):
 
 def check_limits(check, run):
     """A member with 200 descriptors and 8 MiB for its data."""
-    made = run.cluster(1, [f"--quota-backend-bytes={8 << 20}"], "small")
-    made.server = ["prlimit", "--nofile=200", *run.server]  # as an argument, it would turn the profile off
+    made = run.cluster(1, [f"--quota-backend-bytes={8 << 20}"], "small", server=["prlimit", "--nofile=200", *run.server])
     member, = made.start().members
     c = Client(member.client_port)
     add = ["XADD", "s", "*", "f", PIECE]

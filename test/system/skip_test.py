@@ -77,7 +77,8 @@ def test(run):
                               ("--full -R skips", (0, "0 passed, 0 failed, 1 skipped")),
                               ("--full -R nothing", (1, "0 passed, 1 failed, 0 skipped")),
                               ("--slow -L consul", (0, "2 passed, 0 failed, 0 skipped")),
-                              ("--slow system --match passes", (0, "3 passed, 0 failed, 0 skipped")),
+                              ("system --match partly", (0, "1 passed, 0 failed, 1 skipped")),
+                              ("--slow --once system --match passes", (0, "3 passed, 0 failed, 0 skipped")),
                               ("--slow -R once --repeat until-fail:3", (1, "0 passed, 1 failed, 0 skipped")),
                               ("--nightly system --match ^nightly", (0, "2 passed, 0 failed, 0 skipped")),
                               ("--nightly system --once --match ^nightly", (0, "1 passed, 0 failed, 0 skipped"))):

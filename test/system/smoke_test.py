@@ -12,6 +12,8 @@ import subprocess
 import threading
 
 import cluster
+import jute
+import resp
 from production import APP
 
 WRITES = 10  # by each client, before the kill and again after it
@@ -72,7 +74,7 @@ class ZooKeeper(Client):
 
     def connect(self, members):
         session = self.kazoo.KazooClient(",".join(f"127.0.0.1:{member.zk_port}" for member in members), TIMEOUT_S,
-                                         randomize_hosts=False, use_ssl=True, ca=self.ca, auth_data=[("synod", APP.login)])
+                                         randomize_hosts=False, **jute.library_options(members[0].cluster))
         session.start(TIMEOUT_S)
         return session
 
@@ -90,8 +92,8 @@ class Redis(Client):
         super().__init__(members)
         redis = cluster.need_module("redis")
         self.lost = redis.ConnectionError
-        self.clients = {member: redis.Redis("127.0.0.1", member.client_port, username=APP.name, password=APP.password, ssl=True,
-                                            ssl_ca_certs=self.ca, decode_responses=True) for member in members}
+        self.clients = {member: redis.Redis("127.0.0.1", member.client_port, decode_responses=True, **resp.library_options(member.cluster))
+                        for member in members}
 
     def write(self, member, name):
         self.clients[member].xadd("smoke", {"name": name})
