@@ -462,9 +462,10 @@ class Run:
         self.folder = os.path.join(top, f"{name}-{os.getpid()}")
         os.makedirs(self.folder, exist_ok=True)
         first, last = (os.environ.get("SYNOD_TEST_PORTS") or wait_until("a free block of ports", self.reserve_ports, 300)).split("-")
-        self.ports = iter(range(int(first), int(last) + 1))
-        for _ in range(os.getpid() * 37 % max(1, (int(last) - int(first)) // 2)):
-            next(self.ports)
+        # Consecutive runs start at different ports, but each can use the whole range.
+        ports = list(range(int(first), int(last) + 1))
+        start = os.getpid() * 37 % len(ports)
+        self.ports = iter(ports[start:] + ports[:start])
         self.clusters = []
         self.processes = []
         self.starter = concurrent.futures.ThreadPoolExecutor(1)
@@ -486,7 +487,7 @@ class Run:
         while len(taken) < count:
             port = next(self.ports, None)
             if port is None:
-                raise Failure("no free port left in SYNOD_TEST_PORTS")
+                raise Failure("the test has used all its ports; set SYNOD_TEST_PORTS to a larger range")
             with socket.socket() as probe:
                 probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
                 try:
