@@ -63,6 +63,8 @@ struct net_stream {
     } request;
     struct buffer rest;    /* the unsent part of a write, if it was copied */
     struct secure *secure; /* the TLS state; NULL: plain */
+    int64_t written;       /* bytes that were passed to net_stream_write */
+    int64_t delivered;     /* of those, at the last net_stream_delivering */
     uint32_t burst;        /* bytes that were read without a pause */
     bool writing;
     bool answered; /* outgoing: the server has accepted, but TLS may not be ready */
@@ -116,6 +118,14 @@ static inline uv_buf_t net_vector(const void *data, size_t size)
 int net_stream_write(struct net_stream *stream, uv_buf_t *vectors, unsigned count, bool copy);
 /* How many bytes of the current write are still unsent. */
 size_t net_stream_unsent(const struct net_stream *stream);
+/* Is output waiting to be sent, here or in the kernel's TCP queue? */
+bool net_stream_backlogged(const struct net_stream *stream);
+/* Is it backlogged, and has the other side received anything since the last call? */
+bool net_stream_delivering(struct net_stream *stream);
+/* Writes to a TCP socket wait while the kernel has about this many bytes that it has not sent. */
+void net_stream_limit_unsent(struct net_stream *stream, int size);
+/* Closing will reset the connection, so that the kernel frees its unsent output at once. */
+void net_stream_discard_on_close(struct net_stream *stream);
 /* Takes what was written to a detached stream. */
 void net_stream_take(struct net_stream *stream, struct buffer *into);
 void net_stream_close(struct net_stream *stream);

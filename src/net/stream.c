@@ -178,6 +178,8 @@ static void keep(struct net_stream *stream, const uv_buf_t *vectors, unsigned co
 int net_stream_write(struct net_stream *stream, uv_buf_t *vectors, unsigned count, bool copy)
 {
     ensure(!stream->writing && !stream->closing);
+    for (unsigned i = 0; i < count; i++)
+        stream->written += (int64_t)vectors[i].len;
     if (stream->detached) {
         keep(stream, vectors, count);
         stream->writing = true;
@@ -207,9 +209,9 @@ int net_stream_write(struct net_stream *stream, uv_buf_t *vectors, unsigned coun
 
 size_t net_stream_unsent(const struct net_stream *stream)
 {
-    return stream->writing && !stream->detached
-               ? uv_stream_get_write_queue_size(&stream->handle.stream)
-               : 0;
+    if (stream->detached)
+        return stream->rest.size;
+    return stream->writing ? uv_stream_get_write_queue_size(&stream->handle.stream) : 0;
 }
 
 void net_stream_take(struct net_stream *stream, struct buffer *into)

@@ -236,8 +236,6 @@ static void range_step(struct call *call, struct range *range)
         range->at = at;
         return;
     }
-    if (!measuring && range->order != NULL)
-        call_progress(call, slice.size);
     /* The walk's position is borrowed from the store only until the loop iteration ends. */
     buffer_clear(&range->from);
     buffer_append(&range->from, range->walk.from);
@@ -258,8 +256,7 @@ static void call_range_woken(struct call *call)
     if (range->phase == RANGE_WAITING)
         return;
     for (unsigned i = 0; i < SLICES_PER_WAKE; i++) {
-        /* Appending to a piece would copy it. */
-        if (call->finished || !call_await_space(call) || call_output_waiting(call) >= OUTPUT_PIECE)
+        if (call->finished || !call_await_space(call))
             return; /* continues when the output has drained */
         range_step(call, range);
     }

@@ -3,6 +3,7 @@
  * and sends the handlers' results back as actions (io_thread.h). */
 #include "front/server/call.h"
 
+#include "front/server/output.h"
 #include "front/server/space_limits.h"
 
 /* --- Beginning and end ------------------------------------------------------------------------*/
@@ -153,8 +154,9 @@ static void call_next(struct call *call)
         call_send_action(call, (struct mail){.kind = ACTION_NEXT}, BYTES_EMPTY);
 }
 
-/* The transport has taken all of the call's output. */
-static void call_drained(struct call *call)
+/* The call has less unread output than before. Without I/O threads, this runs inside a transport's
+ * callback, so it must not run a handler. */
+static void call_on_space(struct call *call)
 {
     if (call->backlogged)
         call_next(call);
@@ -282,9 +284,12 @@ void call_on_event(struct call *call, enum io_event event, struct bytes bytes)
         else
             call_finish(call);
         break;
-    case EVENT_DRAINED:
-        call_drained(call);
-        output_wake_blocked(call);
+    case EVENT_TAKEN:
+        output_credit(call, io_event_size(bytes), true);
+        call_on_space(call);
+        break;
+    case EVENT_DELIVERING:
+        call->stream.session->progress++;
         break;
     case EVENT_ALIVE:
         if (!call->finished)
@@ -299,10 +304,7 @@ void call_on_event(struct call *call, enum io_event event, struct bytes bytes)
         packed_report_damage(call->front, bytes);
         break;
     case EVENT_GONE:
-        /* Subtract the output that is still on its way to the I/O thread. */
-        atomic_fetch_sub_explicit(&call->stream.session->output_bytes, call_output_waiting(call),
-                                  memory_order_relaxed);
-        output_wake_blocked(call);
+        output_credit(call, call->waiting, call->stream.delivered);
         call_gone(call);
         break;
     default:
@@ -394,7 +396,7 @@ void call_held_sent(struct call *call)
     if (call->finished)
         call_end_with(call, GRPC_OK, BYTES_EMPTY);
     else
-        call_drained(call);
+        call_on_space(call);
 }
 
 void call_cut(struct call *call, enum fault fault)

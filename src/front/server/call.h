@@ -16,7 +16,7 @@ typedef void (*call_then_fn)(struct call *call);
 typedef void (*call_applied_fn)(struct call *call, const struct result *result);
 
 struct call {
-    struct stream stream; /* the core reads only its constant fields and its counters */
+    struct stream stream; /* the core reads only its constant fields */
     struct front *front;
     struct list woken; /* in front->woken, session->blocked, a lane or front->parked */
     bool set_aside;    /* it is in one of the latter three */
@@ -34,19 +34,21 @@ struct call {
     size_t input_held;             /* of the input budget, by its handler */
     enum resource shared;          /* the one kind that it has taken with call_take_shared */
     uint32_t shared_held;
-    char *audit;                 /* the fields of its audit log line; or NULL */
-    struct list listening;       /* in front->listening */
-    bool needs_leader;           /* while it is in that list, or in a proxy */
-    struct list lasting;         /* in front->lasting */
-    bool scope_logged;           /* its command names its scope */
+    char *audit;           /* the fields of its audit log line; or NULL */
+    struct list listening; /* in front->listening */
+    bool needs_leader;     /* while it is in that list, or in a proxy */
+    struct list lasting;   /* in front->lasting */
+    bool scope_logged;     /* its command names its scope */
+    bool small_pieces;     /* memory was short when it last wrote */
+    size_t waiting; /* its output that the transport has not taken, as far as the core knows */
     struct held_output *pending; /* output that waits for capacity */
     struct list holding;         /* in front->holders */
     size_t held;                 /* of the output budget */
     size_t ordered;              /* the part of that for the order of a sorted range */
     size_t reserved;             /* for the response to its write */
-    uint64_t stall_mark;         /* the connection's held_sent when stall_checks was 0 */
+    uint64_t stall_mark;         /* the connection's progress at the last check */
     unsigned stall_checks;
-    bool reserved_in_lane;   /* and not only of its connection's share */
+    bool reserved_in_lane;   /* and not only of its connection's window */
     size_t message_size;     /* of the current message */
     uint8_t *message;        /* a copy of it, while it waits for a linearizable state */
     struct blob *compressed; /* a message that waits for a later loop iteration */
@@ -75,7 +77,7 @@ void call_on_event(struct call *call, enum io_event event, struct bytes bytes);
 void call_run_woken(struct call *call);
 /* Sends an action to the call's I/O thread. */
 void call_send_action(struct call *call, struct mail action, struct bytes bytes);
-/* All of call->answer has gone to the I/O thread. */
+/* All of the call's held output has gone to the I/O thread. */
 void call_held_sent(struct call *call);
 /* Fails a call whose handler is not on the stack, and releases its memory at once. */
 void call_cut(struct call *call, enum fault fault);
@@ -100,18 +102,8 @@ size_t packed_full_size(struct bytes packed);
  * was then removed, the core was told, and the stream has failed. */
 bool packed_expand(struct stream *stream, struct bytes packed, uint8_t *out) MUST_CHECK;
 
-void output_init(struct front *front);
-/* Does a call that waits for the output budget fit now? */
-bool output_can_admit(const struct front *front);
-/* Returns such a call, which must then be run; or NULL. */
-struct call *output_admit(struct front *front);
 /* For a write that was applied, but whose response is too large. */
 extern const struct failure failure_response_lost;
-/* Wakes calls that wait for capacity on this call's connection. */
-void output_wake_blocked(struct call *call);
-/* Sends as much of call->answer as there is capacity for, and then the end of a finished call. */
-void output_send_held(struct call *call);
-void output_drop_held(struct call *call);
 
 /* --- Input and state ---------------------------------------------------------------------------*/
 
@@ -209,14 +201,14 @@ enum refusal call_fence_scope(const struct call *call, bool writes);
 enum refusal call_fence_range(const struct call *call, const struct key_range *range);
 enum refusal call_fence_command(struct call *call, const struct command *command);
 
-/* --- Output (output.c) -------------------------------------------------------------------------*/
+/* --- Output (output.h) -------------------------------------------------------------------------*/
 
-/* Output waits in two places. The I/O thread has up to the connection's share of the output budget,
- * plus one piece. A handler that can produce its output in pieces asks for capacity first, and uses
- * no memory while there is none. Output that had to be produced at once (a transaction's response,
- * a large value) is held on the core and sent piece by piece. A read asks for the budget first
- * (call_await_budget), and so does a write that reads. When output that cannot wait exceeds the
- * budget, the call whose client has not read for the longest time fails. */
+/* Output waits in two places. The I/O thread has up to the call's and the connection's
+ * window, plus one piece. A handler that can produce its output in pieces asks for capacity first,
+ * and uses no memory while there is none. Output that had to be produced at once (a transaction's
+ * response, a large value) is held on the core and sent piece by piece. A read asks for the budget
+ * first (call_await_budget), and so does a write that reads. When output that cannot wait exceeds
+ * the budget, the call whose client has not read for the longest time fails. */
 
 /* A response that is produced at once may have this size, */
 #define WHOLE_RESPONSE_MAX ((size_t)8 * 1024 * 1024)
@@ -225,6 +217,8 @@ uint64_t response_bytes_max(const struct front *front);
 /* A call gets no further message while this much of its output is unread. A client that opens its
  * watches or renews its leases causes thousands of responses at once. */
 #define UNREAD_HIGH ((size_t)32 * 1024)
+/* Output of this size passes a full connection window, and never waits for the budget. */
+#define OUTPUT_TINY ((size_t)1024)
 /* The preferred size of a piece of output. */
 #define OUTPUT_PIECE ((size_t)64 * 1024)
 
@@ -252,8 +246,9 @@ size_t call_output_waiting(const struct call *call);
 size_t call_output_unread(const struct call *call);
 /* Is there capacity for another piece? */
 bool call_can_write(const struct call *call);
-/* The size for a piece that leaves in one write to the socket: at least OUTPUT_PIECE, and more if
- * the connection has the capacity. */
+/* The size of the largest first response, with its framing, that would not be held. */
+size_t call_reply_max(const struct call *call);
+/* The size that the call's next piece should have. */
 size_t call_piece_size(const struct call *call);
 /* Like call_can_write. If there is none, the call is woken when there is. */
 bool call_await_space(struct call *call);
@@ -263,6 +258,11 @@ bool call_await_space(struct call *call);
 bool call_await_budget(struct call *call, size_t size);
 /* False: call_await_budget would admit any response, so its size need not be estimated. */
 bool output_budget_in_use(const struct front *front);
+/* Reserves the budget for the response to a write, in place of an earlier reservation. False: the
+ * handler tries again when the call is woken. The reservation ends with the call, when the call's
+ * output is held, or with call_unreserve. */
+bool call_reserve(struct call *call, size_t size);
+void call_unreserve(struct call *call);
 /* Like call_submit, and reserves the budget for the response. False: nothing was submitted, and the
  * handler tries again in call->again. */
 bool call_submit_within_budget(struct call *call, const struct command *command,
@@ -271,10 +271,7 @@ bool call_submit_within_budget(struct call *call, const struct command *command,
  * handler frees the order, and begins anew in call->again. */
 bool call_await_order(struct call *call, size_t size);
 void call_drop_order(struct call *call);
-/* A call that holds memory has passed on this much output, so its client reads. */
-void call_progress(struct call *call, size_t size);
-/* The call holds `more` bytes more and `less` bytes less until its client reads. If both are 0, it
- * records that the client has read something. */
+/* The call holds `more` bytes more and `less` bytes less until its client reads. */
 void call_hold(struct call *call, size_t more, size_t less);
 
 #endif

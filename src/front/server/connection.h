@@ -88,6 +88,7 @@ struct front_socket {
     uint8_t sniffed[SOCKET_SNIFF_MAX];
     bool uncounted;   /* in its host: it is a spare, was refused, or has moved */
     bool of_operator; /* see transport.is_operator */
+    bool reads_first; /* a blocked write has ended, and the socket was not polled since */
     bool closing;
     bool ending;  /* further input is ignored */
     bool aborted; /* close at the end of this loop iteration, without waiting for the client */
@@ -121,7 +122,7 @@ void front_socket_stop(struct front_socket *socket);
 /* The part of a connection that its calls share: the client's identity and the budgets. It outlives
  * the socket until the core has released the last call. */
 struct front_session {
-    struct front_socket *socket; /* valid only while the session has streams */
+    struct front_socket *socket; /* NULL once it is closed */
     struct io_thread *io;
     /* Constant after the transport has opened, so the core may read them. */
     const struct error_texts *errors;
@@ -140,10 +141,14 @@ struct front_session {
     struct load_row *client_row; /* core only: the rows that it has used last; or NULL */
     struct load_row *prefix_row;
     struct list blocked;          /* core only: calls that wait for the client to read */
-    uint32_t holds;               /* one for the socket, and one for each unreleased call */
-    uint64_t held_sent;           /* held output that it has taken so far; only the core uses it */
-    uint64_t reserved;            /* for the responses to its writes; only the core uses it */
-    _Atomic size_t output_bytes;  /* of all calls, not yet taken by the transport */
+    struct list reading;          /* core only: in front->readers */
+    uint64_t progress;            /* core only: changes when the client reads (output_credit) */
+    uint64_t reserved;            /* core only: for the responses to its writes */
+    size_t output_bytes;          /* core only: the sum of its calls' `waiting` */
+    size_t blocked_bytes;         /* core only: from EVENT_BLOCKED */
+    bool evicted;                 /* core only: it is being closed, and is not in the total */
+    bool write_blocked;           /* EVENT_UNBLOCKED is still to be sent */
+    uint32_t holds;               /* by the socket, unreleased calls and blocked writes */
     _Atomic uint64_t input_bytes; /* held of the input budget, by both threads */
     _Atomic bool delayed;         /* a rate limit delays its next request */
     _Atomic bool paced;           /* a delayed request has started since the last idle timeout */
@@ -154,6 +159,12 @@ struct front_session {
 struct front_session *front_session_open(struct front_socket *socket, bool with_subject);
 /* Ends all its streams and drops the socket's hold. */
 void front_session_close(struct front_session *session);
+/* These tell the core that a write keeps `size` bytes in memory, and that it has ended. */
+void front_session_block(struct front_session *session, size_t size);
+void front_session_unblock(struct front_session *session);
+/* These handle ACTION_UNBLOCKED and ACTION_EVICT. */
+void front_session_release_write(struct front_session *session);
+void front_session_evict(struct front_session *session);
 
 /* --- Streams -----------------------------------------------------------------------------------*/
 
@@ -205,7 +216,8 @@ struct stream {
 
     struct buffer output;
     size_t output_sent;
-    _Atomic size_t waiting; /* unread output of this call, on either thread */
+    struct list half_sent; /* in io->half_sent */
+    bool own_output;       /* the transport made it, so the core has not counted it */
     bool finished;
     bool delivered; /* it ended successfully, and all its output was given to the socket */
     enum grpc_code code;
@@ -238,7 +250,9 @@ void stream_set_token(struct stream *stream, struct bytes token);
 bool stream_admit_token(struct stream *stream);
 /* The transport has taken `size` bytes of stream_unsent. */
 void stream_output_taken(struct stream *stream, size_t size);
-/* Appends output that the transport has made itself. */
+/* After a socket's output was gathered: frees the memory for which credit was returned. */
+void streams_shrink(struct io_thread *io);
+/* Appends the transport's own output to a finished stream that has no other. */
 void stream_output_add(struct stream *stream, struct bytes bytes);
 /* Ends the call from the transport's side. */
 void stream_fail(struct stream *stream, struct failure failure);

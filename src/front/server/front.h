@@ -22,9 +22,9 @@
 
 #define FRONT_READ_SIZE ((size_t)64 * 1024)
 /* A socket writes about this much per loop iteration. The rest stays in its streams, where it
- * counts against the output budget. */
+ * counts against their windows. */
 #define FRONT_GATHER_SIZE ((size_t)256 * 1024)
-/* A streaming call produces no more output while this much of its own is unread. */
+/* The largest piece of output that goes to an I/O thread at once. */
 #define FRONT_OUTPUT_HIGH ((size_t)256 * 1024)
 /* Input up to this size is accepted even when other connections have used up the budget. */
 #define FRONT_INPUT_SMALL ((size_t)8 * 1024)
@@ -32,7 +32,7 @@
 /* A message may exceed the largest write by this much. */
 #define FRONT_MESSAGE_SLACK ((uint64_t)512 * 1024)
 
-/* What waits for the output budget (output.c). */
+/* What waits for the output budget (lanes.c). */
 enum {
     LANE_LARGE,  /* responses of up to a quarter of the budget */
     LANE_HUGE,   /* larger ones */
@@ -78,6 +78,10 @@ struct front {
     bool lanes_waiting;                     /* false: no call is in a lane's queue */
     struct call *admitted;                  /* the call from such a queue that runs */
     struct timer stall_timer;               /* finds the clients that keep those queues waiting */
+    unsigned waiting_checks;                /* by that timer, since the queues were last empty */
+    uint64_t reserved_bytes;                /* for the responses to all writes */
+    struct list readers;            /* sessions with unread output, least recently read first */
+    uint64_t unread_bytes;          /* of those sessions, in streams and blocked writes */
     const struct command *measured; /* is being submitted, and its response is known to fit */
     struct list shared;             /* held output that calls may share, oldest first */
     struct list holders;   /* calls with unsent output on the core, least recently read first */

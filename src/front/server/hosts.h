@@ -29,7 +29,8 @@ struct host {
     uint64_t hash;          /* of `name` */
     _Atomic uint32_t holds; /* by sockets and sessions; at 0, the core may free it */
     _Atomic uint64_t held[RESOURCES];
-    char name[64]; /* its address */
+    _Atomic uint64_t input_bytes; /* of the input budget */
+    char name[64];                /* its address */
 };
 
 struct hosts {

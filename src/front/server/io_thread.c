@@ -1,6 +1,6 @@
 /* The client server's I/O threads (io_thread.h): their timers, the mailboxes that carry messages to
  * and from the core thread, and their startup and shutdown. */
-#include "front/server/call.h"
+#include "front/server/output.h"
 
 #include <pthread.h>
 
@@ -163,12 +163,15 @@ static void io_read(struct io_thread *io, bool on)
         front_socket_read(container_of(at, struct front_socket, link), on);
 }
 
-void io_emit(struct io_thread *io, enum io_event events, struct call *call, struct bytes bytes)
+static bool read_event(void *owner, const struct mail *mail, struct bytes bytes);
+
+void io_emit(struct io_thread *io, enum io_event event, void *about, struct bytes bytes)
 {
+    struct mail mail = {.about = about, .kind = (uint8_t)event};
     if (io->posts)
-        io_post(io, &(struct mail){.about = call, .kind = (uint8_t)events}, bytes);
+        io_post(io, &mail, bytes);
     else
-        call_on_event(call, events, bytes);
+        (void)read_event(io, &mail, bytes);
 }
 
 void io_post(struct io_thread *io, const struct mail *mail, struct bytes bytes)
@@ -201,6 +204,12 @@ static bool read_action(void *owner, const struct mail *action, struct bytes byt
     switch ((enum io_action)action->kind) {
     case ACTION_ADOPT:
         io_adopt(io, action->about, bytes);
+        break;
+    case ACTION_EVICT:
+        front_session_evict(action->about);
+        break;
+    case ACTION_UNBLOCKED:
+        front_session_release_write(action->about);
         break;
     case ACTION_STOP:
         io_stop(io);
@@ -237,7 +246,7 @@ void io_read_actions(struct io_thread *io)
 void io_send_action(struct io_thread *io, const struct mail *action, struct bytes bytes)
 {
     if (!io->posts) {
-        stream_run_action(&((struct call *)action->about)->stream, action, bytes);
+        (void)read_action(io, action, bytes);
         return;
     }
     if (mailbox_post(&io->actions, action, bytes) > ACTIONS_BYTES_HIGH && !io->behind) {
@@ -270,6 +279,10 @@ static bool read_event(void *owner, const struct mail *mail, struct bytes bytes)
         front_io_ended(io->front, io);
     else if (mail->kind == EVENT_CAUGHT_UP)
         on_caught_up(io);
+    else if (mail->kind == EVENT_BLOCKED)
+        output_blocked(mail->about, io_event_size(bytes));
+    else if (mail->kind == EVENT_UNBLOCKED)
+        output_blocked(mail->about, 0);
     else if (mail->kind == EVENT_LIMIT)
         limit_log_write(io->front, (enum limit)mail->code, (const char *)bytes.data);
     else
@@ -356,6 +369,7 @@ void io_open(struct io_thread *io, struct front *front, uv_loop_t *loop, struct 
     list_init(&io->sockets);
     list_init(&io->dirty);
     list_init(&io->woken);
+    list_init(&io->half_sent);
     list_init(&io->calls_free);
     buffer_init(&io->gather, mem, SIZE_MAX / 2);
     io->read_buffer = mem_alloc(mem, FRONT_READ_SIZE);

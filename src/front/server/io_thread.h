@@ -7,7 +7,8 @@
  * on the first I/O thread, and messages in mailboxes on the others.
  *
  * An I/O thread never refers to a call after EVENT_GONE, and the core never refers to it after
- * ACTION_RELEASED. So the I/O thread can free the call when that action arrives. */
+ * ACTION_RELEASED. So the I/O thread can free the call when that action arrives. Likewise, a
+ * session stays allocated from EVENT_BLOCKED until ACTION_UNBLOCKED. */
 #ifndef SYNOD_FRONT_SERVER_IO_THREAD_H
 #define SYNOD_FRONT_SERVER_IO_THREAD_H
 
@@ -70,15 +71,25 @@ enum io_event {
     EVENT_MESSAGE,      /* a message from the client */
     EVENT_COMPRESSED,   /* the same, compressed */
     EVENT_HALF_CLOSED,  /* the client sends no more */
-    EVENT_DRAINED,      /* all output was taken */
+    EVENT_TAKEN,        /* credit: the transport has taken io_event_size bytes of output */
+    EVENT_DELIVERING,   /* the socket has a backlog, and the client is receiving it */
     EVENT_ALIVE,        /* the client has answered a ping */
     EVENT_CANCELLED,    /* the transport failed the call: a deadline or a bad message */
     EVENT_DAMAGED,      /* a value in packed output does not match its checksum */
-    EVENT_GONE,         /* the stream is closed */
+    EVENT_GONE,         /* the stream is closed, which returns the rest of its credit */
+    EVENT_BLOCKED,      /* about a session: a write keeps io_event_size bytes in memory */
+    EVENT_UNBLOCKED,    /* about a session: that write has ended */
     EVENT_LIMIT,        /* not about a call: a limit to log, and the fields of the line */
     EVENT_CAUGHT_UP,    /* not about a call: it has reached ACTION_MARK */
     EVENT_THREAD_ENDED, /* not about a call: the thread has ended */
 };
+
+static inline size_t io_event_size(struct bytes event)
+{
+    size_t size;
+    memcpy(&size, event.data, sizeof size);
+    return size;
+}
 
 /* The actions that the core requests of an I/O thread, for one call or for the whole thread. */
 enum io_action {
@@ -88,7 +99,10 @@ enum io_action {
     ACTION_FINISH,       /* the end: code and text */
     ACTION_NEXT,         /* the message was handled, and the next may come */
     ACTION_PING,         /* check that the client is alive */
+    ACTION_PROBE,        /* answer with EVENT_DELIVERING if that is true */
     ACTION_RELEASED,     /* the core has forgotten the call */
+    ACTION_EVICT,        /* for a session: close its connection, and discard its output */
+    ACTION_UNBLOCKED,    /* for a session: answers EVENT_UNBLOCKED */
     ACTION_ADOPT,        /* a connection: its descriptor, its host, and what was read of it */
     ACTION_STOP,         /* no new calls; streams end */
     ACTION_CLOSE,        /* everything ends now */
@@ -106,6 +120,7 @@ enum limit {
     LIMIT_UPLOAD_STALL,
     LIMIT_INPUT_SHARE,
     LIMIT_OUTPUT,
+    LIMIT_OUTPUT_WAIT,
     LIMIT_REQUEST_SIZE,
     LIMIT_PIPELINE,
     LIMIT_RESETS,
@@ -149,12 +164,13 @@ struct io_thread {
     uv_idle_t idle; /* keeps the loop from sleeping while work is pending */
 
     struct list sockets;
-    struct list dirty;  /* sockets that have something to write */
-    struct list woken;  /* streams to resume before this iteration ends */
-    uint64_t iteration; /* of the loop, from 1 */
+    struct list dirty;     /* sockets that have something to write */
+    struct list woken;     /* streams to resume before this iteration ends */
+    struct list half_sent; /* streams of the socket that is being written, with output left */
+    uint64_t iteration;    /* of the loop, from 1 */
     struct list calls_free;
     uint32_t calls_free_count;
-    uint32_t blocks; /* calls that were not released yet */
+    uint32_t blocks; /* calls and blocked writes that the core has not released yet */
     uint8_t *read_buffer;
     struct buffer gather; /* the output of the socket that is being written */
     bool stopping;
@@ -219,7 +235,7 @@ void io_handle_closed(struct io_thread *io);
 void io_check_end(struct io_thread *io);
 
 /* On the I/O thread: sends an event to the core. */
-void io_emit(struct io_thread *io, enum io_event events, struct call *call, struct bytes bytes);
+void io_emit(struct io_thread *io, enum io_event event, void *about, struct bytes bytes);
 /* The same for any message, on an I/O thread that uses mailboxes. */
 void io_post(struct io_thread *io, const struct mail *mail, struct bytes bytes);
 /* On the core: sends an action to an I/O thread. */

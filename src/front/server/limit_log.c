@@ -27,6 +27,9 @@ static const struct {
                            "memory for requests; send fewer large requests at once"},
     [LIMIT_OUTPUT] = {"output-budget",
                       "ended a client's call or connection: too many of its responses were unread"},
+    [LIMIT_OUTPUT_WAIT] =
+        {"output-wait",
+         "large responses are waiting for memory: this client has the largest unread response"},
     [LIMIT_REQUEST_SIZE] = {"request-size",
                             "closed a client connection: a request was malformed or too large; see "
                             "--max-request-bytes"},

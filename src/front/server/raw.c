@@ -23,7 +23,7 @@ static size_t backlog_left(const struct raw *raw)
 
 static void on_push(struct stream *stream)
 {
-    stream->session->socket->aborted = stream->code != GRPC_OK;
+    stream->session->socket->aborted |= stream->code != GRPC_OK;
     front_socket_touch(stream->session->socket);
 }
 

@@ -1,7 +1,7 @@
 /* Opens and closes the client server, and runs the end of each event loop iteration. There it
  * resumes, for a bounded time, the calls that were woken (scheduled to continue by call_wake), and
  * then flushes the sockets. */
-#include "front/server/call.h"
+#include "front/server/output.h"
 #include "front/server/space_limits.h"
 
 #define MIB (UINT64_C(1024) * 1024)
@@ -196,6 +196,8 @@ static void config_complete(struct front_config *config)
     config->input_bytes_max = or_else(config->input_bytes_max, 256 * MIB);
     config->upload_stall_ms = or_else(config->upload_stall_ms, 15000);
     config->output_bytes_max = or_else(config->output_bytes_max, output_bytes(config->replica));
+    config->unread_bytes_max =
+        or_else(config->unread_bytes_max, 96 * MIB + 4 * config->output_bytes_max);
     config->token_ttl_s = or_else(config->token_ttl_s, 300);
     config->bcrypt_cost = (uint32_t)or_else(config->bcrypt_cost, 10);
 }

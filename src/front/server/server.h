@@ -208,6 +208,7 @@ struct front_config {
     uint64_t input_bytes_max;       /* the input budget; 256 MiB */
     uint64_t upload_stall_ms;       /* an unfinished request expires after this silence; 15 s */
     uint64_t output_bytes_max;      /* the output budget; 1/16 of the quota, from 16 to 256 MiB */
+    uint64_t unread_bytes_max;      /* on the I/O threads; 96 MiB plus 4 output budgets */
     uint64_t keepalive_interval_ms; /* a silent HTTP/2 client is pinged after this; 2 hours */
     uint64_t keepalive_timeout_ms;  /* and dropped after this much more silence; 20 s */
     uint64_t token_ttl_s;           /* of an unused token; 300 */

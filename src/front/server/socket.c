@@ -6,6 +6,9 @@
 
 /* A write takes several loop iterations, so a flood of uploads must not make each of them long. */
 #define READ_BURST_MAX (128U * 1024)
+/* The kernel would otherwise take megabytes for a stalled client, and charge them to the member's
+ * memory limit. Bytes in flight do not count, so this does not limit throughput. */
+#define KERNEL_UNSENT_MAX (128 * 1024)
 #define KEEPALIVE_S 60
 #define WRITE_STALL_MS 60000
 #define SPARES_MAX 16U    /* connections beyond the limit, for health checks and the operator */
@@ -252,6 +255,9 @@ static void on_written(struct net_stream *stream)
 {
     struct front_socket *socket = container_of(stream, struct front_socket, stream);
     timer_clear(&socket->io->timers, &socket->timer);
+    socket->reads_first = !stream->detached;
+    if (socket->session != NULL)
+        front_session_unblock(socket->session);
     if (socket->transport != NULL && socket->transport->written != NULL)
         socket->transport->written(socket);
     front_socket_read(socket, !socket->io->waiting);
@@ -301,6 +307,8 @@ static bool socket_write(struct front_socket *socket, struct bytes bytes)
     if (waits > 0) {
         (void)net_stream_read(&socket->stream, false);
         front_socket_expire(socket, LIMIT_WRITE_STALL, WRITE_STALL_MS);
+        /* A larger write is a JSON response, which counts against the input budget. */
+        front_session_block(socket->session, min_u64(bytes.size, 2 * FRONT_GATHER_SIZE));
     }
     return waits >= 0;
 }
@@ -314,8 +322,15 @@ void front_socket_flush(struct front_socket *socket)
     }
     if (transport == NULL || socket->stream.writing)
         return;
+    /* On a slow link every write blocks. Requests, such as lease renewals, must still be read. */
+    if (socket->reads_first) {
+        socket->reads_first = false;
+        front_socket_touch(socket);
+        return;
+    }
     buffer_clear(&socket->io->gather);
     bool open = transport->output(socket);
+    streams_shrink(socket->io);
     struct bytes bytes = buffer_bytes(&socket->io->gather);
     if ((bytes.size > 0 && !socket_write(socket, bytes)) || (!open && !socket->stream.writing)) {
         front_socket_close(socket);
@@ -401,6 +416,7 @@ void front_socket_accept(const struct front_listener *listener, uv_stream_t *que
         return;
     }
     net_stream_tune(&socket->stream, KEEPALIVE_S);
+    net_stream_limit_unsent(&socket->stream, KERNEL_UNSENT_MAX);
     if (!protocol->pooled || tls != NULL)
         front_socket_expire(socket, LIMIT_HANDSHAKE, SOCKET_HANDSHAKE_MS);
     if (protocol->counts && tls == NULL && !socket_move(socket, BYTES_EMPTY)) {

@@ -47,6 +47,7 @@ struct front_session *front_session_open(struct front_socket *socket, bool with_
     session->holds = 1;
     list_init(&session->streams);
     list_init(&session->blocked);
+    list_init(&session->reading);
     struct text remote = text_of(session->remote, sizeof session->remote);
     session->remote_port = net_stream_peer(&socket->stream, &remote);
     session->number =
@@ -75,7 +76,45 @@ void front_session_close(struct front_session *session)
         stream_gone(container_of(at, struct stream, link));
     }
     socket->transport->close(socket);
+    front_session_unblock(session);
+    session->socket = NULL;
     session_drop(session);
+}
+
+void front_session_block(struct front_session *session, size_t size)
+{
+    ensure(!session->write_blocked && size > 0);
+    session->write_blocked = true;
+    session->holds++;
+    session->io->blocks++;
+    io_emit(session->io, EVENT_BLOCKED, session, bytes_of(&size, sizeof size));
+}
+
+void front_session_unblock(struct front_session *session)
+{
+    if (!session->write_blocked)
+        return;
+    session->write_blocked = false;
+    io_emit(session->io, EVENT_UNBLOCKED, session, BYTES_EMPTY);
+}
+
+void front_session_release_write(struct front_session *session)
+{
+    struct io_thread *io = session->io;
+    io->blocks--;
+    session_drop(session);
+    io_check_end(io);
+}
+
+void front_session_evict(struct front_session *session)
+{
+    struct front_socket *socket = session->socket;
+    if (socket == NULL)
+        return;
+    limit_log_socket(socket, LIMIT_OUTPUT, "");
+    net_stream_discard_on_close(&socket->stream);
+    socket->aborted = true;
+    front_socket_touch(socket);
 }
 
 /* --- Opening a stream -------------------------------------------------------------------------*/
@@ -114,6 +153,7 @@ struct stream *stream_new(struct front_session *session, const struct stream_ops
     stream->ops = ops;
     stream->began_ns = uv_hrtime();
     list_init(&stream->woken);
+    list_init(&stream->half_sent);
     list_push(&session->streams, &stream->link);
     timer_init(&stream->deadline, NULL);
     buffer_init(&stream->output, io->mem, INT32_MAX);
@@ -183,23 +223,35 @@ bool stream_admit_token(struct stream *stream)
 
 /* --- Output -----------------------------------------------------------------------------------*/
 
-/* The client has taken `size` bytes, or never will. */
-static void output_less(struct stream *stream, size_t size)
-{
-    atomic_fetch_sub_explicit(&stream->session->output_bytes, size, memory_order_relaxed);
-    atomic_fetch_sub_explicit(&stream->waiting, size, memory_order_relaxed);
-}
-
 void stream_output_taken(struct stream *stream, size_t size)
 {
     stream->output_sent += size;
-    output_less(stream, size);
-    if (stream->output_sent < stream->output.size)
-        return;
-    stream->output_sent = 0;
-    buffer_release(&stream->output); /* thousands of streams may be idle */
-    if (!stream->finished)
-        stream_emit(stream, EVENT_DRAINED, BYTES_EMPTY);
+    if (stream->output_sent < stream->output.size) {
+        list_move(&stream->session->io->half_sent, &stream->half_sent);
+    } else {
+        stream->output_sent = 0;
+        buffer_release(&stream->output); /* thousands of streams may be idle */
+        if (stream->finished)
+            return; /* EVENT_GONE follows */
+    }
+    if (size > 0 && !stream->own_output)
+        stream_emit(stream, EVENT_TAKEN, bytes_of(&size, sizeof size));
+}
+
+void streams_shrink(struct io_thread *io)
+{
+    list_each (at, &io->half_sent) {
+        struct stream *stream = container_of(at, struct stream, half_sent);
+        struct buffer old = stream->output;
+        list_remove(at);
+        if (stream->output_sent <= old.size / 2)
+            continue;
+        struct bytes unsent = stream_unsent(stream);
+        buffer_init(&stream->output, old.mem, old.limit);
+        buffer_append(&stream->output, unsent);
+        stream->output_sent = 0;
+        buffer_release(&old);
+    }
 }
 
 uint8_t *stream_extend(struct stream *stream, size_t size)
@@ -214,28 +266,21 @@ uint8_t *stream_extend(struct stream *stream, size_t size)
 
 void stream_output_add(struct stream *stream, struct bytes bytes)
 {
-    atomic_fetch_add_explicit(&stream->session->output_bytes, bytes.size, memory_order_relaxed);
-    atomic_fetch_add_explicit(&stream->waiting, bytes.size, memory_order_relaxed);
+    stream->own_output = true;
     buffer_append(&stream->output, bytes);
 }
 
 static void receive_output(struct stream *stream, struct bytes bytes, bool packed)
 {
     size_t size = packed ? packed_full_size(bytes) : bytes.size;
-    if (stream->gone)
-        return; /* the core subtracts it on EVENT_GONE */
-    if (stream->finished) {
-        output_less(stream, size);
-        return;
-    }
+    if (stream->finished)
+        return; /* EVENT_GONE returns its credit */
     uint8_t *at = stream_extend(stream, size);
     ensure(at != NULL); /* the core has checked for capacity */
-    if (!packed) {
+    if (!packed)
         memcpy(at, bytes.data, size);
-    } else if (!packed_expand(stream, bytes, at)) {
-        output_less(stream, size);
+    else if (!packed_expand(stream, bytes, at))
         return;
-    }
     stream->ops->push(stream);
 }
 
@@ -301,10 +346,10 @@ void stream_gone(struct stream *stream)
     struct io_thread *io = stream->session->io;
     timer_clear(&io->timers, &stream->deadline);
     stream->ops->close(stream);
-    output_less(stream, stream->output.size - stream->output_sent);
     buffer_release(&stream->output);
     stream->output_sent = 0;
     list_remove(&stream->woken);
+    list_remove(&stream->half_sent);
     list_remove(&stream->link);
     host_subtract(stream->session->host, RESOURCE_CALLS, 1);
     if (!stream->finished)
@@ -341,6 +386,10 @@ void stream_run_action(struct stream *stream, const struct mail *action, struct 
             stream->ops->ping(stream);
         else if (!stream->finished)
             stream_emit(stream, EVENT_ALIVE, BYTES_EMPTY);
+        break;
+    case ACTION_PROBE:
+        if (!stream->gone && net_stream_delivering(&stream->session->socket->stream))
+            stream_emit(stream, EVENT_DELIVERING, BYTES_EMPTY);
         break;
     case ACTION_RELEASED:
         stream_release(stream);

@@ -1,7 +1,7 @@
 /* Turns: the one way in which waiting work yields to the rest of the core thread. Work gets 4 ms
  * while a loop iteration handles its events, and 4 ms at its end for each of two queues: the calls
- * that were woken, and those that wait for the output budget (output.c). */
-#include "front/server/call.h"
+ * that were woken, and those that wait for the output budget (lanes.c). */
+#include "front/server/output.h"
 
 #define TURN_NS (4 * MILLISECOND)
 /* Values of front->turn_end_ns. Most turns have one step, so the clock starts with the second. */

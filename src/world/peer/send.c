@@ -7,13 +7,6 @@
  */
 #include "world/real_internal.h"
 
-#include <sys/ioctl.h>
-
-/* From <linux/sockios.h>, which a musl toolchain may lack. The same on every architecture. */
-#ifndef SIOCOUTQNSD
-#define SIOCOUTQNSD 0x894B
-#endif
-
 /* An empty socket is not checked again for this long. Every client request reads the state of the
  * links, but a backlog matters only if it lasts for a good part of a timeout. */
 #define DRAINED_MS 10
@@ -33,10 +26,7 @@ bool send_backlogged(struct peer *peer)
     uint64_t now_ms = uv_now(peer->real->config.loop);
     if (now_ms < peer->drained_ms + DRAINED_MS)
         return false;
-    uv_os_fd_t file;
-    int unsent = 0;
-    if (uv_fileno(&peer->stream.handle.any, &file) == 0 && ioctl(file, SIOCOUTQNSD, &unsent) == 0 &&
-        unsent > 0)
+    if (net_stream_backlogged(&peer->stream))
         return true;
     peer->drained_ms = now_ms;
     return false;

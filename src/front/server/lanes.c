@@ -1,0 +1,180 @@
+/* Waiting for the output budget. A call whose output would be held waits in one of three lanes
+ * (front.h). What the lanes leave of the budget is for output that cannot wait. While calls wait, a
+ * holder whose client makes no progress at all fails. A slow client never does. */
+#include "front/server/output.h"
+
+#define ORDER_SMALL ((size_t)8 * 1024) /* such an order never waits */
+
+struct output_lane *lane_for(struct front *front, size_t size)
+{
+    return &front->lanes[size > front->config.output_bytes_max / 4 ? LANE_HUGE : LANE_LARGE];
+}
+
+/* Large responses have half of the budget. They leave half of that to a huge one, of which there is
+ * one at a time. So neither lane can stop the other. */
+static bool lane_fits(const struct front *front, const struct output_lane *lane, size_t size)
+{
+    const struct output_lane *large = &front->lanes[LANE_LARGE];
+    const struct output_lane *huge = &front->lanes[LANE_HUGE];
+    uint64_t quarter = front->config.output_bytes_max / 4;
+    if (lane == huge)
+        return huge->used == 0 && large->used <= quarter;
+    if (lane == large)
+        return large->used + size <=
+               (huge->used > 0 || !list_empty(&huge->queued) ? quarter : 2 * quarter);
+    return lane->used <= quarter / 2;
+}
+
+static void lane_join(struct call *call, struct output_lane *lane, size_t size)
+{
+    struct front *front = call->front;
+    if (!heap_contains(&front->stall_timer.item))
+        timer_set(front_timers(front), &front->stall_timer, OUTPUT_STALL_CHECK_MS);
+    list_move(&lane->queued, &call->woken);
+    call->set_aside = true;
+    call->wanted = size;
+    front->lanes_waiting = true;
+    front_wake(front);
+}
+
+bool lane_await(struct call *call, size_t size)
+{
+    struct front *front = call->front;
+    struct output_lane *lane = lane_for(front, size);
+    if ((list_empty(&lane->queued) || front->admitted == call) && lane_fits(front, lane, size))
+        return true;
+    lane_join(call, lane, size);
+    return false;
+}
+
+/* The oldest and the newest call take turns. So every call is served, and a new one does not wait
+ * for a whole crowd of clients that will not read. */
+static struct call *lane_next(const struct front *front, const struct output_lane *lane)
+{
+    if (list_empty(&lane->queued))
+        return NULL;
+    struct call *call =
+        container_of(lane->newest_next ? lane->queued.prev : lane->queued.next, struct call, woken);
+    return lane_fits(front, lane, call->wanted) ? call : NULL;
+}
+
+bool output_can_admit(const struct front *front)
+{
+    for (unsigned i = 0; front->lanes_waiting && i < OUTPUT_LANES; i++) {
+        if (lane_next(front, &front->lanes[i]) != NULL)
+            return true;
+    }
+    return false;
+}
+
+struct call *output_admit(struct front *front)
+{
+    for (unsigned i = 0; i < OUTPUT_LANES; i++) {
+        front->lane_turn = (front->lane_turn + 1) % OUTPUT_LANES;
+        struct output_lane *lane = &front->lanes[front->lane_turn];
+        struct call *call = lane_next(front, lane);
+        if (call == NULL)
+            continue;
+        lane->newest_next = !lane->newest_next;
+        call->wanted = 0;
+        call->set_aside = false;
+        return call;
+    }
+    return NULL;
+}
+
+bool output_budget_in_use(const struct front *front)
+{
+    return front->lanes_waiting || front->lanes[LANE_LARGE].used + front->lanes[LANE_HUGE].used > 0;
+}
+
+bool call_await_budget(struct call *call, size_t size)
+{
+    if (size <= OUTPUT_TINY || call->finished)
+        return true;
+    return call_await_space(call) &&
+           (!output_is_large(call->front, size) || lane_await(call, size));
+}
+
+bool call_await_order(struct call *call, size_t size)
+{
+    struct output_lane *lane = &call->front->lanes[LANE_ORDERS];
+    if (size <= call->ordered)
+        return true;
+    call_drop_order(call);
+    if (size > ORDER_SMALL && !lane_fits(call->front, lane, size)) {
+        lane_join(call, lane, size);
+        return false;
+    }
+    lane->used += size;
+    call->ordered = size;
+    call_hold(call, size, 0);
+    return true;
+}
+
+void call_drop_order(struct call *call)
+{
+    call->front->lanes[LANE_ORDERS].used -= call->ordered;
+    call_hold(call, 0, call->ordered);
+    call->ordered = 0;
+}
+
+/* --- Stalled holders -------------------------------------------------------------------------- */
+
+/* Progress is that of the connection, because its calls take turns. A socket's buffers can hide
+ * seconds of it, so the I/O thread is asked too. */
+static bool check_stalled(struct call *call)
+{
+    uint64_t progress = call->stream.session->progress;
+    bool runnable = !list_empty(&call->woken) && !call->set_aside;
+    if (call->stall_mark != progress)
+        call->stall_checks = 0;
+    else if (!runnable && call->wanted == 0 && front_readable(call->front) == STATUS_OK)
+        call->stall_checks++; /* it waits for its client */
+    call->stall_mark = progress;
+    call_send_action(call, (struct mail){.kind = ACTION_PROBE}, BYTES_EMPTY);
+    return call->stall_checks >= OUTPUT_STALL_CHECKS;
+}
+
+static void log_largest_holder(struct front *front)
+{
+    struct call *largest = NULL;
+    list_each (at, &front->holders) {
+        struct call *call = container_of(at, struct call, holding);
+        if (largest == NULL || call->held > largest->held)
+            largest = call;
+    }
+    if (largest != NULL)
+        call_log_limit(largest, LIMIT_OUTPUT_WAIT);
+}
+
+static void on_stall_check(struct timer *timer)
+{
+    struct front *front = container_of(timer, struct front, stall_timer);
+    bool orders_wait = !list_empty(&front->lanes[LANE_ORDERS].queued);
+    front->lanes_waiting = orders_wait || !list_empty(&front->lanes[LANE_LARGE].queued) ||
+                           !list_empty(&front->lanes[LANE_HUGE].queued);
+    front->waiting_checks = front->lanes_waiting ? front->waiting_checks + 1 : 0;
+    if (!front->lanes_waiting)
+        return;
+    if (front->waiting_checks % OUTPUT_STALL_CHECKS == 0)
+        log_largest_holder(front);
+    timer_set(front_timers(front), timer, OUTPUT_STALL_CHECK_MS);
+    /* Ending one call can end others, so no position in the list is kept across it. */
+    struct list unchecked;
+    list_init(&unchecked);
+    list_splice(&unchecked, &front->holders);
+    while (!list_empty(&unchecked)) {
+        struct call *call = container_of(unchecked.next, struct call, holding);
+        list_move(&front->holders, &call->holding);
+        if ((call->pending != NULL || (orders_wait && call->ordered > 0)) && check_stalled(call))
+            output_cut(call);
+    }
+}
+
+void lanes_init(struct front *front)
+{
+    for (unsigned i = 0; i < OUTPUT_LANES; i++)
+        list_init(&front->lanes[i].queued);
+    timer_init(&front->stall_timer, on_stall_check);
+}
