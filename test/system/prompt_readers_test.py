@@ -234,7 +234,7 @@ def crowd(check, member, name, call, write, sanitized):
 
 
 def behind_deaf_clients(check, member, redis):
-    """Without a window, they take nothing. Served in order, they would hold the budget for about 15 s."""
+    """Without a window, they take nothing. Served in order, they would hold the budget for about 75 s."""
     txn = api.TxnRequest(success=[api.RequestOp(request_range=api.RangeRequest(key=b"big"))] * 7)
     opener, request, _ = grpc_call(member, "/etcdserverpb.KV/Txn", txn)
     zookeeper = jute.Connection(member.zk_port)
@@ -251,6 +251,7 @@ def behind_deaf_clients(check, member, redis):
     check("a prompt reader gets a large value", member.api.Range(api.RangeRequest(key=b"big"), timeout=30).kvs[0].value == VALUE)
     check("it did not wait for the whole crowd", metric(member, "calls_cut_total") - cut < len(deaf) / 2)
     cluster.wait_until("a client that does not read is cut off", lambda: metric(member, "calls_cut_total") > cut)
+    cluster.wait_until("the log names a holder", lambda: '"limit":"output-wait","remote-addr":"127.0.0.1"' in member.log_tail(1000))
     for client in deaf:
         client.close()
     cluster.wait_until("the budget is free", lambda: metric(member, "held_bytes") == 0)
@@ -281,7 +282,7 @@ def renewal_beside_reads(check, member):
 
 
 def zookeeper_waits(check, member):
-    """Its read is in the middle of the queue, so it waits for 1 s or more."""
+    """Its read is in the middle of the queue, so it waits for 5 s or more."""
     txn = api.TxnRequest(success=[api.RequestOp(request_range=api.RangeRequest(key=b"big"))] * 8)
     _, request, _ = grpc_call(member, "/etcdserverpb.KV/Txn", txn)
     zookeeper = jute.Connection(member.zk_port, timeout=4000)

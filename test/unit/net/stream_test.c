@@ -88,6 +88,41 @@ static void write_large(struct pair *pair, bool copy)
     free(sent);
 }
 
+/* The loop does not run, so the progress is visible only in the kernel's queue. */
+static void assert_delivery_is_seen(struct pair *pair, bool local)
+{
+    const struct sockaddr_storage at = pair_listen(pair, local);
+    struct net_stream *stream = &pair->client.stream;
+    uint8_t *large = large_make();
+    uv_buf_t vector = uv_buf_init((char *)large, LARGE);
+    uv_os_fd_t reader;
+    pair_connect(pair, &at);
+    assert_false(net_stream_backlogged(stream));
+    assert_int_equal(net_stream_write(stream, &vector, 1, true), 1);
+    assert_true(net_stream_backlogged(stream));
+    for (int i = 0; net_stream_delivering(stream); i++) {
+        assert_true(i < 100);
+        uv_sleep(10);
+    }
+    assert_int_equal(uv_fileno(&pair->server.stream.handle.any, &reader), 0);
+    for (int i = 0; !net_stream_delivering(stream); i++) {
+        assert_true(i < 10000);
+        if (read(reader, large, 4096) <= 0)
+            uv_sleep(1);
+    }
+    free(large);
+}
+
+static void a_slow_reader_is_seen_over_tcp(void **state)
+{
+    assert_delivery_is_seen(*state, false);
+}
+
+static void a_slow_reader_is_seen_over_a_unix_socket(void **state)
+{
+    assert_delivery_is_seen(*state, true);
+}
+
 static void what_the_system_does_not_take_waits_in_place(void **state)
 {
     write_large(*state, false);
@@ -205,6 +240,8 @@ int main(void)
         TEST(bytes_travel_over_tcp),
         TEST(bytes_travel_over_a_file),
         TEST(a_write_to_a_broken_connection_fails_without_a_signal),
+        TEST(a_slow_reader_is_seen_over_tcp),
+        TEST(a_slow_reader_is_seen_over_a_unix_socket),
         TEST(what_the_system_does_not_take_waits_in_place),
         TEST(what_the_system_does_not_take_waits_in_a_copy),
         TEST(a_stream_that_is_closed_has_nothing_more_to_say),
