@@ -12,8 +12,12 @@ struct backup_stream {
     struct call *call;
     backup_stream_send_fn *send;
     struct timer stall;
+    uint64_t stall_mark; /* the connection's progress at the last check */
+    unsigned stall_checks;
     struct backup *backup;
     struct buffer piece; /* of the file, on its way to the client */
+    struct bytes unsent; /* of that piece */
+    bool last;           /* only the checksum follows it */
     uint64_t sent;
 };
 

@@ -18,8 +18,10 @@
 #define SLICE_KEYS 1024U /* looked at in one slice */
 #define SLICES_PER_WAKE 4U
 #define COUNTED_CHANGES_MAX 8192U
-#define KVS_FIELD 2U                  /* RangeResponse.kvs */
-#define RESPONSE_TAG ((1U << 3) | 2U) /* RangeStreamResponse.range_response */
+#define TINY_PAIRS_SIZE (OUTPUT_TINY - 16) /* `more` and `count` follow them */
+#define TINY_LIMIT 16                      /* the order of so few keys never waits for memory */
+#define KVS_FIELD 2U                       /* RangeResponse.kvs */
+#define RESPONSE_TAG ((1U << 3) | 2U)      /* RangeStreamResponse.range_response */
 
 enum range_phase {
     RANGE_WAITING,   /* until the local state is fresh, or its order fits */
@@ -87,14 +89,13 @@ static enum refusal slice_take(struct front *front, struct range *range, uint64_
     return refusal;
 }
 
-/* Writes the pairs into the message that was begun. */
-static void slice_write(struct call *call, const struct slice *slice)
+/* Fills the output at `at` with the pairs and `end`. They are one write, because a second one could
+ * find the window full and be held. */
+static void slice_write(struct call *call, const struct slice *slice, struct bytes end, uint8_t *at)
 {
-    uint8_t *at = slice->size == 0 ? NULL : call_extend(call, slice->size);
-    if (at == NULL)
-        return;
     for (uint32_t i = 0; i < slice->count; i++)
         at = pair_send(call, &slice->kvs[i], KVS_FIELD, at);
+    (void)bytes_copy(at, end);
     call_push(call);
 }
 
@@ -138,16 +139,17 @@ static void range_begin_message(struct call *call, struct range *range)
 
 static void range_write_slice(struct call *call, struct range *range, const struct slice *slice)
 {
-    slice_write(call, slice);
     range->size -= slice->size;
-    if (!range->walk.done)
-        return;
-    if (range->size != 0) {
+    if (range->walk.done && range->size != 0) {
         call_refuse(call, REFUSAL_COMPACTED); /* impossible: the revision is the same */
         return;
     }
-    call_write(call, range_edge(call, range, false, true));
-    call_finish(call);
+    struct bytes end = range->walk.done ? range_edge(call, range, false, true) : BYTES_EMPTY;
+    uint8_t *at = slice->size + end.size == 0 ? NULL : call_extend(call, slice->size + end.size);
+    if (at != NULL)
+        slice_write(call, slice, end, at);
+    if (range->walk.done)
+        call_finish(call);
 }
 
 static void range_stream_slice(struct call *call, struct range *range, const struct slice *slice)
@@ -159,11 +161,10 @@ static void range_stream_slice(struct call *call, struct range *range, const str
     struct writer header = writer_of(buffer, sizeof buffer);
     write_varint(&header, RESPONSE_TAG);
     write_varint(&header, slice->size + end.size);
-    if (!call_begin_message(call, writer_size(&header) + slice->size + end.size))
+    uint8_t *at = call_extend_message(call, writer_size(&header) + slice->size + end.size);
+    if (at == NULL)
         return;
-    call_write(call, writer_bytes(&header));
-    slice_write(call, slice);
-    call_write(call, end);
+    slice_write(call, slice, end, at + bytes_copy(at, writer_bytes(&header)).size);
     if (range->walk.done)
         call_finish(call);
 }
@@ -250,13 +251,22 @@ static void range_step(struct call *call, struct range *range)
         range_begin_message(call, range);
 }
 
+/* A tiny response passes a full connection window, even if finding it takes many steps. */
+static bool range_may_be_tiny(const struct call *call, const struct range *range)
+{
+    if (range->phase == RANGE_SORTING)
+        return range->query.limit > 0 && range->query.limit <= TINY_LIMIT;
+    return (range->phase == RANGE_MEASURING || range->phase == RANGE_WRITING) &&
+           range->size <= TINY_PAIRS_SIZE && call_output_unread(call) <= OUTPUT_TINY;
+}
+
 static void call_range_woken(struct call *call)
 {
     struct range *range = call->state;
     if (range->phase == RANGE_WAITING)
         return;
     for (unsigned i = 0; i < SLICES_PER_WAKE; i++) {
-        if (call->finished || !call_await_space(call))
+        if (call->finished || (!range_may_be_tiny(call, range) && !call_await_space(call)))
             return; /* continues when the output has drained */
         range_step(call, range);
     }
@@ -326,7 +336,8 @@ static enum refusal read_at_once(struct front *front, const struct range_query *
     return store_range_within(front_store(front), &sizes, &front->arena, &budget, ret_result);
 }
 
-static void reply_at_once(struct call *call, const struct range_result *result)
+/* False: nothing was sent, because the response would be held. */
+static bool reply_at_once(struct call *call, const struct range_result *result)
 {
     Etcdserverpb__RangeResponse start = ETCDSERVERPB__RANGE_RESPONSE__INIT;
     Etcdserverpb__RangeResponse end = ETCDSERVERPB__RANGE_RESPONSE__INIT;
@@ -337,15 +348,18 @@ static void reply_at_once(struct call *call, const struct range_result *result)
         protobuf_c_message_get_packed_size(&end.base);
     for (uint32_t i = 0; i < result->kvs_count; i++)
         size += pair_size(&result->kvs[i]);
+    if (FRAMING_HEADER_SIZE + size > call_reply_max(call))
+        return false;
     uint8_t *at = call_extend_message(call, size);
     if (at == NULL)
-        return;
+        return true;
     at += protobuf_c_message_pack(&start.base, at);
     for (uint32_t i = 0; i < result->kvs_count; i++)
         at = pair_send(call, &result->kvs[i], KVS_FIELD, at);
     (void)protobuf_c_message_pack(&end.base, at);
     call_push(call);
     call_finish(call);
+    return true;
 }
 
 static void range_answer(struct call *call, const struct range_query *query)
@@ -359,16 +373,15 @@ static void range_answer(struct call *call, const struct range_query *query)
     call->meter.exempt |= query->count_only && key_range_single(&query->range);
     if (refusal == REFUSAL_NONE && !rates_admit(call))
         return;
-    if (refusal == REFUSAL_NONE && (call_method(call)->stream || !call_can_write(call)))
+    if (refusal == REFUSAL_NONE && call_method(call)->stream)
         refusal = REFUSAL_READS_TOO_MUCH;
     if (refusal == REFUSAL_NONE)
         refusal = read_at_once(front, query, &result);
     if (!read_stands(call, query->serializable))
         return;
-    if (refusal == REFUSAL_READS_TOO_MUCH)
+    if (refusal == REFUSAL_READS_TOO_MUCH ||
+        (call_passes(call, refusal) && !reply_at_once(call, &result)))
         range_walk(call, call->state != NULL ? call->state : range_keep(call, query));
-    else if (call_passes(call, refusal))
-        reply_at_once(call, &result);
 }
 
 static void on_readable(struct call *call)

@@ -7,7 +7,8 @@
 #include "front/etcd/handler.h"
 
 #define SNAPSHOTS_MAX 4U
-#define STALL_MS 60000
+#define STALL_CHECK_MS 1000
+#define STALL_CHECKS 60U
 #define BLOB_SIZE ((size_t)32 * 1024)
 #define PIECES_PER_WAKE 4U
 
@@ -21,50 +22,68 @@ static void send_blob(struct call *call, struct bytes blob, uint64_t left)
     call_send(call, &reply.base, BYTES_EMPTY);
 }
 
-static void send_piece(struct backup_stream *download, bool last)
+static void send_next(struct backup_stream *download)
 {
-    struct bytes piece = buffer_bytes(&download->piece);
+    struct call *call = download->call;
     uint8_t sum[DATABASE_SUM_SIZE];
-    while (piece.size > 0) {
-        struct bytes blob = bytes_take(&piece, BLOB_SIZE);
-        download->sent += blob.size;
-        download->send(download->call, blob,
-                       backup_size(download->backup) - download->sent + sizeof sum);
+    struct bytes blob = bytes_take(&download->unsent, min_u64(BLOB_SIZE, call_piece_size(call)));
+    download->sent += blob.size;
+    if (blob.size > 0) {
+        download->send(call, blob, backup_size(download->backup) - download->sent + sizeof sum);
+        return;
     }
-    buffer_clear(&download->piece);
-    if (last) {
-        backup_sum(download->backup, sum);
-        download->send(download->call, bytes_of(sum, sizeof sum), 0);
-        call_finish(download->call);
-    }
+    backup_sum(download->backup, sum);
+    download->send(call, bytes_of(sum, sizeof sum), 0);
+    call_finish(call);
 }
 
-/* Builds pieces until the output buffer is full. */
+static void build_next(struct backup_stream *download)
+{
+    enum backup_state state = backup_next(download->backup, &download->piece);
+    download->unsent = buffer_bytes(&download->piece);
+    download->last = state == BACKUP_WHOLE;
+    if (state == BACKUP_CANCELLED)
+        call_fail_text(download->call, GRPC_RESOURCE_EXHAUSTED,
+                       "synod: the backup was cancelled because it blocked a compaction while "
+                       "the store was over its quota: read it faster, take it when there are "
+                       "fewer writes, or raise --quota-backend-bytes");
+    else if (state == BACKUP_LOST)
+        call_fail_text(download->call, GRPC_UNAVAILABLE,
+                       "etcdserver: the state was replaced while it was read: try again");
+}
+
+/* Sends blobs until the window is full. None is held, so a backup never waits for the budget. */
 void backup_stream_continue(struct backup_stream *download)
 {
     struct call *call = download->call;
-    for (unsigned i = 0; i < PIECES_PER_WAKE && !call->finished && call_await_space(call); i++) {
-        enum backup_state state = backup_next(download->backup, &download->piece);
-        if (state == BACKUP_CANCELLED)
-            call_fail_text(call, GRPC_RESOURCE_EXHAUSTED,
-                           "synod: the backup was cancelled because it blocked a compaction while "
-                           "the store was over its quota: read it faster, take it when there are "
-                           "fewer writes, or raise --quota-backend-bytes");
-        else if (state == BACKUP_LOST)
-            call_fail_text(call, GRPC_UNAVAILABLE,
-                           "etcdserver: the state was replaced while it was read: try again");
-        else
-            send_piece(download, state == BACKUP_WHOLE);
+    download->stall_checks = 0;
+    for (unsigned built = 0; built < PIECES_PER_WAKE;) {
+        if (call->finished || !call_await_space(call))
+            return;
+        if (download->unsent.size > 0 || download->last) {
+            send_next(download);
+        } else {
+            build_next(download);
+            built++;
+        }
     }
-    timer_set(front_timers(call->front), &download->stall, STALL_MS);
-    if (!call->finished && call_await_space(call))
-        call_wake(call);
+    call_wake(call);
 }
 
-static void on_stall(struct timer *timer)
+/* On a slow link, a socket's buffers can hide minutes of progress. So the I/O thread is asked. */
+static void on_stall_check(struct timer *timer)
 {
-    call_fail(container_of(timer, struct backup_stream, stall)->call,
-              failure_of_status(STATUS_TIMEOUT));
+    struct backup_stream *download = container_of(timer, struct backup_stream, stall);
+    struct call *call = download->call;
+    uint64_t progress = call->stream.session->progress;
+    download->stall_checks = download->stall_mark == progress ? download->stall_checks + 1 : 0;
+    download->stall_mark = progress;
+    if (download->stall_checks > STALL_CHECKS) {
+        call_fail(call, failure_of_status(STATUS_TIMEOUT));
+    } else if (!call->finished) {
+        timer_set(front_timers(call->front), timer, STALL_CHECK_MS);
+        call_send_action(call, (struct mail){.kind = ACTION_PROBE}, BYTES_EMPTY);
+    }
 }
 
 void backup_stream_begin(struct backup_stream *download, struct call *call,
@@ -78,7 +97,8 @@ void backup_stream_begin(struct backup_stream *download, struct call *call,
     etcd_of(front)->snapshots++;
     download->send = send;
     download->call = call;
-    timer_init(&download->stall, on_stall);
+    timer_init(&download->stall, on_stall_check);
+    timer_set(front_timers(front), &download->stall, STALL_CHECK_MS);
     buffer_init(&download->piece, front->mem, INT32_MAX);
     struct replica_status status;
     replica_status(front->replica, &status);

@@ -9,8 +9,7 @@
 #include "front/etcd/handler.h"
 
 #define BATCH_REVISIONS 1000U
-/* Including its last revision, a batch stays below gRPC clients' default limit of 4 MiB. */
-#define BATCH_BYTES ((uint64_t)1024 * 1024)
+#define BATCH_STEP ((size_t)4 * 1024)
 #define PULLS_PER_WAKE 64U
 #define PARTS_PER_WAKE 4U
 #define DROPS_AT_ONCE 64U    /* when a stream ends */
@@ -147,6 +146,55 @@ static void send_events(struct watch *watch, const struct watch_batch *batch)
     watch->quiet = false;
 }
 
+/* Would a notice leave at once? If not, the call is woken when it would. */
+static bool await_notice(struct call *call)
+{
+    return (call->pending == NULL && call_output_waiting(call) < UNREAD_HIGH) ||
+           call_await_space(call);
+}
+
+/* A batch only fills its stream's window, so that a paused stream takes little of its connection's.
+ * The size is rounded, so that streams that keep up read equal batches and share their encoding. */
+static uint64_t batch_bytes(const struct call *call)
+{
+    size_t piece = call_piece_size(call);
+    size_t used = call_output_waiting(call) / BATCH_STEP * BATCH_STEP;
+    return used < piece ? piece - used : BATCH_STEP;
+}
+
+/* The store counts only keys and values, which are a small part of small events. This shortens the
+ * batch to about `bytes_max` when encoded, and returns the events that it has removed. */
+static struct watch_batch batch_trim(struct watch_batch *batch, uint64_t bytes_max,
+                                     bool whole_revisions)
+{
+    uint64_t size = 0;
+    for (uint32_t i = 1; i < batch->count; i++) {
+        struct event *next = &batch->events[i];
+        size += watch_events_size(&(struct watch_batch){.events = next - 1, .count = 1});
+        if (size < bytes_max ||
+            (whole_revisions && next->kv.mod_revision == next[-1].kv.mod_revision))
+            continue;
+        struct watch_batch rest = {.events = next, .count = batch->count - i};
+        batch->count = i;
+        batch->revision = next->kv.mod_revision - 1;
+        return rest;
+    }
+    return (struct watch_batch){0};
+}
+
+/* What is not sent now is read again later. */
+static void send_batch(struct watch *watch, struct watch_batch *batch)
+{
+    struct call *call = watch->stream->call;
+    struct watch_batch rest = batch_trim(batch, batch_bytes(call), true);
+    if (call_await_budget(call, watch_events_size(batch)))
+        send_events(watch, batch);
+    else
+        rest = *batch;
+    if (rest.count > 0)
+        watch_put_back(watcher_of(watch), &rest);
+}
+
 /* --- A large revision --------------------------------------------------------------------------*/
 
 /* After measuring, begins the message unless it is empty, and rewinds to the first event. */
@@ -189,13 +237,16 @@ static void large_step(struct call *call, struct watch_large *large)
     struct front *front = call->front;
     struct watch_batch batch;
     const struct watch_position from = large->position;
-    uint64_t bytes_max = large->measured ? OUTPUT_PIECE : UINT64_MAX;
+    uint64_t bytes_max = large->measured ? batch_bytes(call) : UINT64_MAX;
     arena_reset(&front->slice);
     if (watch_part(front_store(front), watcher_of(large->watch), &large->position, &front->slice,
                    bytes_max, &batch) == WATCH_COMPACTED) {
         call_fail(call, failure_not_taken); /* in the middle of a message; the client retries */
         return;
     }
+    struct watch_batch rest = batch_trim(&batch, bytes_max, false);
+    if (rest.count > 0)
+        large->position = (struct watch_position){from.revision, .sub = rest.events[0].sub};
     if (large->measured && !call_await_budget(call, watch_events_size(&batch))) {
         large->position = from;
         return;
@@ -256,13 +307,6 @@ static void on_ready(void *owner, struct watcher *watcher)
     call_wake(watch->stream->call);
 }
 
-/* A large batch is held until its client has read it. When many clients are slow, they get small
- * pieces instead, built only when their output has drained. So no client is cut off for lagging. */
-static uint64_t batch_bytes(const struct front *front)
-{
-    return front->held_bytes < front->config.output_bytes_max / 8 ? BATCH_BYTES : OUTPUT_PIECE;
-}
-
 /* Once its keys have moved, this cluster's events and revisions mean nothing to a watch. */
 static enum refusal watch_fence(struct watch *watch)
 {
@@ -296,13 +340,10 @@ static uint32_t watch_pull(struct watch *watch)
         return 1;
     }
     arena_reset(arena);
-    switch (watch_next(stream_store(stream), watcher_of(watch), arena,
-                       batch_bytes(stream->call->front), BATCH_REVISIONS, &batch)) {
+    switch (watch_next(stream_store(stream), watcher_of(watch), arena, batch_bytes(stream->call),
+                       BATCH_REVISIONS, &batch)) {
     case WATCH_EVENTS:
-        if (call_await_budget(stream->call, watch_events_size(&batch)))
-            send_events(watch, &batch);
-        else
-            watch_put_back(watcher_of(watch), &batch);
+        send_batch(watch, &batch);
         watch_enqueue(watch);
         break;
     case WATCH_AGAIN:
@@ -339,17 +380,18 @@ static void stream_answer_progress(struct watch_stream *stream)
     notify(stream->call, (struct notice){.id = ID_NONE});
 }
 
-/* Handles the request that arrived while a large revision was being sent. */
-static void stream_catch_up(struct watch_stream *stream)
+/* Handles the request that arrived while a large revision was being sent. False: it still waits. */
+static bool stream_catch_up(struct watch_stream *stream)
 {
     struct call *call = stream->call;
     struct buffer later = stream->later;
-    if (later.size > 0) {
-        buffer_init(&stream->later, later.mem, later.limit);
-        call->busy = false;
-        call_message(call, buffer_bytes(&later));
-        buffer_release(&later);
-    }
+    if (!await_notice(call))
+        return false;
+    buffer_init(&stream->later, later.mem, later.limit);
+    call->busy = false;
+    call_message(call, buffer_bytes(&later));
+    buffer_release(&later);
+    return true;
 }
 
 /* Sends a few parts of a large revision. Returns true when it is complete. */
@@ -361,9 +403,7 @@ static bool stream_send_large(struct watch_stream *stream)
             return false; /* continues when the output has drained */
         large_step(call, &stream->large);
     }
-    if (stream->large.watch == NULL)
-        stream_catch_up(stream);
-    else
+    if (stream->large.watch != NULL)
         call_wake(call);
     return stream->large.watch == NULL && !call->finished;
 }
@@ -372,6 +412,8 @@ static void call_watch_woken(struct call *call)
 {
     struct watch_stream *stream = stream_in(call);
     if (stream->large.watch != NULL && !stream_send_large(stream))
+        return;
+    if (stream->later.size > 0 && (!stream_catch_up(stream) || call->finished))
         return;
     for (unsigned i = 0; i < PULLS_PER_WAKE && !list_empty(&stream->ready);) {
         if (call->finished || !call_await_space(call))
@@ -384,7 +426,7 @@ static void call_watch_woken(struct call *call)
     }
     if (!list_empty(&stream->ready))
         call_wake(call);
-    else if (stream->progress_asked)
+    else if (stream->progress_asked && !call->finished && await_notice(call))
         stream_answer_progress(stream);
 }
 
@@ -564,7 +606,7 @@ static void call_watch(struct call *call, struct bytes message)
     if (request == NULL || !call_passes(call, call_check_corrupt(call)))
         return;
     struct watch_stream *stream = stream_of(call);
-    if (stream->large.watch != NULL) {
+    if (stream->large.watch != NULL && message.size > 0) { /* an empty one asks for nothing */
         buffer_append(&stream->later, message);
         call->busy = true;
         return;
