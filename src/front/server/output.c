@@ -8,6 +8,8 @@
 #define WOKEN_AT_ONCE 16U
 #define FRAMING_MAX ((size_t)1024) /* what a protocol may add to the size that a handler names */
 #define SMALL_PIECE ((size_t)16 * 1024)
+/* A proxy's connection carries the calls of many clients, and some of them may be slow. */
+#define PROXY_WINDOW (32 * OUTPUT_CONNECTION_WINDOW)
 
 void output_init(struct front *front)
 {
@@ -89,7 +91,8 @@ void call_hold(struct call *call, size_t more, size_t less)
 static bool connection_has_space(const struct call *call)
 {
     const struct front_session *session = call->stream.session;
-    return session->output_bytes < OUTPUT_CONNECTION_WINDOW && !session->evicted;
+    size_t window = call->stream.scoped ? PROXY_WINDOW : OUTPUT_CONNECTION_WINDOW;
+    return session->output_bytes < window && !session->evicted;
 }
 
 /* Only credit that brings held output nearer counts as progress. Otherwise a client's small
