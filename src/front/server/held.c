@@ -95,7 +95,7 @@ uint8_t *held_extend(struct call *call, size_t size)
     const struct held_output *pending = call->pending;
     struct part *last = pending != NULL ? parts_of(pending)[parts_end(pending) - 1] : NULL;
     if (last == NULL || size > last->capacity - last->size) {
-        size_t least = last != NULL && last->capacity <= PART_JOINED_MAX
+        size_t least = last != NULL && list_empty(&last->link) && last->capacity <= PART_JOINED_MAX
                            ? min_u64(2 * last->capacity, PART_JOINED_MAX)
                            : PART_MIN;
         last = part_new(call->front, max_u64(size, least));
@@ -112,8 +112,10 @@ static struct part *shared_for(struct front *front, struct bytes bytes)
     struct list *at = front->shared.prev;
     for (unsigned i = 0; i < SHARED_SEARCHED && at != &front->shared; i++, at = at->prev) {
         struct part *recent = container_of(at, struct part, link);
-        if (recent->size == bytes.size && memcmp(recent->data, bytes.data, bytes.size) == 0)
+        if (recent->size == bytes.size && memcmp(recent->data, bytes.data, bytes.size) == 0) {
+            list_move(&front->shared, &recent->link);
             return recent;
+        }
     }
     struct part *part = part_new(front, bytes.size);
     part->size = bytes_copy(part->data, bytes).size;
