@@ -4,6 +4,8 @@
 #include "front/consul/decode.h"
 #include "front/consul/encode.h"
 
+#define RESULT_OVERHEAD 192U /* the JSON of an entry, without its key and value */
+
 struct transaction {
     struct consul_op ops[CONSUL_OPS_MAX];
     uint32_t count;
@@ -147,6 +149,44 @@ static void on_applied(struct query *query, const struct consul_result *result)
     query_respond(query, status, &out);
 }
 
+static uint64_t result_size(struct bytes key, struct bytes value)
+{
+    return RESULT_OVERHEAD + key.size + value.size * 4 / 3;
+}
+
+/* Estimates the response from the local state. A transaction may read what it or a competing one
+ * writes, so one that reads also expects its own size. */
+static uint64_t response_size(const struct query *query, const struct transaction *txn)
+{
+    const struct machine *machine = query_machine(query);
+    uint64_t size = 0;
+    bool reads = false;
+    for (const struct consul_op *op = txn->ops; op < txn->ops + txn->count; op++) {
+        struct consul_entry entry;
+        bool gets = op->verb == CONSUL_GET || op->verb == CONSUL_GET_OR_EMPTY;
+        bool found = gets && consul_entry(machine, op->key, &entry);
+        size += result_size(op->key, found ? entry.value : BYTES_EMPTY);
+        reads |= gets || op->verb == CONSUL_GET_TREE;
+        if (op->verb != CONSUL_GET_TREE)
+            continue;
+        struct consul_cursor cursor = consul_entries(machine, op->key);
+        while (size <= CONSUL_RESULTS_MAX && consul_entries_next(&cursor, &entry))
+            size += result_size(entry.key, entry.value);
+    }
+    return size + (reads ? query->body.size : 0);
+}
+
+static void put_again(struct call *call)
+{
+    struct query *query = call->state;
+    if (!query_identify(query))
+        return;
+    struct decoder decoder = decoder_of(query, query->body);
+    query->endpoint->put(query, &decoder);
+    decoder_release(&decoder);
+}
+
+/* Waiting for the output budget reveals something about the data, so permissions come first. */
 static void put(struct query *query, struct decoder *body)
 {
     struct transaction txn;
@@ -167,6 +207,10 @@ static void put(struct query *query, struct decoder *body)
     struct json json = json_into(&errors);
     if (precheck(query, &txn, &json)) {
         buffer_release(&errors);
+        if (!call_reserve(query->call, response_size(query, &txn))) {
+            query->call->again = put_again;
+            return;
+        }
         query_submit(query, COMMAND_CONSUL_KV,
                      &(struct consul_command){.ops = txn.ops, .ops_count = txn.count}, on_applied);
         return;

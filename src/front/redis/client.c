@@ -1,6 +1,7 @@
 /* The connections of Redis clients: parses their requests, and starts and answers them in order
  * (internal.h). Requests start only in client_process, never inside a callback of the replica. */
 #include "front/redis/internal.h"
+#include "service/stream/preview.h"
 
 #include <openssl/crypto.h>
 
@@ -37,11 +38,21 @@ static void audit(struct redis_request *request, enum grpc_code code)
               request->sources != NULL ? request->sources[0].name : name, code);
 }
 
+void redis_drop_sources(struct redis_request *request)
+{
+    size_t size = request->sources_count * sizeof *request->sources;
+    if (request->sources == NULL)
+        return;
+    mem_free(request->client->front->mem, request->sources, size);
+    (void)call_hold_input(request->client->call, 0, size);
+    request->sources = NULL;
+    request->sources_count = 0;
+}
+
 void redis_request_free(struct redis_request *request)
 {
     struct redis_client *client = request->client;
     size_t size = request->block_size;
-    size_t sources_size = request->sources_count * sizeof *request->sources;
     if (request->unsure)
         audit(request, GRPC_CANCELED);
     meter_end(client->call, &request->meter,
@@ -52,11 +63,11 @@ void redis_request_free(struct redis_request *request)
     replica_cancel(&request->request);
     unblock(request);
     list_remove(&request->link);
-    mem_free(client->front->mem, request->sources, sources_size);
+    redis_drop_sources(request);
     if (request->command != NULL && (request->command->flags & REDIS_NO_AUTH) != 0)
         OPENSSL_cleanse(request, size); /* it may hold a password */
     mem_free(client->front->mem, request, size);
-    (void)call_hold_input(client->call, 0, size + sources_size);
+    (void)call_hold_input(client->call, 0, size);
 }
 
 /* Copies the request that was scanned; NULL if it has no words. */
@@ -143,29 +154,53 @@ void redis_send(struct redis_request *request)
     meter_output(client->call, &request->meter, out->bytes.size);
     if ((!client->silent && client->skipped == 0) ||
         (request->error == NULL && has_flag(request, REDIS_PUSHED)))
-        (has_flag(request, REDIS_READ) ? call_write : call_write_shared)(client->call,
-                                                                         buffer_bytes(&out->bytes));
+        (has_flag(request, REDIS_LARGE) ? call_write_shared
+                                        : call_write)(client->call, buffer_bytes(&out->bytes));
 }
 
-void redis_push(struct redis_client *client)
+static void send_pushes(struct redis_client *client)
+{
+    if (client->pushes.size == 0)
+        return;
+    call_hold(client->call, 0, client->pushes.size);
+    call_write_shared(client->call, buffer_bytes(&client->pushes));
+    buffer_release(&client->pushes);
+}
+
+/* Could the client's oldest request have published this message? */
+static bool may_be_own(const struct redis_client *client, struct bytes payload)
+{
+    const struct redis_request *oldest = client->begun_count > 0 ? redis_oldest(client) : NULL;
+    if (oldest == NULL || !has_flag(oldest, REDIS_BEFORE_PUSHES))
+        return false;
+    return oldest->command->run == redis_exec ? client->multi.answering
+                                              : bytes_equal(oldest->words[2], payload);
+}
+
+/* Only a client's own messages wait for its reply, because `pushes` is not shared. The reply to
+ * PUBLISH directly follows its message, so another message shows that the last was not its own. */
+void redis_push(struct redis_client *client, struct bytes payload, size_t own)
 {
     struct bytes push = buffer_bytes(&client->front->out.bytes);
     if (client->call->finished)
         return;
     struct meter message = {"message", .protocol = LOAD_REDIS, .exempt = true};
     meter_output(client->call, &message, push.size);
+    bool waits = may_be_own(client, payload);
+    if (!client->multi.answering && (!waits || bytes_begin(buffer_bytes(&client->pushes), push)))
+        send_pushes(client);
     if (client->call->held > BEHIND_MAX || client->front->out.bytes.failed) {
         client->front->carrier->calls_cut++;
         call_log_limit(client->call, LIMIT_OUTPUT);
         call_fault(client->call, FAULT_UNREAD);
-    } else if (client->pushes.size > 0 ||
-               (client->begun_count > 0 && has_flag(redis_oldest(client), REDIS_BEFORE_PUSHES))) {
+    } else if (waits) {
         buffer_append(&client->pushes, push);
         call_hold(client->call, push.size, 0);
     } else {
         meter_work_begin(client->front->carrier);
         meter_follow(&client->call->meter, &message);
-        call_write_shared(client->call, push);
+        call_write_shared(client->call, bytes_of(push.data, own));
+        call_write_shared(client->call, bytes_from(push, own));
         meter_work(client->call);
     }
 }
@@ -184,15 +219,6 @@ void redis_dismiss(struct redis_client *client)
     call_wake(client->call);
 }
 
-static void send_pushes(struct redis_client *client)
-{
-    if (client->pushes.size == 0)
-        return;
-    call_hold(client->call, 0, client->pushes.size);
-    call_write(client->call, buffer_bytes(&client->pushes));
-    buffer_release(&client->pushes);
-}
-
 void redis_finish(struct redis_request *request)
 {
     struct redis_client *client = request->client;
@@ -207,6 +233,7 @@ void redis_finish(struct redis_request *request)
         redis_request_free(request);
         request = client->begun_count > 0 ? redis_oldest(client) : NULL;
     } while (request != NULL && request->failed);
+    call_unreserve(client->call);
     send_pushes(client);
 }
 
@@ -293,6 +320,17 @@ bool redis_plan(struct redis_request *request, struct command *ret_command)
            redis_allowed(request, front_admit(front->carrier, ret_command, request->size));
 }
 
+/* Waiting reveals something about the data, so only a permitted user's write waits. */
+uint64_t redis_expected_size(const struct redis_request *request, const struct command *command)
+{
+    struct call *call = request->client->call;
+    if ((command->kind != COMMAND_STREAM_TAKE && command->kind != COMMAND_STREAM_CLAIM) ||
+        front_readable(call->front) != STATUS_OK || access_command(call, command) != REFUSAL_NONE)
+        return 0;
+    return stream_preview_reply(redis_streams(request), command,
+                                replica_log_time(call->front->replica));
+}
+
 void redis_emit(struct redis_request *request, enum status status, const struct result *result)
 {
     struct resp *out = redis_out(request->client);
@@ -342,6 +380,10 @@ static void submit(struct redis_request *request)
         (void)redis_succeeded(request, STATUS_NO_LEADER, false);
         return;
     }
+    request->postponed =
+        !call_reserve(request->client->call, redis_expected_size(request, &command));
+    if (request->postponed)
+        return;
     struct request *write = redis_begin(request, on_written);
     request->unsure = true;
     if (request->wait_ms > 0)
@@ -422,15 +464,14 @@ static bool is_due(struct redis_request *request)
     return false;
 }
 
-/* Returns false if the answer to a read waits for the output budget. The read then runs again. */
-static bool run_within_budget(struct redis_request *request)
+static void run_within_budget(struct redis_request *request)
 {
     struct redis_client *client = request->client;
     const struct buffer *answer = &client->front->out.bytes;
     redis_run(request);
-    return client->next != request || !has_flag(request, REDIS_READ) || request->error != NULL ||
-           answer->failed || request->command->run == redis_exec ||
-           call_await_budget(client->call, answer->size);
+    if (client->next == request && has_flag(request, REDIS_READ) && request->error == NULL &&
+        !answer->failed)
+        request->postponed = !call_await_budget(client->call, answer->size);
 }
 
 /* Starts, queues or answers `next`. Returns false if it must wait. */
@@ -441,7 +482,7 @@ static bool start_next(struct redis_client *client)
         return false;
     if (!is_due(request))
         return false;
-    bool waits = false;
+    request->postponed = false;
     meter_follow(&client->call->meter, &request->meter);
     client->work = client->skips = 0;
     client->last_command = request->command;
@@ -454,9 +495,9 @@ static bool start_next(struct redis_client *client)
     else if (request->command->plan != NULL)
         submit(request);
     else if (!has_flag(request, REDIS_READ) || redis_fresh(request))
-        waits = !run_within_budget(request);
+        run_within_budget(request);
     arena_reset(&client->front->arena);
-    if (waits)
+    if (client->next != NULL && client->next->postponed)
         return false;
     if (client->next != NULL && client->begun_count == 0) {
         client->next = NULL;
@@ -508,6 +549,7 @@ static void drop_taken_input(struct redis_client *client)
 /* Processes the buffered input. Returns whether to keep reading from the socket. */
 static bool client_process(struct redis_client *client)
 {
+    call_resume_taker(&client->gate);
     bool starved = start_requests(client);
     drop_taken_input(client);
     call_await_input(client->call, starved ? client->input.size - client->input_taken : 0);

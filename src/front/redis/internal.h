@@ -132,6 +132,7 @@ struct redis_client {
     uint64_t skips; /* likewise */
     struct redis_multi multi;
     struct rate_delay delay;
+    struct stream_gate gate; /* of its XREADGROUP */
 
     struct list subscriptions;
     struct list noticed;        /* those that receive a sentinel's notices */
@@ -159,6 +160,7 @@ struct redis_request {
     bool interrupted; /* unblocked with ERROR, so an empty result becomes an error */
     bool failed;      /* its error waits for the replies to earlier requests */
     bool hangs_up;    /* the connection closes in place of its reply */
+    bool postponed;   /* it waits for the output budget, and then starts again */
     bool unsure;      /* its command may have taken effect, or may still */
 
     /* For the handlers. */
@@ -190,7 +192,7 @@ enum redis_flag {
     REDIS_UNQUEUED = 1 << 4,      /* runs at once after MULTI */
     REDIS_NO_MULTI = 1 << 5,      /* refused after MULTI */
     REDIS_PUSHED = 1 << 6,        /* its answer is a push */
-    REDIS_BEFORE_PUSHES = 1 << 7, /* messages that arrive meanwhile follow its reply */
+    REDIS_BEFORE_PUSHES = 1 << 7, /* the messages that it publishes follow its reply */
     REDIS_FAMILY = 1 << 8,        /* it has subcommands, in the rows that follow */
     REDIS_PATTERN = 1 << 9,       /* its arguments are patterns */
     REDIS_SHARD = 1 << 10,        /* its arguments are shard channels */
@@ -236,6 +238,10 @@ void redis_block(struct redis_request *request);
 bool redis_fresh(struct redis_request *request);
 /* Builds a write's command and runs the checks that precede the log. Returns false on an error. */
 bool redis_plan(struct redis_request *request, struct command *ret_command);
+/* The estimated size of the entries in the reply to a write. */
+uint64_t redis_expected_size(const struct redis_request *request, const struct command *command);
+/* Makes XREAD parse its streams again when it next runs. */
+void redis_drop_sources(struct redis_request *request);
 /* The front's output writer, emptied and set to the client's RESP version. */
 struct resp *redis_out(struct redis_client *client);
 /* The first writes the reply to a command that is not a write. The second writes the reply to a
@@ -246,8 +252,9 @@ void redis_emit(struct redis_request *request, enum status status, const struct 
 void redis_send(struct redis_request *request);
 /* Sends the reply and frees the request. All earlier requests must have been answered. */
 void redis_finish(struct redis_request *request);
-/* Sends what was written as a push. A client that is too far behind is closed. */
-void redis_push(struct redis_client *client);
+/* Sends what was written as a push. A client that is too far behind is closed. Its first `own`
+ * bytes may differ between the clients that get the rest. */
+void redis_push(struct redis_client *client, struct bytes payload, size_t own);
 /* Closes the connection once the requests in flight are answered. A blocking read is answered only
  * if it has entries. */
 void redis_dismiss(struct redis_client *client);

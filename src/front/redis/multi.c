@@ -5,6 +5,7 @@
 #include "front/redis/internal.h"
 
 #define BYTES_PER_WORK (WHOLE_RESPONSE_MAX / REDIS_WORK_MAX)
+#define STEP_REPLY_USUAL 24U /* bytes: an ID or a count */
 
 void multi_clear(struct redis_client *client)
 {
@@ -140,6 +141,46 @@ static uint32_t plan_steps(struct redis_request *exec, struct request **requests
     return count;
 }
 
+/* Runs the reads on the current state, and discards their replies. They may also return what the
+ * transaction adds. */
+static uint64_t measure_reads(struct redis_client *client)
+{
+    uint64_t size = 0;
+    bool returns_entries = false;
+    list_each (at, &client->multi.steps) {
+        struct redis_request *step = container_of(at, struct redis_request, link);
+        redis_run_fn *run = step->command->run;
+        if (run == redis_echo || run == redis_ping)
+            size += step->size;
+        if ((step->command->flags & REDIS_READ) == 0 || size >= WHOLE_RESPONSE_MAX ||
+            client->work > REDIS_WORK_MAX)
+            continue;
+        redis_run(step);
+        size += step->error == NULL ? client->front->out.bytes.size : 0;
+        returns_entries |= run == redis_xrange || run == redis_xread;
+        step->error = NULL;
+        redis_drop_sources(step);
+    }
+    client->work = client->skips = 0;
+    return size + (returns_entries ? client->multi.bytes : 0);
+}
+
+/* The replies are written one by one, so all after the first piece are held like a large reply. */
+static bool reserve_replies(struct redis_request *exec, const struct command *commands,
+                            uint32_t count)
+{
+    struct redis_client *client = exec->client;
+    uint64_t size = (uint64_t)client->multi.count * STEP_REPLY_USUAL;
+    if (front_readable(client->front->carrier) == STATUS_OK)
+        size += measure_reads(client);
+    for (uint32_t i = 1; i < count && size < WHOLE_RESPONSE_MAX; i++)
+        size += redis_expected_size(exec, &commands[i]);
+    if (size > min_u64(call_piece_size(client->call), OUTPUT_PIECE))
+        size = max_u64(size, FRONT_OUTPUT_HIGH);
+    exec->postponed = !call_reserve(client->call, size);
+    return !exec->postponed;
+}
+
 void redis_exec(struct redis_request *request, struct resp *out)
 {
     struct redis_client *client = request->client;
@@ -158,10 +199,13 @@ void redis_exec(struct redis_request *request, struct resp *out)
     struct request **requests = arena_alloc(arena, (multi->count + 1) * sizeof(struct request *));
     struct command *commands = arena_alloc(arena, (multi->count + 1) * sizeof *commands);
     uint32_t count = plan_steps(request, requests, commands);
-    if (count == 1 && redis_fresh(request))
-        run_steps(request);
-    if (count == 1 || request->error != NULL)
+    if (request->error != NULL || (count == 1 && !redis_fresh(request)) ||
+        !reserve_replies(request, commands, count))
         return;
+    if (count == 1) {
+        run_steps(request);
+        return;
+    }
     for (uint32_t i = 1; i < count; i++)
         container_of(requests[i], struct redis_request, request)->unsure = true;
     requests[0] = redis_begin(request, on_result);

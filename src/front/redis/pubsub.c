@@ -143,9 +143,10 @@ static void deliver(const struct subscriber *subscriber, struct bytes channel, s
     resp_text(out, names[subscriber->channel->kind]);
     if (pattern)
         resp_bulk(out, subscriber->channel->name);
+    size_t own = pattern && payload.size > OUTPUT_TINY ? out->bytes.size : 0;
     resp_bulk(out, channel);
     resp_bulk(out, payload);
-    redis_push(subscriber->client);
+    redis_push(subscriber->client, payload, own);
 }
 
 static void on_message(struct subscription *subscription, struct bytes channel,

@@ -290,10 +290,8 @@ static void word_consumer_start(struct redis_request *request, struct stream_sou
                        "ID to get new messages. The %w ID would just return an empty result set.",
                        word);
     source->history = !word_is(word, ">");
-    if (source->history) {
+    if (source->history)
         source->after = word_as_id(request, word, 0);
-        request->wait_ms = 0;
-    }
 }
 
 void redis_xreadgroup(struct redis_request *request, struct command *command)
@@ -304,6 +302,13 @@ void redis_xreadgroup(struct redis_request *request, struct command *command)
     if (request->group.data == NULL)
         redis_fail(request, "ERR Missing GROUP option for XREADGROUP");
     word_sources(request, word_consumer_start);
+    for (uint32_t i = 0; i < request->sources_count; i++) {
+        if (request->sources[i].history)
+            request->wait_ms = 0;
+    }
+    taker->gate = &request->client->gate;
+    call_init_gate(request->client->call, taker->gate, taker->bytes);
+    taker->bytes = taker->gate->limit(taker->gate);
     taker->total = (uint32_t)min_u64(or_unlimited(taker->total), multi_share(request));
     request->consumer = taker->consumer;
     request->polled_ms = replica_log_time(request->client->front->carrier->replica);

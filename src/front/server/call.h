@@ -263,6 +263,13 @@ bool output_budget_in_use(const struct front *front);
  * output is held, or with call_unreserve. */
 bool call_reserve(struct call *call, size_t size);
 void call_unreserve(struct call *call);
+/* Like call_reserve, but only from memory that is plentiful. False: nothing has changed. */
+bool call_reserve_spare(struct call *call, size_t size);
+/* Prepares the gate of a stream taker whose client has a limit of `bytes`, or 0. The call must run
+ * call_resume_taker whenever it is woken. */
+struct stream_gate;
+void call_init_gate(struct call *call, struct stream_gate *gate, uint64_t bytes);
+void call_resume_taker(struct stream_gate *gate);
 /* Like call_submit, and reserves the budget for the response. False: nothing was submitted, and the
  * handler tries again in call->again. */
 bool call_submit_within_budget(struct call *call, const struct command *command,

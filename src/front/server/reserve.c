@@ -1,6 +1,7 @@
 /* Reservations. The response to a write cannot wait, so the write waits before it is proposed,
  * until there is memory for the response that it expects. */
 #include "front/server/output.h"
+#include "service/stream/local/gate.h"
 
 const struct failure failure_response_lost = {
     GRPC_RESOURCE_EXHAUSTED,
@@ -64,6 +65,19 @@ bool response_too_large(struct front *front, const struct command *command)
 
 /* --- Reserving -------------------------------------------------------------------------------- */
 
+static void count_reserved(struct call *call, size_t size)
+{
+    call->front->reserved_bytes += size;
+    call->stream.session->reserved += size;
+    call->reserved = size;
+}
+
+/* What is held, and what other calls have reserved. */
+static uint64_t budget_taken(const struct call *call)
+{
+    return call->front->held_bytes + call->front->reserved_bytes - call->reserved;
+}
+
 /* A whole batch of responses is built before any is sent. So even small ones use a lane once the
  * reservations reach half of the budget. */
 bool call_reserve(struct call *call, size_t size)
@@ -73,6 +87,8 @@ bool call_reserve(struct call *call, size_t size)
     call_unreserve(call);
     if (size <= OUTPUT_TINY || call->finished)
         return true;
+    if (call->wanted > 0 || call->pending != NULL)
+        return false; /* it is woken from its lane, or when its held output has been sent */
     call->reserved_in_lane =
         output_is_large(front, size) ||
         front->reserved_bytes + size > front->config.output_bytes_max / 2 ||
@@ -82,9 +98,18 @@ bool call_reserve(struct call *call, size_t size)
             return false;
         lane_for(front, size)->used += size;
     }
-    front->reserved_bytes += size;
-    session->reserved += size;
-    call->reserved = size;
+    count_reserved(call, size);
+    return true;
+}
+
+bool call_reserve_spare(struct call *call, size_t size)
+{
+    if ((call->reserved > 0 && call->reserved_in_lane) ||
+        budget_taken(call) + size > call->front->config.output_bytes_max / 8)
+        return false;
+    call_unreserve(call);
+    call->reserved_in_lane = false;
+    count_reserved(call, size);
     return true;
 }
 
@@ -125,4 +150,37 @@ bool call_submit_within_budget(struct call *call, const struct command *command,
     call_submit(call, command, applied);
     front->measured = NULL;
     return true;
+}
+
+/* --- Stream takers ---------------------------------------------------------------------------- */
+
+/* While memory is short, a taker gets one piece at once instead of waiting for a large reply. */
+static uint64_t taker_limit(const struct stream_gate *gate)
+{
+    const struct call *call = gate->owner;
+    const struct front *front = call->front;
+    if (budget_taken(call) <= front->config.output_bytes_max / 4 &&
+        list_empty(&front->lanes[LANE_LARGE].queued))
+        return gate->bytes;
+    uint64_t piece = min_u64(call_piece_size(call), OUTPUT_PIECE);
+    return gate->bytes != 0 ? min_u64(gate->bytes, piece) : piece;
+}
+
+/* A taker keeps a reservation that suffices, because it may have waited for it. */
+static bool taker_reserve(struct stream_gate *gate, uint64_t size)
+{
+    struct call *call = gate->owner;
+    return (size > 0 && size <= call->reserved) || call_reserve(call, size);
+}
+
+void call_init_gate(struct call *call, struct stream_gate *gate, uint64_t bytes)
+{
+    *gate = (struct stream_gate){
+        .limit = taker_limit, .reserve = taker_reserve, .owner = call, .bytes = bytes};
+}
+
+void call_resume_taker(struct stream_gate *gate)
+{
+    if (gate->postponed != NULL && call_reserve(gate->owner, gate->wanted))
+        gate->resume(gate->postponed);
 }

@@ -169,10 +169,20 @@ static void call_stream_publish(struct call *call, struct bytes message)
 
 /* --- Take ------------------------------------------------------------------------------------ */
 
+struct taking {
+    struct stream_gate gate;
+    struct stream_source sources[]; /* followed by their names */
+};
+
+static void call_stream_take_woken(struct call *call)
+{
+    call_resume_taker(&((struct taking *)call->state)->gate);
+}
+
 static void on_taken(struct call *call, const struct result *result)
 {
     struct front *front = call->front;
-    const struct stream_source *sources = call->state;
+    const struct stream_source *sources = ((struct taking *)call->state)->sources;
     uint64_t now = machine_clock(front_machine(front))->now;
     Synod__V1__TakeResponse reply = SYNOD__V1__TAKE_RESPONSE__INIT;
     reply.n_deliveries = STREAM_RESULT(result)->deliveries_count;
@@ -197,13 +207,16 @@ static void call_stream_take(struct call *call, const void *message)
         !call_require(call, request->n_streams > 0 && request->n_streams <= STREAM_SOURCES_MAX,
                       "synod: the request must name 1 to 256 streams"))
         return;
-    struct stream_source *sources =
-        call_state(call, request->n_streams * sizeof *sources + call->message_size);
+    struct taking *taking = call_state(
+        call, sizeof *taking + request->n_streams * sizeof *taking->sources + call->message_size);
+    struct stream_source *sources = taking->sources;
+    call_init_gate(call, &taking->gate, 0);
     struct writer names = writer_of(sources + request->n_streams, call->message_size);
     for (size_t i = 0; i < request->n_streams; i++)
         sources[i].name = write_copy(&names, message_bytes(request->streams[i]));
     const struct stream_taker taker = {message_bytes(request->consumer),
-                                       .count = request->count > 0 ? request->count : 1};
+                                       .count = request->count > 0 ? request->count : 1,
+                                       .gate = &taking->gate};
     const struct command command = {
         .kind = COMMAND_STREAM_TAKE,
         .payload = STREAM_PAYLOAD(.group = message_bytes(request->group),
@@ -238,6 +251,11 @@ static void on_settled(struct call *call, const struct result *result)
     reply_now(call, &reply.base);
 }
 
+static void settle_again(struct call *call)
+{
+    call_method(call)->message(call, bytes_of(call->state, call->state_size));
+}
+
 static void call_stream_settle(struct call *call, struct bytes message)
 {
     struct command txn;
@@ -264,7 +282,11 @@ static void call_stream_settle(struct call *call, struct bytes message)
                                              .items_count = (uint32_t)request->n_items,
                                              .txn = txn.kind == COMMAND_TXN ? &txn.txn : NULL})};
     call->meter.exempt = txn.kind != COMMAND_TXN || rates_exempts(&txn);
-    call_submit(call, &command, on_settled);
+    if (call_submit_within_budget(call, &command, on_settled))
+        return;
+    if (call->state == NULL)
+        (void)bytes_copy(call_state(call, message.size), message);
+    call->again = settle_again;
 }
 
 /* --- Read ------------------------------------------------------------------------------------ */
@@ -309,7 +331,8 @@ static bool read_piece(struct call *call, struct reading *reading)
         *after = stream.trimmed;
     }
     size_t bytes = 0;
-    for (; reply.n_entries < count && bytes < OUTPUT_PIECE && reading->left > 0; reading->left--) {
+    size_t piece = call_piece_size(call);
+    for (; reply.n_entries < count && bytes < piece && reading->left > 0; reading->left--) {
         const struct stream_entry *entry = &entries[reply.n_entries];
         messages[reply.n_entries++] = message_entry(arena, entry);
         bytes += entry->fields.encoded.size;
@@ -671,7 +694,8 @@ static void call_stream_purge(struct call *call, const void *message)
 
 const struct method stream_methods[] = {
     {"Publish", "/synod/v1/stream/publish", ACCESS_ASKED, .message = call_stream_publish},
-    {"Take", "/synod/v1/stream/take", ACCESS_ASKED, .waits = true, .request = call_stream_take},
+    {"Take", "/synod/v1/stream/take", ACCESS_ASKED, .waits = true, .woken = call_stream_take_woken,
+     .request = call_stream_take},
     {"Settle", "/synod/v1/stream/settle", ACCESS_ASKED, .message = call_stream_settle},
     {"Read", "/synod/v1/stream/read", ACCESS_ASKED, .stream = true, .waits = true, .fresh = true,
      .woken = call_stream_read_woken, .request = call_stream_read},

@@ -11,6 +11,8 @@
 #define REQUEST_COST 256u /* bytes of overhead for a request in the pipeline */
 #define NAME_SIZE_USUAL 32u
 #define EXPECTED_MAX ((uint64_t)4 * 1024 * 1024)
+#define EXPECTED_SMALL ((uint64_t)16 * 1024) /* fits in any window, and needs no reservation */
+#define RESULT_SIZE 96U                      /* of an operation of a multi, without its path */
 #define BEHIND_MAX (2 * ZK_ANSWER_BYTES_MAX) /* events cannot be held back for a slow client */
 #define AUDITED_PATH_MAX 256u
 #define XID_PING (-2)
@@ -43,7 +45,7 @@ static void reject(struct zk_client *client, const char *why)
     zk_warn(client, "closed the connection of a ZooKeeper client", why);
 }
 
-void zk_send(struct zk_client *client)
+static void send_with(struct zk_client *client, void (*write)(struct call *, struct bytes))
 {
     struct buffer *out = &client->front->out;
     struct call *call = client->call;
@@ -54,12 +56,17 @@ void zk_send(struct zk_client *client)
         call_fault(call, FAULT_UNREAD);
         reject(client, "it does not read its events and responses");
     }
-    call_write(call, buffer_bytes(out));
+    write(call, buffer_bytes(out));
     client->traffic.sent++;
     client->front->traffic.sent++;
     client->znode.congested |= !call_can_write(call);
     if (out->capacity > FRONT_OUTPUT_HIGH)
         buffer_release(out);
+}
+
+void zk_send(struct zk_client *client)
+{
+    send_with(client, call_write);
 }
 
 /* --- The session ----------------------------------------------------------------------------- */
@@ -184,6 +191,34 @@ static bool may_read(struct znode_client *znode, const struct znode_request *req
     return !znode->congested;
 }
 
+static uint64_t multi_size(const struct znode_request *request)
+{
+    uint64_t size = 0;
+    if (request->kind != ZNODE_REQUEST_WRITE || request->count == 1)
+        return 0;
+    for (uint32_t i = 0; i < request->count; i++)
+        size +=
+            RESULT_SIZE + (request->ops[i].verb == ZNODE_CREATE ? request->ops[i].path.size : 0);
+    return size;
+}
+
+/* Once a write is in flight, neither its reply nor those of earlier reads can wait. Without spare
+ * memory for them all, the write waits until the earlier requests have been answered. */
+static bool reserve_replies(struct zk_client *client, const struct znode_request *request)
+{
+    uint64_t size = client->expected + multi_size(request);
+    if (request->kind == ZNODE_REQUEST_READ || request->kind == ZNODE_REQUEST_PING ||
+        size <= EXPECTED_SMALL || call_reserve_spare(client->call, size))
+        return true;
+    if (!zk_alone(client))
+        return false;
+    if (call_reserve(client->call, size))
+        return true;
+    client->znode.congested = true;
+    start_pinging(client);
+    return false;
+}
+
 void zk_ask(const struct zk_packet *packet, struct znode_request *request)
 {
     struct zk_client *client = packet->client;
@@ -201,6 +236,7 @@ void zk_ask(const struct zk_packet *packet, struct znode_request *request)
             client->expected += expected_size(client, &request->reads[i]);
         client->znode.linearizable = client->linearizable || !call_recent(client->call);
     }
+    client->expected += multi_size(request);
     (void)call_hold_input(client->call, held, 0);
     client->outstanding++;
     /* pings are delayed on purpose */
@@ -283,6 +319,8 @@ bool zk_pace(const struct zk_packet *packet, const struct znode_request *request
     struct zk_client *client = packet->client;
     struct meter *meter = &client->call->meter;
     bool write = request->kind == ZNODE_REQUEST_WRITE;
+    if (!reserve_replies(client, request))
+        return false;
     meter_open(meter, LOAD_ZOOKEEPER, write ? write_name(request) : read_name(request),
                packet->size, front_now_ns(client->front->carrier));
     meter->write = write;
@@ -297,6 +335,8 @@ bool zk_pace(const struct zk_packet *packet, const struct znode_request *request
     if (rates_pace(client->call, meter, &client->delay))
         return true;
     meter->counted = true; /* not if the connection ends meanwhile */
+    if (client->outstanding == 0)
+        call_unreserve(client->call);
     start_pinging(client);
     return false;
 }
@@ -364,6 +404,10 @@ static void on_answer(struct znode_client *znode, const struct znode_answer *ans
     count_answer(client, tag, answer->zxid);
     if (--client->outstanding == 0)
         client->expected = 0;
+    /* Only the oldest write reserves in a lane, and a later read may wait for that lane. */
+    if (client->outstanding == 0 ||
+        (answer->kind == ZNODE_REQUEST_WRITE && client->call->reserved_in_lane))
+        call_unreserve(client->call);
     if (answer->kind == ZNODE_REQUEST_WRITE && client->audited.size > 0) {
         enum znode_error error = answer->written != NULL ? answer->written->error : answer->error;
         audit_oldest(client, zk_audit_code(error));
@@ -387,7 +431,7 @@ static void on_event(struct znode_client *znode, enum znode_event event, struct 
     jute_int(out, (int32_t)event);
     jute_int(out, STATE_CONNECTED);
     jute_bytes(out, path);
-    zk_send(client_at(znode));
+    send_with(client_at(znode), call_write_shared);
     meter_work(client_at(znode)->call);
 }
 

@@ -90,7 +90,7 @@ struct zk_client {
     struct buffer input;
     struct zk_progress progress;
     uint32_t outstanding;  /* requests that the replica has not answered */
-    uint64_t expected;     /* estimated bytes of read replies since `outstanding` was 0 */
+    uint64_t expected;     /* estimated bytes of replies since `outstanding` was 0 */
     struct buffer audited; /* the paths of outstanding writes, if they go to the audit log */
 
     struct rate_delay delay;
@@ -155,7 +155,8 @@ static inline enum grpc_code zk_audit_code(enum znode_error error)
 }
 
 /* client.c */
-/* Counts a request. False: a rate limit delays it, and the packet is processed again later. */
+/* Counts a request. False: a rate limit or the output budget delays it, and the packet is
+ * processed again later. */
 bool zk_pace(const struct zk_packet *packet, const struct znode_request *request);
 /* Submits a request to the replica. The reply is sent when it completes. */
 void zk_ask(const struct zk_packet *packet, struct znode_request *request);

@@ -22,7 +22,8 @@ struct apply {
     struct codec value;        /* encodes the row that is being written */
 };
 
-#define ROW_COST 96u /* bytes, at most, in addition to names and fields */
+#define SCAN_FACTOR 10u /* like Redis, scan this many pending entries per requested one */
+#define ROW_COST 96u    /* bytes, at most, in addition to names and fields */
 /* The budget that copying an entry uses. */
 #define COPY_COST(fields) ((int64_t)((fields).encoded.size / (STREAM_WORK_BYTES / STREAM_WORK_MAX)))
 

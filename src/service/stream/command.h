@@ -161,10 +161,11 @@ struct stream_source {
 };
 
 struct stream_taker {
-    struct bytes consumer; /* created if it does not exist */
-    uint32_t count;        /* from each stream; 0: no limit */
-    uint32_t total;        /* from all together; 0: no limit */
-    uint64_t bytes;        /* stop after this many; 0: no limit */
+    struct bytes consumer;    /* created if it does not exist */
+    uint32_t count;           /* from each stream; 0: no limit */
+    uint32_t total;           /* from all together; 0: no limit */
+    uint64_t bytes;           /* stop after this many; 0: no limit */
+    struct stream_gate *gate; /* for stream_take, or NULL; not in the log */
 };
 
 /* TAKE (XREADGROUP) serves each taker from each stream, in order. It delivers entries whose

@@ -5,8 +5,6 @@
  * the group gets the entry. */
 #include "service/stream/apply.h"
 
-#define SCAN_FACTOR 10u /* like Redis, scan this many pending entries per requested one */
-
 struct dispatch {
     struct apply *a;
     struct consumer_info consumer;

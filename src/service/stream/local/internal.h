@@ -68,7 +68,8 @@ struct wait_queue {
     struct list arrived;    /* no TAKE or read round has covered them yet */
     struct list confirming; /* they wait for `read` */
     struct list blocked;
-    struct list taking; /* the takers of `take`, in order */
+    struct list postponed; /* they wait for memory for their replies */
+    struct list taking;    /* the takers of `take`, in order */
 
     struct request read;
     struct request take;
@@ -157,6 +158,8 @@ void waiter_add(struct wait_queue *queue, struct request *request, const struct 
                 uint64_t wait_ms);
 /* Moves it to `blocked` and starts its deadline. */
 void waiter_block(struct waiter *waiter, struct list *blocked);
+/* Reserves memory for its reply through its gate. False: it has moved to `postponed`. */
+bool waiter_reserve(struct waiter *waiter, uint64_t size);
 /* Removes it from its list and stops its deadline. */
 void waiter_unlink(struct waiter *waiter);
 /* Frees it and finishes its request. */

@@ -2,6 +2,7 @@
  * queue, which submits one TAKE for them when the local state has entries to deliver. See
  * internal.h for the invariants. */
 #include "service/stream/local/internal.h"
+#include "service/stream/preview.h"
 
 #define BACKOFF_MS_MAX 1024u
 
@@ -134,6 +135,19 @@ static void on_taken(struct request *request, enum status status, const struct r
     queue_mark_dirty(queue);
 }
 
+/* A waiter whose reply the limits of a shared TAKE would shorten is left for the next one. */
+static bool may_join_take(struct waiter *waiter, struct stream_preview *preview)
+{
+    const struct stream_gate *gate = waiter->taker.gate;
+    if (gate == NULL)
+        return true;
+    bool first = preview->count == 0;
+    waiter->taker.bytes = gate->limit(gate);
+    uint64_t size = stream_preview_taker(preview, &waiter->taker);
+    return (first || (preview->count <= STREAM_WORK_MAX && preview->bytes <= STREAM_WORK_BYTES)) &&
+           waiter_reserve(waiter, size);
+}
+
 /* Submits one TAKE for up to `ready` blocked waiters, followed by the new ones. */
 static void submit_take(struct wait_queue *queue, uint64_t ready)
 {
@@ -141,10 +155,13 @@ static void submit_take(struct wait_queue *queue, uint64_t ready)
     struct command command = queue->command;
     struct stream_take *take = &STREAM_COMMAND(&command)->take;
     ensure(list_empty(&queue->taking) && take->takers_count == 0 && take->sources_count > 0);
+    struct stream_preview preview;
+    stream_preview_begin(&preview, waiting_keys(queue->waiting), &command,
+                         replica_log_time(queue->waiting->replica));
     while (take->takers_count < STREAM_SOURCES_MAX / take->sources_count) {
         bool blocked = take->takers_count < ready && !list_empty(&queue->blocked);
         struct waiter *waiter = waiters_first(blocked ? &queue->blocked : &queue->arrived);
-        if (waiter == NULL)
+        if (waiter == NULL || !may_join_take(waiter, &preview))
             break;
         waiter_unlink(waiter);
         list_push(&queue->taking, &waiter->link);
@@ -261,6 +278,7 @@ static struct wait_queue *queue_new(struct waiting *w, const struct command *com
     list_init(&queue->arrived);
     list_init(&queue->confirming);
     list_init(&queue->blocked);
+    list_init(&queue->postponed);
     list_init(&queue->taking);
     heap_item_init(&queue->redelivery);
     request_init(&queue->read, on_confirmed);
@@ -271,7 +289,8 @@ static struct wait_queue *queue_new(struct waiting *w, const struct command *com
 static bool queue_empty(const struct wait_queue *queue)
 {
     return list_empty(&queue->arrived) && list_empty(&queue->confirming) &&
-           list_empty(&queue->blocked) && list_empty(&queue->taking);
+           list_empty(&queue->blocked) && list_empty(&queue->postponed) &&
+           list_empty(&queue->taking);
 }
 
 static void queue_free(struct wait_queue *queue)
@@ -298,6 +317,7 @@ void queue_serve(struct wait_queue *queue)
 void queue_stop(struct wait_queue *queue)
 {
     waiters_end(&queue->blocked, STATUS_STOPPED, NULL);
+    waiters_end(&queue->postponed, STATUS_STOPPED, NULL);
     waiters_end(&queue->arrived, STATUS_STOPPED, NULL);
     queue_free(queue);
 }

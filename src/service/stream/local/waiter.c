@@ -16,6 +16,8 @@ static void refreshes_pause(struct waiting *w)
 
 void waiter_unlink(struct waiter *waiter)
 {
+    if (waiter->taker.gate != NULL)
+        waiter->taker.gate->postponed = NULL;
     list_remove(&waiter->link);
     heap_remove(&waiter->queue->waiting->deadlines, &waiter->deadline);
 }
@@ -51,7 +53,9 @@ static void waiter_cancel(struct request *request)
     request->waiter = NULL;
     request->on_cancel = NULL;
     waiter->request = NULL;
-    if (!waiter->taking)
+    if (waiter->taking)
+        waiter->taker.gate = NULL;
+    else
         waiter_end(waiter, STATUS_OK, NULL);
 }
 
@@ -69,6 +73,30 @@ void waiter_block(struct waiter *waiter, struct list *blocked)
     list_move(blocked, &waiter->link);
     waiter->confirmed = true;
     waiter_set_deadline(waiter);
+    if (waiter->taker.gate != NULL)
+        (void)waiter_reserve(waiter, 0);
+}
+
+static void waiter_resume(struct waiter *waiter)
+{
+    waiter_unlink(waiter);
+    list_push(&waiter->queue->arrived, &waiter->link);
+    queue_mark_dirty(waiter->queue);
+}
+
+bool waiter_reserve(struct waiter *waiter, uint64_t size)
+{
+    struct stream_gate *gate = waiter->taker.gate;
+    if (gate->reserve(gate, size))
+        return true;
+    waiter_unlink(waiter);
+    list_push(&waiter->queue->postponed, &waiter->link);
+    waiter->confirmed = false;
+    gate->postponed = waiter;
+    gate->resume = waiter_resume;
+    gate->wanted = size;
+    queue_mark_dirty(waiter->queue);
+    return false;
 }
 
 void stream_end_wait(struct request *request)

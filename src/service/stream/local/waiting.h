@@ -9,6 +9,7 @@
 #define SYNOD_SERVICE_STREAM_LOCAL_WAITING_H
 
 #include "replica/request.h"
+#include "service/stream/local/gate.h"
 #include "service/stream/read.h"
 
 /* Like replica_submit for a TAKE with one taker, but waits up to `wait_ms` for a delivery (0: does
