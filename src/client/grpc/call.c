@@ -392,6 +392,10 @@ static int on_error(nghttp2_session *session, int error, const char *text, size_
     return 0;
 }
 
+/* NULL if the nghttp2 that is loaded, which may be newer than its headers, has no such limit. */
+static void set_glitch_limit(nghttp2_option *options, uint64_t burst, uint64_t rate)
+    __attribute__((weakref("nghttp2_option_set_glitch_rate_limit")));
+
 nghttp2_session *call_session_new(struct grpc_connection *connection)
 {
     nghttp2_session_callbacks *callbacks;
@@ -404,6 +408,9 @@ nghttp2_session *call_session_new(struct grpc_connection *connection)
         return NULL;
     }
     nghttp2_option_set_no_auto_window_update(options, connection->relays);
+    /* nghttp2 1.68 closes the connection after 1,000 DATA frames for cancelled calls. */
+    if (set_glitch_limit != NULL)
+        set_glitch_limit(options, UINT32_MAX, UINT32_MAX);
     nghttp2_session_callbacks_set_on_header_callback(callbacks, on_header);
     nghttp2_session_callbacks_set_on_data_chunk_recv_callback(callbacks, on_data);
     nghttp2_session_callbacks_set_on_stream_close_callback(callbacks, on_stream_close);

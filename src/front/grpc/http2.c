@@ -246,8 +246,10 @@ static int on_send_data(nghttp2_session *nghttp2, nghttp2_frame *frame, const ui
     if (gather->size >= FRONT_GATHER_SIZE)
         return NGHTTP2_ERR_WOULDBLOCK;
     ensure(frame->data.padlen == 0); /* padding is never requested */
-    buffer_append(gather, bytes_of(header, 9));
-    buffer_append(gather, bytes_of(stream_unsent(&rpc->call.stream).data, size));
+    struct bytes data = bytes_of(stream_unsent(&rpc->call.stream).data, size);
+    buffer_append(gather, bytes_of(header, HTTP2_FRAME_HEADER_SIZE));
+    buffer_append(gather, data);
+    truncation_track(&rpc->truncation, data);
     stream_output_taken(&rpc->call.stream, size);
     http2->pings = PINGS_BURST; /* gRPC clients ping to measure bandwidth while they receive data */
     return 0;
@@ -347,6 +349,10 @@ static void set_callbacks(nghttp2_session_callbacks *callbacks)
     nghttp2_session_callbacks_set_on_frame_send_callback(callbacks, on_frame_sent);
 }
 
+/* NULL if the nghttp2 that is loaded, which may be newer than its headers, has no such limit. */
+static void set_glitch_limit(nghttp2_option *options, uint64_t burst, uint64_t rate)
+    __attribute__((weakref("nghttp2_option_set_glitch_rate_limit")));
+
 static void set_options(nghttp2_option *options)
 {
     nghttp2_option_set_no_auto_window_update(options, 1);
@@ -363,6 +369,10 @@ static void set_options(nghttp2_option *options)
 #ifdef HAVE_NGHTTP2_RESET_LIMIT
     nghttp2_option_set_stream_reset_rate_limit(options, UINT32_MAX, UINT32_MAX);
 #endif
+    /* nghttp2 1.68 also counts each DATA frame that was in flight when its call ended. The frame
+     * filter counts useless frames instead. */
+    if (set_glitch_limit != NULL)
+        set_glitch_limit(options, UINT32_MAX, UINT32_MAX);
 }
 
 static enum recognition http2_recognize(struct bytes first)
@@ -403,6 +413,7 @@ static void http2_open(struct front_socket *socket)
     struct io_thread *io = socket->io;
     struct http2 *http2 = socket->state = mem_zero(io->mem, sizeof *http2);
     http2->socket = socket;
+    http2->filter.left = NGHTTP2_CLIENT_MAGIC_LEN;
     http2->resets = RESETS_BURST;
     http2->pings = PINGS_BURST;
     http2->bucket_ms = uv_now(io->loop);
@@ -435,16 +446,23 @@ static void http2_input(struct front_socket *socket, struct bytes bytes)
 {
     struct http2 *http2 = socket->state;
     keepalive_heard(socket);
-    ssize_t taken = nghttp2_session_mem_recv(http2->nghttp2, bytes.data, bytes.size);
-    if (taken < 0)
-        log_http2_error(http2, nghttp2_strerror((int)taken));
-    socket->ending |= taken < 0 || (size_t)taken != bytes.size || http2->abused;
+    while (bytes.size > 0 && !socket->ending) {
+        struct bytes part = frame_filter_next(&http2->filter, &bytes);
+        for (; http2->filter.useless > 0; http2->filter.useless--)
+            charge(http2, &http2->resets);
+        ssize_t taken =
+            part.size == 0 ? 0 : nghttp2_session_mem_recv(http2->nghttp2, part.data, part.size);
+        if (taken < 0)
+            log_http2_error(http2, nghttp2_strerror((int)taken));
+        socket->ending |= taken < 0 || (size_t)taken != part.size || http2->abused;
+    }
     front_socket_touch(socket);
 }
 
 static bool http2_output(struct front_socket *socket)
 {
-    nghttp2_session *nghttp2 = ((struct http2 *)socket->state)->nghttp2;
+    struct http2 *http2 = socket->state;
+    nghttp2_session *nghttp2 = http2->nghttp2;
     struct buffer *gather = &socket->io->gather;
     while (gather->size < FRONT_GATHER_SIZE) {
         const uint8_t *data;
@@ -454,9 +472,12 @@ static bool http2_output(struct front_socket *socket)
             front_socket_touch(socket);
             return false;
         }
-        if (size == 0)
+        if (size > 0)
+            buffer_append(gather, bytes_of(data, (size_t)size));
+        else if (http2->truncated)
+            truncated_end_all(http2);
+        else
             break;
-        buffer_append(gather, bytes_of(data, (size_t)size));
     }
     return nghttp2_session_want_write(nghttp2) != 0 ||
            (!socket->ending && nghttp2_session_want_read(nghttp2) != 0);

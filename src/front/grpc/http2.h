@@ -35,6 +35,24 @@ nghttp2_mem session_memory_open(struct session_memory *memory, struct mem *mem);
 /* After the session is deleted. */
 void session_memory_close(struct session_memory *memory);
 
+/* --- Input before nghttp2 sees it (frame_filter.c) ---------------------------------------------*/
+
+#define HTTP2_FRAME_HEADER_SIZE 9
+
+struct frame_filter {
+    uint32_t left;    /* bytes until the next frame; initially the size of the client's preface */
+    uint32_t last_id; /* the highest stream that the client has opened */
+    uint32_t useless; /* frames that the connection has yet to be charged for */
+    uint8_t header[HTTP2_FRAME_HEADER_SIZE];
+    uint8_t header_size; /* of a frame header that arrives in parts */
+    bool dropping;       /* the current frame */
+    bool in_headers;     /* only CONTINUATION may follow */
+};
+
+/* Takes bytes from the front of `input`, and returns those that nghttp2 must see. The result may be
+ * empty, and is valid until the next call. */
+struct bytes frame_filter_next(struct frame_filter *filter, struct bytes *input);
+
 /* --- Connections (http2.c) ---------------------------------------------------------------------*/
 
 enum silence {
@@ -47,6 +65,7 @@ struct http2 {
     struct front_socket *socket;
     nghttp2_session *nghttp2;
     struct session_memory memory;
+    struct frame_filter filter;
     struct buffer fields; /* the headers of the arriving request, until it is known to be gRPC */
     struct list pinged;   /* streams that wait for the answer to a ping */
     uint64_t bucket_ms;   /* when the token buckets were last refilled */
@@ -55,10 +74,25 @@ struct http2 {
     struct timer keepalive;
     uint64_t heard_ms; /* the client's last sign of life */
     enum silence silence;
-    bool abused; /* a token bucket ran empty */
+    bool abused;    /* a token bucket ran empty */
+    bool truncated; /* a stream waits for truncated_end_all */
 };
 
 /* --- Streams -----------------------------------------------------------------------------------*/
+
+/* How a client can learn the status of a call that fails inside a message. */
+enum status_carrier {
+    CARRIER_TRAILERS,
+    CARRIER_RESET, /* grpc-go 1.73 and later */
+    CARRIER_CLOSE, /* older versions of grpc-go */
+};
+
+struct truncation {
+    enum status_carrier carrier;
+    uint32_t left;       /* unsent bytes of the current message, once its header has been sent */
+    uint8_t header_sent; /* bytes of an incomplete message header */
+    bool waiting;        /* for truncated_end_all */
+};
 
 /* An HTTP/2 stream, or a JSON call over HTTP/1.1. */
 struct rpc {
@@ -100,6 +134,7 @@ struct rpc {
     bool answered;   /* and were given to the socket */
     bool paused;     /* nghttp2 waits for more output */
     char age[24];    /* of the state that was read, in milliseconds; empty: no trailer */
+    struct truncation truncation;
 };
 
 static inline struct rpc *rpc_of(struct stream *stream)
@@ -129,6 +164,15 @@ void rpc_submit_header(struct rpc *rpc, struct bytes header, bool with_length,
                        const nghttp2_data_provider *provider);
 /* Ends the stream with an HTTP status and no body. */
 void rpc_reject(struct rpc *rpc, const char *status);
+
+/* truncated.c */
+enum status_carrier status_carrier_of(struct bytes user_agent);
+/* Follows the message boundaries in the data that a stream sends. */
+void truncation_track(struct truncation *truncation, struct bytes sent);
+/* For a failed call that has sent all its data. True: truncated_end_all will end it. */
+bool truncated_defer(struct rpc *rpc);
+/* Call it when nghttp2 has nothing more to send. It submits more frames. */
+void truncated_end_all(struct http2 *http2);
 
 /* http2.c. All streams that ask while a ping is outstanding share it. */
 void http2_ping(struct stream *stream);

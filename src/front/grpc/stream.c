@@ -136,6 +136,8 @@ static void header_metadata(struct rpc *rpc, struct bytes name, struct bytes val
         rpc->requires_leader = bytes_is(value, "true");
     else if (bytes_is(name, GRPC_SCOPE_FIELD))
         header_scope(stream, value);
+    else if (bytes_is(name, "user-agent"))
+        rpc->truncation.carrier = status_carrier_of(value);
 }
 
 /* Until the content type says gRPC, headers are also kept for the HTTP router. */

@@ -54,6 +54,13 @@ static ssize_t read_output(nghttp2_session *nghttp2, int32_t id, uint8_t *into, 
     size_t size = waiting < size_max ? waiting : size_max;
     if (size > 0)
         *flags |= NGHTTP2_DATA_FLAG_NO_COPY;
+    if (stream->finished && stream->code != GRPC_OK && !rpc->routed &&
+        rpc->truncation.carrier != CARRIER_TRAILERS) {
+        if (waiting > 0)
+            return (ssize_t)size; /* only sending it shows whether it ends inside a message */
+        if (truncated_defer(rpc))
+            return NGHTTP2_ERR_DEFERRED;
+    }
     if (size == waiting && stream->finished) {
         *flags |= NGHTTP2_DATA_FLAG_EOF;
         if (rpc->routed)
