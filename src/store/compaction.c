@@ -118,17 +118,30 @@ bool store_compacting(const struct store *store)
     return store->compaction.active || store->compaction.floor < store->compacted;
 }
 
+int64_t compaction_intact(const struct store *store)
+{
+    return store->compaction.active ? store->compaction.target : store->compaction.floor;
+}
+
+/* Overlapping reads could block the latest compaction forever. The oldest one waits only for the
+ * reads that began before it. */
 int64_t compaction_next_target(const struct store *store)
 {
     const struct compaction *compaction = &store->compaction;
     int64_t hashed = compaction->hashes[0].revision;
-    return hashed > compaction->floor ? hashed : store->compacted;
+    if (hashed > compaction->floor)
+        return hashed;
+    if (compaction->oldest > compaction->floor && readers_below(store, store->compacted))
+        return compaction->oldest;
+    return store->compacted;
 }
 
 bool store_work_blocked(const struct store *store)
 {
-    return !store->compaction.active && store_compacting(store) &&
-           savers_need(store, compaction_next_target(store));
+    if (store->compaction.active || !store_compacting(store))
+        return false;
+    int64_t target = compaction_next_target(store);
+    return savers_need(store, target) || readers_below(store, target);
 }
 
 void store_work_boost(struct store *store, uint32_t factor)
@@ -149,6 +162,9 @@ static int64_t compaction_hashed(struct store *store, uint32_t budget)
     struct compaction *compaction = &store->compaction;
     struct store_hasher *hash = compaction->hashes;
     if (hash->revision <= compaction->floor) {
+        int64_t target = compaction_next_target(store);
+        if (target < store->compacted)
+            return target;
         const struct store_hasher latest = compaction->latest;
         compaction->latest.revision = 0;
         if (latest.revision == 0 || latest.compacted != compaction->floor)

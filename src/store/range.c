@@ -1,6 +1,7 @@
 /* Range reads at any revision that is not compacted, with etcd's sorting, filters and counts. A
  * large read runs in slices (bounded steps): as a walk if it is in key order, and as an order if it
  * must be sorted first (range.h). */
+#include "store/reader.h"
 #include "store/store_internal.h"
 
 bool key_range_contains(const struct key_range *range, struct bytes key)
@@ -40,6 +41,16 @@ static enum refusal range_check(const struct store *store, const struct range_qu
     if (query->revision > 0 && query->revision < store->compacted)
         return REFUSAL_COMPACTED;
     return REFUSAL_NONE;
+}
+
+/* A read that has begun continues below the compacted revision while a reader keeps its versions.
+ */
+static enum refusal running_check(const struct store *store, const struct range_query *query)
+{
+    enum refusal refusal = range_check(store, query);
+    bool kept = refusal == REFUSAL_COMPACTED && query->revision >= compaction_intact(store) &&
+                readers_below(store, query->revision + 1);
+    return kept ? REFUSAL_NONE : refusal;
 }
 
 static bool within(int64_t number, int64_t min, int64_t max)
@@ -223,7 +234,7 @@ enum refusal range_walk_next(const struct store *store, struct range_walk *walk,
                              struct kv **ret_kvs, uint32_t *ret_count)
 {
     struct slice slice = {arena, keys_max, bytes_max, .budget = UINT64_MAX};
-    enum refusal refusal = range_check(store, &walk->query);
+    enum refusal refusal = running_check(store, &walk->query);
     if (refusal == REFUSAL_NONE)
         walk_slice(store, walk, &slice);
     *ret_kvs = slice.kvs;
@@ -249,6 +260,13 @@ enum refusal range_order_begin(const struct store *store, const struct range_que
                                struct mem *mem, struct range_order *ret_order)
 {
     enum refusal refusal = range_check(store, query);
+    return refusal != REFUSAL_NONE ? refusal : range_order_restart(store, query, mem, ret_order);
+}
+
+enum refusal range_order_restart(const struct store *store, const struct range_query *query,
+                                 struct mem *mem, struct range_order *ret_order)
+{
+    enum refusal refusal = running_check(store, query);
     if (refusal != REFUSAL_NONE)
         return refusal;
     struct range_query all = *query;
@@ -372,7 +390,7 @@ static void order_add(struct range_order *order, const struct kv *kv)
 static enum refusal order_check(const struct store *store, const struct range_order *order)
 {
     return store->generation != order->generation ? REFUSAL_COMPACTED
-                                                  : range_check(store, &order->query);
+                                                  : running_check(store, &order->query);
 }
 
 /* Adds the next keys to the heap. By value, it takes them one at a time, since each may be slow. */

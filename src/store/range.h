@@ -3,8 +3,8 @@
  * order. An "order" sorts by anything else first. store_range does the same in a single slice.
  *
  * Invariant: together, the slices equal what store_range would have returned when they began. They
- * fail with COMPACTED if their revision is compacted meanwhile. An order also fails that way if a
- * snapshot replaces the store. */
+ * fail with COMPACTED if their revision is compacted meanwhile, unless a reader (reader.h) keeps
+ * it. An order also fails that way if a snapshot replaces the store. */
 #ifndef SYNOD_STORE_RANGE_H
 #define SYNOD_STORE_RANGE_H
 

@@ -15,6 +15,7 @@ struct store *store_new(struct mem *mem)
     store->history.mem = &store->mem;
     list_init(&store->leases_list);
     list_init(&store->savers);
+    list_init(&store->readers);
     store->watches.mem = mem;
     arena_init(&store->compression.scratch, mem);
     return store;
@@ -39,6 +40,7 @@ void store_free(struct store *store)
     if (store == NULL)
         return;
     savers_abandon(store);
+    readers_abandon(store);
     store_count_prefixes(store, NULL, 0);
     lease_free_all(store);
     store_free_keys(store);
@@ -281,6 +283,8 @@ enum refusal store_compact(struct store *store, int64_t revision)
         return REFUSAL_FUTURE_REVISION;
     enum refusal refusal = store_hash_begin(store, revision, &store->compaction.latest);
     ensure(refusal == REFUSAL_NONE);
+    if (store->compaction.oldest <= compaction_intact(store))
+        store->compaction.oldest = revision;
     store->compacted = revision;
     store->digest = hash_fold(hash_fold(store->digest, UINT64_MAX), (uint64_t)revision);
     return REFUSAL_NONE;

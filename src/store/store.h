@@ -150,7 +150,7 @@ bool store_compacting(const struct store *store);
 /* Does a slice of background work (compaction, about `budget` versions). True while there is more.
  */
 bool store_work(struct store *store, uint32_t budget);
-/* Is a compaction pending that cannot start, because a saver has yet to read what it would free? */
+/* Is a compaction pending that cannot start, because a saver or reader needs what it frees? */
 bool store_work_blocked(const struct store *store);
 /* From now on store_work multiplies its budget by this factor, which is 1 at first. */
 void store_work_boost(struct store *store, uint32_t factor);

@@ -25,6 +25,7 @@ struct compaction {
     bool active;
     int64_t floor;  /* the target of the last finished pass */
     int64_t target; /* a revision that was compacted */
+    int64_t oldest; /* the first compaction to arrive since the last pass began, if above `floor` */
     int64_t mod;    /* the pass resumes before (mod, sub) */
     uint32_t sub;
     uint32_t boost; /* see store_work_boost */
@@ -69,6 +70,7 @@ struct store {
     struct compression compression;
     struct tree_finger deleted; /* where the last key was deleted */
     struct list savers;         /* the active savers */
+    struct list readers;        /* the open readers (reader.h) */
     uint32_t key_pins;          /* see store_pin_keys */
     struct watch_index watches;
     struct store_counts counts;
@@ -134,9 +136,19 @@ void savers_on_superseded(struct store *store, const struct version *v);
 /* Will any saver still read a version of this revision or an older one? */
 bool savers_need(const struct store *store, int64_t revision);
 
+/* Does an open reader have an older revision than this one? */
+bool readers_below(const struct store *store, int64_t revision);
+/* Moves the readers to a later state of the same history, unless it has compacted their revision.
+ */
+void readers_adopt(struct store *to, struct store *from);
+/* Detaches all readers, because the store is about to be freed. */
+void readers_abandon(struct store *store);
+
 /* Like store_hash_next, if none of the hash's versions has been freed. */
 void hash_slice(const struct store *store, struct store_hasher *hasher, uint64_t budget);
 
+/* The oldest revision of which no pass has freed anything. */
+int64_t compaction_intact(const struct store *store);
 /* The revision up to which the next pass will free. */
 int64_t compaction_next_target(const struct store *store);
 /* One bounded step of compaction. True while the pass goes on. */

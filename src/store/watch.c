@@ -94,6 +94,7 @@ void store_adopt_watchers(struct store *to, struct store *from)
     memcpy(to->watches.on_ready, from->watches.on_ready, sizeof to->watches.on_ready);
     to->generation = from->generation + 1;
     to->key_pins = from->key_pins;
+    readers_adopt(to, from);
     while ((watcher = watch_index_any(&from->watches)) != NULL)
         watch_adopt(to, from, watcher);
 }
@@ -112,8 +113,7 @@ uint64_t watch_count(const struct store *store)
  * versions count, so it still gets those that are in memory. */
 static bool watch_overtaken(const struct store *store, const struct watcher *watcher)
 {
-    const struct compaction *compaction = &store->compaction;
-    int64_t gone = compaction->active ? compaction->target : compaction->floor;
+    int64_t gone = compaction_intact(store);
     return watcher->late || watcher->next < gone;
 }
 

@@ -182,7 +182,7 @@ def unread(check, member):
 
 
 def overtaken(check, one, held):
-    """The revision of unread answers is compacted: they end with the reason, and not in silence."""
+    """The revision of unread answers is compacted: they still arrive whole."""
     for number in range(2000):
         if number % 100 == 0:
             one.Put(api.PutRequest(key=key(number), value=b"newest"), timeout=10)
@@ -196,8 +196,7 @@ def overtaken(check, one, held):
             reasons.add("whole")
         except grpc.RpcError as error:
             reasons.add(error.details())
-    check.equal("a compaction ends them", reasons,
-                {"etcdserver: mvcc: required revision has been compacted"})
+    check.equal("a compaction does not end them", reasons, {"whole"})
 
 
 def test(run):

@@ -105,6 +105,9 @@ void when_readable(struct call *call, bool serializable, call_then_fn then);
 /* Call it after reading, like call_read_holds. It also counts the read by its kind, and reports the
  * state's age if that is bounded. */
 bool read_stands(struct call *call, bool serializable);
+/* Fails a read that has begun, and whose revision is gone. */
+struct store_reader;
+void read_interrupted(struct call *call, const struct store_reader *reader);
 
 /* --- failure.c ---------------------------------------------------------------------------------*/
 

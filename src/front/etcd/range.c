@@ -11,6 +11,7 @@
  * fails. */
 #include "front/etcd/handler.h"
 
+#include "store/reader.h"
 #include "store/repack.h"
 
 /* The budget of a response that is built at once (store_range_within): a few hundred keys. */
@@ -35,6 +36,7 @@ enum range_phase {
 struct range {
     enum range_phase phase;
     struct range_query query;
+    struct store_reader reader;
     struct range_walk walk;
     struct buffer from;        /* the walk's position */
     struct range_order *order; /* if it is sorted, the source of pairs instead of the walk */
@@ -62,6 +64,27 @@ static struct range *range_keep(struct call *call, const struct range_query *que
     range->query.range.end = bytes_copy(range->keys + key.size, end);
     buffer_init(&range->from, call->front->mem, INT32_MAX);
     return range;
+}
+
+/* Clients retry UNAVAILABLE. If they have named the revision, they then learn of the compaction. */
+void read_interrupted(struct call *call, const struct store_reader *reader)
+{
+    if (reader->state == READER_CANCELLED)
+        call_fail_text(call, GRPC_UNAVAILABLE,
+                       "synod: the read was cancelled because it blocked a compaction while the "
+                       "store was over its quota: read faster, or raise --quota-backend-bytes");
+    else
+        call_fail_text(call, GRPC_UNAVAILABLE,
+                       "etcdserver: the state was replaced while it was read: try again");
+}
+
+/* Like call_passes, for a step of a read that has begun. */
+static bool step_passes(struct call *call, const struct range *range, enum refusal refusal)
+{
+    if (refusal != REFUSAL_COMPACTED)
+        return call_passes(call, refusal);
+    read_interrupted(call, &range->reader);
+    return false;
 }
 
 /* --- Slices -----------------------------------------------------------------------------------*/
@@ -129,12 +152,11 @@ static void range_begin_message(struct call *call, struct range *range)
     range->walk.done = false;
     if (range->order != NULL)
         return;
-    struct range_query query = range->query;
-    query.revision = range->walk.query.revision;
-    int64_t count = range->walk.count;
-    (void)call_passes(call, range_walk_begin(front_store(call->front), &query, &range->walk));
-    range->walk.count = count;
-    range->walk.counted = true; /* so that it ends where the limit does */
+    /* It keeps the count, so that it ends where the limit does. */
+    range->walk = (struct range_walk){.query = range->walk.query,
+                                      .from = range->query.range.key,
+                                      .count = range->walk.count,
+                                      .counted = true};
 }
 
 static void range_write_slice(struct call *call, struct range *range, const struct slice *slice)
@@ -204,11 +226,13 @@ static void range_sort_slice(struct call *call, struct range *range)
     struct range_order *order = range->order;
     arena_reset(&front->slice);
     enum refusal refusal = range_order_step(front_store(front), order, &front->slice, SLICE_KEYS);
-    if (!call_passes(call, refusal))
+    if (!step_passes(call, range, refusal))
         return;
     range->order_size = range_order_size(order);
     if (!call_await_order(call, range->order_size)) {
         range_free_order(call, range);
+        if (range->query.revision <= 0) /* it will restart at the latest revision */
+            store_reader_close(&range->reader);
         range->phase = RANGE_WAITING;
         call->again = range_sort_again;
     } else if (order->ready) {
@@ -229,8 +253,9 @@ static void range_step(struct call *call, struct range *range)
     }
     const struct range_walk walk = range->walk;
     uint32_t at = range->at;
-    if (!call_passes(call, slice_take(call->front, range,
-                                      measuring ? UINT64_MAX : call_piece_size(call), &slice)))
+    if (!step_passes(
+            call, range,
+            slice_take(call->front, range, measuring ? UINT64_MAX : call_piece_size(call), &slice)))
         return;
     if (!measuring && !call_await_budget(call, slice.size)) {
         range->walk = walk;
@@ -276,6 +301,7 @@ static void call_range_woken(struct call *call)
 static void call_range_over(struct call *call)
 {
     struct range *range = call->state;
+    store_reader_close(&range->reader);
     buffer_release(&range->from);
     if (range->order == NULL)
         return;
@@ -297,11 +323,16 @@ static void range_walk(struct call *call, struct range *range)
     } else {
         range->order = mem_zero(front->mem, sizeof *range->order);
         store_pin_keys(store);
-        refusal = range_order_begin(store, &range->query, front->mem, range->order);
+        refusal = range->reader.state == READER_OPEN
+                      ? range_order_restart(store, &range->query, front->mem, range->order)
+                      : range_order_begin(store, &range->query, front->mem, range->order);
         range->phase = RANGE_SORTING;
     }
-    if (call_passes(call, refusal))
-        call_wake(call);
+    if (!call_passes(call, refusal))
+        return;
+    store_reader_open(store, &range->reader,
+                      range->query.revision > 0 ? range->query.revision : store_revision(store));
+    call_wake(call);
 }
 
 /* --- At once ----------------------------------------------------------------------------------*/

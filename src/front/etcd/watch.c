@@ -8,6 +8,8 @@
  * unsent. */
 #include "front/etcd/handler.h"
 
+#include "store/reader.h"
+
 #define BATCH_REVISIONS 1000U
 #define BATCH_STEP ((size_t)4 * 1024)
 #define PULLS_PER_WAKE 64U
@@ -26,6 +28,7 @@
 struct watch_large {
     struct watch *watch; /* NULL: there is none */
     bool measured;
+    struct store_reader reader;
     struct watch_position position;
     uint64_t size; /* of the events */
 };
@@ -48,6 +51,7 @@ struct watch {
     struct list ready;
     struct watch_stream *stream;
     bool fragment;
+    bool previous;
     bool progress_notify;
     bool quiet; /* nothing was sent since the last tick */
 };
@@ -239,9 +243,12 @@ static void large_step(struct call *call, struct watch_large *large)
     const struct watch_position from = large->position;
     uint64_t bytes_max = large->measured ? batch_bytes(call) : UINT64_MAX;
     arena_reset(&front->slice);
-    if (watch_part(front_store(front), watcher_of(large->watch), &large->position, &front->slice,
+    if (!store_reader_ready(front_store(front), &large->reader))
+        return;
+    if (large->reader.state != READER_OPEN ||
+        watch_part(front_store(front), watcher_of(large->watch), &large->position, &front->slice,
                    bytes_max, &batch) == WATCH_COMPACTED) {
-        call_fail(call, failure_not_taken); /* in the middle of a message; the client retries */
+        read_interrupted(call, &large->reader);
         return;
     }
     struct watch_batch rest = batch_trim(&batch, bytes_max, false);
@@ -259,6 +266,7 @@ static void large_step(struct call *call, struct watch_large *large)
         large_begin_message(call, large);
     if (large->position.done && large->measured) {
         watch_pass(watcher_of(large->watch), large->position.revision);
+        store_reader_close(&large->reader);
         large->watch = NULL;
     }
 }
@@ -352,6 +360,9 @@ static uint32_t watch_pull(struct watch *watch)
     case WATCH_LARGE:
         stream->large = (struct watch_large){watch, .measured = watch->fragment,
                                              .position.revision = batch.revision + 1};
+        /* The previous values belong to the revision before. */
+        store_reader_open(stream_store(stream), &stream->large.reader,
+                          watch->previous ? batch.revision : batch.revision + 1);
         watch->quiet = false;
         watch_enqueue(watch);
         break;
@@ -564,6 +575,7 @@ static void watch_create(struct watch_stream *stream,
         .id.id = stream_take_id(stream, request->watch_id),
         .stream = stream,
         .fragment = request->fragment,
+        .previous = request->prev_kv,
         .progress_notify = request->progress_notify,
         .quiet = true,
     };
@@ -651,6 +663,7 @@ static void call_watch_over(struct call *call)
     struct watch_stream *stream = stream_in(call);
     timer_clear(front_timers(call->front), &stream->tick);
     buffer_release(&stream->later);
+    store_reader_close(&stream->large.reader);
     stream->call = NULL;
     list_push(&etcd_of(call->front)->ended_streams, &stream->ended);
     drop_some(etcd_of(call->front), DROPS_AT_ONCE);

@@ -1,7 +1,8 @@
 /* Runs the store's compaction in slices (bounded steps) between loop iterations, so that requests
- * are not delayed. When memory is short, the slices grow, and backups and snapshots that block it
- * are cancelled. */
+ * are not delayed. When memory is short, the slices grow, and reads, backups and snapshots that
+ * block it are cancelled. */
 #include "replica/storage/storage.h"
+#include "store/reader.h"
 
 #define STORE_WORK_BUDGET 2000
 #define BOOST_SCARCE 8U /* a slice then takes a few milliseconds */
@@ -34,13 +35,17 @@ void compaction_prioritize(struct replica *r)
         return;
     bool overdrawn = quota_exceeded(r, 1);
     store_work_boost(store, overdrawn ? BOOST_OVERDRAWN : quota_scarce(r) ? BOOST_SCARCE : 1);
+    if (quota_exceeded(r, 0) && store_cancel_readers(store) > 0)
+        replica_log(r, LOG_WARN,
+                    "cancelled reads that blocked a compaction while the store was over its "
+                    "quota: look for slow clients, or raise --quota-backend-bytes");
     if (overdrawn && store_cancel_backups(store) > 0)
         replica_log(r, LOG_WARN,
                     "cancelled a backup that blocked a compaction while the store was over its "
                     "quota: read backups faster, or raise --quota-backend-bytes");
     if (overdrawn && store_work_blocked(store))
         snapshots_postpone(r);
-    r->store_work |= !store_work_blocked(store); /* a saver may have moved on, or ended */
+    r->store_work |= !store_work_blocked(store); /* what blocked it may have ended */
 }
 
 void compaction_tick(struct replica *r)

@@ -60,7 +60,10 @@ bool quota_excludes_second(const struct replica *r, uint64_t file_size)
 uint64_t quota_ceiling(const struct replica *r, unsigned keyspace)
 {
     uint64_t part = r->config.quota_bytes / 8 * 7;
-    uint64_t others = store_size(machine_store(r->machine)) + machine_keyspaces_size(r->machine) -
+    const struct store *store = machine_store(r->machine);
+    /* Versions that wait for a slow reader must not take a service's space. */
+    uint64_t size = store_work_blocked(store) ? store_size_in_use(store) : store_size(store);
+    uint64_t others = size + machine_keyspaces_size(r->machine) -
                       keyspace_size(machine_keyspace(r->machine, keyspace));
     if (r->config.quota_bytes == 0)
         return 0;

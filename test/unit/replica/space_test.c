@@ -1,6 +1,7 @@
 /* Room for writes: when they are refused, who says so, and the way back. */
 #include "replica/storage/storage.h"
 #include "replica/support_cluster.h"
+#include "store/reader.h"
 #include "test.h"
 
 #include <stdio.h>
@@ -315,6 +316,25 @@ static void overwrite_and_compact(struct cluster *c, uint32_t watched)
     }
 }
 
+static void a_stalled_reader_is_cancelled_above_the_quota_and_no_write_fails(void **state)
+{
+    (void)state;
+    struct cluster *c = cluster_new_with(30, 3, 0, QUOTA);
+    assert_true(cluster_run_until_leader(c, 10 * SEC) >= 0);
+    struct store_reader reader = {0};
+    store_reader_open(store_of(c, 0), &reader, store_revision(store_of(c, 0)));
+    assert_true(put_large(c, 0, 0));
+    compact(c, 0);
+    cluster_run(c, SEC);
+    assert_true(store_work_blocked(store_of(c, 0)));
+    assert_int_equal(store_digest(store_of(c, 0)), store_digest(store_of(c, 1)));
+    overwrite_and_compact(c, 0);
+    assert_int_equal(reader.state, READER_CANCELLED);
+    assert_int_equal(alarms(c, 0), 0);
+    assert_null(cluster_violation(c));
+    cluster_free(c);
+}
+
 static void a_backup_that_blocks_a_compaction_is_cancelled_above_the_quota(void **state)
 {
     (void)state;
@@ -476,6 +496,7 @@ int main(void)
         cmocka_unit_test(when_all_disks_are_full_all_members_live_and_serve_reads),
         cmocka_unit_test(two_full_disks_have_the_third_member_refuse_writes),
         cmocka_unit_test(one_full_disk_does_not_keep_the_others_from_writing),
+        cmocka_unit_test(a_stalled_reader_is_cancelled_above_the_quota_and_no_write_fails),
         cmocka_unit_test(a_backup_that_blocks_a_compaction_is_cancelled_above_the_quota),
         cmocka_unit_test(a_snapshot_that_blocks_a_compaction_is_postponed_above_the_quota),
         cmocka_unit_test(writes_are_refused_far_above_the_quota_until_the_compaction_runs),
