@@ -289,7 +289,7 @@ void call_on_event(struct call *call, enum io_event event, struct bytes bytes)
         call_on_space(call);
         break;
     case EVENT_DELIVERING:
-        call->stream.session->progress++;
+        output_delivering(call->stream.session);
         break;
     case EVENT_ALIVE:
         if (!call->finished)

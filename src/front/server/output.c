@@ -113,6 +113,13 @@ void output_credit(struct call *call, size_t size, bool read)
     output_wake_blocked(call);
 }
 
+void output_delivering(struct front_session *session)
+{
+    session->progress++;
+    if (!list_empty(&session->reading))
+        list_move(&session->io->front->readers, &session->reading);
+}
+
 void output_blocked(struct front_session *session, size_t size)
 {
     size_t before = session->blocked_bytes;

@@ -19,6 +19,8 @@ void output_init(struct front *front);
 /* Returns credit to the call and its connection, and wakes the calls that waited for the
  * connection. `read` is false if the output was discarded. */
 void output_credit(struct call *call, size_t size, bool read);
+/* Handles EVENT_DELIVERING. */
+void output_delivering(struct front_session *session);
 /* Handles EVENT_BLOCKED, or with a size of 0 EVENT_UNBLOCKED. */
 void output_blocked(struct front_session *session, size_t size);
 /* Wakes calls that wait for capacity on this call's connection. */
