@@ -195,7 +195,11 @@ void grpc_call_consume(struct grpc_call *call, size_t size)
 {
     if (call->connection == NULL || size == 0)
         return;
-    if (nghttp2_session_consume_stream(call->connection->session, call->stream, size) != 0)
+    nghttp2_session *session = call->connection->session;
+    /* nghttp2 would wait for half a window, which hides a slow client's progress. */
+    if ((call->on_bytes != NULL
+             ? nghttp2_submit_window_update(session, NGHTTP2_FLAG_NONE, call->stream, (int32_t)size)
+             : nghttp2_session_consume_stream(session, call->stream, size)) != 0)
         connection_fail_later(call->connection, GRPC_NO_MEMORY);
     connection_touch(call->connection);
 }

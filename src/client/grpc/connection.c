@@ -16,7 +16,7 @@
 
 #define FRAME_MAX (16 * 1024 + 64) /* what nghttp2 hands out at once, at most */
 #define WINDOW_STREAM (4 << 20)
-#define WINDOW_RELAYED (1 << 20) /* a proxy holds this much for a client that does not read */
+#define WINDOW_RELAYED (64 << 10) /* a proxy enlarges it while it has memory (proxy/relay.c) */
 #define WINDOW_CONNECTION (16 << 20)
 #define PROBE_MS 5000
 #define DIAL_TIMEOUT_MS 2000

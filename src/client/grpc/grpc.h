@@ -297,7 +297,7 @@ bool grpc_call_start(struct grpc_call *call, struct grpc_connection *connection,
                      uint64_t timeout_ms, bool stream);
 /* Sends what was added to an active stream since; `last` ends the request. */
 void grpc_call_push(struct grpc_call *call, bool last);
-/* Opens the window of an active call by `size` bytes that on_bytes has received. */
+/* Opens the window of an active call by `size` bytes, also beyond its initial size. */
 void grpc_call_consume(struct grpc_call *call, size_t size);
 /* Ends an active call without callbacks; harmless on others. */
 void grpc_call_cancel(struct grpc_call *call);
