@@ -86,6 +86,12 @@ target_link_libraries(front_etcd_packed_test PRIVATE synod_compress)
 file(GLOB_RECURSE counter CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/unit/service/counter/*.c)
 target_sources(replica_counter_test PRIVATE ${counter})
 
+# test/flow: the seeded test of flow control, with an injected clock.
+add_executable(front_flow_test flow/flow_test.c flow/checks.c flow/clients.c flow/rig.c)
+target_link_libraries(front_flow_test PRIVATE test_member test_environment synod_sim)
+target_link_options(front_flow_test PRIVATE -Wl,--wrap=uv_hrtime,--wrap=uv_now)
+program_test(unit.front.flow_test "unit;quick;etcd;redis;zookeeper;consul" front_flow_test)
+
 # test/engine/**/*.txt: transcripts of the engines, and the program that runs them.
 if(TARGET synod_consensus)
     add_executable(engine_transcript ${CMAKE_CURRENT_SOURCE_DIR}/engine/transcript.c)

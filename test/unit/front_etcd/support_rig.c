@@ -4,6 +4,7 @@
 #include "test.h"
 
 #include "front/grpc/encoding.h"
+#include "front_etcd/support_mailboxes.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -115,28 +116,6 @@ static void rig_connect(struct rig *rig)
     rig->socket = front_socket_detached(rig->io);
 }
 
-static void on_news(uv_async_t *wake)
-{
-    struct front *front = wake->data;
-    io_read_events(&front->threads[0]);
-}
-
-/* What starting a thread does, without the thread. */
-static void rig_open_io(struct rig *rig)
-{
-    struct front *front = rig->front;
-    front->config.threads = 1;
-    front->threads = mem_zero(fake_mem(), sizeof *front->threads);
-    rig->io = &front->threads[0];
-    io_open(rig->io, front, &rig->loop, fake_mem());
-    assert_int_equal(io_open_mailboxes(rig->io, fake_mem()), STATUS_OK);
-    front->threads_count = 1;
-    front->threads_left = 1;
-    assert_int_equal(uv_async_init(&rig->loop, &front->wake, on_news), 0);
-    front->wake.data = front;
-    front->handles++;
-}
-
 struct rig *rig_open_with(struct front_config config)
 {
     struct rig *rig = calloc(1, sizeof *rig);
@@ -151,7 +130,7 @@ struct rig *rig_open_with(struct front_config config)
     assert_int_equal(front_open(&config, &error, &rig->front), STATUS_OK);
     rig->io = &rig->front->core;
     if (getenv("SYNOD_TEST_MAILBOXES") != NULL)
-        rig_open_io(rig);
+        rig->io = mailbox_thread_open(rig->front);
     rig_connect(rig);
     return rig;
 }
