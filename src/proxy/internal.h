@@ -49,6 +49,7 @@ struct proxy {
 
     struct list waiting; /* relays without a member, or that wait for the route */
     struct list blocked; /* relays whose clients have not taken their output */
+    size_t lent;         /* of the output budget, to enlarge relays' windows */
     bool changed;        /* waiting relays should try again */
     struct proxy_counts counts;
     uint64_t swept_ms;

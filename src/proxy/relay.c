@@ -9,14 +9,19 @@
 #define WAIT_MS 5000  /* for a member, or for the end of a move */
 #define REFUSED_MS 50 /* until a write is offered to the same cluster again */
 #define UNSENT_HIGH ((size_t)32 * 1024)
-#define CONSUME_MIN ((size_t)16 * 1024) /* most responses end before their window needs opening */
 #define TOKEN_BYTES_MAX ((size_t)16 * 1024)
 #define AGE_DIGITS_MAX 20
+/* The member may send this much more than the client has read: the gRPC client's initial window for
+ * relayed calls, and a loan from the output budget. */
+#define WINDOW ((size_t)64 * 1024)
+#define LOAN_UNARY (15 * WINDOW)
+#define LOAN_STREAM (3 * WINDOW)
+#define GRANT_MIN (WINDOW / 4) /* most responses end before their window needs opening */
 /* A member bounds its unread output per connection, and all relays share that connection. So a few
- * clients may stop reading for 5 s, and the rest for 1 s. Both count sweeps. */
-#define STALLED_TOLERATED 2U
-#define STALLED_LONG 10U
-#define STALLED_BRIEF 2U
+ * clients may stop reading for 60 s, and the rest for 5 s. Both count sweeps. */
+#define STALLED_TOLERATED 16U
+#define STALLED_LONG 120U
+#define STALLED_BRIEF 10U
 
 struct relay {
     struct call *call;
@@ -33,8 +38,10 @@ struct relay {
     enum refusal refusal;      /* with which that cluster has said that it changed nothing */
     struct buffer unconfirmed; /* a stream's next message for an etcd, during `round` */
     size_t held;               /* bytes of the input budget */
-    size_t unconsumed;         /* bytes of the member's flow-control window */
-    size_t unread;             /* bytes that the client had not read at the last sweep */
+    uint64_t received;         /* bytes of the response */
+    uint64_t granted;          /* bytes by which the member's window has been opened */
+    size_t loan;               /* its part of proxy->lent */
+    uint64_t progress;         /* of the client, at the last sweep */
     uint32_t stalled;          /* sweeps since that has changed */
     bool confirming;
     bool forgotten; /* a stream has sent a message, and has no copy to resend */
@@ -163,19 +170,45 @@ static void on_sent(struct grpc_call *out)
 
 /* --- The response ----------------------------------------------------------------------------- */
 
+static uint64_t relay_taken(const struct relay *relay)
+{
+    return relay->received - call_output_unread(relay->call);
+}
+
+/* How far the member's window may be opened now. */
+static size_t relay_owed(const struct relay *relay)
+{
+    return max_u64(relay_taken(relay) + relay->loan, relay->granted) - relay->granted;
+}
+
+static void relay_grant(struct relay *relay, size_t size)
+{
+    grpc_call_consume(&relay->out, size);
+    relay->granted += size;
+    relay->stalled = 0;
+}
+
+/* What the member has been allowed to send cannot wait, so it is reserved. A window cannot be taken
+ * back from an idle stream. Streams therefore leave half of the loans to other calls. */
+static void relay_borrow(struct relay *relay)
+{
+    const struct front *front = relay->call->front;
+    bool lasts = method_lasts(call_method(relay->call));
+    size_t loan = lasts ? LOAN_STREAM : LOAN_UNARY;
+    uint64_t limit = front->config.output_bytes_max / (lasts ? 4 : 2);
+    if (relay->loan > 0 || relay->proxy->lent + front->held_bytes + loan > limit)
+        return;
+    relay->loan = loan;
+    relay->proxy->lent += loan;
+}
+
 void relay_woken(struct call *call)
 {
     struct relay *relay = call->state;
-    if (relay->unconsumed < CONSUME_MIN || call->finished)
+    if (relay->received == 0 || call->finished || relay_owed(relay) < GRANT_MIN)
         return;
-    if (!call_await_space(call)) {
-        if (list_empty(&relay->blocked))
-            list_push(&relay->proxy->blocked, &relay->blocked);
-        return;
-    }
-    grpc_call_consume(&relay->out, relay->unconsumed);
-    relay->unconsumed = 0;
-    relay->stalled = 0;
+    relay_borrow(relay);
+    relay_grant(relay, relay_owed(relay));
     list_remove(&relay->blocked);
 }
 
@@ -183,9 +216,10 @@ static void on_bytes(struct grpc_call *out, struct bytes bytes)
 {
     struct relay *relay = out->owner;
     relay->responding = true;
-    relay->unconsumed += bytes.size;
+    relay->received += bytes.size;
+    if (relay->received >= relay->granted + WINDOW && list_empty(&relay->blocked))
+        list_push(&relay->proxy->blocked, &relay->blocked);
     call_write(relay->call, bytes);
-    relay_woken(relay->call);
 }
 
 static void on_member_list(struct grpc_call *out, struct bytes message)
@@ -258,7 +292,6 @@ static void on_end(struct grpc_call *out, const struct grpc_status *status)
     struct relay *relay = out->owner;
     struct call *call = relay->call;
     list_remove(&relay->blocked);
-    relay->unconsumed = 0;
     if (call->finished || hold_refused(relay, status))
         return;
     if (may_repeat(relay, status)) {
@@ -281,14 +314,29 @@ static void on_end(struct grpc_call *out, const struct grpc_status *status)
     }
 }
 
+/* Progress is the call's own, or what the server counts for its connection. The member applies the
+ * same test to the proxy, so any progress opens its window by at least one byte. */
+static void relay_check_progress(struct relay *relay)
+{
+    call_send_action(relay->call, (struct mail){.kind = ACTION_PROBE}, BYTES_EMPTY);
+    uint64_t progress = relay_taken(relay) + relay->call->stream.session->progress;
+    if (progress != relay->progress)
+        relay_grant(relay, max_u64(relay_owed(relay), 1));
+    else
+        relay->stalled++;
+    relay->progress = progress;
+}
+
 void relays_sweep(struct proxy *proxy)
 {
     uint32_t tolerated = 0;
     list_each (at, &proxy->blocked) {
         struct relay *relay = container_of(at, struct relay, blocked);
-        size_t unread = call_output_unread(relay->call);
-        relay->stalled = unread == relay->unread ? relay->stalled + 1 : 0;
-        relay->unread = unread;
+        if (relay->call->finished || call_output_unread(relay->call) == 0) {
+            list_remove(&relay->blocked);
+            continue;
+        }
+        relay_check_progress(relay);
         if (relay->stalled < STALLED_BRIEF || grpc_call_alone(&relay->out) ||
             (relay->stalled < STALLED_LONG && tolerated++ < STALLED_TOLERATED))
             continue;
@@ -381,5 +429,6 @@ void relay_over(struct call *call)
     list_remove(&relay->blocked);
     buffer_release(&relay->unconfirmed);
     grpc_call_release(&relay->out);
+    relay->proxy->lent -= relay->loan;
     (void)call_hold_input(call, 0, relay->held);
 }

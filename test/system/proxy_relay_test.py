@@ -2,7 +2,7 @@
 """What `synod proxy` does with calls in flight.
 
 A write whose answer is lost is never sent again. A read is retried only until part of its answer has been passed on.
-A client that stops reading costs less than 8 MiB and delays no other client.
+A client that stops reading costs less than 8 MiB and delays no other client. A client that reads is never cut off.
 """
 import concurrent.futures
 import itertools
@@ -17,6 +17,7 @@ import gateway_transports_test as transports
 import grpc
 import proxy_members
 from hungry_test import Hungry
+from prompt_readers_test import grpc_frames, read_all
 
 from proxy import Proxy
 
@@ -194,12 +195,47 @@ def stalled_range(run, check, made):
     front.stop()
 
 
+def paused_neighbours(run, check, made):
+    """Paused ranges and watches would fill an ordinary connection's window at the member. The watches also share their
+    connection to the proxy with the calls that must proceed."""
+    front = Proxy(run, made.endpoints[:1]).start()
+    request = api.WatchRequest(create_request=api.WatchCreateRequest(key=LARGE.key, range_end=LARGE.range_end, start_revision=1))
+    paused = [Hungry(front, b"/etcdserverpb.KV/Range", [LARGE], 0) for _ in range(8)]
+    paused += [Hungry(front, b"/etcdserverpb.Watch/Watch", [request], 0, end=False) for _ in range(6)]
+    with api.Api(front.endpoint, SMALL_WINDOW) as one:
+        watches = [one.Watch(iter([request]), timeout=200) for _ in range(2)]
+        cluster.wait_until("the calls", lambda: front.metric("synod_proxy_requests_total") == len(paused) + len(watches))
+        check("beside paused calls, reads are answered",
+              all(one.Range(api.RangeRequest(key=key), timeout=100).kvs for key in LARGE_KEYS[:40]))
+        events = (event.kv.key for reply in watches[0] for event in reply.events)
+        check("and a watch continues", list(itertools.islice(events, 40)) == LARGE_KEYS[:40])
+        check.equal("no paused call had to end for that", front.metric("synod_proxy_stalled_calls_total"), 0)
+    before = front.metric("synod_proxy_requests_total")
+    paused += [Hungry(front, b"/etcdserverpb.KV/Range", [LARGE], 0) for _ in range(300)]
+    cluster.wait_until("the further calls", lambda: front.metric("synod_proxy_requests_total") == before + 300)
+    check("a read passes more stalled calls than the window holds", front.api.Range(api.RangeRequest(key=LARGE_KEYS[0]), timeout=100).kvs)
+    front.kill()
+
+
+def many_readers(run, check, made):
+    """The responses exceed the proxy's budget, and the member sends them faster than the client reads."""
+    front, calls = Proxy(run, made.endpoints[:1]).start(), 400
+    request = api.RangeRequest(key=LARGE.key, range_end=LARGE.range_end, limit=4)
+    client = Hungry(front, b"/etcdserverpb.KV/Range", [request]).socket
+    client.sendall(b"".join(grpc_frames("/etcdserverpb.KV/Range", request.SerializeToString(), 2 * i + 1, True) for i in range(1, calls)))
+    check.equal(f"{calls} ranges of 1 MiB on one connection all arrive", read_all(front, [client], calls * MIB)[0], 0)
+    front.kill()
+
+
 def test(run):
     check = cluster.Checks()
     made = proxy_members.start(run, proxied=True)
     stalled_clients(run, check, made)
     stalled_neighbours(run, check, made)
     stalled_range(run, check, made)
+    if run.arguments.members == "synod":
+        paused_neighbours(run, check, made)
+        many_readers(run, check, made)
     front = Proxy(run, [member.far_endpoint for member in made.members]).start()
     writes_once(check, made, front)
     lock_wait(check, made, front)
