@@ -40,7 +40,7 @@ void caller_respond_header(struct call *call, const struct answer *answer, uint6
 void caller_respond(struct call *call, const struct answer *answer)
 {
     caller_respond_header(call, answer, answer->body.size);
-    call_write(call, answer->body);
+    call_write_shared(call, answer->body); /* one change can answer many blocking queries alike */
     call_finish(call);
 }
 
