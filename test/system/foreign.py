@@ -75,6 +75,10 @@ def go_client():
     return go_program("go", "client", ETCD, ".")
 
 
+def go_lists():
+    return go_program("go-lists", "client", ETCD, ".")
+
+
 def go_locks():
     return go_program("go-locks", "server", ETCD, ".")
 
