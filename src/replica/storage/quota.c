@@ -31,13 +31,17 @@ uint64_t quota_headroom(const struct replica *r)
 /* While a compaction is pending, superseded versions do not count against the quota. They still
  * take memory: above 110% of the quota the compaction gets priority (compaction.c), and above 120%
  * writes are refused until it has freed enough. */
-bool quota_is_full(const struct replica *r, uint64_t cost)
+static uint64_t quota_counted(const struct replica *r)
 {
     const struct store *store = machine_store(r->machine);
-    uint64_t quota = r->config.quota_bytes;
     uint64_t size = store_compacting(store) ? store_size_in_use(store) : store_size(store);
-    return (quota != 0 && size + machine_keyspaces_size(r->machine) + cost >= quota) ||
-           quota_exceeded(r, 2);
+    return size + machine_keyspaces_size(r->machine);
+}
+
+bool quota_is_full(const struct replica *r, uint64_t cost)
+{
+    uint64_t quota = r->config.quota_bytes;
+    return (quota != 0 && quota_counted(r) + cost >= quota) || quota_exceeded(r, 2);
 }
 
 bool quota_scarce(const struct replica *r)
@@ -60,11 +64,7 @@ bool quota_excludes_second(const struct replica *r, uint64_t file_size)
 uint64_t quota_ceiling(const struct replica *r, unsigned keyspace)
 {
     uint64_t part = r->config.quota_bytes / 8 * 7;
-    const struct store *store = machine_store(r->machine);
-    /* Versions that wait for a slow reader must not take a service's space. */
-    uint64_t size = store_work_blocked(store) ? store_size_in_use(store) : store_size(store);
-    uint64_t others = size + machine_keyspaces_size(r->machine) -
-                      keyspace_size(machine_keyspace(r->machine, keyspace));
+    uint64_t others = quota_counted(r) - keyspace_size(machine_keyspace(r->machine, keyspace));
     if (r->config.quota_bytes == 0)
         return 0;
     return others + CEILING_MIN < part ? part - others : CEILING_MIN;

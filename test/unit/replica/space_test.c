@@ -335,6 +335,24 @@ static void a_stalled_reader_is_cancelled_above_the_quota_and_no_write_fails(voi
     cluster_free(c);
 }
 
+static void versions_kept_for_a_reader_never_lower_the_ceiling_of_a_service(void **state)
+{
+    (void)state;
+    struct cluster *c = cluster_new_with(30, 3, 0, UINT64_C(4) * 1024 * 1024);
+    assert_true(cluster_run_until_leader(c, 10 * SEC) >= 0);
+    struct store_reader reader = {0};
+    store_reader_open(store_of(c, 0), &reader, store_revision(store_of(c, 0)));
+    assert_true(put_large(c, 0, 0));
+    uint64_t least = quota_ceiling(cluster_replica(c, 0), 0) - 8192;
+    for (int i = 0; i < 8; i++)
+        assert_true(put_large(c, 0, 0));
+    compact(c, 0);
+    assert_true(quota_ceiling(cluster_replica(c, 0), 0) > least);
+    store_reader_close(&reader); /* nothing has been freed yet */
+    assert_true(quota_ceiling(cluster_replica(c, 0), 0) > least);
+    cluster_free(c);
+}
+
 static void a_backup_that_blocks_a_compaction_is_cancelled_above_the_quota(void **state)
 {
     (void)state;
@@ -497,6 +515,7 @@ int main(void)
         cmocka_unit_test(two_full_disks_have_the_third_member_refuse_writes),
         cmocka_unit_test(one_full_disk_does_not_keep_the_others_from_writing),
         cmocka_unit_test(a_stalled_reader_is_cancelled_above_the_quota_and_no_write_fails),
+        cmocka_unit_test(versions_kept_for_a_reader_never_lower_the_ceiling_of_a_service),
         cmocka_unit_test(a_backup_that_blocks_a_compaction_is_cancelled_above_the_quota),
         cmocka_unit_test(a_snapshot_that_blocks_a_compaction_is_postponed_above_the_quota),
         cmocka_unit_test(writes_are_refused_far_above_the_quota_until_the_compaction_runs),
