@@ -85,7 +85,7 @@ static void call_delete_range(struct call *call, struct bytes message)
         submit_write(call, &command, message);
 }
 
-/* `physical` asks to wait until the old versions are removed. Here no reader sees them once the
+/* `physical` asks to wait until the old versions are removed. Here no new read sees them once the
  * command is applied, and only their memory is freed later, in slices. */
 static void call_compact(struct call *call, const void *message)
 {

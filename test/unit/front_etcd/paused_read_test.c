@@ -1,4 +1,5 @@
 /* Reads whose client pauses: what they hold, and what a compaction does to them meanwhile. */
+#include "front/etcd/download.h"
 #include "front/server/output.h"
 #include "front_etcd/support_rig.h"
 #include "store/reader.h"
@@ -161,6 +162,27 @@ static void paused_streams_of_pairs_and_backups_hold_no_budget(void **state)
     rig_close(rig);
 }
 
+static void a_backup_fails_after_sixty_checks_without_progress(void **state)
+{
+    (void)state;
+    struct rig *rig = open_paused(0);
+    Etcdserverpb__SnapshotRequest request = ETCDSERVERPB__SNAPSHOT_REQUEST__INIT;
+    struct exchange *backup = rig_call(rig, "/etcdserverpb.Maintenance/Snapshot", &request.base);
+    struct front_session *session = rig->socket->session;
+    struct call *call = container_of(session->streams.next, struct call, stream.link);
+    struct timer *stall = &((struct backup_stream *)call->state)->stall;
+    for (int round = 0; round < 2; round++) {
+        output_delivering(session);
+        for (int i = 0; i <= 60; i++)
+            stall->fire(stall);
+        assert_false(call->finished);
+    }
+    stall->fire(stall);
+    resume(rig);
+    assert_int_equal(backup->grpc_status, GRPC_UNAVAILABLE);
+    rig_close(rig);
+}
+
 static void ranges_that_have_begun_outlast_a_compaction(void **state)
 {
     (void)state;
@@ -216,6 +238,26 @@ static void a_large_revision_outlasts_a_compaction(void **state)
         assert_false(store_work_blocked(front_store(rig->front)));
         rig_close(rig);
     }
+}
+
+static void an_empty_request_during_a_large_revision_blocks_no_later_one(void **state)
+{
+    (void)state;
+    struct rig *rig = open_paused(0);
+    delete_all(rig);
+    struct exchange *stream = watch(rig, KEYS + 2, false);
+    Etcdserverpb__WatchRequest request = ETCDSERVERPB__WATCH_REQUEST__INIT;
+    Etcdserverpb__WatchCancelRequest cancel = ETCDSERVERPB__WATCH_CANCEL_REQUEST__INIT;
+    rig_send(stream, &request.base);
+    request.request_union_case = ETCDSERVERPB__WATCH_REQUEST__REQUEST_UNION_CANCEL_REQUEST;
+    request.cancel_request = &cancel;
+    rig_send(stream, &request.base);
+    rig_turn(rig);
+    assert_int_equal(watch_count(front_store(rig->front)), 1);
+    resume(rig);
+    assert_watched(stream, true);
+    assert_int_equal(watch_count(front_store(rig->front)), 0);
+    rig_close(rig);
 }
 
 static void only_a_read_below_the_compaction_delays_it_and_is_cancelled(void **state)
@@ -279,9 +321,11 @@ int main(void)
         cmocka_unit_test(seven_paused_watches_fit_a_connection_and_hold_no_budget),
         cmocka_unit_test(only_tiny_gets_pass_a_full_connection),
         cmocka_unit_test(paused_streams_of_pairs_and_backups_hold_no_budget),
+        cmocka_unit_test(a_backup_fails_after_sixty_checks_without_progress),
         cmocka_unit_test(ranges_that_have_begun_outlast_a_compaction),
         cmocka_unit_test(sorted_ranges_that_wait_for_memory_keep_their_revision),
         cmocka_unit_test(a_large_revision_outlasts_a_compaction),
+        cmocka_unit_test(an_empty_request_during_a_large_revision_blocks_no_later_one),
         cmocka_unit_test(only_a_read_below_the_compaction_delays_it_and_is_cancelled),
         cmocka_unit_test(overlapping_readers_do_not_starve_compaction),
         cmocka_unit_test(readers_pass_to_a_snapshot_that_has_their_revision),
