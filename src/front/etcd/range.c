@@ -69,13 +69,15 @@ static struct range *range_keep(struct call *call, const struct range_query *que
 /* Clients retry UNAVAILABLE. If they have named the revision, they then learn of the compaction. */
 void read_interrupted(struct call *call, const struct store_reader *reader)
 {
-    if (reader->state == READER_CANCELLED)
+    if (reader->state == READER_CANCELLED) {
+        call_log_limit(call, LIMIT_OUTPUT);
         call_fail_text(call, GRPC_UNAVAILABLE,
                        "synod: the read was cancelled because it blocked a compaction while the "
                        "store was over its quota: read faster, or raise --quota-backend-bytes");
-    else
+    } else {
         call_fail_text(call, GRPC_UNAVAILABLE,
                        "etcdserver: the state was replaced while it was read: try again");
+    }
 }
 
 /* Like call_passes, for a step of a read that has begun. */

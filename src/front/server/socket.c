@@ -323,7 +323,7 @@ void front_socket_flush(struct front_socket *socket)
     if (transport == NULL || socket->stream.writing)
         return;
     /* On a slow link every write blocks. Requests, such as lease renewals, must still be read. */
-    if (socket->reads_first) {
+    if (socket->reads_first && !socket->io->stopping) {
         socket->reads_first = false;
         front_socket_touch(socket);
         return;
