@@ -12,6 +12,7 @@
 
 #define HARMLESS (SYNOD_CALL_READS | SYNOD_CALL_REPEATABLE) /* to send twice */
 #define MOVED_DURING_CALL "synod: the key has moved to another cluster during this call"
+#define NOT_FORWARDED "synod: the proxy got no answer from the cluster, and nothing was changed"
 #define RETRY_MS 50
 #define ELECTION_TRIES 30 /* longer than an election; then the member counts as cut off */
 #define MOVING_RETRY_MS 20
@@ -251,9 +252,11 @@ static void handle_unanswered(struct synod_task *task, const struct grpc_status 
     struct grpc_connection *connection = &task->cluster->connection;
     unsigned flags = task->method->flags;
     bool harmless = !status->sent || (flags & HARMLESS) != 0;
-    /* "unhealthy cluster" is a definite refusal of a membership change, despite its code. */
+    /* "unhealthy cluster" is a definite refusal of a membership change, despite its code. A write
+     * that a proxy has not forwarded is not retried, because a timeout would put it in doubt. */
     task->in_doubt |= status->sent && (flags & SYNOD_CALL_READS) == 0 &&
-                      !says(status, "etcdserver: unhealthy cluster");
+                      !says(status, "etcdserver: unhealthy cluster") &&
+                      !begins(status, NOT_FORWARDED);
     /* A failed connection has already moved to the next endpoint. Otherwise force it to. */
     if (status->sent && task->epoch == connection->epoch && members(task) > 1)
         grpc_connection_fail(connection, status->message);

@@ -8,6 +8,9 @@
 
 #define WAIT_MS 5000  /* for a member, or for the end of a move */
 #define REFUSED_MS 50 /* until a write is offered to the same cluster again */
+/* Without a working member, the wait ends this much earlier. The cause then reaches clients before
+ * their usual timeout of 5 s. */
+#define DIAGNOSIS_MS 1000
 #define UNSENT_HIGH ((size_t)32 * 1024)
 #define TOKEN_BYTES_MAX ((size_t)16 * 1024)
 #define AGE_DIGITS_MAX 20
@@ -51,7 +54,7 @@ struct relay {
 };
 
 /* These texts must not resemble gRPC's own "no connection available": etcd's Go client would then
- * repeat a write. */
+ * repeat a write. libsynod recognizes the one that says that nothing was changed. */
 static void relay_fail(struct relay *relay, const char *what, const char *why)
 {
     char text[512];
@@ -123,6 +126,7 @@ static void relay_resume(struct relay *relay)
     if (problem == NULL && now >= relay->deadline_ms && method_lasts(call_method(relay->call)) &&
         upstream_streams_full(route_upstream(route)))
         problem = "too many streams: raise --max-concurrent-streams on the members";
+    bool no_member = relay->refusal == REFUSAL_NONE && !upstream_healthy(route_upstream(route));
     if (moved && streaming)
         relay_fail(relay, "the keys have moved to another cluster", "call again");
     else if (!moved && ready && relay->refusal == REFUSAL_PREFIX_MOVED)
@@ -131,7 +135,7 @@ static void relay_resume(struct relay *relay)
                                               "--prefix is the moved prefix in `synod shard list`");
     else if (!moved && relay->refusal != REFUSAL_NONE && now >= relay->deadline_ms)
         call_refuse(relay->call, relay->refusal);
-    else if (now >= relay->deadline_ms)
+    else if (now + (no_member ? DIAGNOSIS_MS : 0) >= relay->deadline_ms)
         relay_fail(relay, "the proxy got no answer from the cluster, and nothing was changed",
                    problem != NULL ? problem : "the member is busy or not connected");
     else if (!ready)

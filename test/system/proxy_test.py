@@ -301,9 +301,14 @@ def without_members(check, made, front):
     front.launch()
     check.equal("without members it is alive, and neither ready nor healthy",
                 [cluster.http_get(front.client_url + page, 30)[0] for page in ("/livez", "/readyz", "/health")], [200, 503, 503])
+    tls = [flag for flag in made.client_flags() if not flag.startswith("--user")]  # a login would fail before the write
+    put = made.run.spawn([made.run.binary, "put", "refused", "v", "--endpoints", front.endpoint, "--timeout=60s", *tls],
+                         stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
     with api.Api(front.endpoint) as one:
         code, text = outcome(one, "Put", api.PutRequest(key=b"refused"))
     check("a write fails with UNAVAILABLE", code == "UNAVAILABLE", (code, text))
+    text = put.communicate(timeout=120)[0]
+    check("synod put knows that nothing was written", put.returncode == 4 and "the proxy got no answer" in text, text)
     for member in made.members[1:]:
         proxy_members.start_member(made.run, member)
     front.wait_for("/readyz")
