@@ -210,6 +210,9 @@ def altered_value(scene):
     scene.check.equal("a watch", watcher.values, [grpc.StatusCode.DATA_LOSS])
     scene.check.equal("and a subscription", subscriber.recv(4096), b"")
     subscriber.close()
+    with socket.create_connection(("127.0.0.1", fronts.redis_port), timeout=60) as client:
+        client.sendall(b"WAIT 1 0\r\n")
+        scene.check.equal("WAIT promises no replicas", client.recv(1), b"-")
     scene.check.equal("it serves only diagnosis and backups", [name for name, probe in data_probes(fronts).items() if probe() != "refused"],
                       ["Status", "HashKV", "a backup"])
     headline = "Degraded: m2 has diverged"
@@ -217,7 +220,7 @@ def altered_value(scene):
     scene.stays_reported(headline)
     scene.show(m1, headline + ".*")
     scene.backups_skip(m2, m1, b"two hundred")
-    scene.check("/health names the cause", "ALARM CORRUPT" in cluster.http_get(m2.client_url + "/health", 60)[1])
+    scene.check("/health names the cause", "CORRUPT: this member has diverged" in cluster.http_get(m2.client_url + "/health", 60)[1])
     scene.check.equal("probes take the member out of service, but do not restart it",
                       [cluster.http_get(m2.client_url + page, 60)[0] for page in ("/livez", "/readyz?exclude=data_corruption")], [200, 503])
     for words in (["put", "skipped", "v"], ["get", "skipped"]):

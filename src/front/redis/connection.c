@@ -194,13 +194,15 @@ void redis_info(struct redis_request *request, struct resp *out)
     resp_text(out, buffer);
 }
 
-/* Every acknowledged write is already on a quorum, so WAIT returns at once. */
+/* Every acknowledged write is already on a quorum, so WAIT returns at once. A member that has
+ * diverged cannot promise that: the others may lack its writes. */
 void redis_wait(struct redis_request *request, struct resp *out)
 {
     struct replica_agreement agreement;
     (void)word_integer(request, NULL);
     (void)word_integer(request, NULL);
-    if (!redis_spend(request, MEMBERS_MAX))
+    if (!redis_allowed(request, call_check_corrupt(request->client->call)) ||
+        !redis_spend(request, MEMBERS_MAX))
         return;
     replica_agreement(request->client->front->carrier->replica, &agreement);
     resp_count(out, agreement.copies > 0 ? agreement.copies - 1 : 0);
