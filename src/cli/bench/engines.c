@@ -53,7 +53,7 @@ static const struct options_spec spec = {
     .description =
         "Starts a cluster for each engine, measures it, and kills its leader. Then repeats\n"
         "this with simulated latency between regions. The first member leads, unless a stall\n"
-        "causes an election, so use an idle machine.\n\n"
+        "causes an election, which is reported on stderr. Use an idle machine.\n\n"
         "  VIA m1, ...   median put latency through this member, with no other writers\n"
         "  ALL AT ONCE   the same, with one client writing through each member\n"
         "  PUTS/S        throughput with 200 puts in flight at each member\n"
@@ -274,13 +274,21 @@ static bool measure_far(struct race *race, struct result *result)
 {
     bool loads_first = result->layout.reads == PLAN_LOCAL;
     uint32_t puts = (uint32_t)((race->duration_ms + 499) / 500);
-    if (!spread(race, &result->layout))
-        return false;
     result->planned = predict(race, &result->layout);
     return (race->steady_only || !loads_first || measure_loads(race, &result->measured)) &&
            steady_measure(&race->demo, puts, gets_a_second(race), race->passes,
                           500 + 6 * (uint64_t)race->longest, &result->measured.via) &&
            (race->steady_only || loads_first || measure_loads(race, &result->measured));
+}
+
+/* The term in which the first member leads; 0 if it does not. It asks the initial leader, which
+ * has seen the transfer succeed. */
+static uint64_t leading_term(struct demo *demo)
+{
+    Etcdserverpb__StatusRequest request = ETCDSERVERPB__STATUS_REQUEST__INIT;
+    const Etcdserverpb__StatusResponse *status =
+        demo_call(demo, demo->leader, &rpc_status, &request.base);
+    return status != NULL && status->leader == demo->members[0].id ? status->raftterm : 0;
 }
 
 /* Results are comparable only if the same member leads in all: the first. */
@@ -289,10 +297,18 @@ static void measure(struct race *race, struct result *result)
     struct demo *demo = &race->demo;
     Etcdserverpb__MoveLeaderRequest move = ETCDSERVERPB__MOVE_LEADER_REQUEST__INIT;
     move.targetid = demo->members[0].id;
-    if (demo_call(demo, demo->leader, &rpc_move_leader, &move.base) != NULL &&
-        (race->far ? measure_far(race, result) && !race->steady_only
-                   : measure_near(race, result)) &&
-        step_kill(demo))
+    if (demo_call(demo, demo->leader, &rpc_move_leader, &move.base) == NULL ||
+        (race->far && !spread(race, &result->layout)))
+        return;
+    uint64_t term = leading_term(demo);
+    if (!(race->far ? measure_far(race, result) : measure_near(race, result)))
+        return;
+    if (leading_term(demo) != term || term == 0)
+        fprintf(stderr,
+                "%s%s: an election took place during the run, so its figures are not comparable; "
+                "repeat it on an idle machine\n",
+                demo->engine, race->far ? " across regions" : "");
+    if (!(race->far && race->steady_only) && step_kill(demo))
         result->measured.outage = demo->outage_ms;
 }
 
