@@ -4,6 +4,7 @@
  * Go labels its hashes "$2a$", but computes what libcrypt calls "$2b$". The two differ for some
  * passwords, so comparisons always use "$2b$". */
 #include "front/server/call.h"
+#include "world/cpu.h"
 
 #include <crypt.h>
 #include <openssl/crypto.h>
@@ -92,11 +93,14 @@ static void on_worked(uv_work_t *work, int cancelled)
     front_handle_closed(front);
 }
 
-/* Leaves at least half of the processors to other work, if there are several. */
+/* Leaves at least half of the processors to other work, if there are several. A cgroup's CPU quota
+ * counts, because exceeding it also pauses the core thread. */
 static unsigned running_max(void)
 {
-    unsigned half = uv_available_parallelism() / 2;
-    return half < 1 ? 1 : half < RUNNING_MAX ? half : RUNNING_MAX;
+    static _Thread_local unsigned most; /* cpu_count reads files */
+    if (most == 0)
+        most = (unsigned)min_u64(max_u64(cpu_count() / 2, 1), RUNNING_MAX);
+    return most;
 }
 
 void passwords_start_jobs(struct front *front)
