@@ -61,7 +61,8 @@ def secrets(run, check):
     credentials.write_text("[default]\naws_access_key_id=id\naws_secret_access_key=secret\n")
     ways = {"pipes": '"$@" --key-file <(cat key) --s3-credentials-file <(cat credentials)',
             "input": 'AWS_SHARED_CREDENTIALS_FILE=/dev/fd/7 exec "$@" --key-file - <key 7< <(cat credentials)',
-            "removed": '"$@" --key-file removed.key --s3-credentials-file removed.credentials'}
+            "removed": '"$@" --key-file removed.key --s3-credentials-file removed.credentials',
+            "recreated": '"$@" --key-file key --s3-credentials-file removed.credentials'}
     for way, script in ways.items():
         archive = archives.Archive(run, way, f"s3://{s3_mock.BUCKET}/{way}",
                                    (f"--s3-credentials-file={credentials}", f"--s3-endpoint={server.url}"))
@@ -73,13 +74,15 @@ def secrets(run, check):
                                  "--retain=1m", "--endpoints", made.endpoints[0]], stderr=file,
                                 env={name: value for name, value in run.environment().items() if not name.startswith("AWS_")})
         cluster.wait_until("it has started", lambda log=log: "following" in log.read_text())
-        if way == "removed":
+        if way in ("removed", "recreated"):
             os.remove(archive.key_file)
             # The FIFO holds the next verification at its start, so that the file goes away exactly then.
             os.mkfifo(f"{run.folder}/fifo")
             os.rename(f"{run.folder}/fifo", f"{run.folder}/removed.credentials")
             with open(f"{run.folder}/removed.credentials", "wb"):
                 os.remove(f"{run.folder}/removed.credentials")
+                if way == "recreated":
+                    shutil.copy(credentials, f"{run.folder}/removed.credentials")
         wanted = log.read_text().count("verifying the archive") + 3
         cluster.wait_until("two more verifications", lambda log=log,
                            wanted=wanted: log.read_text().count("verifying the archive") >= wanted)

@@ -6,6 +6,8 @@
 #include "cli/archive/archive.h"
 #include "cli/child.h"
 
+#include <sys/stat.h>
+
 /* metrics.c. The handler of a page_server, whose owner is the archiver. */
 const char *archiver_page(void *owner, struct bytes path, struct bytes *ret_body);
 
@@ -13,10 +15,11 @@ const char *archiver_page(void *owner, struct bytes path, struct bytes *ret_body
 
 /* A file with a secret, and a copy of it in memory. */
 struct kept_file {
-    const char *path; /* NULL: none is used */
-    bool rereads;     /* it is a regular file, which may be renewed */
-    bool path_given;  /* the last child got `path`, not `copy` */
-    char copy[32];    /* a path that a child can read too */
+    const char *path;  /* NULL: none is used */
+    bool rereads;      /* it is a regular file, which may be renewed */
+    bool path_given;   /* the last child got `path`, not `copy` */
+    struct stat given; /* of `path` at that time */
+    char copy[32];     /* a path that a child can read too */
 };
 
 enum {
@@ -33,7 +36,8 @@ struct verify_child {
     struct child child;
     uint64_t history; /* the history that the child verifies */
     uint64_t base_slot;
-    int output; /* files in memory, while the child runs */
+    unsigned repeats; /* of this verification, because a secret's file has changed */
+    int output;       /* files in memory, while the child runs */
     int errors;
 };
 

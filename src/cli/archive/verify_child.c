@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #define ARGUMENTS_MAX 32
+#define REPEATS_MAX 3 /* so that frequent renewals of a secret cannot hide damage */
 #define NO_LIMIT_MS (INT64_MAX / 2)
 #define SECRET_SIZE_MAX ((size_t)4 * 1024 * 1024)
 
@@ -79,17 +80,27 @@ static const char *value_for_child(struct verify_child *verify, const char *flag
         struct kept_file *kept = &verify->kept[i];
         if (kept->path == NULL || strcmp(flag, secrets[i].flag) != 0)
             continue;
-        kept->path_given = i != KEPT_KEY && kept->rereads && access(kept->path, R_OK) == 0;
+        kept->path_given = i != KEPT_KEY && kept->rereads && stat(kept->path, &kept->given) == 0 &&
+                           access(kept->path, R_OK) == 0;
         return kept->path_given ? kept->path : kept->copy;
     }
     return options_given(verify->options, flag) ? options_text(verify->options, flag) : NULL;
 }
 
-/* A file can be removed after value_for_child has checked it, and before the child opens it. */
+static bool has_changed(const struct kept_file *kept)
+{
+    struct stat now;
+    return stat(kept->path, &now) != 0 || now.st_ino != kept->given.st_ino ||
+           now.st_size != kept->given.st_size || now.st_ctim.tv_sec != kept->given.st_ctim.tv_sec ||
+           now.st_ctim.tv_nsec != kept->given.st_ctim.tv_nsec;
+}
+
+/* A file that has changed since value_for_child checked it may have been missing or incomplete when
+ * the child read it. */
 static bool lost_secret(const struct verify_child *verify)
 {
     for (size_t i = 0; i < KEPT_FILES; i++) {
-        if (verify->kept[i].path_given && access(verify->kept[i].path, R_OK) != 0)
+        if (verify->kept[i].path_given && has_changed(&verify->kept[i]))
             return true;
     }
     return false;
@@ -128,6 +139,7 @@ static void start(struct verify_process *process, uint64_t number, uint64_t base
     struct arena arena;
     char *argv[ARGUMENTS_MAX] = {"/proc/self/exe", "archive", "verify", "--json", history, slot};
     size_t count = 6;
+    verify->repeats = 0;
     verify->history = number;
     verify->base_slot = base_slot;
     snprintf(history, sizeof history, "--history=%" PRIu64, number);
@@ -191,9 +203,11 @@ static bool finish(struct verify_process *process, struct verify_outcome *ret_ou
     struct verify_child *verify = child_of(process);
     if (child_running(&verify->child))
         return false;
-    if (verify->child.code != 0 && lost_secret(verify)) {
+    if (verify->child.code != 0 && verify->repeats < REPEATS_MAX && lost_secret(verify)) {
+        unsigned repeats = verify->repeats + 1;
         close_files(verify);
         start(process, verify->history, verify->base_slot);
+        verify->repeats = repeats;
         return false;
     }
     *ret_outcome = (struct verify_outcome){.kind = OUTCOME_PASSED};
