@@ -120,12 +120,18 @@ static void on_fatal(void *owner, const char *reason)
     panic("on_fatal has returned");
 }
 
+static void on_linked(void *owner)
+{
+    const struct local_member *m = owner;
+    if (m->config.on_ready != NULL && !m->stopping)
+        m->config.on_ready(m->config.owner);
+}
+
 static void on_ready(void *owner)
 {
     struct local_member *m = owner;
     limits_ready(m);
-    if (m->config.on_ready != NULL)
-        m->config.on_ready(m->config.owner);
+    monitor_await_links(m->monitor, on_linked);
     m->zoo_lines.ready = true;
     fronts_ready(m);
 }
@@ -317,6 +323,7 @@ static void open_monitor(struct local_member *m)
                                  .retention_ms = m->config.history_ms,
                                  .retention_revisions = (uint64_t)m->config.history_revisions,
                                  .owner = m,
+                                 .grown = m->identity.members_count > m->identity.initial_members,
                                  .limits_hit = on_limits_hit});
     tls_report(m);
 }

@@ -154,7 +154,7 @@ struct member_config {
     /* The member is new. The owner may complete `bootstrap`, for example from DNS, and may block.
      */
     bool (*on_bootstrap)(void *owner, struct member_bootstrap *bootstrap, struct text *error);
-    /* The member has caught up with a leader for the first time. */
+    /* The member has caught up for the first time, and has waited for its links to live voters. */
     void (*on_ready)(void *owner);
     /* After member_stop, or because the member was removed or has to restart. */
     void (*on_stopping)(void *owner);

@@ -270,12 +270,23 @@ void health_compute(const struct view *view, struct cluster_health *ret_health)
     *ret_health =
         (struct cluster_health){.health = HEALTH_UNAVAILABLE, .leader = -1, .survivor = -1};
     struct text text = text_of(ret_health->headline, sizeof ret_health->headline);
+    if (health_is_set_aside(view)) {
+        for (uint32_t i = 0; i < observer.count; i++)
+            find_alive(view, i, ret_health);
+        ret_health->alive |= MEMBER_BIT(view->self);
+        find_links(&observer, ret_health);
+        health_warn_set_aside(view, ret_health);
+        text_add(&text, "No quorum: all remaining data was set aside; run synod recover");
+        return;
+    }
     if (view->wait.on_request && view->wait.state != REPLICA_MEMBER) {
         say_wait(view, ret_health, &text);
+        health_warn_set_aside(view, ret_health);
         return;
     }
     if (view->self == observer.count || view->waiting) {
         text_add(&text, "Not a member: this one is still joining, or was removed; ask another");
+        health_warn_set_aside(view, ret_health);
         return;
     }
     ensure(view->members[view->self].reported);
@@ -286,6 +297,8 @@ void health_compute(const struct view *view, struct cluster_health *ret_health)
     find_able(&observer, ret_health->alive);
     ret_health->leader = find_leader(&observer);
     health_find_warnings(view, ret_health);
+    if (ret_health->leader < 0 && !can_go_on(&observer, observer.able))
+        health_warn_set_aside(view, ret_health);
     observer.sound &= ~ret_health->differing;
 
     if (ret_health->leader >= 0 && !is_stalled(&observer, ret_health->leader)) {

@@ -31,6 +31,7 @@ struct view_member {
     bool unnamed;  /* it was added, and has not published its name yet */
     bool older;    /* its version sends no reports */
     bool reported; /* `report` is current; otherwise it is the last one, or zero */
+    bool linked;   /* the observer's connections to it and from it are both open */
     bool fresh;    /* it has started or reappeared within CUT_MS, so its links may not be up yet */
     struct report report;
     uint64_t report_age_ms;
@@ -41,6 +42,7 @@ struct view_member {
     uint64_t lag_s;            /* how long ago that member passed its slot */
     int64_t clock_ahead_ms;    /* relative to the observer's clock */
     enum link_trouble trouble; /* the error when the observer connects to it */
+    bool foreign;              /* a member of another cluster answers at its address */
     const char *reason;
 };
 
@@ -49,6 +51,8 @@ struct view {
     uint32_t self; /* the observer's index; the member count if it is not a member */
     struct view_member members[MEMBERS_MAX];
     struct replica_wait wait; /* of the observer */
+    bool grown;               /* see monitor_config */
+    bool set_aside;           /* the observer has no data but that in damaged/ */
     bool waiting;             /* the observer is empty, and waits to join its cluster */
     bool bootstrapping;       /* the observer is an initial member with no cluster yet */
     bool in_setup;            /* the observer serves only root (machine/auth/setup.h) */
@@ -139,8 +143,8 @@ struct certificate_outlook {
 
 /* Of the certificates in the worst state, the first to expire. */
 struct certificate_outlook view_certificate(const struct view *view);
-/* Has an archiver that did not stop on purpose missed its report? */
-bool archive_is_overdue(const struct report *report, uint64_t wall_ms);
+/* Will an archiver that did not stop on purpose have missed its report, `in_ms` from now? */
+bool archive_is_overdue(const struct report *report, uint64_t in_ms);
 
 struct span {
     char text[32];
@@ -148,12 +152,17 @@ struct span {
 
 /* "45 s", "12 min", "5 h" or "29 days". */
 struct span span_of(uint64_t seconds);
-/* The same for the time since `then_ms`, but at least 1 s. */
-struct span view_age(const struct view *view, uint64_t then_ms);
+/* The same, but at least 1 s. */
+struct span span_of_age(uint64_t age_ms);
 
 /* survivor.c, for warnings.c */
 /* The value of `survivor`. `leader` and `differing` must be filled in first. */
 int health_find_survivor(const struct view *view, const struct cluster_health *health);
+/* True if no voter can vote again, and the only data left is in damaged/ directories. */
+bool health_is_set_aside(const struct view *view);
+/* For a cluster that does not serve: says how to recover from damaged/, if a member has files
+ * there. */
+void health_warn_set_aside(const struct view *view, struct cluster_health *health);
 
 struct names {
     char text[256];

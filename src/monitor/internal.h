@@ -6,6 +6,7 @@
 #include "monitor/forecast.h"
 #include "monitor/health.h"
 #include "monitor/monitor.h"
+#include "monitor/ready.h"
 #include "service/consul/census.h"
 
 #include <jansson.h>
@@ -49,7 +50,10 @@ struct monitor {
     uint64_t hit_ns[HIT_KINDS];      /* when the limit last affected a request; 0: never */
     uint16_t failed_trials[MEMBERS_MAX]; /* nodes */
     uint32_t failed_trials_count;
-    uint64_t archiver_since_ms; /* Unix time of its first report to this member; 0: none */
+    uint64_t archiver_since_ns; /* when it first reported to this member; 0: it has not */
+    uint64_t backups_aged_ms;   /* the uptime at which the backups' ages were last advanced */
+    struct link_wait link_wait;
+    void (*on_linked)(void *owner); /* NULL: the member has not caught up, or it was called */
     struct forecast forecast;
     struct consul_census consul;
     struct monitor_lines lines;
@@ -63,6 +67,12 @@ struct monitor {
 const struct sample *monitor_sample(const struct monitor *m, uint64_t back);
 /* Refreshes the replica's status, the view and the health status. */
 void monitor_refresh(struct monitor *m, const struct monitor_query *query);
+/* Refreshes only the members of the view. It compares no states, so the replica's callbacks may
+ * call it. */
+void monitor_refresh_links(struct monitor *m);
+
+/* ready.c: calls `on_linked` once the wait for links is over. */
+void ready_tick(struct monitor *m);
 
 /* document.c. Each returns a new reference. */
 json_t *document_string(const char *given);

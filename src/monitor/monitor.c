@@ -3,9 +3,11 @@
  * health status and /status.json are computed. */
 #include "monitor/internal.h"
 
+#include <dirent.h>
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/vfs.h>
 #include <unistd.h>
 
 #define TICK_MS 100
@@ -72,7 +74,17 @@ static void observe_limits(struct monitor *m)
     }
 }
 
-static void observe(struct monitor *m)
+static void age_backups(struct monitor *m)
+{
+    uint64_t *const times[] = {&m->own.archive_clock_ms, &m->own.archive_age_ms,
+                               &m->own.snapshot_age_ms};
+    uint64_t uptime_ms = ms_since(m, m->opened_ns);
+    for (size_t i = 0; i < COUNT_OF(times); i++)
+        *times[i] += *times[i] != 0 ? uptime_ms - m->backups_aged_ms : 0;
+    m->backups_aged_ms = uptime_ms;
+}
+
+static void observe_replica(struct monitor *m)
 {
     struct replica *replica = m->config.replica;
     struct machine *machine = replica_machine(replica);
@@ -90,6 +102,7 @@ static void observe(struct monitor *m)
     own->votes = status->votes && !status->installing;
     own->era = machine_era(machine)->number;
     own->lost = status->lost;
+    own->set_aside &= !status->votes;
     own->unknown_caller = status->unknown_caller;
     own->bootstrapping = status->bootstrapping;
     own->applied_term = machine_term(machine);
@@ -106,11 +119,11 @@ static void observe(struct monitor *m)
     own->stalled_ms = ms_since(m, m->progress_ns);
     observe_size(m);
     observe_limits(m);
+    age_backups(m);
     own->uptime_s = ms_since(m, m->opened_ns) / 1000;
     own->state_age_ms = replica_age(replica, &age_ns) ? age_ns / MILLISECOND + 1 : 0;
-    comparison_update(&m->comparison, machine, status, replica_now(replica), own);
-    if (m->comparison.outvoted_slot != 0)
-        replica_diverge(replica, m->comparison.outvoted_slot);
+    if (!status->installing)
+        own->peers_count = status->peers_count;
     own->failed_trials = own->failed_tls_links = 0;
     for (uint32_t i = 0; i < status->peers_count; i++) {
         own->peers[i] = observe_peer(m, &status->peers[i]);
@@ -118,6 +131,17 @@ static void observe(struct monitor *m)
         for (uint32_t k = 0; k < m->failed_trials_count; k++)
             own->failed_trials |= (uint64_t)(m->failed_trials[k] == own->peers[i].node) << i;
     }
+}
+
+/* Call it only between slots: the digests of a half-applied slot match no other member's. */
+static void observe(struct monitor *m)
+{
+    struct replica *replica = m->config.replica;
+    observe_replica(m);
+    comparison_update(&m->comparison, replica_machine(replica), &m->status, replica_now(replica),
+                      &m->own);
+    if (m->comparison.outvoted_slot != 0)
+        replica_diverge(replica, m->comparison.outvoted_slot);
 }
 
 /* A percentile of the histogram's samples since `before`, interpolated in its bucket; 0 if there
@@ -149,6 +173,33 @@ static void measure_growth(struct monitor *m)
     own->quota_full_in_s = forecast_full_in_s(&m->forecast, own);
 }
 
+/* The log is allocated in advance, so the journal notices a full disk only at its next segment. A
+ * file system without a fixed number of blocks or inodes reports a total of 0. */
+static bool is_disk_low(const char *path)
+{
+    struct statfs disk;
+    if (statfs(path, &disk) != 0)
+        return false;
+    uint64_t free_mib = (uint64_t)disk.f_bavail * (uint64_t)disk.f_frsize >> 20;
+    return (disk.f_blocks != 0 && free_mib < DISK_LOW_MIB) ||
+           (disk.f_files != 0 && disk.f_ffree == 0);
+}
+
+/* Files are set aside only before the replica starts, so one look is enough. */
+static bool has_set_aside(const char *directory)
+{
+    char path[4096];
+    bool found = false;
+    (void)snprintf(path, sizeof path, "%s/damaged", directory);
+    DIR *listing = opendir(path);
+    if (listing == NULL)
+        return false;
+    for (const struct dirent *entry; !found && (entry = readdir(listing)) != NULL;)
+        found = entry->d_name[0] != '.';
+    closedir(listing);
+    return found;
+}
+
 static void measure(struct monitor *m, uint64_t elapsed_ms)
 {
     const struct replica_status *status = &m->status;
@@ -166,6 +217,7 @@ static void measure(struct monitor *m, uint64_t elapsed_ms)
     /* Checked every second, the path stays in the kernel's cache, so a slow disk cannot block
      * this. */
     own->directory_lost = access(m->identity_path, F_OK) != 0 && errno == ENOENT;
+    own->disk_low = is_disk_low(m->identity_path);
     uint64_t dropped = m->config.log_lines_dropped();
     if (dropped != m->log_dropped)
         m->log_dropped_ns = replica_now(m->config.replica);
@@ -186,7 +238,9 @@ static void view_peer(const struct monitor *m, const struct replica_peer *peer,
     member->older = is_older(peer);
     member->slow_ms = peer->slow_ns / MILLISECOND;
     member->restarts = peer->restarts >= RESTART_LOOP ? peer->restarts : 0;
+    member->linked = link->up && link->incoming_ns != 0;
     member->trouble = link->trouble;
+    member->foreign = link->foreign;
     member->reason = link->reason;
     if (contact == NULL ||
         !report_decode(bytes_of(contact->report, contact->report_size), &member->report))
@@ -236,18 +290,41 @@ static void view_addresses(struct monitor *m)
     arena_release(&arena);
 }
 
-/* Takes over the backup reports that a peer has, if they are newer. */
-static void adopt_backups(struct report *own, const struct report *peer)
+/* At least 1, unless nothing is covered. */
+static uint64_t backup_age(uint64_t covered_ms, uint64_t now_ms)
 {
+    return covered_ms == 0 ? 0 : now_ms > covered_ms ? now_ms - covered_ms : 1;
+}
+
+/* The present value of a figure that advances with time. An earlier release reports none. */
+static uint64_t advanced(const struct view_member *member, uint64_t figure_ms, uint64_t default_ms)
+{
+    return figure_ms != 0 ? figure_ms + member->report_age_ms : default_ms;
+}
+
+/* Takes over the backup reports that a peer has, if they are newer. */
+static void adopt_backups(struct monitor *m, const struct view_member *member)
+{
+    struct report *own = &m->own;
+    const struct report *peer = &member->report;
+    uint64_t now = m->config.world->ops->wall_ms(m->config.world);
     if (peer->archive_sequence > own->archive_sequence) {
         own->archive_sequence = peer->archive_sequence;
         own->archive_state = peer->archive_state;
         own->archive_covered_ms = peer->archive_covered_ms;
         own->archive_due_ms = peer->archive_due_ms;
+        own->archive_clock_ms = advanced(member, peer->archive_clock_ms, now);
+        own->archive_age_ms =
+            advanced(member, peer->archive_age_ms, backup_age(peer->archive_covered_ms, now));
+        own->retention_stalled = peer->retention_stalled;
+    } else if (peer->archive_sequence == own->archive_sequence) {
+        own->retention_stalled |= peer->retention_stalled; /* an earlier release drops it */
     }
     if (peer->snapshot_sequence > own->snapshot_sequence) {
         own->snapshot_sequence = peer->snapshot_sequence;
         own->snapshot_covered_ms = peer->snapshot_covered_ms;
+        own->snapshot_age_ms =
+            advanced(member, peer->snapshot_age_ms, backup_age(peer->snapshot_covered_ms, now));
     }
 }
 
@@ -272,12 +349,19 @@ static void view_reports(struct monitor *m)
         if (index < 0)
             continue;
         view_peer(m, &m->status.peers[i], &view->members[index]);
-        adopt_backups(&m->own, &view->members[index].report);
+        adopt_backups(m, &view->members[index]);
     }
     if (m->own.archive_state == ARCHIVE_STOPPED || m->own.archive_covered_ms != 0)
-        m->archiver_since_ms = 0;
+        m->archiver_since_ns = 0;
     if (view->self < configuration->count)
         view->members[view->self].report = m->own;
+}
+
+void monitor_refresh_links(struct monitor *m)
+{
+    observe_replica(m);
+    view_reports(m);
+    view_addresses(m);
 }
 
 void monitor_refresh(struct monitor *m, const struct monitor_query *query)
@@ -304,6 +388,8 @@ void monitor_refresh(struct monitor *m, const struct monitor_query *query)
     }
     view->running = query->era == machine_era(machine)->number ? query->running : 0;
     replica_wait(m->config.replica, &view->wait);
+    view->grown = m->config.grown;
+    view->set_aside = m->own.set_aside && m->status.lost && m->status.slot_applied == 0;
     view->waiting = m->status.waiting;
     view->bootstrapping = m->status.bootstrapping;
     view->wall_ms = m->config.world->ops->wall_ms(m->config.world);
@@ -323,7 +409,7 @@ void monitor_set_lines(struct monitor *m, const struct monitor_lines *lines)
 uint32_t monitor_voter_reports(struct monitor *m, const struct report *ret_reports[MEMBERS_MAX])
 {
     uint32_t count = 0;
-    observe(m);
+    observe_replica(m);
     view_reports(m);
     for (uint32_t i = 0; i < m->view.configuration->count; i++) {
         const struct view_member *member = &m->view.members[i];
@@ -438,6 +524,7 @@ static void on_tick(uv_timer_t *timer)
     uint64_t elapsed_ms = ms_since(m, last != NULL ? last->at_ns : m->opened_ns);
     observe(m);
     log_difference(m);
+    ready_tick(m);
     /* At most one pass per second. */
     if (!m->status.installing && (elapsed_ms >= 1000 || m->consul.position > 0))
         consul_census_step(&m->consul, replica_machine(m->config.replica));
@@ -465,6 +552,14 @@ void monitor_set_limits(struct monitor *m, uint32_t count, uint32_t checksum)
         (void)uv_timer_start(&m->timer, on_tick, 0, TICK_MS);
 }
 
+/* The replica is in the middle of a slot, so the rest is left to an immediate tick. */
+void monitor_await_links(struct monitor *m, void (*on_linked)(void *owner))
+{
+    m->link_wait.caught_up = true;
+    m->on_linked = on_linked;
+    (void)uv_timer_start(&m->timer, on_tick, 0, TICK_MS);
+}
+
 void monitor_set_tls(struct monitor *m, enum port port, const struct report_tls *tls)
 {
     m->own.tls[port] = *tls;
@@ -478,10 +573,10 @@ void monitor_set_failed_trials(struct monitor *m, const uint16_t *nodes, uint32_
 
 /* A standby that cannot read the bucket reports what it last saw. That counts only once the
  * writer's report is almost overdue. */
-static bool is_outdated(const struct report *own, uint64_t covered_ms, uint64_t now)
+static bool is_outdated(const struct report *own, uint64_t covered_ms, uint64_t age_ms)
 {
     return covered_ms != 0 && covered_ms < own->archive_covered_ms &&
-           own->archive_covered_ms <= now && !archive_is_overdue(own, now + TAKEOVER_MS);
+           age_ms > own->archive_age_ms && !archive_is_overdue(own, TAKEOVER_MS);
 }
 
 void monitor_report_backup(struct monitor *m, const struct monitor_backup *backup)
@@ -489,26 +584,32 @@ void monitor_report_backup(struct monitor *m, const struct monitor_backup *backu
     struct report *own = &m->own;
     uint64_t now = m->config.world->ops->wall_ms(m->config.world);
     uint64_t covered = min_u64(backup->covered_ms, now);
+    uint64_t age = backup_age(backup->covered_ms, backup->sent_ms != 0 ? backup->sent_ms : now);
     uint64_t overdue = min_u64(backup->overdue_ms, ARCHIVE_INTERVAL_MAX_S * UINT64_C(1000));
-    observe(m);
+    observe_replica(m);
     view_reports(m);
     /* A sequence number exceeds the last one even if a clock was ahead. */
     if (backup->kind == BACKUP_SNAPSHOT) {
         own->snapshot_sequence = max_u64(now, own->snapshot_sequence + 1);
         own->snapshot_covered_ms = covered != 0 ? covered : own->snapshot_covered_ms;
+        own->snapshot_age_ms = covered != 0 ? age : own->snapshot_age_ms;
         return;
     }
     if (backup->lost || (own->archive_state == ARCHIVE_STOPPED && !backup->stopped))
-        own->archive_covered_ms = 0;
-    if (backup->stopped ? own->archive_sequence == 0 : is_outdated(own, covered, now))
+        own->archive_covered_ms = own->archive_age_ms = 0;
+    if (backup->stopped ? own->archive_sequence == 0 : is_outdated(own, covered, age))
         return;
     own->archive_sequence = max_u64(now, own->archive_sequence + 1);
     own->archive_covered_ms = covered != 0 ? covered : own->archive_covered_ms;
+    own->archive_age_ms = covered != 0 ? age : own->archive_age_ms;
+    own->archive_clock_ms = now;
     own->archive_due_ms = now + overdue;
-    if (m->archiver_since_ms == 0)
-        m->archiver_since_ms = now;
-    uint64_t since = own->archive_covered_ms != 0 ? own->archive_covered_ms : m->archiver_since_ms;
-    bool behind = backup->lost || since + ARCHIVE_BEHIND_S * UINT64_C(1000) < now;
+    own->retention_stalled = backup->retention_stalled;
+    if (m->archiver_since_ns == 0)
+        m->archiver_since_ns = replica_now(m->config.replica);
+    uint64_t lag_ms =
+        own->archive_covered_ms != 0 ? own->archive_age_ms : ms_since(m, m->archiver_since_ns);
+    bool behind = backup->lost || lag_ms > ARCHIVE_BEHIND_S * UINT64_C(1000);
     own->archive_state = backup->stopped ? ARCHIVE_STOPPED
                          : behind        ? ARCHIVE_BEHIND
                                          : ARCHIVE_RUNNING;
@@ -521,6 +622,7 @@ struct monitor *monitor_open(const struct monitor_config *config)
     m->own.retention_s = (config->retention_ms + 999) / 1000;
     m->own.retention_revisions = config->retention_revisions;
     m->opened_ns = m->progress_ns = replica_now(config->replica);
+    m->own.set_aside = has_set_aside(config->directory);
     (void)snprintf(m->identity_path, sizeof m->identity_path, "%s/identity", config->directory);
     m->view.directory = realpath(config->directory, m->directory);
     m->process = config->world->ops->random(config->world);

@@ -23,6 +23,7 @@ struct monitor_config {
     const char *metrics_url; /* the listener for metrics and pages only; empty: none */
     uint64_t retention_ms;   /* this and the next: of automatic compaction; 0: not set */
     uint64_t retention_revisions;
+    bool grown; /* the identity file lists members that joined after the bootstrap */
     void *owner;
     /* A bit for each limit (enum limit_hit) that has refused or delayed a request since the last
      * call. May be NULL. */
@@ -44,6 +45,13 @@ void monitor_close(struct monitor *monitor);
 /* Appends the document /status.json. */
 void monitor_document(struct monitor *monitor, const struct monitor_query *query,
                       struct buffer *out);
+
+/* After a start, a member is not ready until it is linked with every live voter (ready.c). Returns
+ * false, and appends the reason, while it waits for that. */
+bool monitor_check_links(struct monitor *monitor, struct text *problem);
+/* Call it once, when the member has caught up. `on_linked` gets the config's owner when the wait is
+ * over. */
+void monitor_await_links(struct monitor *monitor, void (*on_linked)(void *owner));
 
 /* The server lines of this member's zoo.cfg. The numbers go into its reports. */
 struct monitor_lines {
@@ -68,9 +76,11 @@ enum backup_kind {
 struct monitor_backup {
     enum backup_kind kind;
     uint64_t covered_ms; /* Unix time up to which writes are saved; 0: as reported before */
+    uint64_t sent_ms;    /* the present on the clock that gave `covered_ms`; 0: unknown */
     uint64_t overdue_ms; /* an archiver's next report is overdue after this long */
     bool lost;           /* the archive no longer covers the time that was reported before */
     bool stopped;        /* the archiver is retired, so no report is expected */
+    bool retention_stalled;
 };
 
 /* The members pass the newest report of each kind on to each other. It is not stored on disk. */

@@ -23,9 +23,9 @@ struct span span_of(uint64_t seconds)
     return span;
 }
 
-struct span view_age(const struct view *view, uint64_t then_ms)
+struct span span_of_age(uint64_t age_ms)
 {
-    return span_of(max_u64((view->wall_ms - min_u64(then_ms, view->wall_ms)) / 1000, 1));
+    return span_of(max_u64(age_ms / 1000, 1));
 }
 
 /* --- The quota -------------------------------------------------------------------------------- */
@@ -345,11 +345,12 @@ void health_find_limits(const struct view *view, struct cluster_health *health)
 
 /* --- The archive ------------------------------------------------------------------------------ */
 
-bool archive_is_overdue(const struct report *report, uint64_t wall_ms)
+bool archive_is_overdue(const struct report *report, uint64_t in_ms)
 {
+    uint64_t then_ms = report->archive_clock_ms + in_ms;
     return report->archive_sequence != 0 && report->archive_state != ARCHIVE_STOPPED &&
-           (wall_ms > report->archive_due_ms ||
-            report->archive_due_ms - wall_ms > ARCHIVE_DUE_MAX_S * UINT64_C(1000));
+           (then_ms > report->archive_due_ms ||
+            report->archive_due_ms - then_ms > ARCHIVE_DUE_MAX_S * UINT64_C(1000));
 }
 
 #define BEHIND "Read the archiver's log, and check that its directory or bucket can be written."
@@ -362,23 +363,29 @@ bool archive_is_overdue(const struct report *report, uint64_t wall_ms)
 void health_find_archive(const struct view *view, struct cluster_health *health)
 {
     const struct report *own = &view->members[view->self].report;
-    bool overdue = archive_is_overdue(own, view->wall_ms);
-    if (overdue && own->archive_due_ms > view->wall_ms)
+    bool overdue = archive_is_overdue(own, 0);
+    uint64_t late_ms = own->archive_clock_ms - min_u64(own->archive_due_ms, own->archive_clock_ms);
+    if (overdue && late_ms == 0)
         health_warn(health, "archive overdue", 0,
                     "the archiver may have stopped: its last report is dated in the future\n"
                     "Correct the members' clocks, and check that the archiver runs. If it was "
                     "stopped for good, run `synod archive retire`.");
-    else if (overdue && (view->wall_ms - own->archive_due_ms) / 1000 >= ARCHIVE_WARNING_S)
-        health_notice(health, "archive overdue", 0, OVERDUE,
-                      view_age(view, own->archive_due_ms).text);
+    else if (overdue && late_ms / 1000 >= ARCHIVE_WARNING_S)
+        health_notice(health, "archive overdue", 0, OVERDUE, span_of_age(late_ms).text);
     else if (overdue)
-        health_warn(health, "archive overdue", 0, OVERDUE,
-                    view_age(view, own->archive_due_ms).text);
+        health_warn(health, "archive overdue", 0, OVERDUE, span_of_age(late_ms).text);
     else if (own->archive_state == ARCHIVE_BEHIND && own->archive_covered_ms == 0)
         health_warn(health, "archive behind", 0,
                     "the archive is behind: it has no base backup yet, or has lost it\n" BEHIND);
     else if (own->archive_state == ARCHIVE_BEHIND)
         health_warn(health, "archive behind", 0,
                     "the archive is behind: it lacks the writes of the last %s\n" BEHIND,
-                    view_age(view, own->archive_covered_ms).text);
+                    span_of_age(own->archive_age_ms).text);
+    else if (own->retention_stalled)
+        health_warn(health, "archive retention", 0,
+                    "the archive's retention is stalled: the archiver fails to store a base, to "
+                    "verify it or to remove expired objects, so the archive keeps growing\n"
+                    "The archiver's log gives the reason. It needs space for a new base, as much "
+                    "memory as a member, and permission to delete. Once that is fixed, restart "
+                    "the archiver or wait for its next attempt.");
 }

@@ -76,6 +76,12 @@ static const struct {
     {"client_certificate_generated", offsetof(struct report, tls[PORT_CLIENTS].generated)},
     {FIGURE(failed_trials)},
     {FIGURE(failed_tls_links)},
+    {FIGURE(disk_low)},
+    {FIGURE(retention_stalled)},
+    {FIGURE(archive_clock_ms)},
+    {FIGURE(archive_age_ms)},
+    {FIGURE(snapshot_age_ms)},
+    {FIGURE(set_aside)},
 };
 
 const char *report_figure(const struct report *report, size_t index, uint64_t *ret_value)

@@ -111,8 +111,15 @@ struct report {
     uint64_t archive_due_ms;    /* Unix time after which its next report is overdue */
     uint64_t snapshot_sequence; /* likewise for single backups */
     uint64_t snapshot_covered_ms;
-    uint64_t failed_trials;    /* bit i: a new TLS connection to peers[i] fails */
-    uint64_t failed_tls_links; /* bit i: its link to peers[i] is down because of TLS */
+    uint64_t failed_trials;     /* bit i: a new TLS connection to peers[i] fails */
+    uint64_t failed_tls_links;  /* bit i: its link to peers[i] is down because of TLS */
+    uint64_t set_aside;         /* 0 or 1: it has no vote, and has files in damaged/ */
+    uint64_t disk_low;          /* 0 or 1: less than DISK_LOW_MIB, or no inode, is free */
+    uint64_t retention_stalled; /* 0 or 1: of the archive */
+    /* These three advance with the monotonic clock; 0: not reported. */
+    uint64_t archive_clock_ms; /* the present, on the clock that gave archive_due_ms */
+    uint64_t archive_age_ms;   /* this and the next: since the covered time */
+    uint64_t snapshot_age_ms;
     char version[32];
     char metrics_url[128];
     uint32_t peers_count;

@@ -52,10 +52,10 @@ static enum level say_unreported(struct summary *s)
 static void add_backup(struct summary *s)
 {
     const struct report *own = &s->monitor->own;
-    const char *state = archive_is_overdue(own, s->view->wall_ms) ? "overdue"
-                        : own->archive_state == ARCHIVE_STOPPED   ? "stopped"
-                        : own->archive_state == ARCHIVE_BEHIND    ? "behind"
-                                                                  : "running";
+    const char *state = archive_is_overdue(own, 0)              ? "overdue"
+                        : own->archive_state == ARCHIVE_STOPPED ? "stopped"
+                        : own->archive_state == ARCHIVE_BEHIND  ? "behind"
+                                                                : "running";
     const char *word = own->archive_state == ARCHIVE_STOPPED ? "retired" : state;
     json_t *archive = NULL;
     json_t *snapshot = NULL;
@@ -66,12 +66,13 @@ static void add_backup(struct summary *s)
             text_print(&s->line, "archiver %s, nothing covered yet", word);
         else
             text_print(&s->line, "archiver %s, covered until %s ago", word,
-                       view_age(s->view, own->archive_covered_ms).text);
+                       span_of_age(own->archive_age_ms).text);
+        text_add(&s->line, own->retention_stalled ? ", retention stalled" : "");
     }
     if (own->snapshot_covered_ms != 0) {
         snapshot = json_pack("{sI}", "covered_ms", (json_int_t)own->snapshot_covered_ms);
         text_print(&s->line, "%ssnapshot saved %s ago", archive != NULL ? "; " : "",
-                   view_age(s->view, own->snapshot_covered_ms).text);
+                   span_of_age(own->snapshot_age_ms).text);
     }
     if (s->line.size == 0)
         text_add(&s->line, "none reported since the members started");
@@ -80,6 +81,7 @@ static void add_backup(struct summary *s)
     enum level level = own->archive_covered_ms == 0 && own->snapshot_covered_ms == 0 ? LEVEL_UNKNOWN
                        : own->archive_state == ARCHIVE_STOPPED                       ? LEVEL_NOTICE
                                                                                      : LEVEL_OK;
+    level = worse(level, level_of(s, "archive retention"));
     end_line(s, "backup", "Backup",
              worse(level, worse(level_of(s, "archive behind"), level_of(s, "archive overdue"))));
 }
@@ -107,7 +109,7 @@ static void add_certificate(struct summary *s)
     const char *name = s->view->members[first.member].name;
     if (first.state == CERTIFICATE_EXPIRED)
         text_print(&s->line, "%sexpired %s ago (%s, for %s)", s->line.size > 0 ? "; " : "",
-                   view_age(s->view, first.expires_s * 1000).text, name, port);
+                   span_of_age(s->view->wall_ms - first.expires_s * 1000).text, name, port);
     else if (s->line.size == 0)
         text_print(&s->line, "next expiry in %s (%s, for %s)",
                    span_of(first.expires_s - s->view->wall_ms / 1000).text, name, port);

@@ -56,3 +56,36 @@ int health_find_survivor(const struct view *view, const struct cluster_health *h
     }
     return survivor;
 }
+
+static member_set with_files_aside(const struct view *view)
+{
+    member_set set = 0;
+    for (uint32_t i = 0; i < view->configuration->count; i++)
+        set |= view->members[i].reported && view->members[i].report.set_aside ? MEMBER_BIT(i) : 0;
+    return set;
+}
+
+/* A member without data knows only the first configuration. Later members may be intact. */
+bool health_is_set_aside(const struct view *view)
+{
+    const struct cluster_health leaderless = {.leader = -1};
+    return !view->grown && view->self < view->configuration->count && with_files_aside(view) != 0 &&
+           is_lost_for_good(view, &leaderless) && health_find_survivor(view, &leaderless) < 0;
+}
+
+void health_warn_set_aside(const struct view *view, struct cluster_health *health)
+{
+    member_set set = with_files_aside(view);
+    if (set == 0 && !view->set_aside)
+        return;
+    health_warn(health, "set aside", set,
+                "the data of %s was set aside: it is in damaged/ in the data directory\n"
+                "Do not empty any data directory. %s all members, run `synod recover DATA_DIR` on "
+                "each, and answer no: it shows how much is intact. Run it again on the member with "
+                "the longest log, answer yes, and start that member. If a backup is newer, restore "
+                "that instead.",
+                set != 0 ? view_names(view, set, " and ").text : "this member",
+                health->survivor >= 0 || health_is_set_aside(view)
+                    ? "Stop"
+                    : "Start all members. Only if half or more have lost their data, stop");
+}

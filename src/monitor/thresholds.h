@@ -11,6 +11,9 @@
 #define CERTIFICATE_NOTICE_S 2592000
 #define CERTIFICATE_NOTICE_PART 10
 
+/* A new log segment needs 16 MiB, or 48 MiB on a copy-on-write file system. */
+#define DISK_LOW_MIB 64
+
 #define LIMIT_RECENT_S 10 /* the warning lasts this long after the last affected request */
 
 #define ARCHIVE_BEHIND_S 300

@@ -103,6 +103,17 @@ static void say_since(const struct view *view, uint64_t silent_ms, char *ret_tex
         (void)snprintf(ret_text, capacity, " since %s%s", clock, view->zoned ? "" : " UTC");
 }
 
+/* The name of a restored member that waits for its bootstrap; NULL if there is none. */
+static const char *restored_member(const struct view *view)
+{
+    for (uint32_t i = 0; i < view->configuration->count; i++) {
+        const struct view_member *member = &view->members[i];
+        if (member->reported && member->report.bootstrapping && member->report.slot > 0)
+            return member->name;
+    }
+    return NULL;
+}
+
 /* If two members reject each other, the observer is a suspect too when it reaches no other
  * member. */
 static void find_refusal(const struct view *view, uint32_t index, struct cluster_health *health)
@@ -134,16 +145,25 @@ static void find_refusal(const struct view *view, uint32_t index, struct cluster
                     blamed == MEMBER_BIT(index)
                         ? ""
                         : "Check the status on the other members to see which one. ");
+    else if (member->foreign && restored_member(view) != NULL)
+        health_warn(health, "rejected", MEMBER_BIT(index),
+                    "%s was not restored like %s: a member of another cluster answers at %s\n"
+                    "If you have just restored the cluster, stop %s, move its data directory "
+                    "aside, and restore it like the others, from the same snapshot and with the "
+                    "same flags. If you did not mean to restore %s, stop that member instead.",
+                    member->name, restored_member(view), member->peer_url, member->name,
+                    restored_member(view));
     else
         health_warn(
             health, "rejected", blamed,
             "%s does not accept %s as its peer: %s\n"
             "Check which process listens at %s, and read the logs of both members.%s",
             member->name, self, member->reason, member->peer_url,
-            strstr(member->reason, "another cluster") == NULL
+            !member->foreign
                 ? ""
                 : " If you have just restored the cluster, stop each member that was not "
-                  "restored, move its data directory aside, and restore it like the others.");
+                  "restored, move its data directory aside, and restore it like the others. The "
+                  "status of a restored member names them.");
 }
 
 static void warn_of_connecting(const struct view *view, uint32_t index, member_set peers,
@@ -351,6 +371,12 @@ static void find_disk(const struct view *view, uint32_t index, struct cluster_he
             "Stop other workloads on the disk of %s, or move its data directory to a faster disk.",
             name, stuck ? "over" : "about",
             stuck ? report->disk_wait_ms : report->sync_median_us / 1000, name);
+    if (report->disk_low && !report->disk_full)
+        health_warn(health, "low disk", MEMBER_BIT(index),
+                    "the disk of %s is nearly full: less than %d MiB or no inode is free, and the "
+                    "member rejects writes once its log cannot grow\n"
+                    "Free space on that disk, but do not delete anything in the data directory.",
+                    name, DISK_LOW_MIB);
 }
 
 /* A member that gets little CPU also answers late, so that cause is checked first. */

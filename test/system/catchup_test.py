@@ -251,7 +251,7 @@ def lagging(run, check, size):
     late.send(signal.SIGCONT)
     reader = Reader(late, keys)
     live = Prober(lambda: cluster.http_get(late.client_url + "/livez", 60))
-    ready = Prober(lambda: cluster.http_get(late.client_url + "/readyz?exclude=linearizable_read", 60))
+    ready = Prober(lambda: cluster.http_get(late.client_url + "/readyz?exclude=linearizable_read&exclude=peer_links", 60))
     probers = {name: Prober(probe) for name, probe in fronts.probes().items()}
     roles = Prober(lambda: own_role(late))
     cluster.wait_until("the snapshot is installed", lambda: "installed a snapshot" in late.log_tail(1000), 300)

@@ -33,6 +33,7 @@ def check_http(check, member, system):
     check.equal("an unknown path is 404", cluster.http_get(member.client_url + "/nothing")[0], 404)
     if system == "etcd":
         return  # Debian's etcd 3.4 has no /livez and /readyz yet
+    cluster.wait_until("its links are up", lambda: cluster.http_get(member.client_url + "/readyz/peer_links")[0] == 200)
     for path in ("/livez", "/readyz"):
         status, body = cluster.http_get(member.client_url + path)
         check.equal(f"{path} answers ok", (status, body), (200, "ok\n"))

@@ -278,6 +278,8 @@ void collect_step(struct archiver *a);
 /* --- upload.c --------------------------------------------------------------------------------- */
 
 void upload_step(struct archiver *a);
+/* The archiver must be attached. */
+bool upload_is_due(struct archiver *a);
 /* Forgets the base that is in progress. Retention removes its pieces. */
 void upload_end(struct archiver *a);
 /* Ends the upload if another base was listed since it began, or the history has become shorter. */

@@ -2,6 +2,7 @@
 #include "archive/run/archiver.h"
 
 #define RETRY_MIN_MS 100
+#define STALLED_DELAY_MS (RETRY_MIN_MS << 5) /* the backoff after 6 failures in a row */
 #define REPORT_MS 2000
 #define REPORT_GRACE_MS 20000 /* for a restart, a failover or a slow step */
 #define LOG_AGAIN_MS (10 * MINUTE_MS)
@@ -141,6 +142,14 @@ void archiver_show(struct archiver *a)
     }
 }
 
+/* Objects expire only after a newer base has been stored and verified. A base that has failed is no
+ * longer due if another archiver has stored one. */
+static bool is_retention_stalled(struct archiver *a)
+{
+    return a->verifier.failed || a->backoffs[ACTIVITY_RETENTION].delay_ms >= STALLED_DELAY_MS ||
+           (a->backoffs[ACTIVITY_BASE].delay_ms >= STALLED_DELAY_MS && upload_is_due(a));
+}
+
 /* A standby leaves the reports to the archiver that writes. The time of an earlier history is not
  * reported, because that may be of another cluster. */
 void report_step(struct archiver *a)
@@ -160,6 +169,8 @@ void report_step(struct archiver *a)
     if (!report.lost && archive_covers(a->history, &from_ms, &to_ms) &&
         a->shown.covered_ms >= from_ms)
         report.covered_ms = min_u64(a->shown.covered_ms, to_ms);
+    report.sent_ms = a->origin_ms != 0 ? archiver_time(a) : 0;
+    report.retention_stalled = a->attached && a->leads && is_retention_stalled(a);
     a->reported_covered |= a->leads && report.covered_ms != 0;
     feed_report(&a->feed, &report);
 }

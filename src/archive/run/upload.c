@@ -217,7 +217,7 @@ static void check(struct archiver *a)
     a->flush_now = true;
 }
 
-static bool base_is_due(struct archiver *a)
+bool upload_is_due(struct archiver *a)
 {
     const struct archive_base *newest = newest_base(a->history);
     return newest == NULL || !archive_base_is_whole(a->history, newest) ||
@@ -230,7 +230,7 @@ void upload_step(struct archiver *a)
     if (!a->attached)
         return;
     upload_check_order(a);
-    if (upload->state == UPLOAD_NONE && a->leads && base_is_due(a) && may_write(a))
+    if (upload->state == UPLOAD_NONE && a->leads && upload_is_due(a) && may_write(a))
         begin(a);
     /* The next member is known to agree with the last one only as far as the log was fetched. */
     if (upload->state != UPLOAD_NONE && upload->epoch != a->feed.epoch &&

@@ -3,8 +3,11 @@
  * responds when that read completes. */
 #include "front/http/internal.h"
 
+/* A member can find that it has diverged without any alarm being raised. */
+#define DIVERGED "CORRUPT: this member has diverged from the others; run `synod status`"
+
 static const char *const check_names[CHECKS] = {"data_corruption", "serializable_read",
-                                                "linearizable_read", "non_learner"};
+                                                "linearizable_read", "non_learner", "peer_links"};
 
 /* The checks that a path selects, one bit each; 0: the path is no health endpoint. */
 static unsigned checks_of(struct bytes path)
@@ -48,13 +51,15 @@ static const char *read_problem(const struct error_texts *errors, enum status st
 }
 
 static const char *check_problem(struct http_pages *pages, const struct replica_status *status,
-                                 enum check check, bool readiness, enum status read)
+                                 enum check check, bool readiness, enum status read,
+                                 struct text *scratch)
 {
+    struct monitor *monitor = pages->front->config.monitor;
     switch (check) {
     case CHECK_DATA_CORRUPTION:
-        return status->diverged || alarm_problem(pages, bytes_text("exclude=NOSPACE")) != NULL
-                   ? "alarm activated: CORRUPT"
-                   : NULL;
+        if (alarm_problem(pages, bytes_text("exclude=NOSPACE")) != NULL)
+            return "alarm activated: CORRUPT";
+        return status->diverged ? DIVERGED : NULL;
     case CHECK_SERIALIZABLE_READ:
         if (status->installing ||
             status->catching_up) /* a restart would only repeat the transfer */
@@ -64,6 +69,8 @@ static const char *check_problem(struct http_pages *pages, const struct replica_
         return status->serving ? NULL : pages->errors->of_refusal(REFUSAL_UNKNOWN_COMMAND).text;
     case CHECK_LINEARIZABLE_READ:
         return read_problem(pages->errors, read);
+    case CHECK_PEER_LINKS:
+        return monitor == NULL || monitor_check_links(monitor, scratch) ? NULL : scratch->data;
     default:
         return status->votes ? NULL : "the member is a learner";
     }
@@ -107,7 +114,10 @@ static unsigned write_probe(struct http_pages *pages, const struct route_request
     for (unsigned check = 0; check < CHECKS; check++) {
         if (!check_wanted(request, check))
             continue;
-        const char *problem = check_problem(pages, &status, (enum check)check, readiness, read);
+        char line[384];
+        struct text scratch = text_of(line, sizeof line);
+        const char *problem =
+            check_problem(pages, &status, (enum check)check, readiness, read, &scratch);
         if (waits && check != CHECK_DATA_CORRUPTION)
             problem = wait.summary;
         failed |= problem != NULL;
@@ -134,7 +144,7 @@ static unsigned write_health(struct http_pages *pages, struct bytes query, enum 
     replica_status(pages->front->replica, &status);
     const char *problem = alarm_problem(pages, query);
     if (problem == NULL && status.diverged)
-        problem = "ALARM CORRUPT";
+        problem = DIVERGED;
     if (problem == NULL && status.leader == 0 && !http_query_has(query, "serializable", "true"))
         problem = "RAFT NO LEADER";
     if (status.installing || status.catching_up)

@@ -67,8 +67,10 @@ static void call_report(struct call *call, const void *message)
         return;
     const struct monitor_backup backup = {.kind = snapshot ? BACKUP_SNAPSHOT : BACKUP_ARCHIVE,
                                           .covered_ms = report->covered_ms,
+                                          .sent_ms = report->sent_ms,
                                           .overdue_ms = runs ? report->overdue_ms : 0,
                                           .lost = runs && report->lost,
+                                          .retention_stalled = runs && report->retention_stalled,
                                           .stopped = retired};
     if (call->front->config.monitor != NULL)
         monitor_report_backup(call->front->config.monitor, &backup);

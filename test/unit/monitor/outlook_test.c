@@ -1,6 +1,7 @@
 /* Warnings and notices about the quota, certificates, limits, backups and fresh links. */
 #include "monitor/forecast.h"
 #include "monitor/health.h"
+#include "monitor/ready.h"
 #include "replica/request.h"
 #include "test.h"
 
@@ -167,15 +168,21 @@ static void an_archiver_is_missed_until_it_is_retired(void **state)
     (void)state;
     begin();
     own->archive_sequence = 1;
+    own->archive_clock_ms = view.wall_ms;
     own->archive_due_ms = view.wall_ms + DAY_S * 1000;
     assert_string_equal(warning(), "archive overdue");
     own->archive_due_ms = view.wall_ms;
     assert_string_equal(notice(), "");
+    view.wall_ms += DAY_S * 1000;
+    assert_string_equal(notice(), "");
+    own->retention_stalled = 1;
+    assert_string_equal(warning(), "archive retention");
+    own->retention_stalled = 0;
     own->archive_state = ARCHIVE_BEHIND;
     assert_string_equal(warning(), "archive behind");
-    view.wall_ms++;
+    own->archive_clock_ms++;
     assert_string_equal(warning(), "archive overdue");
-    view.wall_ms += DAY_S * 1000;
+    own->archive_clock_ms += DAY_S * 1000;
     assert_string_equal(notice(), "archive overdue");
     own->archive_state = ARCHIVE_STOPPED;
     assert_string_equal(notice(), "");
@@ -204,6 +211,58 @@ static void an_added_member_is_told_about_the_quorums(void **state)
     assert_string_equal(warning(), "not promoted");
     configuration.quorums = quorum_majority(2);
     assert_string_equal(warning(), "no vote");
+}
+
+/* m1 has restarted, and follows m2. It has never heard m3, but m2 hears it. */
+static struct link_wait restart_without_link(void)
+{
+    begin();
+    view.members[0].report.leader = 2;
+    view.members[0].report.peers[2] = (struct report_peer){3, false, SILENT_EVER};
+    view.members[1].linked = true;
+    view.members[2].reported = false;
+    return (struct link_wait){.caught_up = true};
+}
+
+static void a_start_waits_once_for_the_links_with_live_voters(void **state)
+{
+    struct link_wait wait = restart_without_link();
+    (void)state;
+    assert_int_equal(link_wait_step(&wait, &view, 0), MEMBER_BIT(2));
+    view.members[1].reported = false;
+    assert_int_equal(link_wait_step(&wait, &view, 0), MEMBER_BIT(1));
+    view.members[2].linked = true;
+    wait.caught_up = false;
+    assert_true(link_wait_step(&wait, &view, 0) == 0 && !wait.over);
+    wait.caught_up = true;
+    assert_true(link_wait_step(&wait, &view, 0) == 0 && wait.over);
+    view.members[2].linked = false;
+    assert_true(link_wait_step(&wait, &view, 0) == 0 && wait.over);
+}
+
+static void a_start_waits_for_no_learner_and_no_voter_that_is_down(void **state)
+{
+    struct link_wait wait = restart_without_link();
+    (void)state;
+    view.members[1].report.peers[2].connected = false;
+    assert_true(link_wait_step(&wait, &view, 0) == 0 && wait.over);
+    wait = restart_without_link();
+    configuration.quorums = quorum_majority(2);
+    assert_true(link_wait_step(&wait, &view, 0) == 0 && wait.over);
+}
+
+static void the_wait_for_links_ends_a_minute_after_the_catch_up(void **state)
+{
+    struct link_wait wait = restart_without_link();
+    (void)state;
+    wait.caught_up = false;
+    view.members[0].report.installing = 1;
+    (void)link_wait_step(&wait, &view, 0);
+    view.members[0].report.installing = 0;
+    for (uint64_t second = 0; second <= 60; second++) {
+        assert_int_equal(link_wait_step(&wait, &view, (100 + second) * SECOND), MEMBER_BIT(2));
+        assert_int_equal(wait.over, second == 60);
+    }
 }
 
 struct load {
@@ -278,6 +337,9 @@ int main(void)
         cmocka_unit_test(an_archiver_is_missed_until_it_is_retired),
         cmocka_unit_test(a_missing_link_is_a_cut_only_after_five_seconds),
         cmocka_unit_test(an_added_member_is_told_about_the_quorums),
+        cmocka_unit_test(a_start_waits_once_for_the_links_with_live_voters),
+        cmocka_unit_test(a_start_waits_for_no_learner_and_no_voter_that_is_down),
+        cmocka_unit_test(the_wait_for_links_ends_a_minute_after_the_catch_up),
         cmocka_unit_test(the_forecast_knows_of_compaction),
         cmocka_unit_test(a_report_that_is_too_large_leaves_its_new_facts_unknown),
     };

@@ -255,6 +255,21 @@ static void no_member_is_named_while_there_may_be_another_way(void **state)
     assert_no_survivor();
 }
 
+static void data_that_was_set_aside_is_reported(void **state)
+{
+    (void)state;
+    lose(3, "123");
+    for (size_t i = 0; i < 3; i++) {
+        view.members[i].report.slot = 0;
+        view.members[i].report.set_aside = 1;
+    }
+    assert_string_equal(headline(),
+                        "No quorum: all remaining data was set aside; run synod recover");
+    view.grown = true; /* the later members may only be down */
+    assert_no_survivor();
+    assert_non_null(strstr(verdict.warnings[verdict.warnings_count - 1].advice, "Only if half"));
+}
+
 static void a_member_that_runs_may_still_be_of_no_use(void **state)
 {
     (void)state;
@@ -482,6 +497,7 @@ int main(void)
         cmocka_unit_test(advice_after_a_rollback_names_only_remedies_that_work),
         cmocka_unit_test(the_member_that_keeps_the_most_writes_is_the_one_to_recover),
         cmocka_unit_test(no_member_is_named_while_there_may_be_another_way),
+        cmocka_unit_test(data_that_was_set_aside_is_reported),
         cmocka_unit_test(a_member_that_runs_may_still_be_of_no_use),
         cmocka_unit_test(states_that_differ_at_one_slot_are_not_healthy),
         cmocka_unit_test(a_reported_difference_names_the_smaller_side),
