@@ -281,6 +281,15 @@ static bool was_recovered(const struct identity *found)
     return found->generation != 0;
 }
 
+/* A recovery erases the addresses of the members that it removes. */
+static bool has_peers(const struct identity *identity)
+{
+    uint32_t addressed = 0;
+    for (uint32_t i = 0; i < identity->members_count; i++)
+        addressed += identity->members[i].peer_urls_count > 0;
+    return identity->members_count > 1 && !(was_recovered(identity) && addressed == 1);
+}
+
 bool identity_in_doubt(const struct identity *found, const struct identity *wanted)
 {
     if (is_renamed(found, wanted))
@@ -407,7 +416,7 @@ enum status identity_open(struct world *world, struct mem *mem, const struct ide
     }
     bool damaged =
         status == STATUS_CORRUPT || status == STATUS_INVALID || status == STATUS_MISMATCH;
-    if (damaged && ret_identity->members_count > 1) {
+    if (damaged && has_peers(ret_identity)) {
         if (outdated) {
             text_print(error, "%s" IDENTITY_NOT_MIGRATED, line);
             return status;
