@@ -116,7 +116,7 @@ def separate_stores(run, check):
 
     def advice(kind):
         return warnings(run, [two])[1].get(kind, {}).get("advice", "")
-    cluster.wait_until("advice for a member that kept its old data", lambda: "was not restored" in advice("rejected"), pause=0.3)
+    cluster.wait_until("advice for a member that kept its old data", lambda: "stop m1, move" in advice("rejected"), pause=0.3)
     one.kill()
     one.start()
     check("the old store now refuses to start", one.process.wait(60) != 0 and "belong to cluster" in one.log_tail(), one.log_tail())

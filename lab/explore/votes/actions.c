@@ -187,7 +187,8 @@ static bool answer(struct model *x, uint32_t index, bool foreign)
     bool removed = x->scenario->joins && has(x->scenario->removed, index) && is_reconfigured(x);
     struct evidence evidence = {EVIDENCE_SUCCESSOR, .foreign = foreign, .has_state = has_state,
                                 .removed = removed};
-    bool replaced = (votes_report(x, index, evidence, 0) & VOTE_REPLACE) != 0;
+    bool replaced = (vote_next(m->vote, &evidence).effects & VOTE_REPLACE) != 0;
+    require(x, !replaced || !m->restored_again, "a restore is undone");
     require(x, !replaced || removed || m->vote.status != VOTER_INTACT, "a voter discards its data");
     require(x, replaced || foreign || !removed, "a removed member does not join when it is added");
     require(x, !replaced || !foreign || !has_state,
@@ -258,6 +259,23 @@ static bool erase(struct model *x, uint32_t index, bool keeps_id)
     return true;
 }
 
+/* If the bootstrap has skipped the member, only a peer that has seen it vote can tell this restore
+ * from the first one. */
+static bool restore_backup(struct model *x, uint32_t index)
+{
+    struct model_member *m = &x->state.members[index];
+    bool witnessed = true;
+    for (uint32_t i = 0; i < MODEL_MEMBERS; i++)
+        witnessed &= i == index || x->state.members[i].met[index].voted != 0;
+    if (!m->sound && !witnessed)
+        return false;
+    memset(m, 0, sizeof *m);
+    m->disk = (uint8_t)(MODEL_MEMBERS + x->state.ledger.faults);
+    m->restored_again = true;
+    votes_start(x, index, (struct evidence){.first = true});
+    return true;
+}
+
 /* If all members have the same role, it does not matter which one a fault strikes first. */
 static bool may_strike(const struct model *x, uint32_t index)
 {
@@ -271,6 +289,8 @@ static bool strike(struct model *x, enum model_action action, uint32_t index)
     struct model_member *m = &x->state.members[index];
     if (action == MODEL_WIPE || action == MODEL_LOSE_LOG)
         return erase(x, index, action == MODEL_LOSE_LOG);
+    if (action == MODEL_RESTORE_BACKUP)
+        return restore_backup(x, index);
     if (action == MODEL_CRASH_LOOP) {
         for (uint32_t i = 0; i <= INCARNATIONS_MAX; i++)
             votes_start(x, index, (struct evidence){0});
@@ -318,6 +338,8 @@ static bool perform(struct model *x, enum model_action action, uint32_t index, u
             return false;
         x->state.members[index].heard = true;
         votes_report(x, index, (struct evidence){.kind = EVIDENCE_CLUSTER_SIGN}, 0);
+        if (x->scenario->restored && is_reconfigured(x)) /* by a member that it does not know */
+            votes_report(x, index, (struct evidence){.kind = EVIDENCE_CLUSTER_PROOF}, 0);
         return true;
     case MODEL_ANSWER:
         return answer(x, index, false) || answer(x, index, true);
@@ -352,6 +374,8 @@ bool votes_act(struct model *x, enum model_action action, uint32_t index, uint32
         require(x,
                 m->vote.status != VOTER_NEW || !is_permitted(x, i) || vote_may_bootstrap(m->vote),
                 "a member that was asked or restored refuses to bootstrap");
+        require(x, !m->restored_again || vote_is_unused(m->vote), "a restore is undone");
+        require(x, !m->vote.refuses || m->restored_again, "a late member of a restore is refused");
         require(x, !m->abandoned || !votes_can_vote(x, i), "an abandoned history votes again");
     }
     return true;
@@ -368,7 +392,9 @@ void votes_check_settled(struct model *x)
         undecided |= m->accepted != 0 && m->applied < votes_era(x, i);
     }
     for (uint32_t i = 0; i < MODEL_MEMBERS && is_majority(sound, voters); i++) {
-        bool recovers = has(voters, i) && !undecided && !x->state.members[i].abandoned;
+        const struct model_member *m = &x->state.members[i];
+        require(x, !m->restored_again || m->vote.refuses, "a repeated restore goes unreported");
+        bool recovers = has(voters, i) && !undecided && !m->abandoned && !m->restored_again;
         bool works = true;
         for (uint32_t other = 0; other < MODEL_MEMBERS; other++)
             works &= !has(sound, other) || may_ask(x, other, i);

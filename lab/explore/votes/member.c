@@ -26,7 +26,8 @@ bool votes_can_vote(const struct model *x, uint32_t index)
 bool votes_has_state(const struct model *x, uint32_t index)
 {
     const struct model_member *m = &x->state.members[index];
-    return m->applied > 0 || (x->scenario->restored && m->disk <= MODEL_MEMBERS);
+    return m->applied > 0 || m->restored_again ||
+           (x->scenario->restored && m->disk <= MODEL_MEMBERS);
 }
 
 static struct peer_records records_of(struct model *x, uint32_t index)
@@ -121,7 +122,7 @@ void votes_start(struct model *x, uint32_t index, struct evidence evidence)
     evidence.kind = EVIDENCE_START;
     evidence.copy = m->copied;
     evidence.on_request = x->scenario->joins;
-    evidence.has_state = votes_has_state(x, index);
+    evidence.restored = x->scenario->restored && votes_has_state(x, index);
     m->asked = false;
     report_configuration(x, index, evidence);
 }
@@ -192,6 +193,16 @@ void votes_handshake(struct model *x, uint32_t from, uint32_t to)
     struct message h = handshake_of(x, from, to);
     uint64_t known = m->met[from].incarnation;
     (void)peer_record_note_log(&m->met[from], &h);
+    uint8_t disk = sender->initial_disks[to];
+    if (sender->knows_disks && !m->knows_disks) {
+        m->heard = true;
+        votes_report(x, to,
+                     (struct evidence){EVIDENCE_CLUSTER_DISKS, .listed = disk == m->disk,
+                                       .skipped = disk == 0, .forgotten = h.voted != 0},
+                     0);
+    }
+    if (m->vote.refuses)
+        return;
     struct evidence witness =
         incarnations_witness(&m->incarnations, m->vote, m->records, &m->met[from], &h);
     m->reverted &= !witness.reverted;
@@ -236,6 +247,8 @@ static void normalize_vote(struct vote *vote)
     vote->reverted = was.reverted;
     vote->copy = was.copy;
     vote->held = was.held;
+    vote->restored = was.restored;
+    vote->refuses = was.refuses;
     vote->preparing = was.preparing;
     vote->bootstrapped = was.bootstrapped;
 }

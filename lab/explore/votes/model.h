@@ -34,6 +34,7 @@ enum model_action {
     MODEL_RESTORE_VOLUME,
     MODEL_REVERT,
     MODEL_OUTVOTE,
+    MODEL_RESTORE_BACKUP,
     MODEL_ACTIONS,
 };
 
@@ -61,6 +62,7 @@ struct model_member {
     uint8_t initial_disks[MODEL_MEMBERS];
     bool knows_disks;
     bool copied;
+    bool restored_again; /* from the same backup, after the bootstrap */
     uint8_t records;
     uint8_t applied;
     uint8_t promised;

@@ -42,6 +42,10 @@ static const struct scenario scenarios[] = {
      .actions = MAY(REQUEST) | MAY(WIPE)},
     {"join-removed", {7, 3}, .joins = true, .removed = 4, .elections = 1, .restarts = 1, .faults = 1,
      .actions = MAY(REQUEST) | MAY(ANSWER) | MAY(RESTART) | MAY(WIPE)},
+    {"restore-again", {7}, .fresh = true, .restored = true, .restarts = 1, .faults = 1,
+     .actions = MAY(ANSWER) | MAY(RESTART) | MAY(RESTORE_BACKUP)},
+    {"restore-each", {7, 7}, .restored = true, .elections = 1, .restarts = 1, .faults = 3,
+     .actions = MAY(HEAR) | MAY(RESTART) | MAY(RESTORE_BACKUP)},
 };
 /* clang-format on */
 
@@ -69,6 +73,7 @@ static const struct {
     [MODEL_RESTORE_VOLUME] = {"restarts on the block-level copy", 1},
     [MODEL_REVERT] = {"is reverted to the copy, with its memory", 1},
     [MODEL_OUTVOTE] = {"abandons its history", 1},
+    [MODEL_RESTORE_BACKUP] = {"is restored from the same backup again", 1},
 };
 
 struct move {

@@ -28,7 +28,7 @@ static void on_catchup(struct replica *r, uint16_t from, const struct message *m
 {
     if (m->kind == MESSAGE_FETCH || m->kind == MESSAGE_SNAPSHOT_READ)
         source_on_request(r, from, m);
-    else if (fetch_on_answer(r, from, m, payload))
+    else if (!voter_is_restored(r) && fetch_on_answer(r, from, m, payload))
         replica_step(
             r, (struct input){INPUT_CHOSEN, .slot = m->slot, .header = m->inner, .entry = payload});
 }
@@ -37,6 +37,10 @@ static void on_catchup(struct replica *r, uint16_t from, const struct message *m
 static void on_outsider(struct replica *r, uint16_t from, const struct message *message,
                         struct blob *payload)
 {
+    if (from > r->era.node_last && handshake_is_separate(r, from, message)) {
+        discovery_on_caller(r, from);
+        return;
+    }
     if (message->kind != MESSAGE_ENGINE && message->kind != MESSAGE_HANDSHAKE) {
         on_catchup(r, from, message, payload);
         return;
@@ -120,6 +124,8 @@ void dispatch_message(void *owner, uint16_t from, struct bytes header, struct bl
         return;
     bool handshake = message.kind == MESSAGE_HANDSHAKE && index >= 0;
     if (r->failed && !(handshake && r->diverged))
+        return;
+    if (message.kind == MESSAGE_HANDSHAKE && !bootstrap_admits(r, &message))
         return;
     if (!handshake && voter_is_reverted(r)) {
         if (message.era > r->era.number)

@@ -201,6 +201,7 @@ static bool is_replacement(struct replica *r, const struct identity *found)
     if (!has_own_address(r, found, found->self) || (!evidence.foreign && found->self <= r->self))
         return false;
     evidence.has_state = machine_slot(r->machine) > 0;
+    evidence.rival = identity_initial_index(found, found->self) >= 0 && peers_await_restore(r);
     evidence.removed = r->config.rejoins && (r->awaits_return || shows_removal(r, found));
     return (recovery_report(r, &evidence, NO_WITNESS).effects & VOTE_REPLACE) != 0;
 }
@@ -361,7 +362,7 @@ void discovery_tick(struct replica *r, uint64_t now)
     hints_expire(r, now);
     if (voter_is_waiting(r) && !r->config.on_request && r->era.configuration.count == 1 &&
         r->config.seeds_count <= 1 && metadata_is_durable(r))
-        replica_fail(r, discovery_lost_cluster);
+        replica_fail(r, voter_is_restored(r) ? voter_restore_refused : discovery_lost_cluster);
     if (r->config.alone || r->failed || !time_for(&d->tick_ns, now, ASK_INTERVAL_NS))
         return;
     ask_foreign_peers(r, false);

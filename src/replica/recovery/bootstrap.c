@@ -187,6 +187,19 @@ bool bootstrap_needs(const struct replica *r, struct bytes disks)
            disks.size == 8 * (size_t)r->config.identity->initial_members;
 }
 
+bool bootstrap_admits(struct replica *r, const struct message *handshake)
+{
+    const struct identity *identity = r->config.identity;
+    int index = identity_initial_index(identity, r->self);
+    if (index >= 0 && bootstrap_needs(r, handshake->inner)) {
+        uint64_t disk = load_u64(handshake->inner.data + 8 * (size_t)index);
+        struct evidence evidence = {EVIDENCE_CLUSTER_DISKS, .listed = disk == identity->disk,
+                                    .skipped = disk == 0, .forgotten = handshake->voted != 0};
+        (void)recovery_report(r, &evidence, NO_WITNESS);
+    }
+    return !r->metadata->vote.refuses;
+}
+
 struct evidence bootstrap_adopt(struct replica *r, struct bytes disks)
 {
     const struct identity *identity = r->config.identity;

@@ -140,12 +140,29 @@ static bool plausible(const struct replica *r, int index, const struct message *
            m->voter_status >= VOTER_NEW && m->voter_status <= VOTER_INTACT;
 }
 
-/* The same members form two clusters if some were wrongly told that the others never had data. */
-static bool bootstrapped_separately(struct replica *r, int index, const struct message *m)
+static bool names_other_disks(const struct replica *r, const struct message *m)
 {
     uint8_t buffer[8 * MEMBERS_MAX];
     struct bytes disks = handshake_initial_disks(r, buffer);
-    if (disks.size == 0 || m->inner.size == 0 || bytes_equal(m->inner, disks))
+    return disks.size != 0 && m->inner.size != 0 && !bytes_equal(m->inner, disks);
+}
+
+/* Entries can arrive before their sender's handshake. A restored member that has never added a peer
+ * has missed no entries, so it loses nothing by waiting for that handshake. */
+bool handshake_is_separate(struct replica *r, uint16_t node, const struct message *m)
+{
+    enum outsider *known = &r->handshakes->outsiders[node % MEMBERS_MAX];
+    if (m->kind == MESSAGE_HANDSHAKE && m->inner.size != 0)
+        *known = names_other_disks(r, m) ? OUTSIDER_SEPARATE : OUTSIDER_SAME;
+    if (*known == OUTSIDER_UNKNOWN)
+        return r->config.identity->generation != 0 && r->era.node_last == 1 && voter_is_intact(r);
+    return *known == OUTSIDER_SEPARATE;
+}
+
+/* The same members form two clusters if some were wrongly told that the others never had data. */
+static bool bootstrapped_separately(struct replica *r, int index, const struct message *m)
+{
+    if (!names_other_disks(r, m))
         return false;
     if (time_for(&r->handshakes->warn_ns, replica_now(r), WARN_INTERVAL_NS))
         members_log(r, LOG_ERROR,

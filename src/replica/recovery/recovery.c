@@ -156,7 +156,7 @@ struct vote_step recovery_start(struct replica *r)
     evidence.copy = r->origin->copied;
     evidence.alone = r->config.alone;
     evidence.on_request = r->config.on_request;
-    evidence.has_state = machine_slot(r->machine) > 0;
+    evidence.restored = identity->generation != 0 && machine_slot(r->machine) > 0;
     honour_old_leases(r, now, engine.ballot);
     note_grants(r);
     struct vote_step step = recovery_report(r, &evidence, NO_WITNESS);
@@ -201,6 +201,8 @@ void recovery_tick(struct replica *r, uint64_t now)
         r->voter->damage_discarded = true;
         damaged_discard(r->world, r->mem);
     }
+    if (metadata->vote.refuses && metadata_is_durable(r))
+        replica_fail(r, voter_restore_refused);
 }
 
 uint64_t recovery_wake(const struct replica *r)

@@ -37,6 +37,8 @@ void origin_tick(struct replica *r, uint64_t now);
 bool voter_is_new(const struct replica *r);
 bool voter_is_waiting(const struct replica *r);
 bool voter_is_lost(const struct replica *r);
+/* It has only a backup's state, and takes no data from its peers. */
+bool voter_is_restored(const struct replica *r);
 /* Its log must not be used any more, so it takes only handshakes. */
 bool voter_is_reverted(const struct replica *r);
 /* Intact on record, and not an unconfirmed copy. */
@@ -55,6 +57,8 @@ bool voter_bootstrapped(const struct replica *r);
 bool peer_is_intact(const struct replica *r, uint16_t node);
 /* Has the peer reported, in this configuration, that it is waiting to recover its vote? */
 bool peer_is_lost(const struct replica *r, uint16_t node);
+/* Is a peer connected that was restored, and waits for the bootstrap? */
+bool peers_await_restore(const struct replica *r);
 /* Is the peer up, and at most 1000 slots behind this member? */
 bool peer_keeps_up(const struct replica *r, uint16_t node);
 /* The members of `configuration` that are up, intact and caught up, as seen from this member. */
@@ -92,6 +96,9 @@ uint64_t doubt_slot(const struct replica *r);
 void handshake_init(struct replica *r);
 /* False if the message is implausible, or comes from a cluster that was bootstrapped separately. */
 bool handshake_is_valid(struct replica *r, int index, const struct message *message);
+/* Takes any message of a member that the log does not know. True if that member's latest handshake
+ * came from a cluster that was bootstrapped separately, whose log does not continue this one. */
+bool handshake_is_separate(struct replica *r, uint16_t node, const struct message *message);
 /* Updates the peer's record. True if the message introduces a new incarnation of the peer. */
 bool handshake_record_peer(struct replica *r, int index, const struct message *message);
 /* Keeps the peer's report, if it refers to the current incarnations and configuration. */
@@ -120,6 +127,9 @@ struct blob *bootstrap_on_message(struct replica *r, uint16_t from, struct bytes
                                   struct blob *disks);
 struct blob *bootstrap_on_durable(struct replica *r);
 struct blob *bootstrap_on_time(struct replica *r);
+/* Reports the initial disks in the handshake of any member. False if this member was restored, and
+ * refuses to join that cluster. */
+bool bootstrap_admits(struct replica *r, const struct message *handshake);
 /* Is this a well-formed list of initial disks, and has this member none yet? */
 bool bootstrap_needs(const struct replica *r, struct bytes disks);
 /* Takes that list, and returns it as evidence. */
@@ -156,6 +166,8 @@ void recovery_check(const struct replica *r);
 
 /* --- warnings.c ------------------------------------------------------------------------------- */
 
+/* The advice for a restored member that has found a running cluster. */
+extern const char voter_restore_refused[];
 /* Tells the operator, every 5 s, what this member is waiting for before it can vote. */
 void voter_warn(struct replica *r, uint64_t now);
 

@@ -67,6 +67,13 @@ struct doubt {
     bool reported;
 };
 
+/* The initial disks of a member that the log does not know, compared with this member's. */
+enum outsider {
+    OUTSIDER_UNKNOWN,
+    OUTSIDER_SAME,
+    OUTSIDER_SEPARATE,
+};
+
 struct handshakes {
     member_set owed;  /* peers to which a handshake is to be sent */
     member_set asks;  /* those of them that are asked to reply */
@@ -82,6 +89,7 @@ struct handshakes {
     member_set suspended; /* those of them that have been silent */
     struct peer_history histories[MEMBERS_MAX];
     struct doubt doubt;
+    enum outsider outsiders[MEMBERS_MAX]; /* by node number, modulo the size */
 };
 
 struct voter {

@@ -15,7 +15,21 @@ static void become(struct vote_step *s, enum voter_status status, unsigned effec
 {
     s->vote.status = status;
     s->vote.held = s->vote.preparing = s->vote.bootstrapped = false;
+    s->vote.restored &= vote_is_unused(s->vote);
     s->effects |= VOTE_STORE | effects;
+}
+
+static void withhold_bootstrap(struct vote_step *s)
+{
+    if (s->vote.status == VOTER_NEW)
+        become(s, VOTER_WAITING, VOTE_ANNOUNCE);
+}
+
+/* After a restart it is still waiting and restored, so it neither bootstraps nor joins. */
+static void refuse(struct vote_step *s)
+{
+    withhold_bootstrap(s);
+    s->vote.refuses = true;
 }
 
 static void lose(struct vote_step *s)
@@ -55,12 +69,24 @@ static void on_start(struct vote_step *s, const struct evidence *e)
         become(s, VOTER_LOST, 0);
     /* A request is never stored, so no directory carries the permission to create a cluster. A
      * restore is a request in itself. */
-    s->vote.held = s->vote.status == VOTER_NEW && e->on_request && !e->has_state;
+    s->vote.held = s->vote.status == VOTER_NEW && e->on_request && !e->restored;
+    s->vote.restored = vote_is_unused(s->vote) && e->restored;
     on_configuration(s, e);
     if (e->alone) /* no peer is left that remembers more */
         s->vote = (struct vote){.status = VOTER_INTACT};
     if (s->vote.rollback == ROLLBACK_ABANDONED)
         s->effects |= VOTE_STOP;
+}
+
+/* Two restores of one backup have the same link ID. If the cluster began with another disk of this
+ * member, its data is what this restore was meant to replace. A member that the bootstrap skipped
+ * joins, but only the first time. */
+static void on_cluster_disks(struct vote_step *s, const struct evidence *e)
+{
+    if (e->listed || (e->skipped && !e->forgotten))
+        s->vote.restored = false;
+    if (s->vote.restored)
+        refuse(s);
 }
 
 /* Peers accept an incarnation that claims no vote without checking it. A restarted or restored
@@ -83,6 +109,10 @@ static void on_initial_disks(struct vote_step *s, const struct evidence *e)
  * must not recover with its log. It keeps the log until an intact voter has as much. */
 static void on_witness(struct vote_step *s, const struct evidence *e)
 {
+    if (e->forgotten && s->vote.restored) {
+        refuse(s);
+        return;
+    }
     if (e->forgotten && e->reverted && !s->vote.reverted) {
         s->vote.reverted = true;
         s->effects |= VOTE_STORE;
@@ -153,7 +183,15 @@ static void weigh_recovery(struct vote_step *s, const struct reports *r)
 static bool may_be_replaced(struct vote vote, const struct evidence *e)
 {
     bool provisional = vote_is_provisional(vote, e->served);
-    return e->foreign ? provisional && !e->has_state : provisional || e->removed;
+    return e->foreign ? provisional && !e->has_state && !e->rival : provisional || e->removed;
+}
+
+static void on_successor(struct vote_step *s, const struct evidence *e)
+{
+    if (s->vote.restored && !e->foreign)
+        refuse(s);
+    else if (may_be_replaced(s->vote, e))
+        s->effects = VOTE_REPLACE;
 }
 
 static void decide(struct vote_step *s, const struct evidence *e)
@@ -168,14 +206,18 @@ static void decide(struct vote_step *s, const struct evidence *e)
         s->vote.held = false;
         break;
     case EVIDENCE_CLUSTER_SIGN: /* it may be forged, so it only withholds a bootstrap */
-        if (s->vote.status == VOTER_NEW)
-            become(s, VOTER_WAITING, VOTE_ANNOUNCE);
+        withhold_bootstrap(s);
         break;
     case EVIDENCE_CLUSTER_PROOF:
-        if (vote_is_unused(s->vote))
+        if (s->vote.restored) /* only the initial disks tell whether it may join */
+            withhold_bootstrap(s);
+        else if (vote_is_unused(s->vote))
             lose(s);
         else if (s->vote.reverted)
             s->effects = VOTE_DISCARD;
+        break;
+    case EVIDENCE_CLUSTER_DISKS:
+        on_cluster_disks(s, e);
         break;
     case EVIDENCE_INITIAL_DISKS:
         on_initial_disks(s, e);
@@ -199,7 +241,7 @@ static void decide(struct vote_step *s, const struct evidence *e)
         s->vote.rollback = ROLLBACK_ABANDONED;
         break;
     case EVIDENCE_SUCCESSOR:
-        s->effects = may_be_replaced(s->vote, e) ? VOTE_REPLACE : 0;
+        on_successor(s, e);
         break;
     }
 }
@@ -213,6 +255,7 @@ static void check_step(struct vote before, const struct evidence *e, const struc
     ensure(same || (s->effects & VOTE_STORE) != 0);
     ensure(v->status != VOTER_UNKNOWN);
     ensure(v->status != VOTER_NEW || before.status <= VOTER_NEW);
+    ensure(!(v->restored || v->refuses) || vote_is_unused(*v));
     ensure(!v->held || v->status == VOTER_NEW);
     ensure(!(v->preparing || v->reverted) || v->status == VOTER_LOST);
     ensure(!gains || e->alone || e->listed || e->granted || e->reports.promised);
@@ -221,6 +264,8 @@ static void check_step(struct vote before, const struct evidence *e, const struc
 struct vote_step vote_next(struct vote vote, const struct evidence *evidence)
 {
     struct vote_step step = {.vote = vote};
+    if (vote.refuses)
+        return step;
     if (vote.rollback != ROLLBACK_ABANDONED || evidence->kind == EVIDENCE_START)
         decide(&step, evidence);
     check_step(vote, evidence, &step);

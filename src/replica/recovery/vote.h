@@ -25,21 +25,27 @@ struct vote {
     bool held;         /* it is new, and takes no part in a bootstrap until it is asked to */
     bool preparing;    /* peers are asked to record this incarnation as a voting one */
     bool bootstrapped; /* this process was new, and has one of the initial disks */
+    bool restored;     /* it has only a backup's state, which no peer's data may replace */
+    bool refuses; /* it was restored, and has found a cluster that began without it: it exits */
 };
 
 /* Each kind names the fields of struct evidence that it uses. */
 enum evidence_kind {
-    /* first, gap, copy, alone, on_request, has_state; forgotten and began as for CONFIGURATION */
+    /* first, gap, copy, alone, on_request, restored; forgotten and began as for CONFIGURATION */
     EVIDENCE_START,
     EVIDENCE_REQUEST,       /* a client asks for a bootstrap */
     EVIDENCE_CLUSTER_SIGN,  /* an unverified sign that the cluster exists */
     EVIDENCE_CLUSTER_PROOF, /* a trusted peer is in a later configuration */
+    /* listed, skipped, forgotten: a handshake names the initial disks. It is reported
+     * before any other evidence of that handshake. */
+    EVIDENCE_CLUSTER_DISKS,
     EVIDENCE_INITIAL_DISKS, /* listed: they include this member's disk */
     EVIDENCE_WITNESS,       /* forgotten, reused, reverted: what a peer or the log remembers */
     EVIDENCE_CONFIGURATION, /* began, granted, forgotten: a new configuration has begun */
     EVIDENCE_REPORTS,       /* reports, removed: what the peers have answered so far */
     EVIDENCE_OUTVOTED,      /* the cluster continues with a conflicting history */
-    EVIDENCE_SUCCESSOR, /* foreign, removed, has_state, served: another member has its address */
+    /* foreign, rival, removed, has_state, served: another member has its address */
+    EVIDENCE_SUCCESSOR,
 };
 
 struct reports {
@@ -61,6 +67,8 @@ struct evidence {
     bool alone;      /* the operator has given up all other members */
     bool on_request; /* an empty member bootstraps only when a client asks */
     bool listed;     /* see EVIDENCE_INITIAL_DISKS */
+    bool restored;   /* its state is that of a backup */
+    bool skipped;    /* the cluster was bootstrapped without any disk of this member */
     bool unanswered; /* a peer has not yet answered the current incarnation's handshake */
     bool restarted;  /* this is not the first incarnation on its disk */
     bool forgotten;  /* it had a vote in an incarnation, or with a log, that this disk lacks */
@@ -69,6 +77,7 @@ struct evidence {
     bool granted;    /* the configuration gives its vote to the current incarnation */
     bool removed;    /* the cluster has removed it */
     bool foreign;    /* the successor belongs to another cluster */
+    bool rival;      /* which has not added it, while restored peers of its own wait for it */
     bool has_state;  /* it has applied entries, or was restored from a backup */
     bool served;     /* this process has been ready */
     uint64_t began;  /* the configuration began after this slot; UINT64_MAX: `reach` is from it */

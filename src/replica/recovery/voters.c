@@ -13,6 +13,11 @@ bool voter_is_intact(const struct replica *r)
     return vote_is_intact(r->metadata->vote);
 }
 
+bool voter_is_restored(const struct replica *r)
+{
+    return r->metadata->vote.restored;
+}
+
 bool voter_is_copy(const struct replica *r)
 {
     return r->metadata->vote.copy;
@@ -82,6 +87,15 @@ bool peer_is_lost(const struct replica *r, uint16_t node)
 {
     int index = members_index(r, node);
     return index >= 0 && r->handshakes->of[index].known && r->handshakes->of[index].lost;
+}
+
+bool peers_await_restore(const struct replica *r)
+{
+    for (member_set left = reported(r, VOTER_NEW); left != 0; left &= left - 1) {
+        if (links_state(r, r->era.configuration.members[__builtin_ctzll(left)].node).up)
+            return r->config.identity->generation != 0;
+    }
+    return false;
 }
 
 bool peer_keeps_up(const struct replica *r, uint16_t node)

@@ -18,6 +18,32 @@ static const char awaits_add[] =
     "lists a running member. To create a new cluster instead, stop all members of the old one, and "
     "erase this data directory";
 
+const char voter_restore_refused[] =
+    "this member was restored from a backup, but has found a cluster from an earlier restore of "
+    "that backup, and joining it would undo this restore. To restore the cluster, stop all "
+    "members, "
+    "restore each one into an empty data directory, including this one, and only then start them. "
+    "To keep the cluster's current data instead, start this member with an empty data directory, "
+    "all members in --initial-cluster, and --initial-cluster-state existing";
+
+static const char restored_waits[] =
+    "this member was restored from a backup, but has heard of a running cluster, so it never "
+    "bootstraps. It joins if that cluster began with this data directory: start the other members. "
+    "To restore the cluster instead, stop all members, restore each one into an empty data "
+    "directory, including this one, and only then start them";
+
+/* The members that keep a restored cluster from bootstrapping, although they run. */
+static member_set not_restored(const struct replica *r)
+{
+    if (r->config.identity->generation == 0 || metadata_cluster_exists(r))
+        return 0;
+    member_set set = without_data(r) | bootstrap_foreign(r);
+    if (voter_is_new(r))
+        return set & ~r->config.absent;
+    bool certain = peers_await_restore(r) || reported(r, VOTER_UNKNOWN) == others(r);
+    return certain ? set | (member_set)1 << self_index(r) : 0;
+}
+
 /* For an empty member with --initial-cluster-state join. NULL: the usual texts apply. */
 static const char *on_request_text(const struct replica *r, member_set *ret_members)
 {
@@ -37,6 +63,21 @@ static const char *on_request_text(const struct replica *r, member_set *ret_memb
     return NULL;
 }
 
+/* For a restored cluster that has not bootstrapped. NULL: the usual texts apply. */
+static const char *restore_text(const struct replica *r, member_set *ret_members)
+{
+    *ret_members = 0;
+    if (voter_is_waiting(r))
+        return voter_is_restored(r) ? restored_waits : NULL;
+    *ret_members = not_restored(r);
+    if (*ret_members == 0)
+        return NULL;
+    return "the restored cluster cannot bootstrap, because these members were not restored, were "
+           "restored differently, or have lost their data: if it has not served clients yet, stop "
+           "them, move their data directories aside, and restore them from the same snapshot with "
+           "the same flags, or repeat the import. Otherwise see doc/operations/disks.md";
+}
+
 static bool is_empty(const struct replica *r)
 {
     return voter_is_waiting(r) || (voter_is_new(r) && machine_slot(r->machine) == 0);
@@ -46,7 +87,9 @@ static bool is_empty(const struct replica *r)
 static const char *warning_text(const struct replica *r, member_set *ret_members)
 {
     bool is_new = r->metadata->vote.status == VOTER_NEW;
-    const char *text = r->config.on_request && is_empty(r) ? on_request_text(r, ret_members) : NULL;
+    const char *text = restore_text(r, ret_members);
+    if (text == NULL && r->config.on_request && is_empty(r))
+        text = on_request_text(r, ret_members);
     if (text != NULL)
         return text;
     *ret_members = others(r) & ~reported(r, VOTER_UNKNOWN) & ~(is_new ? r->config.absent : 0);
@@ -82,14 +125,6 @@ static const char *warning_text(const struct replica *r, member_set *ret_members
         return "waiting for these initial members to be asked for the bootstrap too. A member "
                "forgets the request when it restarts: run `synod apply DIR --bootstrap` again";
     }
-    if (r->config.identity->generation != 0 && !metadata_cluster_exists(r)) {
-        *ret_members |= is_new ? 0 : (member_set)1 << self_index(r);
-        if (*ret_members != 0)
-            return "the restored cluster cannot bootstrap, because these members were not restored "
-                   "or have lost their data: if it has not served clients yet, stop them, move "
-                   "their data directories aside, and restore them from the same snapshot, or "
-                   "repeat the import. Otherwise see doc/operations/disks.md";
-    }
     if (is_new && *ret_members != 0)
         return "no member has the cluster's bootstrap record, and these members have lost their "
                "data: if the cluster never served clients, restart them with empty data "
@@ -118,7 +153,7 @@ void voter_warn(struct replica *r, uint64_t now)
 {
     member_set members;
     const char *what = NULL;
-    if (!voter_is_intact(r) && now >= r->handshakes->warn_ns &&
+    if (!voter_is_intact(r) && !r->metadata->vote.refuses && now >= r->handshakes->warn_ns &&
         (members_vote(r) || r->metadata->vote.status == VOTER_NEW))
         what = warning_text(r, &members);
     if (what == NULL)
@@ -155,8 +190,8 @@ void replica_wait(const struct replica *r, struct replica_wait *ret_wait)
     member_set members = 0;
     if (state == REPLICA_MEMBER)
         return;
-    const char *what = state == REPLICA_AWAITS_ADD ? awaits_add
-                       : state != REPLICA_REMOVED  ? warning_text(r, &members)
+    const char *what = state == REPLICA_AWAITS_ADD && !voter_is_restored(r) ? awaits_add
+                       : state != REPLICA_REMOVED ? warning_text(r, &members)
                        : r->config.rejoins
                            ? "this member was removed, and serves no clients. Stop it, or add it "
                              "again with `synod apply DIR --prune` or `synod member add`. It then "
