@@ -6,7 +6,6 @@
 #ifndef SYNOD_STORE_READER_H
 #define SYNOD_STORE_READER_H
 
-#include "base/containers.h"
 #include "store/store.h"
 
 enum reader_state {

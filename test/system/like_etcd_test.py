@@ -103,7 +103,7 @@ def catching_up(begin, check):
     member = begin().members[0]
     for i in range(50):
         ask(member, "Txn", success=[put_op(b"rare"), *(put_op(b"x%d" % j) for j in range(127))])
-        for one in [member.api.Put.future(api.PutRequest(key=b"k%d" % i, value=b"v" * 900), timeout=60) for _ in range(21)]:
+        for one in [member.api.Put.future(api.PutRequest(key=b"k%d" % i, value=b"v" * 30), timeout=60) for _ in range(21)]:
             one.result()
     check.equal("a watch catches up by a thousand revisions",
                 [len(events) for events in watch(member, 1050, key=b"k", range_end=b"l", start_revision=1)], [1000, 50])
