@@ -231,8 +231,8 @@ void stream_output_taken(struct stream *stream, size_t size)
     } else {
         stream->output_sent = 0;
         buffer_release(&stream->output); /* thousands of streams may be idle */
-        if (stream->finished)
-            return; /* EVENT_GONE follows */
+        if (stream->finished && size <= OUTPUT_TINY)
+            return; /* EVENT_GONE returns it, which saves most calls an event */
     }
     if (size > 0 && !stream->own_output)
         stream_emit(stream, EVENT_TAKEN, bytes_of(&size, sizeof size));
