@@ -143,13 +143,37 @@ static bool of_torn_batch(const struct scan *scan, const struct record_header *h
     return header->batch != 0 || at == from;
 }
 
+/* Where the search for later records begins. A value can contain records, so the search omits each
+ * record whose header continues the checksum chain. A header that does not could itself be part of
+ * a value, and its length could hide real records. */
+static uint64_t skip_chained(const struct scan *scan, struct bytes image, uint32_t seed,
+                             uint64_t from)
+{
+    struct found found = {.header.check = scan->chain};
+    uint64_t end = from;
+    for (uint32_t batch = 0; (found.header.flags & RECORD_LAST) == 0; batch++) {
+        uint32_t chain = found.header.check;
+        (void)record_valid(image, seed, end, &found);
+        if (!found.header_valid ||
+            !record_continues(scan, &found.header, scan->lsn_next + batch, chain, batch))
+            break;
+        end = found.end;
+    }
+    /* A batch does not contain its own first header, so a second one shows a misdirected write. */
+    for (uint64_t at = from + SECTOR_SIZE; at + RECORD_HEADER_SIZE <= end; at += SECTOR_SIZE) {
+        if (memcmp(image.data + at, image.data + from, RECORD_HEADER_SIZE) == 0)
+            return at;
+    }
+    return end;
+}
+
 /* Looks for a record that proves that the unreadable record lsn_next was once durable. Records of
  * the torn batch itself prove nothing. They are expected after the end in the same segment, or at
  * the start of the next one. */
 static void find_later(struct scan *scan, struct bytes image, uint32_t seed, uint64_t from)
 {
     struct record_header header;
-    for (uint64_t at = record_align(from, RECORD_ALIGNMENT);
+    for (uint64_t at = skip_chained(scan, image, seed, from);
          at <= image.size && image.size - at >= RECORD_HEADER_SIZE && scan->later_segment == 0;
          at += RECORD_ALIGNMENT) {
         if (!record_header_decode(image.data + at, seed, &header) ||

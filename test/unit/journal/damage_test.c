@@ -191,6 +191,80 @@ static void a_record_with_a_valid_checksum_must_fit_its_segment_and_batch(void *
     host_release(&host);
 }
 
+#define VALUE_SECTORS 6U
+
+/* Appends a batch of two records to the small log, and returns its offset. The second record's
+ * value has the log's first record in each sector. `followed`: one more batch comes after it. */
+static uint64_t store_log_in_value(bool followed)
+{
+    uint8_t value[VALUE_SECTORS * SECTOR_SIZE];
+    uint64_t start = 4096 + host_small_log(&host, 20);
+    memset(value, 'x', sizeof value);
+    for (size_t at = 0; at < sizeof value; at += SECTOR_SIZE)
+        memcpy(value + at, fake_at(&host.disk, FIRST_LOG, 4096), RECORD_HEADER_SIZE);
+    assert_int_equal(host_open(&host), STATUS_OK);
+    struct journal_record small = {.type = 1};
+    struct journal_record large = {
+        .type = 1, .entry = blob_copy(host.config.mem, bytes_of(value, sizeof value))};
+    journal_append(host.journal, &small);
+    host.appended = journal_append(host.journal, &large);
+    blob_drop(large.entry);
+    journal_flush(host.journal);
+    if (followed)
+        host.appended = journal_append(host.journal, &small);
+    host_close(&host);
+    return start;
+}
+
+static void records_in_a_torn_value_are_not_later_records(void **state)
+{
+    (void)state;
+    for (uint64_t sector = 1; sector <= VALUE_SECTORS; sector++) {
+        uint64_t start = store_log_in_value(false);
+        memset(fake_at(&host.disk, FIRST_LOG, start + sector * SECTOR_SIZE), 0, SECTOR_SIZE);
+        assert_int_equal(host_open(&host), STATUS_OK);
+        assert_int_equal(host.replayed, 6);
+        host_close(&host);
+        host_release(&host);
+    }
+}
+
+static void a_record_after_such_a_value_still_proves_damage(void **state)
+{
+    (void)state;
+    for (uint64_t sector = 0; sector <= VALUE_SECTORS; sector++) {
+        uint64_t start = store_log_in_value(true);
+        memset(fake_at(&host.disk, FIRST_LOG, start + sector * SECTOR_SIZE), 0, SECTOR_SIZE);
+        assert_refused(STATUS_CORRUPT, sector == 0 ? "later record" : "later record 9 ");
+        host_release(&host);
+    }
+}
+
+static void a_header_outside_the_chain_hides_no_record(void **state)
+{
+    (void)state;
+    struct segment_header segment = {0};
+    uint8_t encoded[SEGMENT_HEADER_SIZE];
+    struct record_header stale = {.lsn = 7, .length = 8192, .flags = RECORD_LAST};
+    uint64_t start = store_log_in_value(true);
+    segment_header_encode(&segment, encoded);
+    record_header_encode(&stale, segment.seed, fake_at(&host.disk, FIRST_LOG, start));
+    assert_refused(STATUS_CORRUPT, "later record");
+    host_release(&host);
+}
+
+static void a_batch_that_the_disk_shifted_into_itself_is_damage(void **state)
+{
+    (void)state;
+    uint8_t first[SECTOR_SIZE];
+    uint64_t start = store_log_in_value(false);
+    memcpy(first, fake_at(&host.disk, FIRST_LOG, start), sizeof first);
+    memset(fake_at(&host.disk, FIRST_LOG, start + sizeof first), 0, sizeof first);
+    memcpy(fake_at(&host.disk, FIRST_LOG, start + 2 * sizeof first), first, sizeof first);
+    assert_refused(STATUS_CORRUPT, "later record 7 ");
+    host_release(&host);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -201,6 +275,10 @@ int main(void)
         cmocka_unit_test(a_segment_that_does_not_fit_its_header_is_refused_with_the_cause),
         cmocka_unit_test(an_oversized_segment_is_refused_by_its_header_alone),
         cmocka_unit_test(a_record_with_a_valid_checksum_must_fit_its_segment_and_batch),
+        cmocka_unit_test(records_in_a_torn_value_are_not_later_records),
+        cmocka_unit_test(a_record_after_such_a_value_still_proves_damage),
+        cmocka_unit_test(a_header_outside_the_chain_hides_no_record),
+        cmocka_unit_test(a_batch_that_the_disk_shifted_into_itself_is_damage),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
