@@ -7,7 +7,6 @@
 
 #include "journal/journal.h"
 
-#define DAMAGED_DIRECTORY "damaged"
 #define NAME_DIGITS 16u
 
 void name_copy(char name[DISK_NAME_MAX], const char *from)

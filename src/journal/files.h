@@ -15,6 +15,7 @@
 #define SNAPSHOT_SUFFIX ".snap"
 #define SNAPSHOT_SUFFIX_WRITING ".tmp"
 #define SNAPSHOT_SUFFIX_RECEIVING ".part"
+#define DAMAGED_DIRECTORY "damaged"
 
 /* "log/00000000000000a1.log" */
 void name_format(char name[DISK_NAME_MAX], const char *directory, uint64_t number,

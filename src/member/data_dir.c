@@ -6,6 +6,7 @@
 #include "member/internal.h"
 
 #include "member/offline/etcd_wal.h"
+#include "member/offline/staging.h"
 #include "member/offline/target.h"
 #include "world/file_map.h"
 
@@ -161,6 +162,9 @@ bool data_dir_check(struct local_member *m)
     if (target_is_interrupted(m->config.directory))
         return text_fail(&m->error,
                          "the restore into %s did not finish: run synod snapshot restore again",
+                         m->config.directory);
+    if (staging_is_committed(m->config.directory))
+        return text_fail(&m->error, "the recovery of %s did not finish: run synod recover again",
                          m->config.directory);
     if (target_has(m->config.directory, "identity"))
         target_finish(m->config.directory);

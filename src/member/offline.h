@@ -54,10 +54,14 @@ struct recovery_report {
     uint64_t slot_applied;  /* known to be committed */
     uint64_t slot_proposed; /* the end of its log */
     uint64_t newest_ms;     /* wall time of the newest write in the log; 0: there is none */
+    bool salvaged;          /* this describes the intact part of damaged files */
+    uint64_t slot_seen;     /* the last entry that such files mention; 0: none were read */
+    const char *kept;       /* the subdirectory that will keep them; empty: there are none */
 };
 
-/* Locks the directory and reads the member's state. NULL on failure. `error` is borrowed, and also
- * receives the failure of recovery_run. */
+/* Locks the directory and reads the member's state, or the intact part of its damaged files if that
+ * has more. Finishes an interrupted replacement of such files. NULL on failure. Both arguments are
+ * borrowed, and `error` also receives the failure of recovery_run. */
 struct recovery *recovery_open(const char *directory, struct text *error);
 /* The names and URLs in the report live until recovery_close. */
 void recovery_describe(struct recovery *recovery, struct recovery_report *ret_report);

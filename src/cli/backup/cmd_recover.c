@@ -18,6 +18,10 @@ static const struct options_spec spec = {
         "then add new members. The command shows what may be lost, and asks for confirmation.\n"
         "Copy the directory first. doc/operations/quorum-lost.md describes the whole procedure.\n"
         "\n"
+        "After damage to the log or a snapshot, it continues from the intact part, also from "
+        "files\n"
+        "in DIR/damaged. That needs free space for a copy. The damaged files are kept.\n"
+        "\n"
         "If a majority of the members can be restarted, restart them instead: that loses no data.\n"
         "\n"
         "Exit codes: 0 done, 1 failed or not confirmed, 2 usage.\n",
@@ -39,9 +43,29 @@ static void describe_data(const struct recovery_report *report)
         printf("          Recovery commits the entries from %" PRIu64
                " on, even if they were never acknowledged.\n",
                report->slot_applied + 1);
-    if (!report->votes)
+    if (!report->votes && !report->salvaged)
         printf("          This member cannot vote, so it may lack many of the cluster's writes.\n"
                "          Prefer a member that can, unless this one has writes that were lost.\n");
+}
+
+static void describe_damage(const struct recovery_report *report)
+{
+    if (report->salvaged)
+        printf("damage    This is the intact part of files that are damaged or were set aside.\n");
+    if (report->slot_seen > report->slot_proposed)
+        printf("loses     entries %" PRIu64 " to %" PRIu64
+               ", and any later ones that left no trace\n",
+               report->slot_proposed + 1, report->slot_seen);
+    else if (report->salvaged)
+        printf("loses     any later entries; the files show none, but damage can hide them\n");
+    if (report->salvaged)
+        printf("          Lost entries may have been acknowledged, and their revisions will be "
+               "reused.\n"
+               "          Restart clients that watch or cache keys, and distrust earlier fencing "
+               "tokens.\n"
+               "          If a backup is newer, restore that instead.\n");
+    if (report->kept[0] != '\0')
+        printf("keeps     the old files in %s, in the data directory\n", report->kept);
 }
 
 static void describe(const struct recovery_report *report)
@@ -50,22 +74,27 @@ static void describe(const struct recovery_report *report)
                  (int)report->self.name.size, (const char *)report->self.name.data, report->self.id,
                  report->cluster);
     describe_data(report);
+    describe_damage(report);
     for (uint32_t i = 0; i < report->others_count; i++) {
         const struct recovery_member *other = &report->others[i];
         print_safely(stdout, "removes   %.*s, ID %" PRIx64 ", %.*s\n", (int)other->name.size,
                      (const char *)other->name.data, other->id, (int)other->peer_url.size,
                      (const char *)other->peer_url.data);
     }
-    printf(
-        "\n"
-        "Acknowledged writes that never reached this member will be lost, and cannot be "
-        "identified\n"
-        "from here. The removed members can never rejoin with their data directories. If one of\n"
-        "those directories is still readable, run synod recover on it and answer no: that shows\n"
-        "how long its log is. Recover the member that synod status names, or else the one with\n"
-        "the longest log.\n"
-        "Never start the removed members on those directories: they could form a second cluster.\n"
-        "All ZooKeeper sessions expire, with their ephemeral nodes and locks.\n");
+    printf("\n");
+    if (report->others_count > 0)
+        printf("Acknowledged writes that never reached this member will be lost, and cannot be "
+               "identified\n"
+               "from here. The removed members can never rejoin with their data directories. If "
+               "one of\n"
+               "those directories is still readable, run synod recover on it and answer no: that "
+               "shows\n"
+               "how long its log is. Recover the member that synod status names, or else the one "
+               "with\n"
+               "the longest log.\n"
+               "Never start the removed members on those directories: they could form a second "
+               "cluster.\n");
+    printf("All ZooKeeper sessions expire, with their ephemeral nodes and locks.\n");
     fflush(stdout);
     fputs("warning: " SHARD_FORGOTTEN_WARNING "\n", stderr);
 }

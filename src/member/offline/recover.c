@@ -2,7 +2,8 @@
  *
  * The replica starts without links and counts itself as every quorum. Like a new leader, it commits
  * all that it had accepted. It then commits a configuration without the other members. The result
- * is an ordinary log.
+ * is an ordinary log. After damage, all this happens in a copy of the intact data (salvage.h,
+ * staging.h).
  *
  * Invariant: the identity gets a new generation before anything is committed. The other members
  * refuse that generation, so this member never rejoins them, even if recovery is interrupted. */
@@ -10,17 +11,26 @@
 
 #include "compress/compress.h"
 #include "journal/journal.h"
+#include "member/offline/salvage.h"
+#include "member/offline/staging.h"
 #include "service/local/part.h"
 
 #define HEARTBEAT_NS UINT64_C(10000000) /* there are no peers to wait for */
 #define ELECTION_NS UINT64_C(100000000)
 
 struct recovery {
-    struct offline offline;
+    const char *directory;
+    char copy[PATH_MAX];    /* empty: the recovery works in `directory` */
+    struct offline offline; /* where it works */
+    struct offline lock;    /* holds `directory` while it works in the copy */
+    bool opened;            /* `offline` must be closed */
+    uint64_t slot_seen;     /* this and the next: see recovery_report */
+    char kept[STAGING_KEPT_MAX];
     struct identity identity;
     struct replica_observer observer;
     struct request request;
     uint64_t newest_ms; /* see recovery_report */
+    bool removed;       /* its log says that this member was removed */
     bool decided;       /* the removal of the other members is durable */
     struct arena arena; /* for reports */
     struct text *error;
@@ -48,16 +58,51 @@ static void on_input(void *owner, const struct input *input)
 
 static void on_removed(void *owner)
 {
-    fail(owner,
+    struct recovery *recovery = owner;
+    recovery->removed = true;
+    fail(recovery,
          "this member was removed from the cluster: recover from another member's data directory");
 }
 
 static void on_ready(void *owner);
 
-static bool load(struct recovery *recovery, const char *directory, struct text *error)
+static bool uses_copy(const struct recovery *recovery)
 {
-    if (!offline_open(&recovery->offline, directory, error))
-        return false;
+    return recovery->copy[0] != '\0';
+}
+
+static const struct configuration *members_of(const struct recovery *recovery)
+{
+    return &machine_era(replica_machine(recovery->offline.replica))->configuration;
+}
+
+static void close_world(struct recovery *recovery)
+{
+    if (recovery->opened)
+        offline_close(&recovery->offline);
+    recovery->offline = (struct offline){0};
+    recovery->opened = false;
+}
+
+static bool open_world(struct recovery *recovery)
+{
+    close_world(recovery);
+    recovery->opened = true;
+    return offline_open(&recovery->offline,
+                        uses_copy(recovery) ? recovery->copy : recovery->directory,
+                        recovery->error);
+}
+
+static bool load_identity(struct recovery *recovery)
+{
+    return identity_load(real_world_world(recovery->offline.real), recovery->error,
+                         &recovery->identity) == STATUS_OK;
+}
+
+/* CORRUPT: data is damaged or missing. */
+static enum status load(struct recovery *recovery)
+{
+    struct text *error = recovery->error;
     struct world *world = real_world_world(recovery->offline.real);
     recovery->observer = (struct replica_observer){.owner = recovery, .on_input = on_input};
     struct replica_config config = {.world = world,
@@ -72,22 +117,108 @@ static bool load(struct recovery *recovery, const char *directory, struct text *
                                     .on_fatal = fail,
                                     .on_removed = on_removed,
                                     .on_ready = on_ready};
-    if (identity_load(world, error, &recovery->identity) != STATUS_OK ||
-        journal_expect(world, error) != STATUS_OK ||
-        replica_open(&config, error, &recovery->offline.replica) != STATUS_OK)
-        return false;
+    recovery->newest_ms = 0;
+    enum status status = uses_copy(recovery) ? STATUS_OK : journal_expect(world, error);
+    if (status == STATUS_OK)
+        status = replica_open(&config, error, &recovery->offline.replica);
+    if (status == STATUS_MISMATCH && recovery->identity.log != 0)
+        return STATUS_CORRUPT; /* the member was stopped while it set its files aside */
+    if (status != STATUS_OK)
+        return status;
     if (error->size == 0 && machine_slot(replica_machine(recovery->offline.replica)) == 0 &&
         recovery->newest_ms == 0)
-        text_add(error, "this member has never had any data");
-    return error->size == 0;
+        text_add(error, staging_has_damaged(recovery->directory)
+                            ? "this member has set its data aside: use synod recover"
+                            : "this member has never had any data");
+    return error->size == 0 ? STATUS_OK : STATUS_CORRUPT;
 }
 
-static struct recovery *recovery_new(const char *directory, struct text *error)
+/* Tries the selection and then the next ones, as long as they end after `slot`. CORRUPT: none is
+ * usable, as when they end before this member joined. */
+static enum status load_copy(struct recovery *recovery, struct salvage *salvage, uint64_t slot)
+{
+    enum status status;
+    close_world(recovery);
+    if (!offline_open(&recovery->lock, recovery->directory, recovery->error)) {
+        offline_close(&recovery->lock);
+        return STATUS_BUSY;
+    }
+    (void)snprintf(recovery->copy, sizeof recovery->copy, "%s/" STAGING_COPY, recovery->directory);
+    do {
+        close_world(recovery);
+        text_cut(recovery->error, 0);
+        if (!staging_begin(recovery->directory, recovery->error) ||
+            !salvage_copy(salvage, recovery->copy) || !open_world(recovery))
+            return STATUS_IO;
+        status = load(recovery);
+        if (status == STATUS_OK &&
+            configuration_index(members_of(recovery), recovery->identity.self) < 0)
+            status = STATUS_CORRUPT;
+    } while (status == STATUS_CORRUPT && salvage_next(salvage) > slot);
+    return status;
+}
+
+static void close_all(struct recovery *recovery)
+{
+    close_world(recovery);
+    if (!uses_copy(recovery))
+        return;
+    staging_discard(recovery->directory);
+    offline_close(&recovery->lock);
+    recovery->copy[0] = '\0';
+}
+
+/* Prefers the member's current files, unless they are unusable or damaged/ has more. */
+static bool load_most(struct recovery *recovery)
+{
+    struct replica_status current = {0};
+    enum status status = load(recovery);
+    bool usable = status == STATUS_OK;
+    bool aside = staging_has_damaged(recovery->directory);
+    if (usable)
+        replica_status(recovery->offline.replica, &current);
+    if (aside || !usable)
+        staging_kept_name(recovery->directory, recovery->kept);
+    if (usable ? !aside || current.votes
+               : status != STATUS_CORRUPT || recovery->removed || recovery->identity.outdated)
+        return usable;
+    text_cut(recovery->error, 0);
+    struct salvage *salvage =
+        salvage_open(recovery->directory, &recovery->identity, recovery->error);
+    if (salvage == NULL)
+        return false;
+    uint64_t slot = max_u64(current.slot_proposed, current.slot_applied);
+    recovery->slot_seen = salvage_slot_seen(salvage);
+    if (salvage_next(salvage) > slot)
+        status = load_copy(recovery, salvage, slot);
+    salvage_close(salvage);
+    if (status != STATUS_CORRUPT)
+        return status == STATUS_OK;
+    close_all(recovery);
+    text_cut(recovery->error, 0);
+    if (usable)
+        return open_world(recovery) && load(recovery) == STATUS_OK;
+    return text_fail(recovery->error, "%s: recover from another member, or restore a backup",
+                     recovery->slot_seen == 0
+                         ? "this member has never had any data, or has lost all of it"
+                         : "no intact snapshot or start of the log includes this member");
+}
+
+static bool resume(struct recovery *recovery)
+{
+    staging_discard(recovery->directory);
+    return !staging_is_committed(recovery->directory) ||
+           staging_install(recovery->directory, recovery->error);
+}
+
+static struct recovery *recovery_new(const char *directory, bool salvages, struct text *error)
 {
     struct recovery *recovery = mem_zero(mem_system(), sizeof *recovery);
+    recovery->directory = directory;
     recovery->error = error;
     arena_init(&recovery->arena, mem_system());
-    if (load(recovery, directory, error))
+    if (open_world(recovery) && resume(recovery) && load_identity(recovery) &&
+        (salvages ? load_most(recovery) : load(recovery) == STATUS_OK))
         return recovery;
     recovery_close(recovery);
     return NULL;
@@ -112,7 +243,7 @@ struct recovery *recovery_open(const char *directory, struct text *error)
                    "run it as their owner, or chown them",
                    directory, found.st_uid, geteuid());
     else
-        return recovery_new(directory, error);
+        return recovery_new(directory, true, error);
     return NULL;
 }
 
@@ -120,14 +251,9 @@ void recovery_close(struct recovery *recovery)
 {
     if (recovery == NULL)
         return;
-    offline_close(&recovery->offline);
+    close_all(recovery);
     arena_release(&recovery->arena);
     mem_free(mem_system(), recovery, sizeof *recovery);
-}
-
-static const struct configuration *members_of(const struct recovery *recovery)
-{
-    return &machine_era(replica_machine(recovery->offline.replica))->configuration;
 }
 
 void recovery_describe(struct recovery *recovery, struct recovery_report *ret_report)
@@ -140,11 +266,14 @@ void recovery_describe(struct recovery *recovery, struct recovery_report *ret_re
     *ret_report = (struct recovery_report){
         .cluster = recovery->identity.cluster,
         .self = {self->id, arena_copy(&recovery->arena, bytes_text(self->name)), BYTES_EMPTY},
-        .alone = members_of(recovery)->count <= 1,
+        .alone = members_of(recovery)->count <= 1 && !status.lost && !uses_copy(recovery),
         .votes = status.votes,
         .slot_applied = status.slot_applied,
-        .slot_proposed = status.slot_proposed,
+        .slot_proposed = max_u64(status.slot_proposed, status.slot_applied),
         .newest_ms = recovery->newest_ms,
+        .salvaged = uses_copy(recovery),
+        .slot_seen = recovery->slot_seen,
+        .kept = recovery->kept,
     };
     struct command_member *all =
         replica_members(recovery->offline.replica, &recovery->arena, &count);
@@ -189,7 +318,7 @@ static void on_ready(void *owner)
     replica_go_alone(recovery->offline.replica, &recovery->request);
 }
 
-bool recovery_run(struct recovery *recovery)
+static bool go_alone(struct recovery *recovery)
 {
     struct world *world = real_world_world(recovery->offline.real);
     if (identity_separate(world, mem_system(), &recovery->identity, recovery->error) != STATUS_OK)
@@ -199,6 +328,33 @@ bool recovery_run(struct recovery *recovery)
     replica_start(recovery->offline.replica);
     uv_run(&recovery->offline.loop, UV_RUN_DEFAULT);
     return recovery->decided;
+}
+
+/* The identity lists the initial members for ever. Without their addresses, a member that cannot
+ * read its log still knows that it has no peers. Reopening ends the replica's writes of that file.
+ */
+static bool forget_peers(struct recovery *recovery)
+{
+    struct identity *identity = &recovery->identity;
+    if (!open_world(recovery) || !load_identity(recovery))
+        return false;
+    for (uint32_t i = 0; i < identity->members_count; i++) {
+        if (identity->members[i].node != identity->self)
+            identity->members[i].peer_urls_count = 0;
+    }
+    return identity_write(real_world_world(recovery->offline.real), mem_system(), identity,
+                          recovery->error) == STATUS_OK;
+}
+
+bool recovery_run(struct recovery *recovery)
+{
+    if (!uses_copy(recovery))
+        return staging_keep_damaged(recovery->directory, recovery->error) && go_alone(recovery) &&
+               forget_peers(recovery);
+    bool good = go_alone(recovery) && forget_peers(recovery);
+    close_world(recovery);
+    return good && staging_commit(recovery->directory, recovery->error) &&
+           staging_install(recovery->directory, recovery->error);
 }
 
 /* A recovery removes all other initial members, and sets a generation. */
@@ -219,7 +375,8 @@ bool recovery_force(const char *directory, bool *ret_done, struct text *error)
     *ret_done = false;
     if (!stat_identity(directory, &found))
         return true;
-    struct recovery *recovery = recovery_new(directory, error);
+    /* A flag that was left in place must not give up damaged entries without asking. */
+    struct recovery *recovery = recovery_new(directory, false, error);
     bool good = recovery != NULL;
     bool needed = good && members_of(recovery)->count > 1;
     if (needed && was_recovered(recovery))

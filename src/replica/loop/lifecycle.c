@@ -199,6 +199,23 @@ static enum status open_once(const struct replica_config *config, struct scan_sk
     return status;
 }
 
+/* The identity also lists initial members that were removed. The readable part of the log may show
+ * that, and a disaster recovery erases their addresses. */
+static bool has_peers(const struct replica *r)
+{
+    const struct identity *identity = r->config.identity;
+    bool erases =
+        identity->generation != 0 && identity_member(identity, r->self)->peer_urls_count > 0;
+    for (uint32_t i = 0; i < identity->members_count; i++) {
+        const struct identity_member *member = &identity->members[i];
+        bool removed = (erases && member->peer_urls_count == 0) ||
+                       (r->ops != NULL && members_removed(r, member->node));
+        if (member->node != r->self && !removed)
+            return true;
+    }
+    return false;
+}
+
 /* Damage in records that the snapshot replaces is skipped in a second attempt. After other damage,
  * a member that has peers to recover from starts with an empty log. The damaged files are kept
  * until it has its vote again. */
@@ -218,8 +235,15 @@ enum status replica_open(const struct replica_config *config, struct text *error
     }
     /* A crash may have interrupted the move of an abandoned log's files. */
     bool earlier = status == STATUS_MISMATCH && identity->log != 0;
-    if (identity->members_count == 1 || config->alone || (status != STATUS_CORRUPT && !earlier))
+    if (config->alone || (status != STATUS_CORRUPT && !earlier))
         return status;
+    if (earlier ? identity->members_count == 1 : !has_peers(*ret_replica)) {
+        if (!identity->outdated)
+            text_add(error,
+                     " Without a copy or a backup, run synod recover: it shows what is lost, "
+                     "and continues from the intact part.");
+        return status;
+    }
     if (identity->outdated) {
         text_add(error, IDENTITY_NOT_MIGRATED);
         return status;
