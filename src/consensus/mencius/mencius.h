@@ -40,7 +40,7 @@ struct mencius_member {
     uint32_t stuck_ticks; /* how long it has had slots to deliver without progress */
     uint64_t stuck_upto;  /* its delivered slot during that time */
     uint64_t resend_next; /* the next slot to resend to it; 0: not resending */
-    uint64_t resend_one;  /* 0 or 1: the link is busy, so only that slot is resent */
+    struct resend_wait busy_wait;
 };
 
 struct mencius {

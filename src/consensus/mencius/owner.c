@@ -8,8 +8,6 @@
 
 /* Resends to a stalled peer back off: after 1, 2, 4, ... heartbeats, up to this many. */
 #define RESEND_TICKS_MAX 16
-/* Other traffic can keep a link busy for ever, so one small entry is resent all the same. */
-#define RESEND_BUSY_BYTES 4096U
 
 /* --- Slot ownership --------------------------------------------------------------------------- */
 
@@ -270,6 +268,9 @@ void mencius_owner_tick(struct mencius *m)
         struct mencius_member *member = &m->members[i];
         const struct peer *peer = &p->my.peers[i];
         uint64_t upto = i == p->my.index ? p->log.delivered_upto : peer->delivered_upto;
+        /* While the log is stalled here, a peer's catch-up does not count as progress. */
+        if (m->members[p->my.index].stuck_ticks > 1)
+            upto = max_u64(upto, p->log.delivered_upto);
         if (upto != member->stuck_upto)
             member->stuck_ticks = 0;
         member->stuck_upto = upto;
@@ -280,15 +281,15 @@ void mencius_owner_tick(struct mencius *m)
         if (i == p->my.index && peers_excused_silence(&p->my) > 0)
             continue; /* the owner that it waits for may be applying a slow entry */
         uint32_t ticks = member->stuck_ticks++;
-        bool due = (ticks & (ticks - 1)) == 0 || ticks % RESEND_TICKS_MAX == 0;
+        if (ticks == 0)
+            member->busy_wait.since_ns = 0;
+        bool postponed = member->busy_wait.since_ns != 0;
+        bool due = postponed || (ticks & (ticks - 1)) == 0 || ticks % RESEND_TICKS_MAX == 0;
         if (!due || i == p->my.index ||
             ticks * p->my.config.heartbeat_ns <= multipaxos_resend_wait(p, peer, upto + 1))
             continue;
-        bool busy = peer_backlogged(&p->my, peer);
-        if (!busy || (ticks >= RESEND_TICKS_MAX && (ticks & (ticks - 1)) == 0)) {
+        if (multipaxos_may_resend(p, peer, upto + 1, &member->busy_wait))
             member->resend_next = upto + 1;
-            member->resend_one = busy;
-        }
     }
 }
 
@@ -313,14 +314,12 @@ void mencius_pump_resend(struct mencius *m, const struct peer *peer, struct effe
         return;
     if (*next <= p->log.delivered_upto)
         *next = p->log.delivered_upto + 1;
-    bool one = m->members[peer->index].resend_one != 0;
-    uint64_t end = peer->delivered_upto + (one ? 1 : p->my.config.window_slots);
+    uint64_t end = peer->delivered_upto + p->my.config.window_slots;
     for (; *next < m->index && *next <= end && *next <= p->log.last; ++*next) {
         if (!local_may_add(&p->my, fx))
             return;
         const struct window_cell *cell = window_find(&p->log, *next);
-        if (cell != NULL && proposes(m, *next) &&
-            (!one || blob_bytes(cell->entry).size <= RESEND_BUSY_BYTES))
+        if (cell != NULL && proposes(m, *next))
             resend(m, peer, cell, fx);
     }
     *next = 0;

@@ -58,9 +58,12 @@ void multipaxos_on_prepare(struct multipaxos *p, uint16_t from,
     election_support(&p->election, &p->my);
     multipaxos_promise(p, message->ballot, fx);
     const struct peer *candidate = local_peer(&p->my, from);
-    if (ballot_compare(message->ballot, p->page_ballot) == 0 && candidate != NULL &&
-        peer_backlogged(&p->my, candidate))
-        return; /* the pages are still on their way */
+    bool repeated = ballot_compare(message->ballot, p->page_ballot) == 0 && candidate != NULL;
+    struct resend pages = {.busy = repeated && peer_backlogged(&p->my, candidate),
+                           .position = message->slot,
+                           .bytes = window_bytes_from(&p->log, message->slot, 0)};
+    if (!resend_allowed(&p->page_wait, pages, p->my.now, p->my.config.heartbeat_ns))
+        return; /* the pages may still be on their way */
     p->paging = true;
     p->page_ballot = message->ballot;
     p->page_next = message->slot;
@@ -112,7 +115,7 @@ void multipaxos_pump_pages(struct multipaxos *p, struct effects *fx)
         effects_send(fx, p->page_ballot.node, header, entry);
         bytes += blob_bytes(entry).size;
         if (bytes >= LARGE_ENTRY_BYTES)
-            local_peer(&p->my, p->page_ballot.node)->in_transit_ns = p->my.now;
+            peer_on_backlog(&p->my, local_peer(&p->my, p->page_ballot.node));
         p->page_next = page.slot + 1;
         if (page.flags & FLAG_LAST)
             p->paging = false;

@@ -48,7 +48,7 @@ static void send_heartbeat(struct multipaxos *p, struct peer *peer, struct effec
     if (peer_arriving(&p->my, peer) &&
         local_passed(&p->my, peer->stamp_ns, p->my.config.heartbeat_ns * 3 / 2)) {
         message.flags |= FLAG_RECEIVING;
-        peer->in_transit_ns = p->my.now; /* its answers wait behind that data too */
+        peer_on_backlog(&p->my, peer); /* its answers wait behind that data too */
     }
     message.stamp = p->my.now;
     message.echo = peer_echo(&p->my, peer);
@@ -99,12 +99,23 @@ bool multipaxos_follow(struct multipaxos *p, uint16_t from, struct ballot ballot
     return true;
 }
 
+/* This member's requests wait behind its other data, such as a catch-up. So a missing answer is no
+ * reason to give up a ballot, or to ask for pre-votes less often. */
+static void on_peer_receiving(struct multipaxos *p, struct peer *peer)
+{
+    peer_on_backlog(&p->my, peer);
+    if (p->election.phase == PHASE_PRE_CANDIDATE)
+        p->election.backoff = 0;
+    if ((p->promises & peer_bit(peer)) == 0)
+        election_prolong(&p->election, &p->my, peer->node);
+}
+
 void multipaxos_on_heartbeat(struct multipaxos *p, struct peer *peer,
                              const struct multipaxos_message *message, struct effects *fx)
 {
     peer_measure(&p->my, peer, message->stamp, message->echo);
     if (message->flags & FLAG_RECEIVING)
-        peer->in_transit_ns = p->my.now;
+        on_peer_receiving(p, peer);
     if (election_on_beat(&p->election, &p->my, peer, (message->flags & FLAG_HEARS_YOU) != 0))
         send_heartbeat(p, peer, fx);
     if (message->flags & FLAG_LEADING) {
@@ -135,7 +146,8 @@ void multipaxos_on_pre_prepare(struct multipaxos *p, struct peer *peer,
     if (e->leader == peer->node ||
         (!election_leader_is_fresh(e, &p->my) && !supports_another(p, peer))) {
         reply.flags |= FLAG_WILLING;
-        if (e->phase == PHASE_FOLLOWING)
+        /* A member that must fetch first would keep this one waiting for its whole catch-up. */
+        if (e->phase == PHASE_FOLLOWING && message->delivered_upto >= p->log.base)
             election_yield(e, &p->my);
     }
     multipaxos_send(p, fx, peer->node, &reply, NULL);

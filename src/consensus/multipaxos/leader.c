@@ -7,8 +7,6 @@
 
 /* Resends to a silent peer back off: after 1, 2, 4, ... heartbeats, up to this many. */
 #define RESEND_PAUSE_MAX 16
-/* Data in transit may be other traffic, so it delays a resend by at most this many heartbeats. */
-#define IN_TRANSIT_WAIT_MAX 100
 
 /* The first slot that is not proposed yet in this ballot. */
 static uint64_t leader_frontier(const struct multipaxos *p)
@@ -126,6 +124,7 @@ void multipaxos_resend(struct multipaxos *p, const struct peer *peer)
     end = min_u64(end, peer->delivered_upto + p->my.config.window_slots);
     acceptor->resend_next = p->log.delivered_upto + 1;
     acceptor->resend_end = end;
+    acceptor->busy_wait.since_ns = 0;
 }
 
 static void leader_pump_resend(struct multipaxos *p, struct peer *peer, struct effects *fx)
@@ -142,7 +141,7 @@ static void leader_pump_resend(struct multipaxos *p, struct peer *peer, struct e
             struct multipaxos_message accept = leader_accept(p, cell->slot);
             multipaxos_send(p, fx, peer->node, &accept, cell->entry);
             if (blob_bytes(cell->entry).size >= LARGE_ENTRY_BYTES)
-                peer->in_transit_ns = p->my.now;
+                peer_on_backlog(&p->my, peer);
         }
         acceptor->resend_next++;
     }
@@ -154,6 +153,15 @@ uint64_t multipaxos_resend_wait(const struct multipaxos *p, const struct peer *p
     const struct window_cell *cell = window_find(&p->log, slot);
     bool large = cell != NULL && blob_bytes(cell->entry).size >= LARGE_ENTRY_BYTES;
     return 2 * peer->round_trip_ns + (large ? 3 * p->my.config.heartbeat_ns : 0);
+}
+
+bool multipaxos_may_resend(const struct multipaxos *p, const struct peer *peer, uint64_t slot,
+                           struct resend_wait *wait)
+{
+    struct resend entries = {.busy = peer_backlogged(&p->my, peer),
+                             .position = slot,
+                             .bytes = window_bytes_from(&p->log, slot, peer_bit(peer))};
+    return resend_allowed(wait, entries, p->my.now, p->my.config.heartbeat_ns);
 }
 
 /* Resends, with backoff, proposals that went unanswered for at least a heartbeat interval. */
@@ -168,9 +176,8 @@ void multipaxos_resend_if_stalled(struct multipaxos *p, struct peer *peer)
         acceptor->resend_at = p->my.now + multipaxos_resend_wait(p, peer, unacked);
         return;
     }
-    if (p->my.now >= acceptor->resend_at + IN_TRANSIT_WAIT_MAX * heartbeat_ns)
-        peer->in_transit_ns = 0;
-    if (p->my.now < acceptor->resend_at || !peer_up(&p->my, peer) || peer_backlogged(&p->my, peer))
+    if (p->my.now < acceptor->resend_at || !peer_up(&p->my, peer) ||
+        !multipaxos_may_resend(p, peer, unacked, &acceptor->busy_wait))
         return;
     multipaxos_resend(p, peer);
     acceptor->resend_at = p->my.now + acceptor->resend_pause;

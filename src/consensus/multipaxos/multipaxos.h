@@ -110,6 +110,7 @@ struct multipaxos_acceptor {
     uint64_t resend_end;
     uint64_t resend_at; /* the earliest time of the next resend */
     uint64_t resend_pause;
+    struct resend_wait busy_wait;
     uint64_t unacked_slot;         /* leader: its first unacknowledged slot at the last tick */
     struct multipaxos_votes votes; /* its latest, with direct acknowledgements */
 };
@@ -147,6 +148,7 @@ struct multipaxos {
     bool paging;  /* promise pages are being sent */
     struct ballot page_ballot; /* the ballot whose owner receives them */
     uint64_t page_next;
+    struct resend_wait page_wait;
 
     /* Learner. */
     struct ballot known_ballot; /* the ballot whose leader announced known_upto */
@@ -274,6 +276,9 @@ void multipaxos_on_transfer(void *engine, const struct input *input, struct effe
 void multipaxos_resend(struct multipaxos *p, const struct peer *peer);
 /* How long the slot must go unanswered before it is first resent. */
 uint64_t multipaxos_resend_wait(const struct multipaxos *p, const struct peer *peer, uint64_t slot);
+/* Applies resend_allowed to the entries from this slot on that the peer has not accepted. */
+bool multipaxos_may_resend(const struct multipaxos *p, const struct peer *peer, uint64_t slot,
+                           struct resend_wait *wait);
 void multipaxos_resend_if_stalled(struct multipaxos *p, struct peer *peer);
 /* Discards the replies of a peer that has lost its state. */
 void multipaxos_peer_lost(struct multipaxos *p, uint32_t index);

@@ -145,6 +145,7 @@ static void takeover_begin(struct multipaxos *p)
         struct multipaxos_acceptor *acceptor = &p->acceptors[i];
         acceptor->acked_upto = acceptor->unacked_slot = 0;
         acceptor->resend_next = acceptor->resend_pause = acceptor->resend_at = 0;
+        acceptor->busy_wait = (struct resend_wait){0};
     }
 }
 

@@ -203,9 +203,8 @@ void peer_on_backlog(const struct local *my, struct peer *peer)
 bool peer_backlogged(const struct local *my, const struct peer *peer)
 {
     uint64_t drain = min_u64(peer->backlog_ns - peer->backlog_began_ns, my->config.election_ns);
-    return !local_passed(my, peer->in_transit_ns, 4 * my->config.heartbeat_ns) ||
-           !local_passed(my, peer->backlog_ns,
-                         2 * my->config.heartbeat_ns + peer->round_trip_ns + drain);
+    return !local_passed(my, peer->backlog_ns,
+                         4 * my->config.heartbeat_ns + peer->round_trip_ns + drain);
 }
 
 bool peer_arriving(const struct local *my, const struct peer *peer)

@@ -7,6 +7,7 @@
 #define SYNOD_CONSENSUS_LOCAL_H
 
 #include "consensus/engine.h"
+#include "consensus/resend.h"
 #include "consensus/shared/delay.h"
 
 /* Further allowances are added to the newest one. */
@@ -30,8 +31,7 @@ struct peer {
     uint64_t pinged_ns;
     uint64_t arriving_ns; /* when bulk data last came from it; 0: never */
     uint64_t backlog_began_ns;
-    uint64_t backlog_ns;       /* when the link to it was last seen busy; 0: never */
-    uint64_t in_transit_ns;    /* when bulk data to or from it was last in transit; 0: never */
+    uint64_t backlog_ns;       /* when bulk data to or from it was last in transit; 0: never */
     uint64_t reads_locally_ns; /* when it last reported local reads; 0: never */
     uint64_t stamp;            /* its clock in its last heartbeat */
     uint64_t stamp_ns;         /* when that heartbeat arrived */
@@ -112,7 +112,7 @@ bool peer_hears(const struct local *my, const struct peer *peer);
 bool peer_up(const struct local *my, const struct peer *peer);
 void peer_on_backlog(const struct local *my, struct peer *peer);
 /* True if earlier messages to it are still being sent, or they or their answers seem to be in
- * transit. Repeating them would only add to the queue. */
+ * transit. See resend.h for when to repeat them all the same. */
 bool peer_backlogged(const struct local *my, const struct peer *peer);
 /* True if large messages from it are arriving. */
 bool peer_arriving(const struct local *my, const struct peer *peer);

@@ -213,3 +213,15 @@ void window_check(const struct window *w)
     ensure(bytes == w->undelivered_bytes);
     ensure(tail_bytes == w->tail_bytes);
 }
+
+uint64_t window_bytes_from(const struct window *window, uint64_t slot, member_set unless_acked)
+{
+    uint64_t bytes = 0;
+    uint64_t end = min_u64(window->last, window->base + window->capacity);
+    for (slot = max_u64(slot, window->base + 1); slot <= end; slot++) {
+        const struct window_cell *cell = window_find(window, slot);
+        if (cell != NULL && (cell->acks & unless_acked) == 0)
+            bytes += blob_bytes(cell->entry).size;
+    }
+    return bytes;
+}

@@ -76,5 +76,7 @@ void window_jump(struct window *w, uint64_t slot);
 struct undelivered window_undelivered(const struct window *w, bool terms, uint64_t round);
 /* Panics if an invariant is broken. */
 void window_check(const struct window *w);
+/* The size of the entries from this slot on, except those that one of `unless_acked` accepted. */
+uint64_t window_bytes_from(const struct window *window, uint64_t slot, member_set unless_acked);
 
 #endif

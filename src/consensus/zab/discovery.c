@@ -121,7 +121,11 @@ static void on_pull(struct zab *z, const struct zab_message *m, struct effects *
 {
     struct zab_header header = {.kind = ZAB_HISTORY, .slot = m->header.slot};
     uint64_t bytes = 0;
-    if (peer_backlogged(&z->my, m->from))
+    bool repeated = z->served_epoch == z->accepted_epoch && header.slot <= z->served_upto;
+    struct resend page = {.busy = repeated && peer_backlogged(&z->my, m->from),
+                          .position = header.slot,
+                          .bytes = window_bytes_from(&z->log, header.slot, 0)};
+    if (!resend_allowed(&z->page_wait, page, z->my.now, z->my.config.heartbeat_ns))
         return; /* the last page may still be on its way; the candidate asks again */
     for (; header.flags == 0 && header.slot > z->log.base && header.slot <= z->log.last;
          header.slot++) {
@@ -130,6 +134,8 @@ static void on_pull(struct zab *z, const struct zab_message *m, struct effects *
             !local_may_add(&z->my, fx))
             header.flags = ZAB_FLAG_ANSWER;
         zab_send(z, m->from->node, header, fx);
+        z->served_epoch = z->accepted_epoch;
+        z->served_upto = header.slot;
     }
 }
 

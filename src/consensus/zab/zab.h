@@ -97,9 +97,12 @@ struct zab {
     uint16_t promised_to; /* the sender of that NEWEPOCH, if it arrived since the last restart */
     uint64_t fetch_upto;  /* it must deliver up to here before it can continue */
 
-    member_set answered;     /* the senders of CEPOCH, ACKEPOCH or ACK, by phase */
-    uint16_t source;         /* discovery: the member whose history is pulled */
-    uint64_t pulled_upto;    /* how much of that history has arrived */
+    member_set answered;   /* the senders of CEPOCH, ACKEPOCH or ACK, by phase */
+    uint16_t source;       /* discovery: the member whose history is pulled */
+    uint64_t pulled_upto;  /* how much of that history has arrived */
+    uint64_t served_epoch; /* in which a candidate last pulled from this member */
+    uint64_t served_upto;  /* the last slot that it was sent */
+    struct resend_wait page_wait;
     uint64_t initial_upto;   /* the last slot of the initial history */
     struct lsn initial_lsn;  /* the record that accepted it */
     uint64_t announced_upto; /* delivered_upto in the last message to all */

@@ -17,7 +17,10 @@
  * growth is limited, because heartbeats wait behind the answer. */
 #define NS_PER_BYTE 20
 #define UNDER_WAY_MAX (16u * 1024 * 1024)
-/* It also grows to what the peer has just taken in this time, by doubling. */
+/* On a slow link, the answers themselves lengthen the round trip, and new entries wait behind them.
+ * So that growth ends at what the peer has just taken in this time. */
+#define QUEUED_NS_MAX SECOND
+/* An answer also grows to what the peer has just taken in this time, by doubling. */
 #define ANSWER_NS (100 * MILLISECOND)
 #define ANSWER_BYTES_MAX (8u * 1024 * 1024)
 #define CHUNK_READS_MAX 4 /* at a time, for one peer */
@@ -45,6 +48,7 @@ struct serve {
     uint64_t log_next;  /* the slot after those that were sent for it, */
     uint64_t log_sent;  /* and their bytes */
     uint64_t log_asked_ns;
+    struct resend_wait log_wait;
     struct journal_read log;
     struct pin pin;
     struct chunk_request chunks[CHUNK_REQUESTS_MAX]; /* a ring of those that wait to be read */
@@ -78,7 +82,9 @@ static uint64_t under_way(struct replica *r, const struct serve *s, uint64_t slo
 {
     uint64_t far = min_u64(replica_peer(r, s->node).round_trip_ns / NS_PER_BYTE, UNDER_WAY_MAX);
     uint64_t took = max_u64(replica_now(r) - s->log_asked_ns, ANSWER_NS / 2);
-    uint64_t fast = slot == s->log_next ? s->log_sent * ANSWER_NS / took : 0;
+    uint64_t taken = slot == s->log_next ? s->log_sent : 0;
+    far = min_u64(far, max_u64(taken * QUEUED_NS_MAX / took, SERVE_BYTES_MAX / 2));
+    uint64_t fast = taken * ANSWER_NS / took;
     fast = min_u64(fast, min_u64(ANSWER_BYTES_MAX, replica_backlog_max(r) / 4));
     return max_u64(far, fast - min_u64(fast, SERVE_BYTES_MAX));
 }
@@ -316,6 +322,17 @@ enum servable source_servable(struct replica *r, uint64_t slot)
     return is_logged(r, slot) ? SERVABLE_NOW : SERVABLE_NEVER;
 }
 
+/* While its link pauses, a peer repeats its request every second. It uses the first answer however
+ * late that arrives, and further copies would delay the entries that need its vote. */
+static bool may_answer(struct replica *r, struct serve *s, uint64_t slot)
+{
+    bool repeated = slot == s->log_first && s->log_sent > 0;
+    struct resend entries = {.busy = repeated && links_state(r, s->node).sending,
+                             .position = slot,
+                             .bytes = s->log_sent};
+    return resend_allowed(&s->log_wait, entries, replica_now(r), r->config.heartbeat_ns);
+}
+
 static void serve_fetch(struct replica *r, struct serve *s, const struct message *m)
 {
     s->id = m->id;
@@ -326,7 +343,7 @@ static void serve_fetch(struct replica *r, struct serve *s, const struct message
     enum servable servable = source_servable(r, m->slot);
     bool logged = is_logged(r, m->slot);
     if (m->slot > machine_slot(r->machine) || m->slot == 0 ||
-        (logged && servable == SERVABLE_LATER)) {
+        (logged && (servable == SERVABLE_LATER || !may_answer(r, s, m->slot)))) {
         answer(s, (struct message){.kind = MESSAGE_NOTHING}, NULL);
     } else if (logged) {
         s->log_left = (int64_t)under_way(r, s, m->slot);

@@ -692,6 +692,19 @@ static uint64_t resend_at(const struct replica *r, const struct batch *batch)
     return max_u64(batch->sent_ns + r->proposals.resend_pause, r->proposals.resend_held_ns);
 }
 
+/* The batches may still be on their way to the proposer, or back from it as entries, so their bytes
+ * count twice. The wait restarts when the oldest one is applied or sent again. */
+static bool may_resend(struct replica *r, uint64_t now)
+{
+    struct proposals *p = &r->proposals;
+    const struct batch *oldest = container_of(p->batches.next, struct batch, link);
+    struct resend batches = {.busy = links_state(r, p->proposer).sending ||
+                                     links_receiving(r, p->proposer, RESEND_NS),
+                             .position = oldest->sequence + oldest->sent_ns,
+                             .bytes = 2 * p->backlog_bytes};
+    return resend_allowed(&p->busy_wait, batches, now, r->config.heartbeat_ns);
+}
+
 void proposals_expire(struct replica *r, uint64_t now)
 {
     struct proposals *p = &r->proposals;
@@ -705,8 +718,7 @@ void proposals_expire(struct replica *r, uint64_t now)
     queues_expire(r, &p->queues, now);
     if (!stale)
         return;
-    /* The batch may still be on its way to the proposer, or back from it as an entry. */
-    if (links_state(r, p->proposer).sending || links_receiving(r, p->proposer, RESEND_NS)) {
+    if (!may_resend(r, now)) {
         p->resend_held_ns = now + RESEND_NS;
         return;
     }

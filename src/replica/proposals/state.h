@@ -3,6 +3,7 @@
 #ifndef SYNOD_REPLICA_PROPOSALS_STATE_H
 #define SYNOD_REPLICA_PROPOSALS_STATE_H
 
+#include "consensus/resend.h"
 #include "replica/proposals/queues.h"
 
 #define BATCHES_INFLIGHT_MAX 8u
@@ -28,6 +29,7 @@ struct proposals {
     uint16_t proposer;   /* the member to which the batches in flight were sent */
     bool reverted; /* the log has a batch of this incarnation that this process did not send */
     uint64_t resend_pause;
+    struct resend_wait busy_wait;
     uint64_t resend_held_ns;    /* no batch times out before, because the link was busy */
     uint64_t gap_ignored_until; /* further reports of a gap are echoes until then */
     struct list forwarded;      /* batches of other members, for this leader to propose */

@@ -337,6 +337,20 @@ static void a_new_leader_does_not_propose_slots_that_it_delivers_meanwhile(void 
     }
 }
 
+static void a_member_does_not_yield_to_one_that_must_catch_up_first(void **state)
+{
+    (void)state;
+    struct solo *s = solo_of(&engine_multipaxos, 3);
+    const struct multipaxos *p = s->host.engine;
+    engine_host_snapshot(&s->host, (struct host_mark){.slot = 100}, s->now);
+    s->now = p->election.campaign_at;
+    receive(s, 2, (struct multipaxos_message){MESSAGE_PRE_PREPARE, .delivered_upto = 99}, 0);
+    assert_int_equal(p->election.campaign_at, s->now);
+    receive(s, 2, (struct multipaxos_message){MESSAGE_PRE_PREPARE, .delivered_upto = 100}, 0);
+    assert_true(p->election.campaign_at > s->now);
+    solo_free(s);
+}
+
 static void a_leader_resends_many_proposals_in_several_steps(void **state)
 {
     (void)state;
@@ -387,6 +401,7 @@ int main(void)
         cmocka_unit_test(single_decree_paxos_refuses_what_it_cannot_do),
         cmocka_unit_test(a_large_commit_is_delivered_in_several_steps),
         cmocka_unit_test(a_new_leader_does_not_propose_slots_that_it_delivers_meanwhile),
+        cmocka_unit_test(a_member_does_not_yield_to_one_that_must_catch_up_first),
         cmocka_unit_test(a_leader_resends_many_proposals_in_several_steps),
         cmocka_unit_test(single_decree_paxos_takes_no_promise_from_a_malformed_record),
         cmocka_unit_test(only_the_coordinator_may_announce_a_chosen_value),

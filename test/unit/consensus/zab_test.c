@@ -137,18 +137,24 @@ static void only_the_source_of_the_history_prolongs_discovery(void **state)
     solo_free(s);
 }
 
-static void no_history_is_sent_to_a_backlogged_peer(void **state)
+static void a_backlog_postpones_only_repeated_history_and_not_for_ever(void **state)
 {
     (void)state;
     struct solo *s = pulling(1);
     const struct zab_header pull = {ZAB_PULL, ZAB_FLAG_HEARS_YOU, .epoch = 3, .slot = 1};
     receive(s, 3, (struct zab_header){ZAB_NEWEPOCH, .epoch = 3});
+    solo_step(s, (struct input){INPUT_BACKLOG, .from = 3});
     receive(s, 3, pull);
     assert_int_equal(s->fx->count, 1);
     assert_int_equal(s->fx->items[0].header.data[0], ZAB_HISTORY);
     solo_step(s, (struct input){INPUT_BACKLOG, .from = 3});
     receive(s, 3, pull);
     assert_int_equal(s->fx->count, 0);
+    s->now += 20 * s->config.heartbeat_ns;
+    solo_step(s, (struct input){INPUT_BACKLOG, .from = 3});
+    receive(s, 3, pull);
+    assert_int_equal(s->fx->count, 1);
+    assert_int_equal(s->fx->items[0].header.data[0], ZAB_HISTORY);
     solo_free(s);
 }
 
@@ -159,7 +165,7 @@ int main(void)
         cmocka_unit_test(a_member_that_delivered_something_else_does_not_hold_up_discovery),
         cmocka_unit_test(a_candidate_pulls_no_more_than_its_window_holds),
         cmocka_unit_test(only_the_source_of_the_history_prolongs_discovery),
-        cmocka_unit_test(no_history_is_sent_to_a_backlogged_peer),
+        cmocka_unit_test(a_backlog_postpones_only_repeated_history_and_not_for_ever),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

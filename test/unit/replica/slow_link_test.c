@@ -233,15 +233,121 @@ static void a_large_write_that_is_lost_behind_another_is_resent(void **state)
     finish(&s);
 }
 
+/* Other traffic keeps the links between the leader and the lagging member busy. */
+static void run_with_busy_links(struct scene *s, uint64_t ns)
+{
+    for (uint64_t passed = 0; passed < ns; passed += 10 * MS) {
+        s->sim->links[s->leader][s->lags].busy_until = s->sim->now + 20 * MS;
+        s->sim->links[s->lags][s->leader].busy_until = s->sim->now + 20 * MS;
+        cluster_run(s->c, 10 * MS);
+    }
+}
+
+static void lose_a_write_on_a_busy_link(bool forwarded, uint32_t size_max, uint64_t within_ns)
+{
+    struct scene s = begin(0);
+    cluster_crash(s.c, s.third, false);
+    cluster_run(s.c, 3 * SECONDS);
+    put(&s, s.leader, 3, 0);
+    const struct store *store = machine_store(cluster_replica(s.c, s.leader)->machine);
+    int64_t revision = store_revision(store);
+    uint32_t via = forwarded ? s.lags : s.leader;
+    struct link *link = &s.sim->links[via][forwarded ? s.leader : s.lags];
+    run_with_busy_links(&s, SECONDS);
+    cluster_set_value_size(s.c, size_max);
+    link->cut = true;
+    cluster_put(s.c, via);
+    run_with_busy_links(&s, 50 * MS);
+    link->cut = false;
+    assert_int_equal(store_revision(store), revision);
+    run_with_busy_links(&s, within_ns);
+    assert_int_equal(store_revision(store), revision + 1);
+    finish(&s);
+}
+
+static void a_lost_entry_is_resent_on_a_busy_link(void **state)
+{
+    (void)state;
+    lose_a_write_on_a_busy_link(false, 0, 3 * SECONDS);
+    lose_a_write_on_a_busy_link(false, LARGE_VALUE, 8 * SECONDS);
+}
+
+static void a_lost_forwarded_write_is_resent_on_a_busy_link(void **state)
+{
+    (void)state;
+    lose_a_write_on_a_busy_link(true, 0, 7 * SECONDS);
+    lose_a_write_on_a_busy_link(true, LARGE_VALUE, 15 * SECONDS);
+}
+
+static void repeated_requests_do_not_queue_the_same_entries_again(void **state)
+{
+    (void)state;
+    struct scene s = begin(0);
+    uint64_t slot = cluster_slot(s.c, s.leader) + 1;
+    uint64_t before = bytes_to(&s, s.lags);
+    put(&s, s.leader, 6, LARGE_VALUE);
+    cluster_run(s.c, SECONDS);
+    uint64_t once = bytes_to(&s, s.lags) - before;
+    throttle(&s, 1U << s.lags, once / 6);
+    for (uint32_t i = 0; i < 5; i++) {
+        cluster_ask_log(s.c, s.lags, s.leader, slot);
+        cluster_run(s.c, SECONDS);
+    }
+    assert_in_range(bytes_to(&s, s.lags) - before - once, once / 2, once * 3 / 2);
+    finish(&s);
+}
+
+/* Entries that need the member's vote would wait behind the answer. */
+static void a_round_trip_spent_in_queues_does_not_enlarge_an_answer(void **state)
+{
+    (void)state;
+    struct scene s = begin(0);
+    uint64_t slot = cluster_slot(s.c, s.leader) + 1;
+    uint64_t before = bytes_to(&s, s.lags);
+    while (bytes_to(&s, s.lags) - before < 2000000)
+        put(&s, s.leader, 1, LARGE_VALUE);
+    for (uint32_t i = 0; i < 200; i++) {
+        s.sim->links[s.leader][s.lags].busy_until = s.sim->now + 100 * MS;
+        cluster_run(s.c, 10 * MS);
+    }
+    before = bytes_to(&s, s.lags);
+    cluster_ask_log(s.c, s.lags, s.leader, slot);
+    cluster_run(s.c, SECONDS);
+    assert_in_range(bytes_to(&s, s.lags) - before, 500000, 1600000);
+    finish(&s);
+}
+
+/* The quorum needs the lagging member, and each answer to it takes two election timeouts. */
+static void a_leader_is_elected_during_a_catch_up(void **state)
+{
+    (void)state;
+    struct scene s = begin(0);
+    cluster_crash(s.c, s.lags, false);
+    put(&s, s.leader, 400, LARGE_VALUE);
+    uint64_t slot = cluster_slot(s.c, s.leader);
+    cluster_crash(s.c, s.third, false);
+    cluster_run(s.c, 5 * SECONDS);
+    throttle(&s, 7, 500000);
+    cluster_restart(s.c, s.lags);
+    const struct replica *source = cluster_replica(s.c, s.leader);
+    for (uint32_t i = 0; i < 1000 && !replica_peer(source, (uint16_t)(s.lags + 1)).up; i++)
+        cluster_run(s.c, MS);
+    fetch_from(cluster_replica(s.c, s.lags), source->self, cluster_slot(s.c, s.lags) + 1);
+    cluster_run(s.c, 14 * SECONDS);
+    assert_true(cluster_slot(s.c, s.lags) < slot);
+    assert_true(cluster_slot(s.c, s.leader) > slot);
+    finish(&s);
+}
+
 /* The followers have a large entry, but no commit for it, when they lose their leader. Asserts
  * that they commit it, and returns the bytes that they were sent. */
-static uint64_t take_over_large_entry(uint64_t buffer_ns, bool leader_restarts)
+static uint64_t take_over_entry(uint32_t size_max, uint64_t buffer_ns, bool leader_restarts)
 {
     struct scene s = begin(0);
     uint64_t slot = cluster_slot(s.c, s.lags);
     s.sim->links[s.lags][s.leader].cut = s.sim->links[s.third][s.leader].cut = true;
     s.sim->streams[STREAM_WORKLOAD] = prng_seed(1);
-    cluster_set_value_size(s.c, LARGE_VALUE);
+    cluster_set_value_size(s.c, size_max);
     cluster_put(s.c, s.leader);
     cluster_run(s.c, 50 * MS);
     cluster_crash(s.c, s.leader, false);
@@ -261,15 +367,23 @@ static uint64_t take_over_large_entry(uint64_t buffer_ns, bool leader_restarts)
 static void a_takeover_ends_although_an_entry_takes_several_election_timeouts(void **state)
 {
     (void)state;
-    (void)take_over_large_entry(0, true);
-    (void)take_over_large_entry(60 * SECONDS, true);
+    (void)take_over_entry(LARGE_VALUE, 0, true);
+    (void)take_over_entry(LARGE_VALUE, 60 * SECONDS, true);
+}
+
+/* A new leader announces itself separately only before an entry of 8 KiB or more. */
+static void a_takeover_ends_with_entries_of_a_few_kilobytes(void **state)
+{
+    (void)state;
+    for (uint32_t size_max = 4000; size_max <= 16000; size_max += 2000)
+        (void)take_over_entry(size_max, 0, true);
 }
 
 static void a_takeover_through_proxies_sends_no_more_copies(void **state)
 {
     (void)state;
-    uint64_t direct = take_over_large_entry(0, false);
-    assert_in_range(take_over_large_entry(60 * SECONDS, false), 1, direct * 11 / 10);
+    uint64_t direct = take_over_entry(LARGE_VALUE, 0, false);
+    assert_in_range(take_over_entry(LARGE_VALUE, 60 * SECONDS, false), 1, direct * 11 / 10);
 }
 
 /* --- Snapshots ------------------------------------------------------------------------------- */
@@ -547,6 +661,10 @@ int main(void)
         cmocka_unit_test(a_large_forwarded_write_is_not_repeated),
         cmocka_unit_test(a_large_write_in_the_buffer_of_a_proxy_is_not_repeated),
         cmocka_unit_test(a_large_write_that_is_lost_behind_another_is_resent),
+        cmocka_unit_test(a_lost_entry_is_resent_on_a_busy_link),
+        cmocka_unit_test(a_lost_forwarded_write_is_resent_on_a_busy_link),
+        cmocka_unit_test(repeated_requests_do_not_queue_the_same_entries_again),
+        cmocka_unit_test(a_takeover_ends_with_entries_of_a_few_kilobytes),
         cmocka_unit_test(a_takeover_ends_although_an_entry_takes_several_election_timeouts),
         cmocka_unit_test(a_takeover_through_proxies_sends_no_more_copies),
         cmocka_unit_test(pauses_do_not_repeat_any_chunk),
@@ -566,5 +684,10 @@ int main(void)
         has_one_proposer = engines_all[i]->extends == NULL;
         failed += cmocka_run_group_tests_name(engines_all[i]->name, tests, NULL, NULL);
     }
-    return failed;
+    const struct CMUnitTest paxos[] = {
+        cmocka_unit_test(a_leader_is_elected_during_a_catch_up),
+        cmocka_unit_test(a_round_trip_spent_in_queues_does_not_enlarge_an_answer),
+    };
+    cluster_use_engine(&engine_multipaxos);
+    return failed + cmocka_run_group_tests(paxos, NULL, NULL);
 }
