@@ -9,7 +9,7 @@
 #define DOUBLINGS_KEPT 600
 
 #define BYTES_PER_HEARTBEAT 1000
-#define DOUBLINGS_MAX 3
+#define DOUBLINGS_USUAL 3
 
 bool resend_allowed(struct resend_wait *wait, struct resend resend, uint64_t now,
                     uint64_t heartbeat_ns)
@@ -24,11 +24,16 @@ bool resend_allowed(struct resend_wait *wait, struct resend resend, uint64_t now
         if (now >= wait->forced_ns + DOUBLINGS_KEPT * heartbeat_ns)
             wait->doublings = 0;
     }
-    uint64_t heartbeats = min_u64(WAIT_MIN + resend.bytes / BYTES_PER_HEARTBEAT, WAIT_MAX);
-    if (now < wait->since_ns + (heartbeats << wait->doublings) * heartbeat_ns)
+    uint64_t transfer = resend.bytes / BYTES_PER_HEARTBEAT;
+    uint64_t heartbeats = min_u64(WAIT_MIN + transfer, WAIT_MAX);
+    /* If a copy took longer to send than the longest wait, the queue would grow without end. */
+    uint64_t longest = max_u64(heartbeats << DOUBLINGS_USUAL, 2 * transfer);
+    heartbeats = min_u64(heartbeats << wait->doublings, longest);
+    if (now < wait->since_ns + heartbeats * heartbeat_ns)
         return false;
     wait->since_ns = 0;
     wait->forced_ns = now;
-    wait->doublings = min_u64(wait->doublings + 1, DOUBLINGS_MAX);
+    if (heartbeats < longest)
+        wait->doublings++;
     return true;
 }

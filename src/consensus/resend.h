@@ -3,7 +3,8 @@
  * The first copy may still be queued, and a second one would only delay what follows it. But the
  * first copy may also be lost, while other traffic keeps the link busy for ever. So a busy link
  * postpones a resend by 20 heartbeats plus 1 for every 1,000 bytes, and by at most 100. Each copy
- * that enters the busy link doubles the next wait, up to 8 times its length. */
+ * that enters the busy link doubles the next wait, up to 8 times its length, or to 2 heartbeats for
+ * every 1,000 bytes if that is more. */
 #ifndef SYNOD_CONSENSUS_RESEND_H
 #define SYNOD_CONSENSUS_RESEND_H
 
