@@ -147,7 +147,7 @@ static bool names_other_disks(const struct replica *r, const struct message *m)
     return disks.size != 0 && m->inner.size != 0 && !bytes_equal(m->inner, disks);
 }
 
-/* Entries can arrive before their sender's handshake. A restored member that has never added a peer
+/* Entries can arrive before their sender's handshake. An intact member that has never added a peer
  * has missed no entries, so it loses nothing by waiting for that handshake. */
 bool handshake_is_separate(struct replica *r, uint16_t node, const struct message *m)
 {
@@ -155,7 +155,7 @@ bool handshake_is_separate(struct replica *r, uint16_t node, const struct messag
     if (m->kind == MESSAGE_HANDSHAKE && m->inner.size != 0)
         *known = names_other_disks(r, m) ? OUTSIDER_SEPARATE : OUTSIDER_SAME;
     if (*known == OUTSIDER_UNKNOWN)
-        return r->config.identity->generation != 0 && r->era.node_last == 1 && voter_is_intact(r);
+        return r->era.node_last == 1 && voter_is_intact(r);
     return *known == OUTSIDER_SEPARATE;
 }
 

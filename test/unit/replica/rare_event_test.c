@@ -59,6 +59,26 @@ static void an_unknown_member_is_reported_only_if_it_keeps_connecting(void **sta
     cluster_free(c);
 }
 
+/* It may have been erased, and the caller may belong to its former cluster. */
+static void a_sole_member_ignores_an_unknown_member_until_its_handshake_matches(void **state)
+{
+    (void)state;
+    struct cluster *c = cluster_new(1, 1);
+    assert_int_equal(cluster_run_until_leader(c, 10 * SECOND), 0);
+    struct replica *r = cluster_replica(c, 0);
+    uint8_t disks[8 * MEMBERS_MAX];
+    const struct message entry = {.kind = MESSAGE_LOG};
+    const struct message handshake = {MESSAGE_HANDSHAKE,
+                                      .inner = handshake_initial_disks(r, disks)};
+    assert_true(handshake_is_separate(r, 2, &entry));
+    assert_false(handshake_is_separate(r, 2, &handshake));
+    assert_false(handshake_is_separate(r, 2, &entry));
+    disks[0] ^= 2;
+    assert_true(handshake_is_separate(r, 2, &handshake));
+    assert_true(handshake_is_separate(r, 2, &entry));
+    cluster_free(c);
+}
+
 static void the_rank_of_an_unknown_member_cannot_be_changed(void **state)
 {
     (void)state;
@@ -480,6 +500,7 @@ int main(void)
         cmocka_unit_test(a_member_stops_if_the_leader_contradicts_a_committed_entry),
         cmocka_unit_test(a_message_of_a_newer_release_is_ignored_with_one_warning),
         cmocka_unit_test(an_unknown_member_is_reported_only_if_it_keeps_connecting),
+        cmocka_unit_test(a_sole_member_ignores_an_unknown_member_until_its_handshake_matches),
         cmocka_unit_test(the_rank_of_an_unknown_member_cannot_be_changed),
         cmocka_unit_test(a_url_is_refused_while_an_old_member_cannot_dial_it),
         cmocka_unit_test(a_full_configuration_takes_no_more_members),
