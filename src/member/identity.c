@@ -359,7 +359,8 @@ void identity_warn_of_other_cluster(struct local_member *m)
         return;
     struct replica_status status;
     replica_status(m->replica, &status);
-    if (status.lost) /* its membership may be an old one, until it has caught up */
+    /* After a loss, its membership may be an old one until it has caught up. */
+    if (status.lost || (m->identity.log != 0 && status.slot_applied == 0))
         return;
     const struct command_member *members = replica_members(m->replica, &m->arena, &count);
     bool joined = false;

@@ -7,6 +7,7 @@
 
 #include "compress/compress.h"
 #include "front/zookeeper/front.h"
+#include "member/offline/staging.h"
 #include "monitor/monitor.h"
 #include "replica/repack.h"
 #include "service/local/part.h"
@@ -323,6 +324,7 @@ static void open_monitor(struct local_member *m)
                                  .retention_ms = m->config.history_ms,
                                  .retention_revisions = (uint64_t)m->config.history_revisions,
                                  .owner = m,
+                                 .set_aside = staging_has_damaged(m->config.directory),
                                  .grown = m->identity.members_count > m->identity.initial_members,
                                  .limits_hit = on_limits_hit});
     tls_report(m);

@@ -54,6 +54,7 @@ struct recovery_report {
     uint64_t slot_applied;  /* known to be committed */
     uint64_t slot_proposed; /* the end of its log */
     uint64_t newest_ms;     /* wall time of the newest write in the log; 0: there is none */
+    bool authentication;    /* is enabled at `slot_applied` */
     bool salvaged;          /* this describes the intact part of damaged files */
     uint64_t slot_seen;     /* the last entry that such files mention; 0: none were read */
     const char *kept;       /* the subdirectory that will keep them; empty: there are none */

@@ -63,13 +63,16 @@ static json_t *report_of(const struct view *view, uint32_t index)
 }
 
 /* A member's state in a word or two: the kind of the first warning about it. */
-static const char *state_of(const struct cluster_health *health, uint32_t index)
+static const char *state_of(const struct view *view, const struct cluster_health *health,
+                            uint32_t index)
 {
     for (uint32_t i = 0; i < health->warnings_count; i++) {
         if (health->warnings[i].members & MEMBER_BIT(index))
             return health->warnings[i].kind;
     }
-    return health->alive & MEMBER_BIT(index) ? "up" : "silent";
+    if (health->alive & MEMBER_BIT(index))
+        return "up";
+    return view->set_aside && view->grown ? "unknown" : "silent"; /* it may have been removed */
 }
 
 static json_t *member_of(const struct monitor *m, uint32_t index)
@@ -82,7 +85,7 @@ static json_t *member_of(const struct monitor *m, uint32_t index)
     json_object_set_new(object, "client_url", document_string(member->client_url));
     json_object_set_new(object, "metrics_url", document_string(member->report.metrics_url));
     json_object_set_new(object, "alive", json_boolean(m->health.alive & MEMBER_BIT(index)));
-    json_object_set_new(object, "state", document_string(state_of(&m->health, index)));
+    json_object_set_new(object, "state", document_string(state_of(view, &m->health, index)));
     if (m->health.silent_ms[index] < SILENT_EVER)
         json_object_set_new(object, "silent_ms", number(m->health.silent_ms[index]));
     if (member->reported) {

@@ -236,12 +236,20 @@ static void say_remedy(struct observer *observer, const struct cluster_health *h
     member_set apart = observer->voters & ~observer->linked[view->self];
     member_set stopped = apart & ~health->alive & ~view->running;
     member_set answering = 0; /* something answers at their address */
+    member_set foreign = 0;
     for (uint32_t i = 0; i < observer->count; i++) {
+        foreign |= view->members[i].foreign ? MEMBER_BIT(i) : 0;
         enum link_trouble trouble = view->members[i].trouble;
         answering |= trouble == LINK_CLOSED || trouble == LINK_UNREACHABLE ? 0 : MEMBER_BIT(i);
     }
     if (is_quorum(observer, present)) { /* only through the observer, which cannot lead */
         text_print(text, "reconnect %s", view_names(view, present, " and ").text);
+        return;
+    }
+    if (apart != 0 && (apart & ~foreign) == 0) {
+        text_print(text, "%s %s in another cluster than %s; finish any restore on all members",
+                   view_names(view, apart, " and ").text, size_of(apart) == 1 ? "is" : "are",
+                   view->members[view->self].name);
         return;
     }
     text_add(text, apart == 0                        ? "repair "
@@ -260,6 +268,57 @@ static void say_wait(const struct view *view, struct cluster_health *health, str
                 toupper((unsigned char)wait->detail[0]), wait->detail + 1);
 }
 
+/* All members have only the restored state, but some have heard of a cluster, and never bootstrap.
+ */
+static bool is_restore_stuck(const struct view *view)
+{
+    bool restored =
+        view->waiting; /* only a restored member has data while it waits or bootstraps */
+    bool waits = false;
+    for (uint32_t i = 0; i < view->configuration->count; i++) {
+        const struct report *report = &view->members[i].report;
+        if (!view->members[i].reported || report->era == 0 || report->votes || report->lost ||
+            report->slot == 0 || report->slot != view->members[0].report.slot)
+            return false;
+        restored |= report->bootstrapping != 0;
+        waits |= !report->bootstrapping;
+    }
+    return restored && waits && view->self < view->configuration->count;
+}
+
+/* The states in which the usual warnings would mislead. False if there is none. */
+static bool say_without_cluster(struct observer *observer, struct cluster_health *health,
+                                struct text *text)
+{
+    const struct view *view = observer->view;
+    if (view->set_aside && view->grown && view->wait.state != REPLICA_REMOVED) {
+        health_warn_set_aside(view, health);
+        text_add(text,
+                 "Not serving: this member's data was set aside, so it cannot judge the cluster");
+    } else if (health_is_set_aside(view)) {
+        health_warn_set_aside(view, health);
+        text_add(text, "No quorum: all remaining data was set aside; run synod recover");
+    } else if (is_restore_stuck(view)) {
+        health_warn(health, "no vote", observer->voters,
+                    "the restored cluster cannot bootstrap: a member has met the cluster from an "
+                    "earlier restore\n"
+                    "If this persists, stop all members, restore each one into an empty data "
+                    "directory, and only then start them.");
+        text_add(text, "No quorum: stop all members, restore all again, and then start them");
+    } else {
+        return false;
+    }
+    for (uint32_t i = 0; i < observer->count; i++)
+        health->silent_ms[i] = SILENT_EVER;
+    if (view->self == observer->count)
+        return true;
+    health->alive = MEMBER_BIT(view->self);
+    for (uint32_t i = 0; i < observer->count; i++)
+        find_alive(view, i, health);
+    find_links(observer, health);
+    return true;
+}
+
 void health_compute(const struct view *view, struct cluster_health *ret_health)
 {
     const struct configuration *configuration = view->configuration;
@@ -270,15 +329,8 @@ void health_compute(const struct view *view, struct cluster_health *ret_health)
     *ret_health =
         (struct cluster_health){.health = HEALTH_UNAVAILABLE, .leader = -1, .survivor = -1};
     struct text text = text_of(ret_health->headline, sizeof ret_health->headline);
-    if (health_is_set_aside(view)) {
-        for (uint32_t i = 0; i < observer.count; i++)
-            find_alive(view, i, ret_health);
-        ret_health->alive |= MEMBER_BIT(view->self);
-        find_links(&observer, ret_health);
-        health_warn_set_aside(view, ret_health);
-        text_add(&text, "No quorum: all remaining data was set aside; run synod recover");
+    if (say_without_cluster(&observer, ret_health, &text))
         return;
-    }
     if (view->wait.on_request && view->wait.state != REPLICA_MEMBER) {
         say_wait(view, ret_health, &text);
         health_warn_set_aside(view, ret_health);

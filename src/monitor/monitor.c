@@ -3,7 +3,6 @@
  * health status and /status.json are computed. */
 #include "monitor/internal.h"
 
-#include <dirent.h>
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -183,21 +182,6 @@ static bool is_disk_low(const char *path)
     uint64_t free_mib = (uint64_t)disk.f_bavail * (uint64_t)disk.f_frsize >> 20;
     return (disk.f_blocks != 0 && free_mib < DISK_LOW_MIB) ||
            (disk.f_files != 0 && disk.f_ffree == 0);
-}
-
-/* Files are set aside only before the replica starts, so one look is enough. */
-static bool has_set_aside(const char *directory)
-{
-    char path[4096];
-    bool found = false;
-    (void)snprintf(path, sizeof path, "%s/damaged", directory);
-    DIR *listing = opendir(path);
-    if (listing == NULL)
-        return false;
-    for (const struct dirent *entry; !found && (entry = readdir(listing)) != NULL;)
-        found = entry->d_name[0] != '.';
-    closedir(listing);
-    return found;
 }
 
 static void measure(struct monitor *m, uint64_t elapsed_ms)
@@ -622,7 +606,7 @@ struct monitor *monitor_open(const struct monitor_config *config)
     m->own.retention_s = (config->retention_ms + 999) / 1000;
     m->own.retention_revisions = config->retention_revisions;
     m->opened_ns = m->progress_ns = replica_now(config->replica);
-    m->own.set_aside = has_set_aside(config->directory);
+    m->own.set_aside = config->set_aside;
     (void)snprintf(m->identity_path, sizeof m->identity_path, "%s/identity", config->directory);
     m->view.directory = realpath(config->directory, m->directory);
     m->process = config->world->ops->random(config->world);

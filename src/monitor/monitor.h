@@ -23,7 +23,8 @@ struct monitor_config {
     const char *metrics_url; /* the listener for metrics and pages only; empty: none */
     uint64_t retention_ms;   /* this and the next: of automatic compaction; 0: not set */
     uint64_t retention_revisions;
-    bool grown; /* the identity file lists members that joined after the bootstrap */
+    bool set_aside; /* damaged/ has files; none are added once the replica is open */
+    bool grown;     /* the identity file lists members that joined after the bootstrap */
     void *owner;
     /* A bit for each limit (enum limit_hit) that has refused or delayed a request since the last
      * call. May be NULL. */

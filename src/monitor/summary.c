@@ -167,8 +167,9 @@ static void add_security(struct summary *s)
     static const char *const fields[PORTS] = {"client_tls", "peer_tls"};
     const struct machine *machine = replica_machine(s->monitor->config.replica);
     bool authentication = machine_stored_users(machine)->enabled;
-    const char *otherwise =
-        setup_pending(machine) ? "not enabled yet (only root is served)" : "off";
+    const char *otherwise = s->view->set_aside       ? "unknown"
+                            : setup_pending(machine) ? "not enabled yet (only root is served)"
+                                                     : "off";
     json_object_set_new(s->settings, "authentication", json_boolean(authentication));
     text_print(&s->line, "authentication %s", authentication ? "on" : otherwise);
     for (enum port port = 0; port < PORTS; port++) {

@@ -7,6 +7,7 @@
 #include "replica/identity.h"
 
 #include "journal/journal.h"
+#include "replica/identity_peers.h"
 #include "replica/small_file.h"
 
 #define RETIRED_NAME "identity.retired"
@@ -282,12 +283,17 @@ static bool was_recovered(const struct identity *found)
 }
 
 /* A recovery erases the addresses of the members that it removes. */
-static bool has_peers(const struct identity *identity)
+member_set identity_peers(const struct identity *identity)
 {
-    uint32_t addressed = 0;
-    for (uint32_t i = 0; i < identity->members_count; i++)
-        addressed += identity->members[i].peer_urls_count > 0;
-    return identity->members_count > 1 && !(was_recovered(identity) && addressed == 1);
+    member_set peers = 0;
+    for (uint32_t i = 0; i < identity->members_count; i++) {
+        const struct identity_member *member = &identity->members[i];
+        bool erased = was_recovered(identity) && member->peer_urls_count == 0 &&
+                      self_of(identity)->peer_urls_count > 0;
+        if (member->node != identity->self && !erased)
+            peers |= (member_set)1 << i;
+    }
+    return peers;
 }
 
 bool identity_in_doubt(const struct identity *found, const struct identity *wanted)
@@ -416,7 +422,7 @@ enum status identity_open(struct world *world, struct mem *mem, const struct ide
     }
     bool damaged =
         status == STATUS_CORRUPT || status == STATUS_INVALID || status == STATUS_MISMATCH;
-    if (damaged && has_peers(ret_identity)) {
+    if (damaged && identity_peers(ret_identity) != 0) {
         if (outdated) {
             text_print(error, "%s" IDENTITY_NOT_MIGRATED, line);
             return status;

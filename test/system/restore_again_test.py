@@ -82,8 +82,12 @@ def one_at_a_time(run, check):
     restore([two])
     check("also if the cluster has no quorum", refuses(two), two.log_tail())
     restore([three])
-    one.start()
-    await_log(one, "restore each one into an empty data directory")
+    check("the advice to keep the data has its condition", "still have a quorum" in two.log_tail(1), two.log_tail())
+    for member in made.members:
+        member.start()
+    for member in made.members:
+        await_log(member, "stop all members, restore each one into an empty data directory")
+        cluster.wait_until("the status agrees", lambda member=member: "restore all again" in ask(member, "status"), pause=0.3)
     restore(made.members)
     one.start()
     two.start()

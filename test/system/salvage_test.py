@@ -89,6 +89,7 @@ def all_members(run, check):
         member.start()
     status = ["status", "--endpoints", ",".join(m.client_url for m in made.members), *made.client_flags(production.ROOT)]
     cluster.wait_until("the status says so", lambda: "set aside; run synod recover" in synod(run, *status)[1], pause=0.3)
+    cluster.wait_until("it does not guess", lambda: "authentication unknown" in synod(run, *status)[1], pause=0.3)
     made.stop()
     for path in files(m2, "log/*"):  # a second incident
         path.rename(pathlib.Path(m2.data, "damaged", f"1-{path.name}"))
@@ -97,6 +98,7 @@ def all_members(run, check):
         before = contents(member, "damaged/*", "identity")
         code, text = synod(run, "recover", member.data)
         check("it says what is lost, and asks", code == 1 and re.search(r"loses +entries \d+ to \d+", text), text)
+        check("it covers users", f"Authentication will be {'on' if made.profile else 'OFF'}" in text, text)
         check("it changes nothing", before == contents(member, "damaged/*", "identity") and not files(member, "recovering*"))
         ends[member] = int(re.search(r"up to entry (\d+)", text)[1])
     check("the logs can be compared", ends[m1] < ends[m3] < ends[m2], list(ends.values()))
@@ -108,6 +110,15 @@ def all_members(run, check):
     check.equal("it can be recovered again", recovered_keys(run, check, made, "again"), KEYS[:15])
     made.join(made.machines[3])
     check.equal("a new member gets the data", keys_of(made.machines[3]), KEYS[:15])
+    made.stop()
+    damage(m2, KEYS[10])
+    warning = "describes other members"
+    before = m2.log_tail(10000).count(warning)
+    m2.start()
+    cluster.wait_until("the headline", lambda: "this member's data was set aside" in synod(run, *status)[1], pause=0.3)
+    text = synod(run, *status)[1]
+    check("removed members are not missed", "silent" not in text, text)
+    check.equal("nor compared with the flags", m2.log_tail(10000).count(warning), before)
     made.stop()
 
 
@@ -154,6 +165,14 @@ def sole_member(run, check):
     put(member, KEYS[10:])
     member.stop()
     shutil.copytree(member.data, member.data + "-copy")
+
+    if made.profile:
+        for path in files(member, "snap/*.snap"):
+            flip(path, 100)
+        damage(member, b"root")
+        text = synod(run, "recover", member.data)[1]
+        check("it warns that authentication is lost", "Authentication will be OFF" in text, text)
+        reset()
 
     damage(member, KEYS[2])
     damage(member, KEYS[25])

@@ -37,12 +37,12 @@ static void describe_data(const struct recovery_report *report)
     time_t seconds = (time_t)(report->newest_ms / 1000);
     struct tm parts;
     if (report->newest_ms != 0 && gmtime_r(&seconds, &parts) != NULL)
-        strftime(when, sizeof when, ", last written %Y-%m-%d %H:%M:%S UTC", &parts);
+        strftime(when, sizeof when, ", with writes up to %Y-%m-%d %H:%M:%S UTC", &parts);
     printf("log       up to entry %" PRIu64 "%s\n", report->slot_proposed, when);
     if (report->slot_proposed > report->slot_applied)
-        printf("          Recovery commits the entries from %" PRIu64
-               " on, even if they were never acknowledged.\n",
-               report->slot_applied + 1);
+        printf("          Recovery commits the last %" PRIu64
+               " of these entries, even if never acknowledged.\n",
+               report->slot_proposed - report->slot_applied);
     if (!report->votes && !report->salvaged)
         printf("          This member cannot vote, so it may lack many of the cluster's writes.\n"
                "          Prefer a member that can, unless this one has writes that were lost.\n");
@@ -63,9 +63,20 @@ static void describe_damage(const struct recovery_report *report)
                "reused.\n"
                "          Restart clients that watch or cache keys, and distrust earlier fencing "
                "tokens.\n"
-               "          If a backup is newer, restore that instead.\n");
+               "          If a backup is newer than the log above, restore that instead.\n");
     if (report->kept[0] != '\0')
         printf("keeps     the old files in %s, in the data directory\n", report->kept);
+}
+
+static void describe_users(const struct recovery_report *report)
+{
+    printf("users     Changes to users, passwords and permissions in lost entries are lost too.\n"
+           "          Authentication will be %s",
+           report->authentication ? "on" : "OFF");
+    if (report->slot_proposed > report->slot_applied)
+        printf(", unless a kept entry after %" PRIu64 " %s it", report->slot_applied,
+               report->authentication ? "disables" : "enables");
+    printf(".\n          Check synod auth status and the users before clients connect.\n");
 }
 
 static void describe(const struct recovery_report *report)
@@ -75,6 +86,7 @@ static void describe(const struct recovery_report *report)
                  report->cluster);
     describe_data(report);
     describe_damage(report);
+    describe_users(report);
     for (uint32_t i = 0; i < report->others_count; i++) {
         const struct recovery_member *other = &report->others[i];
         print_safely(stdout, "removes   %.*s, ID %" PRIx64 ", %.*s\n", (int)other->name.size,

@@ -133,11 +133,36 @@ static enum status load(struct recovery *recovery)
     return error->size == 0 ? STATUS_OK : STATUS_CORRUPT;
 }
 
-/* Tries the selection and then the next ones, as long as they end after `slot`. CORRUPT: none is
- * usable, as when they end before this member joined. */
-static enum status load_copy(struct recovery *recovery, struct salvage *salvage, uint64_t slot)
+/* CORRUPT: the selection is unusable, as when it ends before this member joined. */
+static enum status load_selection(struct recovery *recovery, struct salvage *salvage)
 {
-    enum status status;
+    close_world(recovery);
+    text_cut(recovery->error, 0);
+    if (!staging_begin(recovery->directory, recovery->error) ||
+        !salvage_copy(salvage, recovery->copy) || !open_world(recovery))
+        return STATUS_IO;
+    enum status status = load(recovery);
+    if (status == STATUS_OK &&
+        configuration_index(members_of(recovery), recovery->identity.self) < 0)
+        return STATUS_CORRUPT;
+    return status;
+}
+
+/* Committed entries count first, because a later leader may have replaced the others. */
+static bool has_more(const struct replica_status *a, const struct replica_status *b)
+{
+    if (a->slot_applied != b->slot_applied)
+        return a->slot_applied > b->slot_applied;
+    return a->slot_proposed > max_u64(b->slot_proposed, b->slot_applied);
+}
+
+/* Loads the best of the selection and the next ones, and updates `best`. CORRUPT: no usable one has
+ * more than `best`. */
+static enum status load_copy(struct recovery *recovery, struct salvage *salvage,
+                             struct replica_status *best)
+{
+    bool found = false;
+    bool best_is_loaded;
     close_world(recovery);
     if (!offline_open(&recovery->lock, recovery->directory, recovery->error)) {
         offline_close(&recovery->lock);
@@ -145,17 +170,23 @@ static enum status load_copy(struct recovery *recovery, struct salvage *salvage,
     }
     (void)snprintf(recovery->copy, sizeof recovery->copy, "%s/" STAGING_COPY, recovery->directory);
     do {
-        close_world(recovery);
-        text_cut(recovery->error, 0);
-        if (!staging_begin(recovery->directory, recovery->error) ||
-            !salvage_copy(salvage, recovery->copy) || !open_world(recovery))
-            return STATUS_IO;
-        status = load(recovery);
-        if (status == STATUS_OK &&
-            configuration_index(members_of(recovery), recovery->identity.self) < 0)
-            status = STATUS_CORRUPT;
-    } while (status == STATUS_CORRUPT && salvage_next(salvage) > slot);
-    return status;
+        struct replica_status copy = {0};
+        enum status status = load_selection(recovery, salvage);
+        if (status == STATUS_OK)
+            replica_status(recovery->offline.replica, &copy);
+        else if (status != STATUS_CORRUPT)
+            return status;
+        best_is_loaded = has_more(&copy, best);
+        if (best_is_loaded) {
+            found = true;
+            *best = copy;
+            salvage_mark(salvage);
+        }
+    } while (salvage_next(salvage) > best->slot_applied);
+    if (!found)
+        return STATUS_CORRUPT;
+    salvage_select_marked(salvage);
+    return best_is_loaded ? STATUS_OK : load_selection(recovery, salvage);
 }
 
 static void close_all(struct recovery *recovery)
@@ -187,10 +218,9 @@ static bool load_most(struct recovery *recovery)
         salvage_open(recovery->directory, &recovery->identity, recovery->error);
     if (salvage == NULL)
         return false;
-    uint64_t slot = max_u64(current.slot_proposed, current.slot_applied);
     recovery->slot_seen = salvage_slot_seen(salvage);
-    if (salvage_next(salvage) > slot)
-        status = load_copy(recovery, salvage, slot);
+    if (salvage_next(salvage) > current.slot_applied)
+        status = load_copy(recovery, salvage, &current);
     salvage_close(salvage);
     if (status != STATUS_CORRUPT)
         return status == STATUS_OK;
@@ -271,6 +301,7 @@ void recovery_describe(struct recovery *recovery, struct recovery_report *ret_re
         .slot_applied = status.slot_applied,
         .slot_proposed = max_u64(status.slot_proposed, status.slot_applied),
         .newest_ms = recovery->newest_ms,
+        .authentication = machine_stored_users(replica_machine(recovery->offline.replica))->enabled,
         .salvaged = uses_copy(recovery),
         .slot_seen = recovery->slot_seen,
         .kept = recovery->kept,

@@ -41,6 +41,7 @@ struct salvage {
     uint64_t slot_needed; /* a log may depend on a snapshot of this slot */
     uint64_t slot_seen;
     struct source selected; /* zeros: the snapshot alone */
+    struct source marked;
     bool exhausted;
 };
 
@@ -255,6 +256,16 @@ uint64_t salvage_next(struct salvage *s)
     s->exhausted = best == &none;
     best->lsn_last = 0;
     return s->selected.slot_last;
+}
+
+void salvage_mark(struct salvage *s)
+{
+    s->marked = s->selected;
+}
+
+void salvage_select_marked(struct salvage *s)
+{
+    s->selected = s->marked;
 }
 
 /* --- Copying --------------------------------------------------------------------------------- */

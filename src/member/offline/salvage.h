@@ -15,6 +15,9 @@ struct salvage *salvage_open(const char *directory, const struct identity *ident
 /* Selects the longest log that was not selected before, and finally the snapshot alone. Returns the
  * last slot of the selection, or 0 if nothing is left. */
 uint64_t salvage_next(struct salvage *salvage);
+/* Remembers the selection, and returns to it. */
+void salvage_mark(struct salvage *salvage);
+void salvage_select_marked(struct salvage *salvage);
 /* Writes the selection into the empty directories "log" and "snap" of `target`. */
 bool salvage_copy(struct salvage *salvage, const char *target);
 /* The highest slot that any file mentions, intact or not. */

@@ -4,6 +4,7 @@
 #include "replica/catchup/catchup.h"
 #include "replica/clock/clock.h"
 #include "replica/health/health.h"
+#include "replica/identity_peers.h"
 #include "replica/membership/membership.h"
 #include "replica/proposals/proposals.h"
 #include "replica/reads/reads.h"
@@ -200,17 +201,12 @@ static enum status open_once(const struct replica_config *config, struct scan_sk
 }
 
 /* The identity also lists initial members that were removed. The readable part of the log may show
- * that, and a disaster recovery erases their addresses. */
+ * that. */
 static bool has_peers(const struct replica *r)
 {
     const struct identity *identity = r->config.identity;
-    bool erases =
-        identity->generation != 0 && identity_member(identity, r->self)->peer_urls_count > 0;
-    for (uint32_t i = 0; i < identity->members_count; i++) {
-        const struct identity_member *member = &identity->members[i];
-        bool removed = (erases && member->peer_urls_count == 0) ||
-                       (r->ops != NULL && members_removed(r, member->node));
-        if (member->node != r->self && !removed)
+    for (member_set left = identity_peers(identity); left != 0; left &= left - 1) {
+        if (r->ops == NULL || !members_removed(r, identity->members[__builtin_ctzll(left)].node))
             return true;
     }
     return false;

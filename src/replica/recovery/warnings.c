@@ -23,8 +23,9 @@ const char voter_restore_refused[] =
     "that backup, and joining it would undo this restore. To restore the cluster, stop all "
     "members, "
     "restore each one into an empty data directory, including this one, and only then start them. "
-    "To keep the cluster's current data instead, start this member with an empty data directory, "
-    "all members in --initial-cluster, and --initial-cluster-state existing";
+    "Only if the other members still have a quorum can you keep their data instead: start this "
+    "member with an empty data directory, all members in --initial-cluster, and "
+    "--initial-cluster-state existing";
 
 static const char restored_waits[] =
     "this member was restored from a backup, but has heard of a running cluster, so it never "
@@ -72,6 +73,11 @@ static const char *restore_text(const struct replica *r, member_set *ret_members
     *ret_members = not_restored(r);
     if (*ret_members == 0)
         return NULL;
+    if (voter_is_new(r) && (*ret_members & ~bootstrap_foreign(r)) != 0)
+        return "the restored cluster cannot bootstrap, because these members have met a cluster "
+               "from an earlier restore, or lack the restored data: if it has not served clients "
+               "yet, stop all members, restore each one into an empty data directory, and only "
+               "then start them. Otherwise see doc/operations/disks.md";
     return "the restored cluster cannot bootstrap, because these members were not restored, were "
            "restored differently, or have lost their data: if it has not served clients yet, stop "
            "them, move their data directories aside, and restore them from the same snapshot with "
@@ -81,6 +87,18 @@ static const char *restore_text(const struct replica *r, member_set *ret_members
 static bool is_empty(const struct replica *r)
 {
     return voter_is_waiting(r) || (voter_is_new(r) && machine_slot(r->machine) == 0);
+}
+
+/* An empty member has the first configuration, whose silent members may have been replaced. */
+static const char *lost_text(const struct replica *r, member_set *silent)
+{
+    const struct identity *identity = r->config.identity;
+    if (machine_slot(r->machine) != 0 || identity->members_count == identity->initial_members)
+        return "this member has lost data, and cannot vote until these members answer or a quorum "
+               "of intact members restores its vote; start them";
+    *silent = 0;
+    return "this member has lost data, and cannot vote until it has caught up: start all current "
+           "members, and see synod status";
 }
 
 /* NULL if there is nothing to report. `ret_members` gets the members that the message refers to. */
@@ -117,8 +135,7 @@ static const char *warning_text(const struct replica *r, member_set *ret_members
         return "waiting for the remaining initial members to start. To bootstrap without one that "
                "has never had data, name it in --initial-cluster-without";
     if (*ret_members != 0)
-        return "this member has lost data, and cannot vote until these members answer or a quorum "
-               "of intact members restores its vote; start them";
+        return lost_text(r, ret_members);
     *ret_members = reported(r, VOTER_LOST);
     if (is_new && (*ret_members & ~without_data(r)) != 0) {
         *ret_members &= ~without_data(r);

@@ -268,6 +268,30 @@ static void data_that_was_set_aside_is_reported(void **state)
     view.grown = true; /* the later members may only be down */
     assert_no_survivor();
     assert_non_null(strstr(verdict.warnings[verdict.warnings_count - 1].advice, "Only if half"));
+    view.set_aside = true;
+    stop(3); /* it may have been removed */
+    for (view.self = 0; view.self <= 3; view.self += 3) {
+        assert_non_null(strstr(headline(), "this member's data was set aside"));
+        assert_int_equal(verdict.warnings_count, 1);
+    }
+}
+
+static void an_incomplete_restore_gets_advice_that_works(void **state)
+{
+    (void)state;
+    lose(3, "");
+    for (size_t i = 0; i < 3; i++)
+        view.members[i].report.votes = 0;
+    assert_null(strstr(headline(), "restore")); /* unconfirmed copies */
+    view.members[0].report.bootstrapping = 1;
+    assert_non_null(strstr(headline(), "stop all members, restore all again"));
+    view.members[1].report.bootstrapping = view.members[2].report.bootstrapping = 1;
+    assert_null(strstr(headline(), "restore"));
+    begin(3, "majority");
+    stop(2);
+    stop(3);
+    view.members[1].foreign = view.members[2].foreign = true;
+    assert_non_null(strstr(headline(), "m2 and m3 are in another cluster than m1"));
 }
 
 static void a_member_that_runs_may_still_be_of_no_use(void **state)
@@ -498,6 +522,7 @@ int main(void)
         cmocka_unit_test(the_member_that_keeps_the_most_writes_is_the_one_to_recover),
         cmocka_unit_test(no_member_is_named_while_there_may_be_another_way),
         cmocka_unit_test(data_that_was_set_aside_is_reported),
+        cmocka_unit_test(an_incomplete_restore_gets_advice_that_works),
         cmocka_unit_test(a_member_that_runs_may_still_be_of_no_use),
         cmocka_unit_test(states_that_differ_at_one_slot_are_not_healthy),
         cmocka_unit_test(a_reported_difference_names_the_smaller_side),
