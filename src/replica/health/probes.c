@@ -159,9 +159,11 @@ static uint64_t measure_link(struct replica *r, const struct engine_peer *seen, 
     struct probed_peer *peer = &r->probes->peers[index];
     struct world_link link = links_state(r, seen->node);
     uint64_t heard = max_u64(max_u64(link.heard_ns, seen->heard_ns), peer->arrived_ns);
-    bool probed =
-        peer->incarnation != 0 && peer->incarnation == metadata_of(r, seen->node).incarnation;
-    r->probes->of[index].current = probed && now - peer->arrived_ns < 2 * period;
+    uint64_t met = metadata_of(r, seen->node).incarnation;
+    bool probed = peer->incarnation != 0 && peer->incarnation == met;
+    /* A restarted peer whose disk hangs cannot finish its handshake, but may lead the others. */
+    bool hung = peer->incarnation > met && r->probes->of[index].disk_wait_ns >= period;
+    r->probes->of[index].current = (probed || hung) && now - peer->arrived_ns < 2 * period;
     if (heard == 0 || now > heard + period + period / 2)
         own->unheard |= (member_set)1 << index;
     /* If other bytes arrive and no probe does, the next probe is waiting behind them. */

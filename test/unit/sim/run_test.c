@@ -127,11 +127,11 @@ static void damage_everywhere_ends_in_halting(void **state)
     assert_true(halted > 0);
 }
 
-static void assert_seed_passes(uint64_t seed)
+static void assert_seed_passes(const struct engine_ops *engine, uint64_t seed)
 {
     struct sim_options options;
     struct sim_result result;
-    sim_options_draw(&options, engine_multipaxos.id, seed);
+    sim_options_draw(&options, engine->id, seed);
     sim_run(&options, &result);
     assert_false(result.failed);
 }
@@ -140,14 +140,21 @@ static void assert_seed_passes(uint64_t seed)
 static void the_deadline_for_divergence_starts_after_the_last_slow_sync(void **state)
 {
     (void)state;
-    assert_seed_passes(4263231748114);
+    assert_seed_passes(&engine_multipaxos, 4263231748114);
 }
 
 /* A throttled link holds over 5 s of backlog when the faults end, so no report arrives. */
 static void the_deadline_for_divergence_starts_after_a_link_has_drained(void **state)
 {
     (void)state;
-    assert_seed_passes(208400001758);
+    assert_seed_passes(&engine_multipaxos, 208400001758);
+}
+
+/* The leader has restarted, and its disk hangs before one follower has accepted its incarnation. */
+static void a_leader_that_hangs_during_a_handshake_is_replaced(void **state)
+{
+    (void)state;
+    assert_seed_passes(&engine_mencius, 310100000160);
 }
 
 int main(void)
@@ -155,6 +162,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(the_deadline_for_divergence_starts_after_the_last_slow_sync),
         cmocka_unit_test(the_deadline_for_divergence_starts_after_a_link_has_drained),
+        cmocka_unit_test(a_leader_that_hangs_during_a_handshake_is_replaced),
         cmocka_unit_test(seeds_pass_and_do_the_same_again),
         cmocka_unit_test(another_seed_is_another_trace),
         cmocka_unit_test(a_cluster_that_cannot_work_fails_by_liveness),
