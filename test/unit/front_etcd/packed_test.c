@@ -180,8 +180,10 @@ static void an_iteration_decompresses_a_bounded_amount(void **state)
     rig->replica->hold = true;
     for (int i = 0; i < 20; i++)
         (void)begin_range(rig, 25, 0, SORT_KEY);
-    /* The core answers them all before the I/O thread looks. */
+    /* The core answers them all before the I/O thread looks. That needs a proxy's larger window. */
     rig_turn(rig);
+    list_each (at, &rig->socket->session->streams)
+        container_of(at, struct stream, link)->scoped = true;
     rig->replica->hold = false;
     fake_replica_release(rig->replica);
     for (int i = 0; i < 20; i++)
