@@ -149,19 +149,23 @@ static bool of_torn_batch(const struct scan *scan, const struct record_header *h
 static uint64_t skip_chained(const struct scan *scan, struct bytes image, uint32_t seed,
                              uint64_t from)
 {
-    struct found found = {.header.check = scan->chain};
+    struct found found = {0};
+    uint32_t chain = scan->chain;
     uint64_t end = from;
     for (uint32_t batch = 0; (found.header.flags & RECORD_LAST) == 0; batch++) {
-        uint32_t chain = found.header.check;
         (void)record_valid(image, seed, end, &found);
         if (!found.header_valid ||
             !record_continues(scan, &found.header, scan->lsn_next + batch, chain, batch))
             break;
+        chain = found.header.check;
         end = found.end;
     }
-    /* A batch does not contain its own first header, so a second one shows a misdirected write. */
+    /* A batch contains neither its own first header nor that of its successor, because both depend
+     * on its checksums. Either one shows a misdirected write. */
     for (uint64_t at = from + SECTOR_SIZE; at + RECORD_HEADER_SIZE <= end; at += SECTOR_SIZE) {
-        if (memcmp(image.data + at, image.data + from, RECORD_HEADER_SIZE) == 0)
+        if (memcmp(image.data + at, image.data + from, RECORD_HEADER_SIZE) == 0 ||
+            (record_header_decode(image.data + at, seed, &found.header) &&
+             found.header.previous == chain))
             return at;
     }
     return end;
