@@ -39,6 +39,8 @@ bool voter_is_waiting(const struct replica *r);
 bool voter_is_lost(const struct replica *r);
 /* It has only a backup's state, and takes no data from its peers. */
 bool voter_is_restored(const struct replica *r);
+/* The advice for a restored member that has found a running cluster. */
+extern const char voter_restore_refused[];
 /* Its log must not be used any more, so it takes only handshakes. */
 bool voter_is_reverted(const struct replica *r);
 /* Intact on record, and not an unconfirmed copy. */
@@ -166,8 +168,6 @@ void recovery_check(const struct replica *r);
 
 /* --- warnings.c ------------------------------------------------------------------------------- */
 
-/* The advice for a restored member that has found a running cluster. */
-extern const char voter_restore_refused[];
 /* Tells the operator, every 5 s, what this member is waiting for before it can vote. */
 void voter_warn(struct replica *r, uint64_t now);
 

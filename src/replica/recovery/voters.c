@@ -13,6 +13,15 @@ bool voter_is_intact(const struct replica *r)
     return vote_is_intact(r->metadata->vote);
 }
 
+const char voter_restore_refused[] =
+    "this member was restored from a backup, but has found a cluster from an earlier restore of "
+    "that backup, and joining it would undo this restore. To restore the cluster, stop all "
+    "members, restore each one into an empty data directory, including this one, and only then "
+    "start them. "
+    "Only if the other members still have a quorum can you keep their data instead: start this "
+    "member with an empty data directory, all members in --initial-cluster, and "
+    "--initial-cluster-state existing";
+
 bool voter_is_restored(const struct replica *r)
 {
     return r->metadata->vote.restored;

@@ -18,15 +18,6 @@ static const char awaits_add[] =
     "lists a running member. To create a new cluster instead, stop all members of the old one, and "
     "erase this data directory";
 
-const char voter_restore_refused[] =
-    "this member was restored from a backup, but has found a cluster from an earlier restore of "
-    "that backup, and joining it would undo this restore. To restore the cluster, stop all "
-    "members, "
-    "restore each one into an empty data directory, including this one, and only then start them. "
-    "Only if the other members still have a quorum can you keep their data instead: start this "
-    "member with an empty data directory, all members in --initial-cluster, and "
-    "--initial-cluster-state existing";
-
 static const char restored_waits[] =
     "this member was restored from a backup, but has heard of a running cluster, so it never "
     "bootstraps. It joins if that cluster began with this data directory: start the other members. "
@@ -76,8 +67,8 @@ static const char *restore_text(const struct replica *r, member_set *ret_members
     if (voter_is_new(r) && (*ret_members & ~bootstrap_foreign(r)) != 0)
         return "the restored cluster cannot bootstrap, because these members have met a cluster "
                "from an earlier restore, or lack the restored data: if it has not served clients "
-               "yet, stop all members, restore each one into an empty data directory, and only "
-               "then start them. Otherwise see doc/operations/disks.md";
+               "yet, stop all members, restore each one into an empty data directory from the same "
+               "snapshot, and only then start them. Otherwise see doc/operations/disks.md";
     return "the restored cluster cannot bootstrap, because these members were not restored, were "
            "restored differently, or have lost their data: if it has not served clients yet, stop "
            "them, move their data directories aside, and restore them from the same snapshot with "
