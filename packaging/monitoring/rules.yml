@@ -89,6 +89,15 @@ groups:
         annotations:
           summary: "The p99 fsync latency of {{ $labels.instance }} exceeds 100 ms."
           runbook: doc/operations/runbook.md#a-disk-is-slow
+      - alert: SynodDiskLow
+        expr: >-
+          max by (job, namespace, cluster, cluster_id) (synod_warning{kind="low disk"}
+          * on (job, namespace, cluster, instance) group_left (cluster_id) synod:member) == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "A disk of {{ $labels.job }} {{ $labels.cluster_id }} is nearly full; `synod status` names the member."
+          runbook: doc/operations/runbook.md#the-store-or-a-disk-is-full
       - alert: SynodDiskFull
         expr: synod_journal_full == 1
         for: 1m
@@ -192,6 +201,15 @@ groups:
         annotations:
           summary: "The archive of {{ $labels.job }} {{ $labels.cluster_id }} lacks recent writes. Read the archiver's log."
           runbook: doc/operations/backup.md#backups-in-the-status
+      - alert: SynodArchiveRetentionStalled
+        expr: >-
+          max by (job, namespace, cluster, cluster_id) (synod_warning{kind="archive retention"}
+          * on (job, namespace, cluster, instance) group_left (cluster_id) synod:member) == 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "Nothing expires in the archive of {{ $labels.job }} {{ $labels.cluster_id }}. Read the archiver's log."
+          runbook: doc/operations/archive.md#outages
       - alert: SynodArchiveOverdue
         expr: >-
           max by (job, namespace, cluster, cluster_id) ((synod_warning{kind="archive overdue"} + synod_notice{kind="archive overdue"})
