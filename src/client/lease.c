@@ -36,10 +36,9 @@ static void lose(struct synod_task *task)
 /* A renewal returned TTL 0, and the lookup found no other cluster with the lease's keys. */
 static bool renewal_refused(struct synod_task *task, const struct grpc_status *status)
 {
-    if (strcmp(status->message, ROUTE_SPANS) == 0 ||
-        strcmp(status->message, GRPC_PREFIX_MOVED) == 0)
+    if (status->error == ERROR_PREFIX_MOVED)
         lose(task);
-    else if (bytes_begin(bytes_text(status->message), bytes_text(GRPC_PREFIX_MOVED_HEAD)))
+    else if (status->error == ERROR_CANNOT_FOLLOW)
         task_end(task, SYNOD_LOST, 0, status->message);
     return task->over;
 }
@@ -162,7 +161,7 @@ static void handle_regrant(struct synod_task *task, struct reply *reply)
 /* The move has copied it. */
 static bool granted_before(struct synod_task *task, const struct grpc_status *status)
 {
-    if (strstr(status->message, "lease already exists") == NULL)
+    if (status->error != ERROR_LEASE_EXISTS)
         return false;
     renew((struct lease *)task);
     return true;
@@ -259,6 +258,6 @@ bool leases_admit(struct synod_task *task, struct bytes request)
     if (!list_empty(&task->client->leases))
         (void)scope_of(task->method->path, request, admit, &admission);
     if (admission.refused)
-        task_refuse(task, GRPC_FAILED_PRECONDITION, ROUTE_SPANS);
+        task_refuse(task, ERROR_PREFIX_MOVED, ROUTE_SPANS);
     return !admission.refused && !admission.waits;
 }

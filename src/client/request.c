@@ -11,8 +11,6 @@
 #include <stdlib.h>
 
 #define HARMLESS (SYNOD_CALL_READS | SYNOD_CALL_REPEATABLE) /* to send twice */
-#define MOVED_DURING_CALL "synod: the key has moved to another cluster during this call"
-#define NOT_FORWARDED "synod: the proxy got no answer from the cluster, and nothing was changed"
 #define RETRY_MS 50
 #define ELECTION_TRIES 30 /* longer than an election; then the member counts as cut off */
 #define MOVING_RETRY_MS 20
@@ -40,9 +38,8 @@ static void abort_call(struct synod_task *task, int code, const char *why)
 {
     struct grpc_status *status = &task->call.status;
     grpc_call_cancel(&task->call);
-    *status =
-        (struct grpc_status){.code = code, .sent = task->state != REQUEST_UNSENT && status->sent};
-    snprintf(status->message, sizeof status->message, "%s", why);
+    *status = (struct grpc_status){.sent = task->state != REQUEST_UNSENT && status->sent};
+    grpc_status_set(status, code, why);
     on_end(&task->call, status);
 }
 
@@ -166,8 +163,7 @@ static void internal_ended(struct synod_task *task)
             grpc_connection_fail(&cluster->connection,
                                  "not confirmed as the cluster that received the prefix");
     } else if (task == cluster->login) {
-        cluster->logged_in =
-            done || strcmp(task->end.message, "etcdserver: authentication is not enabled") == 0;
+        cluster->logged_in = done || task->call.status.error == ERROR_AUTH_DISABLED;
         cluster->logins++;
         cluster->login = NULL;
         wake_waiting(task, cluster->logged_in);
@@ -195,31 +191,12 @@ bool task_log_in_again(struct synod_task *task)
 
 /* --- Deciding whether to retry --------------------------------------------------------------- */
 
-static bool says(const struct grpc_status *status, const char *words)
-{
-    return strstr(status->message, words) != NULL;
-}
-
-static bool begins(const struct grpc_status *status, const char *words)
-{
-    return strncmp(status->message, words, strlen(words)) == 0;
-}
-
-static bool token_expired(const struct grpc_status *status)
-{
-    return status->code == GRPC_UNAUTHENTICATED || says(status, "etcdserver: invalid auth token") ||
-           says(status, "revision of auth store is old") ||
-           says(status, "auth: revision in header is old") ||
-           says(status, "etcdserver: user name is empty");
-}
-
 /* True if the request failed without a definite refusal, so that its outcome is open. */
 static bool unanswered(const struct task_method *method, const struct grpc_status *status)
 {
     if (status->code == GRPC_UNKNOWN)
         return (method->flags & METHOD_UNKNOWN_REFUSES) == 0 ||
-               says(status, GRPC_OUTCOME_UNKNOWN) || says(status, "context ") ||
-               says(status, "stopped") || says(status, "timed out");
+               status->error == ERROR_INTERRUPTED || status->error == ERROR_STOPPED;
     return status->code == GRPC_UNAVAILABLE || status->code == GRPC_DEADLINE_EXCEEDED ||
            status->code == GRPC_CANCELED || status->code == GRPC_INTERNAL;
 }
@@ -252,11 +229,9 @@ static void handle_unanswered(struct synod_task *task, const struct grpc_status 
     struct grpc_connection *connection = &task->cluster->connection;
     unsigned flags = task->method->flags;
     bool harmless = !status->sent || (flags & HARMLESS) != 0;
-    /* "unhealthy cluster" is a definite refusal of a membership change, despite its code. A write
-     * that a proxy has not forwarded is not retried, because a timeout would put it in doubt. */
+    /* A write that a proxy has not forwarded is not retried: a timeout would put it in doubt. */
     task->in_doubt |= status->sent && (flags & SYNOD_CALL_READS) == 0 &&
-                      !says(status, "etcdserver: unhealthy cluster") &&
-                      !begins(status, NOT_FORWARDED);
+                      status->error != ERROR_UNHEALTHY && status->error != ERROR_PROXY_NO_MEMBER;
     /* A failed connection has already moved to the next endpoint. Otherwise force it to. */
     if (status->sent && task->epoch == connection->epoch && members(task) > 1)
         grpc_connection_fail(connection, status->message);
@@ -275,12 +250,12 @@ static void handle_unanswered(struct synod_task *task, const struct grpc_status 
  * connection would put other tasks' writes in doubt. */
 static bool is_transient(struct synod_task *task, const struct grpc_status *status)
 {
-    if (task->call.needs_leader && says(status, "etcdserver: no leader"))
+    if (task->call.needs_leader && status->error == ERROR_NO_LEADER)
         return ++task->leaderless % ELECTION_TRIES != 0;
-    if (begins(status, "synod: space limit exceeded"))
+    if (status->error == ERROR_SPACE_LIMIT)
         return false;
     return status->code == GRPC_RESOURCE_EXHAUSTED && !impatient(task) && !half_read(task) &&
-           (task->patient || says(status, "too many requests"));
+           (task->patient || status->error == ERROR_OVERLOADED);
 }
 
 /* A move has paused these keys. Nothing was done, and every member would say the same. */
@@ -299,14 +274,14 @@ static void handle_moving(struct synod_task *task, const struct grpc_status *sta
 
 static void refuse(struct synod_task *task, const struct grpc_status *status)
 {
-    bool compacted = status->code == GRPC_OUT_OF_RANGE && says(status, "compacted");
+    bool compacted = status->error == ERROR_COMPACTED;
     if (task->method->refused == NULL || !task->method->refused(task, status))
         task_end(task, compacted ? SYNOD_COMPACTED : SYNOD_REFUSED, status->code, status->message);
 }
 
-void task_refuse(struct synod_task *task, int code, const char *why)
+void task_refuse(struct synod_task *task, enum server_error error, const char *why)
 {
-    struct grpc_status status = {.code = code};
+    struct grpc_status status = {.code = GRPC_FAILED_PRECONDITION, .error = error};
     snprintf(status.message, sizeof status.message, "%s", why);
     refuse(task, &status);
 }
@@ -330,23 +305,23 @@ static void handle_corrupt(struct synod_task *task, const struct grpc_status *st
 static void handle_error(struct synod_task *task, const struct grpc_status *status)
 {
     const struct task_method *method = task->method;
-    if (token_expired(status) && !half_read(task) && task_log_in_again(task))
+    if (grpc_status_needs_login(status) && !half_read(task) && task_log_in_again(task))
         return;
-    if (status->oversized || says(status, "grpc: trying to send")) {
-        task->in_doubt |=
-            (method->flags & SYNOD_CALL_READS) == 0 && !says(status, "; nothing was ");
+    bool oversized = status->oversized || status->error == ERROR_RESPONSE_TOO_LARGE;
+    if (oversized || status->error == ERROR_RESPONSE_WOULD_BE_TOO_LARGE) {
+        task->in_doubt |= oversized && (method->flags & SYNOD_CALL_READS) == 0;
         task_end(task, SYNOD_REFUSED, GRPC_RESOURCE_EXHAUSTED, status->message);
-    } else if (begins(status, GRPC_PREFIX_MOVING_HEAD) ||
-               (begins(status, MOVED_DURING_CALL) && (method->flags & HARMLESS) != 0)) {
+    } else if (status->error == ERROR_PREFIX_MOVING ||
+               (status->error == ERROR_MOVED_DURING_CALL && (method->flags & HARMLESS) != 0)) {
         handle_moving(task, status);
     } else if (is_transient(task, status) && task_now(task) + RETRY_MS < task->deadline_ms) {
         task->retry_ms = task_now(task) + RETRY_MS;
         task_retry(task);
-    } else if (status->code == GRPC_DATA_LOSS && says(status, "etcdserver: corrupt cluster")) {
+    } else if (status->error == ERROR_CORRUPT) {
         handle_corrupt(task, status);
     } else if (unanswered(method, status)) {
         handle_unanswered(task, status);
-    } else if (!begins(status, GRPC_PREFIX_MOVED_HEAD) || half_read(task) || !route_follow(task)) {
+    } else if (status->error != ERROR_PREFIX_MOVED || half_read(task) || !route_follow(task)) {
         refuse(task, status);
     }
 }
@@ -466,7 +441,7 @@ void task_send(struct synod_task *task)
         abort_call(task, GRPC_UNAVAILABLE, connection->error);
     } else if (task_now(task) >= task->deadline_ms) {
         if (task->state == REQUEST_UNSENT && unanswered(task->method, &task->call.status) &&
-            task->call.status.message[0] != '\0' && !token_expired(&task->call.status))
+            task->call.status.message[0] != '\0' && !grpc_status_needs_login(&task->call.status))
             on_end(&task->call, NULL); /* the last failure says more than a timeout */
         else
             abort_call(task, GRPC_DEADLINE_EXCEEDED, "context deadline exceeded");

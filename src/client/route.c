@@ -174,6 +174,8 @@ static const char *add_target(struct synod_cluster *source, const Synod__V1__Sha
     return problem;
 }
 
+static const char spans[] = ROUTE_SPANS;
+
 /* Takes a source's response to Locate. Returns NULL if there is a route for the keys now. */
 static const char *learn(struct synod_cluster *source, const Synod__V1__ShardResponse *response,
                          struct bytes keys)
@@ -181,7 +183,7 @@ static const char *learn(struct synod_cluster *source, const Synod__V1__ShardRes
     const Synod__V1__ShardRecord *move = response->n_moves > 0 ? response->moves[0] : NULL;
     if (move == NULL || move->phase < SYNOD__V1__SHARD_RECORD__PHASE__MOVED ||
         !bytes_begin(keys, bytes_wire(move->prefix)) || move->proof.len > PROOF_MAX)
-        return ROUTE_SPANS;
+        return spans;
     struct synod_cluster *known = next_hop(source, keys);
     if (known == NULL)
         return add_target(source, move);
@@ -212,7 +214,7 @@ static void handle_move(struct synod_task *task, struct reply *reply)
     const char *problem = learn(task->cluster, reply->response, scope_bytes(&task->scope));
     unpark(task);
     if (problem != NULL) {
-        task_refuse(task, GRPC_FAILED_PRECONDITION, problem);
+        task_refuse(task, problem == spans ? ERROR_PREFIX_MOVED : ERROR_CANNOT_FOLLOW, problem);
         return;
     }
     route_move(task, route_owner(task->cluster, &task->scope));
@@ -223,7 +225,7 @@ static bool locate_refused(struct synod_task *task, const struct grpc_status *st
 {
     (void)status;
     unpark(task);
-    task_refuse(task, GRPC_FAILED_PRECONDITION, GRPC_PREFIX_MOVED);
+    task_refuse(task, ERROR_PREFIX_MOVED, GRPC_PREFIX_MOVED);
     return true;
 }
 

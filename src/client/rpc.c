@@ -2,7 +2,6 @@
 
 #include "client/client.h"
 
-#include <stdio.h>
 #include <time.h>
 
 static uint64_t now_ns(void)
@@ -36,10 +35,8 @@ static void on_rpc_end(struct grpc_call *call, const struct grpc_status *status)
     rpc->status = *status;
     rpc->ended_ns = now_ns();
     rpc->done = true;
-    if (status->code == GRPC_OK && rpc->response == NULL) {
-        rpc->status.code = GRPC_INTERNAL;
-        snprintf(rpc->status.message, sizeof rpc->status.message, "malformed response");
-    }
+    if (status->code == GRPC_OK && rpc->response == NULL)
+        grpc_status_set(&rpc->status, GRPC_INTERNAL, "malformed response");
 }
 
 void rpc_init(struct rpc *rpc)
@@ -71,7 +68,7 @@ bool rpc_start(struct rpc *rpc, struct grpc_connection *connection, const struct
         grpc_call_start(&rpc->call, connection, method->path, timeout_ms, false))
         return true;
     rpc->done = true;
-    rpc->status = (struct grpc_status){.code = GRPC_UNAVAILABLE};
+    rpc->status = (struct grpc_status){.code = GRPC_UNAVAILABLE, .cause = connection->cause};
     memcpy(rpc->status.message, connection->error, sizeof connection->error);
     return false;
 }

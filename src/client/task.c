@@ -181,8 +181,8 @@ static void end_one(struct synod_task *task, enum synod_status status, int code,
 
 void task_end(struct synod_task *task, enum synod_status status, int grpc_code, const char *why)
 {
-    /* Watch cancellations have no code, and etcd's elections use only Unknown. */
-    if (status == SYNOD_REFUSED && strstr(why, "etcdserver: permission denied") != NULL)
+    /* etcd's elections use only the code Unknown. */
+    if (status == SYNOD_REFUSED && error_from_text(why) == ERROR_DENIED)
         grpc_code = GRPC_PERMISSION_DENIED;
     end_one(task, status, grpc_code, why);
     list_each (at, &task->children)

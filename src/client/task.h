@@ -186,7 +186,7 @@ void task_cancel(struct synod_task *task);
 /* Sends the request again, or resumes the stream. */
 void task_retry(struct synod_task *task);
 /* As if the cluster had refused the request. */
-void task_refuse(struct synod_task *task, int code, const char *why);
+void task_refuse(struct synod_task *task, enum server_error error, const char *why);
 /* Treats an invalid response as a failure of the member. */
 void task_malformed(struct synod_task *task);
 /* The token may be too old. True: the request is sent again with a new one. */

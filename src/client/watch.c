@@ -93,10 +93,10 @@ static void cancelled(struct watch *watch, const Etcdserverpb__WatchResponse *re
 {
     struct synod_task *task = &watch->task;
     char why[sizeof task->message];
-    const char *moved = strstr(response->cancel_reason, GRPC_PREFIX_MOVED_HEAD);
-    if (moved != NULL) {
+    enum server_error error = error_from_text(response->cancel_reason);
+    if (error == ERROR_PREFIX_MOVED) {
         if (!route_follow(task))
-            task_refuse(task, GRPC_FAILED_PRECONDITION, moved);
+            task_refuse(task, error, error_unwrap(response->cancel_reason));
     } else if (response->compact_revision != 0 && watch->awaits_deletion) {
         task_ask(task, &existing, &watch->range.base);
     } else if (response->compact_revision != 0) {
@@ -105,7 +105,7 @@ static void cancelled(struct watch *watch, const Etcdserverpb__WatchResponse *re
         task_end(task, SYNOD_COMPACTED, 0, why);
     } else if (!task_log_in_again(task)) { /* etcd reports an old token as "permission denied" */
         snprintf(why, sizeof why, "cancelled by the server: %s", response->cancel_reason);
-        task_end(task, SYNOD_REFUSED, 0, why);
+        task_end(task, SYNOD_REFUSED, error == ERROR_DENIED ? GRPC_PERMISSION_DENIED : 0, why);
     }
 }
 

@@ -57,6 +57,27 @@ int net_address_resolve(const struct net_address *address, struct sockaddr_stora
 /* What net_stream_peer writes for a Unix socket. */
 #define NET_PEER_LOCAL "a local socket"
 
+/* The causes of a failed connection that have their own remedy. */
+enum net_cause {
+    NET_CAUSE_OTHER,
+    NET_CAUSE_NO_LISTENER, /* connection refused, or no such socket */
+    NET_CAUSE_NOT_TLS,     /* the remote side does not speak TLS */
+    /* The remote side's certificate: */
+    NET_CAUSE_CERT_HOST,
+    NET_CAUSE_CERT_EXPIRED,
+    NET_CAUSE_CERT_NOT_YET_VALID,
+    NET_CAUSE_CERT_UNTRUSTED,
+    NET_CAUSE_CERT_OTHER,
+    /* This side's certificate, according to the remote side: */
+    NET_CAUSE_OWN_CERT_EXPIRED,
+    NET_CAUSE_OWN_CERT_REJECTED, /* or missing */
+};
+
+static inline bool net_cause_is_certificate(enum net_cause cause)
+{
+    return cause >= NET_CAUSE_CERT_HOST;
+}
+
 /* Appends the text of an errno value, in lower case for use inside a sentence. */
 void net_errno_text(int number, struct text *text);
 

@@ -193,7 +193,28 @@ static void explain_alert(unsigned long error, int alert, struct text *reason)
     text_add(reason, strcmp(word, "unknown") != 0 || other == NULL ? word : other);
 }
 
-void verify_explain(const SSL *ssl, struct text *reason)
+static enum net_cause cause_of_certificate(long result)
+{
+    switch (result) {
+    case X509_V_ERR_HOSTNAME_MISMATCH:
+    case X509_V_ERR_IP_ADDRESS_MISMATCH:
+        return NET_CAUSE_CERT_HOST;
+    case X509_V_ERR_CERT_HAS_EXPIRED:
+        return NET_CAUSE_CERT_EXPIRED;
+    case X509_V_ERR_CERT_NOT_YET_VALID:
+        return NET_CAUSE_CERT_NOT_YET_VALID;
+    case X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT:
+    case X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT_LOCALLY:
+    case X509_V_ERR_DEPTH_ZERO_SELF_SIGNED_CERT:
+    case X509_V_ERR_SELF_SIGNED_CERT_IN_CHAIN:
+    case X509_V_ERR_CERT_SIGNATURE_FAILURE:
+        return NET_CAUSE_CERT_UNTRUSTED;
+    default:
+        return NET_CAUSE_CERT_OTHER;
+    }
+}
+
+enum net_cause verify_explain(const SSL *ssl, struct text *reason)
 {
     static const struct {
         int number;
@@ -208,6 +229,7 @@ void verify_explain(const SSL *ssl, struct text *reason)
     };
     unsigned long error = ERR_peek_last_error();
     int number = ERR_GET_REASON(error);
+    int alert = ERR_GET_LIB(error) == ERR_LIB_SSL ? number - SSL_AD_REASON_OFFSET : 0;
     const char *text = ERR_reason_error_string(error);
     for (size_t i = 0; i < COUNT_OF(known); i++) {
         if (number == known[i].number)
@@ -215,9 +237,17 @@ void verify_explain(const SSL *ssl, struct text *reason)
     }
     if (number == SSL_R_CERTIFICATE_VERIFY_FAILED)
         explain_certificate(SSL_get_verify_result(ssl), reason);
-    else if (ERR_GET_LIB(error) == ERR_LIB_SSL && number > SSL_AD_REASON_OFFSET)
-        explain_alert(error, number - SSL_AD_REASON_OFFSET, reason);
+    else if (alert > 0)
+        explain_alert(error, alert, reason);
     else
         text_add(reason, text != NULL ? text : "TLS error");
     ERR_clear_error();
+    if (number == SSL_R_CERTIFICATE_VERIFY_FAILED)
+        return cause_of_certificate(SSL_get_verify_result(ssl));
+    if (alert == SSL_AD_CERTIFICATE_EXPIRED)
+        return NET_CAUSE_OWN_CERT_EXPIRED;
+    if ((alert >= SSL_AD_BAD_CERTIFICATE && alert <= SSL_AD_CERTIFICATE_UNKNOWN) ||
+        alert == SSL_AD_UNKNOWN_CA || alert == SSL_AD_CERTIFICATE_REQUIRED)
+        return NET_CAUSE_OWN_CERT_REJECTED;
+    return number == SSL_R_WRONG_VERSION_NUMBER ? NET_CAUSE_NOT_TLS : NET_CAUSE_OTHER;
 }

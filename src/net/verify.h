@@ -23,6 +23,6 @@ bool verify_expect(SSL *ssl, const struct net_address *to);
 /* Appends the common name. False: there is none, it contains a NUL byte, or it does not fit. */
 bool verify_common_name(X509 *certificate, struct text *name);
 /* Appends a readable cause of the last failure on `ssl`, and clears OpenSSL's error queue. */
-void verify_explain(const SSL *ssl, struct text *reason);
+enum net_cause verify_explain(const SSL *ssl, struct text *reason);
 
 #endif

@@ -151,8 +151,8 @@ const struct synod_reply *session_wait(struct session *session, struct synod_tas
 enum exit_code session_note(struct session *session, const struct synod_reply *reply)
 {
     struct grpc_status *status = &session->rpc.status;
-    *status = (struct grpc_status){.code = reply->grpc_code};
-    snprintf(status->message, sizeof status->message, "%s", reply->message);
+    *status = (struct grpc_status){0};
+    grpc_status_set(status, reply->grpc_code, reply->message);
     switch (reply->status) {
     case SYNOD_OK:
     case SYNOD_PENDING:

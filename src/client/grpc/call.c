@@ -231,10 +231,16 @@ void grpc_call_cancel(struct grpc_call *call)
     call_detach(call);
 }
 
+void grpc_status_set(struct grpc_status *status, int code, const char *message)
+{
+    status->code = code;
+    status->error = error_from_text(message);
+    snprintf(status->message, sizeof status->message, "%s", message);
+}
+
 void call_end_with(struct grpc_call *call, int code, const char *message)
 {
-    call->status.code = code;
-    snprintf(call->status.message, sizeof call->status.message, "%s", message);
+    grpc_status_set(&call->status, code, message);
     call_detach(call);
     call->on_end(call, &call->status);
 }
@@ -254,6 +260,7 @@ static void decode_message(struct grpc_status *status, const uint8_t *value, siz
         }
     }
     status->message[out] = '\0';
+    status->error = error_from_text(status->message);
 }
 
 static int on_header(nghttp2_session *session, const nghttp2_frame *frame, const uint8_t *name,

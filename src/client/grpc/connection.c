@@ -183,9 +183,15 @@ static void advance(struct grpc_connection *connection)
 
 void grpc_connection_fail(struct grpc_connection *connection, const char *why)
 {
+    connection_fail_with(connection, NET_CAUSE_OTHER, why);
+}
+
+void connection_fail_with(struct grpc_connection *connection, enum net_cause cause, const char *why)
+{
     if (connection->state != GRPC_CONNECTING && connection->state != GRPC_READY)
         return;
     connection_fail_later(connection, why);
+    connection->cause = cause;
     if (connection->in_session)
         return;
     bool was_ready = connection->state == GRPC_READY;
@@ -200,6 +206,7 @@ void grpc_connection_fail(struct grpc_connection *connection, const char *why)
     /* Calls begun from on_end are refused by now, so the list only shrinks. */
     while (!list_empty(&connection->calls)) {
         struct grpc_call *call = container_of(connection->calls.next, struct grpc_call, link);
+        call->status.cause = cause;
         call_end_with(call, GRPC_UNAVAILABLE, connection->error);
     }
     if (connection->on_state != NULL)

@@ -13,6 +13,7 @@
 #ifndef SYNOD_CLIENT_GRPC_GRPC_H
 #define SYNOD_CLIENT_GRPC_GRPC_H
 
+#include "client/error.h"
 #include "net/address.h"
 #include "net/grpc_code.h"
 #include "net/lookup.h"
@@ -29,8 +30,20 @@ struct grpc_status {
     bool sent;      /* the request left this process, so the server may have acted on it */
     bool oversized; /* the response exceeds GRPC_MESSAGE_MAX */
     bool answered;  /* the code is the server's */
+    enum server_error error;
+    enum net_cause cause; /* if the connection has failed */
     char message[256];
 };
+
+/* Sets the code, the message and the error that it stands for. */
+void grpc_status_set(struct grpc_status *status, int code, const char *message);
+
+/* Was the request refused for want of a login, or of a newer one? */
+static inline bool grpc_status_needs_login(const struct grpc_status *status)
+{
+    return status->code == GRPC_UNAUTHENTICATED || status->error == ERROR_TOKEN_OLD ||
+           status->error == ERROR_NO_USER;
+}
 
 #define GRPC_ADDRESSES_MAX ((unsigned)NET_ADDRESSES_MAX)
 
@@ -170,7 +183,8 @@ struct grpc_connection {
     /* Read-only for the owner. */
     struct grpc_client *client;
     enum grpc_connection_state state;
-    char error[256];    /* where it last failed, and why */
+    char error[256]; /* where it last failed, and why */
+    enum net_cause cause;
     uint64_t failures;  /* in a row; 0 once a server has answered */
     uint64_t failed_ms; /* when the first of them was */
     uint64_t epoch;     /* failures ever */

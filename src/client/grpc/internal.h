@@ -35,6 +35,9 @@ bool connection_feed(struct grpc_connection *connection, struct bytes bytes);
 bool connection_fill(struct grpc_connection *connection);
 /* Marks a connection as having something to write. */
 void connection_touch(struct grpc_connection *connection);
+/* grpc_connection_fail, with a cause. */
+void connection_fail_with(struct grpc_connection *connection, enum net_cause cause,
+                          const char *why);
 /* Fails the connection at the next flush. For callers that must not trigger callbacks. */
 void connection_fail_later(struct grpc_connection *connection, const char *why);
 

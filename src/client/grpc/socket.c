@@ -25,8 +25,9 @@ static void fail_by_errno(struct grpc_connection *connection)
 {
     char buffer[128];
     struct text why = text_of(buffer, sizeof buffer);
+    bool absent = errno == ECONNREFUSED || errno == ENOENT;
     net_errno_text(errno, &why);
-    grpc_connection_fail(connection, buffer);
+    connection_fail_with(connection, absent ? NET_CAUSE_NO_LISTENER : NET_CAUSE_OTHER, buffer);
 }
 
 /* SSL_get_error needs an empty error queue. Looking is much cheaper than clearing. */
@@ -44,12 +45,12 @@ static void handle_tls_error(struct grpc_connection *connection, int result)
     int error = SSL_get_error(connection->ssl, result);
     if (error == SSL_ERROR_WANT_READ)
         return;
-    verify_explain(connection->ssl, &why);
+    enum net_cause cause = verify_explain(connection->ssl, &why);
     char *alert; /* sent so that the server can log the reason too */
     long size = BIO_get_mem_data(SSL_get_wbio(connection->ssl), &alert);
     if (size > 0 && connection->out_done == 0)
         (void)send(connection->socket, alert, (size_t)size, MSG_NOSIGNAL);
-    grpc_connection_fail(connection, error == SSL_ERROR_ZERO_RETURN ? HUNG_UP : buffer);
+    connection_fail_with(connection, cause, error == SSL_ERROR_ZERO_RETURN ? HUNG_UP : buffer);
 }
 
 static void await(struct grpc_connection *connection, int operation, bool blocked)
