@@ -175,6 +175,9 @@ struct synod_task *synod_connect(struct synod *client);
  * Long-lived tasks, such as watches, never give up by themselves once they have begun. */
 int64_t synod_outage_ms(struct synod *client, struct synod_error *ret_error);
 
+/* Does a failure with this code and message mean that the credentials are missing or wrong? */
+bool synod_is_login_failure(int grpc_code, const char *message);
+
 /* --- Tasks: waiting for replies, blocking or in an event loop --------------------------------- */
 
 enum {

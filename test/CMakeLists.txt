@@ -78,6 +78,7 @@ foreach(module ${modules})
     endforeach()
 endforeach()
 
+target_compile_definitions(client_error_test PRIVATE SOURCES="${PROJECT_SOURCE_DIR}/src")
 target_link_libraries(cli_values_test PRIVATE PkgConfig::ZSTD)
 target_link_libraries(service_compressed_put_test PRIVATE synod_compress)
 target_link_libraries(front_etcd_packed_test PRIVATE synod_compress)

@@ -3,7 +3,7 @@
 import logging
 from typing import Any
 
-from ._library import ffi
+from ._library import ffi, lib
 
 log = logging.getLogger("synod")
 
@@ -89,7 +89,7 @@ class ForkError(RuntimeError):
 _BY_STATUS: dict[str, type[Error]] = {
     kind.status: kind for kind in (UnknownOutcomeError, LostError, UnavailableError, RefusedError, BusyError, CompactedError, InvalidError)
 }
-_PERMISSION_DENIED, _UNAUTHENTICATED = 7, 16
+_PERMISSION_DENIED = 7
 
 
 def _status_of(failure: Any) -> str:
@@ -100,9 +100,8 @@ def error_from_c(failure: Any) -> Error:
     """Returns the exception for a failed synod_reply or a synod_error."""
     kind = _BY_STATUS.get(_status_of(failure), Error)
     if kind is RefusedError:
-        message = ffi.string(failure.message)
         if failure.grpc_code == _PERMISSION_DENIED:
             kind = PermissionDeniedError
-        elif failure.grpc_code == _UNAUTHENTICATED or b"authentication failed" in message or b"user name is empty" in message:
+        elif lib.synod_is_login_failure(failure.grpc_code, failure.message):
             kind = AuthenticationError
     return kind(failure)

@@ -204,15 +204,15 @@ static void on_error(struct upstream *upstream, const struct http_client *client
     char storage[512];
     struct text reason = text_of(storage, sizeof storage);
     if (reply->outcome != HTTP_OUTCOME_OK) {
+        enum net_cause cause = client->error == UV_EPROTO ? client->cause : NET_CAUSE_OTHER;
         text_add(&reason, reply->problem != NULL ? reply->problem : client->why);
-        if (upstream->address.tls && strstr(storage, "not valid for the requested host") != NULL)
+        if (cause == NET_CAUSE_CERT_HOST)
             text_add(&reason, "; set --tls-server-name to a name in the members' certificates, "
                               "which is server.DATACENTER.consul in Consul's");
-        else if (upstream->address.tls && strstr(storage, "alert") != NULL &&
-                 (strstr(storage, "certificate") != NULL || strstr(storage, "unknown ca") != NULL))
+        else if (cause == NET_CAUSE_OWN_CERT_REJECTED || cause == NET_CAUSE_OWN_CERT_EXPIRED)
             text_add(&reason, "; set --cert and --key, or cert_file and key_file, to a certificate "
                               "that the members trust");
-        else if (upstream->address.tls && strstr(storage, "certificate") != NULL)
+        else if (net_cause_is_certificate(cause))
             text_add(&reason,
                      "; check the member's certificate, and that --cacert or ca_file has its CA");
         else if (client->stream.answered && upstream->agent->liveness.acknowledged_ms == 0)

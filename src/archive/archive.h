@@ -127,6 +127,8 @@ bool archive_may_retry(const struct archive *archive);
 /* Was it an outage of the bucket, instead of a refusal that may concern only one object? It takes
  * NULL in the same way. */
 bool archive_is_down(const struct archive *archive);
+/* Has the whole archive disappeared, according to the last failure? */
+bool archive_is_missing(const struct archive *archive);
 void archive_hash(struct bytes bytes, uint8_t ret_hash[ARCHIVE_HASH_SIZE]);
 
 /* --- Reading ---------------------------------------------------------------------------------- */

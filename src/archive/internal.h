@@ -12,6 +12,7 @@ struct archive {
     struct bucket *bucket;
     uint8_t key[ARCHIVE_KEY_SIZE]; /* zeros without encryption */
     bool may_retry;
+    bool missing; /* see archive_is_missing */
     struct archive_history *histories;
     uint32_t histories_count;
     struct buffer stored;  /* an object as it is in the bucket */

@@ -53,6 +53,7 @@ bool object_damaged(struct archive *archive, const char *name, const char *how, 
 bool bucket_failed(struct archive *archive)
 {
     archive->may_retry = true;
+    archive->missing = bucket_path_missing(archive->bucket);
     return false;
 }
 
@@ -64,6 +65,11 @@ bool archive_may_retry(const struct archive *archive)
 bool archive_is_down(const struct archive *archive)
 {
     return archive != NULL ? archive->may_retry && !bucket_refused(archive->bucket) : open_was_down;
+}
+
+bool archive_is_missing(const struct archive *archive)
+{
+    return archive != NULL && archive->missing;
 }
 
 void archive_hash(struct bytes bytes, uint8_t ret_hash[ARCHIVE_HASH_SIZE])
@@ -129,6 +135,7 @@ enum archive_result object_write(struct archive *archive, const char *name, cons
     }
     enum bucket_result result =
         bucket_create(archive->bucket, name, buffer_bytes(&archive->stored), error);
+    archive->missing = result == BUCKET_FAILED && bucket_path_missing(archive->bucket);
     return result == BUCKET_OK       ? ARCHIVE_OK
            : result == BUCKET_EXISTS ? ARCHIVE_LOST
                                      : ARCHIVE_FAILED;
@@ -137,10 +144,12 @@ enum archive_result object_write(struct archive *archive, const char *name, cons
 bool archive_is_present(struct archive *archive, struct text *error)
 {
     enum bucket_result result = bucket_get(archive->bucket, MARKER_NAME, &archive->marker, error);
-    if (result == BUCKET_MISSING)
-        text_add(error, "the archive has disappeared: check that its disk is mounted; if it was "
-                        "deleted, restart the archiver to begin a new one");
-    return result == BUCKET_OK || bucket_failed(archive);
+    if (result != BUCKET_MISSING)
+        return result == BUCKET_OK || bucket_failed(archive);
+    archive->may_retry = archive->missing = true;
+    return text_fail(error,
+                     "the archive has disappeared: check that its disk is mounted; if it was "
+                     "deleted, restart the archiver to begin a new one");
 }
 
 static bool was_read(struct archive *archive, const char *name, enum bucket_result result,

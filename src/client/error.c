@@ -3,8 +3,10 @@
 #include "base/base.h"
 #include "net/grpc_code.h"
 
+#include <synod.h>
+
 /* How each text begins; the first match counts. The rest of a text may contain a user's keys and
- * names. */
+ * names. test/unit/client/error_test.c compares this table with the server. */
 static const struct {
     enum server_error error;
     const char *start;
@@ -18,7 +20,6 @@ static const struct {
     {ERROR_AUTH_DISABLED, "etcdserver: authentication is not enabled"},
     {ERROR_DENIED, "etcdserver: permission denied"},
     {ERROR_NO_LEADER, "etcdserver: no leader"},
-    {ERROR_NO_LEADER, "synod: no leader; nothing was changed"},
     {ERROR_STOPPED, "etcdserver: server stopped"},
     {ERROR_INTERRUPTED, GRPC_OUTCOME_UNKNOWN},
     {ERROR_CORRUPT, "etcdserver: corrupt cluster"},
@@ -32,6 +33,7 @@ static const struct {
     {ERROR_TOO_MANY_OPS, "etcdserver: too many operations"},
     {ERROR_REQUEST_TOO_LARGE, "etcdserver: request is too large"},
     {ERROR_REQUEST_TOO_LARGE, "grpc: received message "},
+    {ERROR_REQUEST_TOO_LARGE, "synod: the value is larger than"},
     {ERROR_RESPONSE_WOULD_BE_TOO_LARGE,
      "grpc: trying to send message larger than max; nothing was"},
     {ERROR_RESPONSE_TOO_LARGE, "grpc: trying to send"},
@@ -70,4 +72,11 @@ enum server_error error_from_text(const char *text)
     bool interrupted = strstr(text, "context ") || strstr(text, "stopped") ||
                        strstr(text, "timed out") || strstr(text, "request cancelled");
     return interrupted ? ERROR_INTERRUPTED : ERROR_OTHER;
+}
+
+bool synod_is_login_failure(int grpc_code, const char *message)
+{
+    enum server_error error = error_from_text(message != NULL ? message : "");
+    return grpc_code == GRPC_UNAUTHENTICATED || error == ERROR_NO_USER ||
+           error == ERROR_PASSWORD_WRONG || error == ERROR_PASSWORDLESS;
 }

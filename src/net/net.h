@@ -20,6 +20,7 @@ struct net_loop {
     uint64_t iteration_ms; /* the loop's time, which identifies the current iteration */
     uint64_t handshake_ns; /* time spent on TLS handshakes in that iteration */
     char reason[256];      /* the cause of the last TLS failure */
+    enum net_cause cause;
 };
 
 union net_handle {

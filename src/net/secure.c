@@ -145,7 +145,7 @@ static int outcome(struct net_stream *stream)
         break;
     }
     struct text reason = text_of(stream->net->reason, sizeof stream->net->reason);
-    verify_explain(secure->ssl, &reason);
+    stream->net->cause = verify_explain(secure->ssl, &reason);
     secure->established = false; /* unusable now, even for close_notify */
     return UV_EPROTO;
 }

@@ -52,13 +52,12 @@ struct grpc_field identity_field(const struct call *call, enum server_kind kind)
                                : (struct grpc_field){"token", bytes_text(NO_TOKEN), false};
 }
 
-struct failure identity_failure(const struct call *call, struct failure failure)
+struct failure identity_failure(const struct call *call, const struct grpc_status *status)
 {
     struct proxy *proxy = proxy_of(call->front);
-    struct failure no_user = call_failure(call, STATUS_OK, REFUSAL_USER_EMPTY);
     if (!needs_masking(call) ||
-        (failure.code != GRPC_UNAUTHENTICATED && strcmp(failure.text, no_user.text) != 0))
-        return failure;
+        (status->code != GRPC_UNAUTHENTICATED && status->error != ERROR_NO_USER))
+        return (struct failure){(enum grpc_code)status->code, status->message};
     if (proxy->warned_ms == 0 || proxy_now(proxy) >= proxy->warned_ms + WARN_EVERY_MS) {
         char line[1024];
         struct text fields = text_of(line, sizeof line);
@@ -70,5 +69,5 @@ struct failure identity_failure(const struct call *call, struct failure failure)
                   "the same common name as the proxy's --cert",
                   line);
     }
-    return no_user;
+    return call_failure(call, STATUS_OK, REFUSAL_USER_EMPTY);
 }

@@ -109,6 +109,6 @@ void identity_refresh(struct proxy *proxy);
 /* The header that tells a member who the call's user is. It has no name if none is needed. */
 struct grpc_field identity_field(const struct call *call, enum server_kind kind);
 /* The error for the client, given the member's. */
-struct failure identity_failure(const struct call *call, struct failure failure);
+struct failure identity_failure(const struct call *call, const struct grpc_status *status);
 
 #endif

@@ -240,25 +240,13 @@ static void on_field(struct grpc_call *out, struct bytes name, struct bytes valu
         call_metadata(relay->call, value);
 }
 
-static bool member_stopped(const struct relay *relay, const struct grpc_status *status)
-{
-    return status->code == GRPC_UNAVAILABLE &&
-           strcmp(status->message, call_failure(relay->call, STATUS_STOPPED, REFUSAL_NONE).text) ==
-               0;
-}
-
 static bool may_repeat(const struct relay *relay, const struct grpc_status *status)
 {
     if (relay->responding || relay->forgotten)
         return false;
     if (status->answered)
-        return relay->repeatable && member_stopped(relay, status);
+        return relay->repeatable && status->error == ERROR_STOPPED;
     return relay->repeatable || !status->sent;
-}
-
-static bool has_text(const struct grpc_status *status, const char *prefix)
-{
-    return status->answered && strncmp(status->message, prefix, strlen(prefix)) == 0;
 }
 
 /* A fence has refused the request, so it can be sent again. etcd's fence is its CORRUPT alarm. A
@@ -267,15 +255,14 @@ static bool hold_refused(struct relay *relay, const struct grpc_status *status)
 {
     struct route *route = &relay->proxy->route;
     bool importing = relay->proxy->config.etcd.count > 0 && relay->changes == 0;
-    bool moved = has_text(status, GRPC_PREFIX_MOVED_HEAD);
-    bool corrupt =
-        importing && has_text(status, call_failure(relay->call, STATUS_OK, REFUSAL_CORRUPT).text);
+    bool moved = status->error == ERROR_PREFIX_MOVED;
+    bool corrupt = importing && status->error == ERROR_CORRUPT;
     if (moved && !importing) {
         relay->refusal = REFUSAL_PREFIX_MOVED;
         relay->deadline_ms = 0;
         relay->round = relay->changes == route->changes ? route_ask(route) : 0;
-    } else if ((moved || corrupt || has_text(status, GRPC_PREFIX_MOVING_HEAD)) &&
-               !relay->responding && !call_method(relay->call)->duplex) {
+    } else if ((moved || corrupt || status->error == ERROR_PREFIX_MOVING) && !relay->responding &&
+               !call_method(relay->call)->duplex) {
         relay->refusal = corrupt ? REFUSAL_CORRUPT : REFUSAL_PREFIX_MOVING;
         relay->retry_ms = proxy_now(relay->proxy) + REFUSED_MS;
         route_hurry(route);
@@ -307,8 +294,7 @@ static void on_end(struct grpc_call *out, const struct grpc_status *status)
             backend_answered(relay->backend);
         call_finish(call);
     } else if (status->answered) {
-        call_fail(call, identity_failure(
-                            call, (struct failure){(enum grpc_code)status->code, status->message}));
+        call_fail(call, identity_failure(call, status));
     } else if (relay->repeatable || call_method(call)->stream) {
         relay_fail(relay, "the proxy lost its member; call again", status->message);
     } else {

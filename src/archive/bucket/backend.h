@@ -33,6 +33,7 @@ struct bucket {
     struct mem *mem;
     const char *server; /* see bucket_server */
     bool refused;       /* see bucket_refused */
+    bool path_missing;  /* see bucket_path_missing */
 };
 
 /* False for the name of something that another program has put there. */

@@ -29,6 +29,11 @@ const char *bucket_server(const struct bucket *bucket)
     return bucket->server;
 }
 
+bool bucket_path_missing(const struct bucket *bucket)
+{
+    return bucket->path_missing;
+}
+
 bool bucket_refused(const struct bucket *bucket)
 {
     return bucket->refused;

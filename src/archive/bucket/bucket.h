@@ -43,6 +43,8 @@ void bucket_close(struct bucket *bucket);
 const char *bucket_server(const struct bucket *bucket);
 /* Did the last failure have a cause that waiting does not remove, such as wrong credentials? */
 bool bucket_refused(const struct bucket *bucket);
+/* Was it a directory that does not exist? */
+bool bucket_path_missing(const struct bucket *bucket);
 
 /* Replaces the content of `into`. An object that is larger than its limit is a failure. */
 enum bucket_result bucket_get(struct bucket *bucket, const char *name, struct buffer *into,

@@ -66,6 +66,7 @@ static bool fail(struct directory *directory, struct text *error, const char *ac
     directory->bucket.refused = number == EACCES || number == EPERM || number == EROFS ||
                                 number == EFBIG || number == EISDIR || number == EINVAL ||
                                 number == EIO;
+    directory->bucket.path_missing = number == ENOENT;
     text_print(error, "cannot %s ", action);
     text_escaped(error, bytes_text(path));
     text_add(error, ": ");

@@ -67,8 +67,7 @@ bool archiver_failed(struct archiver *a, enum activity activity, const char *why
         backoff->logged_ms = now;
     }
     if (activity == ACTIVITY_BUCKET)
-        a->missing = strstr(why, "the archive has disappeared") != NULL ||
-                     strstr(why, "no such file or directory; check the path") != NULL;
+        a->missing = archive_is_missing(a->archive);
     backoff->failures++;
     backoff->delay_ms =
         min_u64(max_u64(2 * backoff->delay_ms, verifies ? a->idle_ms : RETRY_MIN_MS),

@@ -120,7 +120,7 @@ void copier_flush(struct copier *c)
             code = session_try(import->session, &rpc_copy, &request->base);
     }
     bool large = code == EXIT_CODE_FAILED && c->bytes > BATCH_BYTES &&
-                 (!c->moving || strstr(import->session->rpc.status.message, "large") != NULL);
+                 (!c->moving || import->session->rpc.status.error == ERROR_REQUEST_TOO_LARGE);
     if (large)
         session_explain(import->session, &rpc_copy, code);
     else

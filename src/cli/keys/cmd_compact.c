@@ -33,7 +33,7 @@ static enum exit_code read_revision(struct session *session, int64_t *ret_revisi
     request.key = (ProtobufCBinaryData){1, (uint8_t[]){0}};
     request.count_only = true;
     enum exit_code code = session_try(session, &rpc_range, &request.base);
-    if (strstr(session->rpc.status.message, "key outside this shard") != NULL) {
+    if (session->rpc.status.error == ERROR_OUTSIDE_SHARD) {
         request.key = pb_text(SHARD_HEALTH_KEY);
         code = session_try(session, &rpc_range, &request.base);
     }

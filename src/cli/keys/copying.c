@@ -63,10 +63,8 @@ ProtobufCBinaryData copying_keep(struct arena *arena, struct bytes bytes)
 
 bool waited_for_rate_limit(const struct session *session)
 {
-    const struct grpc_status *status = &session->rpc.status;
-    bool limited = status->code == GRPC_RESOURCE_EXHAUSTED &&
-                   (strstr(status->message, "rate limit exceeded") != NULL ||
-                    strstr(status->message, "too many requests") != NULL);
+    enum server_error error = session->rpc.status.error;
+    bool limited = error == ERROR_RATE_LIMIT || error == ERROR_OVERLOADED;
     if (limited)
         usleep(RATE_LIMIT_PAUSE_US);
     return limited;

@@ -58,8 +58,7 @@ static void finish_committed(struct mover *m, const Synod__V1__ShardRecord *move
     uint64_t source_id = target->own->cluster;
     bool redirects = move->cluster != m->target_id || strcmp(move->endpoints, m->endpoints) != 0;
     activate(m, move);
-    if (m->import.code == EXIT_CODE_FAILED &&
-        strstr(m->copier.failure.message, "not the target") != NULL) {
+    if (m->import.code == EXIT_CODE_FAILED && m->copier.failure.error == ERROR_NOT_THE_TARGET) {
         m->import.code = EXIT_CODE_OK;
         m->copier.failed_at = NULL;
         refuse_other_target(m, move);

@@ -115,7 +115,7 @@ static void check_writes_refused(struct mover *m)
     if (code == EXIT_CODE_OK)
         mover_setback(m, m->source, EXIT_CODE_FAILED,
                       "it accepts writes despite the CORRUPT alarm: import without --live");
-    else if (strstr(m->source->rpc.status.message, "corrupt cluster") == NULL)
+    else if (m->source->rpc.status.error != ERROR_CORRUPT)
         copier_note(&m->copier, m->source, &rpc_delete_range, code);
 }
 

@@ -67,13 +67,15 @@ static bool remove_settled(struct undo *undo, size_t count)
 }
 
 /* Returns false if the refusal is not about the size of the request. */
-static bool lower_limits(struct undo_batch *batch, const char *refusal, size_t count, size_t size)
+static bool lower_limits(struct undo_batch *batch, enum server_error error, size_t count,
+                         size_t size)
 {
-    if (strstr(refusal, "too many operations") != NULL && count > 1) {
+    if (error == ERROR_TOO_MANY_OPS && count > 1) {
         batch->keys_max = count > DEFAULT_TXN_OPS ? DEFAULT_TXN_OPS : count / 2;
         return true;
     }
-    if (strstr(refusal, "request is too large") == NULL && strstr(refusal, "larger than") == NULL)
+    if (error != ERROR_REQUEST_TOO_LARGE && error != ERROR_RESPONSE_TOO_LARGE &&
+        error != ERROR_RESPONSE_WOULD_BE_TOO_LARGE)
         return false;
     if (count > 1) {
         batch->size_max = size / 2;
@@ -101,7 +103,7 @@ void undo_batch_flush(struct undo *undo)
         enum exit_code code = undo->model->write(undo, batch->changes, count);
         batch->sent |= code != EXIT_CODE_UNREACHABLE;
         if (code == EXIT_CODE_OK || waited_for_rate_limit(undo->session) ||
-            lower_limits(batch, status->message, count, size)) {
+            lower_limits(batch, status->error, count, size)) {
             code = EXIT_CODE_OK;
         } else if (is_outage(code) || status->code == GRPC_ABORTED) {
             struct grpc_status cause = *status;

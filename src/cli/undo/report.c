@@ -59,9 +59,9 @@ void undo_fail(struct undo *undo, enum exit_code code)
 
 void undo_explain_lost_history(struct undo *undo)
 {
-    const char *message = undo->session->rpc.status.message;
-    undo->report.history_lost = strstr(message, "compacted") != NULL;
-    if (strstr(message, "timestamps are not kept") != NULL)
+    enum server_error error = undo->session->rpc.status.error;
+    undo->report.history_lost = error == ERROR_COMPACTED;
+    if (error == ERROR_NO_TIMESTAMPS)
         fputs("Read that time from an archive, with --from ARCHIVE. If it is not "
               "compacted,\n--revision also works. This shows the revision of each change since "
               "REVISION:\n  synod watch PREFIX --prefix --rev REVISION --json\n",

@@ -62,6 +62,7 @@ static void on_lost(struct net_stream *stream, int error)
     bool silent = client->reply.received == 0;
     if (client->busy && (stream->answered || client->addresses_tried == 1)) {
         client->error = error;
+        client->cause = stream->net->cause;
         snprintf(client->why, sizeof client->why, "%s", net_loop_why(stream->net, error));
     }
     client->own_fault |= !stream->answered && is_own_fault(client, error);

@@ -41,6 +41,7 @@ struct http_client {
     struct http_reply reply;
     int error;     /* libuv's number, if the connection failed; of several addresses, the first's */
     char why[256]; /* the same as text */
+    enum net_cause cause; /* if `error` is UV_EPROTO */
     bool own_fault; /* this process lacked descriptors, ports or memory, so it tried no more */
 
     /* The owner may read these. */

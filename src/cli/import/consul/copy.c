@@ -91,12 +91,12 @@ static void call(struct copy *c, const struct rpc_method *method, const Protobuf
         session_explain(session, method, c->import->code);
     if (status->code == GRPC_UNIMPLEMENTED)
         fputs("--endpoints must name a Synod cluster that supports Consul's API.\n", stderr);
-    else if (strstr(status->message, "space exceeded") != NULL)
+    else if (status->error == ERROR_NO_SPACE)
         fputs(
             "The cluster's quota is used up. Raise --quota-backend-bytes on every member, then run "
             "`synod alarm disarm`.\n",
             stderr);
-    else if (strstr(status->message, "large") != NULL && c->batch_count > 0)
+    else if (status->error == ERROR_REQUEST_TOO_LARGE && c->batch_count > 0)
         print_safely(stderr,
                      "The request that ends with the key %.*s has %zu bytes. Raise "
                      "--max-request-bytes on every member.\n",
