@@ -346,6 +346,7 @@ static void on_connection(struct grpc_connection *connection)
     struct synod_cluster *cluster = connection->owner;
     struct synod *client = cluster->client;
     cluster->only_etcd = false;
+    failover_reset(&cluster->failover);
     if (cluster != &client->home) { /* the next server gets no token before it is checked */
         cluster->checked = cluster->logged_in = false;
         free(*connection->token);
@@ -360,6 +361,7 @@ void cluster_init(struct synod_cluster *cluster, struct synod *client, char **to
     cluster->checked = cluster == &client->home;
     cluster->connection = (struct grpc_connection){
         .owner = cluster, .on_state = on_connection, .token = token, .state = GRPC_CLOSED};
+    failover_init(&cluster->failover);
 }
 
 void cluster_set_endpoints(struct synod_cluster *cluster, const struct grpc_endpoint *endpoints,
@@ -480,6 +482,7 @@ void synod_close(struct synod *client)
     list_each (at, &client->orphans)
         task_free(container_of(at, struct synod_task, sibling));
     grpc_client_release(&client->grpc);
+    failover_release(&client->home.failover);
     route_release(client);
     pool_release(&client->pool);
     pthread_cond_destroy(&client->replied);

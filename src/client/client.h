@@ -17,11 +17,38 @@ struct pool { /* all zero: empty */
     bool failed;
 };
 
+/* The state of failover.c. */
+struct failover {
+    uint64_t stall_ms; /* a request that takes longer is slow; 0: no probes and no barrier */
+    uint64_t wanted_until_ms;
+    bool holding; /* writes wait in `blocked` */
+    struct grpc_timer timer;
+
+    /* Of the current connection. */
+    bool confirmed;    /* its member has shown that it has a quorum */
+    bool cannot_serve; /* it has failed to */
+    bool leaderless;
+    uint64_t leaderless_ms; /* since when */
+    struct grpc_call probe;
+    struct grpc_call barrier;
+
+    enum {
+        SEARCH_ASKING,
+        SEARCH_NEXT,    /* the scout's member has no leader either */
+        SEARCH_FOUND,   /* it has one */
+        SEARCH_DECIDED, /* and the current member still has none */
+    } search;
+    struct grpc_connection scout;
+    struct grpc_call scout_probe;
+    struct grpc_connection former; /* open until the calls that cannot move have ended */
+};
+
 /* A cluster that tasks are sent to: the configured one, or one that a prefix has moved to. */
 struct synod_cluster {
     struct synod *client;
     struct synod_cluster *next;        /* a target comes after its source */
     struct grpc_connection connection; /* CLOSED until the first task */
+    struct failover failover;
     size_t tasks;
     bool only_etcd;           /* the server lacks synod.v1.Lock */
     bool checked;             /* the connection leads to the right cluster; always true at home */

@@ -12,7 +12,6 @@
 
 #define HARMLESS (SYNOD_CALL_READS | SYNOD_CALL_REPEATABLE) /* to send twice */
 #define RETRY_MS 50
-#define ELECTION_TRIES 30 /* longer than an election; then the member counts as cut off */
 #define MOVING_RETRY_MS 20
 #define MOVING_ANSWER_MS 250 /* left for the last try, or the timeout would put it in doubt */
 #define LOGINS_MAX 2         /* for one request */
@@ -55,6 +54,7 @@ static void on_message(struct grpc_call *call, struct bytes message)
     struct reply *reply = reply_decode(task->method->response, message);
     if ((task->method->flags & SYNOD_CALL_STREAMS) == 0)
         forget_received(task);
+    call->bound |= task->method->resume == NULL; /* a stream would repeat its beginning */
     if (reply == NULL)
         abort_call(task, GRPC_INTERNAL, "malformed response, or out of memory");
     else
@@ -77,6 +77,7 @@ void task_cancel(struct synod_task *task)
     grpc_call_cancel(&task->call);
     forget_received(task);
     task->state = REQUEST_NONE;
+    task->slow_ms = 0;
 }
 
 /* Returns where the message is to be written; NULL: the task is over. */
@@ -164,6 +165,7 @@ static void internal_ended(struct synod_task *task)
                                  "not confirmed as the cluster that received the prefix");
     } else if (task == cluster->login) {
         cluster->logged_in = done || task->call.status.error == ERROR_AUTH_DISABLED;
+        cluster->failover.confirmed |= done && task->epoch == cluster->connection.epoch;
         cluster->logins++;
         cluster->login = NULL;
         wake_waiting(task, cluster->logged_in);
@@ -234,7 +236,7 @@ static void handle_unanswered(struct synod_task *task, const struct grpc_status 
                       status->error != ERROR_UNHEALTHY && status->error != ERROR_PROXY_NO_MEMBER;
     /* A failed connection has already moved to the next endpoint. Otherwise force it to. */
     if (status->sent && task->epoch == connection->epoch && members(task) > 1)
-        grpc_connection_fail(connection, status->message);
+        failover_leave(&task->cluster->failover, status->message);
     bool round = ++task->tries % members(task) == 0;
     if (!harmless || half_read(task) || task_now(task) >= task->deadline_ms ||
         (round && impatient(task))) {
@@ -250,8 +252,6 @@ static void handle_unanswered(struct synod_task *task, const struct grpc_status 
  * connection would put other tasks' writes in doubt. */
 static bool is_transient(struct synod_task *task, const struct grpc_status *status)
 {
-    if (task->call.needs_leader && status->error == ERROR_NO_LEADER)
-        return ++task->leaderless % ELECTION_TRIES != 0;
     if (status->error == ERROR_SPACE_LIMIT)
         return false;
     return status->code == GRPC_RESOURCE_EXHAUSTED && !impatient(task) && !half_read(task) &&
@@ -269,6 +269,22 @@ static void handle_moving(struct synod_task *task, const struct grpc_status *sta
         return;
     }
     task->retry_ms = retry_ms;
+    task_retry(task);
+}
+
+/* A member refuses a write for want of a leader before it submits it. It may end a call that waits
+ * at any time. */
+static void handle_no_leader(struct synod_task *task, const struct grpc_status *status)
+{
+    task->in_doubt |= status->sent && (task->method->flags &
+                                       (SYNOD_CALL_READS | SYNOD_CALL_WAITS)) == SYNOD_CALL_WAITS;
+    if (task_now(task) >= task->deadline_ms) {
+        task_end(task, SYNOD_UNAVAILABLE, status->code, status->message);
+        return;
+    }
+    if (task->epoch == task->cluster->connection.epoch)
+        failover_no_leader(&task->cluster->failover);
+    task->retry_ms = task_now(task) + RETRY_MS;
     task_retry(task);
 }
 
@@ -296,7 +312,7 @@ static void handle_corrupt(struct synod_task *task, const struct grpc_status *st
         return;
     }
     if (task->epoch == connection->epoch)
-        grpc_connection_fail(connection, status->message);
+        failover_leave(&task->cluster->failover, status->message);
     task->retry_ms = 0;
     task->expired = 0;
     task_retry(task);
@@ -314,6 +330,8 @@ static void handle_error(struct synod_task *task, const struct grpc_status *stat
     } else if (status->error == ERROR_PREFIX_MOVING ||
                (status->error == ERROR_MOVED_DURING_CALL && (method->flags & HARMLESS) != 0)) {
         handle_moving(task, status);
+    } else if (status->error == ERROR_NO_LEADER && task->call.needs_leader) {
+        handle_no_leader(task, status);
     } else if (is_transient(task, status) && task_now(task) + RETRY_MS < task->deadline_ms) {
         task->retry_ms = task_now(task) + RETRY_MS;
         task_retry(task);
@@ -333,7 +351,6 @@ static void handle_first(struct synod_task *task)
     list_init(&unclaimed);
     list_move(&unclaimed, &reply->link);
     task->answered = true;
-    task->leaderless = 0;
     task->corrupt = 0;
     (task->method->handle != NULL ? task->method->handle : task_conclude)(task, reply);
     if (!list_empty(&unclaimed))
@@ -372,6 +389,68 @@ void task_receive(struct synod_task *task)
 
 /* --- Sending --------------------------------------------------------------------------------- */
 
+/* Is it a write that a member without a leader would only put in doubt, or a wait that it would
+ * never end? Unlisted methods may need no quorum. */
+static bool needs_quorum(const struct synod_task *task)
+{
+    /* None of these is a call that waits, which a member may end after it has submitted it. */
+    static const char *const writes[] = {"/etcdserverpb.KV/Put",
+                                         "/etcdserverpb.KV/Delete",
+                                         "/etcdserverpb.KV/Txn",
+                                         "/etcdserverpb.KV/Compact",
+                                         "/etcdserverpb.Lease/LeaseGrant",
+                                         "/etcdserverpb.Lease/LeaseRevoke",
+                                         "/etcdserverpb.Auth/",
+                                         "/etcdserverpb.Cluster/MemberAdd",
+                                         "/etcdserverpb.Cluster/MemberRemove",
+                                         "/etcdserverpb.Cluster/MemberUpdate",
+                                         "/etcdserverpb.Cluster/MemberPromote",
+                                         "/etcdserverpb.Maintenance/Alarm",
+                                         "/v3lockpb.Lock/Unlock",
+                                         "/v3electionpb.Election/Proclaim",
+                                         "/v3electionpb.Election/Resign",
+                                         "/synod.Cluster/Change",
+                                         "/synod.Cluster/Member",
+                                         "/synod.v1.Lock/Release",
+                                         "/synod.v1.Stream/Publish",
+                                         "/synod.v1.Stream/Settle",
+                                         "/synod.v1.Stream/Configure",
+                                         "/synod.v1.Stream/Delete",
+                                         "/synod.v1.Stream/Retry",
+                                         "/synod.v1.Stream/Purge",
+                                         "/synod.v1.Browser/Write",
+                                         "/synod.v1.Tokens/",
+                                         "/synod.v1.ConsulBrowser/Write",
+                                         "/synod.v1.ConsulBrowser/Destroy",
+                                         "/synod.v1.ConsulImport/",
+                                         "/synod.v1.Import/",
+                                         "/synod.v1.Tree/",
+                                         "/synod.v1.Shard/"};
+    const struct task_method *method = task->method;
+    if (members(task) == 1 || method->path == NULL || streams(task))
+        return false;
+    struct bytes path = bytes_text(method->path);
+    if ((method->flags & SYNOD_CALL_WAITS) != 0 && (method->flags & HARMLESS) != 0 &&
+        bytes_begin(path, bytes_text("/synod.v1.")))
+        return true;
+    for (size_t i = 0; (method->flags & SYNOD_CALL_READS) == 0 && i < COUNT_OF(writes); i++) {
+        if (bytes_begin(path, bytes_text(writes[i])))
+            return true;
+    }
+    return false;
+}
+
+/* Starts, or continues, to count how long the request waits for its member. */
+static void expect_progress(struct synod_task *task)
+{
+    uint64_t stall_ms = members(task) > 1 ? task->cluster->failover.stall_ms : 0;
+    if (stall_ms == 0 || task->slow_ms > task_now(task))
+        return;
+    if (task->slow_ms != 0)
+        failover_check(&task->cluster->failover);
+    task->slow_ms = task_now(task) + stall_ms;
+}
+
 static void send_now(struct synod_task *task)
 {
     struct synod *client = task->client;
@@ -386,12 +465,16 @@ static void send_now(struct synod_task *task)
     task->sent_ms = task_now(task);
     task->epoch = connection->epoch;
     task->login = task->cluster->logins;
-    task->call.needs_leader = others && method->resume != NULL; /* else cut off silently */
+    task->slow_ms = 0;
+    task->call.bound = (method->flags & HARMLESS) == 0;
+    task->call.needs_leader = (others && method->resume != NULL) || needs_quorum(task);
     if (method->path == NULL) {
         task_succeed(task);
     } else if (grpc_call_start(&task->call, connection, method->path, limit,
                                (method->flags & METHOD_STAYS_OPEN) != 0)) {
         task->state = REQUEST_SENT;
+        if ((method->flags & SYNOD_CALL_WAITS) == 0 && method->resume == NULL)
+            expect_progress(task);
     } else {
         abort_call(task, GRPC_UNAVAILABLE, connection->error);
     }
@@ -407,7 +490,8 @@ static bool no_member_left(const struct synod_task *task)
                                                 connection->epoch - task->epoch >= count));
 }
 
-/* Sends the request, or waits for what it needs: a connection, its check, a login, its leases. */
+/* Sends the request, or waits for what it needs: a connection, its check, a login, its leases,
+ * a quorum. */
 static void send_when_ready(struct synod_task *task, bool admitted)
 {
     struct synod *client = task->client;
@@ -415,7 +499,8 @@ static void send_when_ready(struct synod_task *task, bool admitted)
     bool connected = cluster->connection.state == GRPC_READY;
     bool checked = cluster->checked || task == cluster->check;
     bool known = client->user == NULL || cluster->logged_in || task->internal;
-    if (connected && checked && known && admitted) {
+    if (connected && checked && known && admitted &&
+        (!needs_quorum(task) || failover_admits(&cluster->failover))) {
         send_now(task);
         return;
     }
@@ -443,9 +528,16 @@ void task_send(struct synod_task *task)
         if (task->state == REQUEST_UNSENT && unanswered(task->method, &task->call.status) &&
             task->call.status.message[0] != '\0' && !grpc_status_needs_login(&task->call.status))
             on_end(&task->call, NULL); /* the last failure says more than a timeout */
+        else if (task->state == REQUEST_UNSENT && task->cluster->failover.leaderless)
+            abort_call(task, GRPC_UNAVAILABLE, "etcdserver: no leader");
+        else if (task->state == REQUEST_UNSENT && needs_quorum(task) &&
+                 task->epoch != connection->epoch)
+            abort_call(task, GRPC_UNAVAILABLE, connection->error);
         else
             abort_call(task, GRPC_DEADLINE_EXCEEDED, "context deadline exceeded");
     }
+    if (task->state == REQUEST_SENT && task->slow_ms != 0 && !half_read(task))
+        expect_progress(task);
     if (task->state != REQUEST_UNSENT || task_now(task) < task->retry_ms ||
         (task->method->resume != NULL && task->unread > TASK_UNREAD_MAX / 2))
         return;

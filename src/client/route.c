@@ -75,7 +75,7 @@ void route_move(struct synod_task *task, struct synod_cluster *to)
     to->tasks++;
     task->cluster = to;
     task->epoch = to->connection.epoch;
-    task->tries = task->expired = task->leaderless = 0;
+    task->tries = task->expired = 0;
 }
 
 struct synod_cluster *client_cluster_of(const struct synod_task *task)
@@ -95,6 +95,7 @@ void route_release(struct synod *client)
     while (client->home.next != NULL) {
         struct target *target = target_of(client->home.next);
         client->home.next = target->cluster.next;
+        failover_release(&target->cluster.failover);
         pool_release(&target->pool);
         free(target->token);
         free(target);
@@ -136,6 +137,7 @@ static const char *set_endpoints(struct target *target, const char *text)
                        : MOVED(", but its recorded endpoints are invalid; see `synod shard list`");
     }
     grpc_connection_fail(&target->cluster.connection, "the cluster has new endpoints");
+    failover_disconnect(&target->cluster.failover, "the cluster has new endpoints");
     pool_release(&target->pool);
     target->pool = pool;
     target->endpoints_text = copy;

@@ -263,6 +263,8 @@ void task_step(struct synod_task *task)
         next = task->alarm_ms;
     if (task->retry_ms > now && task->retry_ms < next)
         next = task->retry_ms;
+    if (task->state != REQUEST_NONE && task->slow_ms > now && task->slow_ms < next)
+        next = task->slow_ms;
     grpc_timer_set(&task->timer, &task->client->grpc, task->over ? GRPC_NEVER : next);
     if (task->over && task->orphan)
         task_free(task);

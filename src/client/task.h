@@ -106,13 +106,13 @@ struct synod_task {
     struct list received; /* responses not yet handled */
     uint64_t sent_ms;     /* at or before the start of the last attempt */
     uint64_t retry_ms;
-    uint64_t epoch;    /* of the connection, at the last try */
-    uint64_t login;    /* cluster->logins at the last attempt */
-    size_t corrupt;    /* refusals in a row by members that have diverged */
-    size_t tries;      /* failed attempts */
-    size_t expired;    /* attempts with an expired token */
-    size_t leaderless; /* attempts that found no leader */
-    bool in_doubt;     /* an attempt may have changed something */
+    uint64_t slow_ms; /* when it counts as slow, if it is still waiting; 0: never */
+    uint64_t epoch;   /* of the connection, at the last try */
+    uint64_t login;   /* cluster->logins at the last attempt */
+    size_t corrupt;   /* refusals in a row by members that have diverged */
+    size_t tries;     /* failed attempts */
+    size_t expired;   /* attempts with an expired token */
+    bool in_doubt;    /* an attempt may have changed something */
     bool answered;
 
     /* route.c */
@@ -194,6 +194,22 @@ bool task_log_in_again(struct synod_task *task);
 /* The two halves of task_step: handle responses, and send the request. */
 void task_receive(struct synod_task *task);
 void task_send(struct synod_task *task);
+
+/* --- failover.c: only for a cluster with several addresses ----------------------------------- */
+void failover_init(struct failover *failover);
+/* After all connections are closed. */
+void failover_release(struct failover *failover);
+/* The cluster's connection has changed its state. */
+void failover_reset(struct failover *failover);
+/* Closes the extra connections, which borrow the endpoints. */
+void failover_disconnect(struct failover *failover, const char *why);
+/* A request is slow, or was refused for want of a leader. Repeat this while it waits. */
+void failover_check(struct failover *failover);
+void failover_no_leader(struct failover *failover);
+/* May a write be sent now? If not, blocked tasks are woken when that changes. */
+bool failover_admits(struct failover *failover);
+/* Goes to the next endpoint. Calls that cannot be repeated continue at this one. */
+void failover_leave(struct failover *failover, const char *why);
 
 /* --- scope.c --------------------------------------------------------------------------------- */
 /* Adds the keys that begin with a prefix; or those of a lock. */

@@ -265,6 +265,71 @@ void grpc_connection_open(struct grpc_connection *connection, struct grpc_client
     connection_dial(connection);
 }
 
+/* Moves the socket, session and calls of a READY connection to a CLOSED one. The caller must fail
+ * or close `from` at once. */
+static void transfer(struct grpc_connection *to, struct grpc_connection *from)
+{
+    *to = *from;
+    to->on_state = NULL;
+    grpc_timer_init(&to->timer, on_timer);
+    list_init(&to->calls);
+    list_init(&to->dirty);
+    list_push(&to->client->connections, &to->link);
+    list_splice(&to->calls, &from->calls);
+    list_each (at, &to->calls)
+        container_of(at, struct grpc_call, link)->connection = to;
+    nghttp2_session_set_user_data(to->session, to);
+    from->session = NULL;
+    from->out = NULL;
+    from->ssl = NULL;
+    from->socket = -1;
+    from->calls_count = 0;
+    wake_in(to, probe_after_ms(to));
+    connection_touch(to);
+    connection_socket_claim(to);
+}
+
+void grpc_connection_leave(struct grpc_connection *connection, struct grpc_connection *rest,
+                           const char *why)
+{
+    bool bound = false;
+    if (connection->state == GRPC_READY && !connection->failing && rest->state == GRPC_CLOSED) {
+        list_each (at, &connection->calls)
+            bound |= container_of(at, struct grpc_call, link)->bound;
+    }
+    if (bound)
+        transfer(rest, connection);
+    grpc_connection_fail(connection, why);
+    if (!bound)
+        return;
+    list_each (at, &rest->calls) {
+        struct grpc_call *call = container_of(at, struct grpc_call, link);
+        if (!call->bound) {
+            grpc_call_cancel(call);
+            call_end_with(call, GRPC_UNAVAILABLE, connection->error);
+        }
+    }
+}
+
+void grpc_connection_adopt(struct grpc_connection *connection, struct grpc_connection *other)
+{
+    grpc_connection_close(connection);
+    struct grpc_connection own = *connection;
+    transfer(connection, other);
+    grpc_connection_close(other);
+    connection->owner = own.owner;
+    connection->on_state = own.on_state;
+    connection->token = own.token;
+    connection->dial_timeout_ms = own.dial_timeout_ms;
+    connection->sole_timeout_ms = own.sole_timeout_ms;
+    connection->probe_ms = own.probe_ms;
+    connection->epoch = own.epoch;
+    memcpy(connection->error, own.error, sizeof own.error);
+    wake_in(connection, probe_after_ms(connection));
+    if (connection->on_state != NULL)
+        connection->on_state(connection);
+}
+
 void grpc_connection_hurry(struct grpc_connection *connection)
 {
     if (connection->state != GRPC_WAITING)

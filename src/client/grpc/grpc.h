@@ -224,6 +224,14 @@ struct grpc_connection {
 void grpc_connection_open(struct grpc_connection *connection, struct grpc_client *client);
 /* Drops the connection, ending its calls with UNAVAILABLE, and dials the next endpoint. */
 void grpc_connection_fail(struct grpc_connection *connection, const char *why);
+/* Like grpc_connection_fail, but calls that are `bound` continue on `rest`, which takes over the
+ * socket. That needs `rest` to be CLOSED; close it again when it is idle. Not from a callback other
+ * than a timer's. */
+void grpc_connection_leave(struct grpc_connection *connection, struct grpc_connection *rest,
+                           const char *why);
+/* A WAITING connection takes over the socket of an idle, READY one with the same endpoints, which
+ * is closed. Not from a callback other than a timer's. */
+void grpc_connection_adopt(struct grpc_connection *connection, struct grpc_connection *other);
 /* Skips the backoff, if the connection is waiting to redial, and resets it. */
 void grpc_connection_hurry(struct grpc_connection *connection);
 static inline bool grpc_connection_idle(const struct grpc_connection *connection)
@@ -265,6 +273,7 @@ struct grpc_call {
     void (*on_end)(struct grpc_call *call, const struct grpc_status *status);
     void *owner;
     bool needs_leader; /* a member without a leader must end the call */
+    bool bound;        /* it cannot be repeated at another member */
     /* The following are optional. Further headers, read by grpc_call_start; unused ones have no
      * name. */
     struct grpc_field fields[GRPC_FIELDS_MAX];

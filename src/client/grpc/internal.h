@@ -19,6 +19,8 @@
 /* --- socket.c: when one of these fails, the connection does ---------------------------------- */
 void connection_socket_open(struct grpc_connection *connection);
 void connection_socket_close(struct grpc_connection *connection);
+/* Makes epoll report the socket to this connection, which has taken it over. */
+void connection_socket_claim(struct grpc_connection *connection);
 /* Fails a connection that is `looking_up`, and keeps the lookup for the next attempt. */
 void connection_lookup_expired(struct grpc_connection *connection);
 /* Handles events that epoll has reported. */

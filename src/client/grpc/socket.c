@@ -62,6 +62,11 @@ static void await(struct grpc_connection *connection, int operation, bool blocke
         fail_by_errno(connection);
 }
 
+void connection_socket_claim(struct grpc_connection *connection)
+{
+    await(connection, EPOLL_CTL_MOD, connection->blocked);
+}
+
 static void begin_tls(struct grpc_connection *connection, const struct net_address *to)
 {
     struct net_tls *tls = grpc_client_tls(connection->client);

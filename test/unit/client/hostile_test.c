@@ -52,6 +52,23 @@ static void only_reads_are_sent_again(void **state)
     assert_int_equal(synod_wait(read, 0)->revision, 5);
 }
 
+static void a_write_stays_at_a_member_that_the_client_leaves(void **state)
+{
+    (void)state;
+    struct synod_task *write = put();
+    struct synod_task *read = synod_get(s.client, synod_key("k"), NULL);
+    server_accept(&s);
+    answer(LITERAL(HEADER), "14");
+    assert_int_equal(s.client->home.connection.epoch, 1);
+    s.stream = 1;
+    server_frame(&s, 1, 4, LITERAL("\x88")); /* :status 200 */
+    answer(LITERAL(HEADER), "0");
+    assert_int_equal(synod_wait(write, 0)->status, SYNOD_OK);
+    server_accept(&s);
+    answer(LITERAL(HEADER), "0");
+    assert_int_equal(synod_wait(read, 0)->status, SYNOD_OK);
+}
+
 static void a_server_that_reads_no_more_raises_no_signal(void **state)
 {
     (void)state;
@@ -293,6 +310,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(only_reads_are_sent_again, NULL),
+        TEST(a_write_stays_at_a_member_that_the_client_leaves, NULL),
         TEST(a_server_that_reads_no_more_raises_no_signal, NULL),
         TEST(a_silent_member_is_left, NULL),
         TEST(nonsense_leaves_the_outcome_open, NULL),

@@ -42,6 +42,7 @@ static inline void server_open(struct server *s, const char *user)
     s->client = synod_open(
         &(struct synod_config){.endpoints = endpoints, .user = user, .timeout_ms = 60000}, NULL);
     s->client->home.connection.dial_timeout_ms = 60000;
+    s->client->home.failover.stall_ms = 0; /* it answers only the newest call */
 }
 
 static inline void server_close(struct server *s)
