@@ -66,8 +66,9 @@ def expect(holds: object, complaint: str) -> None:
 
 
 def closed_port(run: cluster.Run, keep: list[socket.socket]) -> int:
-    """Bound without listening, so it refuses connections and no other program can take it."""
+    """Bound without listening, so it refuses connections."""
     keep.append(socket.socket())
+    keep[-1].setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)  # an earlier run's connections may linger
     keep[-1].bind(("127.0.0.1", run.take_ports(1)[0]))
     return int(keep[-1].getsockname()[1])
 
