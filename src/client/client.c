@@ -378,6 +378,18 @@ void cluster_set_endpoints(struct synod_cluster *cluster, const struct grpc_endp
         connection->probe_ms = max_u64(timeout_ms / 5, PROBE_MS_MIN);
 }
 
+void client_use_endpoints(struct synod *client, const struct grpc_endpoint *endpoints, size_t count)
+{
+    struct synod_cluster *home = &client->home;
+    task_free(home->login);
+    grpc_connection_close(&home->connection);
+    free(client->grpc.token);
+    client->grpc.token = NULL;
+    *home = (struct synod_cluster){.next = home->next, .tasks = home->tasks};
+    cluster_init(home, client, &client->grpc.token);
+    cluster_set_endpoints(home, endpoints, count);
+}
+
 static bool configure(struct synod *client, const struct synod_config *config,
                       struct synod_error *error)
 {

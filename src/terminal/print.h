@@ -13,6 +13,10 @@
 /* Returns its argument, the result of an allocation, and panics if that is NULL. */
 void *allocated(void *memory);
 
+/* Appends `before`, and the bytes quoted for a shell, without control characters. */
+void text_shell_word(struct text *text, const char *before, struct bytes word);
+void print_shell_word(FILE *out, const char *before, struct bytes word);
+
 /* Well-formed UTF-8 without control or bidirectional characters. */
 bool bytes_printable(struct bytes bytes);
 /* Well-formed UTF-8 (control characters allowed): fits into a JSON string. */

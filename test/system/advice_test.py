@@ -56,7 +56,9 @@ def guards(run, check):
     guarded("promote", "m2")
     guarded("rank", "m2", "0")
     code, text = member("update", "m2", "--peer-urls", two.peer_url, f"--era={era()}")
-    check("update refuses --era, which it cannot enforce", code == 2 and "--era" in text, text)
+    check("update accepts the current --era", code == 0, text)
+    code, text = member("update", "m2", "--peer-urls", two.peer_url, f"--era={era() + 1}")
+    check("update refuses another --era", code == 1 and "nothing was changed" in text, text)
     guarded("remove", "m2")
     for words in (["member", "list", "--force"], ["member", "engine", "--era=99"], ["lease", "list", "--keys"],
                   ["user", "list", "--no-password"], ["role", "list", "--prefix"], ["barrier", "open", "b", "--as=me"],

@@ -2,17 +2,10 @@
 
 #include "terminal/print.h"
 
-#include <stdlib.h>
-
 #define DIAL_TIMEOUT_MS 1000
 #define PROBE_MIN_MS 500
+#define NOT_A_MEMBER "this advertised client URL leads to another cluster; list all members in --endpoints"
 
-static const struct rpc_method authenticate = {
-    "/etcdserverpb.Auth/Authenticate",
-    .response = &etcdserverpb__authenticate_response__descriptor};
-static const struct rpc_method member_list = {"/etcdserverpb.Cluster/MemberList",
-                                              .response =
-                                                  &etcdserverpb__member_list_response__descriptor};
 static const struct rpc_method position = {"/synod.v1.Archive/Position",
                                            .response = &synod__v1__position_response__descriptor};
 const struct rpc_method feed_follow_method = {"/synod.v1.Archive/Follow",
@@ -30,35 +23,38 @@ static void on_follow_response(void *owner, const void *response)
 
 void feed_open(struct feed *feed, const struct feed_config *config)
 {
+    struct synod *client = config->client;
+    size_t listed = min_u64(client->endpoints_count, FEED_LISTED_MAX);
     feed->config = config;
     feed->epoch = UINT64_MAX;
-    feed->listed = min_u64(config->endpoints_count, FEED_MEMBERS_MAX / 2);
-    memcpy(feed->members, config->endpoints, feed->listed * sizeof *feed->members);
+    feed->roster = (struct roster){config->loop, &client->grpc, client->timeout_ms, .confidential = true};
+    roster_open(&feed->roster, client->endpoints, listed);
+    memcpy(feed->members, client->endpoints, listed * sizeof *feed->members);
     feed->connection =
         (struct grpc_connection){.endpoints = feed->members,
-                                 .endpoints_count = feed->listed,
+                                 .endpoints_count = listed,
                                  .dial_timeout_ms = DIAL_TIMEOUT_MS,
-                                 .probe_ms = max_u64(config->timeout_ms / 5, PROBE_MIN_MS),
-                                 .token = &feed->token};
+                                 .probe_ms = max_u64(client->timeout_ms / 5, PROBE_MIN_MS)};
     rpc_init(&feed->unary);
     rpc_init(&feed->follow);
     rpc_init(&feed->base);
     rpc_init(&feed->report);
     feed->follow.on_response = on_follow_response;
     feed->follow.owner = &feed->follow;
-    config->grpc->any_size = true; /* an entry can exceed the usual limit */
-    grpc_connection_open(&feed->connection, config->grpc);
+    client->grpc.any_size = true; /* an entry can exceed the usual limit */
+    grpc_connection_open(&feed->connection, &client->grpc);
 }
 
 void feed_close(struct feed *feed)
 {
-    feed_close_pins(feed);
+    if (feed->keep_slot != 0)
+        grpc_timer_set(&feed->pins_timer, feed->roster.grpc, GRPC_NEVER);
+    roster_close(&feed->roster);
     rpc_release(&feed->unary);
     rpc_release(&feed->follow);
     rpc_release(&feed->base);
     rpc_release(&feed->report);
     grpc_connection_close(&feed->connection);
-    free(feed->token);
 }
 
 bool feed_connected(const struct feed *feed)
@@ -89,7 +85,7 @@ static bool exchange(struct feed *feed, struct rpc *rpc, const struct rpc_method
                      const ProtobufCMessage *request, uint64_t wait_ms)
 {
     uint64_t deadline_ms =
-        grpc_client_clock(feed->config->grpc) + wait_ms + feed->config->timeout_ms;
+        grpc_client_clock(feed->roster.grpc) + wait_ms + feed->roster.timeout_ms;
     bool stream = rpc != &feed->unary;
     if (!feed_connected(feed)) {
         rpc->status = (struct grpc_status){.code = GRPC_UNAVAILABLE};
@@ -99,7 +95,7 @@ static bool exchange(struct feed *feed, struct rpc *rpc, const struct rpc_method
         rpc_stream_send(rpc, &feed->connection, method, request);
     else
         (void)rpc_start(rpc, &feed->connection, method, request, 0);
-    while (!rpc->done && !feed->cancelled && grpc_client_clock(feed->config->grpc) < deadline_ms)
+    while (!rpc->done && !feed->cancelled && grpc_client_clock(feed->roster.grpc) < deadline_ms)
         uv_run(feed->config->loop, UV_RUN_ONCE);
     if (!rpc->done) {
         grpc_call_cancel(&rpc->call);
@@ -135,19 +131,23 @@ static bool fail(struct feed *feed, const struct grpc_status *status)
 
 static bool log_in(struct feed *feed)
 {
-    Etcdserverpb__AuthenticateRequest request = ETCDSERVERPB__AUTHENTICATE_REQUEST__INIT;
-    request.name = feed->config->user;
-    request.password = feed->config->password;
-    if (request.name[0] == '\0')
+    struct synod *client = feed->config->client;
+    const struct synod_reply *reply;
+    struct grpc_status status = {0};
+    if (client->user == NULL)
         return true;
-    free(feed->token);
-    feed->token = NULL;
-    if (!exchange(feed, &feed->unary, &authenticate, &request.base, 0))
-        return strstr(feed->unary.status.message, "authentication is not enabled") != NULL ||
-               fail(feed, &feed->unary.status);
-    const Etcdserverpb__AuthenticateResponse *response = (const void *)feed->unary.response;
-    feed->token = allocated(strdup(response->token));
-    return true;
+    if (!feed_connected(feed))
+        return feed_leave(feed, "");
+    feed->login_at = feed->members[feed->connection.endpoint];
+    client_use_endpoints(client, &feed->login_at, 1);
+    struct synod_task *task = synod_connect(client);
+    while ((reply = synod_wait(task, 0))->status == SYNOD_PENDING && !feed->cancelled)
+        uv_run(feed->config->loop, UV_RUN_ONCE);
+    bool good = reply->status == SYNOD_OK;
+    grpc_status_set(&status, reply->grpc_code, reply->message);
+    synod_end(task);
+    grpc_connection_close(&client->home.connection);
+    return good || fail(feed, &status);
 }
 
 /* Logs in again if the token has expired. */
@@ -155,7 +155,7 @@ static const void *call(struct feed *feed, struct rpc *rpc, const struct rpc_met
                         const ProtobufCMessage *request, uint64_t wait_ms)
 {
     bool good = exchange(feed, rpc, method, request, wait_ms);
-    if (!good && is_denial(&rpc->status) && feed->config->user[0] != '\0') {
+    if (!good && is_denial(&rpc->status) && feed->config->client->user != NULL) {
         if (!log_in(feed))
             return NULL;
         good = exchange(feed, rpc, method, request, wait_ms);
@@ -212,62 +212,81 @@ void feed_report(struct feed *feed, const Synod__V1__BackupReport *report)
     if (!feed_connected(feed) || grpc_call_active(&feed->report.call) || too_old)
         return;
     feed->report_epoch = feed->epoch;
-    (void)grpc_client_clock(feed->config->grpc); /* the timeout counts from here */
+    (void)grpc_client_clock(feed->roster.grpc); /* the timeout counts from here */
     (void)rpc_start(&feed->report, &feed->connection, &feed_report_method, &report->base,
-                    feed->config->timeout_ms);
+                    feed->roster.timeout_ms);
 }
 
 /* --- Connecting ------------------------------------------------------------------------------- */
 
-/* Returns its index. */
-static size_t add_member(struct feed *feed, const struct grpc_endpoint *endpoint)
+/* Keeps the listed endpoints first, and the one in use at its address. */
+static void update_endpoints(struct feed *feed)
 {
-    size_t *count = &feed->connection.endpoints_count;
-    for (size_t i = 0; i < *count; i++) {
-        if (net_address_equal(&feed->members[i].url, &endpoint->url))
-            return i;
+    struct grpc_connection *connection = &feed->connection;
+    const struct roster *roster = &feed->roster;
+    const struct grpc_endpoint current = feed->members[connection->endpoint];
+    size_t count = roster->listed_count;
+    size_t index = connection->endpoint < count ? connection->endpoint : SIZE_MAX;
+    for (size_t i = 0; i < roster->count; i++) {
+        const struct contact *contact = roster->members[i].contact;
+        if (contact == NULL || contact->listed || contact_leaves_tls(contact))
+            continue;
+        index = net_address_equal(&contact->endpoint.url, &current.url) ? count : index;
+        feed->members[count++] = contact->endpoint;
     }
-    if (*count < FEED_MEMBERS_MAX)
-        feed->members[(*count)++] = *endpoint;
-    return *count - 1;
+    if (index == SIZE_MAX)
+        feed->members[index = count++] = current;
+    connection->endpoint = index;
+    connection->endpoints_count = count;
 }
 
-/* The listed endpoints stay the first. Only there may the cluster change: a member that advertises
- * "localhost" would otherwise lead the archiver to whatever runs on its own host. */
+/* Only at a listed endpoint may the cluster change: a member that advertises "localhost" would
+ * otherwise lead the archiver to whatever runs on its own host. */
+static bool may_use(struct feed *feed)
+{
+    struct roster *roster = &feed->roster;
+    const struct net_address url = feed->members[feed->connection.endpoint].url;
+    if (feed->connection.endpoint < roster->listed_count)
+        return true;
+    roster_refresh(roster);
+    for (bool settled = false; !settled && !feed->cancelled; uv_run(roster->loop, UV_RUN_ONCE)) {
+        settled = roster_step(roster);
+        for (size_t i = 0; i < roster->count; i++) {
+            const struct contact *contact = roster->members[i].contact;
+            if (roster->members[i].reached && net_address_equal(&contact->endpoint.url, &url))
+                return true;
+        }
+    }
+    return false;
+}
+
 bool feed_discover(struct feed *feed)
 {
     Etcdserverpb__MemberListRequest request = ETCDSERVERPB__MEMBER_LIST_REQUEST__INIT;
     const Etcdserverpb__MemberListResponse *list =
-        call(feed, &feed->unary, &member_list, &request.base, 0);
+        call(feed, &feed->unary, &rpc_member_list, &request.base, 0);
     if (list == NULL || !has_header(feed, list->header))
         return false;
-    if (!feed_connected(feed) ||
-        (feed->connection.endpoint >= feed->listed && list->header->cluster_id != feed->cluster))
-        return feed_leave(feed, "this advertised client URL leads to another cluster; list all "
-                                "members in --endpoints");
-    const struct grpc_endpoint current = feed->members[feed->connection.endpoint];
-    bool tls = feed->members[0].url.tls;
-    feed->cluster = list->header->cluster_id;
-    feed->connection.endpoints_count = feed->listed;
-    feed->stranded = feed->connection.endpoint >= feed->listed;
-    if (feed->stranded)
-        feed->connection.endpoint = add_member(feed, &current);
-    for (size_t i = 0; i < list->n_members; i++) {
-        for (size_t k = 0; k < list->members[i]->n_clienturls; k++) {
-            struct grpc_endpoint found;
-            char ignored[8];
-            if (grpc_endpoint_parse(list->members[i]->clienturls[k], tls, &found, ignored,
-                                    sizeof ignored) &&
-                (found.url.tls || !tls))
-                feed->stranded &= add_member(feed, &found) >= feed->listed;
-        }
-    }
+    if (!feed_connected(feed) || (feed->connection.endpoint >= feed->roster.listed_count &&
+                                  list->header->cluster_id != feed->roster.cluster))
+        return feed_leave(feed, NOT_A_MEMBER);
+    feed->member = list->header->member_id;
+    bool first = feed->roster.list == NULL;
+    roster_learn(&feed->roster, (void *)feed->unary.response);
+    feed->unary.response = NULL;
+    if (first)
+        roster_settle(&feed->roster);
+    roster_refresh(&feed->roster);
+    update_endpoints(feed);
     return true;
 }
 
 bool feed_is_stranded(const struct feed *feed)
 {
-    return feed->stranded;
+    bool stranded = feed->connection.endpoint >= feed->roster.listed_count;
+    for (size_t i = 0; i < feed->roster.listed_count; i++)
+        stranded &= !feed->roster.contacts[i].advertised;
+    return stranded;
 }
 
 bool feed_connect(struct feed *feed)
@@ -275,11 +294,15 @@ bool feed_connect(struct feed *feed)
     struct grpc_connection *connection = &feed->connection;
     if (!feed_connected(feed)) {
         uint64_t epoch = connection->epoch;
+        (void)roster_step(&feed->roster);
+        update_endpoints(feed);
         while (connection->state != GRPC_READY && connection->epoch == epoch && !feed->cancelled)
             uv_run(feed->config->loop, UV_RUN_ONCE);
         if (connection->state != GRPC_READY)
             return feed_leave(feed, "");
         feed->epoch = connection->epoch;
+        if (!may_use(feed))
+            return feed_leave(feed, NOT_A_MEMBER);
         if (!log_in(feed))
             return false;
     }

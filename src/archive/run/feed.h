@@ -6,34 +6,24 @@
 #ifndef SYNOD_ARCHIVE_RUN_FEED_H
 #define SYNOD_ARCHIVE_RUN_FEED_H
 
-#include "client/rpc.h"
+#include "client/client.h"
+#include "roster/roster.h"
 
 #include <synod_archive.pb-c.h>
-#include <uv.h>
 
-#define FEED_MEMBERS_MAX 64U /* endpoints; half of them may be listed */
+#define FEED_LISTED_MAX ((size_t)32) /* further endpoints are ignored */
+#define FEED_CONTACTS_MAX (FEED_LISTED_MAX + ROSTER_ADVERTISED_MAX)
 
 /* All of it is borrowed. */
 struct feed_config {
-    uv_loop_t *loop; /* it polls `grpc`, and wakes at least every GRPC_TICK_MS */
-    struct grpc_client *grpc;
-    const struct grpc_endpoint *endpoints;
-    size_t endpoints_count;
-    uint64_t timeout_ms;
-    char *user; /* empty: no login */
-    char *password;
+    uv_loop_t *loop; /* it runs the client, and wakes at least every GRPC_TICK_MS */
+    struct synod *client; /* has the listed endpoints, the timeout and the user */
 };
 
-/* Makes one member keep its log (pins.c). */
+/* Makes the member at one of the roster's contacts keep its log (pins.c). */
 struct log_pin {
-    struct feed *feed; /* NULL: unused */
-    struct grpc_endpoint endpoint;
-    struct grpc_connection connection;
-    struct rpc rpc;
     uint64_t slot;    /* of the last request */
     uint64_t sent_ms; /* likewise */
-    bool waits;       /* for its response */
-    bool foreign;     /* the endpoint leads to another cluster */
 };
 
 struct feed {
@@ -50,13 +40,12 @@ struct feed {
     struct rpc follow;
     struct rpc report;
     uint64_t report_epoch; /* of the connection that it was last sent on */
-    char *token;
-    uint64_t epoch;   /* of the connection that feed_connect has prepared */
-    uint64_t cluster; /* at the listed endpoint that was used last */
-    size_t listed;    /* the first members are from the config, and the others were discovered */
-    bool stranded;
-    struct grpc_endpoint members[FEED_MEMBERS_MAX];
-    struct log_pin pins[FEED_MEMBERS_MAX];
+    uint64_t epoch;  /* of the connection that feed_connect has prepared */
+    uint64_t member; /* at that connection */
+    struct roster roster;
+    struct grpc_endpoint login_at;
+    struct grpc_endpoint members[FEED_CONTACTS_MAX + 1]; /* the connection's; the listed ones first */
+    struct log_pin pins[FEED_CONTACTS_MAX];
     uint64_t keep_slot;
     struct grpc_timer pins_timer;
 };
@@ -92,6 +81,5 @@ extern const struct rpc_method feed_follow_method;
 
 /* Asks all members to keep their log from this slot on, whenever the loop runs. */
 void feed_keep(struct feed *feed, uint64_t slot);
-void feed_close_pins(struct feed *feed);
 
 #endif

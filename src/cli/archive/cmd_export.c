@@ -2,7 +2,6 @@
 #include "cli/archive/replay.h"
 #include "cli/backup/backup.h"
 #include "cli/signals.h"
-#include "cli/top/top.h"
 #include "world/real.h"
 
 #include <limits.h>
@@ -142,7 +141,7 @@ static void print_result(const struct options *options, const struct replayed *r
     const char *path = options->arguments[1];
     char line[4 * PATH_MAX + 128];
     struct text restore = text_of(line, sizeof line);
-    top_quote(&restore, "synod snapshot restore ", bytes_text(path));
+    text_shell_word(&restore, "synod snapshot restore ", bytes_text(path));
     text_print(&restore, " --bump-revision %" PRId64 " --mark-compacted", bump);
     if (options_bool(options, "json")) {
         struct json json = json_begin();

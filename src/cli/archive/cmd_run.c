@@ -169,13 +169,7 @@ static enum exit_code archive(struct process *process, struct session *session)
     a->config.bucket = process->opened.bucket;
     a->config.key = process->opened.encrypted ? process->opened.key : NULL;
     a->config.verify = &process->verify.process;
-    a->config.feed = (struct feed_config){.loop = &session->client.loop,
-                                          .grpc = session->client.grpc,
-                                          .endpoints = session->endpoints,
-                                          .endpoints_count = session->endpoints_count,
-                                          .timeout_ms = session->timeout_ms,
-                                          .user = session->login.name,
-                                          .password = session->login.password};
+    a->config.feed = (struct feed_config){&session->client.loop, session->synod};
     panic_hook_install(a->log.format);
     (void)uv_signal_start(&process->signals[0], on_signal, SIGTERM);
     (void)uv_signal_start(&process->signals[1], on_signal, SIGINT);

@@ -181,7 +181,7 @@ static const struct grpc_endpoint *leader_of(struct session *session)
     struct target *all =
         targets_ask(session, &rpc_status, session->endpoints, session->endpoints_count);
     for (size_t i = 0; i < session->endpoints_count; i++) {
-        const Etcdserverpb__StatusResponse *said = target_response(&all[i]);
+        const Etcdserverpb__StatusResponse *said = (const void *)all[i].rpc.response;
         if (said != NULL && said->header != NULL && said->leader == said->header->member_id)
             leader = &session->endpoints[i];
     }

@@ -1,5 +1,5 @@
-/* Helpers for the member commands: finding a member in a member list, the cluster's fault
- * tolerance, whether a removal is safe, and the command that starts a new member. */
+/* Helpers for the member commands: finding a member in a member list, whether a removal is safe, and
+ * the command that starts a new member. */
 #ifndef SYNOD_CLI_CLUSTER_CLUSTER_H
 #define SYNOD_CLI_CLUSTER_CLUSTER_H
 
@@ -13,26 +13,25 @@ struct membership {
 
 /* A member by its name or its id in hexadecimal, with or without 0x; NULL: there is none. */
 const Etcdserverpb__Member *membership_find(const struct membership *list, const char *text);
-/* The client endpoints of the members that advertise one. Free with free(). */
-struct grpc_endpoint *members_endpoints(const struct membership *list, size_t *ret_count);
 /* Leader priority: 1 by default, 0 for a witness, which leads only if no other member can. */
 int32_t member_rank(const Etcdserverpb__Member *member);
 /* Its name; or its ID, if it has never started and so has no name. */
 void member_label(const Etcdserverpb__Member *member, struct text *out);
 
-/* How many voters may fail without losing the quorum, once all have started. */
-uint32_t membership_spare(const struct membership *list);
-/* The same as a sentence: "3 members: any 1 may fail". */
-void membership_describe(const struct membership *list, struct text *out);
+uint32_t membership_voters(const struct membership *list);
+/* "3 members: the cluster tolerates 1 failure", as the monitor says in this status document. Without
+ * one, it only counts the members. */
+void membership_describe(const struct membership *list, const json_t *status, struct text *out);
 
 /* An array of objects; with a state for each member, unless `states` is NULL. */
 void json_members(struct json *json, const char *key, const struct membership *list,
                   const char *const *states);
 
-/* Would the others have a quorum without this member? up[i] says whether members[i] can vote now.
- * If not, `ret_why` gets the reason; if so, it names those that are down, if any. */
+/* Would the next configuration have a quorum without this member? `up` has the members, by index,
+ * that can vote now. If not, `ret_why` gets the reason; if so, it names those that are missing, if
+ * any. `missing` introduces their names. */
 bool membership_can_lose(const struct membership *list, const Etcdserverpb__Member *member,
-                         const bool *up, struct text *ret_why);
+                         member_set up, const char *missing, struct text *ret_why);
 
 #define SERVE_FLAGS 7
 
@@ -56,8 +55,8 @@ void serve_command_print(const struct serve_command *command, FILE *out);
 void quorum_show(const struct quorum_system *system, const char *const *names, uint32_t count,
                  bool json);
 
-/* The RPC behind `synod member engine`, `quorum` and `acks`. */
-extern const struct rpc_method rpc_change;
+/* The RPCs behind `synod member engine`, `quorum` and `acks`. */
+extern const struct rpc_method rpc_change, rpc_agreement;
 extern const struct option member_change_flags[];
 /* Runs `synod member add`, `promote`, `remove`, `update` or `rank`, as the first argument says, or
  * prints a usage error. */

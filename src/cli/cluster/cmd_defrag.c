@@ -28,67 +28,74 @@ static const struct options_spec spec = {
 static const struct rpc_method rpc_defragment = {
     "/etcdserverpb.Maintenance/Defragment", &etcdserverpb__defragment_response__descriptor, NULL};
 
-static struct grpc_status defrag_one(struct session *session, const struct grpc_endpoint *endpoint)
+/* Prints the result at once, because the next member may take long. */
+static void note(const struct session *session, struct target *ret_asked,
+                 const struct grpc_endpoint *endpoint, const struct grpc_status *status)
 {
-    struct target *target = targets_ask(session, &rpc_defragment, endpoint, 1);
-    const struct grpc_status status = target->rpc.status;
-    enum exit_code code = session_exit_code(&status);
     if (session->json) {
         struct json json = json_begin();
         json_text(&json, "endpoint", endpoint->text);
-        json_bool(&json, "done", code == EXIT_CODE_OK);
+        json_bool(&json, "done", status->code == GRPC_OK);
         json_end(&json);
     } else {
         print_safely(stdout, "%s is %sdefragmented\n", endpoint->text,
-                     code == EXIT_CODE_OK ? "" : "not ");
+                     status->code == GRPC_OK ? "" : "not ");
     }
     fflush(stdout);
-    targets_free(session, target, 1);
-    return status;
+    *ret_asked = (struct target){endpoint, .rpc.status = *status};
 }
 
-static enum exit_code defrag_all(struct session *session, const struct grpc_endpoint *endpoints,
-                                 size_t count)
+static enum exit_code conclude(const struct session *session, const struct target *asked,
+                               size_t count)
 {
     enum exit_code all = EXIT_CODE_UNREACHABLE;
-    struct target *asked = allocated(calloc(count + 1, sizeof *asked));
     size_t judged = 0;
-    for (size_t i = 0; i < count; i++) {
-        asked[i].endpoint = &endpoints[i];
-        asked[i].rpc.status = defrag_one(session, &endpoints[i]);
-    }
     for (size_t i = 0; i < count; i++) {
         const struct grpc_status *status = &asked[i].rpc.status;
         enum exit_code one = session_exit_code(status);
         if (target_is_spare(asked, count, i)) {
             print_safely(stderr, "synod defrag: warning: skipped an address of %s: %s\n",
-                         endpoints[i].name, status->message);
+                         asked[i].endpoint->name, status->message);
             continue;
         }
         if (one != EXIT_CODE_OK)
             session_print_error(session, status);
         all = judged++ == 0 || one == all ? one : EXIT_CODE_FAILED;
     }
-    free(asked);
     return all;
+}
+
+static enum exit_code defrag_all(struct session *session, struct roster *roster, bool cluster)
+{
+    Etcdserverpb__DefragmentRequest request = ETCDSERVERPB__DEFRAGMENT_REQUEST__INIT;
+    struct target *asked = allocated(calloc(session->endpoints_count + MEMBERS_MAX, sizeof *asked));
+    size_t count = 0;
+    if (cluster)
+        roster_settle(roster);
+    for (size_t i = 0; cluster && i < roster->count; i++) {
+        const struct roster_member *member = &roster->members[i];
+        roster_call(roster, (member_set)1 << i, &rpc_defragment, &request.base, session->timeout_ms);
+        if (member->contact != NULL)
+            note(session, &asked[count++], &member->contact->endpoint, &member->rpc->status);
+    }
+    for (; !cluster && count < session->endpoints_count; count++) {
+        struct target *target = targets_ask(session, &rpc_defragment, &session->endpoints[count], 1);
+        note(session, &asked[count], target->endpoint, &target->rpc.status);
+        targets_free(session, target, 1);
+    }
+    enum exit_code code = conclude(session, asked, count);
+    free(asked);
+    return code;
 }
 
 static enum exit_code defrag(struct session *session, const struct options *options)
 {
-    Etcdserverpb__MemberListRequest request = ETCDSERVERPB__MEMBER_LIST_REQUEST__INIT;
-    enum exit_code code = session_call(session, &rpc_member_list, &request.base);
-    if (code != EXIT_CODE_OK)
-        return code;
-    if (!options_bool(options, "cluster")) {
-        session_resolve(session);
-        return defrag_all(session, session->endpoints, session->endpoints_count);
-    }
-    const Etcdserverpb__MemberListResponse *response = session_response(session);
-    const struct membership list = {response->members, response->n_members};
-    size_t count;
-    struct grpc_endpoint *endpoints = members_endpoints(&list, &count);
-    code = defrag_all(session, endpoints, count);
-    free(endpoints);
+    struct roster roster;
+    enum exit_code code = session_roster(session, &roster);
+    session_explain(session, &rpc_member_list, code);
+    if (code == EXIT_CODE_OK)
+        code = defrag_all(session, &roster, options_bool(options, "cluster"));
+    roster_close(&roster);
     return code;
 }
 

@@ -8,7 +8,7 @@
 #include "synod.pb-c.h"
 
 static const struct option flags[] = {
-    {"era", OPTION_NUMBER, .group = "Any change except update", .maximum = UINT32_MAX,
+    {"era", OPTION_NUMBER, .group = "Any change", .maximum = UINT32_MAX,
      .preset = "0",
      .help = "apply the change only if this is the current configuration number; 0 means any"},
     {.name = NULL},
@@ -58,7 +58,7 @@ static const struct options_spec spec = {
     .tables = {member_change_flags, flags, session_flags},
 };
 
-static const struct rpc_method rpc_agreement = {"/synod.Cluster/Agreement",
+const struct rpc_method rpc_agreement = {"/synod.Cluster/Agreement",
                                                 &synod__agreement_response__descriptor, NULL};
 const struct rpc_method rpc_change = {
     "/synod.Cluster/Change", &synod__agreement_response__descriptor, "synod member engine"};
@@ -66,64 +66,56 @@ const struct rpc_method rpc_change = {
 /* The list calls a member a voter as soon as it is added, and while it recovers. */
 static const char *state_text(const Etcdserverpb__Member *member, bool down, const json_t *status)
 {
-    char id[20];
-    snprintf(id, sizeof id, "%" PRIx64, member->id);
-    const json_t *report = json_object_get(survey_member(status, id), "report");
+    const json_t *report = json_object_get(status_member(status, member->id), "report");
     if (member->name[0] == '\0')
         return member->islearner ? "learns, not started" : "not started";
     if (member->islearner)
         return down ? "learns, down" : "learns";
     if (down)
         return "votes, down";
-    return strcmp(survey_text(report, "role"), "learner") == 0 ? "no vote yet" : "votes";
+    return strcmp(field_text(report, "role"), "learner") == 0 ? "no vote yet" : "votes";
 }
 
 static void print_list(const struct membership *list, const char *const *states,
-                       const json_t *status)
+                       const struct survey *survey)
 {
     static const char *const titles[] = {"MEMBER", "ID",      "STATE", ">RANK",
                                          "PEERS",  "CLIENTS", NULL};
     char buffer[256];
     struct text text = text_of(buffer, sizeof buffer);
     struct table table;
-    bool missing = false;
     table_init(&table, titles);
     for (size_t i = 0; i < list->count; i++) {
         const Etcdserverpb__Member *member = list->members[i];
         table_cell(&table, "%s", member->name[0] != '\0' ? member->name : "-");
         table_cell(&table, "%" PRIx64, member->id);
         bool down = states != NULL && strcmp(states[i], "down") == 0;
-        missing |= down && member->name[0] != '\0';
-        table_cell(&table, "%s", state_text(member, down, status));
+        table_cell(&table, "%s", state_text(member, down, survey->best));
         table_cell(&table, "%" PRId32, member_rank(member));
         table_cell(&table, "%s", member->n_peerurls > 0 ? member->peerurls[0] : "");
         table_cell(&table, "%s", member->n_clienturls > 0 ? member->clienturls[0] : "");
     }
     table_print(&table, stdout);
     table_release(&table);
-    membership_describe(list, &text);
-    print_safely(stdout, "\n%s\n",
-                 missing ? survey_text(json_object_get(status, "verdict"), "text") : buffer);
+    membership_describe(list, survey->best, &text);
+    bool healthy = survey->best == NULL || strcmp(survey_health(survey, "health"), "healthy") == 0;
+    print_safely(stdout, "\n%s\n", healthy ? buffer : survey_health(survey, "text"));
 }
 
-static void show_list(const struct session *session, const json_t *status)
+static void show_list(const struct session *session, const struct survey *survey)
 {
     const Etcdserverpb__MemberListResponse *response = session_response(session);
     struct membership list = {response->members, response->n_members};
     const char *states[MEMBERS_MAX];
-    bool known = status != NULL && list.count <= MEMBERS_MAX;
-    for (size_t i = 0; known && i < list.count; i++) {
-        char id[20];
-        snprintf(id, sizeof id, "%" PRIx64, list.members[i]->id);
-        states[i] =
-            json_is_true(json_object_get(survey_member(status, id), "alive")) ? "up" : "down";
-    }
+    bool known = survey->best != NULL && list.count <= MEMBERS_MAX;
+    for (size_t i = 0; known && i < list.count; i++)
+        states[i] = survey_is_up(survey, list.members[i]->id) ? "up" : "down";
     if (session->json) {
         struct json json = json_of(stdout);
         json_members(&json, NULL, &list, known ? states : NULL);
         json_line(&json);
     } else {
-        print_list(&list, known ? states : NULL, status);
+        print_list(&list, known ? states : NULL, survey);
     }
 }
 
@@ -131,18 +123,12 @@ static void show_list(const struct session *session, const json_t *status)
 static enum exit_code member_list(struct session *session)
 {
     struct survey survey = {0};
-    Synod__HealthRequest question = survey_question(&survey);
     Etcdserverpb__MemberListRequest request = ETCDSERVERPB__MEMBER_LIST_REQUEST__INIT;
-    enum exit_code code = session_try(session, &rpc_health, &question.base);
-    if (code == EXIT_CODE_UNREACHABLE) {
-        session_print_error(session, &session->rpc.status);
-        return code;
-    }
-    survey_add(&survey, "", &session->rpc);
-    request.linearizable = strcmp(survey_health(&survey, "health"), "unavailable") != 0;
-    code = session_call(session, &rpc_member_list, &request.base);
+    survey_take(&survey, session);
+    request.linearizable = status_serves(survey.best);
+    enum exit_code code = session_call(session, &rpc_member_list, &request.base);
     if (code == EXIT_CODE_OK)
-        show_list(session, survey.best);
+        show_list(session, &survey);
     survey_release(&survey);
     return code;
 }

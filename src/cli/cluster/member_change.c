@@ -2,15 +2,17 @@
  * synod member add, promote, remove, update and rank.
  *
  * Each change first reads the member list, to resolve the name or ID. All but rank end by printing
- * the fault tolerance of the resulting list.
+ * the resulting fault tolerance, as the monitor reports it.
  */
 #include "cli/cluster/cluster.h"
 
+#include "cli/status/survey.h"
 #include "member/member.h"
 
 #include "synod.pb-c.h"
 
-#include <stdlib.h>
+#define SETTLE_MS 2000 /* for every member to report on a new configuration */
+#define POLL_MS 100
 
 const struct option member_change_flags[] = {
     {"peer-urls", OPTION_LIST, .group = "Membership changes", .hint = "URL,...",
@@ -35,6 +37,7 @@ struct change {
     char *const *peer_urls;
     size_t peer_urls_count;
     uint32_t era; /* 0: any */
+    struct survey survey; /* without a status if the cluster is etcd */
 };
 
 /* Sends a request of etcd's Cluster service. etcd and older members would ignore its era, so a
@@ -55,13 +58,40 @@ static enum exit_code send_change(const struct change *change, const struct rpc_
     return code;
 }
 
-static void print_json(uint64_t id, const struct membership *after,
+/* Has the monitor seen the change, and have the members that it affects reported? */
+static bool is_settled(const struct survey *survey, const struct membership *after)
+{
+    bool settled = json_array_size(json_object_get(survey->best, "members")) == after->count;
+    for (size_t i = 0; i < after->count; i++) {
+        const json_t *report = json_object_get(status_member(survey->best, after->members[i]->id), "report");
+        settled &= report == NULL ||
+                   (field_number(report, "era") == field_number(survey->best, "era") &&
+                    (field_number(report, "votes") == 0) == after->members[i]->islearner);
+    }
+    return settled && status_serves(survey->best);
+}
+
+/* The status after a change; NULL: there is none. */
+static const json_t *status_after(struct change *change, const struct membership *after)
+{
+    uint64_t until_ns = uv_hrtime() + SETTLE_MS * MILLISECOND;
+    struct survey *survey = &change->survey;
+    for (survey_take(survey, change->session); survey->best != NULL && !is_settled(survey, after) && uv_hrtime() < until_ns;
+         survey_take(survey, change->session))
+        uv_sleep(POLL_MS);
+    return survey->best != NULL && status_serves(survey->best) ? survey->best : NULL;
+}
+
+/* etcd has no monitor, so there `may_fail` is what its majority quorum allows at best. */
+static void print_json(struct change *change, uint64_t id, const struct membership *after,
                        const struct serve_command *command)
 {
+    const json_t *health = json_object_get(status_after(change, after), "verdict");
+    bool etcd = change->survey.best == NULL && change->survey.older;
     struct json json = json_begin();
     json_id(&json, "id", id);
     json_members(&json, "members", after, NULL);
-    json_u64(&json, "may_fail", membership_spare(after));
+    json_i64(&json, "may_fail", etcd ? ((int64_t)membership_voters(after) - 1) / 2 : field_number(health, "failures_tolerated"));
     if (command != NULL) {
         json_array_begin(&json, "serve");
         for (size_t i = 0; i < SERVE_FLAGS; i++) {
@@ -75,13 +105,13 @@ static void print_json(uint64_t id, const struct membership *after,
     json_end(&json);
 }
 
-static void print_change(const char *label, const char *done, uint64_t id,
+static void print_change(struct change *change, const char *label, const char *done, uint64_t id,
                          const struct membership *after)
 {
     char buffer[256];
     char hex[20];
     struct text text = text_of(buffer, sizeof buffer);
-    membership_describe(after, &text);
+    membership_describe(after, status_after(change, after), &text);
     snprintf(hex, sizeof hex, "%" PRIx64, id);
     print_safely(stdout, "%s %s", label, done);
     if (strcmp(label, hex) != 0)
@@ -90,7 +120,7 @@ static void print_change(const char *label, const char *done, uint64_t id,
 }
 
 /* Sends a change whose response is the member list, and prints the result. */
-static enum exit_code carry_out(const struct change *change, const struct rpc_method *method,
+static enum exit_code carry_out(struct change *change, const struct rpc_method *method,
                                 const ProtobufCMessage *request, const char *done)
 {
     enum exit_code code = send_change(change, method, request);
@@ -99,15 +129,15 @@ static enum exit_code carry_out(const struct change *change, const struct rpc_me
     const Etcdserverpb__MemberListResponse *response = session_response(change->session);
     struct membership after = {response->members, response->n_members};
     if (change->session->json)
-        print_json(change->member->id, &after, NULL);
+        print_json(change, change->member->id, &after, NULL);
     else
-        print_change(change->label, done, change->member->id, &after);
+        print_change(change, change->label, done, change->member->id, &after);
     return EXIT_CODE_OK;
 }
 
 /* --- add --------------------------------------------------------------------------------------*/
 
-static void print_added(const struct change *change, const Etcdserverpb__Member *added,
+static void print_added(struct change *change, const Etcdserverpb__Member *added,
                         const struct membership *after)
 {
     size_t urls_count;
@@ -115,9 +145,9 @@ static void print_added(const struct change *change, const Etcdserverpb__Member 
     struct serve_command command;
     serve_command_make(&command, after, added, change->who, urls, urls_count);
     if (change->session->json) {
-        print_json(added->id, after, &command);
+        print_json(change, added->id, after, &command);
     } else {
-        print_change(change->who, "added", added->id, after);
+        print_change(change, change->who, "added", added->id, after);
         printf("\nStart it on its machine with an empty data directory:\n\n");
         serve_command_print(&command, stdout);
         print_safely(stdout,
@@ -172,8 +202,32 @@ static enum exit_code promote(struct change *change)
     return carry_out(change, &rpc_member_promote, &request.base, "promoted");
 }
 
+/* The server cannot check the era of an update, so this reads it just before. */
+static enum exit_code check_era(struct change *change)
+{
+    Synod__AgreementRequest request = SYNOD__AGREEMENT_REQUEST__INIT;
+    enum exit_code code = session_try(change->session, &rpc_agreement, &request.base);
+    const Synod__AgreementResponse *agreement = session_response(change->session);
+    if (change->session->rpc.status.code == GRPC_UNIMPLEMENTED) {
+        fputs("synod member: warning: this endpoint cannot check --era\n", stderr);
+        return EXIT_CODE_OK;
+    }
+    session_explain(change->session, &rpc_agreement, code);
+    if (agreement == NULL || agreement->era == change->era)
+        return code;
+    fprintf(stderr,
+            "synod member: the current configuration is %" PRIu32 ", not --era %" PRIu32
+            "; nothing was changed. Check `synod member list`, and try again\n",
+            agreement->era, change->era);
+    return EXIT_CODE_FAILED;
+}
+
 static enum exit_code update(struct change *change)
 {
+    enum exit_code code = change->era != 0 ? check_era(change) : EXIT_CODE_OK;
+    if (code != EXIT_CODE_OK)
+        return code;
+    change->era = 0;
     Etcdserverpb__MemberUpdateRequest request = ETCDSERVERPB__MEMBER_UPDATE_REQUEST__INIT;
     request.id = change->member->id;
     request.peerurls = (char **)(uintptr_t)change->peer_urls;
@@ -183,44 +237,42 @@ static enum exit_code update(struct change *change)
 
 /* --- remove -----------------------------------------------------------------------------------*/
 
-/* Asks each member for its status: would enough of the others be up? `ret_down` gets the names of
- * the other voters that are not. */
-static bool others_suffice(struct change *change, struct text *ret_why, struct text *ret_down)
+/* The members that can vote now, by index. Without a monitor, as with etcd, those that answer. */
+static member_set members_up(struct change *change)
 {
-    size_t count;
-    const struct membership *before = &change->before;
-    struct grpc_endpoint *endpoints = members_endpoints(before, &count);
-    struct target *targets = targets_ask(change->session, &rpc_status, endpoints, count);
-    bool *up = allocated(calloc(before->count, sizeof *up));
-    for (size_t t = 0; t < count; t++) {
-        const Etcdserverpb__StatusResponse *response = target_response(&targets[t]);
-        for (size_t i = 0; response != NULL && response->header != NULL && i < before->count; i++)
-            up[i] |= before->members[i]->id == response->header->member_id && !response->islearner;
+    const struct survey *survey = &change->survey;
+    struct roster roster = {0};
+    member_set up = 0;
+    survey_take(&change->survey, change->session);
+    if (survey->best == NULL) {
+        (void)session_roster(change->session, &roster);
+        roster_settle(&roster);
     }
-    bool suffice = membership_can_lose(before, change->member, up, ret_why);
-    for (size_t i = 0; i < before->count; i++) {
-        if (up[i] || before->members[i] == change->member || before->members[i]->islearner)
-            continue;
-        text_add(ret_down, ret_down->size > 0 ? " or " : "");
-        member_label(before->members[i], ret_down);
+    for (size_t i = 0; i < min_u64(change->before.count, MEMBERS_MAX); i++) {
+        uint64_t id = change->before.members[i]->id;
+        const struct roster_member *member = roster_find(&roster, id);
+        const json_t *report = json_object_get(status_member(survey->best, id), "report");
+        bool votes = report == NULL || field_number(report, "votes") != 0;
+        up |= (member_set)(member != NULL ? member->reached : survey_is_up(survey, id) && votes) << i;
     }
-    free(up);
-    targets_free(change->session, targets, count);
-    free(endpoints);
-    return suffice;
+    roster_close(&roster);
+    return up;
 }
 
 static enum exit_code remove_member(struct change *change)
 {
     char buffer[1024];
-    char names[1024];
     struct text why = text_of(buffer, sizeof buffer);
-    struct text down = text_of(names, sizeof names);
-    if (!change->member->islearner && !options_bool(change->options, "force") &&
-        !others_suffice(change, &why, &down)) {
+    member_set up = members_up(change);
+    bool monitored = change->survey.best != NULL;
+    if (!options_bool(change->options, "force") &&
+        !membership_can_lose(&change->before, change->member, up,
+                             monitored ? "currently down" : "not reachable from here", &why)) {
         print_safely(stderr, "synod member: cannot remove %s: %s.\n", change->label, buffer);
-        if (down.size > 0)
-            print_safely(stderr, "Start %s, or remove it first.\n", names);
+        if (membership_voters(&change->before) > 1)
+            fputs(monitored ? "Bring them back, or remove them first; `synod status` names the cause.\n"
+                            : "If they run, add their addresses to --endpoints. Otherwise start them, or remove them first.\n",
+                  stderr);
         fputs("Use --force to skip this check; the cluster may still reject the change.\n", stderr);
         return EXIT_CODE_FAILED;
     }
@@ -340,6 +392,7 @@ static enum exit_code run(const struct verb *verb, struct change *change)
     code = find_member(change, verb->run == add);
     if (code == EXIT_CODE_OK)
         code = verb->run(change);
+    survey_release(&change->survey);
     protobuf_c_message_free_unpacked(&response->base, NULL);
     return code;
 }
@@ -356,10 +409,6 @@ enum exit_code member_change(struct session *session, const struct options *opti
     struct change change = {.session = session, .options = options};
     change.peer_urls = (char *const *)options_list(options, "peer-urls", &change.peer_urls_count);
     change.era = (uint32_t)options_number(options, "era");
-    if (change.era != 0 && verb->run == update)
-        return usage_error(
-            options,
-            "update cannot check --era, because it starts no new configuration; omit the flag");
     if (options->arguments_count < 2)
         return usage_error(options, "%s requires a member name%s", verb->name,
                            verb->run == add ? "" : " or ID");

@@ -1,9 +1,6 @@
-/* Computations on a member list (cluster.h). They assume majority quorums of the voters. Names and
- * URLs come from the server, so they are quoted before they are printed for a shell. */
+/* Computations on a member list (cluster.h). Names and URLs come from the server, so they are quoted
+ * before they are printed for a shell. */
 #include "cli/cluster/cluster.h"
-
-#include "cli/top/top.h"
-#include "quorum/quorum.h"
 
 #include <stdlib.h>
 
@@ -59,7 +56,7 @@ void json_members(struct json *json, const char *key, const struct membership *l
 
 /* --- Quorums ----------------------------------------------------------------------------------*/
 
-static uint32_t count_voters(const struct membership *list)
+uint32_t membership_voters(const struct membership *list)
 {
     uint32_t voters = 0;
     for (size_t i = 0; i < list->count; i++)
@@ -67,52 +64,44 @@ static uint32_t count_voters(const struct membership *list)
     return voters;
 }
 
-uint32_t membership_spare(const struct membership *list)
+void membership_describe(const struct membership *list, const json_t *status, struct text *out)
 {
-    uint32_t voters = count_voters(list);
-    return voters == 0 ? 0 : (voters - 1) / 2;
-}
-
-void membership_describe(const struct membership *list, struct text *out)
-{
-    uint32_t voters = count_voters(list);
+    uint32_t voters = membership_voters(list);
     uint32_t learners = (uint32_t)list->count - voters;
-    uint32_t spare = membership_spare(list);
+    json_int_t spare = field_number(json_object_get(status, "verdict"), "failures_tolerated");
     bool waits = false;
     for (size_t i = 0; i < list->count; i++)
         waits |= !list->members[i]->islearner && list->members[i]->name[0] == '\0';
-    text_print(out, "%" PRIu32 " member%s: the cluster tolerates %" PRIu32 " failure%s%s", voters,
-               voters == 1 ? "" : "s", spare, spare == 1 ? "" : "s",
-               waits ? " once all have started" : "");
+    text_print(out, "%" PRIu32 " member%s%s", voters, voters == 1 ? "" : "s",
+               waits ? ", of which not all have started" : "");
+    if (status != NULL)
+        text_print(out, ": the cluster tolerates %lld failure%s", spare, spare == 1 ? "" : "s");
     if (learners > 0)
         text_print(out, "; %" PRIu32 " non-voting learner%s", learners, learners == 1 ? "" : "s");
 }
 
+/* Only a cluster with majority quorums can change its members. */
 bool membership_can_lose(const struct membership *list, const Etcdserverpb__Member *member,
-                         const bool *up, struct text *ret_why)
+                         member_set up, const char *missing, struct text *ret_why)
 {
-    uint32_t left = count_voters(list) - 1;
-    uint32_t needed = left / 2 + 1;
-    uint32_t there = 0;
+    member_set others = 0;
+    for (size_t i = 0; i < min_u64(list->count, MEMBERS_MAX); i++)
+        others |= (member_set)(list->members[i] != member && !list->members[i]->islearner) << i;
+    int left = __builtin_popcountll(others);
     if (member->islearner)
         return true;
-    for (size_t i = 0; i < list->count; i++)
-        there += list->members[i] != member && !list->members[i]->islearner && up[i];
     if (left == 0)
         text_add(ret_why, "it is the only voting member");
-    if (there == left)
+    if ((others & ~up) == 0)
         return left > 0;
-    text_print(ret_why,
-               "a quorum needs %" PRIu32 " of the %" PRIu32 " remaining member%s; currently down:",
-               needed, left, left == 1 ? "" : "s");
-    for (size_t i = 0; i < list->count; i++) {
-        if (list->members[i] == member || list->members[i]->islearner || up[i])
-            continue;
+    text_print(ret_why, "a quorum needs %d of the %d remaining member%s; %s:", left / 2 + 1, left,
+               left == 1 ? "" : "s", missing);
+    for (member_set rest = others & ~up; rest != 0; rest &= rest - 1) {
         text_add(ret_why, " ");
-        member_label(list->members[i], ret_why);
+        member_label(list->members[__builtin_ctzll(rest)], ret_why);
     }
-    text_add(ret_why, there == needed ? "; no further failure is safe" : "");
-    return there >= needed;
+    const struct quorum_system next = quorum_majority_of(others);
+    return quorum_suffices(&next, others & up);
 }
 
 /* --- How a new member is started --------------------------------------------------------------*/
@@ -230,22 +219,7 @@ void serve_command_print(const struct serve_command *command, FILE *out)
     fputs("  synod serve", out);
     for (size_t i = 0; i < SERVE_FLAGS; i++) {
         fprintf(out, "%s--%s ", i == 0 ? " " : " \\\n      ", command->names[i]);
-        top_print_quoted(out, "", bytes_text(command->values[i]));
+        print_shell_word(out, "", bytes_text(command->values[i]));
     }
     fputc('\n', out);
-}
-
-struct grpc_endpoint *members_endpoints(const struct membership *list, size_t *ret_count)
-{
-    char error[400];
-    size_t count = 0;
-    struct grpc_endpoint *endpoints = allocated(calloc(list->count + 1, sizeof *endpoints));
-    for (size_t i = 0; i < list->count; i++) {
-        const Etcdserverpb__Member *member = list->members[i];
-        if (member->n_clienturls > 0 && grpc_endpoint_parse(member->clienturls[0], false,
-                                                            &endpoints[count], error, sizeof error))
-            count++;
-    }
-    *ret_count = count;
-    return endpoints;
 }

@@ -148,24 +148,27 @@ static int find_subject_user(int argc, char **argv)
 /* --- The subcommands -------------------------------------------------------------------------- */
 
 /* Prints the JSON, and what is wrong with each member. */
-static enum exit_code conclude(const struct roster *roster, bool changed)
+static enum exit_code conclude(const struct limits *limits, bool changed)
 {
+    const struct roster *roster = &limits->roster;
     size_t missed = 0;
     size_t unsaved = 0;
-    if (roster->session->json)
-        roster_print_json(roster);
+    if (limits->session->json)
+        limits_print_json(roster);
     fflush(stdout);
     for (size_t i = 0; i < roster->count; i++) {
         const struct roster_member *member = &roster->members[i];
-        if (member->response == NULL) {
+        if (limits_of(member) == NULL) {
+            const struct rpc *rpc = member->rpc;
+            bool in_doubt = rpc->status.sent && !rpc->status.answered && rpc->method->how_to_check != NULL;
             missed++;
             print_safely(stderr, "synod limit: %s %s: %s\n",
-                         member->in_doubt ? "may have missed" : "missed", member->name,
-                         member->error);
-        } else if (member->response->file_error[0] != '\0') {
+                         in_doubt ? "may have missed" : "missed", member->name,
+                         limits_error(member));
+        } else if (limits_of(member)->file_error[0] != '\0') {
             unsaved++;
             print_safely(stderr, "synod limit: the limits of %s are in effect but not saved: %s\n",
-                         member->name, member->response->file_error);
+                         member->name, limits_of(member)->file_error);
         }
     }
     if (changed && missed + unsaved > 0 && missed < roster->count)
@@ -173,7 +176,7 @@ static enum exit_code conclude(const struct roster *roster, bool changed)
                 "The change is in effect on %zu of %zu members. Repeat the command when the "
                 "problem is fixed.\n",
                 roster->count - missed, roster->count);
-    else if (roster_differs(roster))
+    else if (limits_differ(roster))
         fputs("synod limit: warning: the members' limits differ; copy those of one member to all "
               "with `synod limit sync --from MEMBER`\n",
               stderr);
@@ -185,8 +188,8 @@ static enum exit_code conclude(const struct roster *roster, bool changed)
 static const Synod__V1__LimitsResponse *first_change(const struct roster *roster)
 {
     for (size_t i = 0; i < roster->count; i++) {
-        if (roster->members[i].response != NULL && roster->members[i].response->limit != NULL)
-            return roster->members[i].response;
+        if (limits_of(&roster->members[i]) != NULL && limits_of(&roster->members[i])->limit != NULL)
+            return limits_of(&roster->members[i]);
     }
     return NULL;
 }
@@ -195,11 +198,11 @@ static bool any_reached(const struct roster *roster)
 {
     bool reached = false;
     for (size_t i = 0; i < roster->count; i++)
-        reached |= roster->members[i].response != NULL;
+        reached |= limits_of(&roster->members[i]) != NULL;
     return reached;
 }
 
-static enum exit_code limit_set(struct roster *roster, const struct options *options)
+static enum exit_code limit_set(struct limits *limits, const struct options *options)
 {
     Synod__V1__Limit limit = SYNOD__V1__LIMIT__INIT;
     Synod__V1__SetLimitRequest request = SYNOD__V1__SET_LIMIT_REQUEST__INIT;
@@ -210,20 +213,20 @@ static enum exit_code limit_set(struct roster *roster, const struct options *opt
     if (code == EXIT_CODE_OK)
         code = read_amounts(options, &limit);
     if (code == EXIT_CODE_OK)
-        code = roster_open(roster, &rpc_try_set, &request.base);
+        code = limits_open(limits, &rpc_try_set, &request.base);
     if (code != EXIT_CODE_OK)
         return code;
     request.validate_only = false;
-    roster_change(roster, &rpc_set, &request.base);
-    const Synod__V1__LimitsResponse *response = first_change(roster);
+    limits_change(limits, &rpc_set, &request.base);
+    const Synod__V1__LimitsResponse *response = first_change(&limits->roster);
     if (response != NULL && response->warning[0] != '\0')
         print_safely(stderr, "synod limit: warning: %s\n", response->warning);
-    if (response != NULL && !roster->session->json)
+    if (response != NULL && !limits->session->json)
         limit_print("limited", response->limit);
-    return conclude(roster, true);
+    return conclude(limits, true);
 }
 
-static enum exit_code limit_remove(struct roster *roster, const struct options *options)
+static enum exit_code limit_remove(struct limits *limits, const struct options *options)
 {
     Synod__V1__Limit limit = SYNOD__V1__LIMIT__INIT;
     Synod__V1__RemoveLimitRequest request = SYNOD__V1__REMOVE_LIMIT_REQUEST__INIT;
@@ -231,28 +234,28 @@ static enum exit_code limit_remove(struct roster *roster, const struct options *
     request.validate_only = true;
     enum exit_code code = read_subject(options, &limit);
     if (code == EXIT_CODE_OK)
-        code = roster_open(roster, &rpc_try_remove, &request.base);
+        code = limits_open(limits, &rpc_try_remove, &request.base);
     if (code != EXIT_CODE_OK)
         return code;
     request.validate_only = false;
-    roster_change(roster, &rpc_remove, &request.base);
-    const Synod__V1__LimitsResponse *response = first_change(roster);
-    if (response == NULL && any_reached(roster))
+    limits_change(limits, &rpc_remove, &request.base);
+    const Synod__V1__LimitsResponse *response = first_change(&limits->roster);
+    if (response == NULL && any_reached(&limits->roster))
         fputs("synod limit: warning: there was no such limit; see `synod limit list`\n", stderr);
-    if (response != NULL && !roster->session->json)
+    if (response != NULL && !limits->session->json)
         limit_print("removed the limit of", response->limit);
-    return conclude(roster, true);
+    return conclude(limits, true);
 }
 
-static enum exit_code limit_list(struct roster *roster, const struct options *options)
+static enum exit_code limit_list(struct limits *limits, const struct options *options)
 {
     (void)options;
-    enum exit_code code = roster_open(roster, &rpc_list, &list_request.base);
+    enum exit_code code = limits_open(limits, &rpc_list, &list_request.base);
     if (code != EXIT_CODE_OK)
         return code;
-    if (!roster->session->json && any_reached(roster))
-        roster_print_table(roster);
-    return conclude(roster, false);
+    if (!limits->session->json && any_reached(&limits->roster))
+        limits_print_table(&limits->roster);
+    return conclude(limits, false);
 }
 
 /* Prints the limits that `has` has and `lacks` lacks. */
@@ -269,14 +272,15 @@ static void print_difference(const char *member, const char *verb,
 }
 
 /* The operator names the source, because a majority may be the members that missed a removal. */
-static enum exit_code limit_sync(struct roster *roster, const struct options *options)
+static enum exit_code limit_sync(struct limits *limits, const struct options *options)
 {
     const char *from = options_string(options, "from");
-    struct roster_member *source = NULL;
+    const struct roster *roster = &limits->roster;
+    const struct roster_member *source = NULL;
     if (from[0] == '\0')
         return usage_error(options, "sync needs --from MEMBER; `synod limit list` shows which "
                                     "members have each limit");
-    enum exit_code code = roster_open(roster, &rpc_list, &list_request.base);
+    enum exit_code code = limits_open(limits, &rpc_list, &list_request.base);
     if (code != EXIT_CODE_OK)
         return code;
     for (size_t i = 0; i < roster->count; i++) {
@@ -287,24 +291,24 @@ static enum exit_code limit_sync(struct roster *roster, const struct options *op
     }
     if (source == NULL)
         return usage_error(options, "there is no member \"%s\"; see `synod member list`", from);
-    if (source->response == NULL) {
+    if (limits_of(source) == NULL) {
         print_safely(stderr, "synod limit: cannot read the limits of %s: %s\n", from,
-                     source->error);
+                     limits_error(source));
         return EXIT_CODE_FAILED;
     }
-    for (size_t i = 0; i < roster->count && !roster->session->json; i++) {
+    for (size_t i = 0; i < roster->count && !limits->session->json; i++) {
         const struct roster_member *member = &roster->members[i];
-        if (member->response == NULL)
+        if (limits_of(member) == NULL)
             continue;
-        print_difference(member->name, "removing", member->response, source->response);
-        print_difference(member->name, "adding", source->response, member->response);
+        print_difference(member->name, "removing", limits_of(member), limits_of(source));
+        print_difference(member->name, "adding", limits_of(source), limits_of(member));
     }
     Synod__V1__ReplaceLimitsRequest request = SYNOD__V1__REPLACE_LIMITS_REQUEST__INIT;
-    request.limits = source->response->limits;
-    request.n_limits = source->response->n_limits;
-    roster_change(roster, &rpc_replace, &request.base);
-    code = conclude(roster, true);
-    if (code == EXIT_CODE_OK && !roster->session->json)
+    request.limits = limits_of(source)->limits;
+    request.n_limits = limits_of(source)->n_limits;
+    limits_change(limits, &rpc_replace, &request.base);
+    code = conclude(limits, true);
+    if (code == EXIT_CODE_OK && !limits->session->json)
         print_safely(stdout, "all members have the limits of %s\n", source->name);
     return code;
 }
@@ -313,7 +317,7 @@ static enum exit_code limit_run(struct session *session, const struct options *o
 {
     static const struct {
         const char *name;
-        enum exit_code (*run)(struct roster *roster, const struct options *options);
+        enum exit_code (*run)(struct limits *limits, const struct options *options);
         unsigned first, end; /* the rows of `flags` that it takes */
     } verbs[] = {{"set", limit_set, 0, 9},
                  {"remove", limit_remove, 0, SUBJECT_FLAGS},
@@ -330,11 +334,9 @@ static enum exit_code limit_run(struct session *session, const struct options *o
         if ((i < verbs[v].first || i >= verbs[v].end) && options_given(options, flags[i].name))
             return usage_error(options, "--%s does not apply to %s", flags[i].name, verb);
     }
-    struct roster *roster = allocated(calloc(1, sizeof *roster));
-    roster->session = session;
-    enum exit_code code = verbs[v].run(roster, options);
-    roster_release(roster);
-    free(roster);
+    struct limits limits = {.session = session};
+    enum exit_code code = verbs[v].run(&limits, options);
+    roster_close(&limits.roster);
     return code;
 }
 

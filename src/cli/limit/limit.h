@@ -3,35 +3,26 @@
 #define SYNOD_CLI_LIMIT_LIMIT_H
 
 #include "cli/cli.h"
-#include "quorum/quorum.h"
 
 #include "synod_limits.pb-c.h"
 
-/* The members of a cluster, and each one's latest response. Starts zeroed. */
-struct roster {
+/* The roster, in which each member has its latest response. */
+struct limits {
     struct session *session;
-    uint64_t cluster;
-    size_t count;
-    struct roster_member {
-        uint64_t id;
-        char name[256];
-        struct grpc_endpoint endpoint;       /* where it has responded, or else the advertised */
-        bool addressed;                      /* `endpoint` is set */
-        Synod__V1__LimitsResponse *response; /* owned; NULL: the member was missed */
-        char error[512];                     /* why it was missed */
-        bool in_doubt;                       /* it may have received a change */
-    } members[MEMBERS_MAX];                  /* in the order of their names */
+    struct roster roster;
 };
 
 /* members.c */
 /* Finds the members, and sends each a request that changes nothing. Returns another code than
  * EXIT_CODE_OK after a message, if the members are unknown or one rejects the request. */
-enum exit_code roster_open(struct roster *roster, const struct rpc_method *method,
+enum exit_code limits_open(struct limits *limits, const struct rpc_method *method,
                            const ProtobufCMessage *request);
 /* Sends a change to the members that have responded. */
-void roster_change(struct roster *roster, const struct rpc_method *method,
+void limits_change(struct limits *limits, const struct rpc_method *method,
                    const ProtobufCMessage *request);
-void roster_release(struct roster *roster);
+/* NULL: the member was missed, and limits_error says why. */
+const Synod__V1__LimitsResponse *limits_of(const struct roster_member *member);
+const char *limits_error(const struct roster_member *member);
 
 /* show.c */
 /* Prints "VERB user app: 500 writes/s". */
@@ -39,8 +30,8 @@ void limit_print(const char *verb, const Synod__V1__Limit *limit);
 /* The limit in the response that has the same subject, name, amounts and mode, or NULL. */
 const Synod__V1__Limit *limit_find(const Synod__V1__LimitsResponse *response,
                                    const Synod__V1__Limit *limit);
-bool roster_differs(const struct roster *roster);
-void roster_print_table(const struct roster *roster);
-void roster_print_json(const struct roster *roster);
+bool limits_differ(const struct roster *roster);
+void limits_print_table(const struct roster *roster);
+void limits_print_json(const struct roster *roster);
 
 #endif

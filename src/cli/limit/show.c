@@ -70,7 +70,7 @@ static struct row *rows_of(const struct roster *roster, size_t *ret_count)
     struct row *rows = allocated(malloc(sizeof *rows));
     size_t count = 0;
     for (size_t m = 0; m < roster->count; m++) {
-        const Synod__V1__LimitsResponse *response = roster->members[m].response;
+        const Synod__V1__LimitsResponse *response = limits_of(&roster->members[m]);
         for (size_t i = 0; response != NULL && i < response->n_limits; i++) {
             const Synod__V1__Limit *limit = response->limits[i];
             size_t at = 0;
@@ -92,14 +92,14 @@ static struct row *rows_of(const struct roster *roster, size_t *ret_count)
     return rows;
 }
 
-bool roster_differs(const struct roster *roster)
+bool limits_differ(const struct roster *roster)
 {
     size_t count;
     bool differs = false;
     free(rows_of(roster, &count));
     for (size_t m = 0; m < roster->count; m++)
         differs |=
-            roster->members[m].response != NULL && roster->members[m].response->n_limits != count;
+            limits_of(&roster->members[m]) != NULL && limits_of(&roster->members[m])->n_limits != count;
     return differs;
 }
 
@@ -115,7 +115,7 @@ static void members_cell(struct table *table, const struct roster *roster, membe
                (size_t)__builtin_popcountll(members) == roster->count ? "all" : buffer);
 }
 
-void roster_print_table(const struct roster *roster)
+void limits_print_table(const struct roster *roster)
 {
     struct table table;
     size_t count;
@@ -166,7 +166,7 @@ static void json_row(struct json *json, const struct roster *roster, const struc
     json_object_end(json);
 }
 
-void roster_print_json(const struct roster *roster)
+void limits_print_json(const struct roster *roster)
 {
     size_t count;
     struct row *rows = rows_of(roster, &count);
@@ -175,16 +175,16 @@ void roster_print_json(const struct roster *roster)
     for (size_t i = 0; i < count; i++)
         json_row(&json, roster, &rows[i]);
     json_array_end(&json);
-    json_bool(&json, "differ", roster_differs(roster));
+    json_bool(&json, "differ", limits_differ(roster));
     json_array_begin(&json, "members");
     for (size_t m = 0; m < roster->count; m++) {
         const struct roster_member *member = &roster->members[m];
         json_object_begin(&json, NULL);
         json_id(&json, "id", member->id);
         json_text(&json, "name", member->name);
-        json_bool(&json, "reached", member->response != NULL);
+        json_bool(&json, "reached", limits_of(member) != NULL);
         json_text(&json, "error",
-                  member->response != NULL ? member->response->file_error : member->error);
+                  limits_of(member) != NULL ? limits_of(member)->file_error : limits_error(member));
         json_object_end(&json);
     }
     json_array_end(&json);

@@ -76,14 +76,14 @@ static enum exit_code read_argument(struct question *q, const struct options *op
 /* What one member has measured to the others. */
 static bool take_round_trips(struct question *q, const json_t *document)
 {
-    const json_t *self = survey_member(document, survey_text(document, "member"));
+    const json_t *self = status_member(document, field_id(document, "member"));
     const json_t *members = json_object_get(document, "members");
     for (size_t i = 0; i < json_array_size(members); i++) {
         const json_t *peer = json_array_get(members, i);
-        const char *name = survey_text(peer, "name");
+        const char *name = field_text(peer, "name");
         double rtt = json_number_value(json_object_get(peer, "round_trip_us")) / 1000;
         if (peer != self && name[0] != '\0' &&
-            !question_measured(q, survey_text(self, "name"), name, rtt > 0 ? rtt : -1))
+            !question_measured(q, field_text(self, "name"), name, rtt > 0 ? rtt : -1))
             return false;
     }
     return true;

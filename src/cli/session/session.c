@@ -47,13 +47,11 @@ METHOD(lease_grant, "Lease/LeaseGrant", lease_grant_response, "synod lease list"
 METHOD(lease_revoke, "Lease/LeaseRevoke", lease_revoke_response, "synod lease list");
 METHOD(lease_time_to_live, "Lease/LeaseTimeToLive", lease_time_to_live_response, NULL);
 METHOD(lease_leases, "Lease/LeaseLeases", lease_leases_response, NULL);
-METHOD(member_list, "Cluster/MemberList", member_list_response, NULL);
 METHOD(member_add, "Cluster/MemberAdd", member_add_response, "synod member list");
 /* These responses have the same fields as MemberList's. */
 METHOD(member_remove, "Cluster/MemberRemove", member_list_response, "synod member list");
 METHOD(member_update, "Cluster/MemberUpdate", member_list_response, "synod member list");
 METHOD(member_promote, "Cluster/MemberPromote", member_list_response, "synod member list");
-METHOD(status, "Maintenance/Status", status_response, NULL);
 METHOD(hash_kv, "Maintenance/HashKV", hash_kvresponse, NULL);
 METHOD(move_leader, "Maintenance/MoveLeader", move_leader_response, "synod status");
 
@@ -104,13 +102,18 @@ enum exit_code session_open(struct session *session, const struct options *optio
     session->synod = client_of(session, options);
     if (session->synod == NULL)
         return EXIT_CODE_USAGE;
+    session_attach(session);
+    return EXIT_CODE_OK;
+}
+
+void session_attach(struct session *session)
+{
     session->synod->follows = false;
     session->endpoints = session->synod->endpoints;
     session->endpoints_count = session->synod->endpoints_count;
     cli_host_init(&session->client, session->synod);
     session->client.grpc->of_operator = true;
     rpc_init(&session->rpc);
-    return EXIT_CODE_OK;
 }
 
 void session_release(struct session *session)
@@ -136,7 +139,7 @@ void session_print_error(const struct session *session, const struct grpc_status
                      status->message[0] != '\0' ? status->message : "failed",
                      grpc_code_name((unsigned)status->code));
     /* The server must send etcd's message, which has no remedy. */
-    if (strcmp(status->message, "etcdserver: mvcc: database space exceeded") == 0)
+    if (status->error == ERROR_NO_SPACE)
         fputs("The store or a member's disk is full. Run `synod status` for the remedy.\n", stderr);
 }
 
@@ -212,7 +215,7 @@ enum exit_code session_follow(struct session *session, struct synod_task *task, 
 
 enum exit_code session_login(struct session *session)
 {
-    if (session->login.name[0] == '\0' || session->synod->home.logged_in)
+    if (session->synod->user == NULL || session->synod->home.logged_in)
         return EXIT_CODE_OK;
     struct synod_task *task = synod_connect(session->synod);
     enum exit_code code = session_note(session, session_wait(session, task));

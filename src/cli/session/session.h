@@ -4,7 +4,7 @@
 #define SYNOD_CLI_SESSION_SESSION_H
 
 #include "cli/session/host.h"
-#include "client/rpc.h"
+#include "roster/roster.h"
 #include "terminal/terminal.h"
 
 #include "etcd_rpc.pb-c.h"
@@ -16,8 +16,8 @@ extern const struct option session_flags[];
     "(nothing was written), 5 timed out (the request may still take effect).\n"
 
 extern const struct rpc_method rpc_range, rpc_put, rpc_delete_range, rpc_txn, rpc_compact,
-    rpc_lease_grant, rpc_lease_revoke, rpc_lease_time_to_live, rpc_lease_leases, rpc_member_list,
-    rpc_member_add, rpc_member_remove, rpc_member_update, rpc_member_promote, rpc_status,
+    rpc_lease_grant, rpc_lease_revoke, rpc_lease_time_to_live, rpc_lease_leases,
+    rpc_member_add, rpc_member_remove, rpc_member_update, rpc_member_promote,
     rpc_hash_kv, rpc_move_leader;
 extern const char rpc_watch_path[], rpc_lease_keep_alive_path[], rpc_snapshot_path[];
 
@@ -64,6 +64,8 @@ struct session {
 /* Makes the client, which does not follow moved prefixes. Returns EXIT_CODE_OK, or another after a
  * message, with nothing to release. */
 enum exit_code session_open(struct session *session, const struct options *options);
+/* Completes a zeroed session for which the caller has opened the client. */
+void session_attach(struct session *session);
 void session_release(struct session *session);
 /* Gets an auth token for the command's own connections, if a user is set. On failure the status is
  * in session->rpc.status. */
@@ -131,7 +133,7 @@ void json_key_values(struct json *json, const char *key, Mvccpb__KeyValue *const
 
 /* --- Several members at once -------------------------------------------------------------------*/
 
-/* A call to one of several endpoints. A silent one costs the timeout, never the other answers. */
+/* A call to one of several listed endpoints. A silent one costs the timeout, never the other answers. */
 struct target {
     const struct grpc_endpoint *endpoint; /* borrowed */
     struct grpc_connection connection;
@@ -142,6 +144,9 @@ struct target {
  * for each of their addresses into session->endpoints. Earlier pointers into that become invalid.
  */
 void session_resolve(struct session *session);
+/* Logs in, reads the member list, and opens a roster of the session's endpoints. The result is that
+ * of the list, as for session_try. Close the roster in any case. */
+enum exit_code session_roster(struct session *session, struct roster *ret_roster);
 /* Calls a method that takes an empty request at all endpoints, and waits until each has answered or
  * failed. Returns one target for each. */
 struct target *targets_ask(struct session *session, const struct rpc_method *method,
@@ -150,8 +155,6 @@ struct target *targets_ask(struct session *session, const struct rpc_method *met
 struct target *targets_call(struct session *session, const struct rpc_method *method,
                             const ProtobufCMessage *request, uint64_t timeout_ms,
                             const struct grpc_endpoint *endpoints, size_t count);
-/* The response to rpc_status. NULL: it did not answer; rpc.status says why. */
-const Etcdserverpb__StatusResponse *target_response(const struct target *target);
 /* Is it an address that accepted no connection, while another address of its name answered? That
  * must not change an exit code. */
 bool target_is_spare(const struct target *targets, size_t count, size_t index);

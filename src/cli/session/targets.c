@@ -82,6 +82,18 @@ void session_resolve(struct session *session)
     free(names);
 }
 
+enum exit_code session_roster(struct session *session, struct roster *ret_roster)
+{
+    Etcdserverpb__MemberListRequest request = ETCDSERVERPB__MEMBER_LIST_REQUEST__INIT;
+    enum exit_code code = session_try(session, &rpc_member_list, &request.base);
+    *ret_roster = (struct roster){&session->client.loop, session->client.grpc, session->timeout_ms,
+                                  .confidential = session->login.name[0] != '\0'};
+    session_resolve(session);
+    roster_open(ret_roster, session->endpoints, session->endpoints_count);
+    roster_learn(ret_roster, session_take_response(session));
+    return code;
+}
+
 struct target *targets_ask(struct session *session, const struct rpc_method *method,
                            const struct grpc_endpoint *endpoints, size_t count)
 {
@@ -119,11 +131,6 @@ bool target_is_spare(const struct target *targets, size_t count, size_t index)
         other_answered |= targets[i].rpc.status.answered &&
                           strcmp(targets[i].endpoint->name, target->endpoint->name) == 0;
     return grpc_endpoint_is_pinned(target->endpoint) && !target->rpc.status.sent && other_answered;
-}
-
-const Etcdserverpb__StatusResponse *target_response(const struct target *target)
-{
-    return (const void *)target->rpc.response;
 }
 
 void targets_free(struct session *session, struct target *targets, size_t count)

@@ -2,9 +2,6 @@
  * IDs and users, and that the target is unused. These are reads, so a refused move raises neither
  * cluster's version. */
 #include "cli/shard/mover.h"
-#include "cli/status/survey.h"
-
-#include <stdlib.h>
 
 #define PROBE_MS 1000U /* for each endpoint; one that stays silent is not checked */
 
@@ -26,16 +23,11 @@ static const char *user_flag(const struct mover *m, const struct session *side)
     return side == m->source ? "--user" : "--to-user";
 }
 
-static bool is_proxy(const struct grpc_status *status)
-{
-    return strstr(status->message, "a proxy does not forward") != NULL;
-}
-
 const char *shard_unsupported(struct session *side, const struct grpc_status *status,
                               bool *ret_etcd)
 {
     *ret_etcd = false;
-    if (is_proxy(status))
+    if (status->error == ERROR_PROXY_REFUSES)
         return "is a proxy: use the addresses of the cluster's members";
     (void)session_try(side, &rpc_health, &empty.base);
     *ret_etcd = side->rpc.status.code == GRPC_UNIMPLEMENTED;
@@ -91,7 +83,7 @@ static uint64_t identify(struct mover *m, struct session *side, bool etcd_allowe
         code = session_try(side, &rpc_range, &request.base);
     }
     if (side->rpc.status.code == GRPC_PERMISSION_DENIED ||
-        strstr(side->rpc.status.message, "user name is empty") != NULL)
+        side->rpc.status.error == ERROR_NO_USER)
         import_fail(&m->import, code,
                     "the %s says \"%s\": log in there as a user with the root role (%s)",
                     name_of(m, side), side->rpc.status.message, user_flag(m, side));
@@ -114,51 +106,22 @@ void mover_identify(struct mover *m, bool etcd_allowed)
                     "the target, or create it with another --initial-cluster-token");
 }
 
-/* An advertised address may lead to something else, such as a proxy. */
-static bool is_old_member(struct session *side, const struct target *asked)
-{
-    if (asked->rpc.status.code != GRPC_UNIMPLEMENTED || is_proxy(&asked->rpc.status))
-        return false;
-    struct target *one = targets_call(side, &rpc_health, &empty.base, PROBE_MS, asked->endpoint, 1);
-    bool is_synod = one->rpc.response != NULL;
-    targets_free(side, one, 1);
-    return is_synod;
-}
-
 /* The target itself would refuse RECEIVE, but only after PREPARE has raised the source's version.
  */
 static void check_target_members(struct mover *m)
 {
-    const Etcdserverpb__MemberListResponse *list =
-        copier_ask(&m->copier, m->target, &rpc_member_list, &empty.base);
-    if (list == NULL || list->n_members < 2)
-        return;
-    struct grpc_endpoint *endpoints = allocated(calloc(list->n_members, sizeof *endpoints));
-    size_t count = 0;
-    for (size_t i = 0; i < list->n_members; i++) {
-        char error[256];
-        count += list->members[i]->n_clienturls > 0 &&
-                 grpc_endpoint_parse(list->members[i]->clienturls[0], false, &endpoints[count],
-                                     error, sizeof error);
+    struct roster roster;
+    (void)session_roster(m->target, &roster);
+    roster_settle(&roster);
+    roster_call(&roster, ROSTER_ALL, &rpc_shard_locate, &empty.base, PROBE_MS);
+    for (size_t i = 0; i < roster.count; i++) {
+        if (roster.members[i].rpc->status.code == GRPC_UNIMPLEMENTED)
+            import_fail(&m->import, EXIT_CODE_FAILED,
+                        "the target's member at %s runs an older version of Synod: upgrade all "
+                        "members first",
+                        roster.members[i].contact->endpoint.text);
     }
-    if (count > 0) {
-        /* Advertised addresses may lack TLS, or lead to another machine, so they get no token. */
-        char *token = m->target->synod->grpc.token;
-        m->target->synod->grpc.token = NULL;
-        struct target *all =
-            targets_call(m->target, &rpc_shard_locate, &empty.base, PROBE_MS, endpoints, count);
-        for (size_t i = 0; i < count; i++) {
-            if (is_old_member(m->target, &all[i]))
-                import_fail(&m->import, EXIT_CODE_FAILED,
-                            "the target's member at %s runs an older version of Synod: upgrade all "
-                            "members first",
-                            endpoints[i].text);
-        }
-        targets_free(m->target, all, count);
-        free(m->target->synod->grpc.token);
-        m->target->synod->grpc.token = token;
-    }
-    free(endpoints);
+    roster_close(&roster);
 }
 
 static bool authenticates(struct mover *m, struct session *side)

@@ -2,7 +2,6 @@
  * the subcommands list and drop. */
 #include "cli/shard/mover.h"
 #include "cli/shard/shard.h"
-#include "cli/status/survey.h"
 
 static const struct option flags[] = {
     {"to", OPTION_LIST, .group = "For split and repair", .hint = "HOST:PORT,...",
@@ -277,8 +276,8 @@ static enum exit_code list(struct session *session)
     else
         print_records(session_response(session), json_array_size(conflicts) > 0);
     for (size_t i = 0; !session->json && i < json_array_size(conflicts); i++)
-        print_safely(stdout, "\n! %s\n  %s\n", survey_text(json_array_get(conflicts, i), "text"),
-                     survey_text(json_array_get(conflicts, i), "advice"));
+        print_safely(stdout, "\n! %s\n  %s\n", field_text(json_array_get(conflicts, i), "text"),
+                     field_text(json_array_get(conflicts, i), "advice"));
     code = json_array_size(conflicts) > 0 ? EXIT_CODE_FAILED : EXIT_CODE_OK;
     json_decref(conflicts);
     return code;

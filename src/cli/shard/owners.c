@@ -102,27 +102,16 @@ static void find_rivals(struct session *session, const Synod__V1__ShardRecord *o
     targets_free(session, all, count);
 }
 
-/* Locate without a prefix at one endpoint. The session's token is valid in one cluster only, so
- * this logs in again. */
-static struct target *locate_as_user(struct session *session, const struct grpc_endpoint *endpoint)
+/* Locate without a prefix at one endpoint; free the response. A token is valid in one cluster only,
+ * so this logs in again. */
+static Synod__V1__ShardResponse *locate_as_user(struct session *session,
+                                                const struct grpc_endpoint *endpoint)
 {
-    static const struct rpc_method authenticate = {
-        "/etcdserverpb.Auth/Authenticate", &etcdserverpb__authenticate_response__descriptor, NULL};
-    Etcdserverpb__AuthenticateRequest request = ETCDSERVERPB__AUTHENTICATE_REQUEST__INIT;
     Synod__V1__ShardRecord empty = SYNOD__V1__SHARD_RECORD__INIT;
-    char *token = session->synod->grpc.token;
-    request.name = session->login.name;
-    request.password = session->login.password;
-    session->synod->grpc.token = NULL;
-    struct target *login = targets_call(session, &authenticate, &request.base, TIMEOUT_MS, endpoint,
-                                        request.name[0] != '\0');
-    const Etcdserverpb__AuthenticateResponse *granted = (const void *)login->rpc.response;
-    session->synod->grpc.token = granted != NULL ? granted->token : NULL;
-    struct target *asked =
-        targets_call(session, &rpc_shard_locate, &empty.base, TIMEOUT_MS, endpoint, 1);
-    session->synod->grpc.token = token;
-    targets_free(session, login, request.name[0] != '\0');
-    return asked;
+    client_use_endpoints(session->synod, endpoint, 1);
+    (void)session_try(session, &rpc_shard_locate, &empty.base);
+    client_use_endpoints(session->synod, session->synod->endpoints, session->synod->endpoints_count);
+    return session_take_response(session);
 }
 
 /* A member shows a caller that has not logged in a placeholder with the prefix "\0". */
@@ -156,13 +145,13 @@ json_t *shard_two_owners(struct session *session)
     for (size_t i = 0; i < count && clusters > 1; i++) {
         if (!first_of_its_cluster(all, i) || response_of(&all[i])->own == NULL)
             continue;
-        struct target *asked = locate_as_user(session, all[i].endpoint);
-        const Synod__V1__ShardRecord *own = cluster_of(asked) != 0 ? response_of(asked)->own : NULL;
-        if (own != NULL && is_hidden(own))
+        Synod__V1__ShardResponse *asked = locate_as_user(session, all[i].endpoint);
+        const Synod__V1__ShardRecord *own = asked != NULL ? asked->own : NULL;
+        if (asked == NULL || (own != NULL && is_hidden(own)))
             warn_unchecked(session, all[i].endpoint);
         else if (own != NULL && own->phase == PHASE(ACTIVE) && !own->from_etcd)
             find_rivals(session, own, cluster_of(&all[i]), warnings);
-        targets_free(session, asked, 1);
+        protobuf_c_message_free_unpacked((ProtobufCMessage *)asked, NULL);
     }
     targets_free(session, all, count);
     return warnings;

@@ -4,30 +4,33 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
+struct row {
+    const char *endpoint;
+    const struct rpc *rpc;
+};
+
 struct rows {
-    Etcdserverpb__MemberListResponse *members; /* NULL if no endpoint gave the list */
-    struct target *targets;
+    struct roster roster;
+    struct row *of;
     size_t count;
     uint64_t slots; /* the highest commit index of any endpoint */
 };
 
-static const Etcdserverpb__StatusResponse *status_of(const struct target *target)
+static const Etcdserverpb__StatusResponse *status_of(const struct row *row)
 {
-    const Etcdserverpb__StatusResponse *status = target_response(target);
+    const Etcdserverpb__StatusResponse *status = (const void *)row->rpc->response;
     return status != NULL && status->header != NULL ? status : NULL;
 }
 
-static const char *error_of(const struct target *target)
+static const char *error_of(const struct row *row)
 {
-    return target->rpc.status.code != GRPC_OK ? target->rpc.status.message : "malformed response";
+    return row->rpc->status.code != GRPC_OK ? row->rpc->status.message : "malformed response";
 }
 
 static const char *name_of(const struct rows *rows, const Etcdserverpb__StatusResponse *status)
 {
-    for (size_t i = 0; rows->members != NULL && i < rows->members->n_members; i++)
-        if (rows->members->members[i]->id == status->header->member_id)
-            return rows->members->members[i]->name;
-    return "";
+    const struct roster_member *member = roster_find(&rows->roster, status->header->member_id);
+    return member != NULL ? member->name : "";
 }
 
 static uint64_t lag_of(const struct rows *rows, const Etcdserverpb__StatusResponse *status)
@@ -70,23 +73,23 @@ static void print_table(const struct rows *rows, FILE *out)
     struct table table;
     table_init(&table, titles);
     for (size_t i = 0; i < rows->count; i++) {
-        const struct target *target = &rows->targets[i];
-        table_cell(&table, "%s", target->endpoint->text);
-        if (status_of(target) != NULL) {
-            add_cells(&table, rows, status_of(target));
+        const struct row *row = &rows->of[i];
+        table_cell(&table, "%s", row->endpoint);
+        if (status_of(row) != NULL) {
+            add_cells(&table, rows, status_of(row));
             continue;
         }
         for (size_t column = 2; column < table.columns; column++)
             table_cell(&table, "-");
-        table_cell(&table, "%s", error_of(target));
+        table_cell(&table, "%s", error_of(row));
     }
     table_print(&table, out);
     table_release(&table);
 }
 
-static void add_fields(struct json *json, const struct rows *rows, const struct target *target)
+static void add_fields(struct json *json, const struct rows *rows, const struct row *row)
 {
-    const Etcdserverpb__StatusResponse *status = status_of(target);
+    const Etcdserverpb__StatusResponse *status = status_of(row);
     json_header(json, status->header);
     json_text(json, "name", name_of(rows, status));
     json_text(json, "version", status->version);
@@ -99,7 +102,7 @@ static void add_fields(struct json *json, const struct rows *rows, const struct 
     json_u64(json, "lag", lag_of(rows, status));
     json_i64(json, "db_size", status->dbsize);
     json_i64(json, "db_size_in_use", status->dbsizeinuse);
-    json_double(json, "answer_us", (double)(target->rpc.ended_ns - target->rpc.started_ns) / 1000);
+    json_double(json, "answer_us", (double)(row->rpc->ended_ns - row->rpc->started_ns) / 1000);
     json_texts(json, "errors", status->errors, status->n_errors);
 }
 
@@ -108,14 +111,14 @@ static void print_json(const struct rows *rows)
     struct json json = json_of(stdout);
     json_array_begin(&json, NULL);
     for (size_t i = 0; i < rows->count; i++) {
-        const struct target *target = &rows->targets[i];
+        const struct row *row = &rows->of[i];
         json_object_begin(&json, NULL);
-        json_text(&json, "endpoint", target->endpoint->text);
-        json_bool(&json, "answers", status_of(target) != NULL);
-        if (status_of(target) != NULL)
-            add_fields(&json, rows, target);
+        json_text(&json, "endpoint", row->endpoint);
+        json_bool(&json, "answers", status_of(row) != NULL);
+        if (status_of(row) != NULL)
+            add_fields(&json, rows, row);
         else
-            json_text(&json, "error", error_of(target));
+            json_text(&json, "error", error_of(row));
         json_object_end(&json);
     }
     json_array_end(&json);
@@ -131,7 +134,7 @@ static void print_live(const struct rows *rows, struct live *live)
     char *text = NULL;
     size_t size;
     for (size_t i = 0; i < rows->count; i++) {
-        const Etcdserverpb__StatusResponse *status = status_of(&rows->targets[i]);
+        const Etcdserverpb__StatusResponse *status = status_of(&rows->of[i]);
         if (status != NULL)
             text_print(&state, "%" PRIx64 " %zu", status->leader, status->n_errors);
         text_add(&state, ",");
@@ -144,43 +147,42 @@ static void print_live(const struct rows *rows, struct live *live)
     free(text);
 }
 
-/* The first client URL of each member that has one. The caller frees the array. */
-static struct grpc_endpoint *client_urls(const Etcdserverpb__MemberListResponse *members,
-                                         size_t *ret_count)
-{
-    struct grpc_endpoint *urls = allocated(calloc(members->n_members + 1, sizeof *urls));
-    char error[400];
-    *ret_count = 0;
-    for (size_t i = 0; i < members->n_members; i++) {
-        const Etcdserverpb__Member *member = members->members[i];
-        if (member->n_clienturls > 0 && grpc_endpoint_parse(member->clienturls[0], false,
-                                                            &urls[*ret_count], error, sizeof error))
-            (*ret_count)++;
-    }
-    return urls;
-}
-
+/* A proxy hides the members, so it stands for them. */
 enum exit_code endpoints_status(struct session *session, bool cluster, struct live *live)
 {
-    Etcdserverpb__MemberListRequest request = ETCDSERVERPB__MEMBER_LIST_REQUEST__INIT;
-    session_resolve(session);
-    struct rows rows = {.count = session->endpoints_count};
+    Etcdserverpb__StatusRequest request = ETCDSERVERPB__STATUS_REQUEST__INIT;
+    struct rows rows = {0};
+    struct roster *roster = &rows.roster;
     size_t answers = 0;
     size_t spares = 0;
     size_t errors = 0;
-    enum exit_code code = session_try(session, &rpc_member_list, &request.base);
-    if (code == EXIT_CODE_OK) {
-        rows.members = session_take_response(session);
-    } else if (cluster) {
+    enum exit_code code = session_roster(session, roster);
+    if (code != EXIT_CODE_OK && cluster) {
         session_print_error(session, &session->rpc.status);
+        roster_close(roster);
         return code;
     }
-    struct grpc_endpoint *listed = cluster ? client_urls(rows.members, &rows.count) : NULL;
-    rows.targets =
-        targets_ask(session, &rpc_status, cluster ? listed : session->endpoints, rows.count);
+    if (cluster)
+        roster_settle(roster);
+    for (size_t i = 0; i < roster->listed_count; i++)
+        cluster &= !roster->contacts[i].proxy;
+    size_t listed = cluster ? 0 : session->endpoints_count;
+    struct target *targets = targets_call(session, &rpc_status, &request.base, session->timeout_ms,
+                                          session->endpoints, listed);
+    rows.of = allocated(calloc(listed + MEMBERS_MAX, sizeof *rows.of));
+    for (; rows.count < listed; rows.count++) {
+        rows.of[rows.count] = (struct row){targets[rows.count].endpoint->text, &targets[rows.count].rpc};
+        spares += target_is_spare(targets, listed, rows.count);
+    }
+    (void)roster_step(roster);
+    roster_call(roster, cluster ? ROSTER_ALL : 0, &rpc_status, &request.base, session->timeout_ms);
+    for (size_t i = 0; cluster && i < roster->count; i++) {
+        const struct roster_member *member = &roster->members[i];
+        if (member->contact != NULL)
+            rows.of[rows.count++] = (struct row){member->contact->endpoint.text, member->rpc};
+    }
     for (size_t i = 0; i < rows.count; i++) {
-        const Etcdserverpb__StatusResponse *status = status_of(&rows.targets[i]);
-        spares += target_is_spare(rows.targets, rows.count, i);
+        const Etcdserverpb__StatusResponse *status = status_of(&rows.of[i]);
         if (status == NULL)
             continue;
         answers++;
@@ -193,10 +195,9 @@ enum exit_code endpoints_status(struct session *session, bool cluster, struct li
         print_live(&rows, live);
     else
         print_table(&rows, stdout);
-    targets_free(session, rows.targets, rows.count);
-    free(listed);
-    if (rows.members != NULL)
-        protobuf_c_message_free_unpacked(&rows.members->base, NULL);
+    roster_close(roster);
+    targets_free(session, targets, listed);
+    free(rows.of);
     if (answers == 0)
         return EXIT_CODE_UNREACHABLE;
     return answers + spares == rows.count && errors == 0 ? EXIT_CODE_OK : EXIT_CODE_FAILED;

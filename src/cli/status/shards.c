@@ -22,7 +22,7 @@ static void name_record(json_t *record, const Synod__V1__ShardRecord *listed)
 {
     char id[24];
     snprintf(id, sizeof id, "%" PRIx64, listed->cluster);
-    if (strcmp(survey_text(record, "cluster_id"), id) != 0)
+    if (strcmp(field_text(record, "cluster_id"), id) != 0)
         return;
     json_t *endpoints = json_array();
     for (const char *at = listed->endpoints; *at != '\0';) {
@@ -42,7 +42,7 @@ void shards_name(struct survey *survey, struct session *session)
     json_t *shards = json_object_get(survey->best, "shards");
     json_t *moves = json_object_get(shards, "moves");
     if (!json_is_true(json_object_get(shards, "hidden")) ||
-        strcmp(survey_health(survey, "health"), "unavailable") == 0 ||
+        !status_serves(survey->best) ||
         session_try(session, &list, &request.base) != EXIT_CODE_OK)
         return;
     const Synod__V1__ShardResponse *response = session_response(session);
@@ -55,19 +55,10 @@ void shards_name(struct survey *survey, struct session *session)
     json_object_set_new(shards, "hidden", json_false());
 }
 
-static bool reached_other_cluster(const struct survey *survey)
-{
-    bool found = false;
-    for (void *at = json_object_iter(survey->unanswered); at != NULL;
-         at = json_object_iter_next(survey->unanswered, at))
-        found |= strcmp(json_string_value(json_object_iter_value(at)), SURVEY_OTHER_CLUSTER) == 0;
-    return found;
-}
-
 void shards_compare(struct survey *survey, struct session *session)
 {
     json_t *health = json_object_get(survey->best, "verdict");
-    if (!reached_other_cluster(survey))
+    if (json_object_size(survey->foreign) == 0)
         return;
     json_t *warnings = shard_two_owners(session);
     if (json_array_size(warnings) > 0) {
@@ -75,7 +66,7 @@ void shards_compare(struct survey *survey, struct session *session)
         json_object_set(health, "findings", warnings);
     }
     if (json_array_size(warnings) > 0 &&
-        strcmp(survey_text(health, "health"), "unavailable") != 0) {
+        strcmp(field_text(health, "health"), "unavailable") != 0) {
         json_object_set_new(health, "health", json_string("degraded"));
         json_object_set_new(health, "text", json_string("Degraded: a prefix has two owners"));
     }
@@ -92,8 +83,8 @@ static void add_row(struct table *table, const json_t *record, const char *direc
                prefix == NULL      ? "(hidden)"
                : prefix[0] == '\0' ? "(all keys)"
                                    : prefix);
-    table_cell(table, "%s", survey_text(record, "state"));
-    table_cell(table, "%s %s", direction, survey_text(record, "cluster_id"));
+    table_cell(table, "%s", field_text(record, "state"));
+    table_cell(table, "%s %s", direction, field_text(record, "cluster_id"));
     if (addresses)
         table_cell(table, "%s%s", first != NULL ? first : "-",
                    json_array_size(endpoints) > 1 ? ",..." : "");

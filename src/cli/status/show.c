@@ -87,12 +87,12 @@ static void name_cell(struct table *table, const char *raw)
 static void add_row(struct table *table, const json_t *member, bool answered, double furthest)
 {
     const json_t *report = json_object_get(member, "report");
-    const char *state = survey_text(member, "state");
+    const char *state = field_text(member, "state");
     bool known = report != NULL;
     double quota = figure(report, "quota_bytes");
-    name_cell(table, survey_text(member, "name"));
+    name_cell(table, field_text(member, "name"));
     table_cell(table, "%s",
-               known                               ? survey_text(report, "role")
+               known                               ? field_text(report, "role")
                : strcmp(state, "certificate") == 0 ? "refused"
                                                    : state);
     cell(table, known, 0, figure(report, "term"), "");
@@ -105,13 +105,13 @@ static void add_row(struct table *table, const json_t *member, bool answered, do
     cell(table, quota > 0, 0, quota > 0 ? floor(figure(report, "store_bytes") * 100 / quota) : 0,
          "%");
     cell(table, figure(report, "state_age_ms") > 0, 1, figure(report, "state_age_ms") / 1000, " s");
-    table_cell(table, "%s", known ? survey_text(report, "version") : "-");
+    table_cell(table, "%s", known ? field_text(report, "version") : "-");
 }
 
 static int by_name(const void *a, const void *b)
 {
-    return strverscmp(survey_text(*(json_t *const *)a, "name"),
-                      survey_text(*(json_t *const *)b, "name"));
+    return strverscmp(field_text(*(json_t *const *)a, "name"),
+                      field_text(*(json_t *const *)b, "name"));
 }
 
 static void print_members(const json_t *members, const json_t *answers, FILE *out)
@@ -136,7 +136,7 @@ static void print_members(const json_t *members, const json_t *answers, FILE *ou
     qsort(sorted, count, sizeof *sorted, by_name);
     table_init(&table, titles);
     for (size_t i = 0; i < count; i++)
-        add_row(&table, sorted[i], json_object_get(answers, survey_text(sorted[i], "id")) != NULL,
+        add_row(&table, sorted[i], json_object_get(answers, field_text(sorted[i], "id")) != NULL,
                 furthest);
     if (!aged)
         table_hide(&table, "AGE");
@@ -154,7 +154,7 @@ static void print_cluster_version(const json_t *document, FILE *out)
     if (json_object_get(document, "cluster_version") == NULL)
         return;
     snprintf(line, sizeof line, "Cluster version: %.0f (oldest release that can run: %s)",
-             figure(document, "cluster_version"), survey_text(document, "oldest_release"));
+             figure(document, "cluster_version"), field_text(document, "oldest_release"));
     print_wrapped(out, "", line);
 }
 
@@ -182,10 +182,10 @@ static void print_compression(const json_t *members, FILE *out)
 static void print_summary(const json_t *summary, FILE *out)
 {
     for (size_t i = 0; i < json_array_size(summary); i++) {
-        char *label = escape_message(survey_text(json_array_get(summary, i), "label"));
+        char *label = escape_message(field_text(json_array_get(summary, i), "label"));
         char first[NAME_COLUMNS];
         snprintf(first, sizeof first, "%.*s: ", NAME_COLUMNS - 4, label);
-        print_wrapped(out, first, survey_text(json_array_get(summary, i), "text"));
+        print_wrapped(out, first, field_text(json_array_get(summary, i), "text"));
         free(label);
     }
     if (json_array_size(summary) > 0)
@@ -197,46 +197,29 @@ static bool is_explained(const json_t *members, const char *endpoint)
 {
     for (size_t i = 0; i < json_array_size(members); i++) {
         const json_t *member = json_array_get(members, i);
-        const char *host = strstr(survey_text(member, "client_url"), "://");
+        const char *host = strstr(field_text(member, "client_url"), "://");
         if (host != NULL && strcmp(host + 3, endpoint) == 0)
             return json_is_false(json_object_get(member, "alive"));
     }
     return false;
 }
 
-/* Names the flags that correct a failed TLS handshake. The causes are those of net/verify.c. */
-static void print_tls_advice(const char *why, FILE *out)
+/* Names the flags that correct a failed TLS handshake. */
+static const char *tls_advice(json_int_t cause)
 {
-    static const char trust[] =
-        "Check the member's certificate, and pass the CA that signed it with --cacert.";
-    static const char identify[] =
-        "Pass a client certificate that the member trusts with --cert and --key.";
-    static const struct {
-        const char *cause, *advice;
-    } known[] = {
-        {"not valid for the requested host",
-         "In --endpoints, use a host that the member's certificate lists."},
-        {"failed: certificate has expired",
-         "Renew the member's certificate or its CA, unless this machine's clock is wrong."},
-        {"failed: certificate is not yet valid",
-         "Compare this machine's clock with the certificate's dates."},
-        {"failed: unable to get", trust},
-        {"failed: self", trust},
-        {"failed: certificate signature", trust},
-        {"handshake: certificate expired", "Renew the certificate in --cert."},
-        {"handshake: unknown CA", identify},
-        {"certificate required", identify},
-        {"handshake: bad certificate", identify},
-        {"handshake: certificate revoked", identify},
-        {"handshake: unsupported certificate", identify},
-        {"does not speak TLS", "Use http:// in --endpoints."},
+    static const char *const advice[] = {
+        [NET_CAUSE_NOT_TLS] = "Use http:// in --endpoints.",
+        [NET_CAUSE_CERT_HOST] = "In --endpoints, use a host that the member's certificate lists.",
+        [NET_CAUSE_CERT_EXPIRED] =
+            "Renew the member's certificate or its CA, unless this machine's clock is wrong.",
+        [NET_CAUSE_CERT_NOT_YET_VALID] = "Compare this machine's clock with the certificate's dates.",
+        [NET_CAUSE_CERT_UNTRUSTED] =
+            "Check the member's certificate, and pass the CA that signed it with --cacert.",
+        [NET_CAUSE_OWN_CERT_EXPIRED] = "Renew the certificate in --cert.",
+        [NET_CAUSE_OWN_CERT_REJECTED] =
+            "Pass a client certificate that the member trusts with --cert and --key.",
     };
-    for (size_t i = 0; i < COUNT_OF(known); i++) {
-        if (strstr(why, known[i].cause) != NULL) {
-            print_wrapped(out, "  ", known[i].advice);
-            return;
-        }
-    }
+    return (size_t)cause < COUNT_OF(advice) && advice[cause] != NULL ? advice[cause] : "";
 }
 
 static void print_unanswered(const struct survey *survey, const json_t *members, FILE *out)
@@ -248,12 +231,12 @@ static void print_unanswered(const struct survey *survey, const json_t *members,
         bool named = strncmp(why, endpoint, strlen(endpoint)) == 0;
         char line[640];
         if (is_explained(members, endpoint) ||
-            (survey->other_shard && strcmp(why, SURVEY_OTHER_CLUSTER) == 0))
+            (survey->other_shard && json_object_get(survey->foreign, endpoint) != NULL))
             continue;
         snprintf(line, sizeof line, "No status from %s%s%s", named ? "" : endpoint,
                  named ? "" : ": ", why);
         print_wrapped(out, "? ", line);
-        print_tls_advice(why, out);
+        print_wrapped(out, "  ", tls_advice(field_number(survey->causes, endpoint)));
         fputc('\n', out);
     }
 }
@@ -261,10 +244,10 @@ static void print_unanswered(const struct survey *survey, const json_t *members,
 static void print_warnings(const json_t *warnings, FILE *out)
 {
     for (size_t i = 0; i < json_array_size(warnings); i++) {
-        const char *advice = survey_text(json_array_get(warnings, i), "advice");
-        print_wrapped(out, "! ", survey_text(json_array_get(warnings, i), "text"));
+        const char *advice = field_text(json_array_get(warnings, i), "advice");
+        print_wrapped(out, "! ", field_text(json_array_get(warnings, i), "text"));
         /* Consecutive warnings with the same advice share one copy of it. */
-        if (strcmp(advice, survey_text(json_array_get(warnings, i + 1), "advice")) == 0)
+        if (strcmp(advice, field_text(json_array_get(warnings, i + 1), "advice")) == 0)
             continue;
         print_wrapped(out, "  ", advice);
         fputc('\n', out);
@@ -298,12 +281,10 @@ static void print_consul(const struct survey *survey, FILE *out)
 }
 
 /* Only a refused connection, or a missing socket, shows that no member runs at an endpoint. */
-static bool is_nothing_listening(json_t *unanswered)
+static bool is_nothing_listening(json_t *causes)
 {
-    for (void *at = json_object_iter(unanswered); at != NULL;
-         at = json_object_iter_next(unanswered, at)) {
-        const char *why = json_string_value(json_object_iter_value(at));
-        if (strstr(why, "connection refused") == NULL && strstr(why, "no such file") == NULL)
+    for (void *at = json_object_iter(causes); at != NULL; at = json_object_iter_next(causes, at)) {
+        if (json_integer_value(json_object_iter_value(at)) != NET_CAUSE_NO_LISTENER)
             return false;
     }
     return true;
@@ -312,7 +293,7 @@ static bool is_nothing_listening(json_t *unanswered)
 static const char *headline(const struct survey *survey)
 {
     return survey->best != NULL ? survey_health(survey, "text")
-           : is_nothing_listening(survey->unanswered)
+           : is_nothing_listening(survey->causes)
                ? "No answer: start the members, or check --endpoints"
                : "No answer: no endpoint has reported a status";
 }
@@ -323,7 +304,7 @@ void survey_print(struct survey *survey, FILE *out)
     const json_t *health = json_object_get(survey->best, "verdict");
     const json_t *warnings = json_object_get(health, "findings");
     const json_t *shards = json_object_get(survey->best, "shards");
-    const char *state = survey_text(health, "health");
+    const char *state = field_text(health, "health");
     bool coloured = terminal_unicode() && getenv("NO_COLOR") == NULL;
     if (members != NULL)
         print_members(members, survey->answers, out);

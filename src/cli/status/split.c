@@ -2,24 +2,14 @@
  * a client that reaches both sides can tell. The dashboard applies the same rule. */
 #include "cli/status/survey.h"
 
-static json_int_t number_of(const json_t *object, const char *key)
-{
-    return json_integer_value(json_object_get(object, key));
-}
-
-static bool serves(const json_t *document)
-{
-    return strcmp(survey_text(json_object_get(document, "verdict"), "health"), "unavailable") != 0;
-}
-
 /* A side is the members that report to the one that answered, and the leaders that they follow. */
 static bool is_on_side(const json_t *members, const json_t *member)
 {
     for (size_t i = 0; i < json_array_size(members); i++) {
         const json_t *reporter = json_array_get(members, i);
-        json_int_t leader = number_of(json_object_get(reporter, "report"), "leader");
+        json_int_t leader = field_number(json_object_get(reporter, "report"), "leader");
         if (json_object_get(reporter, "hears") != NULL &&
-            (reporter == member || leader == number_of(member, "node")))
+            (reporter == member || leader == field_number(member, "node")))
             return true;
     }
     return false;
@@ -28,8 +18,8 @@ static bool is_on_side(const json_t *members, const json_t *member)
 /* A copy of a data directory that was recovered elsewhere has the ID of the original. */
 static bool is_copy(const json_t *member, const json_t *other)
 {
-    const char *url = survey_text(member, "client_url");
-    const char *other_url = survey_text(other, "client_url");
+    const char *url = field_text(member, "client_url");
+    const char *other_url = field_text(other, "client_url");
     return url[0] != '\0' && other_url[0] != '\0' && strcmp(url, other_url) != 0;
 }
 
@@ -42,12 +32,12 @@ bool split_between(const json_t *document, const json_t *other)
     bool resized = json_array_size(members) != json_array_size(others);
     for (size_t i = 0; i < json_array_size(members); i++) {
         const json_t *member = json_array_get(members, i);
-        const json_t *same = survey_member(other, survey_text(member, "id"));
+        const json_t *same = status_member(other, field_id(member, "id"));
         if (same != NULL && is_on_side(members, member) && is_on_side(others, same) &&
             !(resized && is_copy(member, same)))
             return false;
     }
-    return serves(document) && serves(other);
+    return status_serves(document) && status_serves(other);
 }
 
 /* "m1 (URL), m2 (URL)"; their IDs are added to `ids`. */
@@ -59,8 +49,8 @@ static void describe_side(const json_t *document, struct text *text, json_t *ids
         const json_t *member = json_array_get(members, i);
         if (!is_on_side(members, member))
             continue;
-        text_print(text, "%s%s (%s)", separator, survey_text(member, "name"),
-                   survey_text(member, "client_url"));
+        text_print(text, "%s%s (%s)", separator, field_text(member, "name"),
+                   field_text(member, "client_url"));
         json_array_append(ids, json_object_get(member, "id"));
         separator = ", ";
     }

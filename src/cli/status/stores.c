@@ -8,10 +8,10 @@
 
 void stores_note(json_t *round, const char *endpoint, const json_t *document)
 {
-    const char *id = survey_text(document, "member");
-    const char *process = survey_text(document, "process");
+    const char *id = field_text(document, "member");
+    const char *process = field_text(document, "process");
     if (process[0] == '\0') /* a release before 0.5 */
-        process = survey_text(survey_member(document, id), "client_url");
+        process = status_client_url(document, field_id(document, "member"));
     if (json_object_get(round, id) == NULL)
         json_object_set_new(round, id, json_object());
     json_object_set_new(json_object_get(round, id), process, json_string(endpoint));
@@ -42,7 +42,7 @@ bool stores_suspected(json_t *round)
 static void degrade(json_t *health, const char *headline, json_t *warning)
 {
     json_array_insert_new(json_object_get(health, "findings"), 0, warning);
-    if (strcmp(survey_text(health, "health"), "unavailable") == 0)
+    if (strcmp(field_text(health, "health"), "unavailable") == 0)
         return;
     json_object_set_new(health, "health", json_string("degraded"));
     json_object_set_new(health, "text", json_string(headline));
@@ -92,7 +92,7 @@ void stores_report_foreign(struct survey *survey, const struct session *session)
     struct text text = text_of(list, sizeof list);
     for (size_t i = 0; i < session->endpoints_count && !survey->other_shard; i++) {
         const char *endpoint = session->endpoints[i].text;
-        if (strcmp(survey_text(survey->unanswered, endpoint), SURVEY_OTHER_CLUSTER) == 0)
+        if (json_object_get(survey->foreign, endpoint) != NULL)
             text_print(&text, "%s%s", text.size > 0 ? ", " : "", endpoint);
     }
     if (text.size > 0)
@@ -114,8 +114,9 @@ void stores_report_unlisted(struct survey *survey)
     for (void *at = json_object_iter(survey->round); at != NULL;
          at = json_object_iter_next(survey->round, at)) {
         const char *id = json_object_iter_key(at);
-        const json_t *self = survey_member(json_object_get(survey->answers, id), id);
-        if (self == NULL || survey_member(survey->best, id) != NULL)
+        const json_t *answer = json_object_get(survey->answers, id);
+        const json_t *self = status_member(answer, field_id(answer, "member"));
+        if (self == NULL || status_member(survey->best, field_id(answer, "member")) != NULL)
             continue;
         const json_t *endpoint =
             json_object_iter_value(json_object_iter(json_object_iter_value(at)));
@@ -124,7 +125,7 @@ void stores_report_unlisted(struct survey *survey)
                 json_pack(
                     "{ss s[s] so ss}", "kind", "not a member", "members", id, "text",
                     json_sprintf("%s is not a member of the cluster that serves, but answers at %s",
-                                 survey_text(self, "name"), json_string_value(endpoint)),
+                                 field_text(self, "name"), json_string_value(endpoint)),
                     "advice", advice));
     }
 }

@@ -7,18 +7,12 @@
 
 #include "cli/cli.h"
 
-#include "synod.pb-c.h"
-
-#include <jansson.h>
-
-extern const struct rpc_method rpc_health;
-
-#define SURVEY_OTHER_CLUSTER "it belongs to another cluster" /* a reason in `unanswered` */
-
 /* Starts zeroed. */
 struct survey {
     json_t *answers;    /* documents, by the ID of the member that sent them */
     json_t *unanswered; /* error messages, by endpoint */
+    json_t *causes;     /* their enum net_cause, likewise */
+    json_t *foreign;    /* the set of those endpoints that belong to another cluster */
     json_t *best;       /* of the answers; NULL: there is none */
     json_t *earlier;    /* the previous `best`: lists members to ask if none answers */
     json_t *split[2];   /* answers from two separate clusters; NULL: there are none */
@@ -37,13 +31,11 @@ void survey_add(struct survey *survey, const char *endpoint, const struct rpc *r
 /* Asks the session's endpoints, and all members that they name or that the survey has held before.
  */
 void survey_take(struct survey *survey, struct session *session);
-/* The member with this ID in a document, or NULL. */
-json_t *survey_member(const json_t *document, const char *id);
+/* Does the best-informed member, or one that it hears, hear this member? */
+bool survey_is_up(const struct survey *survey, uint64_t id);
 /* The best document, with each member's own report merged in. Borrowed. */
 json_t *survey_document(struct survey *survey);
-/* A string field; empty if it is missing or of another type. */
-const char *survey_text(const json_t *object, const char *key);
-/* The same for the best document's health status: its "health" or "text". */
+/* A field of the best document's health status: its "health" or "text". */
 const char *survey_health(const struct survey *survey, const char *key);
 
 /* split.c */

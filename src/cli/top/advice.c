@@ -3,9 +3,6 @@
 #include "base/unicode.h"
 #include "cli/top/top.h"
 
-#include <ctype.h>
-#include <stdlib.h>
-
 #define DOMINANT_SHARE 0.5
 /* A lighter client is not what slows a cluster down, even if it is the only one. */
 #define DOMINANT_WEIGHT (512.0 * 1024)
@@ -15,48 +12,12 @@
 #define LIMIT_WRITES_MIN 20
 #define LIMIT_KIB_MIN 100
 
-static bool is_plain(struct bytes word)
-{
-    for (size_t i = 0; i < word.size; i++)
-        if (!isalnum(word.data[i]) &&
-            (word.data[i] == 0 || strchr("_-./:,@=%+", word.data[i]) == NULL))
-            return false;
-    return word.size > 0 && word.data[0] != '='; /* zsh expands a leading one */
-}
-
-void top_quote(struct text *text, const char *before, struct bytes word)
-{
-    const char *quote = is_plain(word) ? "" : "'";
-    bool escapes = !bytes_printable(word); /* it needs $'...' */
-    text_print(text, "%s%s%s", before, escapes ? "$" : "", quote);
-    for (size_t i = 0; i < word.size; i++) {
-        uint8_t c = word.data[i];
-        if (escapes && (c < ' ' || c > '~' || c == '\\' || c == '\''))
-            text_print(text, "\\%03o", c);
-        else if (c == '\'')
-            text_add(text, "'\\''");
-        else
-            text_bytes(text, bytes_of(&c, 1));
-    }
-    text_add(text, quote);
-}
-
-void top_print_quoted(FILE *out, const char *before, struct bytes word)
-{
-    size_t capacity = 4 * word.size + sizeof "$''";
-    char *quoted = allocated(malloc(capacity));
-    struct text text = text_of(quoted, capacity);
-    top_quote(&text, "", word);
-    fprintf(out, "%s%s", before, quoted);
-    free(quoted);
-}
-
 /* `synod limit` would take --user without a password as the user to limit. */
 void top_add_command(struct text *text, const struct session *session,
                      const struct options *options, const char *words)
 {
     if (options_source(options, "user") == OPTION_FROM_FLAG) {
-        top_quote(text, "SYNOD_USER=", bytes_text(session->login.name));
+        text_shell_word(text, "SYNOD_USER=", bytes_text(session->login.name));
         text_add(text, " ");
     }
     text_print(text, "synod %s", words);
@@ -68,11 +29,11 @@ void top_add_connection(struct text *text, const struct options *options)
     size_t count = 0;
     const char *const *endpoints = options_list(options, "endpoints", &count);
     for (size_t i = 0; i < count && options_source(options, "endpoints") == OPTION_FROM_FLAG; i++)
-        top_quote(text, i == 0 ? " --endpoints " : ",", bytes_text(endpoints[i]));
+        text_shell_word(text, i == 0 ? " --endpoints " : ",", bytes_text(endpoints[i]));
     for (size_t i = 0; i < COUNT_OF(files); i++) {
         if (options_source(options, files[i]) == OPTION_FROM_FLAG) {
             text_print(text, " --%s", files[i]);
-            top_quote(text, " ", bytes_text(options_string(options, files[i])));
+            text_shell_word(text, " ", bytes_text(options_string(options, files[i])));
         }
     }
 }
@@ -148,7 +109,7 @@ void top_advise(const struct top_load *load, const struct options *options,
     if (row == user && memchr(row->load.name.data, ':', row->load.name.len) != NULL)
         kind = "for-user"; /* --user would take the rest as a password */
     text_add(&command, kind);
-    top_quote(&command, " ", bytes_pb(row->load.name));
+    text_shell_word(&command, " ", bytes_pb(row->load.name));
     bool exceeds = row->load.limited && row->load.refused > 0;
     bool helps = !exceeds && add_rate(&command, row);
     top_add_connection(&command, options);

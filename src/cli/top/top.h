@@ -3,11 +3,8 @@
 #define SYNOD_CLI_TOP_TOP_H
 
 #include "cli/cli.h"
-#include "quorum/quorum.h"
 
 #include "synod_top.pb-c.h"
-
-#include <jansson.h>
 
 extern const struct subcommand cmd_top;
 
@@ -22,9 +19,8 @@ struct top_member {
 /* Sends calls and collects their results, but never waits. The caller runs the session's loop. */
 struct top_poll {
     struct session *session;
-    struct top_source *sources; /* the session's endpoints, then one for each member */
-    size_t sources_count;
-    json_t *document;           /* the status document that lists the members; or NULL */
+    struct roster roster;
+    struct top_source *sources; /* one for each of the roster's contacts */
     struct synod_task *renewal; /* a call that makes libsynod replace an expired token; or NULL */
 
     /* The result, valid until the next top_poll_collect. */
@@ -93,9 +89,6 @@ struct top_advice {
 
 void top_advise(const struct top_load *load, const struct options *options,
                 struct top_advice *ret_advice);
-/* Appends `before`, and the bytes quoted for a shell, without control characters. */
-void top_quote(struct text *text, const char *before, struct bytes word);
-void top_print_quoted(FILE *out, const char *before, struct bytes word);
 /* Appends "synod" and the words, after a variable for the login if that came from a flag. */
 void top_add_command(struct text *text, const struct session *session,
                      const struct options *options, const char *words);

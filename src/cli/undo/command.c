@@ -1,7 +1,6 @@
 /* Builds the shell command that applies a preview: the user's flags, with fixed revisions. */
 #include "cli/undo/undo.h"
 
-#include "cli/top/top.h"
 
 #include <stdlib.h>
 
@@ -43,7 +42,7 @@ static void print_flag(FILE *out, const struct options *options, const struct op
         if (!joined)
             fprintf(out, " --%s", flag->name);
         /* --user may contain the password. */
-        top_print_quoted(out, joined ? "," : " ",
+        print_shell_word(out, joined ? "," : " ",
                          strcmp(flag->name, "user") == 0 ? bytes_cut(&value, ':') : value);
     }
 }
@@ -58,7 +57,7 @@ static char *build(const struct undo *undo, const char *verb, bool all_flags, co
     FILE *out = allocated(open_memstream(&command, &size));
     fprintf(out, "synod %s", verb);
     if (!like_flag)
-        top_print_quoted(out, " ", bytes_text(undo->prefix));
+        print_shell_word(out, " ", bytes_text(undo->prefix));
     for (size_t i = 0; i < OPTIONS_TABLES_MAX && tables[i] != NULL; i++) {
         if (!all_flags && tables[i] != session_flags)
             continue;
@@ -67,7 +66,7 @@ static char *build(const struct undo *undo, const char *verb, bool all_flags, co
     }
     fputs(ending, out);
     if (like_flag)
-        top_print_quoted(out, " -- ", bytes_text(undo->prefix));
+        print_shell_word(out, " -- ", bytes_text(undo->prefix));
     fclose(out);
     return allocated(command);
 }
@@ -78,7 +77,7 @@ char *undo_command(const struct undo *undo)
     size_t size;
     FILE *out = allocated(open_memstream(&ending, &size));
     if (undo->plan.path != NULL)
-        top_print_quoted(out, " --resume ", bytes_text(undo->plan.path));
+        print_shell_word(out, " --resume ", bytes_text(undo->plan.path));
     else if (undo->from_archive)
         fprintf(out, " --history %" PRIu64 " --slot %" PRIu64, undo->source.history,
                 undo->source.slot);

@@ -54,11 +54,15 @@ static void a_member_is_named_by_name_or_id(void **state)
     assert_null(membership_find(&cluster.list, ""));
 }
 
-static void described_as(const struct cluster *cluster, const char *expected)
+/* `tolerated` is what the monitor says; -1: there is no monitor. */
+static void described_as(const struct cluster *cluster, int tolerated, const char *expected)
 {
     char room[256];
     struct text text = text_of(room, sizeof room);
-    membership_describe(&cluster->list, &text);
+    json_t *status =
+        tolerated < 0 ? NULL : json_pack("{s{si}}", "verdict", "failures_tolerated", tolerated);
+    membership_describe(&cluster->list, status, &text);
+    json_decref(status);
     assert_string_equal(room, expected);
 }
 
@@ -67,16 +71,17 @@ static void it_is_said_how_many_may_fail(void **state)
     (void)state;
     struct cluster cluster;
     cluster_make(&cluster, 1);
-    described_as(&cluster, "1 member: the cluster tolerates 0 failures");
-    cluster_make(&cluster, 2);
-    described_as(&cluster, "2 members: the cluster tolerates 0 failures");
+    described_as(&cluster, 0, "1 member: the cluster tolerates 0 failures");
     cluster_make(&cluster, 3);
-    described_as(&cluster, "3 members: the cluster tolerates 1 failure");
+    described_as(&cluster, 1, "3 members: the cluster tolerates 1 failure");
+    described_as(&cluster, 0, "3 members: the cluster tolerates 0 failures");
+    described_as(&cluster, -1, "3 members");
     cluster_make(&cluster, 4);
-    described_as(&cluster, "3 members: the cluster tolerates 1 failure; 1 non-voting learner");
+    described_as(&cluster, 1, "3 members: the cluster tolerates 1 failure; 1 non-voting learner");
     cluster_make(&cluster, 5);
     cluster.members[3].islearner = false;
-    described_as(&cluster, "5 members: the cluster tolerates 2 failures once all have started");
+    described_as(&cluster, 1,
+                 "5 members, of which not all have started: the cluster tolerates 1 failure");
 }
 
 static void nobody_leaves_who_is_needed(void **state)
@@ -87,22 +92,21 @@ static void nobody_leaves_who_is_needed(void **state)
     struct text why = text_of(room, sizeof room);
     cluster_make(&cluster, MEMBERS);
     const struct membership *list = &cluster.list;
-    bool up[MEMBERS] = {true, true, true, true, false};
-    assert_true(membership_can_lose(list, &cluster.members[0], up, &why));
-    assert_string_equal(room, "a quorum needs 2 of the 3 remaining members; currently down: a5; no "
-                              "further failure is safe");
+    member_set up = 0xf;
+    assert_true(membership_can_lose(list, &cluster.members[0], up, "down", &why));
+    assert_string_equal(room, "a quorum needs 2 of the 3 remaining members; down: a5");
     text_cut(&why, 0);
-    assert_true(membership_can_lose(list, &cluster.members[4], up, &why));
+    assert_true(membership_can_lose(list, &cluster.members[4], up, "down", &why));
     assert_string_equal(room, "");
-    up[1] = false;
-    assert_true(membership_can_lose(list, &cluster.members[3], up, &why)); /* it has no vote */
-    assert_true(membership_can_lose(list, &cluster.members[1], up, &why)); /* it is down anyway */
+    up = 0xd;
+    assert_true(membership_can_lose(list, &cluster.members[3], up, "down", &why)); /* no vote */
+    assert_true(membership_can_lose(list, &cluster.members[1], up, "down", &why)); /* it is down */
     text_cut(&why, 0);
-    assert_false(membership_can_lose(list, &cluster.members[0], up, &why));
-    assert_string_equal(room, "a quorum needs 2 of the 3 remaining members; currently down: m2 a5");
+    assert_false(membership_can_lose(list, &cluster.members[0], up, "down", &why));
+    assert_string_equal(room, "a quorum needs 2 of the 3 remaining members; down: m2 a5");
     cluster_make(&cluster, 1);
     text_cut(&why, 0);
-    assert_false(membership_can_lose(list, &cluster.members[0], up, &why));
+    assert_false(membership_can_lose(list, &cluster.members[0], up, "down", &why));
     assert_string_equal(room, "it is the only voting member");
 }
 

@@ -46,7 +46,7 @@ static void only_processes_that_run_at_the_same_time_are_separate_stores(void **
         json_t *document = answer("x", false);
         assert_int_equal(stores_suspected(first), strchr(cases[i / 2].first, 'y') != NULL);
         stores_report(document, first, second);
-        assert_string_equal(survey_text(json_object_get(document, "verdict"), "health"),
+        assert_string_equal(field_text(json_object_get(document, "verdict"), "health"),
                             cases[i / 2].health);
         json_decref(first);
         json_decref(second);

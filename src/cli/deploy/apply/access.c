@@ -202,7 +202,7 @@ static enum round plan_user(struct apply *apply, const struct existing *existing
 static enum round plan_root(struct apply *apply, const struct existing *existing)
 {
     static const char set_password[] = "give user root the password that the members were given";
-    if (!apply->auth_enabled && apply->token != NULL && has_name(existing->users, "root") &&
+    if (!apply->auth_enabled && apply->session.synod->grpc.token != NULL && has_name(existing->users, "root") &&
         !lines_have(&apply->made, set_password))
         plan(apply, (struct access_change){ACCESS_SET_PASSWORD, "root", apply->root_password,
                                            .text = set_password});
@@ -299,8 +299,7 @@ enum round access_change(struct apply *apply)
         if (round != ROUND_PROGRESS)
             return round;
         if (apply->changes[i].verb == ACCESS_ENABLE) { /* that ends the login */
-            free(apply->token);
-            apply->token = NULL;
+            link_close(apply);
             break;
         }
     }

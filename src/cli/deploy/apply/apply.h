@@ -68,9 +68,7 @@ struct apply {
     /* The listed hosts, and then the leaving ones. */
     struct grpc_endpoint endpoints[2 * MEMBERS_MAX];
     size_t endpoints_count;
-    struct target link;  /* to the member in use; closed if it has no endpoint */
-    size_t link_index;   /* of that endpoint */
-    char *token;         /* owned; NULL: not logged in */
+    size_t link_index; /* of the endpoint that the session uses */
     bool clusters_match; /* the hosts were checked for two clusters with one ID */
 
     /* What this round has observed and computed. */
@@ -114,7 +112,8 @@ void report_end(const struct apply *apply, const char *result);
 bool secret_read(struct apply *apply, const char *name, char ret_password[PASSWORD_MAX]);
 /* Loads the secrets, and creates the client. False: `why` has the reason. */
 bool link_init(struct apply *apply);
-void link_release(struct apply *apply);
+/* Ends the connection and the login. */
+void link_close(struct apply *apply);
 /* Connects to this endpoint, unless it is in use, and logs in if that is needed. */
 enum round link_open(struct apply *apply, size_t index);
 /* Calls the member in use. The response lives until the end of the round. NULL: it failed. */
@@ -127,8 +126,6 @@ enum round link_change(struct apply *apply, const struct rpc_method *method,
                        const ProtobufCMessage *request, const char *what);
 
 /* --- hosts.c ---------------------------------------------------------------------------------- */
-
-extern const struct rpc_method rpc_member_state;
 
 /* Fills view.hosts and `usable`. */
 void hosts_ask(struct apply *apply);

@@ -334,7 +334,8 @@ static enum exit_code run(struct options *options)
         report_why(apply, "");
     else
         code = link_init(apply) ? run_rounds(apply) : fail(apply, false);
-    link_release(apply);
+    if (apply->session.synod != NULL)
+        session_release(&apply->session);
     description_release(&apply->description);
     arena_release(&apply->round);
     arena_release(&apply->arena);

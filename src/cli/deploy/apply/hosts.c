@@ -12,8 +12,6 @@
 #define BOOTSTRAP_TIMEOUT_MS 5000
 #define LOOKUP_TIMEOUT_MS 30000
 
-const struct rpc_method rpc_member_state = {"/synod.Cluster/State",
-                                            &synod__state_response__descriptor, NULL};
 static const struct rpc_method rpc_bootstrap = {"/synod.Cluster/Bootstrap",
                                                 &synod__state_response__descriptor, "synod apply"};
 
@@ -50,10 +48,12 @@ static void host_update(struct apply *apply, struct plan_host *host, const struc
     host->member_id = response != NULL ? response->member_id : 0;
     host->other_list = response != NULL && lists_others(&apply->description, response);
     host->was_member |= host->state == HOST_REMOVED;
+    host->too_old = rpc->status.code == GRPC_UNIMPLEMENTED;
+    host->bad_certificate = net_cause_is_certificate(rpc->status.cause);
     snprintf(host->detail, sizeof host->detail, "%s",
-             response != NULL                         ? response->detail
-             : rpc->status.code == GRPC_UNIMPLEMENTED ? PLAN_TOO_OLD
-                                                      : rpc->status.message);
+             response != NULL ? response->detail
+             : host->too_old  ? "it cannot report its state"
+                              : rpc->status.message);
 }
 
 void hosts_ask(struct apply *apply)
@@ -86,7 +86,7 @@ enum round hosts_bootstrap(struct apply *apply)
                                              BOOTSTRAP_TIMEOUT_MS, &apply->endpoints[i], 1);
         const struct grpc_status *status = &target->rpc.status;
         apply->sent |= status->sent;
-        if (strstr(status->message, "authentication failed") != NULL) {
+        if (status->error == ERROR_PASSWORD_WRONG) {
             text_cut(&apply->why, 0);
             text_print(&apply->why,
                        "%s refuses the bootstrap: its hash is not that of %s/secrets/root.password."
@@ -136,10 +136,8 @@ enum round hosts_compare(struct apply *apply)
         suspect[i] = false;
         if (!apply->usable[i] || i == own)
             continue;
-        apply->session.client.grpc->token = apply->token;
         struct target *target = targets_call(&apply->session, &rpc_member_list, &request.base,
                                              ASK_TIMEOUT_MS, &apply->endpoints[i], 1);
-        apply->session.client.grpc->token = NULL;
         const struct rpc *rpc = &target->rpc;
         suspect[i] = rpc->response != NULL
                          ? !has_known_members(&apply->view, (const void *)rpc->response)

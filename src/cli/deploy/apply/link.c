@@ -1,6 +1,5 @@
-/* The connection of `synod apply` to one member, and root's login. Nothing is retried here: a
- * failure ends the round. The secrets come only from DIR/secrets, because the environment may hold
- * an application's login. */
+/* The session of `synod apply`, which uses one member at a time as root. A failure ends the round.
+ * The secrets come only from DIR/secrets, because the environment may hold an application's login. */
 #include "cli/deploy/apply/apply.h"
 
 #include "base/unicode.h"
@@ -9,10 +8,6 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#define CALL_TIMEOUT_MS 5000
-
-static const struct rpc_method rpc_authenticate = {
-    "/etcdserverpb.Auth/Authenticate", &etcdserverpb__authenticate_response__descriptor, NULL};
 static const struct rpc_method rpc_auth_status = {
     "/etcdserverpb.Auth/AuthStatus", &etcdserverpb__auth_status_response__descriptor, NULL};
 
@@ -46,7 +41,7 @@ bool secret_read(struct apply *apply, const char *name, char ret_password[PASSWO
 bool link_init(struct apply *apply)
 {
     const struct description *description = &apply->description;
-    struct synod_config config = {0};
+    struct synod_config config = {.password = apply->root_password, .fail_fast = true};
     struct synod_error error;
     if (description->tls)
         config.cacert = secret_path(apply, "client-ca", "crt");
@@ -60,34 +55,19 @@ bool link_init(struct apply *apply)
         !secret_read(apply, "root", apply->root_password))
         return false;
     struct session *session = &apply->session;
+    config.user = apply->root_password[0] != '\0' ? "root" : NULL;
     session->synod = synod_open(&config, &error);
     if (session->synod == NULL)
         return text_fail(&apply->why, "%s", error.message);
-    cli_host_init(&session->client, session->synod);
-    session->client.grpc->of_operator = true;
-    rpc_init(&session->rpc);
-    rpc_init(&apply->link.rpc);
+    session_attach(session);
     if (description->tls && grpc_client_tls(session->client.grpc) == NULL)
         return text_fail(&apply->why, "%s", session->client.grpc->tls_problem);
     return true;
 }
 
-static void link_close(struct apply *apply)
+void link_close(struct apply *apply)
 {
-    if (apply->link.endpoint != NULL)
-        grpc_connection_close(&apply->link.connection);
-    apply->link.endpoint = NULL;
-    free(apply->token);
-    apply->token = NULL;
-}
-
-void link_release(struct apply *apply)
-{
-    if (apply->session.synod == NULL)
-        return;
-    link_close(apply);
-    rpc_release(&apply->link.rpc);
-    session_release(&apply->session);
+    client_use_endpoints(apply->session.synod, &apply->endpoints[apply->link_index], 1);
 }
 
 static void *round_alloc(void *arena, size_t size)
@@ -104,12 +84,11 @@ static void round_free(void *arena, void *memory)
 const void *link_call(struct apply *apply, const struct rpc_method *method,
                       const ProtobufCMessage *request)
 {
-    struct rpc *rpc = &apply->link.rpc;
+    const struct rpc *rpc = &apply->session.rpc;
     ProtobufCAllocator allocator = {round_alloc, round_free, &apply->round};
-    (void)rpc_start(rpc, &apply->link.connection, method, request, CALL_TIMEOUT_MS);
-    while (!rpc->done)
-        uv_run(&apply->session.client.loop, UV_RUN_ONCE);
-    if (rpc->status.code != GRPC_OK)
+    enum exit_code code = session_try(&apply->session, method, request);
+    apply->sent |= code == EXIT_CODE_IN_DOUBT;
+    if (code != EXIT_CODE_OK)
         return NULL;
     /* A copy, because the next call frees the response. */
     uint8_t *packed = arena_alloc(&apply->round, protobuf_c_message_get_packed_size(rpc->response));
@@ -117,32 +96,29 @@ const void *link_call(struct apply *apply, const struct rpc_method *method,
     return protobuf_c_message_unpack(method->response, &allocator, size, packed);
 }
 
-static bool says(const struct apply *apply, const char *words)
-{
-    return strstr(apply->link.rpc.status.message, words) != NULL;
-}
-
 /* Would another round get the same answer? Most refusals only mean that the cluster has changed
  * since it was read, or that the login is outdated. */
 static bool is_final(const struct apply *apply)
 {
-    int code = apply->link.rpc.status.code;
-    if (says(apply, "revision of auth store is old") || says(apply, "too many requests"))
+    int code = apply->session.rpc.status.code;
+    enum server_error error = apply->session.rpc.status.error;
+    if (error == ERROR_TOKEN_OLD || error == ERROR_OVERLOADED)
         return false;
-    if (says(apply, "user name is empty"))
+    if (error == ERROR_NO_USER)
         return apply->root_password[0] == '\0';
     return code == GRPC_INVALID_ARGUMENT || code == GRPC_PERMISSION_DENIED ||
            code == GRPC_UNIMPLEMENTED || code == GRPC_RESOURCE_EXHAUSTED ||
-           says(apply, "majority quorums") || says(apply, "maximum number of members") ||
-           says(apply, "no password user");
+           error == ERROR_CUSTOM_QUORUMS || error == ERROR_TOO_MANY_MEMBERS ||
+           error == ERROR_PASSWORDLESS;
 }
 
 enum round link_failure(struct apply *apply, const char *what)
 {
+    const struct grpc_status *status = &apply->session.rpc.status;
     bool final = is_final(apply);
     text_print(&apply->why, final ? "cannot %s: %s: %s" : "the cluster to %s\n  %s: %s", what,
-               apply->link.endpoint->text, apply->link.rpc.status.message);
-    if (says(apply, "authentication failed") || (final && says(apply, "user name is empty")))
+               apply->endpoints[apply->link_index].text, status->message);
+    if (status->error == ERROR_PASSWORD_WRONG || (final && status->error == ERROR_NO_USER))
         text_print(&apply->why, "\nPut root's current password into %s.",
                    secret_path(apply, "root", "password"));
     link_close(apply);
@@ -151,27 +127,15 @@ enum round link_failure(struct apply *apply, const char *what)
 
 enum round link_open(struct apply *apply, size_t index)
 {
-    Etcdserverpb__AuthenticateRequest login = ETCDSERVERPB__AUTHENTICATE_REQUEST__INIT;
     Etcdserverpb__AuthStatusRequest empty = ETCDSERVERPB__AUTH_STATUS_REQUEST__INIT;
-    struct target *link = &apply->link;
-    if (link->endpoint != &apply->endpoints[index]) {
+    const struct synod *client = apply->session.synod;
+    apply->link_index = index;
+    /* Without a token, authentication was disabled, and another client may have enabled it. */
+    if (client->home.connection.endpoints != &apply->endpoints[index] ||
+        (client->user != NULL && client->grpc.token == NULL))
         link_close(apply);
-        apply->link_index = index;
-        link->endpoint = &apply->endpoints[index];
-        link->connection = (struct grpc_connection){
-            .endpoints = link->endpoint, .endpoints_count = 1, .token = &apply->token};
-        grpc_connection_open(&link->connection, apply->session.client.grpc);
-    }
-    if (apply->token == NULL && apply->root_password[0] != '\0') {
-        login.name = (char[]){"root"};
-        login.password = apply->root_password;
-        const Etcdserverpb__AuthenticateResponse *response =
-            link_call(apply, &rpc_authenticate, &login.base);
-        if (response != NULL)
-            apply->token = allocated(strdup(response->token));
-        else if (!says(apply, "authentication is not enabled"))
-            return link_failure(apply, "log in root");
-    }
+    if (session_login(&apply->session) != EXIT_CODE_OK)
+        return link_failure(apply, "log in root");
     const Etcdserverpb__AuthStatusResponse *status =
         link_call(apply, &rpc_auth_status, &empty.base);
     if (status == NULL)
@@ -190,13 +154,8 @@ enum round link_change(struct apply *apply, const struct rpc_method *method,
                    what);
         return ROUND_FAILED;
     }
-    const struct grpc_status *status = &apply->link.rpc.status;
-    if (link_call(apply, method, request) == NULL) {
-        apply->sent |= status->sent &&
-                       (!status->answered || status->code == GRPC_UNAVAILABLE ||
-                        status->code == GRPC_DEADLINE_EXCEEDED || status->code == GRPC_UNKNOWN);
+    if (link_call(apply, method, request) == NULL)
         return link_failure(apply, what);
-    }
     apply->sent = true;
     report_made(apply, what);
     return ROUND_PROGRESS;

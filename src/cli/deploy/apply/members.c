@@ -7,8 +7,6 @@
 
 #include <strings.h>
 
-static const struct rpc_method rpc_agreement = {"/synod.Cluster/Agreement",
-                                                &synod__agreement_response__descriptor, NULL};
 /* Unlike etcd's methods, these fail if the configuration has changed. */
 static const struct rpc_method rpc_add = {
     "/synod.Cluster/MemberAdd", &etcdserverpb__member_add_response__descriptor, "synod apply"};
@@ -40,24 +38,7 @@ static const char *peer_url_of(const struct plan_view *view, const Etcdserverpb_
     return member->n_peerurls > 0 ? member->peerurls[0] : "";
 }
 
-/* An unlisted member is up if it answers under its own ID, or is too old to know the method. */
-static bool answers(struct apply *apply, const Etcdserverpb__Member *member)
-{
-    Synod__StateRequest request = SYNOD__STATE_REQUEST__INIT;
-    struct grpc_endpoint endpoint;
-    char error[400];
-    if (member->n_clienturls == 0 ||
-        !grpc_endpoint_parse(member->clienturls[0], false, &endpoint, error, sizeof error))
-        return false;
-    struct target *target = targets_call(&apply->session, &rpc_member_state, &request.base,
-                                         ASK_TIMEOUT_MS, &endpoint, 1);
-    const Synod__StateResponse *state = (const void *)target->rpc.response;
-    bool up = state != NULL ? state->member_id == member->id : target->rpc.status.answered;
-    targets_free(&apply->session, target, 1);
-    return up;
-}
-
-static void member_note(struct apply *apply, const Etcdserverpb__Member *from,
+static void member_note(struct apply *apply, const Etcdserverpb__Member *from, const json_t *status,
                         struct plan_member *member)
 {
     struct plan_view *view = &apply->view;
@@ -67,12 +48,10 @@ static void member_note(struct apply *apply, const Etcdserverpb__Member *from,
     member->started = from->name[0] != '\0';
     member->learner = from->islearner;
     const struct plan_host *host = plan_host_of(view, member);
-    if (host == NULL) {
-        member->up = apply->prune && answers(apply, from);
-        return;
-    }
-    member->up = host->state == HOST_MEMBER && host->member_id == member->id;
-    view->hosts[host - view->hosts].was_member = true;
+    member->up = status_is_up(status, member->id,
+                              host != NULL && host->state == HOST_MEMBER && host->member_id == member->id);
+    if (host != NULL)
+        view->hosts[host - view->hosts].was_member = true;
 }
 
 /* The configuration's number is read first, so it is never newer than the list. */
@@ -83,7 +62,7 @@ enum round members_read(struct apply *apply)
     const Synod__AgreementResponse *agreement = NULL;
     struct plan_view *view = &apply->view;
     /* Until authentication is first enabled, root's login is valid only for etcd's API. */
-    if (apply->auth_enabled || apply->token == NULL) {
+    if (apply->auth_enabled || apply->session.synod->grpc.token == NULL) {
         agreement = link_call(apply, &rpc_agreement, &empty.base);
         if (agreement == NULL)
             return link_failure(apply, "report its configuration");
@@ -91,8 +70,7 @@ enum round members_read(struct apply *apply)
     request.linearizable = true;
     const Etcdserverpb__MemberListResponse *list =
         link_call(apply, &rpc_member_list, &request.base);
-    const Etcdserverpb__StatusResponse *status =
-        list != NULL ? link_call(apply, &rpc_status, &empty.base) : NULL;
+    json_t *status = status_parse(list != NULL ? link_call(apply, &rpc_health, &empty.base) : NULL);
     if (status == NULL)
         return link_failure(apply, "list its members");
     apply->era = agreement != NULL ? agreement->era : 0;
@@ -100,11 +78,13 @@ enum round members_read(struct apply *apply)
     view->members_count = min_u64(list->n_members, MEMBERS_MAX);
     for (size_t i = 0; i < view->members_count; i++) {
         const Etcdserverpb__Member *member = list->members[i];
+        const json_t *report = json_object_get(status_member(status, member->id), "report");
         view->members[i] = (struct plan_member){.id = member->id,
                                                 .votes = votes(agreement, member),
-                                                .leads = member->id == status->leader};
-        member_note(apply, member, &view->members[i]);
+                                                .leads = strcmp(field_text(report, "role"), "leader") == 0};
+        member_note(apply, member, status, &view->members[i]);
     }
+    json_decref(status);
     return ROUND_OK;
 }
 
@@ -148,6 +128,8 @@ static const char *condition_of(const struct plan_host *host, const struct plan_
         return "does not answer";
     if (member->learner)
         return "is a learner. It votes only after `synod member promote`";
+    if (member->votes && !member->up && host->state == HOST_MEMBER && host->member_id == member->id)
+        return "runs, but the other members do not hear it; see `synod status`";
     return member->up && member->votes ? NULL : "runs, but has not finished joining";
 }
 

@@ -45,11 +45,11 @@ void plan_describe_hosts(const struct plan_view *view, const char *advice, struc
         text_print(why, "\n  %s%s: %s", host->name,
                    host->state == HOST_SILENT ? " does not answer" : "",
                    host->state == HOST_MEMBER ? "it is a member" : host->detail);
-        if (host->state == HOST_SILENT && strstr(host->detail, "certificate") != NULL)
+        if (host->bad_certificate)
             advice = "A host with a certificate error is running. Check this machine's clock, and "
                      "the CA in secrets. To renew expired certificates, run `synod init` again, "
                      "and install the folders.";
-        if (host->state == HOST_SILENT && strcmp(host->detail, PLAN_TOO_OLD) == 0)
+        if (host->too_old)
             advice = "A host that cannot report its state is running a release before 0.5, or "
                      "another server. Upgrade it, or use `synod member` and `synod user` instead.";
     }
@@ -184,14 +184,16 @@ static bool address_changed(const struct plan_view *view, struct text *why)
 /* Would the other voters that are up be a majority without this member? */
 static bool can_lose(const struct plan_view *view, const struct plan_member *leaving)
 {
-    size_t left = 0;
-    size_t up = 0;
+    member_set others = 0;
+    member_set up = 0;
     for (size_t i = 0; i < view->members_count; i++) {
-        const struct plan_member *member = &view->members[i];
-        left += member != leaving && member->votes;
-        up += member != leaving && member->votes && member->up;
+        others |= (member_set)(&view->members[i] != leaving && view->members[i].votes) << i;
+        up |= (member_set)view->members[i].up << i;
     }
-    return !leaving->votes || up > left / 2;
+    if (!leaving->votes || others == 0)
+        return !leaving->votes;
+    const struct quorum_system next = quorum_majority_of(others);
+    return quorum_suffices(&next, others & up);
 }
 
 /* In the order of their removal. The leader goes last, so that there is only one election. */

@@ -6,7 +6,6 @@
 #include "base/base.h"
 #include "quorum/quorum.h"
 
-#define PLAN_TOO_OLD "it cannot report its state"
 #define PLAN_URL_SIZE 300
 #define PLAN_WHY_SIZE 4096
 
@@ -28,6 +27,8 @@ struct plan_host {
     uint64_t member_id;
     bool other_list;  /* its initial members are not the listed hosts */
     bool was_member;  /* earlier in this run, it was a member or reported its removal */
+    bool too_old; /* it is silent because it lacks the method, */
+    bool bad_certificate; /* or because of either side's certificate */
     char detail[400]; /* what it waits for, or why it is silent */
 };
 
@@ -39,7 +40,7 @@ struct plan_member {
     bool started;
     bool votes;
     bool learner; /* it votes only after `synod member promote` */
-    bool up;
+    bool up; /* according to the monitor */
     bool leads;
 };
 
