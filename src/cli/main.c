@@ -6,7 +6,7 @@
 #include "cli/cli.h"
 #include "cli/exec.h"
 #include "cli/serve/stand_in.h"
-#include "cli/signals.h"
+#include "cli/session/signals.h"
 #include "cli/top/top.h"
 #include "cli/undo/undo.h"
 #include "world/cpu.h"

@@ -98,7 +98,8 @@ struct synod_cluster *client_cluster_of(const struct synod_task *task);
 struct synod_task *client_send_to(struct synod_task *task, struct synod_cluster *cluster);
 /* Sends further tasks to these endpoints, which are borrowed, after a new login. The caller must
  * have no task left. */
-void client_use_endpoints(struct synod *client, const struct grpc_endpoint *endpoints, size_t count);
+void client_use_endpoints(struct synod *client, const struct grpc_endpoint *endpoints,
+                          size_t count);
 /* Checks a message's nesting depth. protobuf-c recurses without limit and would overflow the
  * stack. */
 bool message_is_shallow(const ProtobufCMessageDescriptor *type, struct bytes message);

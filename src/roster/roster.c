@@ -5,7 +5,8 @@
 
 #include <stdlib.h>
 
-#define LISTED_FIRST_MS 500 /* no advertised URL is dialled while a listed endpoint has this time */
+#define LISTED_FIRST_MS 500 /* no advertised URL is dialled while a listed endpoint has this time  \
+                             */
 #define BRIEF_TIMEOUT_MS 2000
 
 const struct rpc_method rpc_health = {"/synod.Cluster/Health", &synod__health_response__descriptor,
@@ -158,8 +159,9 @@ static void try_url(struct roster *roster, struct roster_member *member, const c
     if (found == NULL)
         return;
     found->advertised |= dial || found->listed;
-    if (member->contact == NULL || (!leads_to(member->contact, member->id) &&
-                                    (leads_to(found, member->id) || contact_leaves_tls(member->contact))))
+    if (member->contact == NULL ||
+        (!leads_to(member->contact, member->id) &&
+         (leads_to(found, member->id) || contact_leaves_tls(member->contact))))
         member->contact = found;
 }
 
@@ -185,14 +187,14 @@ static void explain(struct roster_member *member)
         text_add(&text, "it does not answer");
 }
 
-/* A listed endpoint with the member's ID but another URL may be another store, so the advertised one
- * is asked too. */
+/* A listed endpoint with the member's ID but another URL may be another store, so the advertised
+ * one is asked too. */
 static void find_member(struct roster *roster, struct roster_member *member, bool dial)
 {
     const char *url = status_client_url(roster->document, member->id);
     for (size_t i = roster->listed_count; i-- > 0;)
-        member->contact = leads_to(&roster->contacts[i], member->id) ? &roster->contacts[i]
-                                                                     : member->contact;
+        member->contact =
+            leads_to(&roster->contacts[i], member->id) ? &roster->contacts[i] : member->contact;
     if (member->contact != NULL) {
         const char *own = status_client_url(member->contact->document, member->id);
         dial = own[0] != '\0' && strcmp(own, url) != 0;
@@ -220,8 +222,8 @@ static void list_members(struct roster *roster)
 {
     json_t *best = NULL;
     for (size_t i = roster->listed_count; i-- > 0 && roster->list == NULL;)
-        roster->cluster = roster->contacts[i].cluster != 0 ? roster->contacts[i].cluster
-                                                           : roster->cluster;
+        roster->cluster =
+            roster->contacts[i].cluster != 0 ? roster->contacts[i].cluster : roster->cluster;
     for (size_t i = 0; i < roster->contacts_count; i++) {
         const struct contact *contact = &roster->contacts[i];
         if (contact->cluster == roster->cluster && status_is_as_informed(contact->document, best))
@@ -257,7 +259,8 @@ static bool any_pending(const struct roster *roster, size_t count)
 
 bool roster_step(struct roster *roster)
 {
-    for (struct contact *at = roster->contacts; at < roster->contacts + roster->contacts_count; at++)
+    for (struct contact *at = roster->contacts; at < roster->contacts + roster->contacts_count;
+         at++)
         while (at->pending != NULL &&
                (at->pending->done || (at->pending->method == &rpc_watch && at->probe.response)))
             take_answer(at);

@@ -75,8 +75,8 @@ struct roster {
 void roster_open(struct roster *roster, const struct grpc_endpoint *endpoints, size_t count);
 void roster_close(struct roster *roster);
 /* Takes ownership of a member list, unless it is NULL. It decides the cluster, which is otherwise
- * that of the first listed endpoint that answers. It adds etcd's members, and URLs beyond a member's
- * first. */
+ * that of the first listed endpoint that answers. It adds etcd's members, and URLs beyond a
+ * member's first. */
 void roster_learn(struct roster *roster, Etcdserverpb__MemberListResponse *list);
 /* Asks every contact for its status again, and closes those that are no longer needed. */
 void roster_refresh(struct roster *roster);

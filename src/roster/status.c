@@ -29,9 +29,9 @@ static json_int_t weight_of(const json_t *document)
 json_t *status_parse(const ProtobufCMessage *response)
 {
     const Synod__HealthResponse *health = (const void *)response;
-    json_t *document =
-        health != NULL ? json_loadb((const char *)health->json.data, health->json.len, 0, NULL)
-                       : NULL;
+    json_t *document = health != NULL
+                           ? json_loadb((const char *)health->json.data, health->json.len, 0, NULL)
+                           : NULL;
     if (weight_of(document) != 0)
         return document;
     json_decref(document);

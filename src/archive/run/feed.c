@@ -4,7 +4,8 @@
 
 #define DIAL_TIMEOUT_MS 1000
 #define PROBE_MIN_MS 500
-#define NOT_A_MEMBER "this advertised client URL leads to another cluster; list all members in --endpoints"
+#define NOT_A_MEMBER                                                                               \
+    "this advertised client URL leads to another cluster; list all members in --endpoints"
 
 static const struct rpc_method position = {"/synod.v1.Archive/Position",
                                            .response = &synod__v1__position_response__descriptor};
@@ -27,7 +28,8 @@ void feed_open(struct feed *feed, const struct feed_config *config)
     size_t listed = min_u64(client->endpoints_count, FEED_LISTED_MAX);
     feed->config = config;
     feed->epoch = UINT64_MAX;
-    feed->roster = (struct roster){config->loop, &client->grpc, client->timeout_ms, .confidential = true};
+    feed->roster =
+        (struct roster){config->loop, &client->grpc, client->timeout_ms, .confidential = true};
     roster_open(&feed->roster, client->endpoints, listed);
     memcpy(feed->members, client->endpoints, listed * sizeof *feed->members);
     feed->connection =
@@ -84,8 +86,7 @@ bool feed_leave(struct feed *feed, const char *why)
 static bool exchange(struct feed *feed, struct rpc *rpc, const struct rpc_method *method,
                      const ProtobufCMessage *request, uint64_t wait_ms)
 {
-    uint64_t deadline_ms =
-        grpc_client_clock(feed->roster.grpc) + wait_ms + feed->roster.timeout_ms;
+    uint64_t deadline_ms = grpc_client_clock(feed->roster.grpc) + wait_ms + feed->roster.timeout_ms;
     bool stream = rpc != &feed->unary;
     if (!feed_connected(feed)) {
         rpc->status = (struct grpc_status){.code = GRPC_UNAVAILABLE};

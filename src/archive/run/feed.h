@@ -16,7 +16,7 @@
 
 /* All of it is borrowed. */
 struct feed_config {
-    uv_loop_t *loop; /* it runs the client, and wakes at least every GRPC_TICK_MS */
+    uv_loop_t *loop;      /* it runs the client, and wakes at least every GRPC_TICK_MS */
     struct synod *client; /* has the listed endpoints, the timeout and the user */
 };
 
@@ -40,11 +40,12 @@ struct feed {
     struct rpc follow;
     struct rpc report;
     uint64_t report_epoch; /* of the connection that it was last sent on */
-    uint64_t epoch;  /* of the connection that feed_connect has prepared */
-    uint64_t member; /* at that connection */
+    uint64_t epoch;        /* of the connection that feed_connect has prepared */
+    uint64_t member;       /* at that connection */
     struct roster roster;
     struct grpc_endpoint login_at;
-    struct grpc_endpoint members[FEED_CONTACTS_MAX + 1]; /* the connection's; the listed ones first */
+    struct grpc_endpoint
+        members[FEED_CONTACTS_MAX + 1]; /* the connection's; the listed ones first */
     struct log_pin pins[FEED_CONTACTS_MAX];
     uint64_t keep_slot;
     struct grpc_timer pins_timer;

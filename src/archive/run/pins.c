@@ -15,7 +15,8 @@ static void pin_renew(struct feed *feed, struct contact *contact, uint64_t now)
     struct log_pin *pin = &feed->pins[contact - feed->roster.contacts];
     bool active = grpc_call_active(&contact->rpc.call);
     uint64_t pause_ms = !active ? RETRY_MS : pin->slot != feed->keep_slot ? ADVANCE_MS : RENEW_MS;
-    if ((active && contact->rpc.response == NULL) || (pin->sent_ms != 0 && now < pin->sent_ms + pause_ms))
+    if ((active && contact->rpc.response == NULL) ||
+        (pin->sent_ms != 0 && now < pin->sent_ms + pause_ms))
         return;
     request.slot = NEVER_SLOT;
     request.keep_slot = feed->keep_slot;
@@ -30,7 +31,8 @@ static void on_tick(struct grpc_timer *timer)
     struct feed *feed = container_of(timer, struct feed, pins_timer);
     struct roster *roster = &feed->roster;
     (void)roster_step(roster);
-    for (struct contact *at = roster->contacts; at < roster->contacts + roster->contacts_count; at++) {
+    for (struct contact *at = roster->contacts; at < roster->contacts + roster->contacts_count;
+         at++) {
         const struct roster_member *member = roster_find(roster, at->member);
         if (member != NULL && member->reached && member->contact == at &&
             (member->id != feed->member || !feed_connected(feed)))

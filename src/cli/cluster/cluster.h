@@ -1,5 +1,5 @@
-/* Helpers for the member commands: finding a member in a member list, whether a removal is safe, and
- * the command that starts a new member. */
+/* Helpers for the member commands: finding a member in a member list, whether a removal is safe,
+ * and the command that starts a new member. */
 #ifndef SYNOD_CLI_CLUSTER_CLUSTER_H
 #define SYNOD_CLI_CLUSTER_CLUSTER_H
 
@@ -19,8 +19,8 @@ int32_t member_rank(const Etcdserverpb__Member *member);
 void member_label(const Etcdserverpb__Member *member, struct text *out);
 
 uint32_t membership_voters(const struct membership *list);
-/* "3 members: the cluster tolerates 1 failure", as the monitor says in this status document. Without
- * one, it only counts the members. */
+/* "3 members: the cluster tolerates 1 failure", as the monitor says in this status document.
+ * Without one, it only counts the members. */
 void membership_describe(const struct membership *list, const json_t *status, struct text *out);
 
 /* An array of objects; with a state for each member, unless `states` is NULL. */

@@ -74,12 +74,14 @@ static enum exit_code defrag_all(struct session *session, struct roster *roster,
         roster_settle(roster);
     for (size_t i = 0; cluster && i < roster->count; i++) {
         const struct roster_member *member = &roster->members[i];
-        roster_call(roster, (member_set)1 << i, &rpc_defragment, &request.base, session->timeout_ms);
+        roster_call(roster, (member_set)1 << i, &rpc_defragment, &request.base,
+                    session->timeout_ms);
         if (member->contact != NULL)
             note(session, &asked[count++], &member->contact->endpoint, &member->rpc->status);
     }
     for (; !cluster && count < session->endpoints_count; count++) {
-        struct target *target = targets_ask(session, &rpc_defragment, &session->endpoints[count], 1);
+        struct target *target =
+            targets_ask(session, &rpc_defragment, &session->endpoints[count], 1);
         note(session, &asked[count], target->endpoint, &target->rpc.status);
         targets_free(session, target, 1);
     }

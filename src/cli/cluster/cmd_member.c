@@ -8,8 +8,7 @@
 #include "synod.pb-c.h"
 
 static const struct option flags[] = {
-    {"era", OPTION_NUMBER, .group = "Any change", .maximum = UINT32_MAX,
-     .preset = "0",
+    {"era", OPTION_NUMBER, .group = "Any change", .maximum = UINT32_MAX, .preset = "0",
      .help = "apply the change only if this is the current configuration number; 0 means any"},
     {.name = NULL},
 };
@@ -59,7 +58,7 @@ static const struct options_spec spec = {
 };
 
 const struct rpc_method rpc_agreement = {"/synod.Cluster/Agreement",
-                                                &synod__agreement_response__descriptor, NULL};
+                                         &synod__agreement_response__descriptor, NULL};
 const struct rpc_method rpc_change = {
     "/synod.Cluster/Change", &synod__agreement_response__descriptor, "synod member engine"};
 

@@ -36,7 +36,7 @@ struct change {
     char label[256];
     char *const *peer_urls;
     size_t peer_urls_count;
-    uint32_t era; /* 0: any */
+    uint32_t era;         /* 0: any */
     struct survey survey; /* without a status if the cluster is etcd */
 };
 
@@ -63,7 +63,8 @@ static bool is_settled(const struct survey *survey, const struct membership *aft
 {
     bool settled = json_array_size(json_object_get(survey->best, "members")) == after->count;
     for (size_t i = 0; i < after->count; i++) {
-        const json_t *report = json_object_get(status_member(survey->best, after->members[i]->id), "report");
+        const json_t *report =
+            json_object_get(status_member(survey->best, after->members[i]->id), "report");
         settled &= report == NULL ||
                    (field_number(report, "era") == field_number(survey->best, "era") &&
                     (field_number(report, "votes") == 0) == after->members[i]->islearner);
@@ -76,7 +77,8 @@ static const json_t *status_after(struct change *change, const struct membership
 {
     uint64_t until_ns = uv_hrtime() + SETTLE_MS * MILLISECOND;
     struct survey *survey = &change->survey;
-    for (survey_take(survey, change->session); survey->best != NULL && !is_settled(survey, after) && uv_hrtime() < until_ns;
+    for (survey_take(survey, change->session);
+         survey->best != NULL && !is_settled(survey, after) && uv_hrtime() < until_ns;
          survey_take(survey, change->session))
         uv_sleep(POLL_MS);
     return survey->best != NULL && status_serves(survey->best) ? survey->best : NULL;
@@ -91,7 +93,9 @@ static void print_json(struct change *change, uint64_t id, const struct membersh
     struct json json = json_begin();
     json_id(&json, "id", id);
     json_members(&json, "members", after, NULL);
-    json_i64(&json, "may_fail", etcd ? ((int64_t)membership_voters(after) - 1) / 2 : field_number(health, "failures_tolerated"));
+    json_i64(&json, "may_fail",
+             etcd ? ((int64_t)membership_voters(after) - 1) / 2
+                  : field_number(health, "failures_tolerated"));
     if (command != NULL) {
         json_array_begin(&json, "serve");
         for (size_t i = 0; i < SERVE_FLAGS; i++) {
@@ -253,7 +257,8 @@ static member_set members_up(struct change *change)
         const struct roster_member *member = roster_find(&roster, id);
         const json_t *report = json_object_get(status_member(survey->best, id), "report");
         bool votes = report == NULL || field_number(report, "votes") != 0;
-        up |= (member_set)(member != NULL ? member->reached : survey_is_up(survey, id) && votes) << i;
+        up |= (member_set)(member != NULL ? member->reached : survey_is_up(survey, id) && votes)
+              << i;
     }
     roster_close(&roster);
     return up;
@@ -270,8 +275,10 @@ static enum exit_code remove_member(struct change *change)
                              monitored ? "currently down" : "not reachable from here", &why)) {
         print_safely(stderr, "synod member: cannot remove %s: %s.\n", change->label, buffer);
         if (membership_voters(&change->before) > 1)
-            fputs(monitored ? "Bring them back, or remove them first; `synod status` names the cause.\n"
-                            : "If they run, add their addresses to --endpoints. Otherwise start them, or remove them first.\n",
+            fputs(monitored
+                      ? "Bring them back, or remove them first; `synod status` names the cause.\n"
+                      : "If they run, add their addresses to --endpoints. Otherwise start them, or "
+                        "remove them first.\n",
                   stderr);
         fputs("Use --force to skip this check; the cluster may still reject the change.\n", stderr);
         return EXIT_CODE_FAILED;

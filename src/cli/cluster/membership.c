@@ -1,5 +1,5 @@
-/* Computations on a member list (cluster.h). Names and URLs come from the server, so they are quoted
- * before they are printed for a shell. */
+/* Computations on a member list (cluster.h). Names and URLs come from the server, so they are
+ * quoted before they are printed for a shell. */
 #include "cli/cluster/cluster.h"
 
 #include <stdlib.h>

@@ -1,7 +1,8 @@
 /* synod import ENDPOINTS: the keys of an etcd as they are at one revision, then every revision
  * after it (copier.h). Leases are held until the switch, because an expiry would make a revision.
  */
-#include "cli/import/copier.h"
+#include "cli/copy/copier.h"
+#include "cli/import/import.h"
 #include "service/kv/command.h"
 
 #define QUIET_MS 500u /* for at least so long the source must see no put at the switch */

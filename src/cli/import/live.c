@@ -10,7 +10,7 @@
  */
 #include "cli/dial.h"
 #include "cli/import/import.h"
-#include "cli/signals.h"
+#include "cli/session/signals.h"
 
 #include <signal.h>
 

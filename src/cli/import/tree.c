@@ -1,5 +1,5 @@
 /*
- * Writes imported znodes and sessions to the cluster in batches, and reports any import's progress.
+ * Writes imported znodes and sessions to the cluster in batches.
  *
  * One request is in flight at a time, and an unknown outcome ends the import: after a retry, the
  * first attempt could still be applied on top of newer requests.
@@ -7,71 +7,12 @@
 #include "cli/import/import.h"
 #include "cli/keys/keys.h"
 
-#include <stdarg.h>
-
 #define BATCH_BYTES_MAX ((size_t)256 * 1024) /* one more node still fits the request limit */
 
 static const struct rpc_method rpc_import = {
     "/synod.v1.Tree/Graft", &synod__v1__graft_response__descriptor, "import again with --replace"};
 static const struct rpc_method rpc_leaves = {"/synod.v1.Tree/Leaves",
                                              &synod__v1__leaves_response__descriptor, NULL};
-
-void import_fail(struct import *import, enum exit_code code, const char *format, ...)
-{
-    va_list arguments;
-    if (import->code != EXIT_CODE_OK)
-        return;
-    import->code = code;
-    va_start(arguments, format);
-    fprintf(stderr, "synod %s: ", import->options->spec->command);
-    vprint_safely(stderr, format, arguments);
-    fputc('\n', stderr);
-    va_end(arguments);
-}
-
-void import_report(struct import *import, const char *state, const char *more)
-{
-    import->state = state;
-    import->reported_ns = uv_hrtime();
-    if (import->code != EXIT_CODE_OK)
-        return;
-    if (import->session->json) {
-        struct json json = json_begin();
-        json_text(&json, "state", state);
-        if (import->etcd || import->consul)
-            json_u64(&json, "read", import->read);
-        json_u64(&json, "written", import->written);
-        json_u64(&json, "deleted", import->deleted);
-        if (import->consul) {
-            json_u64(&json, "locked", import->locked);
-            json_u64(&json, "source_index", import->zxid);
-        } else {
-            json_u64(&json, import->etcd ? "leases" : "sessions", import->sessions_written);
-            json_u64(&json, import->etcd ? "revision" : "source_zxid", import->zxid);
-        }
-        if (import->switched)
-            json_u64(&json, "pause_ms", import->pause_ms);
-        json_end(&json);
-    } else if (import->etcd || import->consul) {
-        printf("%-9s  %" PRIu64 " key%s read, %" PRIu64 " written, %" PRIu64 " deleted; %s %" PRIu64
-               "\n%s",
-               state, import->read, import->read == 1 ? "" : "s", import->written, import->deleted,
-               import->etcd ? "at revision" : "source at index", import->zxid, more);
-    } else {
-        printf("%-9s  %" PRIu64 " node%s written, %" PRIu64 " deleted, %" PRIu64
-               " session%s; source at zxid 0x%" PRIx64 "\n%s",
-               state, import->written, import->written == 1 ? "" : "s", import->deleted,
-               import->sessions_written, import->sessions_written == 1 ? "" : "s", import->zxid,
-               more);
-    }
-    fflush(stdout);
-}
-
-void import_progress(struct import *import)
-{
-    if (uv_hrtime() - import->reported_ns > SECOND)
-        import_report(import, import->state, "");
-}
 
 /* --- Writing --------------------------------------------------------------------------------- */
 

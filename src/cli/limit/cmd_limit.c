@@ -160,7 +160,8 @@ static enum exit_code conclude(const struct limits *limits, bool changed)
         const struct roster_member *member = &roster->members[i];
         if (limits_of(member) == NULL) {
             const struct rpc *rpc = member->rpc;
-            bool in_doubt = rpc->status.sent && !rpc->status.answered && rpc->method->how_to_check != NULL;
+            bool in_doubt =
+                rpc->status.sent && !rpc->status.answered && rpc->method->how_to_check != NULL;
             missed++;
             print_safely(stderr, "synod limit: %s %s: %s\n",
                          in_doubt ? "may have missed" : "missed", member->name,

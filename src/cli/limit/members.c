@@ -17,7 +17,8 @@ static enum exit_code explain_rejection(const struct grpc_status *status)
 {
     static const char own[] = "synod: ";
     if (grpc_status_needs_login(status) || status->code == GRPC_PERMISSION_DENIED) {
-        print_safely(stderr, "synod limit: %s; log in with --user root:PASSWORD\n", status->message);
+        print_safely(stderr, "synod limit: %s; log in with --user root:PASSWORD\n",
+                     status->message);
         return EXIT_CODE_FAILED;
     }
     if (status->code != GRPC_INVALID_ARGUMENT)

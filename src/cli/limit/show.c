@@ -98,8 +98,8 @@ bool limits_differ(const struct roster *roster)
     bool differs = false;
     free(rows_of(roster, &count));
     for (size_t m = 0; m < roster->count; m++)
-        differs |=
-            limits_of(&roster->members[m]) != NULL && limits_of(&roster->members[m])->n_limits != count;
+        differs |= limits_of(&roster->members[m]) != NULL &&
+                   limits_of(&roster->members[m])->n_limits != count;
     return differs;
 }
 

@@ -3,7 +3,7 @@
 #include "cli/log_flags.h"
 #include "cli/proxy/etcd_flags.h"
 #include "cli/serve/serve.h"
-#include "cli/signals.h"
+#include "cli/session/signals.h"
 #include "cli/variables.h"
 #include "proxy/proxy.h"
 

@@ -2,7 +2,7 @@
  * ignored with a warning. The command still fails if ignoring the value would turn TLS off, or
  * leave no endpoint: the default one may be another cluster. The option parser handles values of
  * the wrong type. */
-#include "cli/cli.h"
+#include "cli/session/session.h"
 
 #include <stdlib.h>
 

@@ -2,7 +2,7 @@
  * work before the loop sleeps. */
 #include "cli/session/host.h"
 
-#include "cli/signals.h"
+#include "cli/session/signals.h"
 
 #include <signal.h>
 #include <stdlib.h>

@@ -1,6 +1,6 @@
 /* Reads user names and passwords from flags, the environment, standard input or a terminal
  * prompt. */
-#include "cli/cli.h"
+#include "cli/session/session.h"
 
 #include "base/unicode.h"
 

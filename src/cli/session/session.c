@@ -4,7 +4,7 @@
  *
  * Waiting runs the event loop, so everything else on it, such as timers, continues meanwhile.
  */
-#include "cli/cli.h"
+#include "cli/session/session.h"
 
 #include <signal.h>
 #include <stdlib.h>

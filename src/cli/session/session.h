@@ -16,9 +16,8 @@ extern const struct option session_flags[];
     "(nothing was written), 5 timed out (the request may still take effect).\n"
 
 extern const struct rpc_method rpc_range, rpc_put, rpc_delete_range, rpc_txn, rpc_compact,
-    rpc_lease_grant, rpc_lease_revoke, rpc_lease_time_to_live, rpc_lease_leases,
-    rpc_member_add, rpc_member_remove, rpc_member_update, rpc_member_promote,
-    rpc_hash_kv, rpc_move_leader;
+    rpc_lease_grant, rpc_lease_revoke, rpc_lease_time_to_live, rpc_lease_leases, rpc_member_add,
+    rpc_member_remove, rpc_member_update, rpc_member_promote, rpc_hash_kv, rpc_move_leader;
 extern const char rpc_watch_path[], rpc_lease_keep_alive_path[], rpc_snapshot_path[];
 
 #define PASSWORD_MAX 256
@@ -133,7 +132,8 @@ void json_key_values(struct json *json, const char *key, Mvccpb__KeyValue *const
 
 /* --- Several members at once -------------------------------------------------------------------*/
 
-/* A call to one of several listed endpoints. A silent one costs the timeout, never the other answers. */
+/* A call to one of several listed endpoints. A silent one costs the timeout, never the other
+ * answers. */
 struct target {
     const struct grpc_endpoint *endpoint; /* borrowed */
     struct grpc_connection connection;

@@ -1,6 +1,6 @@
 /* Calls a method at several endpoints at once, for commands that query each member. Each target has
  * its own connection and call, on the session's loop, and nothing is retried. */
-#include "cli/cli.h"
+#include "cli/session/session.h"
 
 #include <poll.h>
 #include <stdlib.h>

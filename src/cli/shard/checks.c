@@ -82,8 +82,7 @@ static uint64_t identify(struct mover *m, struct session *side, bool etcd_allowe
         m->copier.source_range = &rpc_range;
         code = session_try(side, &rpc_range, &request.base);
     }
-    if (side->rpc.status.code == GRPC_PERMISSION_DENIED ||
-        side->rpc.status.error == ERROR_NO_USER)
+    if (side->rpc.status.code == GRPC_PERMISSION_DENIED || side->rpc.status.error == ERROR_NO_USER)
         import_fail(&m->import, code,
                     "the %s says \"%s\": log in there as a user with the root role (%s)",
                     name_of(m, side), side->rpc.status.message, user_flag(m, side));

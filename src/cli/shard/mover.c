@@ -3,7 +3,7 @@
  * give up, and has the calls that split.c (from Synod) and takeover.c (from etcd) share. */
 #include "cli/shard/mover.h"
 
-#include "cli/signals.h"
+#include "cli/session/signals.h"
 
 #define SETBACKS_MAX 8U     /* failed rounds in a row */
 #define COMPACTIONS_MAX 20U /* rounds that the source's compaction ended */

@@ -12,7 +12,7 @@
 #ifndef SYNOD_CLI_SHARD_MOVER_H
 #define SYNOD_CLI_SHARD_MOVER_H
 
-#include "cli/import/copier.h"
+#include "cli/copy/copier.h"
 #include "service/shard/command.h"
 
 #include <synod_shard.pb-c.h>

@@ -110,7 +110,8 @@ static Synod__V1__ShardResponse *locate_as_user(struct session *session,
     Synod__V1__ShardRecord empty = SYNOD__V1__SHARD_RECORD__INIT;
     client_use_endpoints(session->synod, endpoint, 1);
     (void)session_try(session, &rpc_shard_locate, &empty.base);
-    client_use_endpoints(session->synod, session->synod->endpoints, session->synod->endpoints_count);
+    client_use_endpoints(session->synod, session->synod->endpoints,
+                         session->synod->endpoints_count);
     return session_take_response(session);
 }
 

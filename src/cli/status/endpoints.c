@@ -171,7 +171,8 @@ enum exit_code endpoints_status(struct session *session, bool cluster, struct li
                                           session->endpoints, listed);
     rows.of = allocated(calloc(listed + MEMBERS_MAX, sizeof *rows.of));
     for (; rows.count < listed; rows.count++) {
-        rows.of[rows.count] = (struct row){targets[rows.count].endpoint->text, &targets[rows.count].rpc};
+        rows.of[rows.count] =
+            (struct row){targets[rows.count].endpoint->text, &targets[rows.count].rpc};
         spares += target_is_spare(targets, listed, rows.count);
     }
     (void)roster_step(roster);

@@ -41,8 +41,7 @@ void shards_name(struct survey *survey, struct session *session)
     Synod__V1__ShardListRequest request = SYNOD__V1__SHARD_LIST_REQUEST__INIT;
     json_t *shards = json_object_get(survey->best, "shards");
     json_t *moves = json_object_get(shards, "moves");
-    if (!json_is_true(json_object_get(shards, "hidden")) ||
-        !status_serves(survey->best) ||
+    if (!json_is_true(json_object_get(shards, "hidden")) || !status_serves(survey->best) ||
         session_try(session, &list, &request.base) != EXIT_CODE_OK)
         return;
     const Synod__V1__ShardResponse *response = session_response(session);
@@ -65,8 +64,7 @@ void shards_compare(struct survey *survey, struct session *session)
         json_array_extend(warnings, json_object_get(health, "findings"));
         json_object_set(health, "findings", warnings);
     }
-    if (json_array_size(warnings) > 0 &&
-        strcmp(field_text(health, "health"), "unavailable") != 0) {
+    if (json_array_size(warnings) > 0 && strcmp(field_text(health, "health"), "unavailable") != 0) {
         json_object_set_new(health, "health", json_string("degraded"));
         json_object_set_new(health, "text", json_string("Degraded: a prefix has two owners"));
     }

@@ -212,7 +212,8 @@ static const char *tls_advice(json_int_t cause)
         [NET_CAUSE_CERT_HOST] = "In --endpoints, use a host that the member's certificate lists.",
         [NET_CAUSE_CERT_EXPIRED] =
             "Renew the member's certificate or its CA, unless this machine's clock is wrong.",
-        [NET_CAUSE_CERT_NOT_YET_VALID] = "Compare this machine's clock with the certificate's dates.",
+        [NET_CAUSE_CERT_NOT_YET_VALID] =
+            "Compare this machine's clock with the certificate's dates.",
         [NET_CAUSE_CERT_UNTRUSTED] =
             "Check the member's certificate, and pass the CA that signed it with --cacert.",
         [NET_CAUSE_OWN_CERT_EXPIRED] = "Renew the certificate in --cert.",

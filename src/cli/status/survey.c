@@ -3,8 +3,8 @@
 
 #include <time.h>
 
-#define SETTLE_MS 250   /* for reports of recent events to arrive */
-#define REPORT_MS 1000  /* between two reports of a member; it is missed after three */
+#define SETTLE_MS 250  /* for reports of recent events to arrive */
+#define REPORT_MS 1000 /* between two reports of a member; it is missed after three */
 
 const char *survey_health(const struct survey *survey, const char *key)
 {
@@ -18,7 +18,8 @@ static json_t *answer_of(const struct survey *survey, const json_t *member)
 
 bool survey_is_up(const struct survey *survey, uint64_t id)
 {
-    return status_is_up(survey->best, id, answer_of(survey, status_member(survey->best, id)) != NULL);
+    return status_is_up(survey->best, id,
+                        answer_of(survey, status_member(survey->best, id)) != NULL);
 }
 
 void survey_release(struct survey *survey)
@@ -141,7 +142,8 @@ static void ask_again(struct survey *survey, struct roster *roster)
     struct contact *source = NULL;
     uint64_t waited_ms = 0;
     for (size_t i = 0; i < roster->contacts_count; i++)
-        source = json_equal(roster->contacts[i].document, survey->best) ? &roster->contacts[i] : source;
+        source =
+            json_equal(roster->contacts[i].document, survey->best) ? &roster->contacts[i] : source;
     while (source != NULL) {
         uv_sleep(SETTLE_MS);
         roster->query = survey_question(survey).query;

@@ -87,7 +87,8 @@ bool top_poll_collect(struct top_poll *poll)
     poll->refusal = NULL;
     for (size_t i = 0; i < roster->count; i++) {
         const struct roster_member *member = &roster->members[i];
-        const struct top_source *source = member->reached ? poll_contact(poll, member->contact) : NULL;
+        const struct top_source *source =
+            member->reached ? poll_contact(poll, member->contact) : NULL;
         if (source != NULL)
             add_member(poll, member->name, source->load, &source->status);
         else
@@ -95,7 +96,8 @@ bool top_poll_collect(struct top_poll *poll)
         complete &= source != NULL ? !source->due : settled;
     }
     for (size_t i = 0; roster->count == 0 && i < min_u64(roster->listed_count, MEMBERS_MAX); i++)
-        add_member(poll, roster->contacts[i].endpoint.text, NULL, &roster->contacts[i].health.status);
+        add_member(poll, roster->contacts[i].endpoint.text, NULL,
+                   &roster->contacts[i].health.status);
     if (poll->renewal == NULL && poll->refusal != NULL && poll->session->login.name[0] != '\0')
         poll->renewal = session_start(poll->session, &rpc_load, &request.base, 0);
     return complete;

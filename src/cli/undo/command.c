@@ -1,7 +1,6 @@
 /* Builds the shell command that applies a preview: the user's flags, with fixed revisions. */
 #include "cli/undo/undo.h"
 
-
 #include <stdlib.h>
 
 /* The session ignores an invalid entry of ETCDCTL_ENDPOINTS, but would refuse it in a flag. */

@@ -4,7 +4,7 @@
  * record has a size, a checksum of all records so far, and a body. The last one is the summary. */
 #include "cli/undo/undo.h"
 
-#include "cli/signals.h"
+#include "cli/session/signals.h"
 
 #include <errno.h>
 #include <fcntl.h>

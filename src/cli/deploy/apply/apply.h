@@ -68,7 +68,7 @@ struct apply {
     /* The listed hosts, and then the leaving ones. */
     struct grpc_endpoint endpoints[2 * MEMBERS_MAX];
     size_t endpoints_count;
-    size_t link_index; /* of the endpoint that the session uses */
+    size_t link_index;   /* of the endpoint that the session uses */
     bool clusters_match; /* the hosts were checked for two clusters with one ID */
 
     /* What this round has observed and computed. */

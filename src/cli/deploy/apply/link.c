@@ -1,5 +1,6 @@
 /* The session of `synod apply`, which uses one member at a time as root. A failure ends the round.
- * The secrets come only from DIR/secrets, because the environment may hold an application's login. */
+ * The secrets come only from DIR/secrets, because the environment may hold an application's login.
+ */
 #include "cli/deploy/apply/apply.h"
 
 #include "base/unicode.h"

@@ -48,8 +48,9 @@ static void member_note(struct apply *apply, const Etcdserverpb__Member *from, c
     member->started = from->name[0] != '\0';
     member->learner = from->islearner;
     const struct plan_host *host = plan_host_of(view, member);
-    member->up = status_is_up(status, member->id,
-                              host != NULL && host->state == HOST_MEMBER && host->member_id == member->id);
+    member->up =
+        status_is_up(status, member->id,
+                     host != NULL && host->state == HOST_MEMBER && host->member_id == member->id);
     if (host != NULL)
         view->hosts[host - view->hosts].was_member = true;
 }
@@ -79,9 +80,10 @@ enum round members_read(struct apply *apply)
     for (size_t i = 0; i < view->members_count; i++) {
         const Etcdserverpb__Member *member = list->members[i];
         const json_t *report = json_object_get(status_member(status, member->id), "report");
-        view->members[i] = (struct plan_member){.id = member->id,
-                                                .votes = votes(agreement, member),
-                                                .leads = strcmp(field_text(report, "role"), "leader") == 0};
+        view->members[i] =
+            (struct plan_member){.id = member->id,
+                                 .votes = votes(agreement, member),
+                                 .leads = strcmp(field_text(report, "role"), "leader") == 0};
         member_note(apply, member, status, &view->members[i]);
     }
     json_decref(status);

@@ -25,11 +25,11 @@ struct plan_host {
     enum host_state state;
     uint64_t cluster_id; /* before a bootstrap, the one that it would form; 0: unknown */
     uint64_t member_id;
-    bool other_list;  /* its initial members are not the listed hosts */
-    bool was_member;  /* earlier in this run, it was a member or reported its removal */
-    bool too_old; /* it is silent because it lacks the method, */
+    bool other_list;      /* its initial members are not the listed hosts */
+    bool was_member;      /* earlier in this run, it was a member or reported its removal */
+    bool too_old;         /* it is silent because it lacks the method, */
     bool bad_certificate; /* or because of either side's certificate */
-    char detail[400]; /* what it waits for, or why it is silent */
+    char detail[400];     /* what it waits for, or why it is silent */
 };
 
 /* A member of the cluster's configuration. */
@@ -40,7 +40,7 @@ struct plan_member {
     bool started;
     bool votes;
     bool learner; /* it votes only after `synod member promote` */
-    bool up; /* according to the monitor */
+    bool up;      /* according to the monitor */
     bool leads;
 };
 

@@ -3,10 +3,10 @@
  *
  * Invariant, from the end of the first copy: the target at its revision equals the source at that
  * same revision. So nothing else may make revisions at the target. */
-#ifndef SYNOD_CLI_IMPORT_COPIER_H
-#define SYNOD_CLI_IMPORT_COPIER_H
+#ifndef SYNOD_CLI_COPY_COPIER_H
+#define SYNOD_CLI_COPY_COPIER_H
 
-#include "cli/import/import.h"
+#include "cli/copy/progress.h"
 #include "cli/keys/keys.h"
 
 #include <signal.h>

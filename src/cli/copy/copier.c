@@ -1,6 +1,6 @@
 /* The copier (copier.h): sends a source's changes to the target in batches of whole revisions, and
  * compares both clusters. */
-#include "cli/import/copier.h"
+#include "cli/copy/copier.h"
 
 #include <stdlib.h>
 

@@ -1,5 +1,5 @@
 /* Makes SIGTERM and SIGINT end process 1 as they end any other process. */
-#include "cli/signals.h"
+#include "cli/session/signals.h"
 
 #include <signal.h>
 #include <stddef.h>

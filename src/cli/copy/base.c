@@ -1,5 +1,5 @@
 /* Copies the source's keys as they are at one revision, without the history before it. */
-#include "cli/import/copier.h"
+#include "cli/copy/copier.h"
 
 /* --- Into an empty cluster that serves clients ------------------------------------------------ */
 

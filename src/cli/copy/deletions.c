@@ -1,6 +1,6 @@
 /* One small request can delete more keys than a COPY can name. This expresses such deletions as
  * ranges of adjacent keys and, if those are too many, as revoked leases. */
-#include "cli/import/copier.h"
+#include "cli/copy/copier.h"
 
 #include <stdlib.h>
 

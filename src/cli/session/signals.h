@@ -1,7 +1,7 @@
 /* The default effect of SIGTERM and SIGINT, also for process 1 of a container. The kernel drops a
  * signal for process 1 unless it has a handler. Both functions may be called in a handler. */
-#ifndef SYNOD_CLI_SIGNALS_H
-#define SYNOD_CLI_SIGNALS_H
+#ifndef SYNOD_CLI_SESSION_SIGNALS_H
+#define SYNOD_CLI_SESSION_SIGNALS_H
 
 /* In process 1, gives these two signals the handler signal_die, unless they are handled or ignored.
  * main calls it. Call it again after removing a handler, which closing a uv_signal_t does too. */

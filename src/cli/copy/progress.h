@@ -1,0 +1,45 @@
+/* The state of an import or a move, its first failure, and its progress reports. */
+#ifndef SYNOD_CLI_COPY_PROGRESS_H
+#define SYNOD_CLI_COPY_PROGRESS_H
+
+#include "cli/cli.h"
+
+#include <synod_tree.pb-c.h>
+
+#define IMPORT_BATCH_MAX 500u
+
+struct import {
+    struct session *session;
+    const struct options *options;
+    enum exit_code code; /* of the first failure; nothing is written after it */
+    bool etcd;           /* the source is etcd: `zxid` is a revision, sessions are leases */
+    bool consul;         /* the source is Consul: `zxid` is its index */
+    struct bytes path;
+    struct bytes top; /* the same, or the first of its ancestors that the cluster lacks */
+    uint64_t zxid;    /* the source's, as far as it is known */
+    uint64_t read;    /* keys, in the last pass over all */
+    uint64_t written;
+    uint64_t deleted;
+    uint64_t locked; /* of the keys that were read */
+    uint64_t sessions_written;
+    bool switched;        /* a live move is complete, */
+    uint64_t pause_ms;    /* and writes had to wait this long */
+    const char *state;    /* that was reported last, */
+    uint64_t reported_ns; /* and when */
+
+    struct arena arena; /* holds the request that is being built: */
+    Synod__V1__TreeNode *nodes[IMPORT_BATCH_MAX];
+    Synod__V1__TreeSession *sessions[IMPORT_BATCH_MAX];
+    size_t nodes_count;
+    size_t sessions_count;
+};
+
+/* Records and prints the first failure. */
+void import_fail(struct import *import, enum exit_code code, const char *format, ...)
+    __attribute__((format(printf, 3, 4)));
+/* Prints the counts so far. `state` is one word; `more` is omitted from JSON. */
+void import_report(struct import *import, const char *state, const char *more);
+/* Repeats the report if the last one is a second old. */
+void import_progress(struct import *import);
+
+#endif
