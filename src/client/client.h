@@ -27,6 +27,7 @@ struct failover {
     /* Of the current connection. */
     bool confirmed;    /* its member has shown that it has a quorum */
     bool cannot_serve; /* it has failed to */
+    bool diverged;     /* it refuses everything, and "no leader" would hide why */
     bool leaderless;
     uint64_t leaderless_ms; /* since when */
     struct grpc_call probe;

@@ -106,13 +106,12 @@ static void on_scout(struct grpc_connection *scout)
 static void on_barrier(struct grpc_call *call, const struct grpc_status *status)
 {
     struct failover *failover = call->owner;
-    if (status->error == ERROR_NO_LEADER) {
-        failover_no_leader(failover);
-    } else if (status->answered && status->code == GRPC_UNAVAILABLE) {
-        failover->cannot_serve = true;
+    if (status->answered && status->code == GRPC_UNAVAILABLE) {
+        failover->cannot_serve = !failover->leaderless; /* otherwise the scout decides */
         run_in(failover, 0);
     } else if (cluster_of(failover)->connection.state == GRPC_READY) {
         failover->confirmed = true;
+        failover->diverged = status->error == ERROR_CORRUPT;
         wake_blocked(failover);
     }
 }
@@ -158,12 +157,10 @@ static void on_timer(struct grpc_timer *timer)
     if (failover->cannot_serve)
         failover_leave(failover, failover->barrier.status.message);
     failover->leaderless &= wanted; /* otherwise it is no longer known */
-    if (failover->leaderless) {
-        grpc_call_cancel(&failover->barrier);
+    if (failover->leaderless)
         search(failover);
-    } else {
+    else
         grpc_connection_close(&failover->scout);
-    }
     if (wanted)
         ask(&failover->probe, &cluster_of(failover)->connection, HEALTH, BYTES_EMPTY, 0);
     if (failover->leaderless)
@@ -206,8 +203,8 @@ void failover_init(struct failover *failover)
     for (size_t i = 0; i < COUNT_OF(calls); i++) {
         grpc_call_init(calls[i]);
         calls[i]->owner = failover;
-        calls[i]->needs_leader = true;
     }
+    failover->probe.needs_leader = failover->scout_probe.needs_leader = true;
     failover->probe.on_end = on_probe;
     failover->scout_probe.on_end = on_scout_probe;
     failover->barrier.on_end = on_barrier;
@@ -218,7 +215,8 @@ void failover_init(struct failover *failover)
 
 void failover_reset(struct failover *failover)
 {
-    failover->leaderless = failover->confirmed = failover->cannot_serve = false;
+    failover->leaderless = failover->confirmed = failover->diverged = failover->cannot_serve =
+        false;
     failover->holding = false; /* the client wakes them */
 }
 

@@ -427,7 +427,8 @@ static bool needs_quorum(const struct synod_task *task)
                                          "/synod.v1.Tree/",
                                          "/synod.v1.Shard/"};
     const struct task_method *method = task->method;
-    if (members(task) == 1 || method->path == NULL || streams(task))
+    if (members(task) == 1 || method->path == NULL || streams(task) ||
+        task->cluster->failover.diverged)
         return false;
     struct bytes path = bytes_text(method->path);
     if ((method->flags & SYNOD_CALL_WAITS) != 0 && (method->flags & HARMLESS) != 0 &&
