@@ -172,7 +172,8 @@ void synod_close(struct synod *client);
 struct synod_task *synod_connect(struct synod *client);
 
 /* For how many milliseconds the client has failed to connect, and why; 0 if it is connected.
- * Long-lived tasks, such as watches, never give up by themselves once they have begun. */
+ * Watches and followers never give up by themselves once they have begun. Nor does a wait for a
+ * lock, a job, a leader or a deletion, unless the client has never reached a member. */
 int64_t synod_outage_ms(struct synod *client, struct synod_error *ret_error);
 
 /* Does a failure with this code and message mean that the credentials are missing or wrong? */
@@ -371,7 +372,8 @@ struct synod_lock_options {
  * which is a failure: stop at once then. If the client is cut off, that reply is SYNOD_LOST, and
  * comes before the lease can have expired. If the lock is lost before you have taken the first
  * reply, you get only the failure. All keys that begin with the name and a slash form the wait
- * queue: store nothing else there. */
+ * queue: store nothing else there. A waiter whose lease expires in an outage joins the queue again,
+ * at its end. */
 struct synod_task *synod_lock(struct synod *client, struct synod_bytes name,
                               const struct synod_lock_options *options);
 
@@ -420,6 +422,13 @@ struct synod_take_options {
  * as for a lock. It does not wait for the queue to be created: an unused name is SYNOD_REFUSED. */
 struct synod_task *synod_take(struct synod *client, struct synod_bytes name,
                               const struct synod_take_options *options);
+
+/* Like synod_take, but SYNOD_BUSY if no job comes within `wait_ms`. Use it instead of ending a task
+ * that waits: that abandons a job that is on its way, and its delivery still counts. The member
+ * ends this wait, so wait for the reply without a limit. If no member answers, the reply is
+ * SYNOD_UNAVAILABLE, at the latest after `wait_ms` plus the client's timeout. */
+struct synod_task *synod_take_within(struct synod *client, struct synod_bytes name, int64_t wait_ms,
+                                     const struct synod_take_options *options);
 
 enum synod_outcome {
     SYNOD_JOB_DONE,

@@ -28,7 +28,7 @@ T = TypeVar("T")
 
 _linux: Any = os  # older type stubs lack eventfd
 _DEFAULT_TIMEOUT_MS = 5000  # libsynod's
-_DRAIN_POLL_MS = 20
+_DRAIN_POLL = 0.02  # seconds
 _open_sessions: set["Session"] = set()
 
 
@@ -39,6 +39,15 @@ class NoMoreReplies(Exception):
 def ignore(_reply: Any) -> bool:
     """Reads a reply whose content does not matter."""
     return True
+
+
+def _readable(descriptor: int, timeout: float | None) -> bool:
+    """eventlet removes poll(), and makes select() yield to other green threads. The real select() fails above descriptor 1023."""
+    if not hasattr(select, "poll"):
+        return bool(select.select([descriptor], [], [], timeout)[0])
+    poller = select.poll()
+    poller.register(descriptor, select.POLLIN)
+    return bool(poller.poll(None if timeout is None else timeout * 1000))
 
 
 class Session:
@@ -155,8 +164,8 @@ class Session:
     def join(self) -> None:
         self._thread.join()
 
-    def _deliver(self, poller: select.poll, timeout_ms: float | None) -> None:
-        if poller.poll(timeout_ms):
+    def _deliver(self, timeout: float | None) -> None:
+        if _readable(self.event_fd, timeout):
             _linux.eventfd_read(self.event_fd)
         # The pointer is only a key here: another thread may have freed the task already.
         while task := lib.synod_notified(self.handle):
@@ -164,14 +173,12 @@ class Session:
                 waiters.wake()
 
     def _dispatch(self) -> None:
-        poller = select.poll()
-        poller.register(self.event_fd, select.POLLIN)
         try:
             while not self.closed:
-                self._deliver(poller, None)
+                self._deliver(None)
             deadline = time.monotonic() + self.timeout
             while (self.detached or self.duties) and time.monotonic() < deadline:
-                self._deliver(poller, _DRAIN_POLL_MS)
+                self._deliver(_DRAIN_POLL)
         finally:
             self._free()
 

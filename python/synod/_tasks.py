@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from typing_extensions import Self
 
 _WRITES = {"put", "delete", "txn", "proclaim", "make_queue", "publish", "call", "release", "settle"}
-_ACQUISITIONS = {"lock", "lease", "take"}
+_ACQUISITIONS = {"lock", "lease", "take", "take_within"}
 _HIDDEN = {"any", "notified"}  # they would give a task two owners
 
 _clients: "weakref.WeakSet[Client]" = weakref.WeakSet()

@@ -237,6 +237,17 @@ void *synod_context(const struct synod_task *task)
     return task != NULL ? task->context : NULL;
 }
 
+struct synod_task *client_persist(struct synod_task *task)
+{
+    if (task == NULL)
+        return NULL;
+    client_enter(task->client);
+    if (task->client->home.connection.reached)
+        task->deadline_ms = GRPC_NEVER;
+    client_leave(task->client);
+    return task;
+}
+
 int64_t synod_held_ms(struct synod_task *task)
 {
     if (task == NULL)

@@ -101,6 +101,10 @@ struct synod_task *client_send_to(struct synod_task *task, struct synod_cluster 
  * have no task left. */
 void client_use_endpoints(struct synod *client, const struct grpc_endpoint *endpoints,
                           size_t count);
+/* Removes the task's deadline, so that it retries through an outage of any length. A client that
+ * has never reached a member keeps it: its endpoints may be wrong. Accepts NULL; returns the
+ * task. */
+struct synod_task *client_persist(struct synod_task *task);
 /* Checks a message's nesting depth. protobuf-c recurses without limit and would overflow the
  * stack. */
 bool message_is_shallow(const ProtobufCMessageDescriptor *type, struct bytes message);

@@ -70,7 +70,8 @@ static void confirmed(struct lease *lease, struct reply *reply, int64_t ttl_s, b
     task->retry_ms = task->sent_ms + ttl_ms / 4;
     task->attempt_ms = ttl_ms / 5;
     /* The lease may outlive its TTL, because a new leader restarts the full TTL. */
-    task->deadline_ms = task_now(task) + ttl_ms + task->client->timeout_ms;
+    if (task->deadline_ms != GRPC_NEVER)
+        task->deadline_ms = task_now(task) + ttl_ms + task->client->timeout_ms;
     task->patient = true;
     reply->view.lease = lease->id;
     reply->view.ttl_s = ttl_s;

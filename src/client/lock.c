@@ -8,6 +8,9 @@
  *
  * Acquiring is retried like a read: a second request keeps the position in the queue, and the key
  * is deleted with the lease. Invariant: the holder learns of a loss before the lease can expire.
+ *
+ * A waiter outlasts any outage. It keeps its position if its lease survives, and otherwise joins
+ * the queue again under a new lease. A lock that the user has been told of is never acquired again.
  */
 #include "client/task.h"
 
@@ -33,13 +36,56 @@ struct lock {
     struct synod_bytes key;
     int64_t token;
     int64_t ttl_s;
+    uint64_t lease_until_ms; /* the lease cannot expire before; 0: it is not granted yet */
 };
+
+static bool waits(const struct lock *lock)
+{
+    return lock->request.wait_ms >= 0;
+}
+
+static void take_lease(struct lock *lock)
+{
+    lock->lease = task_adopt(&lock->task, synod_lease(lock->task.client, lock->ttl_s));
+    if (lock->lease == NULL)
+        return;
+    /* So that it is granted where the lock is known to be. */
+    scope_add_lock(&lock->lease->scope, bytes_of(lock->request.name.data, lock->request.name.len));
+    if (waits(lock))
+        (void)client_persist(lock->lease);
+}
+
+static void start_over(struct lock *lock)
+{
+    struct synod_task *task = &lock->task;
+    task_cancel(task);
+    task_keep(task, NULL);
+    task_orphan(task->give_back(task));
+    task_free(lock->deletion);
+    task_free(lock->lease);
+    task->give_back = NULL;
+    lock->deletion = NULL;
+    lock->lease_until_ms = 0;
+    lock->phase = LOCK_WAITING;
+    take_lease(lock);
+}
+
+/* A key that is lost while its lease cannot have expired was removed on purpose. */
+static bool expired_in_queue(const struct lock *lock)
+{
+    return waits(lock) && lock->phase != LOCK_HELD && lock->lease_until_ms != 0 &&
+           task_now(&lock->task) >= lock->lease_until_ms;
+}
 
 /* A waiter leaves the queue at once. A holder keeps its key until the user has stopped and ends
  * it. */
 static void lock_fail(struct lock *lock, enum synod_status status, int code, const char *why)
 {
     struct synod_task *task = &lock->task;
+    if (status == SYNOD_LOST && expired_in_queue(lock)) {
+        start_over(lock);
+        return;
+    }
     task_end(task, status, code, why);
     if (lock->phase != LOCK_HELD && task->give_back != NULL)
         task_orphan(task->give_back(task));
@@ -80,7 +126,7 @@ static void handle_waiters(struct synod_task *task, struct reply *reply)
         lock_fail(lock, SYNOD_LOST, 0, GONE);
     else if (waiters->n_kvs == 1)
         granted(lock, reply);
-    else if (lock->request.wait_ms < 0)
+    else if (!waits(lock))
         lock_fail(lock, SYNOD_BUSY, 0, TAKEN);
     else
         await_deletion(lock, from_wire(waiters->kvs[1]->key), waiters->kvs[1]->create_revision);
@@ -187,6 +233,8 @@ static void acquire(struct lock *lock, const struct synod_reply *lease)
     lock->request.lease = lease->lease;
     lock->ttl_s = lease->ttl_s;
     lock->task.give_back = unlock;
+    if (waits(lock))
+        (void)client_persist(lock->lease);
     if (lock->task.cluster->only_etcd)
         join_queue(lock);
     else
@@ -225,6 +273,8 @@ static void lock_step(struct synod_task *task)
         handle_children(lock);
     if (task->over)
         return;
+    if (task->give_back != NULL && until != 0)
+        lock->lease_until_ms = until;
     /* The process may have paused since the grant: report it only in the first half of the TTL. */
     if (lock->phase == LOCK_GRANTED && until >= task_now(task) + (uint64_t)lock->ttl_s * 400) {
         lock->phase = LOCK_HELD;
@@ -250,9 +300,8 @@ struct synod_task *synod_lock(struct synod *client, struct synod_bytes name,
     lock->request.wait_ms = chosen.no_wait ? -1 : 0;
     lock->task.step = lock_step;
     lock->task.deadline_ms = GRPC_NEVER; /* it lasts as long as its lease */
-    lock->lease = task_adopt(&lock->task, synod_lease(client, chosen.ttl_s));
-    if (lock->lease != NULL) /* so that it is granted where the lock is known to be */
-        scope_add_lock(&lock->lease->scope, bytes_of(name.data, name.size));
+    lock->ttl_s = chosen.ttl_s;
+    take_lease(lock);
     return task_start(&lock->task);
 }
 
@@ -330,5 +379,5 @@ struct synod_task *synod_observe(struct synod *client, struct synod_bytes name)
     v3electionpb__leader_request__init(&observer->request);
     observer->request.name = pool_join(&observer->task.pool, name, "");
     observe(&observer->task);
-    return task_start(&observer->task);
+    return task_start(client_persist(&observer->task));
 }

@@ -5,6 +5,9 @@
  * The timeout starts somewhere between request and response, so it is counted from the request. A
  * job that arrives after a long wait is extended before the user gets it. Take is retried like a
  * read, because a job whose response was lost is delivered again.
+ *
+ * The member ends a limited wait. Cancelling the Take instead would abandon a job that is on its
+ * way, and that delivery would count towards the group's limit.
  */
 #include "client/task.h"
 
@@ -103,6 +106,7 @@ struct job {
     Synod__V1__TakeRequest request;
     ProtobufCBinaryData stream;
     const Synod__V1__Delivery *delivery; /* in the task's one reply */
+    uint64_t until_ms;                   /* when the wait ends; 0: no wait; GRPC_NEVER: no limit */
 };
 
 static void ask_settle(struct synod_task *task, const struct task_method *method,
@@ -215,6 +219,13 @@ struct synod_task *synod_settle(struct synod_task *job, enum synod_outcome outco
 static void handle_job(struct synod_task *task, struct reply *reply);
 static void handle_extended(struct synod_task *task, struct reply *reply);
 
+/* TakeRequest.wait_ms, if it is sent now. */
+static int64_t wait_left_ms(const struct job *job)
+{
+    uint64_t now = task_now(&job->task);
+    return now < job->until_ms ? (int64_t)min_u64(job->until_ms - now, WAIT_MS) : -1;
+}
+
 static void take(struct job *job)
 {
     static const struct task_method waits = {STREAM "Take", &synod__v1__take_response__descriptor,
@@ -224,6 +235,7 @@ static void take(struct job *job)
                                              SYNOD_CALL_READS, .handle = handle_job,
                                              .refused = on_refusal};
     task_keep(&job->task, NULL);
+    job->request.wait_ms = wait_left_ms(job);
     job->task.give_back = NULL;
     job->task.attempt_ms = WAIT_MS + job->task.client->timeout_ms;
     task_ask(&job->task, job->request.wait_ms > 0 ? &waits : &looks, &job->request.base);
@@ -265,7 +277,7 @@ static void handle_job(struct synod_task *task, struct reply *reply)
     struct job *job = (struct job *)task;
     const Synod__V1__TakeResponse *response = reply->response;
     const Synod__V1__Delivery *one = response->n_deliveries > 0 ? response->deliveries[0] : NULL;
-    if (one == NULL && job->request.wait_ms > 0) {
+    if (one == NULL && wait_left_ms(job) > 0) {
         take(job);
     } else if (one == NULL) {
         task_end(task, SYNOD_BUSY, 0, "no job is available");
@@ -277,20 +289,41 @@ static void handle_job(struct synod_task *task, struct reply *reply)
             entry->deliveries = one->count;
         reply->view.token = one->token;
         job->delivery = one;
+        if (job->until_ms != 0) /* leaves time to extend it */
+            job->until_ms = max_u64(job->until_ms, task_now(task));
         task->give_back = give_back;
         task_keep(task, reply);
         held(job);
     }
 }
 
+/* After a limited wait, a request that is under way has the client's timeout to be answered. */
+static void limit_wait(struct job *job)
+{
+    struct synod_task *task = &job->task;
+    const struct grpc_connection *connection = &task->cluster->connection;
+    bool unsent = task->state == REQUEST_UNSENT && task->give_back == NULL;
+    bool over = task_now(task) >= job->until_ms;
+    task->alarm_ms = over ? grpc_deadline(job->until_ms, task->client->timeout_ms) : job->until_ms;
+    if (task_now(task) >= task->alarm_ms ||
+        (over && unsent && (task->tries > 0 || connection->failures > 0)))
+        task_end(task, SYNOD_UNAVAILABLE, GRPC_UNAVAILABLE,
+                 connection->failures > 0 ? connection->error : "no member answered in time");
+    else if (unsent && job->request.wait_ms != wait_left_ms(job))
+        take(job);
+}
+
 static void job_step(struct synod_task *task)
 {
-    if (task->held_until_ms != 0 && task_now(task) >= task->held_until_ms)
+    struct job *job = (struct job *)task;
+    if (task->held_until_ms == 0 && job->until_ms != 0 && job->until_ms != GRPC_NEVER)
+        limit_wait(job);
+    else if (task->held_until_ms != 0 && task_now(task) >= task->held_until_ms)
         task_end(task, SYNOD_LOST, 0, "lost: the visibility timeout could not be extended in time");
 }
 
-struct synod_task *synod_take(struct synod *client, struct synod_bytes name,
-                              const struct synod_take_options *options)
+struct synod_task *synod_take_within(struct synod *client, struct synod_bytes name, int64_t wait_ms,
+                                     const struct synod_take_options *options)
 {
     struct synod_take_options chosen = options != NULL ? *options : (struct synod_take_options){0};
     struct job *job = task_new(client, sizeof *job);
@@ -308,11 +341,22 @@ struct synod_task *synod_take(struct synod *client, struct synod_bytes name,
         pool_join(pool, synod_text(chosen.group != NULL ? chosen.group : "workers"), "");
     job->request.consumer =
         pool_join(pool, synod_text(chosen.consumer != NULL ? chosen.consumer : host), "");
-    job->request.wait_ms = chosen.no_wait ? -1 : WAIT_MS;
-    job->task.patient = !chosen.no_wait;
+    if (!chosen.no_wait && wait_ms != 0) {
+        uint64_t now = grpc_client_clock(&client->grpc);
+        bool endless = wait_ms < 0 || wait_ms > TASK_HOLD_MS_MAX;
+        job->until_ms = endless ? GRPC_NEVER : grpc_deadline(now, (uint64_t)wait_ms);
+        job->task.patient = true;
+        (void)client_persist(&job->task);
+    }
     job->task.step = job_step;
     take(job);
     return task_start(&job->task);
+}
+
+struct synod_task *synod_take(struct synod *client, struct synod_bytes name,
+                              const struct synod_take_options *options)
+{
+    return synod_take_within(client, name, SYNOD_FOREVER, options);
 }
 
 /* --- Topics ---------------------------------------------------------------------------------- */

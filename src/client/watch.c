@@ -202,5 +202,5 @@ struct synod_task *synod_await_deletion(struct synod *client, struct synod_bytes
         return NULL;
     watch->awaits_deletion = true;
     watch->create_revision = create_revision;
-    return task_start(&watch->task);
+    return task_start(client_persist(&watch->task));
 }

@@ -196,6 +196,26 @@ def barrier_command(s):
         "close both", "arrive both --parties 2 --phase 2", "close twice", "close twice")], [2, 0, 0, 0])
 
 
+def expired_waiters(s):
+    holder = s.start("synod", "lock", "x", "--ttl=5m")
+    holder.stdout.readline()
+    waiters = [s.start("synod", *words.split(), "--ttl=2s", "--", "echo", "in") for words in ("lock x", "barrier arrive xb --parties=2")]
+    for number, count in (signal.SIGCONT, 1), (signal.SIGSTOP, 0), (signal.SIGCONT, 1):
+        for waiter in waiters:
+            waiter.send_signal(number)
+        s.keys("x", 1 + count)
+        s.keys("xb/1", count)
+    evicted = s.start("synod", "lock", "x", "--ttl=5m", "--permits=2")
+    s.keys("x", 3)
+    line = json.loads(s.synod("lock --line x --json")[1])["line"]
+    s.synod("lease revoke", next(place["lease"] for place in line if place["shared_by"] == 2))
+    s.check.equal("a waiter whose lease is revoked gives up", evicted.wait(), 76)
+    holder.terminate()
+    s.synod("barrier arrive xb --parties=2 -- true")
+    s.check.equal("waiters whose leases have expired join again",
+                  [("in" in waiter.communicate()[0].split(), waiter.returncode) for waiter in waiters], [(True, 0)] * 2)
+
+
 def bench_command(s):
     s.check("bench lock", json.loads(s.synod("bench lock --total 5 --timeout 60s --json")[1])["puts_per_handover"] > 0)
 
@@ -339,6 +359,33 @@ def barrier_outlasts_a_pause(run, check):
     made.stop()
 
 
+def waits_outlast_an_outage(run, check):
+    made = run.cluster(size=1, name="outage").start()
+    member = made.members[0]
+
+    def start(words):
+        command, *rest = words.split()
+        return run.spawn([run.binary, command, "--ttl=2s", "--timeout=2s", "--endpoints", member.endpoint, *rest],
+                         stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
+    member.api.Put(api.PutRequest(key=b"gate"))
+    waiters = [start("barrier wait gate")]
+    cluster.wait_until("its watch", lambda: made.watches(0))
+    holder = start("lock o/l")
+    holder.stdout.readline()
+    waiters += [start(words) for words in ("lock o/l -- true", "barrier arrive o/b --parties=2")]
+    limited = start("lock o/l --wait=7s -- true")
+    cluster.wait_until("all wait", lambda: member.api.Range(api.RangeRequest(key=b"o/b/1/", range_end=b"o0")).count == 4)
+    member.kill()
+    check.equal("outage: the holder and a limited wait end", (holder.wait(60), limited.wait(60) in (4, 75)), (76, True))
+    check("outage: the others warn", all("still waiting" in waiter.stderr.readline() for waiter in waiters))
+    member.start()
+    made.wait_ready()
+    member.api.DeleteRange(api.DeleteRangeRequest(key=b"gate"), wait_for_ready=True)
+    waiters.append(start("barrier arrive o/b --parties=2 --wait=60s"))
+    check.equal("outage: and go on afterwards", [waiter.wait(60) for waiter in waiters], [0] * 4)
+    made.stop()
+
+
 def handover(run, check):
     """Members are 5 ms apart, so that what counts is messages and not how busy this machine is."""
     made = run.cluster(name="far", proxied=True).start()
@@ -354,12 +401,14 @@ def handover(run, check):
 def test(run):
     check = cluster.Checks()
     cluster.side_by_side([
-        lambda: Stage(run, check, "well", None, [gateway, frozen_hold, lock_command, barrier_command, bench_command]),
+        lambda: Stage(run, check, "well", None, [gateway, frozen_hold, lock_command, barrier_command, expired_waiters,
+                                                 bench_command]),
         lambda: Stage(run, check, "cut", cut_off, [cut_hold, cut_command]),
         lambda: Stage(run, check, "dies", lambda s: s.first.kill(),
                       [election, example_master, example_map_reduce, example_shared_file]),
         lambda: with_tls_and_users(run, check),
         lambda: barrier_outlasts_a_pause(run, check),
+        lambda: waits_outlast_an_outage(run, check),
         lambda: awkward_commands(run, check)])
     if cluster.LEVEL == "nightly":
         handover(run, check)

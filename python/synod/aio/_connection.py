@@ -168,7 +168,8 @@ class Connection:
     ) -> Lock:
         """Returns a lock that is not yet acquired. It uses the keys below `name` and a slash, as `etcdctl lock` does.
 
-        If the holder dies, the lock is free after `ttl` seconds. `timeout` limits the wait for it; None waits forever.
+        If the holder dies, the lock is free after `ttl` seconds. `timeout` limits the wait for it; None waits forever,
+        also through an outage. A waiter whose lease expires meanwhile goes to the end of the queue.
         `permits` makes it a semaphore. `shared` acquires it as a reader, alongside other readers. etcd supports neither.
         """
         self._session.check_open()

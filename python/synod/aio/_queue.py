@@ -1,6 +1,8 @@
 """Queues and their jobs."""
 
+import contextlib
 import dataclasses
+import math
 from collections.abc import Iterable
 from typing import TYPE_CHECKING, Any
 
@@ -8,7 +10,7 @@ from .. import _arguments as arguments
 from .. import _protobuf
 from .._arguments import Data
 from .._convert import bytes_from_c, from_c
-from .._errors import BusyError
+from .._errors import BusyError, UnavailableError, UnknownOutcomeError
 from .._library import lib
 from .._results import TransactionResult, read_transaction
 from .._session import Call, Session, ignore
@@ -152,23 +154,31 @@ class Queue:
         return entry.decode() or None
 
     async def take(self, timeout: float | None = None) -> Job | None:
-        """Waits for a job. Returns None after `timeout` seconds; 0 does not wait.
+        """Waits for a job. Returns None after `timeout` seconds; 0 does not wait, and None waits through any outage.
 
-        A job that is on its way when the wait times out or is cancelled is delivered again, at the latest after its
-        visibility timeout.
+        The cluster ends the wait, so a timeout loses no job. If it does not answer, the call can take the connection's
+        timeout longer. It then raises UnavailableError if no member has been reachable for that long.
+
+        Prefer `timeout` to cancellation. A job that is on its way when the wait is cancelled counts as delivered, and
+        returns after its visibility timeout at the latest.
         """
         limit = arguments.timeout(timeout)
+        while limit is None and not self._exists:
+            with contextlib.suppress(UnavailableError, UnknownOutcomeError):
+                await self._create()
         await self._create()
-        call = self._session.start("take", self._name, {**self._options, "no_wait": limit == 0})
+        wait_ms = lib.SYNOD_FOREVER if limit is None else math.ceil(min(limit * 1000, 2**62))
+        call = self._session.start("take_within", self._name, wait_ms, self._options)
         job = None
         try:
-            entry = await call.next(_read_entry, limit or None)
-            if entry is None:
-                self._session.check_reachable()
-            else:
-                job = Job(call, self._owner, entry, self._retry_delay)
+            job = Job(call, self._owner, await call.reply(_read_entry), self._retry_delay)
             return job
         except BusyError:
+            return None
+        except UnavailableError:
+            if not limit:
+                raise
+            self._session.check_reachable()
             return None
         finally:
             if job is None:

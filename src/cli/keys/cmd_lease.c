@@ -21,7 +21,8 @@ static const struct options_spec spec = {
         "Keys attached to a lease (put --lease ID) are deleted when the lease is revoked, or\n"
         "is not renewed for TTL seconds. Lease IDs are hexadecimal.\n"
         "keep-alive renews the lease four times per TTL, until Ctrl-C or until the lease\n"
-        "ends.\n"
+        "ends. It exits with 4 if no member answers for the TTL plus --timeout, because the\n"
+        "lease may have expired.\n"
         "Exit codes: 0 success, 1 rejected by the server, 2 usage error, 3 lease not found\n"
         "(ttl, keep-alive), 4 cannot connect or timed out, 5 no response to a grant or revoke\n"
         "(it may still take effect).\n",

@@ -20,7 +20,7 @@ static const struct options_spec spec = {
         "object per line. The watch resumes on another member after a failure. Stop it with\n"
         "Ctrl-C.\n"
         "Exit codes: 0 stopped, 1 rejected or cancelled by the server, 2 usage error, 4 no\n"
-        "member is reachable.\n",
+        "member has been reachable for --timeout.\n",
     .examples = "  synod watch config\n"
                 "  synod watch service/ --prefix --prev\n"
                 "  synod watch '' --prefix --rev 1            all history, then new changes\n"

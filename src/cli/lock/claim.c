@@ -49,17 +49,42 @@ static void check_reply(struct claim *claim, const struct synod_reply *reply)
     enum exit_code code = session_note(claim->session, reply);
     if (reply->grpc_code == GRPC_ABORTED || reply->grpc_code == GRPC_NOT_FOUND)
         code = EXIT_CODE_LOST;
+    if (code == EXIT_CODE_LOST && claim->replaceable && !claim->over &&
+        now_ms() >= claim->held_until_ms)
+        claim->expired = claim->over = true;
     if (code != EXIT_CODE_OK)
         claim_end(claim, (int)code,
                   code == EXIT_CODE_BUSY ? "held by another client; use --line to see the holder"
                                          : reply->message);
 }
 
-static void run_once(struct claim *claim)
+/* Only --wait ends a wait. A long outage is reported, and selects the exit code. */
+static void check_wait(struct claim *claim)
 {
     struct session *session = claim->session;
     struct synod_error outage;
-    uv_run(&session->client.loop, UV_RUN_ONCE);
+    bool troubled = synod_outage_ms(session->synod, &outage) >
+                    claim->ttl_s * 1000 + (int64_t)session->timeout_ms;
+    if (claim->give_up_ms != 0 && now_ms() >= claim->give_up_ms)
+        claim_end(claim, troubled ? EXIT_CODE_UNREACHABLE : EXIT_CODE_BUSY,
+                  troubled ? outage.message : "timed out waiting");
+    if (troubled && !claim->troubled && !claim->over)
+        print_safely(stderr, "synod %s: warning: still waiting: %s\n", session->command,
+                     outage.message);
+    claim->troubled = troubled;
+}
+
+static void note_renewal(struct claim *claim)
+{
+    int64_t left_ms = synod_held_ms(claim->task);
+    if (left_ms > 0)
+        claim->held_until_ms = now_ms() + (uint64_t)left_ms;
+}
+
+static void run_once(struct claim *claim)
+{
+    note_renewal(claim);
+    uv_run(&claim->session->client.loop, UV_RUN_ONCE);
     int number = signalled;
     if (number != 0) {
         signalled = 0;
@@ -72,11 +97,7 @@ static void run_once(struct claim *claim)
         check_reply(claim, synod_wait(claim->task, 0));
     if (claim->holding && synod_held_ms(claim->task) == 0)
         claim_end(claim, EXIT_CODE_LOST, "lost: the lease could not be renewed in time");
-    if (claim->give_up_ms != 0 && now_ms() >= claim->give_up_ms)
-        claim_end(claim, EXIT_CODE_BUSY, "timed out waiting");
-    if (synod_outage_ms(session->synod, &outage) >
-        claim->ttl_s * 1000 + (int64_t)session->timeout_ms)
-        claim_end(claim, EXIT_CODE_UNREACHABLE, outage.message);
+    check_wait(claim);
 }
 
 const struct synod_reply *claim_peek(struct claim *claim, struct synod_task *task, uint64_t ms)
@@ -101,6 +122,21 @@ bool claim_take(struct claim *claim, struct synod_task *task)
     claim->task = task;
     claim->held = claim_wait(claim, task, 0);
     return claim->held != NULL;
+}
+
+bool claim_take_lease(struct claim *claim)
+{
+    return claim_take(claim, client_persist(synod_lease(claim->session->synod, claim->ttl_s)));
+}
+
+bool claim_replace_lease(struct claim *claim)
+{
+    if (!claim->expired)
+        return false;
+    synod_end(claim->task);
+    claim->held = NULL;
+    claim->expired = claim->over = claim->replaceable = false;
+    return claim_take_lease(claim);
 }
 
 bool claim_await(struct claim *claim, struct synod_task *task)

@@ -21,6 +21,10 @@ struct claim {
     struct synod_task *task;        /* the lock or the lease, */
     const struct synod_reply *held; /* and its reply; NULL: none yet */
     uint64_t give_up_ms;            /* 0: never */
+    uint64_t held_until_ms;         /* as last confirmed */
+    bool replaceable;               /* set by the user: see claim_replace_lease */
+    bool expired;                   /* it is over only until the lease is replaced */
+    bool troubled;                  /* an outage was reported */
     bool holding;                   /* within claim_hold */
     bool over;                      /* it has ended, with this exit code: */
     int code;
@@ -32,6 +36,11 @@ enum exit_code claim_run(struct session *session, const struct options *options,
                          void (*work)(struct claim *claim));
 /* Waits until a lock or a lease is ours, and keeps its task. False: the claim is over. */
 bool claim_take(struct claim *claim, struct synod_task *task);
+/* Takes a lease that is renewed through any outage. False: the claim is over. */
+bool claim_take_lease(struct claim *claim);
+/* If the claim is over only because its `replaceable` lease has expired, continues with a new one.
+ * False: the claim stays over. */
+bool claim_replace_lease(struct claim *claim);
 /* Waits for the one reply of a task, and ends that. False: the claim is over. */
 bool claim_await(struct claim *claim, struct synod_task *task);
 /* Waits for a task's reply for at most `ms` (0: no limit), and keeps the task. The reply's status

@@ -73,17 +73,12 @@ static void print_state(const struct session *session, const struct options *opt
     print_safely(stdout, "%s is %s\n", options->arguments[1], open ? "open" : "closed");
 }
 
-static bool take_lease(struct claim *claim)
-{
-    return claim_take(claim, synod_lease(claim->session->synod, claim->ttl_s));
-}
-
 /* Retries until it is answered, which is safe because its key is attached to our lease. */
-static bool ask(struct claim *claim, const struct rpc_method *method,
-                const ProtobufCMessage *request)
+static struct synod_task *ask(struct claim *claim, const struct rpc_method *method,
+                              const ProtobufCMessage *request)
 {
-    return claim_await(claim, session_start(claim->session, method, request,
-                                            SYNOD_CALL_REPEATABLE | SYNOD_CALL_WAITS));
+    return client_persist(
+        session_start(claim->session, method, request, SYNOD_CALL_REPEATABLE | SYNOD_CALL_WAITS));
 }
 
 /* One party of a barrier with phases. With a COMMAND, it keeps the key NAME/PHASE.present.PARTY for
@@ -117,7 +112,7 @@ static bool announce(const struct party *party)
     snprintf(key, sizeof key, "%s%s", party->presence, party->name);
     put.key = pb_text(key);
     put.lease = party->claim->held->lease;
-    return ask(party->claim, &rpc_put, &put.base);
+    return claim_await(party->claim, ask(party->claim, &rpc_put, &put.base));
 }
 
 /* The parties that have ended without opening the second phase; 0 if a read fails. */
@@ -150,7 +145,7 @@ static void report_missing(const struct party *party, struct synod_task *task)
     }
 }
 
-static bool pass(const struct party *party, uint64_t phase)
+static bool await_phase(const struct party *party, uint64_t phase)
 {
     static const struct rpc_method method = {"/synod.v1.Barrier/Arrive",
                                              &synod__v1__arrive_response__descriptor, NULL};
@@ -161,14 +156,28 @@ static bool pass(const struct party *party, uint64_t phase)
     request.parties = party->parties;
     request.lease = claim->held->lease;
     request.phase = phase;
-    struct synod_task *task = session_start(claim->session, &method, &request.base,
-                                            SYNOD_CALL_REPEATABLE | SYNOD_CALL_WAITS);
+    struct synod_task *task = ask(claim, &method, &request.base);
     if (phase > party->phase)
         report_missing(party, task);
-    if (!claim_await(claim, task))
-        return false;
-    print_state(claim->session, claim->options, phase, true);
-    return true;
+    return claim_await(claim, task);
+}
+
+/* If the lease expires in an outage, the party arrives again under a new one. */
+static bool pass(const struct party *party, uint64_t phase)
+{
+    struct claim *claim = party->claim;
+    bool announces = claim->options->arguments_count > 2;
+    bool present = !announces || phase > party->phase;
+    bool passed;
+    do {
+        claim->replaceable = true;
+        passed = (present || announce(party)) && await_phase(party, phase);
+        present = !announces;
+    } while (!passed && claim_replace_lease(claim));
+    claim->replaceable = false;
+    if (passed)
+        print_state(claim->session, claim->options, phase, true);
+    return passed;
 }
 
 static void arrive(struct claim *claim)
@@ -181,7 +190,7 @@ static void arrive(struct claim *claim)
                           .name = name[0] != '\0' ? name : lease,
                           .parties = (uint32_t)options_number(claim->options, "parties"),
                           .phase = (uint64_t)options_number(claim->options, "phase")};
-    if (!take_lease(claim))
+    if (!claim_take_lease(claim))
         return;
     snprintf(lease, sizeof lease, "%" PRIx64, (uint64_t)claim->held->lease);
     snprintf(party.presence, sizeof party.presence, "%s/%" PRIu64 ".present.", party.barrier,
@@ -193,8 +202,7 @@ static void arrive(struct claim *claim)
             " of %s was opened earlier, so this party does "
             "not wait in it; before a new run, reset the barrier with: synod barrier open %s\n",
             party.phase, party.barrier, party.barrier);
-    if (claim->over || (argv[0] != NULL && !announce(&party)) || !pass(&party, party.phase) ||
-        argv[0] == NULL)
+    if (claim->over || !pass(&party, party.phase) || argv[0] == NULL)
         return;
     if (claim_hold(claim, argv))
         (void)pass(&party, party.phase + 1);
@@ -209,11 +217,11 @@ static void arrive(struct claim *claim)
 static void close_meanwhile(struct claim *claim)
 {
     Etcdserverpb__PutRequest put = ETCDSERVERPB__PUT_REQUEST__INIT;
-    if (!take_lease(claim))
+    if (!claim_take_lease(claim))
         return;
     put.key = name_of(claim->options);
     put.lease = claim->held->lease;
-    if (ask(claim, &rpc_put, &put.base))
+    if (claim_await(claim, ask(claim, &rpc_put, &put.base)))
         (void)claim_hold(claim, claim->options->arguments + 2);
 }
 

@@ -126,6 +126,9 @@ static void queues(struct synod *db)
     job = synod_take(db, T("t"), NULL);
     MUST(GOOD(job)->entries->deliveries == 2);
     GOOD(synod_settle(job, SYNOD_JOB_DONE, NULL));
+    NEXT(synod_take_within(db, T("t"), 20, NULL), SYNOD_BUSY);
+    GOOD(synod_publish(db, T("t"), T("y"), NULL));
+    MUST(GOOD(synod_take_within(db, T("t"), 1, NULL))->entries->deliveries == 1);
     NEXT(synod_settle(follower, SYNOD_JOB_DONE, NULL), SYNOD_INVALID);
 }
 

@@ -1,9 +1,12 @@
 """The blocking API on a healthy cluster."""
 import dataclasses
 import gc
+import importlib.util
 import inspect
 import json
+import os
 import pickle
+import subprocess
 import threading
 
 import cluster
@@ -185,11 +188,51 @@ def expiry_and_dead_letters(rig, db):
         queue.take(PATIENCE).retry()
     rig.check.equal("a job becomes a dead letter, and can be retried",
                     (queue.take(0), queue.retry_dead(), queue.take(PATIENCE).body), (None, 1, b"bad"))
+    hasty = db.queue("hasty")
+    hasty.configure(max_deliveries=1)
+    hasty.push("on its way")
+    rig.check("a timeout does not abandon a job that is on its way", hasty.take(1e-6) is not None)
     rig.check("the settings are stored", "--hold 1m30s --max-deliveries 2" in (shown := rig.command("queue", "show", "poison")), shown)
     rig.raises("a transaction cannot delete the empty prefix", ValueError, lambda: db.transaction(then=[synod.Delete("", prefix=True)]))
 
 
+def examples_are_typed(rig):
+    if not os.path.exists("/usr/bin/mypy"):
+        cluster.skip_part("mypy is not installed")
+        return
+    source = "\n".join(readme_blocks("python"))
+    checked = subprocess.run(["/usr/bin/mypy", "--strict", "--cache-dir=/dev/null", "-c", source], cwd=rig.run.folder,
+                             env={**os.environ, "PYTHONPATH": rig.packages}, capture_output=True, text=True, check=False)
+    rig.check("the examples of the README pass mypy", checked.returncode == 0, checked.stdout + checked.stderr)
+
+
+def green_threads(rig):
+    if importlib.util.find_spec("eventlet") is None:
+        cluster.skip_part("eventlet is not installed")
+        return
+    status, output, errors = rig.program("""
+        import eventlet
+        eventlet.monkey_patch()
+        import synod
+        db = synod.connect()
+        def work():
+            with db.lock("green"), db.queue("green").take() as job:
+                return job.body
+        workers = [eventlet.spawn(work) for _ in range(2)]
+        while db.count("green/") < 2:
+            eventlet.sleep(0.01)
+        for body in "ab":
+            db.queue("green").push(body)
+        print(sorted(worker.wait() for worker in workers))
+        db.lock("green", ttl=3600).acquire()""", imported=False)
+    rig.check("green threads wait side by side under eventlet", (status, output) == (0, "[b'a', b'b']\n"), (status, output, errors))
+    with synod.connect(rig.endpoints, timeout=PATIENCE) as db:
+        rig.check.equal("and their exit releases a lock", db.count("green/"), 0)
+
+
 def test(rig):
+    typed = rig.background(examples_are_typed, rig)
+    green_threads(rig)
     status, _, errors = rig.program("\n".join(readme_blocks("python")))
     rig.check.equal("the examples of the README", (status, errors), (0, ""))
     [example] = readme_blocks("python", "README.md")
@@ -199,3 +242,4 @@ def test(rig):
     with synod.connect(rig.cluster.endpoints, timeout=PATIENCE) as db:
         for part in keys, watches, locks, queues, expiry_and_dead_letters, threads:
             part(rig, db)
+    typed.result()

@@ -48,6 +48,30 @@ def close_during_ack(rig):
     rig.check.equal("close() completes another thread's acknowledgement", acknowledged.exception(PATIENCE), None)
 
 
+def waits_outlast_an_outage(rig):
+    living = rig.cluster.living()
+    with synod.connect([member.endpoint for member in living], timeout=2) as db:
+        holder, standby = (db.election("outage", name, ttl=2) for name in "ab")
+        holder.acquire()
+        waits = [rig.background(standby.acquire)]
+        cluster.wait_until("two candidates", lambda: db.count("outage/") == 2)
+        known = db.queue("outage")
+        known.take(0)
+        for member in living:
+            member.kill()
+        waits += [rig.background(wait) for wait in (db.lock("begun").acquire, known.take, db.queue("outage").take)]
+        rig.check("the holder learns of an outage", holder.wait_lost(PATIENCE))
+        rig.raises("a limited wait for a lock ends", synod.UnavailableError, lambda: db.lock("limited").acquire(2.5))
+        rig.raises("so does one for a job", synod.UnavailableError, lambda: known.take(0.5))
+        for member in living:
+            member.start()
+        cluster.wait_until("the members", lambda: all(member.healthy() for member in living))
+        rig.command("queue", "push", "outage", "--timeout=60s", "1", "2")
+        outcomes = [wait.exception(PATIENCE) or wait.result() for wait in waits]
+        rig.check("unlimited waits outlast it, also if they begin in it",
+                  [type(one) for one in outcomes] == [bool, bool, synod.Job, synod.Job] and all(outcomes), outcomes)
+
+
 def cluster_freezes(rig):
     living = rig.cluster.living()
     with synod.connect(living[0].endpoint, timeout=2) as db:
@@ -75,4 +99,5 @@ def cluster_freezes(rig):
 def test(rig):
     close_during_ack(rig)
     leader_dies(rig)
+    waits_outlast_an_outage(rig)
     cluster_freezes(rig)

@@ -261,6 +261,32 @@ static void an_unread_job_is_extended_and_may_be_lost(void **state)
     assert_int_equal(synod_wait(job, 0)->status, SYNOD_LOST);
 }
 
+static void a_job_on_its_way_outlasts_the_wait(void **state)
+{
+    (void)state;
+    Synod__V1__TakeResponse taken = SYNOD__V1__TAKE_RESPONSE__INIT;
+    Synod__V1__Delivery delivery = SYNOD__V1__DELIVERY__INIT;
+    Synod__V1__Entry entry = SYNOD__V1__ENTRY__INIT;
+    delivery.entry = &entry;
+    taken.deliveries = (Synod__V1__Delivery *[]){&delivery};
+    taken.n_deliveries = 1;
+    struct synod_task *job = synod_take_within(s.client, synod_text("q"), 10, NULL);
+    server_accept(&s);
+    assert_int_equal(synod_wait(job, 20)->status, SYNOD_PENDING);
+    answer_with(&taken.base);
+    assert_int_equal(synod_wait(job, 0)->status, SYNOD_OK);
+}
+
+static void a_limited_wait_ends_without_an_answer(void **state)
+{
+    (void)state;
+    struct synod_task *job = synod_take_within(s.client, synod_text("q"), 10, NULL);
+    server_accept(&s);
+    s.client->timeout_ms = 10;
+    task_schedule(job);
+    assert_int_equal(synod_wait(job, 5000)->status, SYNOD_UNAVAILABLE);
+}
+
 static void a_member_is_not_blamed_for_a_user_who_looks_seldom(void **state)
 {
     (void)state;
@@ -322,6 +348,8 @@ int main(void)
         TEST(an_old_token_is_renewed_but_not_for_ever, "ann:secret"),
         TEST(half_a_stream_is_not_told_twice, "ann:secret"),
         TEST(a_lock_that_was_lost_unread_is_not_yours, NULL),
+        TEST(a_job_on_its_way_outlasts_the_wait, NULL),
+        TEST(a_limited_wait_ends_without_an_answer, NULL),
         TEST(a_loss_does_not_wait_for_its_timer, NULL),
         TEST(an_unread_job_is_extended_and_may_be_lost, NULL),
         TEST(a_member_is_not_blamed_for_a_user_who_looks_seldom, NULL),
