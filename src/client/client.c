@@ -394,6 +394,8 @@ void client_use_endpoints(struct synod *client, const struct grpc_endpoint *endp
     struct synod_cluster *home = &client->home;
     task_free(home->login);
     grpc_connection_close(&home->connection);
+    failover_disconnect(&home->failover, "the client has new endpoints");
+    failover_release(&home->failover);
     free(client->grpc.token);
     client->grpc.token = NULL;
     *home = (struct synod_cluster){.next = home->next, .tasks = home->tasks};

@@ -5,8 +5,9 @@
 
 #include <stdlib.h>
 
-#define LISTED_FIRST_MS 500 /* no advertised URL is dialled while a listed endpoint has this time  \
-                             */
+#define LISTED_FIRST_MS                                                                            \
+    500 /* no advertised URL is dialled while a listed endpoint has this time                      \
+         */
 #define BRIEF_TIMEOUT_MS 2000
 
 const struct rpc_method rpc_health = {"/synod.Cluster/Health", &synod__health_response__descriptor,

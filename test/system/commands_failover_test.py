@@ -688,7 +688,7 @@ MEMBERSHIP = [
     Row("member engine raft", after=("member engine --json", '"engine":"raft"')),
     Row("member add m4 --peer-urls {m4_peer} --learner", after=("member list", "{m4_peer}"), check=check_change),
     Row("member remove {m4}", prepare=add_learner, after=("member list", lacks("{m4_peer}")), check=check_change),
-    Row("member update m1 --peer-urls {m1_peer},{closed} --era {era}", prepare=note_era, after=("member list", "{closed}")),
+    Row("member update m1 --peer-urls {m1_peer},{closed} --era {era}", prepare=note_era, after=("member list --json", "{closed}")),
     Row("member remove m1", after=("member list --json", lacks('"m1"')), check=check_change),
     Row("member promote m4 --era {era}", prepare=replace_first, check=check_change,
         after=("member list --json", '"name":"m4",[^}]*"is_learner":false')),

@@ -188,4 +188,8 @@ struct steady {
 bool steady_measure(struct demo *demo, uint32_t puts, uint32_t gets, uint32_t passes,
                     uint64_t warmup_ms, struct steady *ret_steady);
 
+/* Leaves in session->endpoints those that answer and have a leader, unless that is none of them.
+ * With `leader_only` it leaves the leader, or returns false after a message. */
+bool bench_choose_endpoints(struct session *session, bool leader_only);
+
 #endif

@@ -174,23 +174,39 @@ static enum exit_code read_config(const struct options *options, struct bench_co
     return check_config(options, config);
 }
 
-/* NULL after a message. */
-static const struct grpc_endpoint *leader_of(struct session *session)
+bool bench_choose_endpoints(struct session *session, bool leader_only)
 {
-    const struct grpc_endpoint *leader = NULL;
-    struct target *all =
-        targets_ask(session, &rpc_status, session->endpoints, session->endpoints_count);
-    for (size_t i = 0; i < session->endpoints_count; i++) {
+    size_t kept = 0;
+    session_resolve(session);
+    size_t count = session->endpoints_count;
+    if (count == 1 && !leader_only)
+        return true;
+    struct grpc_endpoint *chosen = allocated(calloc(count, sizeof *chosen));
+    struct target *all = targets_ask(session, &rpc_status, session->endpoints, count);
+    for (size_t i = 0; i < count; i++) {
         const Etcdserverpb__StatusResponse *said = (const void *)all[i].rpc.response;
-        if (said != NULL && said->header != NULL && said->leader == said->header->member_id)
-            leader = &session->endpoints[i];
+        bool leads =
+            said != NULL && said->header != NULL && said->leader == said->header->member_id;
+        bool serves = said != NULL ? said->leader != 0 : all[i].rpc.status.answered;
+        if (leader_only ? leads : serves)
+            chosen[kept++] = session->endpoints[i];
     }
-    targets_free(session, all, session->endpoints_count);
-    if (leader == NULL)
-        fprintf(
-            stderr,
-            "synod bench: none of the endpoints is the leader; add the leader to --endpoints\n");
-    return leader;
+    for (size_t i = 0, k = 0; i < count && kept > 0 && !leader_only; i++) {
+        if (k < kept && strcmp(chosen[k].text, session->endpoints[i].text) == 0)
+            k++;
+        else
+            print_safely(stderr, "synod bench: warning: skipping %s, which %s\n",
+                         session->endpoints[i].text,
+                         all[i].rpc.response != NULL ? "has no leader" : "does not answer");
+    }
+    targets_free(session, all, count);
+    memcpy(session->endpoints, chosen, kept * sizeof *chosen);
+    session->endpoints_count = kept > 0 ? kept : count;
+    free(chosen);
+    if (kept == 0 && leader_only)
+        fputs("synod bench: none of the endpoints is the leader; add the leader to --endpoints\n",
+              stderr);
+    return kept > 0 || !leader_only;
 }
 
 static enum exit_code run_session(struct session *session, const struct options *options)
@@ -204,12 +220,12 @@ static enum exit_code run_session(struct session *session, const struct options 
         session_print_error(session, &session->rpc.status);
         return code;
     }
-    session_resolve(session);
+    if (!bench_choose_endpoints(session, options_bool(options, "leader-only")))
+        return EXIT_CODE_UNREACHABLE;
     bench.client = &session->client;
-    bool leader_only = options_bool(options, "leader-only");
-    bench.endpoints = leader_only ? leader_of(session) : session->endpoints;
-    bench.endpoints_count = leader_only ? 1 : session->endpoints_count;
-    if (bench.endpoints == NULL || !bench_run(&bench))
+    bench.endpoints = session->endpoints;
+    bench.endpoints_count = options_bool(options, "leader-only") ? 1 : session->endpoints_count;
+    if (!bench_run(&bench))
         return EXIT_CODE_UNREACHABLE;
     if (session->json)
         report_json(&bench);

@@ -185,6 +185,7 @@ static enum exit_code run(struct session *session, const struct options *options
     enum exit_code code = session_call(session, &rpc_status, &hello.base);
     if (code != EXIT_CODE_OK)
         return code;
+    (void)bench_choose_endpoints(session, false);
     size_t members = session->endpoints_count;
     ensure(members > 0);
     int64_t first_lease = (int64_t)(uv_hrtime() << 16 & INT64_MAX) + 1;

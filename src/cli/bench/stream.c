@@ -444,6 +444,7 @@ static void print_table(const struct load_config *config, const struct load_targ
 static enum exit_code run(struct session *session, const struct options *options)
 {
     struct grpc_endpoint redis;
+    (void)bench_choose_endpoints(session, false);
     struct load_target targets[2] = {
         {"synod", session->endpoints, session->endpoints_count, .login = session->login},
         {.name = "redis", .endpoints = &redis, .endpoints_count = 1}};
