@@ -80,6 +80,7 @@ struct synod {
     struct list notified; /* for synod_notified */
     struct list leases;   /* the tasks that keep one alive */
     uint64_t polled_ms;
+    uint64_t renewed_ms; /* when one of those was last granted or renewed; 0: never */
 
     pthread_mutex_t mutex; /* guards all fields; recursive, as tasks start children by the API */
     pthread_cond_t replied;

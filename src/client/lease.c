@@ -64,6 +64,7 @@ static void confirmed(struct lease *lease, struct reply *reply, int64_t ttl_s, b
         list_splice(&task->client->runnable, &task->client->blocked);
     lease->moving = false;
     lease->confirmed_at = task->cluster;
+    task->client->renewed_ms = task_now(task);
     list_move(&task->client->leases, &task->lease_link);
     uint64_t ttl_ms = (uint64_t)ttl_s * 1000;
     task->held_until_ms = task->sent_ms + ttl_ms / 10 * 9;

@@ -306,7 +306,8 @@ static void limit_wait(struct job *job)
     bool over = task_now(task) >= job->until_ms;
     task->alarm_ms = over ? grpc_deadline(job->until_ms, task->client->timeout_ms) : job->until_ms;
     if (task_now(task) >= task->alarm_ms ||
-        (over && unsent && (task->tries > 0 || connection->failures > 0)))
+        (over && unsent &&
+         (task->tries > 0 || connection->failures > 0 || task->cluster->failover.leaderless)))
         task_end(task, SYNOD_UNAVAILABLE, GRPC_UNAVAILABLE,
                  connection->failures > 0 ? connection->error : "no member answered in time");
     else if (unsent && job->request.wait_ms != wait_left_ms(job))

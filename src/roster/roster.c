@@ -242,8 +242,8 @@ static void list_members(struct roster *roster)
     for (size_t i = 0; i < roster->count; i++) {
         const json_t *entry = status_member_at(roster->document, i);
         struct roster_member *member = &roster->members[i];
-        *member = (struct roster_member){from_list ? roster->list->members[i]->id
-                                                   : field_id(entry, "id")};
+        *member = (struct roster_member){.id = from_list ? roster->list->members[i]->id
+                                                         : field_id(entry, "id")};
         snprintf(member->name, sizeof member->name, "%s",
                  from_list ? roster->list->members[i]->name : field_text(entry, "name"));
     }

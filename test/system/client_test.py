@@ -119,6 +119,8 @@ def no_quorum(run, check):
         status, output = shell(run, f"{synod} {command}")
         check(f"{command}: the outcome is unknown",
               status == 5 and "outcome is unknown" in output, f"{status}: {output}")
+    status, output = shell(run, f"{synod} lock a --wait 2s -- true")
+    check("lock --wait: an outage is not taken for a holder", status == 4 and "quorum" in output, f"{status}: {output}")
     status, output = shell(run, f"{synod} get a")
     check("get a: nothing was read", status == 4 and "Nothing was read" in output,
           f"{status}: {output}")

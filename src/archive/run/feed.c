@@ -4,8 +4,6 @@
 
 #define DIAL_TIMEOUT_MS 1000
 #define PROBE_MIN_MS 500
-#define NOT_A_MEMBER                                                                               \
-    "this advertised client URL leads to another cluster; list all members in --endpoints"
 
 static const struct rpc_method position = {"/synod.v1.Archive/Position",
                                            .response = &synod__v1__position_response__descriptor};
@@ -270,7 +268,9 @@ bool feed_discover(struct feed *feed)
         return false;
     if (!feed_connected(feed) || (feed->connection.endpoint >= feed->roster.listed_count &&
                                   list->header->cluster_id != feed->roster.cluster))
-        return feed_leave(feed, NOT_A_MEMBER);
+        return feed_leave(
+            feed,
+            "this advertised client URL leads to another cluster; list all members in --endpoints");
     feed->member = list->header->member_id;
     bool first = feed->roster.list == NULL;
     roster_learn(&feed->roster, (void *)feed->unary.response);
@@ -303,7 +303,9 @@ bool feed_connect(struct feed *feed)
             return feed_leave(feed, "");
         feed->epoch = connection->epoch;
         if (!may_use(feed))
-            return feed_leave(feed, NOT_A_MEMBER);
+            return feed_leave(feed,
+                              "this advertised client URL leads to another cluster or a proxy, or "
+                              "has not identified itself in time; list all members in --endpoints");
         if (!log_in(feed))
             return false;
     }

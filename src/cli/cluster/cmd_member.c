@@ -124,8 +124,12 @@ static enum exit_code member_list(struct session *session)
     struct survey survey = {0};
     Etcdserverpb__MemberListRequest request = ETCDSERVERPB__MEMBER_LIST_REQUEST__INIT;
     survey_take(&survey, session);
-    request.linearizable = status_serves(survey.best);
-    enum exit_code code = session_call(session, &rpc_member_list, &request.base);
+    request.linearizable = survey.best == NULL || survey.listed_serves;
+    enum exit_code code = EXIT_CODE_UNREACHABLE;
+    if (survey.best != NULL || survey.older)
+        code = session_call(session, &rpc_member_list, &request.base);
+    else
+        survey_print(&survey, stderr);
     if (code == EXIT_CODE_OK)
         show_list(session, &survey);
     survey_release(&survey);

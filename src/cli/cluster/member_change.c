@@ -221,7 +221,7 @@ static enum exit_code check_era(struct change *change)
         return code;
     fprintf(stderr,
             "synod member: the current configuration is %" PRIu32 ", not --era %" PRIu32
-            "; nothing was changed. Check `synod member list`, and try again\n",
+            "; nothing was changed. Check `synod member engine`, and try again\n",
             agreement->era, change->era);
     return EXIT_CODE_FAILED;
 }
@@ -236,7 +236,10 @@ static enum exit_code update(struct change *change)
     request.id = change->member->id;
     request.peerurls = (char **)(uintptr_t)change->peer_urls;
     request.n_peerurls = change->peer_urls_count;
-    return carry_out(change, &rpc_member_update, &request.base, "updated");
+    code = carry_out(change, &rpc_member_update, &request.base, "updated");
+    if (code == EXIT_CODE_OK && !change->session->json)
+        puts("If it does not listen at these peer URLs yet, restart it with them.");
+    return code;
 }
 
 /* --- remove -----------------------------------------------------------------------------------*/
@@ -276,7 +279,8 @@ static enum exit_code remove_member(struct change *change)
         print_safely(stderr, "synod member: cannot remove %s: %s.\n", change->label, buffer);
         if (membership_voters(&change->before) > 1)
             fputs(monitored
-                      ? "Bring them back, or remove them first; `synod status` names the cause.\n"
+                      ? "Bring back what is down, or remove it first; `synod status` names the "
+                        "cause.\n"
                       : "If they run, add their addresses to --endpoints. Otherwise start them, or "
                         "remove them first.\n",
                   stderr);

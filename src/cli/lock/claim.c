@@ -41,6 +41,7 @@ static void claim_end(struct claim *claim, int code, const char *why)
 static void begin_waiting(struct claim *claim)
 {
     uint64_t ns = (uint64_t)options_duration_ns(claim->options, "wait");
+    claim->began_ms = claim->session->synod->grpc.now_ms;
     claim->give_up_ms = ns == 0 ? 0 : now_ms() + ns / MILLISECOND;
 }
 
@@ -63,8 +64,15 @@ static void check_wait(struct claim *claim)
 {
     struct session *session = claim->session;
     struct synod_error outage;
-    bool troubled = synod_outage_ms(session->synod, &outage) >
-                    claim->ttl_s * 1000 + (int64_t)session->timeout_ms;
+    const struct synod *client = session->synod;
+    uint64_t ttl_ms = (uint64_t)claim->ttl_s * 1000;
+    uint64_t due_ms = client->renewed_ms != 0 ? client->renewed_ms + ttl_ms : claim->began_ms;
+    bool leaseless = claim->task != NULL && client->grpc.now_ms > due_ms + session->timeout_ms;
+    int64_t outage_ms = synod_outage_ms(session->synod, &outage);
+    bool troubled = leaseless || outage_ms > (int64_t)(ttl_ms + session->timeout_ms);
+    if (outage_ms == 0)
+        snprintf(outage.message, sizeof outage.message,
+                 "no lease is granted or renewed; run `synod status` to check the quorum");
     if (claim->give_up_ms != 0 && now_ms() >= claim->give_up_ms)
         claim_end(claim, troubled ? EXIT_CODE_UNREACHABLE : EXIT_CODE_BUSY,
                   troubled ? outage.message : "timed out waiting");

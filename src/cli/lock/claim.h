@@ -20,6 +20,7 @@ struct claim {
     int64_t ttl_s;                  /* as requested */
     struct synod_task *task;        /* the lock or the lease, */
     const struct synod_reply *held; /* and its reply; NULL: none yet */
+    uint64_t began_ms;              /* of the wait, on the client's clock */
     uint64_t give_up_ms;            /* 0: never */
     uint64_t held_until_ms;         /* as last confirmed */
     bool replaceable;               /* set by the user: see claim_replace_lease */

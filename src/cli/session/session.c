@@ -223,15 +223,22 @@ enum exit_code session_login(struct session *session)
     return code;
 }
 
-enum exit_code session_login_or_explain(struct session *session)
+void session_explain_login(const struct session *session, enum exit_code code)
 {
-    enum exit_code code = session_login(session);
+    const struct synod *client = session->synod;
     if (code != EXIT_CODE_OK)
         session_print_error(session, &session->rpc.status);
-    if (code == EXIT_CODE_UNREACHABLE && session->synod->home.connection.reached)
+    if (code == EXIT_CODE_UNREACHABLE && client->home.connection.reached && client->user != NULL &&
+        !client->home.logged_in)
         fputs("Logging in with a password needs a quorum. Without one, use a client certificate "
               "for root (--cert, --key), if the members run with --client-cert-auth.\n",
               stderr);
+}
+
+enum exit_code session_login_or_explain(struct session *session)
+{
+    enum exit_code code = session_login(session);
+    session_explain_login(session, code);
     return code;
 }
 

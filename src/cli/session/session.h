@@ -71,6 +71,8 @@ void session_release(struct session *session);
 enum exit_code session_login(struct session *session);
 /* The same for a command that needs no quorum otherwise. Prints the error. */
 enum exit_code session_login_or_explain(struct session *session);
+/* Prints that error for a call that may have failed at its login, unless `code` is EXIT_CODE_OK. */
+void session_explain_login(const struct session *session, enum exit_code code);
 /* Runs the loop until the task has its next reply. */
 const struct synod_reply *session_wait(struct session *session, struct synod_task *task);
 /* Puts a reply's status into session->rpc.status, and returns its exit code. */
@@ -144,8 +146,10 @@ struct target {
  * for each of their addresses into session->endpoints. Earlier pointers into that become invalid.
  */
 void session_resolve(struct session *session);
-/* Logs in, reads the member list, and opens a roster of the session's endpoints. The result is that
- * of the list, as for session_try. Close the roster in any case. */
+/* Opens a roster of the session's endpoints. */
+void session_roster_open(struct session *session, struct roster *ret_roster);
+/* The same after a login, and with the member list. The result is that of the list, as for
+ * session_try. Close the roster in any case. */
 enum exit_code session_roster(struct session *session, struct roster *ret_roster);
 /* Calls a method that takes an empty request at all endpoints, and waits until each has answered or
  * failed. Returns one target for each. */

@@ -82,14 +82,19 @@ void session_resolve(struct session *session)
     free(names);
 }
 
-enum exit_code session_roster(struct session *session, struct roster *ret_roster)
+void session_roster_open(struct session *session, struct roster *ret_roster)
 {
-    Etcdserverpb__MemberListRequest request = ETCDSERVERPB__MEMBER_LIST_REQUEST__INIT;
-    enum exit_code code = session_try(session, &rpc_member_list, &request.base);
     *ret_roster = (struct roster){&session->client.loop, session->client.grpc, session->timeout_ms,
                                   .confidential = session->login.name[0] != '\0'};
     session_resolve(session);
     roster_open(ret_roster, session->endpoints, session->endpoints_count);
+}
+
+enum exit_code session_roster(struct session *session, struct roster *ret_roster)
+{
+    Etcdserverpb__MemberListRequest request = ETCDSERVERPB__MEMBER_LIST_REQUEST__INIT;
+    enum exit_code code = session_try(session, &rpc_member_list, &request.base);
+    session_roster_open(session, ret_roster);
     roster_learn(ret_roster, session_take_response(session));
     return code;
 }

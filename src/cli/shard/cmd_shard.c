@@ -269,12 +269,14 @@ static enum exit_code list(struct session *session)
     enum exit_code code = call_shard(session, &rpc_shard_list, &request.base);
     if (code != EXIT_CODE_OK)
         return code;
+    Synod__V1__ShardResponse *response = session_take_response(session);
     session_resolve(session);
     json_t *conflicts = shard_two_owners(session);
     if (session->json)
-        print_json(session_response(session), conflicts);
+        print_json(response, conflicts);
     else
-        print_records(session_response(session), json_array_size(conflicts) > 0);
+        print_records(response, json_array_size(conflicts) > 0);
+    synod__v1__shard_response__free_unpacked(response, NULL);
     for (size_t i = 0; !session->json && i < json_array_size(conflicts); i++)
         print_safely(stdout, "\n! %s\n  %s\n", field_text(json_array_get(conflicts, i), "text"),
                      field_text(json_array_get(conflicts, i), "advice"));

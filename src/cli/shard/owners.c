@@ -125,7 +125,11 @@ static bool is_hidden(const Synod__V1__ShardRecord *own)
 static void warn_unchecked(const struct session *session, const struct grpc_endpoint *endpoint)
 {
     static bool warned;
-    if (!warned)
+    const struct grpc_status *status = &session->rpc.status;
+    if (!warned && session_exit_code(status) == EXIT_CODE_UNREACHABLE)
+        print_safely(stderr, "synod %s: warning: two owners were not checked: %s\n",
+                     session->command, status->message);
+    else if (!warned)
         print_safely(stderr,
                      "synod %s: warning: two owners were not checked: add --user with a name and "
                      "password that %s accepts\n",

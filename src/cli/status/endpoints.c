@@ -147,7 +147,18 @@ static void print_live(const struct rows *rows, struct live *live)
     free(text);
 }
 
-/* A proxy hides the members, so it stands for them. */
+/* A proxy stands for its members if none of them can be reached directly. */
+static bool only_proxied(struct roster *roster)
+{
+    bool proxied = false;
+    roster_settle(roster);
+    for (size_t i = 0; i < roster->listed_count; i++)
+        proxied |= roster->contacts[i].proxy;
+    for (size_t i = 0; i < roster->count; i++)
+        proxied &= !roster->members[i].reached;
+    return proxied;
+}
+
 enum exit_code endpoints_status(struct session *session, bool cluster, struct live *live)
 {
     Etcdserverpb__StatusRequest request = ETCDSERVERPB__STATUS_REQUEST__INIT;
@@ -157,15 +168,14 @@ enum exit_code endpoints_status(struct session *session, bool cluster, struct li
     size_t spares = 0;
     size_t errors = 0;
     enum exit_code code = session_roster(session, roster);
+    bool unknown = session->synod->user != NULL && !session->synod->home.logged_in;
+    if (code != EXIT_CODE_OK && (cluster || (unknown && live == NULL)))
+        session_explain_login(session, code);
     if (code != EXIT_CODE_OK && cluster) {
-        session_print_error(session, &session->rpc.status);
         roster_close(roster);
         return code;
     }
-    if (cluster)
-        roster_settle(roster);
-    for (size_t i = 0; i < roster->listed_count; i++)
-        cluster &= !roster->contacts[i].proxy;
+    cluster = cluster && !only_proxied(roster);
     size_t listed = cluster ? 0 : session->endpoints_count;
     struct target *targets = targets_call(session, &rpc_status, &request.base, session->timeout_ms,
                                           session->endpoints, listed);

@@ -113,6 +113,8 @@ static void collect(struct survey *survey, struct roster *roster)
         bool counts = contact->listed || contact->document != NULL;
         for (size_t m = 0; m < roster->count; m++)
             counts |= roster->members[m].contact == contact;
+        survey->listed_serves |=
+            contact->listed && contact->document != NULL && status_serves(contact->document);
         if (counts)
             survey_add(survey, contact->endpoint.text, &contact->health);
     }

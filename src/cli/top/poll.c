@@ -23,7 +23,7 @@ bool top_is_refusal(const struct grpc_status *status)
 void top_poll_open(struct top_poll *poll, struct session *session)
 {
     *poll = (struct top_poll){.session = session};
-    (void)session_roster(session, &poll->roster);
+    session_roster_open(session, &poll->roster); /* reading the member list would count as load */
     poll->sources = allocated(calloc(poll->roster.contacts_count, sizeof *poll->sources));
 }
 

@@ -48,6 +48,7 @@ static void state_reply(struct call *call)
 static void call_member_state(struct call *call, const void *message)
 {
     (void)message;
+    call->meter.operation = NULL; /* `synod top` asks this too */
     state_reply(call);
 }
 

@@ -56,11 +56,25 @@ static void host_update(struct apply *apply, struct plan_host *host, const struc
                               : rpc->status.message);
 }
 
+/* Without root's token, because another server may have taken over a host's address. */
+static struct target *call_hosts(struct apply *apply, const struct rpc_method *method,
+                                 const ProtobufCMessage *request, uint64_t timeout_ms, size_t first,
+                                 size_t count)
+{
+    struct grpc_client *grpc = apply->session.client.grpc;
+    char *token = grpc->token;
+    grpc->token = NULL;
+    struct target *targets =
+        targets_call(&apply->session, method, request, timeout_ms, &apply->endpoints[first], count);
+    grpc->token = token;
+    return targets;
+}
+
 void hosts_ask(struct apply *apply)
 {
     Synod__StateRequest request = SYNOD__STATE_REQUEST__INIT;
-    struct target *targets = targets_call(&apply->session, &rpc_member_state, &request.base,
-                                          ASK_TIMEOUT_MS, apply->endpoints, apply->endpoints_count);
+    struct target *targets = call_hosts(apply, &rpc_member_state, &request.base, ASK_TIMEOUT_MS, 0,
+                                        apply->endpoints_count);
     uint64_t cluster_id = 0;
     for (size_t i = 0; i < apply->endpoints_count; i++) {
         const Synod__StateResponse *response = (const void *)targets[i].rpc.response;
@@ -82,8 +96,8 @@ enum round hosts_bootstrap(struct apply *apply)
     for (size_t i = 0; i < apply->view.hosts_count && round == ROUND_WAIT; i++) {
         if (apply->view.hosts[i].state != HOST_AWAITS_BOOTSTRAP)
             continue;
-        struct target *target = targets_call(&apply->session, &rpc_bootstrap, &request.base,
-                                             BOOTSTRAP_TIMEOUT_MS, &apply->endpoints[i], 1);
+        struct target *target =
+            call_hosts(apply, &rpc_bootstrap, &request.base, BOOTSTRAP_TIMEOUT_MS, i, 1);
         const struct grpc_status *status = &target->rpc.status;
         apply->sent |= status->sent;
         if (status->error == ERROR_PASSWORD_WRONG) {

@@ -72,7 +72,7 @@ enum round members_read(struct apply *apply)
     const Etcdserverpb__MemberListResponse *list =
         link_call(apply, &rpc_member_list, &request.base);
     json_t *status = status_parse(list != NULL ? link_call(apply, &rpc_health, &empty.base) : NULL);
-    if (status == NULL)
+    if (list == NULL || status == NULL)
         return link_failure(apply, "list its members");
     apply->era = agreement != NULL ? agreement->era : 0;
     apply->cluster_id = list->header != NULL ? list->header->cluster_id : 0;
