@@ -15,6 +15,8 @@
 static const struct option flags[] = {
     {"archive", OPTION_STRING, .hint = "URL",
      .help = "add an archiver that writes to s3://BUCKET/PREFIX, or to a directory on its host"},
+    {"archive-host", OPTION_STRING, .hint = "HOST",
+     .help = "the host that runs the archiver, for synod apply --ssh; it may be a member's"},
     {"renew", OPTION_BOOL,
      .help = "renew all certificates, not only those that expire within 90 days"},
     {.name = NULL},
@@ -91,22 +93,49 @@ static bool add_archive(struct init *init, const char *location)
                             d->archive.text);
 }
 
+static bool add_archive_host(struct init *init, const char *typed)
+{
+    const struct description *d = &init->description;
+    char host[NET_HOST_MAX];
+    const char *problem = host_problem(typed, host);
+    if (problem != NULL)
+        return text_fail(&init->error, "--archive-host \"%s\" %s", typed, problem);
+    if (d->archive.text == NULL)
+        return text_fail(&init->error, "--archive-host needs an archive; add --archive URL");
+    if (d->archive_host.text == NULL)
+        return edit_add_key(init, "archive-host", host, NULL);
+    return strcmp(d->archive_host.text, host) == 0 ||
+           description_fail(d, d->archive_host.line, &init->error,
+                            "the archiver's host is already %s; to move it, edit this line",
+                            d->archive_host.text);
+}
+
+static bool add_arguments(struct init *init, const struct options *options)
+{
+    for (int i = 1; i < options->arguments_count; i++)
+        if (!add_member(init, options->arguments[i]))
+            return false;
+    if (init->description.members_count == 0)
+        return true;
+    return (!options_given(options, "archive") ||
+            add_archive(init, options_string(options, "archive"))) &&
+           (!options_given(options, "archive-host") ||
+            add_archive_host(init, options_string(options, "archive-host")));
+}
+
 /* Reads the description, adds the arguments, and checks the result. Writes nothing. */
 static bool describe(struct init *init, const struct options *options)
 {
     struct description *d = &init->description;
     if (init_exists(init, DESCRIPTION_FILE) && !description_read(init->directory, d, &init->error))
         return false;
-    for (int i = 1; i < options->arguments_count; i++)
-        if (!add_member(init, options->arguments[i]))
-            return false;
+    if (options != NULL && !add_arguments(init, options))
+        return false;
     if (d->members_count == 0)
         return text_fail(&init->error,
                          "%s does not exist; to create it, name the members: synod init DIR "
                          "m1=HOST m2=HOST m3=HOST",
                          init_path(init, DESCRIPTION_FILE));
-    if (options_given(options, "archive") && !add_archive(init, options_string(options, "archive")))
-        return false;
     return settings_check(d, &init->error) && folders_check(init);
 }
 
@@ -152,22 +181,20 @@ static enum exit_code update(struct init *init, const struct options *options, i
         return EXIT_CODE_FAILED;
     }
     bool good = (existed || lock_directory(init, ret_lock)) && secrets_open(init) && record(init) &&
-                folders_write(init) && init_report(init);
-    return good ? EXIT_CODE_OK : EXIT_CODE_FAILED;
+                folders_write(init);
+    if (good)
+        init_warn(init);
+    return good && (options == NULL || init_report(init)) ? EXIT_CODE_OK : EXIT_CODE_FAILED;
 }
 
-static enum exit_code run(struct options *options)
+/* `options` is NULL for init_update. */
+static enum exit_code run_in(const char *directory, const struct options *options)
 {
     char error[2 * PATH_MAX];
     int lock = -1;
-    const char *directory = options->arguments[0];
     size_t size = strlen(directory);
-    struct init init = {.renew = options_bool(options, "renew"),
+    struct init init = {.renew = options != NULL && options_bool(options, "renew"),
                         .error = text_of(error, sizeof error)};
-    if (size == 0 || !bytes_printable(bytes_text(directory)) ||
-        (strchr(directory, '=') != NULL && strchr(directory, '/') == NULL))
-        return usage_error(options, "the first argument must be the cluster's directory, as in: "
-                                    "synod init prod m1=10.0.0.1");
     while (size > 1 && directory[size - 1] == '/')
         size--;
     arena_init(&init.arena, mem_system());
@@ -183,6 +210,21 @@ static enum exit_code run(struct options *options)
     description_release(&init.description);
     arena_release(&init.arena);
     return code;
+}
+
+enum exit_code init_update(const char *directory)
+{
+    return run_in(directory[0] != '\0' ? directory : ".", NULL);
+}
+
+static enum exit_code run(struct options *options)
+{
+    const char *directory = options->arguments[0];
+    if (directory[0] == '\0' || !bytes_printable(bytes_text(directory)) ||
+        (strchr(directory, '=') != NULL && strchr(directory, '/') == NULL))
+        return usage_error(options, "the first argument must be the cluster's directory, as in: "
+                                    "synod init prod m1=10.0.0.1");
+    return run_in(directory, options);
 }
 
 const struct subcommand cmd_init = {&spec, .run = run};

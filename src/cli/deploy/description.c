@@ -173,22 +173,39 @@ static struct insertion insertion_of(struct reading *r, const yaml_node_t *node,
 
 /* --- Sections --------------------------------------------------------------------------------- */
 
+/* In the form of described_member. NULL after an error. */
+static const char *host_at(struct reading *r, const yaml_node_t *node, const char *what)
+{
+    char host[NET_HOST_MAX];
+    /* To YAML, an IPv6 address in brackets is a list of one. */
+    const yaml_node_t *only = item_at(r, node, 1) == NULL ? item_at(r, node, 0) : NULL;
+    const char *typed = text_at(r, only != NULL ? only : node, what);
+    if (typed == NULL)
+        return NULL;
+    const char *problem = host_problem(typed, host);
+    if (problem == NULL)
+        return arena_string(&r->d->arena, bytes_text(host));
+    FAIL(r, line_of(node), "the host \"%s\" %s", typed, problem);
+    return NULL;
+}
+
+static bool is_listed(const char *name, const char *const *names, size_t count)
+{
+    for (size_t i = 0; i < count; i++)
+        if (strcmp(name, names[i]) == 0)
+            return true;
+    return false;
+}
+
 static bool read_member(struct reading *r, const struct entry *entry)
 {
     struct description *d = r->d;
-    char host[NET_HOST_MAX];
     const char *problem = member_name_problem(entry->key);
     if (problem != NULL)
         return FAIL(r, entry->line, "the member name \"%s\" %s", entry->key, problem);
-    /* To YAML, an IPv6 address in brackets is a list of one. */
-    const yaml_node_t *only =
-        item_at(r, entry->value, 1) == NULL ? item_at(r, entry->value, 0) : NULL;
-    const char *typed = text_at(r, only != NULL ? only : entry->value, "a member's host");
-    if (typed == NULL)
+    const char *host = host_at(r, entry->value, "a member's host");
+    if (host == NULL)
         return false;
-    problem = host_problem(typed, host);
-    if (problem != NULL)
-        return FAIL(r, entry->line, "the host \"%s\" %s", typed, problem);
     for (size_t i = 0; i < d->members_count; i++)
         if (strcmp(d->members[i].host, host) == 0)
             return FAIL(r, entry->line,
@@ -196,8 +213,8 @@ static bool read_member(struct reading *r, const struct entry *entry)
                         d->members[i].name, entry->key, host);
     if (d->members_count == MEMBERS_MAX)
         return FAIL(r, entry->line, "a cluster can have at most %d members", MEMBERS_MAX);
-    d->members[d->members_count++] = (struct described_member){
-        .name = entry->key, .host = arena_string(&d->arena, bytes_text(host)), .line = entry->line};
+    d->members[d->members_count++] =
+        (struct described_member){.name = entry->key, .host = host, .line = entry->line};
     return true;
 }
 
@@ -214,14 +231,37 @@ static struct described_grant *grant_of(struct description *d, const char *prefi
     return &user->grants[user->grants_count++];
 }
 
+static bool read_roles(struct reading *r, const struct entry *entry)
+{
+    struct described_user *user = &r->d->users[r->d->users_count - 1];
+    const yaml_node_t *item;
+    for (size_t i = 0; (item = item_at(r, entry->value, i)) != NULL; i++) {
+        const char *role = text_at(r, item, "a role");
+        if (role == NULL)
+            return false;
+        if (role[0] == '\0' || !bytes_printable(bytes_text(role)))
+            return FAIL(r, line_of(item), "a role's name must be one line of text");
+        if (i == ENTRIES_MAX)
+            return FAIL(r, line_of(item), "a user can have at most %u roles", ENTRIES_MAX);
+        if (strcmp(role, user->name) == 0 || is_listed(role, user->roles, user->roles_count))
+            continue;
+        user->roles = arena_more(&r->d->arena, user->roles, user->roles_count, sizeof *user->roles);
+        user->roles[user->roles_count++] = role;
+    }
+    return true;
+}
+
 static bool read_permission(struct reading *r, const struct entry *entry)
 {
+    if (strcmp(entry->key, "roles") == 0)
+        return read_roles(r, entry);
     bool both = strcmp(entry->key, "readwrite") == 0;
     bool read = both || strcmp(entry->key, "read") == 0;
     bool write = both || strcmp(entry->key, "write") == 0;
     const yaml_node_t *item;
     if (!read && !write)
-        return FAIL(r, entry->line, "unknown permission \"%s\"; use read, write or readwrite",
+        return FAIL(r, entry->line,
+                    "unknown permission \"%s\"; use read, write or readwrite, or roles",
                     entry->key);
     for (size_t i = 0; (item = item_at(r, entry->value, i)) != NULL; i++) {
         const char *prefix = text_at(r, item, "a prefix");
@@ -304,6 +344,23 @@ static bool read_archive(struct reading *r, const struct entry *entry)
     return problem == NULL || FAIL(r, entry->line, "archive %s", problem);
 }
 
+static bool read_load_balancer(struct reading *r, const struct entry *entry)
+{
+    struct description *d = r->d;
+    const yaml_node_t *item;
+    for (size_t i = 0; (item = item_at(r, entry->value, i)) != NULL; i++) {
+        const char *host = host_at(r, item, entry->key);
+        if (host == NULL)
+            return false;
+        if (i == DESCRIPTION_BALANCER_MAX)
+            return FAIL(r, line_of(item), "load-balancer can have at most %u names",
+                        DESCRIPTION_BALANCER_MAX);
+        if (!is_listed(host, d->load_balancer, d->load_balancer_count))
+            d->load_balancer[d->load_balancer_count++] = host;
+    }
+    return true;
+}
+
 static bool read_recorded(struct reading *r, const struct entry *entry, struct described_value *ret)
 {
     ret->line = entry->line;
@@ -319,8 +376,8 @@ static bool read_recorded(struct reading *r, const struct entry *entry, struct d
 static bool refuse_key(struct reading *r, const struct entry *entry)
 {
     static const char *const keys[] = {
-        "members",     "users",     "archive",      "settings",
-        "client-port", "peer-port", "metrics-port", "client-certificates"};
+        "members",  "users",       "archive",   "archive-host", "load-balancer",
+        "settings", "client-port", "peer-port", "metrics-port", "client-certificates"};
     const char *near = nearest_name(entry->key, keys, COUNT_OF(keys));
     FAIL(r, entry->line, "unknown key \"%s\"", entry->key);
     if (near != NULL)
@@ -349,6 +406,12 @@ static bool read_section(struct reading *r, const struct entry *entry)
         return read_mapping(r, entry->value, "auto-compaction-retention: 1h", read_setting);
     if (strcmp(key, "archive") == 0)
         return read_archive(r, entry);
+    if (strcmp(key, "archive-host") == 0) {
+        d->archive_host = (struct described_value){key, host_at(r, entry->value, key), entry->line};
+        return d->archive_host.text != NULL;
+    }
+    if (strcmp(key, "load-balancer") == 0)
+        return read_load_balancer(r, entry);
     if (strcmp(key, "client-port") == 0)
         return read_port(r, entry, &d->client_port);
     if (strcmp(key, "peer-port") == 0)
@@ -392,6 +455,10 @@ static bool read_document(struct reading *r)
                     d->client_port, d->peer_port, d->metrics_port);
     if (d->client_certificates && !d->tls)
         return FAIL(r, r->certificates_line, "client-certificates needs \"tls: true\"");
+    if (d->archive_host.text != NULL && d->archive.text == NULL)
+        return FAIL(r, d->archive_host.line,
+                    "archive-host needs a line such as \"archive: s3://BUCKET/PREFIX\"; add one, "
+                    "or remove this line");
     d->after_all = insertion_of(r, root, true);
     for (size_t i = 0; i < d->members_count; i++) {
         d->members[i].peer_url = url_of(d, d->members[i].host, d->peer_port);

@@ -13,6 +13,7 @@
 #define DESCRIPTION_SIZE_MAX ((size_t)256 * 1024)
 #define DESCRIPTION_NAME_MAX 63u
 #define DESCRIPTION_USERS_MAX 1000u
+#define DESCRIPTION_BALANCER_MAX 32u
 #define DESCRIPTION_VALUES_MAX ((size_t)1024 * 1024) /* bytes, after aliases are expanded */
 #define ARCHIVER_NAME "archiver"                     /* its user, and its folder */
 
@@ -35,6 +36,8 @@ struct described_user {
     const char *name;
     struct described_grant *grants; /* each prefix once */
     size_t grants_count;
+    const char **roles; /* further roles, each once; never the role with the user's own name */
+    size_t roles_count;
     size_t line;
 };
 
@@ -68,6 +71,9 @@ struct description {
     struct described_user *users; /* without root and the archiver */
     size_t users_count;
     struct described_value archive;
+    struct described_value archive_host; /* in the form of a member's host; only with an archive */
+    const char *load_balancer[DESCRIPTION_BALANCER_MAX]; /* its hosts, likewise; each once */
+    size_t load_balancer_count;
     struct described_value *settings; /* only `synod init` checks their names and values */
     size_t settings_count;
     uint16_t client_port;
@@ -90,6 +96,9 @@ bool description_read(const char *directory, struct description *ret, struct tex
 bool description_parse(const char *path, struct bytes text, struct description *ret,
                        struct text *error);
 void description_release(struct description *description);
+/* 32 hexadecimal digits: a hash of the token and the settings that all members share. The members,
+ * users and archive do not count. "" without a token. */
+const char *description_stamp(const struct description *description, struct arena *arena);
 /* Writes "PATH:LINE: " and the problem to `error`, and returns false. */
 bool description_fail(const struct description *description, size_t line, struct text *error,
                       const char *format, ...) PRINTF_LIKE(4);

@@ -4,6 +4,7 @@
 #define SYNOD_CLI_DEPLOY_INIT_H
 
 #include "cli/deploy/description.h"
+#include "terminal/terminal.h"
 
 #include <openssl/types.h>
 #include <sys/types.h>
@@ -41,6 +42,10 @@ struct init {
 };
 
 #define init_format(init, ...) arena_print(&(init)->arena, __VA_ARGS__)
+
+/* cmd_init.c: what `synod init DIRECTORY` does, but it prints only warnings and errors, and leaves
+ * the UNREPORTED marks. It locks the directory while it runs. */
+enum exit_code init_update(const char *directory);
 
 /* files.c */
 /* A double-quoted word that sh and systemd's EnvironmentFile read alike; bare if that is safe. */
@@ -93,7 +98,9 @@ bool folders_check(struct init *init);
 /* Writes the folders of all hosts, and the files of all users. */
 bool folders_write(struct init *init);
 
-/* report.c: prints what the operator must do next. */
+/* report.c */
+void init_warn(struct init *init);
+/* Prints what the operator must do next. */
 bool init_report(struct init *init);
 
 #endif

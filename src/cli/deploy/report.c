@@ -75,7 +75,7 @@ static void print_logins(struct init *init)
            user);
 }
 
-static void print_warnings(struct init *init)
+void init_warn(struct init *init)
 {
     if (ca_expires_soon(&init->client_ca) || ca_expires_soon(&init->peer_ca))
         print_safely(stderr,
@@ -96,14 +96,14 @@ bool init_report(struct init *init)
     bool bootstrapped = init_exists(init, "bootstrapped");
     const char *former = former_members(init);
     bool none = true;
-    print_warnings(init);
     print_safely(stdout, "%s describes %zu member%s, %zu user%s besides root, and %s archive.\n",
                  d->path, d->members_count, d->members_count == 1 ? "" : "s", d->users_count,
                  d->users_count == 1 ? "" : "s", d->archive.text != NULL ? "an" : "no");
     for (size_t i = 0; i < d->members_count; i++)
         print_install(init, d->members[i].name, d->members[i].host, &none);
     if (d->archive.text != NULL)
-        print_install(init, ARCHIVER_NAME, "ARCHIVER_HOST", &none);
+        print_install(init, ARCHIVER_NAME,
+                      d->archive_host.text != NULL ? d->archive_host.text : "ARCHIVER_HOST", &none);
     if (none)
         printf("No host's folder has changed since the last run.\n");
     if (init->users_certified)

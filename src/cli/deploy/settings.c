@@ -6,10 +6,13 @@
 #include "net/tls.h"
 
 #include <arpa/inet.h>
+#include <openssl/sha.h>
 
 #define TOKEN_SIZE_MAX 512u
 #define RETENTION "auto-compaction-retention"
+#define RETENTION_DEFAULT "1h"
 #define VALUE_MAX 4096
+#define STAMP_SIZE ((size_t)16)
 
 static const struct options_spec serve_spec = {
     .command = "serve", .env_prefix = "ETCD_", .tables = {serve_flags, serve_flags_unused}};
@@ -297,6 +300,40 @@ const char *settings_bound_address(struct init *init, const struct described_mem
     return bound ? member->host : "";
 }
 
+/* An edit that leaves the members' variables as they are restarts nothing, so it must keep the
+ * stamp. Hence each setting is hashed in its flag's syntax, and XOR makes their order irrelevant.
+ */
+const char *description_stamp(const struct description *d, struct arena *arena)
+{
+    uint8_t sum[SHA256_DIGEST_LENGTH];
+    struct options options;
+    if (d->recorded[RECORDED_TOKEN].text == NULL)
+        return "";
+    const char *line =
+        arena_print(arena, "%s %u %u %u %d", d->recorded[RECORDED_TOKEN].text, d->client_port,
+                    d->peer_port, d->metrics_port, d->client_certificates);
+    SHA256((const uint8_t *)line, strlen(line), sum);
+    options_init(&options, &serve_spec);
+    for (size_t i = 0; i < d->settings_count; i++) {
+        char buffer[VALUE_MAX];
+        uint8_t digest[SHA256_DIGEST_LENGTH];
+        const struct described_value *setting = &d->settings[i];
+        const struct option *flag = options_flag(&options, setting->name);
+        line = arena_print(arena, "%s=%s", flag != NULL ? flag->name : setting->name,
+                           flag != NULL ? spell(flag, setting->text, buffer) : setting->text);
+        if (strcmp(line, RETENTION "=" RETENTION_DEFAULT) == 0)
+            continue;
+        SHA256((const uint8_t *)line, strlen(line), digest);
+        for (size_t k = 0; k < sizeof sum; k++)
+            sum[k] ^= digest[k];
+    }
+    options_release(&options);
+    struct text stamp = text_of(arena_alloc(arena, 2 * STAMP_SIZE + 1), 2 * STAMP_SIZE + 1);
+    for (size_t i = 0; i < STAMP_SIZE; i++)
+        text_print(&stamp, "%02x", sum[i]);
+    return stamp.data;
+}
+
 const char *settings_of_member(struct init *init, const struct described_member *member)
 {
     const struct description *d = &init->description;
@@ -324,7 +361,7 @@ const char *settings_of_member(struct init *init, const struct described_member 
         {"peer-key-file", HOST_FILES "peer.key"},
         {"peer-trusted-ca-file", HOST_FILES "peer-ca.crt"},
         {"peer-client-cert-auth", "true"},
-        {RETENTION, "1h"},
+        {RETENTION, RETENTION_DEFAULT},
     };
     struct options options;
     const char *text = "";
@@ -343,5 +380,7 @@ const char *settings_of_member(struct init *init, const struct described_member 
         text = init_format(init, "%s%s=%s\n", text, variable, init_quote(init, value));
     }
     options_release(&options);
-    return text;
+    return init_format(init, "%sETCD_SETTINGS_STAMP=%s\n%s", text,
+                       description_stamp(d, &init->arena),
+                       d->archive.text != NULL ? "ETCD_EXPECT_ARCHIVER=true\n" : "");
 }
