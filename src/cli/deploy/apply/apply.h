@@ -59,6 +59,8 @@ struct apply {
     enum plan_scope scope;
     bool dry_run;
     bool json;
+    bool ssh;
+    bool set_passwords;
     bool hook; /* --leaving was given */
     uint64_t timeout_ms;
     char root_password[PASSWORD_MAX]; /* empty: there is none */
@@ -89,10 +91,22 @@ struct apply {
     struct arena arena;
     struct lines difference; /* the changes, as first planned */
     struct lines made;
+    struct lines installed; /* the folders that --ssh has installed */
     bool had_quorum;
     bool shown; /* `difference` is complete */
     bool sent;  /* a change may have reached the cluster */
 };
+
+/* --- rounds.c --------------------------------------------------------------------------------- */
+
+/* Fills the view and `has_quorum`, as far as the hosts answer, and changes nothing. False: the
+ * cluster has a quorum and contradicts the description; `why` says how. */
+bool rounds_observe(struct apply *apply);
+/* Runs rounds until nothing is left to do. A failure is reported; after a success, call report_end.
+ */
+enum exit_code rounds_run(struct apply *apply);
+/* Reports `why`, and ends the output. */
+enum exit_code rounds_fail(struct apply *apply, bool timed_out);
 
 /* --- report.c --------------------------------------------------------------------------------- */
 
@@ -143,6 +157,12 @@ enum record_state record_read(const struct apply *apply, uint64_t *ret_cluster_i
 /* These return false, with the reason in `why`, if the file cannot be written. */
 bool record_request(struct apply *apply);
 bool record_cluster(struct apply *apply);
+/* Appends "KIND VALUE", which needs the line of record_cluster before it. */
+bool record_append(struct apply *apply, const char *kind, const char *value);
+/* Records the description's stamp, unless that is there already or no cluster is recorded. */
+bool record_stamp(struct apply *apply);
+/* The values of all lines of this kind, the oldest first. They live as long as the run. */
+struct lines record_lines(struct apply *apply, const char *kind);
 
 /* --- members.c -------------------------------------------------------------------------------- */
 

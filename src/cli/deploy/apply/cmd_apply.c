@@ -1,11 +1,7 @@
-/* synod apply: its flags, its rounds, and how a run ends (apply.h). */
+/* synod apply: its flags, and the hosts that they name (apply.h). */
 #include "cli/deploy/apply/apply.h"
 
 #include <stdlib.h>
-
-#define POLL_MS 100
-#define QUIET_MS 2000      /* a shorter wait is not announced */
-#define HOOK_GRACE_MS 5000 /* longer than an election */
 
 static const struct option flags[] = {
     {"bootstrap", OPTION_BOOL, .group = "Changes",
@@ -13,6 +9,8 @@ static const struct option flags[] = {
     {"prune", OPTION_BOOL,
      .help = "also remove members and permissions that are not listed, and add a listed member "
              "again that was removed"},
+    {"set-passwords", OPTION_BOOL,
+     .help = "give users the passwords in DIR/secrets, if those fail; never root's"},
     {"dry-run", OPTION_BOOL, .help = "print the changes, and make none"},
     {"timeout", OPTION_DURATION, .preset = "2m", .minimum = 1000000,
      .maximum = INT64_C(604800000000000), .help = "time limit for each wait"},
@@ -50,226 +48,6 @@ static const struct options_spec spec = {
     .arguments_max = 1,
     .tables = {flags},
 };
-
-/* --- One round -------------------------------------------------------------------------------- */
-
-static const char *bootstrap_text(struct apply *apply)
-{
-    const char *text = "bootstrap the cluster with";
-    for (size_t i = 0; i < apply->view.hosts_count; i++)
-        text = arena_print(&apply->round, "%s%s %s", text, i > 0 ? "," : "",
-                           apply->view.hosts[i].name);
-    return text;
-}
-
-static void show_difference(struct apply *apply, bool exists)
-{
-    struct plan_step steps[2 * MEMBERS_MAX];
-    size_t count = exists ? plan_forecast(&apply->view, apply->scope, steps) : 0;
-    if (!exists)
-        lines_add(&apply->arena, &apply->difference, bootstrap_text(apply));
-    for (size_t i = 0; i < apply->changes_count; i++)
-        lines_add(&apply->arena, &apply->difference, apply->changes[i].text);
-    for (size_t i = 0; i < count; i++)
-        lines_add(&apply->arena, &apply->difference, members_step_text(apply, steps[i]));
-    report_difference(apply);
-}
-
-static enum round bootstrap(struct apply *apply, enum record_state record)
-{
-    if (!apply->shown) {
-        text_cut(&apply->why, 0);
-        if (access_plan(apply, false) != ROUND_OK)
-            return ROUND_FAILED;
-        show_difference(apply, false);
-        return apply->dry_run ? ROUND_OK : ROUND_PROGRESS;
-    }
-    if (record == RECORD_REQUESTED)
-        return hosts_bootstrap(apply);
-    text_cut(&apply->why, 0); /* the next round reads whether another run came first */
-    return record_request(apply) ? ROUND_PROGRESS : ROUND_FAILED;
-}
-
-/* Tries the members in turn, beginning with the listed one that answered last. */
-static enum round reach_quorum(struct apply *apply)
-{
-    size_t first = apply->link_index < apply->view.hosts_count ? apply->link_index : 0;
-    enum round round = ROUND_WAIT;
-    for (size_t n = 0; n < apply->endpoints_count && round == ROUND_WAIT; n++) {
-        size_t index = n < apply->view.hosts_count ? (first + n) % apply->view.hosts_count : n;
-        if (!apply->usable[index])
-            continue;
-        text_cut(&apply->why, 0);
-        round = link_open(apply, index);
-        if (round == ROUND_OK)
-            round = members_read(apply);
-    }
-    apply->has_quorum = round == ROUND_OK;
-    if (round != ROUND_WAIT)
-        return round;
-    const char *failure = strchr(apply->why.data, '\n');
-    failure = arena_print(&apply->round, "%s", failure != NULL ? failure : "");
-    text_cut(&apply->why, 0);
-    text_print(&apply->why, "a quorum%s", failure);
-    plan_describe_hosts(&apply->view,
-                        "Start any members that are down; `synod status` names the cause. If most "
-                        "of them have lost their data, see `synod help recover`.",
-                        &apply->why);
-    return ROUND_WAIT;
-}
-
-/* A checkout that cannot be written is no obstacle, unless this directory began the bootstrap. */
-static enum round remember(struct apply *apply, enum record_state record, uint64_t recorded_id)
-{
-    if (apply->dry_run || recorded_id == apply->cluster_id)
-        return ROUND_OK;
-    if (recorded_id != 0 && !apply->shown)
-        fprintf(stderr,
-                "synod apply: warning: the cluster's ID has changed from %" PRIx64 " to %" PRIx64
-                ", as after a restore. Make sure that no member of the old cluster runs.\n",
-                recorded_id, apply->cluster_id);
-    if (record_cluster(apply))
-        return ROUND_OK;
-    if (record == RECORD_REQUESTED)
-        return ROUND_FAILED;
-    if (!apply->shown)
-        report_why(apply, "warning: ");
-    text_cut(&apply->why, 0);
-    return ROUND_OK;
-}
-
-static enum round reconcile(struct apply *apply)
-{
-    enum round round = access_plan(apply, true);
-    if (round != ROUND_OK)
-        return round;
-    struct plan_step step = plan_members(&apply->view, apply->scope, &apply->why);
-    if (step.verb == PLAN_REFUSE)
-        return ROUND_FAILED;
-    members_note(apply);
-    if (!apply->shown)
-        show_difference(apply, true);
-    else if (apply->made.count == 0 && lines_have(&apply->difference, bootstrap_text(apply)))
-        report_made(apply, bootstrap_text(apply));
-    if (apply->dry_run || apply->changes_count > 0) {
-        text_cut(&apply->why, 0);
-        return apply->dry_run ? ROUND_OK : access_change(apply);
-    }
-    if (step.verb == PLAN_NOTHING)
-        return ROUND_OK;
-    return step.verb == PLAN_WAIT ? ROUND_WAIT : members_change(apply, step);
-}
-
-/* The record is read before the hosts are asked. In the other order, a concurrent bootstrap could
- * look like a cluster that has lost its data. */
-static enum round run_round(struct apply *apply)
-{
-    uint64_t recorded_id;
-    enum record_state record = record_read(apply, &recorded_id);
-    arena_reset(&apply->round);
-    apply->changes = NULL;
-    apply->changes_count = 0;
-    apply->kept = apply->notes = (struct lines){0};
-    apply->has_quorum = false;
-    text_cut(&apply->why, 0);
-    hosts_ask(apply);
-    enum plan_verb verb =
-        plan_cluster(&apply->view, record, apply->bootstrap, apply->record_path, &apply->why);
-    if (verb == PLAN_BOOTSTRAP)
-        return bootstrap(apply, record);
-    if (verb != PLAN_NOTHING)
-        return verb == PLAN_WAIT ? ROUND_WAIT : ROUND_FAILED;
-    enum round round = reach_quorum(apply);
-    /* Hosts that were silent may have started while that waited for a quorum. */
-    if (round == ROUND_OK && !apply->had_quorum) {
-        apply->had_quorum = true;
-        for (size_t i = 0; i < apply->view.hosts_count; i++) {
-            if (apply->view.hosts[i].state != HOST_MEMBER)
-                return ROUND_PROGRESS;
-        }
-    }
-    if (round == ROUND_OK && !apply->clusters_match)
-        round = hosts_compare(apply);
-    apply->clusters_match |= round == ROUND_OK;
-    if (round == ROUND_OK)
-        round = remember(apply, record, recorded_id);
-    return round == ROUND_OK ? reconcile(apply) : round;
-}
-
-/* --- The run ---------------------------------------------------------------------------------- */
-
-static uint64_t now_ms(void)
-{
-    return uv_hrtime() / MILLISECOND;
-}
-
-/* The hook must not block a first installation, or the rollback that repairs an outage. */
-static enum exit_code skip(struct apply *apply, const char *lead)
-{
-    report_why(apply, lead);
-    fputs(
-        "Continuing, because no leaving host answers or resolves. The members were not checked.\n",
-        stderr);
-    report_end(apply, "skipped");
-    return EXIT_CODE_OK;
-}
-
-static enum exit_code fail(struct apply *apply, bool timed_out)
-{
-    bool may_skip = apply->hook && !apply->has_quorum;
-    const char *present = may_skip ? hosts_leaving_present(apply) : NULL;
-    if (may_skip && present == NULL)
-        return skip(apply, timed_out ? "warning: gave up waiting for " : "warning: ");
-    if (present != NULL)
-        text_print(&apply->why,
-                   "\n%s is about to stop and may still be a member, so stopping it is not safe.",
-                   present);
-    report_why(apply, timed_out ? "timed out waiting for " : "");
-    if (timed_out)
-        fputs(apply->sent ? "Run the command again to continue.\n" : "Nothing was changed.\n",
-              stderr);
-    report_end(apply, timed_out ? "timed out" : "failed");
-    if (!timed_out)
-        return EXIT_CODE_FAILED;
-    return apply->sent ? EXIT_CODE_IN_DOUBT : EXIT_CODE_UNREACHABLE;
-}
-
-static enum exit_code run_rounds(struct apply *apply)
-{
-    uint64_t since_ms = now_ms();
-    uint64_t quorum_ms = since_ms;
-    char announced[200] = "";
-    for (;;) {
-        size_t made = apply->made.count;
-        enum round round = run_round(apply);
-        if (round == ROUND_OK)
-            break;
-        if (round == ROUND_FAILED)
-            return fail(apply, false);
-        if (round == ROUND_PROGRESS || apply->made.count > made)
-            since_ms = now_ms();
-        if (round == ROUND_PROGRESS || apply->has_quorum)
-            quorum_ms = now_ms();
-        if (round == ROUND_PROGRESS)
-            continue;
-        uint64_t waited_ms = now_ms() - since_ms;
-        if (waited_ms >= apply->timeout_ms)
-            return fail(apply, true);
-        if (apply->hook && now_ms() - quorum_ms >= HOOK_GRACE_MS) {
-            if (hosts_leaving_present(apply) == NULL)
-                return skip(apply, "warning: gave up waiting for ");
-            quorum_ms = now_ms();
-        }
-        size_t size = min_u64(strcspn(apply->why.data, "\n"), sizeof announced - 1);
-        if (waited_ms >= QUIET_MS && !bytes_is(bytes_of(apply->why.data, size), announced)) {
-            (void)bytes_to_string(bytes_of(apply->why.data, size), announced, sizeof announced);
-            report_why(apply, "waiting for ");
-        }
-        uv_sleep((unsigned)min_u64(POLL_MS + waited_ms / 20, 10 * POLL_MS));
-    }
-    report_end(apply, apply->dry_run ? "dry run" : "done");
-    return EXIT_CODE_OK;
-}
 
 static bool add_endpoint(struct apply *apply, const char *url)
 {
@@ -322,6 +100,7 @@ static enum exit_code run(struct options *options)
     apply->prune = options_bool(options, "prune");
     apply->scope = apply->prune ? SCOPE_PRUNE : keep ? SCOPE_KEEP : SCOPE_ADD;
     apply->dry_run = options_bool(options, "dry-run");
+    apply->set_passwords = options_bool(options, "set-passwords");
     apply->json = options_bool(options, "json");
     apply->hook = options_given(options, "leaving");
     apply->timeout_ms = (uint64_t)options_duration_ns(options, "timeout") / MILLISECOND;
@@ -333,7 +112,9 @@ static enum exit_code run(struct options *options)
         !list_hosts(apply, options))
         report_why(apply, "");
     else
-        code = link_init(apply) ? run_rounds(apply) : fail(apply, false);
+        code = link_init(apply) ? rounds_run(apply) : rounds_fail(apply, false);
+    if (code == EXIT_CODE_OK && apply->why.size == 0)
+        report_end(apply, apply->dry_run ? "dry run" : "done");
     if (apply->session.synod != NULL)
         session_release(&apply->session);
     description_release(&apply->description);

@@ -84,3 +84,24 @@ bool record_cluster(struct apply *apply)
 {
     return append(apply, arena_print(&apply->round, "cluster %" PRIx64 "\n", apply->cluster_id));
 }
+
+bool record_append(struct apply *apply, const char *kind, const char *value)
+{
+    return append(apply, arena_print(&apply->round, "%s %s\n", kind, value));
+}
+
+struct lines record_lines(struct apply *apply, const char *kind)
+{
+    char line[LINE_SIZE];
+    struct lines values = {0};
+    size_t size = strlen(kind);
+    FILE *file = fopen(apply->record_path, "re");
+    while (file != NULL && fgets(line, sizeof line, file) != NULL) {
+        line[strcspn(line, "\r\n")] = '\0';
+        if (strncmp(line, kind, size) == 0 && line[size] == ' ')
+            lines_add(&apply->arena, &values, line + size + 1);
+    }
+    if (file != NULL)
+        fclose(file);
+    return values;
+}

@@ -62,6 +62,8 @@ static void print_json(const struct apply *apply, const char *result)
         json_id(&json, "cluster_id", apply->cluster_id);
     json_lines(&json, "changes", &apply->difference);
     json_lines(&json, "made", &apply->made);
+    if (apply->ssh)
+        json_lines(&json, "installed", &apply->installed);
     json_lines(&json, "kept", &apply->kept);
     json_lines(&json, "notes", &apply->notes);
     if (apply->why.size > 0)

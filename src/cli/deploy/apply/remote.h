@@ -1,0 +1,26 @@
+/* Runs a folder's install script on its host, with the operator's own ssh and scp. */
+#ifndef SYNOD_CLI_DEPLOY_APPLY_REMOTE_H
+#define SYNOD_CLI_DEPLOY_APPLY_REMOTE_H
+
+#include "cli/deploy/apply/apply.h"
+
+enum remote_result {
+    REMOTE_DONE,
+    REMOTE_UNREACHABLE, /* ssh could not log in, so nothing has run */
+    REMOTE_FAILED,      /* the script has failed, or its result is unknown */
+};
+
+/* As an argument of the script: the path of the copy of `file` on the host. */
+#define REMOTE_FILE "@file"
+
+/* Can ssh log in there, and run a command as root? It changes nothing. */
+enum remote_result remote_check(struct apply *apply, const char *host);
+/* Copies DIR/FOLDER, and `file` unless it is NULL, runs the script as root, and deletes the copies.
+ * `arguments` ends with NULL; each may have only letters, digits and "-_.,". ssh and the script
+ * print to the terminal. After a failure, a sentence about the host is appended to `why`. */
+enum remote_result remote_install(struct apply *apply, const char *folder, const char *host,
+                                  const char *const *arguments, const char *file);
+/* Prints a line of progress; with --json, on standard error. */
+void remote_say(const struct apply *apply, const char *format, ...) PRINTF_LIKE(2);
+
+#endif

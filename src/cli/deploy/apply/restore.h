@@ -1,0 +1,18 @@
+/* `synod apply --ssh --restore FILE`. */
+#ifndef SYNOD_CLI_DEPLOY_APPLY_RESTORE_H
+#define SYNOD_CLI_DEPLOY_APPLY_RESTORE_H
+
+#include "cli/deploy/apply/apply.h"
+
+struct restore_request {
+    const char *file;
+    int64_t bump;    /* 0: not given */
+    member_set gone; /* by index in the description */
+    bool confirmed;
+};
+
+/* Stops, restores and starts all members that are not gone. In a dry run, it only prints the plan.
+ * False: `why` has the reason. */
+bool restore_run(struct apply *apply, const struct restore_request *request);
+
+#endif
