@@ -26,6 +26,7 @@ struct restored {
     uint64_t consul_sessions;
     uint64_t consul_tokens;
     bool compressed;
+    bool has_root;
 };
 
 /* Creates a member in a missing or empty directory, and sets the identity's generation. Members

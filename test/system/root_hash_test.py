@@ -2,7 +2,7 @@
 """--root-password-hash-file: until authentication is first enabled, only root is served, through etcd's gRPC API.
 
 The parts: every protocol on a restored backup without authentication; client certificates; three members through
-crashes, lagging, `auth disable` and a join; and files without a valid hash.
+crashes, lagging, `auth disable` and a join; the same flag of `snapshot restore`; and files without a valid hash.
 """
 import glob
 import json
@@ -12,6 +12,7 @@ import socket
 import ssl
 import struct
 import sys
+import tempfile
 import urllib.error
 import urllib.request
 
@@ -119,11 +120,12 @@ def codes(member, paths, token=()):
     return found
 
 
-def restore(run, member, backup):
+def restore(run, member, backup, *flags, peers=()):
     member.stop()
-    os.rename(member.data, f"{member.data}.{os.path.basename(backup)}")
-    must(run, [], "snapshot", "restore", backup, "--name", member.name, "--data-dir", member.data,
-         "--initial-advertise-peer-urls", member.peer_url, "--initial-cluster", f"{member.name}={member.peer_url}")
+    os.rename(member.data, tempfile.mkdtemp(dir=os.path.dirname(member.data)))
+    return must(run, [], "snapshot", "restore", backup, "--name", member.name, "--data-dir", member.data,
+                "--initial-advertise-peer-urls", member.peer_url, *flags,
+                "--initial-cluster", ",".join(f"{m.name}={m.peer_url}" for m in (member, *peers)))
 
 
 def other_protocols(check, one, consul_port, dns_port, consul_token):
@@ -277,6 +279,40 @@ def life_cycle(run, check):
     made.stop()
 
 
+def restored_root(run, check):
+    made = run.cluster(size=1, spare=1, name="restored", extra=["--bcrypt-cost=4"]).start()
+    one, two = made.machines
+    flag = hash_flag(run, "restored")
+    rootless, passwordless, changed = (os.path.join(made.folder, f"{name}.db") for name in ("rootless", "passwordless", "changed"))
+    for words in (["user", "add", "app:old"], ["snapshot", "save", rootless], ["user", "add", "root", "--no-password"],
+                  ["user", "grant-role", "root", "root"], ["snapshot", "save", passwordless]):
+        must(run, [one], *words)
+    check("a backup without root is restored as it is", "no password was replaced" in restore(run, one, rootless, flag))
+    restore(run, one, passwordless, flag)
+    made.start()
+    for words in (["auth", "enable"], ["user", "passwd", "root:old", ROOT], ["snapshot", "save", changed, "--user=root:old"]):
+        must(run, [one], *words)
+    text = restore(run, one, changed)
+    check("a plain restore says that old passwords return", "All users have the passwords" in text and flag.partition("=")[0] in text, text)
+    restore(run, one, changed, flag)
+    restart(made)
+    logins = (("root", PASSWORD), ("root", "old"), ("app", "old"))
+    work = [not error_of(one.api.Authenticate, api.AuthenticateRequest(name=name, password=word)) for name, word in logins]
+    check.equal("only root's password is replaced", work, [True, False, True])
+
+    os.makedirs(two.data, exist_ok=True)
+    restore(run, one, changed, flag, peers=[two])
+    restore(run, two, changed, peers=[one])
+    one.start()
+    two.start()
+    cluster.wait_until("members with different hashes refuse each other", lambda: "restored differently" in one.log_tail(50))
+    two.stop()
+    made.stop()
+    target = os.path.join(made.folder, "refused")
+    code, text = synod(run, [], "snapshot", "restore", changed, "--data-dir", target, hash_flag(run, "plain", "hunter2"))
+    check("a bad hash restores nothing", code == 1 and "bcrypt" in text and not os.path.exists(target), text)
+
+
 def bad_files(run, check):
     contents = ["", "hunter2", HASH[:-1], HASH + "x", f"{HASH}\n{HASH}", f"app:{HASH}", HASH.replace("$04$", "$03$"),
                 HASH.replace("$2b$", "$2x$"), HASH + "\0", HASH + " " * 200 + "x"]
@@ -289,7 +325,8 @@ def bad_files(run, check):
 
 def test(run):
     check = cluster.Checks()
-    cluster.side_by_side([lambda part=part: part(run, check) for part in (protocols, certificates, life_cycle, bad_files)], 300)
+    parts = (protocols, certificates, life_cycle, restored_root, bad_files)
+    cluster.side_by_side([lambda part=part: part(run, check) for part in parts], 300)
     check.finish()
 
 

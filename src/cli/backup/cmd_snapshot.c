@@ -1,6 +1,7 @@
 /* synod snapshot: saves one member's database to a file, inspects or verifies such a file, and
  * restores it as a member's data directory. */
 #include "cli/backup/backup.h"
+#include "cli/serve/root_hash.h"
 #include "consensus/engine.h"
 #include "service/shard/command.h"
 
@@ -30,6 +31,9 @@ static const struct option flags[] = {
              "release 0.3.0. auto: if the backup has at least 256 MiB. on and lz4: always. This "
              "command compresses only with Zstandard; later writes follow the flag of synod serve. "
              "Use the same mode for all members"},
+    {"root-password-hash-file", OPTION_STRING, .hint = "FILE",
+     .help = "give root the password with this bcrypt hash, instead of the one in the backup. Use "
+             "the same file for all members"},
     {"skip-hash-check", OPTION_BOOL, .help = "accept a file whose checksum is wrong or missing"},
     {.name = NULL},
 };
@@ -154,19 +158,36 @@ static void print_consul_data(const struct restored *r)
                COUNTED(r->consul_tokens));
 }
 
+static void print_passwords(const struct restored *r, bool has_hash)
+{
+    bool replaced = has_hash && r->has_root;
+    if (replaced)
+        puts("Root has the password from --root-password-hash-file.");
+    else if (has_hash)
+        puts("The backup has no user root, so no password was replaced.");
+    if (r->users > (replaced ? 1 : 0))
+        printf("%s users have the passwords that they had when the backup was taken.\n",
+               replaced ? "The other" : "All");
+    if (r->has_root && !has_hash)
+        puts("To replace root's password, restore all members with --root-password-hash-file.");
+}
+
 static enum exit_code restore(const struct database *database, const struct options *options)
 {
     char why[1024];
     char named[IDENTITY_NAME_MAX + 8];
+    char root_hash[ROOT_HASH_SIZE + 1];
     struct text error = text_of(why, sizeof why);
     struct restored restored;
     struct identity identity;
     const char *directory = options_string(options, "data-dir");
+    const char *hash_file = options_string(options, "root-password-hash-file");
     struct database_change change = {.bump = options_number(options, "bump-revision"),
                                      .mark_compacted = options_bool(options, "mark-compacted"),
                                      .lease_checkpoints =
                                          options_bool(options, "lease-checkpoints"),
-                                     .compression = options_string(options, "value-compression")};
+                                     .compression = options_string(options, "value-compression"),
+                                     .root_hash = hash_file[0] != '\0' ? root_hash : NULL};
     snprintf(named, sizeof named, "%s.etcd", options_string(options, "name"));
     if (directory[0] == '\0')
         directory = named;
@@ -178,7 +199,8 @@ static enum exit_code restore(const struct database *database, const struct opti
         options_list(options, "initial-advertise-peer-urls", &bootstrap.peer_urls.count);
     if (!bootstrap_identity(&bootstrap, &identity, &error))
         return usage_error(options, "%s", why);
-    if (!restore_directory(database, &change, directory, &identity, &error, &restored)) {
+    if ((change.root_hash != NULL && !root_hash_read(hash_file, root_hash, &error)) ||
+        !restore_directory(database, &change, directory, &identity, &error, &restored)) {
         print_safely(stderr, "synod snapshot: %s\n", why);
         return EXIT_CODE_FAILED;
     }
@@ -191,6 +213,7 @@ static enum exit_code restore(const struct database *database, const struct opti
         printf(" and %" PRIu64 " znode%s", COUNTED(restored.znodes));
     print_safely(stdout, " into %s, at revision %" PRId64 ".\n", directory, restored.revision);
     print_consul_data(&restored);
+    print_passwords(&restored, change.root_hash != NULL);
     if (restored.compressed) {
         puts("Values are compressed. Restore all members with the same --value-compression.");
         fputs("warning: compression raises the cluster version, so release 0.3.0 cannot run on "
@@ -251,7 +274,7 @@ static enum exit_code run(struct options *options)
     warn_unless_verb(options,
                      "data-dir name initial-cluster initial-cluster-token "
                      "initial-advertise-peer-urls engine bump-revision mark-compacted "
-                     "lease-checkpoints value-compression",
+                     "lease-checkpoints value-compression root-password-hash-file",
                      "restore");
     warn_unless_verb(options, "skip-hash-check", "status verify restore");
     if (strcmp(verb, "status") == 0 || strcmp(verb, "verify") == 0 || strcmp(verb, "restore") == 0)

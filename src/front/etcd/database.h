@@ -45,6 +45,7 @@ struct database_change {
     bool mark_compacted;     /* compact at the new revision, so that watchers must list again */
     bool lease_checkpoints;  /* load RemainingTTL, which needs cluster version 4 */
     const char *compression; /* auto, on or off; NULL: auto */
+    const char *root_hash;   /* replaces the password hash of root, if it exists; may be NULL */
 };
 /* The size of its keys and values. Unlike the file's size, it is equal on all members of an etcd.
  */

@@ -34,6 +34,18 @@ static bool compresses(const struct database *database, const struct database_ch
                                     : mode != COMPRESSION_OFF;
 }
 
+/* A backup without root has no authentication, so the members' own hash file admits root. */
+static void set_root_hash(struct users *users, const char *hash)
+{
+    struct user *root = (struct user *)users_find(users, bytes_text(ROOT));
+    if (root == NULL || hash == NULL)
+        return;
+    struct users_change change = {USERS_PASSWORD, .name = root->name, .value = bytes_text(hash)};
+    root->passwordless = false;
+    enum refusal refusal = users_apply(users, &change);
+    ensure(refusal == REFUSAL_NONE);
+}
+
 /* The state machine at FIRST_SLOT; NULL on failure. */
 static struct machine *machine_of(const struct database *database,
                                   const struct database_change *change, const struct era *era,
@@ -49,6 +61,8 @@ static struct machine *machine_of(const struct database *database,
     bool good = database_restore(database, change, machine_store(machine), error) == STATUS_OK &&
                 database_extras(database, machine, error) == STATUS_OK &&
                 database_users(database, &users, error) == STATUS_OK;
+    set_root_hash(&users, change->root_hash);
+    bool has_root = users_find(&users, bytes_text(ROOT)) != NULL;
     if (good && machine_take_users(machine, &users) != STATUS_OK)
         good = fail(error, "users and roles", "there are too many");
     users_release(&users);
@@ -66,7 +80,8 @@ static struct machine *machine_of(const struct database *database,
                                        .consul_instances = consul.instances,
                                        .consul_sessions = consul.sessions,
                                        .consul_tokens = consul.tokens,
-                                       .compressed = store_compression_enabled(store)};
+                                       .compressed = store_compression_enabled(store),
+                                       .has_root = has_root};
         return machine;
     }
     machine_free(machine);
@@ -116,8 +131,8 @@ bool restore_try(const struct database *database, struct text *error, struct res
     return true;
 }
 
-/* Members link only if their generations are equal. Without lease checkpoints and compression, both
- * the state and the generation are those that earlier releases restore. */
+/* Members link only if their generations are equal. Without lease checkpoints, compression and a
+ * hash for root, both the state and the generation are those that earlier releases restore. */
 static uint64_t generation_of(const struct database *database, const struct database_change *change,
                               const struct store *store)
 {
@@ -128,6 +143,8 @@ static uint64_t generation_of(const struct database *database, const struct data
         generation = hash_fold(generation, CLUSTER_VERSION_LEASE_CHECKPOINTS);
     if (store_compression_enabled(store))
         generation = hash_fold(generation, CLUSTER_VERSION_COMPRESSION);
+    if (change->root_hash != NULL) /* the comparison of states does not cover users */
+        generation = hash_bytes(generation, bytes_text(change->root_hash));
     return generation | 1;
 }
 
