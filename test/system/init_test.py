@@ -1,8 +1,5 @@
 #!/usr/bin/python3
-"""`synod init`: what it writes, what a second run keeps, which mistakes it refuses, and what its install scripts do.
-
-The scripts run in a mount namespace with a mock of systemctl, which needs root. deploy_test.py has the real systemd.
-"""
+"""`synod init`: what it writes, what a second run keeps, and which mistakes it refuses."""
 import os
 import pathlib
 import re
@@ -11,7 +8,6 @@ import socket
 import ssl
 import subprocess
 import sys
-import time
 
 import cluster
 
@@ -43,12 +39,6 @@ MISTAKES = [
         ("listen-consul-urls: 8500", "listen-consul-urls"), ("listen-zookeeper-urls: 0.0.0.0:2181", "zks://"),
         ("cipher-suites: NONE", "NONE"), ('consul-domain: "a\\nB=c"', "one line")]),
 ]
-SYSTEMCTL = """#!/bin/sh
-case $1 in
-show) case $3 in LoadState) echo loaded ;; ActiveState) cut -d' ' -f1 /run/state ;; SubState) cut -d' ' -f2 /run/state ;; esac ;;
-restart) echo "$*" >>/run/calls; [ ! -e /run/broken ] || exit 1; [ "$2" != --no-block ] || echo activating start >/run/state ;;
-esac
-"""
 
 
 def output(*command, **options):
@@ -247,107 +237,10 @@ def member_runs(o):
         o.init("live", "--renew")
 
 
-class Host:
-    """The folders that an install script changes."""
-
-    def __init__(self, root):
-        self.root = root
-        for name in "etc/default", "lib/synod", "run/systemd/system", "bin":
-            (root / name).mkdir(parents=True)
-        for name in "etc", "lib":
-            (root / name).chmod(0o755)
-        (root / "etc/passwd").write_text("root:x:0:0::/:\nsynod:x:987:987::/:\n")
-        (root / "etc/group").write_text("root:x:0:\nsynod:x:987:\n")
-        shutil.copy(f"{cluster.ROOT}/packaging/systemd/synod.default", root / "etc/default/synod")
-        (root / "run/state").write_text("inactive dead")
-        for name, text in ("systemctl", SYSTEMCTL), ("sleep", "#!/bin/sh\n"):
-            (root / "bin" / name).write_text(text)
-            (root / "bin" / name).chmod(0o755)
-
-    def install(self, folder, *arguments):
-        """The exit code, the restarts, and the output."""
-        (self.root / "run/calls").write_text("")
-        enter = 'mount --bind lib /var/lib; mount --bind run /run; mount --bind etc /etc; PATH=$PWD/bin:$PATH; exec "$@"'
-        done = subprocess.run(["unshare", "--mount", "--net", "sh", "-ec", enter, "-", folder / "install", *arguments], cwd=self.root,
-                              stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=60, check=False)
-        return done.returncode, (self.root / "run/calls").read_text().strip(), done.stdout
-
-    def append(self, name, text):
-        (self.root / name).write_text((self.root / name).read_text() + text)
-
-
-def install_member(o, host):
-    check, site, root = o.check, o.home / "site", host.root
-    o.init("site", "m1=a", "m2=10.0.0.2", "--archive", "/var/lib/the archive")
-    check("another host's folder is refused", "for the host with the address 10.0.0.2" in host.install(site / "m2")[2])
-    for name, days in ("behind", -2), ("ahead", 731):
-        (root / "bin/date").write_text(f"#!/bin/sh\necho {int(time.time()) + days * 86400}\n")
-        (root / "bin/date").chmod(0o755)
-        check(f"so are certificates if the host's clock is {name}", "by this host's clock" in host.install(site / "m1")[2])
-    (root / "bin/date").unlink()
-    (root / "lib/synod/identity").touch()
-    check("so is other data", "another member or cluster" in host.install(site / "m1")[2] and not (root / "etc/synod").exists())
-    check.equal("--keep-data starts the member", host.install(site / "m1", "--keep-data")[:2], (0, "restart --no-block synod"))
-    key = (root / "etc/synod/server.key").stat()
-    check.equal("only root and the service read keys", (key.st_uid, key.st_gid, key.st_mode & 0o777), (0, 987, 0o640))
-    check("the earlier settings are saved", (root / "etc/default/synod.before-init").exists())
-    check.equal("repeating it restarts nothing", host.install(site / "m1")[:2], (0, ""))
-    o.init("site", "m3=c")
-    check.equal("a waiting member restarts for a new list", host.install(site / "m1")[:2], (0, "restart --no-block synod"))
-    (root / "run/state").write_text("active running")
-    host.append("etc/default/synod", "ETCD_INITIAL_RANK=2\n")
-    o.init("site", "m4=d", "--renew")
-    check.equal("one that has joined does not, nor for certificates", host.install(site / "m1")[:2], (0, ""))
-    check("which it has", (root / "etc/synod/peer.crt").read_text() == (site / "m1/peer.crt").read_text())
-    replace(site / "cluster.yaml", "retention: 1h", "retention: 2h")
-    o.init("site")
-    (root / "run/broken").touch()
-    code, _, said = host.install(site / "m1")
-    check("a failed restart stops the operator", code == 1 and "Do not go on" in said, said)
-    (root / "run/broken").unlink()
-    check.equal("and is made up for", host.install(site / "m1")[:2], (0, "restart synod"))
-    check.equal("the host's own settings stay", variables(root / "etc/default/synod")["ETCD_INITIAL_RANK"], "2")
-    check.equal("another cluster's m1 is refused", host.install(o.home / "other/m1")[:2], (1, ""))
-    replace(site / "cluster.yaml", "\nusers:", "\npeer-port: 2480\nusers:")
-    o.init("site")
-    code, restarts, said = host.install(site / "m1")
-    check("so is a peer URL that the others do not know", (code, restarts) == (1, "") and "synod member update m1" in said, said)
-    check.equal("until the operator confirms it", host.install(site / "m1", "--keep-data")[:2], (0, "restart synod"))
-
-
-def install_archiver(o, host):
-    check, site, root = o.check, o.home / "site", host.root
-    dropin = root / "etc/systemd/system/synod-archive.service.d/synod-init.conf"
-    (root / "etc/default/synod-archive").write_text("AWS_REGION=kept")
-    (root / "run/state").write_text("activating start")
-    check.equal("the archiver does not wait for a member on its host", host.install(site / "archiver")[:2],
-                (0, "restart --no-block synod-archive"))
-    (root / "run/state").write_text("inactive dead")
-    check.equal("it may exit until its user exists", host.install(site / "archiver")[:2], (0, "restart synod-archive"))
-    check("it can write to its directory",
-          (root / "lib/the archive").stat().st_uid == 987 and 'ReadWritePaths="/var/lib/the archive"' in dropin.read_text())
-    replace(site / "cluster.yaml", "/var/lib/the archive", "s3://backups/site")
-    o.init("site")
-    check("S3 asks for credentials", "add AWS_ACCESS_KEY_ID" in host.install(site / "archiver")[2] and not dropin.exists())
-    host.append("etc/default/synod-archive", "AWS_ACCESS_KEY_ID=id\n")
-    o.init("site", "m5=e")
-    host.install(site / "archiver")
-    found = variables(root / "etc/default/synod-archive")
-    check("they survive", (found["AWS_REGION"], found["AWS_ACCESS_KEY_ID"]) == ("kept", "id") and "//e:" in found["SYNOD_ENDPOINTS"], found)
-    check("another archive's key is never replaced", host.install(o.home / "prod/archiver")[0] == 1
-          and (root / "etc/synod/archive.key").read_text() == (site / "secrets/archive.key").read_text())
-
-
 def test(run):
     operator = Operator(run)
     for part in first_run, later_runs, new_secrets, interruptions, edits, mistakes, member_runs:
         part(operator)
-    if os.geteuid() == 0 and subprocess.run(["unshare", "--mount", "--net", "true"], check=False).returncode == 0:
-        host = Host(operator.home / "host")
-        install_member(operator, host)
-        install_archiver(operator, host)
-    else:
-        cluster.skip_part("the install scripts need root and namespaces")
     operator.check.finish()
 
 

@@ -9,36 +9,73 @@ valid_from=0
 valid_until=0
 
 # Run this as root on the host. It installs the files beside it, and starts the service. It can be repeated.
+usage="usage: $0 [--force] [--keep-data] [--new-peer-url] [--known-stamps STAMP,...]
+       $0 --stop
+       $0 --restore FILE --bump-revision N [--without NAME,...] [--force]
+  --force         restart a member that the quorum needs, overwrite unknown settings, or restore a running member
+  --keep-data     this host's data is meant for $name, although it had another name or cluster token
+  --new-peer-url  the cluster has the folder's peer URL, from synod member update
+  --known-stamps  refuse to overwrite settings that have another stamp
+  --stop          only stop the service
+  --restore       restore a snapshot, move the old data aside, and do not start
+  --without       leave these members out of the restored cluster"
 set -eu
 umask 077
 PATH=$PATH:/usr/sbin:/sbin
 here=$(CDPATH='' cd -- "$(dirname -- "$0")" && pwd)
+wanted=$here/$unit.default
 settings=/etc/default/$unit
 data=/var/lib/synod
 dropin=/etc/systemd/system/$unit.service.d/synod-init.conf
-pending=/etc/synod/.restart-$unit # exists from before a change until the restart that it needs
+pending=/etc/synod/.restart-$unit # exists until a needed restart has succeeded; holds the old settings, if any can return
+swapping=/etc/synod/.restore      # exists while a restore replaces the data
+key=/etc/synod/archive.key
+draft=/run/.$unit.draft
 own='# Settings for this host only go below this line. The install script keeps them.'
-changed=
-keep_data=
+changed='' force='' keep_data='' new_peer_url='' known_stamps='' stop='' snapshot='' bump='' without=''
 
-say() { printf '%s: %s\n' "$name" "$*"; }
+# The terminal may be gone, which must not interrupt a change.
+say() { printf '%s: %s\n' "$name" "$*" || true; }
 fail() { say "$*" >&2 && exit 1; }
-synod_may() { setpriv --reuid synod --regid synod --init-groups test "$@"; }
+as_synod() { setpriv --reuid synod --regid synod --init-groups "$@"; }
 has_systemd() { [ -d /run/systemd/system ]; }
-property() { systemctl show --property "$1" --value "$unit"; }
-# A member is active once it has joined its cluster.
+# Descriptor 9 is this script's lock.
+control() { timeout 300 systemctl "$@" 9>&-; }
+property() { control show --property "$1" --value "$unit"; }
+# A member is active once it has joined its cluster. Before that, it may already vote.
 is_active() { has_systemd && [ "$(property ActiveState)" = active ]; }
-identity() { grep -sE '^ETCD_(NAME|INITIAL_CLUSTER_TOKEN)=' "$1" || true; }
-peer_url() { sed -n '/^ETCD_INITIAL_ADVERTISE_PEER_URLS=/ { s///p; q; }' "$1"; }
-# A member that has joined follows the log, so the list of members needs no restart.
-effective() { grep -svE '^(#|$|ETCD_INITIAL_CLUSTER=)' "$1" || true; }
+main_pid() { if has_systemd; then property MainPID; else echo 0; fi; }
+is_running() { [ "$(main_pid)" != 0 ]; }
+
+# setting NAME FILE: the value without its quotes. The last line wins, as in systemd.
+setting() {
+    grep -sE "^[[:space:]]*$1[[:space:]]*=" "$2" | tail -n 1 |
+        sed -E "s/^[^=]*=[[:space:]]*//; s/[[:space:]]*\$//; s/^'(.*)'\$/\\1/; t; s/^\"(.*)\"\$/\\1/; s/\\\\(.)/\\1/g"
+}
+identity() { setting ETCD_NAME "$1" && setting ETCD_INITIAL_CLUSTER_TOKEN "$1"; }
+# The lines that need a restart. A member that has joined has the list of members in its log.
+effective() { grep -svE '^(#|$|ETCD_(INITIAL_CLUSTER|SETTINGS_STAMP|EXPECT_ARCHIVER)=)' "$1" || true; }
+differ() { [ "$(effective "$1")" != "$(effective "$2")" ]; }
+is_listed() { case ,$2, in *,"$1",*) ;; *) return 1 ;; esac; }
+
+# The variables of the operator's shell must not add a login, endpoints or flags.
+without_variables() (
+    for variable in $(env | sed -nE 's/^((ETCD|ETCDCTL|SYNOD)_[A-Z0-9_]*)=.*/\1/p'); do unset "$variable"; done
+    "$@"
+)
+
+# replace SOURCE TARGET GROUP MODE
+replace() {
+    install -o 0 -g "$3" -m "$4" "$1" "$2.new"
+    sync "$2.new"
+    mv -f "$2.new" "$2"
+    sync "${2%/*}"
+}
 
 # put SOURCE TARGET GROUP MODE
 put() {
     if ! cmp -s "$1" "$2"; then
-        install -o 0 -g "$3" -m "$4" "$1" "$2.new"
-        sync "$2.new"
-        mv -f "$2.new" "$2"
+        replace "$@"
         changed=yes
         say "installed $2"
     fi
@@ -46,70 +83,127 @@ put() {
     chmod "$4" "$2"
 }
 
+# --- Checks, which change nothing ---
+
 check_host() {
-    [ "$(id -u)" = 0 ] || fail "run this script as root"
-    for file in $files "$unit.default"; do
-        [ -s "$here/$file" ] || fail "$here/$file is missing; copy the whole folder"
-    done
-    now=$(date +%s)
-    if [ "$now" -lt "$valid_from" ] || [ "$now" -ge "$valid_until" ]; then
-        fail "these certificates are not valid by this host's clock, so nothing was changed. Check the clock here and where" \
-            "synod init runs. Then run synod init again, and copy the new folder"
-    fi
     id synod >/dev/null 2>&1 || fail "there is no user synod; install Synod's package first"
     ! has_systemd || [ "$(property LoadState)" = loaded ] || fail "$unit.service is missing or masked; install Synod's package first"
     if [ -n "$address" ] && found=$(ip -o address show to "$address" 2>/dev/null) && [ -z "$found" ]; then
         fail "this folder is for the host with the address $address. If that is this host behind NAT, set listen-client-urls," \
             "listen-peer-urls and listen-metrics-urls to URLs with the host 0.0.0.0, under settings in cluster.yaml"
     fi
+    program=$(! has_systemd || property ExecStart | sed -n 's|^{ path=\(/[^;]*/synod\) ;.*|\1|p')
+    [ -n "$program" ] || program=$(command -v synod) || program=synod
+}
+
+check_folder() {
+    for file in $files "$unit.default"; do
+        [ -s "$here/$file" ] || fail "$here/$file is missing; copy the whole folder"
+    done
+    now=$(date +%s)
+    if [ "$now" -lt "$valid_from" ] || [ "$now" -ge "$valid_until" ]; then
+        fail "these certificates are not valid by this host's clock, so nothing was changed. Check the clock here and where" \
+            "synod init runs. Then run 'synod apply DIR --ssh', or run synod init again and copy the new folder"
+    fi
+    stamp=$(setting ETCD_SETTINGS_STAMP "$settings")
+    [ -z "$known_stamps" ] || [ -n "$force" ] || [ -z "$stamp" ] ||
+        is_listed "$stamp" "$known_stamps,$(setting ETCD_SETTINGS_STAMP "$wanted")" ||
+        fail "this host has settings that your directory does not know (stamp $stamp), so nothing was changed. Another" \
+            "operator may have installed them: update your checkout. To overwrite them, add --force"
 }
 
 check_member() {
-    [ -z "$keep_data" ] || return 0
+    [ ! -e "$swapping" ] || fail "a restore was interrupted, so $data is incomplete and nothing was changed. Repeat the restore"
     is_active || [ -e "$data/identity" ] || [ -e "$data/member" ] || return 0
-    if [ "$(identity "$settings")" != "$(identity "$here/$unit.default")" ]; then
-        fail "this host has run another member or cluster, so nothing was changed. If that one is no longer needed, run" \
-            "'systemctl stop synod' and move the contents of $data away. If the data is meant for $name, as after a restore," \
-            "run this script with --keep-data"
+    by_hand="copy the folder $name to this host, and run its install script with"
+    if [ "$(identity "$settings")" != "$(identity "$wanted")" ]; then
+        [ -n "$keep_data" ] ||
+            fail "this host has run another member or cluster, so nothing was changed. If that one is no longer needed, run" \
+                "'systemctl stop synod' and move the contents of $data away. If the data is meant for $name, as when you" \
+                "rename or adopt a member, $by_hand --keep-data"
+        by_hand="$by_hand --keep-data"
+    elif [ -n "$keep_data" ]; then
+        return 0 # for the same member, the flag can only mean --new-peer-url
     fi
-    url=$(peer_url "$here/$unit.default")
-    [ "$(peer_url "$settings")" = "$url" ] ||
-        fail "this member has the peer URL $(peer_url "$settings"), so nothing was changed. If it has joined a cluster, first run" \
-            "'synod member update $name --peer-urls $url'. Then run this script with --keep-data"
+    url=$(setting ETCD_INITIAL_ADVERTISE_PEER_URLS "$draft")
+    old_url=$(setting ETCD_INITIAL_ADVERTISE_PEER_URLS "$settings")
+    if [ -z "$old_url" ]; then
+        say "warning: $settings has no peer URL to compare. 'synod member list' must show $url for this member"
+    elif [ -z "$new_peer_url" ] && ! is_listed "$url" "$old_url" && [ "$url" != "$old_url" ]; then
+        fail "this member has the peer URL $old_url, and $url could cut it off, so nothing was changed. If that is a mistake," \
+            "correct cluster.yaml. Otherwise, if it has joined a cluster, first run 'synod member update" \
+            "$(setting ETCD_NAME "$settings" | grep . || echo "$name") --peer-urls $url'. Then $by_hand --new-peer-url"
+    fi
 }
 
+location() { setting SYNOD_ARCHIVE "$1" | sed 's|/*$||'; }
+key_changes() { [ -e "$key" ] && ! cmp -s "$here/archive.key" "$key"; }
+
 check_archiver() {
-    [ ! -e /etc/synod/archive.key ] || cmp -s "$here/archive.key" /etc/synod/archive.key ||
-        fail "/etc/synod/archive.key is the key of another archive, so nothing was changed. Move it to a safe place first"
+    if key_changes; then
+        cmp -s "$here/archiver-ca.crt" /etc/synod/archiver-ca.crt ||
+            [ "$(setting SYNOD_ENDPOINTS "$settings")" = "$(setting SYNOD_ENDPOINTS "$draft")" ] ||
+            fail "this host archives another cluster, so nothing was changed. If that is no longer needed, move $key to a" \
+                "safe place, because the old archive needs it"
+        [ "$(location "$settings")" != "$(location "$draft")" ] ||
+            fail "the archive $(location "$draft") is encrypted with another key, $key, so nothing was changed. A new key needs" \
+                "an empty location: change archive in cluster.yaml. To keep the archive, put the old key back into" \
+                "secrets/archive.key, and delete archive-key-sha256 from cluster.yaml"
+    fi
     case $archive in s3://*) return 0 ;; esac
     if [ ! -e "$archive" ] || [ -z "$(find "$archive/" -mindepth 1 -maxdepth 1 ! -name lost+found)" ]; then
         (umask 022 && mkdir -p "$archive")
         [ "$(stat -L -c %U "$archive")" = synod ] || { chown synod:synod "$archive" && chmod 700 "$archive"; }
     fi
-    synod_may -w "$archive" ||
+    as_synod test -w "$archive" ||
         fail "the user synod cannot write to $archive; give it access, or choose an empty directory in cluster.yaml"
 }
 
+# --- Files ---
+
+need_restart() { [ -e "$pending" ] || replace /dev/null "$pending" 0 600; }
+
 install_files() {
     [ -d /etc/synod ] || install -d -m 755 /etc/synod
-    synod_may -x /etc/synod || { chgrp synod /etc/synod && chmod g+rx /etc/synod; }
+    as_synod test -x /etc/synod || { chgrp synod /etc/synod && chmod g+rx /etc/synod; }
     for file in $files; do
+        # A member reloads its certificates, and needs root's hash only to bootstrap.
+        if [ "$unit" != synod ] || { [ "$file" = root.hash ] && ! is_active; }; then
+            cmp -s "$here/$file" "/etc/synod/$file" || need_restart
+        fi
         put "$here/$file" "/etc/synod/$file" synod 640
     done
 }
 
+own_lines() { [ ! -e "$settings" ] || sed "1,/^$own\$/d" "$settings"; }
+
+write_draft() {
+    cat "$wanted"
+    printf '\n%s\n' "$own"
+    # S3 credentials are kept wherever they are in the file.
+    [ ! -e "$settings" ] || sed -n "/^$own\$/q; /^[[:space:]]*AWS_/p" "$settings" | grep '' || true
+    own_lines
+} >"$draft"
+
+# The package's settings, or another member's, must never be started in place of this member's.
+can_return() {
+    [ -s "$settings" ] && { is_running || { grep -qxF "$own" "$settings" && [ "$(identity "$settings")" = "$(identity "$draft")" ]; }; }
+}
+
+# A member that waits to join finds its cluster through the list of members.
+settings_need_restart() {
+    differ "$draft" "$settings" ||
+        { [ "$(setting ETCD_INITIAL_CLUSTER "$draft")" != "$(setting ETCD_INITIAL_CLUSTER "$settings")" ] && ! is_active; }
+}
+
 install_settings() {
-    { cat "$here/$unit.default" && printf '\n%s\n' "$own"; } >"$draft"
-    if [ -e "$settings" ]; then
-        # S3 credentials are kept wherever they are in the file.
-        sed -n "/^$own\$/q; /^[[:space:]]*AWS_/p" "$settings" | grep '' >>"$draft" || true
-        sed "1,/^$own\$/d" "$settings" >>"$draft"
-        if ! grep -qxF "$own" "$settings"; then
-            cp -p --backup=numbered "$settings" "$settings.before-init"
-            say "saved the earlier settings as $settings.before-init"
-        fi
+    if [ -e "$settings" ] && ! grep -qxF "$own" "$settings"; then
+        cp -p --backup=numbered "$settings" "$settings.before-init"
+        say "saved the earlier settings as $settings.before-init"
     fi
-    [ "$(effective "$draft")" = "$(effective "$settings")" ] || touch "$pending"
+    if [ -n "$1" ]; then
+        if [ ! -s "$pending" ] && can_return; then replace "$settings" "$pending" 0 600; else need_restart; fi
+    fi
     put "$draft" "$settings" 0 600
 }
 
@@ -119,78 +213,317 @@ install_dropin() {
     /*)
         printf '[Unit]\nRequiresMountsFor="%s"\n\n[Service]\nReadWritePaths="%s"\n' "$archive" "$archive" >"$draft"
         install -d -m 755 "${dropin%/*}"
+        cmp -s "$draft" "$dropin" || need_restart
         put "$draft" "$dropin" 0 644
         ;;
     *)
         rm -f "$dropin"
         grep -qE '^[[:space:]]*AWS_(ACCESS_KEY_ID|SHARED_CREDENTIALS_FILE)=.' "$settings" ||
             say "add AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_REGION (or AWS_ENDPOINT_URL) at the end of $settings," \
-                "and run this script again"
+                "and install again"
         ;;
     esac
 }
 
-restart_active() {
-    say "restarting $unit, because its settings changed"
-    timeout 120 systemctl restart "$unit" ||
-        fail "$unit is not ready after its restart. Do not go on to the next host; see: journalctl -u $unit"
-    say "$unit is ready again"
+# Fails if there are none. The host's own lines stay as they are now.
+put_old_settings_back() {
+    [ -s "$pending" ] || return 1
+    { sed "/^$own\$/q" "$pending" && if grep -qxF "$own" "$pending"; then own_lines; fi; } >"$draft"
+    ! cmp -s "$draft" "$settings" || return 1
+    replace "$draft" "$settings" 0 600
 }
 
-# A new member is ready only after synod apply, so this cannot wait for it.
-start_inactive() {
-    if [ -n "$changed" ] || [ -e "$pending" ] || [ "$(property SubState)" != start ]; then
-        systemctl restart --no-block "$unit"
-        sleep 2
+# --- The running process ---
+
+runs_other_program() {
+    is_running || return 1
+    cmp -s "/proc/$(main_pid)/exe" "$program" && return 1
+    [ $? = 1 ]
+}
+
+# Those of the process, because the file may have changed since its start.
+metrics_urls() {
+    { tr '\0' '\n' <"/proc/$(main_pid)/environ" || cat "$settings"; } 2>/dev/null | setting ETCD_LISTEN_METRICS_URLS - |
+        tr ',' '\n' | sed 's|//0\.0\.0\.0:|//127.0.0.1:|; s|//\[::\]:|//[::1]:|; s|//:|//127.0.0.1:|' | tr '\n' ' '
+}
+
+# Prints the HTTP status of a path on the metrics port, or nothing.
+http_status() (
+    set -f
+    for url in $(metrics_urls); do
+        case $url in http://*) ;; *) continue ;; esac
+        # shellcheck disable=SC2016
+        timeout 10 bash -c 'h=${0%:*} p=${0##*:}; exec 3<>"/dev/tcp/${h//[][]/}/${p%/}" && printf "GET %s HTTP/1.0\r\n\r\n" "$1" >&3 &&
+            read -r _ status _ <&3 && echo "$status"' "${url#http://}" "$1" 2>/dev/null && break
+    done
+    true
+)
+
+# Prints why the member must not stop, and returns 0 (it may), 1 (it must not) or 4 (no answer).
+ask() (
+    set -f
+    for url in $(metrics_urls); do
+        set -- status --may-stop --endpoints "$url"
+        case $url in https:*) set -- "$@" --insecure-skip-tls-verify ;; esac
+        status=0
+        answer=$(without_variables "$program" "$@" 2>&1) || status=$?
+        if [ "$status" = 2 ]; then # 0.5 lacks the flag, but during a rollback the running program has it
+            status=0
+            answer=$(without_variables as_synod "/proc/$(main_pid)/exe" "$@" 2>&1) || status=$?
+        fi
+        [ "$status" -gt 1 ] || { printf %s "$answer" && return "$status"; }
+    done
+    return 4
+)
+
+check_may_stop() {
+    deadline=$(($(date +%s) + 10))
+    while :; do
+        status=0
+        why=$(ask) || status=$?
+        [ "$status" = 1 ] || break
+        [ "$(date +%s)" -lt "$deadline" ] ||
+            fail "$unit needs a restart, but keeps running, because the cluster needs it: ${why%.}. Its certificates are" \
+                "installed. Repair what 'synod status' shows, and install again, as 'synod apply DIR --ssh' does. To accept" \
+                "an outage, add --force"
+        sleep 1
+    done
+    [ "$status" = 0 ] ||
+        say "warning: cannot ask whether the cluster can spare this member: its metrics port is silent, or the program is 0.5"
+}
+
+# start_member SECONDS: restarts it, and sets `outcome` to ready, waiting or exited.
+# With `served`, it waits until the member is ready. Otherwise its peers may be missing, so an answer is enough.
+start_member() {
+    deadline=$(($(date +%s) + $1))
+    old_pid=$(main_pid) new_pid=0 outcome=exited
+    control restart --no-block "$unit" || return 0
+    while sleep 0.3; do
+        job=$(property Job) # until systemd has run it, the state is that of the old process
+        case $(property SubState) in
+        auto-restart*) return 0 ;;
+        failed* | dead*) [ -n "$job" ] || return 0 ;;
+        running) [ -n "$job" ] || { outcome=ready && return 0; } ;;
+        start)
+            pid=$(main_pid)
+            [ "$new_pid" != 0 ] || [ "$pid" = "$old_pid" ] || new_pid=$pid
+            [ "$new_pid" = 0 ] || [ "$pid" = "$new_pid" ] || return 0
+            [ -n "$served" ] || [ "$new_pid" = 0 ] || [ -z "$(http_status /livez)" ] || break
+            ;;
+        esac
+        [ "$(date +%s)" -lt "$deadline" ] || break
+    done
+    outcome=waiting
+}
+
+restart_member() {
+    served='' patience=15
+    # A restart that repairs an outage cannot be ready before the other members have theirs.
+    if is_active && [ "$(http_status /readyz)" != 503 ]; then served=yes patience=120; fi
+    if is_running; then say "restarting $unit, because $reason"; fi
+    start_member "$patience"
+    if [ "$outcome" = exited ]; then
+        put_old_settings_back || fail "$unit exits at its start. $halt"
+        say "$unit exits at its start, so the old settings are back"
+        start_member "$patience"
+        [ "$outcome" != exited ] || fail "$unit exits with the old settings too. $halt"
+        rm -f "$pending"
+        fail "$unit runs with its old settings again. $correct"
     fi
-    case $(property SubState) in
-    running) say "$unit is running" ;;
-    start) say "$unit has started, and waits for its cluster. A new member joins when you run synod apply" ;;
-    *) fail "$unit did not start; see: journalctl -u $unit" ;;
-    esac
+    if [ "$outcome" = waiting ] && [ -n "$served" ]; then
+        fail "$unit runs, but is not ready $patience s after its restart. $halt"
+    fi
+}
+
+install_member() {
+    install_files
+    reason='' new_settings=''
+    if runs_other_program; then reason="its program changed"; fi
+    if settings_need_restart; then new_settings=yes; fi
+    if [ -e "$pending" ] || [ -n "$new_settings" ]; then reason="its settings changed"; fi
+    if [ -n "$reason" ] && [ -z "$force" ] && is_running; then check_may_stop; fi
+    install_settings "$new_settings"
+    enable_unit
+    if [ -z "$reason" ] && is_active; then
+        say "$unit keeps running; new certificates need no restart"
+        return 0
+    fi
+    outcome=waiting
+    if [ -n "$reason" ] || [ "$(property SubState)" != start ]; then restart_member; fi
+    if [ "$outcome" = ready ]; then
+        say "$unit is ready"
+    elif [ -n "$known_stamps" ]; then
+        say "$unit has started, and waits for its cluster"
+    else
+        say "$unit has started, and waits for its cluster. A new member joins when you run synod apply"
+    fi
 }
 
 # The archiver exits while its user does not exist, so only its start can be checked here.
-start_archiver() {
-    if is_active && [ -z "$changed" ] && [ ! -e "$pending" ]; then
+install_archiver() {
+    if key_changes; then
+        cp -p --backup=numbered "$key" "$key.old"
+        say "saved the old key as $key.old. Keep it, because the old archive needs it"
+        [ -e "$pending.key" ] || replace "$key" "$pending.key" 0 600
+    fi
+    install_files
+    if differ "$draft" "$settings"; then install_settings yes; else install_settings ''; fi
+    install_dropin
+    enable_unit
+    if is_active && [ ! -e "$pending" ] && ! runs_other_program; then
         say "$unit keeps running"
-    elif [ "$(systemctl show --property ActiveState --value synod)" = activating ]; then
-        systemctl restart --no-block "$unit" # the unit is ordered after synod.service
-        say "$unit will start once this host's member has joined its cluster. After synod apply, check: journalctl -u $unit"
+    elif [ "$(control show --property ActiveState --value synod)" = activating ]; then
+        control restart --no-block "$unit" # the unit is ordered after synod.service
+        say "$unit will start once this host's member has joined its cluster. Then check: journalctl -u $unit"
+    elif control restart "$unit"; then
+        say "$unit has started. It retries every 10 s until it can log in; 'synod status' then shows the backup"
     else
-        timeout 120 systemctl restart "$unit" || fail "$unit did not start; see: journalctl -u $unit"
-        say "$unit has started. It retries every 10 s until synod apply has created its user. Then check: journalctl -u $unit"
+        put_old_settings_back || fail "$unit did not start; see: journalctl -u $unit"
+        [ ! -e "$pending.key" ] || replace "$pending.key" "$key" synod 640
+        archive=$(setting SYNOD_ARCHIVE "$settings")
+        install_dropin
+        control daemon-reload
+        control restart "$unit" || fail "$unit starts with neither the new nor the old settings; see: journalctl -u $unit"
+        rm -f "$pending.key" "$pending"
+        fail "$unit did not start, so it runs with its old settings again. $correct"
     fi
 }
 
-case $* in
-'') ;;
---keep-data) keep_data=yes ;;
-*) say "usage: $0 [--keep-data]" >&2 && exit 2 ;;
-esac
-check_host
-if [ "$unit" = synod ]; then check_member; else check_archiver; fi
-draft=$(mktemp)
-trap 'rm -f "$draft"' EXIT
-install_files
-install_settings
-[ "$unit" = synod ] || install_dropin
-[ -n "$changed" ] || say "all files were up to date"
-
-if ! has_systemd; then
-    say "systemd is not running, so nothing was started. Start or restart $unit as the user synod, with the variables in $settings"
-else
-    systemctl daemon-reload
-    systemctl enable --quiet "$unit"
-    if [ "$unit" != synod ]; then
-        start_archiver
-    elif ! is_active; then
-        start_inactive
-    elif [ -e "$pending" ]; then
-        restart_active
-    else
-        say "$unit keeps running; new certificates need no restart"
+enable_unit() {
+    [ -n "$changed" ] || say "all files were up to date"
+    if ! has_systemd; then
+        say "systemd is not running, so nothing was started. Start or restart $unit as the user synod, with the variables in $settings"
+        finish
     fi
+    control daemon-reload
+    control enable --quiet "$unit"
+}
+
+finish() {
+    rm -f "$pending.key" "$pending"
+    [ -n "$known_stamps" ] || say "done. If $here is a copy, delete it, because it holds private keys"
+    exit 0
+}
+
+stop_unit() {
+    has_systemd || fail "systemd is not running, so stop $unit yourself"
+    control stop "$unit" || fail "cannot stop $unit; see: systemctl status $unit"
+    say "$unit is stopped"
+}
+
+# --- Restore ---
+
+# restore_into DIRECTORY. Only the folder's settings count, because all members must use the same.
+restore_into() {
+    members=$(setting ETCD_INITIAL_CLUSTER "$wanted" | tr ',' '\n' | while read -r member; do
+        is_listed "${member%%=*}" "$without" || printf '%s,' "$member"
+    done)
+    engine=$(setting SYNOD_ENGINE "$wanted")
+    compression=$(setting ETCD_VALUE_COMPRESSION "$wanted")
+    said=$(without_variables "$program" snapshot restore "$snapshot" --data-dir "$1" --name "$name" --initial-cluster "${members%,}" \
+        --initial-cluster-token "$(setting ETCD_INITIAL_CLUSTER_TOKEN "$wanted")" \
+        --initial-advertise-peer-urls "$(setting ETCD_INITIAL_ADVERTISE_PEER_URLS "$wanted")" \
+        --root-password-hash-file "$here/root.hash" --bump-revision "$bump" --mark-compacted \
+        ${engine:+--engine "$engine"} ${compression:+--value-compression "$compression"} 2>&1) && return 0
+    rm -rf "$1"
+    say "$said" >&2
+    fail "the restore failed, and $data was not changed. It needs a program newer than 0.5, and space beside the old data"
+}
+
+entries() {
+    directory=$1 && shift
+    find "$directory" -mindepth 1 -maxdepth 1 ! -name lost+found ! -name .synod-restored ! -name 'synod.old-*' "$@"
+}
+
+restore() {
+    [ -n "$force" ] || ! is_running ||
+        fail "$unit is running, so nothing was changed. First stop all members with 'install --stop', or let" \
+            "'synod apply DIR --ssh --restore FILE' do the whole restore"
+    [ -d "$data" ] || install -d -m 700 "$data"
+    data=$(readlink -f "$data")
+    # Files are only renamed, so they stay on the data's file system.
+    if mountpoint -q "$data"; then beside=$data; else beside=${data%/*}; fi
+    restored=$beside/.synod-restored
+    rm -rf "$restored"
+    restore_into "$restored"
+    chown -hR synod:synod "$restored"
+    if has_systemd; then control stop "$unit"; fi
+    [ ! -e "$data/lock" ] || flock -n "$data/lock" true || fail "a process still uses $data, so nothing was changed. Stop it first"
+    install_files
+    replace /dev/null "$swapping" 0 600
+    if [ -n "$(entries "$data")" ]; then
+        aside=$(mktemp -d "$beside/synod.old-$(date -u +%Y%m%dT%H%M%SZ)-XXX")
+        # No member can use a directory without its identity, so that leaves first and arrives last.
+        [ ! -e "$data/identity" ] || mv -t "$aside" "$data/identity"
+        entries "$data" -exec mv -t "$aside" {} +
+        say "moved the old data to $aside"
+    fi
+    entries "$restored" ! -name identity -exec mv -t "$data" {} +
+    mv -t "$data" "$restored/identity"
+    rmdir "$restored"
+    chown synod:synod "$data"
+    sync -f "$data"
+    install_settings ''
+    rm -f "$pending" "$swapping"
+    say "restored the snapshot"
+    [ -n "$known_stamps" ] || say "$unit stays stopped. Once all members are restored, installing their folders starts them"
+}
+
+# --- Arguments ---
+
+misused() { say "$*" >&2 && printf '%s\n' "$usage" >&2 && exit 2; }
+
+while [ $# -gt 0 ]; do
+    case $1 in
+    --force) force=yes ;;
+    --keep-data) keep_data=yes ;;
+    --new-peer-url) new_peer_url=yes ;;
+    --stop) stop=yes ;;
+    --known-stamps | --restore | --bump-revision | --without)
+        [ -n "${2-}" ] || misused "$1 needs a value"
+        case $1 in
+        --known-stamps) known_stamps=$2 ;;
+        --restore) case $2 in /*) snapshot=$2 ;; *) snapshot=$PWD/$2 ;; esac ;;
+        --bump-revision) bump=$2 ;;
+        --without) without=$2 ;;
+        esac
+        shift
+        ;;
+    -h | --help) printf '%s\n' "$usage" && exit 0 ;;
+    *) misused "unknown argument $1" ;;
+    esac
+    shift
+done
+if [ -n "$snapshot" ]; then
+    [ "$unit" = synod ] || misused "--restore is for members"
+    [ -z "$stop" ] || misused "--stop conflicts with --restore"
+    case $bump in '' | *[!0-9]*) misused "--restore needs --bump-revision with the number that synod archive export prints" ;; esac
+    ! is_listed "$name" "$without" || misused "--without names this member"
+elif [ -n "$bump$without" ]; then
+    misused "--bump-revision and --without need --restore"
 fi
-rm -f "$pending"
-say "done. If $here is a copy, delete it, because it holds private keys"
+
+[ "$(id -u)" = 0 ] || fail "run this script as root"
+trap '' HUP PIPE
+trap 'exit 1' INT TERM
+trap '[ $? = 0 ] || exit 1' EXIT
+exec 9>"/run/.$unit.install"
+flock -n 9 || { say "waiting for another install on this host" && flock 9; }
+trap 'status=$?; rm -f "$draft"; [ $status = 0 ] || exit 1' EXIT
+halt="Do not go on to the next host; see: journalctl -u $unit"
+correct="'journalctl -u $unit' shows the cause. Correct cluster.yaml or this host, and install again, as 'synod apply DIR --ssh' does"
+
+check_host
+if [ -n "$stop" ]; then
+    stop_unit
+    exit 0
+fi
+check_folder
+write_draft
+if [ -n "$snapshot" ]; then
+    restore
+    exit 0
+fi
+if [ "$unit" = synod ]; then check_member; else check_archiver; fi
+if [ "$unit" = synod ]; then install_member; else install_archiver; fi
+finish
