@@ -452,7 +452,10 @@ restore() {
     install_files
     replace /dev/null "$swapping" 0 600
     if [ -n "$(entries "$data")" ]; then
-        aside=$(mktemp -d "$beside/synod.old-$(date -u +%Y%m%dT%H%M%SZ)-XXX")
+        number=1
+        while [ -e "$beside/synod.old-$number" ]; do number=$((number + 1)); done
+        aside=$beside/synod.old-$number
+        mkdir "$aside"
         # No member can use a directory without its identity, so that leaves first and arrives last.
         [ ! -e "$data/identity" ] || mv -t "$aside" "$data/identity"
         entries "$data" -exec mv -t "$aside" {} +
