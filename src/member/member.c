@@ -326,6 +326,9 @@ static void open_monitor(struct local_member *m)
                                  .owner = m,
                                  .set_aside = staging_has_damaged(m->config.directory),
                                  .grown = m->identity.members_count > m->identity.initial_members,
+                                 .stamp = m->config.stamp,
+                                 .expects_archiver = m->config.expects_archiver,
+                                 .election_ns = m->config.election_ns,
                                  .limits_hit = on_limits_hit});
     tls_report(m);
 }

@@ -136,6 +136,8 @@ struct member_config {
     enum member_audit audit;
     uint32_t bcrypt_cost;
     const char *root_hash; /* of root's first password; may be NULL */
+    const char *stamp;     /* of the settings from `synod init`; may be NULL */
+    bool expects_archiver;
     uint64_t token_ttl_s;
     struct member_jwt {
         const char *method; /* NULL: simple tokens */

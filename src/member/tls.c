@@ -6,6 +6,7 @@
 #include "member/internal.h"
 
 #include "monitor/monitor.h"
+#include "net/verify.h"
 
 #include <time.h>
 
@@ -113,6 +114,16 @@ static void inspect(struct net_tls *tls, const struct tls_side *side, enum port 
         report->files = CERTIFICATE_FILES_UNTRUSTED;
 }
 
+static uint64_t leaf_expiry(struct net_tls *tls)
+{
+    struct tm parts;
+    const X509 *leaf = tls != NULL ? SSL_CTX_get0_certificate(tls_context(tls)) : NULL;
+    if (leaf == NULL || ASN1_TIME_to_tm(X509_get0_notAfter(leaf), &parts) != 1)
+        return 0;
+    time_t expires = timegm(&parts);
+    return expires > 0 ? (uint64_t)expires : 1;
+}
+
 void tls_report(struct local_member *m)
 {
     for (enum port port = 0; port < PORTS; port++) {
@@ -124,7 +135,7 @@ void tls_report(struct local_member *m)
         if (port == PORT_MEMBERS)
             inspect(m->dial_tls, side, port, &report);
         if (m->monitor != NULL)
-            monitor_set_tls(m->monitor, port, &report);
+            monitor_set_tls(m->monitor, port, &report, leaf_expiry(side->accept));
     }
     uint16_t nodes[MEMBERS_MAX];
     if (m->monitor != NULL)

@@ -86,6 +86,8 @@ static json_t *member_of(const struct monitor *m, uint32_t index)
     json_object_set_new(object, "metrics_url", document_string(member->report.metrics_url));
     json_object_set_new(object, "alive", json_boolean(m->health.alive & MEMBER_BIT(index)));
     json_object_set_new(object, "state", document_string(state_of(view, &m->health, index)));
+    json_object_set_new(object, "may_stop",
+                        json_boolean(!(m->health.must_run & MEMBER_BIT(index))));
     if (m->health.silent_ms[index] < SILENT_EVER)
         json_object_set_new(object, "silent_ms", number(m->health.silent_ms[index]));
     if (member->reported) {

@@ -167,6 +167,52 @@ static bool is_stalled(const struct observer *observer, int leader)
     return false;
 }
 
+static struct observer observer_of(const struct view *view)
+{
+    return (struct observer){.view = view,
+                             .quorums = &view->configuration->quorums,
+                             .count = view->configuration->count,
+                             .voters = configuration_voters(view->configuration)};
+}
+
+/* Fills in `alive`, `hears` and `leader`. */
+static void survey(struct observer *observer, struct cluster_health *health)
+{
+    health->alive = MEMBER_BIT(observer->view->self);
+    for (uint32_t i = 0; i < observer->count; i++)
+        find_alive(observer->view, i, health);
+    find_links(observer, health);
+    find_able(observer, health->alive);
+    health->leader = find_leader(observer);
+}
+
+bool health_serves(const struct view *view)
+{
+    struct observer observer = observer_of(view);
+    struct cluster_health health = {0};
+    survey(&observer, &health);
+    return health.leader >= 0 && !is_stalled(&observer, health.leader);
+}
+
+/* Open connections outlive a certificate, but a restarted member needs new ones. */
+static member_set reliable(const struct observer *observer)
+{
+    return observer->sound & ~view_bad_certificates(observer->view);
+}
+
+/* Waiting does not help a member that even a healthy cluster needs, so that one may stop. */
+static member_set find_must_run(const struct observer *observer)
+{
+    member_set sound = reliable(observer);
+    member_set set = 0;
+    for (uint32_t i = 0; i < observer->count; i++) {
+        member_set others = ~MEMBER_BIT(i);
+        if (is_quorum(observer, observer->voters & others) && !can_go_on(observer, sound & others))
+            set |= MEMBER_BIT(i);
+    }
+    return set & observer->able;
+}
+
 /* --- The headline -----------------------------------------------------------------------------*/
 
 static void say_count(struct text *text, uint32_t count)
@@ -180,8 +226,7 @@ static void say_count(struct text *text, uint32_t count)
 
 static void say_margin(struct observer *observer, struct cluster_health *health, struct text *text)
 {
-    /* Open connections outlive a certificate, but a restarted member needs new ones. */
-    member_set sound = observer->sound & ~view_bad_certificates(observer->view);
+    member_set sound = reliable(observer);
     member_set needed = 0;
     while (health->tolerated < size_of(sound) &&
            holds_for_any(observer, can_go_on, sound, sound, health->tolerated + 1))
@@ -321,11 +366,7 @@ static bool say_without_cluster(struct observer *observer, struct cluster_health
 
 void health_compute(const struct view *view, struct cluster_health *ret_health)
 {
-    const struct configuration *configuration = view->configuration;
-    struct observer observer = {.view = view,
-                                .quorums = &configuration->quorums,
-                                .count = configuration->count,
-                                .voters = configuration_voters(configuration)};
+    struct observer observer = observer_of(view);
     *ret_health =
         (struct cluster_health){.health = HEALTH_UNAVAILABLE, .leader = -1, .survivor = -1};
     struct text text = text_of(ret_health->headline, sizeof ret_health->headline);
@@ -342,18 +383,16 @@ void health_compute(const struct view *view, struct cluster_health *ret_health)
         return;
     }
     ensure(view->members[view->self].reported);
-    ret_health->alive = MEMBER_BIT(view->self);
-    for (uint32_t i = 0; i < observer.count; i++)
-        find_alive(view, i, ret_health);
-    find_links(&observer, ret_health);
-    find_able(&observer, ret_health->alive);
-    ret_health->leader = find_leader(&observer);
+    survey(&observer, ret_health);
     health_find_warnings(view, ret_health);
     if (ret_health->leader < 0 && !can_go_on(&observer, observer.able))
         health_warn_set_aside(view, ret_health);
     observer.sound &= ~ret_health->differing;
+    bool serves = ret_health->leader >= 0 && !is_stalled(&observer, ret_health->leader);
+    if (serves || !view->long_outage)
+        ret_health->must_run = find_must_run(&observer);
 
-    if (ret_health->leader >= 0 && !is_stalled(&observer, ret_health->leader)) {
+    if (serves) {
         const char *first = ret_health->warnings[0].text;
         const char *why = strstr(first, ": ");
         bool good = ret_health->warnings_count == 0;

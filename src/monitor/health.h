@@ -56,6 +56,7 @@ struct view {
     bool waiting;             /* the observer is empty, and waits to join its cluster */
     bool bootstrapping;       /* the observer is an initial member with no cluster yet */
     bool in_setup;            /* the observer serves only root (machine/auth/setup.h) */
+    bool long_outage;         /* the cluster has not served for longer than an election takes */
     bool no_space;            /* the NOSPACE alarm is raised */
     member_set corrupt;       /* the members with a CORRUPT alarm */
     member_set running;       /* the client has reached these, even if no member does */
@@ -86,6 +87,7 @@ struct cluster_health {
     int survivor;         /* the index of the member to run `synod recover` on; -1: none */
     member_set alive;     /* heard by the observer, or by a member that it hears */
     member_set differing; /* diverged, or their state differs from the majority's */
+    member_set must_run;  /* stopping one of these would cause or prolong an avoidable outage */
     member_set hears[MEMBERS_MAX];
     uint64_t silent_ms[MEMBERS_MAX]; /* since any other member heard it */
     uint32_t warnings_count;
@@ -98,6 +100,8 @@ void health_compute(const struct view *view, struct cluster_health *ret_health);
 
 /* The value of `alive` alone. The observer must be a member. */
 member_set health_alive(const struct view *view);
+/* Does the cluster commit writes? The observer must be a member. */
+bool health_serves(const struct view *view);
 
 /* warnings.c */
 /* The format has two lines: what is wrong, and the advice. */

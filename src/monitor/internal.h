@@ -32,6 +32,8 @@ struct monitor {
     uv_timer_t timer;
     uint64_t opened_ns;
     uint64_t progress_ns; /* when a slot was last applied, or no write waited */
+    uint64_t served_ns;   /* when a sample last found the cluster serving; at first `opened_ns` */
+    struct monitor_installed installed;
     struct replica_status status;
     struct report own;
     uint64_t summary_hash; /* a hash of the key facts in the last report sent */

@@ -374,6 +374,9 @@ void monitor_refresh(struct monitor *m, const struct monitor_query *query)
     replica_wait(m->config.replica, &view->wait);
     view->grown = m->config.grown;
     view->set_aside = m->own.set_aside && m->status.lost && m->status.slot_applied == 0;
+    /* Silence is noticed after SILENT_MS, and an election takes up to two timeouts. */
+    view->long_outage =
+        ms_since(m, m->served_ns) > SILENT_MS + 2 * m->config.election_ns / MILLISECOND;
     view->waiting = m->status.waiting;
     view->bootstrapping = m->status.bootstrapping;
     view->wall_ms = m->config.world->ops->wall_ms(m->config.world);
@@ -446,6 +449,8 @@ static void take_sample(struct monitor *m)
     struct sample sample = {.at_ns = replica_now(m->config.replica), .leader = m->own.leader};
     view_reports(m);
     member_set alive = m->view.self < m->view.configuration->count ? health_alive(&m->view) : 0;
+    if (alive != 0 && health_serves(&m->view))
+        m->served_ns = sample.at_ns;
     for (uint32_t i = 0; i < m->view.configuration->count; i++) {
         const struct report *report = &m->view.members[i].report;
         if (!(alive & MEMBER_BIT(i)))
@@ -544,9 +549,16 @@ void monitor_await_links(struct monitor *m, void (*on_linked)(void *owner))
     (void)uv_timer_start(&m->timer, on_tick, 0, TICK_MS);
 }
 
-void monitor_set_tls(struct monitor *m, enum port port, const struct report_tls *tls)
+void monitor_set_tls(struct monitor *m, enum port port, const struct report_tls *tls,
+                     uint64_t leaf_expires_s)
 {
     m->own.tls[port] = *tls;
+    m->installed.leaf_expires_s[port] = leaf_expires_s;
+}
+
+const struct monitor_installed *monitor_installed(const struct monitor *m)
+{
+    return &m->installed;
 }
 
 void monitor_set_failed_trials(struct monitor *m, const uint16_t *nodes, uint32_t count)
@@ -605,7 +617,8 @@ struct monitor *monitor_open(const struct monitor_config *config)
     m->config = *config;
     m->own.retention_s = (config->retention_ms + 999) / 1000;
     m->own.retention_revisions = config->retention_revisions;
-    m->opened_ns = m->progress_ns = replica_now(config->replica);
+    m->opened_ns = m->progress_ns = m->served_ns = replica_now(config->replica);
+    m->installed.stamp = config->stamp != NULL ? config->stamp : "";
     m->own.set_aside = config->set_aside;
     (void)snprintf(m->identity_path, sizeof m->identity_path, "%s/identity", config->directory);
     m->view.directory = realpath(config->directory, m->directory);

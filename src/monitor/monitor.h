@@ -12,7 +12,7 @@
 
 struct monitor;
 
-/* The two strings are copied. Everything else must outlive the monitor. */
+/* `directory` and `metrics_url` are copied. Everything else must outlive the monitor. */
 struct monitor_config {
     uv_loop_t *loop;
     struct world *world;
@@ -23,8 +23,11 @@ struct monitor_config {
     const char *metrics_url; /* the listener for metrics and pages only; empty: none */
     uint64_t retention_ms;   /* this and the next: of automatic compaction; 0: not set */
     uint64_t retention_revisions;
-    bool set_aside; /* damaged/ has files; none are added once the replica is open */
-    bool grown;     /* the identity file lists members that joined after the bootstrap */
+    bool set_aside;    /* damaged/ has files; none are added once the replica is open */
+    bool grown;        /* the identity file lists members that joined after the bootstrap */
+    const char *stamp; /* of the settings from `synod init`; NULL or empty: there is none */
+    bool expects_archiver;
+    uint64_t election_ns;
     void *owner;
     /* A bit for each limit (enum limit_hit) that has refused or delayed a request since the last
      * call. May be NULL. */
@@ -64,7 +67,16 @@ struct monitor_lines {
 void monitor_set_lines(struct monitor *monitor, const struct monitor_lines *lines);
 /* Puts the checksum of the limits that `synod limit` has set into this member's reports. */
 void monitor_set_limits(struct monitor *monitor, uint32_t count, uint32_t checksum);
-void monitor_set_tls(struct monitor *monitor, enum port port, const struct report_tls *tls);
+void monitor_set_tls(struct monitor *monitor, enum port port, const struct report_tls *tls,
+                     uint64_t leaf_expires_s);
+
+/* What `synod apply` compares with its directory. */
+struct monitor_installed {
+    const char *stamp;              /* empty: none */
+    uint64_t leaf_expires_s[PORTS]; /* Unix time; 0: there is no certificate */
+};
+
+const struct monitor_installed *monitor_installed(const struct monitor *monitor);
 /* The peers with which the last trial TLS handshake has failed. */
 void monitor_set_failed_trials(struct monitor *monitor, const uint16_t *nodes, uint32_t count);
 

@@ -74,6 +74,11 @@ const struct option serve_flags[] = {
              "lz4: switch an existing cluster to LZ4. "
              "on: like auto, but switch an uncompressed cluster to the slower Zstandard. "
              "off: not on this member"},
+    {"settings-stamp", OPTION_STRING, .hint = "HEX",
+     .help = "set by synod init: identifies the shared settings, so that synod apply notices an "
+             "outdated host. With it, the status advises synod init and synod apply"},
+    {"expect-archiver", OPTION_BOOL,
+     .help = "warn if no archiver has reported 5 minutes after the cluster began to serve"},
 
     {"initial-cluster", OPTION_STRING, .group = "Bootstrap", .hint = "NAME=URL,...",
      .help = "peer URLs of all initial members (default NAME=<initial-advertise-peer-urls>). An "

@@ -8,6 +8,7 @@
 
 #define STALENESS_NS_MIN 10000000 /* below, a member would do little but poll the leader */
 #define DIGEST_HASH_SIZE 28u
+#define STAMP_SIZE_MAX 64
 #define TOKEN_TTL_S 300
 #define HOURS_MAX 1000000
 
@@ -378,11 +379,22 @@ static bool read_root_hash(struct serve *s)
     return root_hash_read(path, s->root_hash, &s->error);
 }
 
+static bool read_deployment(struct serve *s)
+{
+    const char *stamp = options_string(s->options, "settings-stamp");
+    s->config.stamp = stamp;
+    s->config.expects_archiver = options_bool(s->options, "expect-archiver");
+    return (strlen(stamp) <= STAMP_SIZE_MAX &&
+            stamp[strspn(stamp, "0123456789abcdefABCDEF")] == '\0') ||
+           text_fail(&s->error, "--settings-stamp takes up to %d hexadecimal digits",
+                     STAMP_SIZE_MAX);
+}
+
 bool serve_settings_read(struct serve *s)
 {
     read_replica(s);
     read_tls(s);
     read_consul(s);
     return read_fronts(s) && read_zookeeper(s) && check_timing(s) && read_compaction(s) &&
-           read_tokens(s) && read_root_hash(s);
+           read_tokens(s) && read_root_hash(s) && read_deployment(s);
 }

@@ -1,6 +1,7 @@
 /* synod status: queries every member, shows them side by side, and ends with the cluster's
  * health. */
 #include "cli/cli.h"
+#include "cli/status/may_stop.h"
 #include "cli/status/survey.h"
 
 #include <unistd.h>
@@ -13,6 +14,9 @@ static const struct option flags[] = {
      .help = "with --per-endpoint or etcd: show all members, not only the given endpoints"},
     {"per-endpoint", OPTION_BOOL,
      .help = "show etcd's Status response of each endpoint instead of the cluster's health"},
+    {"may-stop", OPTION_BOOL,
+     .help = "ask whether the cluster can spare one member now; the only endpoint is that "
+             "member's metrics URL"},
     {.name = NULL},
 };
 
@@ -38,9 +42,11 @@ static const struct options_spec spec = {
         "Exit codes: 0 healthy, 1 degraded, 2 usage error, 3 no quorum or no leader, 4 no\n"
         "member reported a status.\n"
         "Against etcd and Synod 0.1, --per-endpoint is implied. It exits with 0 if all\n"
-        "endpoints respond without errors, 4 if none responds, and 1 otherwise.\n",
+        "endpoints respond without errors, 4 if none responds, and 1 otherwise.\n"
+        "--may-stop exits with 0 if the member may stop, 1 if not, and 4 without an answer.\n",
     .examples = "  synod status\n"
                 "  synod status --watch\n"
+                "  synod status --may-stop --endpoints http://10.0.0.1:2381\n"
                 "  synod status --endpoints 10.0.0.1:2379,10.0.0.2:2379,10.0.0.3:2379 --json\n",
     .tables = {flags, session_flags},
 };
@@ -76,6 +82,8 @@ static enum exit_code status(struct session *session, const struct options *opti
     struct live *live = options_bool(options, "watch") ? &(struct live){0} : NULL;
     bool per_endpoint = options_bool(options, "per-endpoint");
     enum exit_code code;
+    if (options_bool(options, "may-stop"))
+        return may_stop_ask(session, options);
     do {
         if (!per_endpoint)
             survey_take(&survey, session);

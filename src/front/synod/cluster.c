@@ -2,6 +2,7 @@
  * changing the consensus algorithm. */
 #include "front/http/pages.h"
 #include "front/synod/internal.h"
+#include "monitor/monitor.h"
 
 static void call_cluster_health(struct call *call, const void *message)
 {
@@ -29,8 +30,14 @@ static void state_reply(struct call *call)
     struct arena *arena = &call->front->arena;
     struct replica_wait wait;
     char *urls[MEMBERS_MAX];
-    replica_wait(replica, &wait);
     Synod__StateResponse reply = SYNOD__STATE_RESPONSE__INIT;
+    replica_wait(replica, &wait);
+    if (call->front->config.monitor != NULL) {
+        const struct monitor_installed *installed = monitor_installed(call->front->config.monitor);
+        reply.stamp = arena_string(arena, bytes_text(installed->stamp));
+        reply.client_certificate_expires_s = installed->leaf_expires_s[PORT_CLIENTS];
+        reply.peer_certificate_expires_s = installed->leaf_expires_s[PORT_MEMBERS];
+    }
     reply.state = states[wait.state];
     reply.cluster_id = wait.cluster;
     reply.member_id = wait.state == REPLICA_AWAITS_ADD ? 0 : replica_header(replica).member;

@@ -114,6 +114,64 @@ static void the_margin_is_what_trying_every_set_gives(void **state)
     }
 }
 
+static member_set must_run(void)
+{
+    health_compute(&view, &verdict);
+    assert_int_equal(health_serves(&view), verdict.health != HEALTH_UNAVAILABLE);
+    return verdict.must_run;
+}
+
+static void a_member_may_stop_unless_the_others_cannot_spare_it_now(void **state)
+{
+    static const struct {
+        uint32_t count;
+        const char *quorums, *stopped;
+        member_set must_run;
+    } cases[] = {
+        {1, "majority", "", 0},
+        {2, "majority", "", 0},
+        {3, "majority", "", 0},
+        {3, "majority", "3", 0x3},
+        {5, "majority", "5", 0},
+        {5, "majority", "45", 0x7},
+        {3, "weights m1=1 m2=3 m3=1", "", 0},
+        {9, GROUPS, "36789", 0x1b},
+    };
+    (void)state;
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        begin(cases[i].count, cases[i].quorums);
+        for (const char *digit = cases[i].stopped; *digit != '\0'; digit++)
+            stop((uint32_t)(*digit - '0'));
+        assert_int_equal(must_run(), cases[i].must_run);
+    }
+    begin(3, "majority");
+    view.members[2].lag_s = LAGGING_S;
+    assert_int_equal(must_run(), 0x3);
+    begin(3, "majority");
+    view.members[2].report.votes = 0;
+    assert_int_equal(must_run(), 0x3);
+    begin(3, "majority");
+    cut(2, 3);
+    assert_int_equal(must_run(), 0x1);
+}
+
+static void any_member_may_stop_once_an_outage_has_outlasted_an_election(void **state)
+{
+    (void)state;
+    begin(3, "majority");
+    stop(3);
+    view.long_outage = true; /* it has ended since the last sample */
+    assert_int_equal(must_run(), 0x3);
+    view.members[0].report.leader = view.members[1].report.leader = 0;
+    assert_int_equal(must_run(), 0);
+    view.long_outage = false;
+    assert_int_equal(must_run(), 0x3);
+    stop(2);
+    assert_int_equal(must_run(), 0x1);
+    view.long_outage = true;
+    assert_int_equal(must_run(), 0);
+}
+
 static void links_count_as_members_do(void **state)
 {
     (void)state;
@@ -515,6 +573,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(it_speaks_of_the_quorums_that_the_cluster_has),
         cmocka_unit_test(the_margin_is_what_trying_every_set_gives),
+        cmocka_unit_test(a_member_may_stop_unless_the_others_cannot_spare_it_now),
+        cmocka_unit_test(any_member_may_stop_once_an_outage_has_outlasted_an_election),
         cmocka_unit_test(links_count_as_members_do),
         cmocka_unit_test(a_death_is_no_cut_while_the_others_have_not_reported_it),
         cmocka_unit_test(a_bootstrap_names_the_missing_members_and_no_data_loss),
