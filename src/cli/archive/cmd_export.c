@@ -4,6 +4,7 @@
 #include "cli/session/signals.h"
 #include "world/real.h"
 
+#include <libgen.h>
 #include <limits.h>
 #include <signal.h>
 #include <sys/stat.h>
@@ -23,7 +24,8 @@ static const struct options_spec spec = {
         "Replays the archive, and writes a backup that `synod snapshot restore` and etcd's tools\n"
         "can restore. It needs no cluster, and about as much memory as a member. A time that the\n"
         "archive does not cover is an error. FILE is replaced once the backup is complete. It is\n"
-        "not encrypted, and contains password hashes.\n",
+        "not encrypted, and contains password hashes. Under sudo, it belongs to the user who ran\n"
+        "sudo, if its directory does.\n",
     .examples =
         "  synod archive export /backup/prod out.db --key-file backup.key --as-of latest\n"
         "  synod archive export s3://bucket/prod out.db --key-file backup.key --as-of 10m\n",
@@ -81,6 +83,19 @@ static enum exit_code create_partial(const char *path, int *ret_fd)
     return EXIT_CODE_OK;
 }
 
+/* So that scp can fetch the file after `ssh HOST sudo synod archive export`. */
+static void give_to_sudo_user(int fd, const char *path)
+{
+    const char *user = getenv("SUDO_UID");
+    char *copy = allocated(strdup(path));
+    struct stat parent;
+    if (geteuid() == 0 && user != NULL && stat(dirname(copy), &parent) == 0 && parent.st_uid != 0 &&
+        parent.st_uid == strtoul(user, NULL, 10) && fchown(fd, parent.st_uid, (gid_t)-1) != 0)
+        print_safely(stderr, "synod archive export: warning: only root can read %s: %s\n", path,
+                     strerror(errno));
+    free(copy);
+}
+
 static bool write_bytes_to(int fd, struct bytes bytes)
 {
     while (bytes.size > 0) {
@@ -135,6 +150,17 @@ static enum exit_code write_file(struct machine *machine, int fd, const char *pa
 
 /* --- The command ------------------------------------------------------------------------------ */
 
+/* Only the key's path can show where the cluster's directory is. */
+static struct bytes cluster_directory(const struct options *options)
+{
+    static const char suffix[] = "secrets/archive.key";
+    const char *key = options_string(options, "key-file");
+    size_t size = strlen(key) - min_u64(strlen(key), strlen(suffix));
+    if (strcmp(key + size, suffix) != 0 || (size > 0 && key[size - 1] != '/'))
+        return bytes_text("DIR");
+    return size == 0 ? bytes_text(".") : bytes_of(key, max_u64(size - 1, 1));
+}
+
 static void print_result(const struct options *options, const struct replayed *replayed,
                          struct slot_digests digests, uint64_t size, int64_t bump)
 {
@@ -143,6 +169,12 @@ static void print_result(const struct options *options, const struct replayed *r
     struct text restore = text_of(line, sizeof line);
     text_shell_word(&restore, "synod snapshot restore ", bytes_text(path));
     text_print(&restore, " --bump-revision %" PRId64 " --mark-compacted", bump);
+    char apply_line[8 * PATH_MAX + 128];
+    struct text apply = text_of(apply_line, sizeof apply_line);
+    struct bytes directory = cluster_directory(options);
+    text_shell_word(&apply, "synod apply ", directory);
+    text_shell_word(&apply, " --ssh --restore ", bytes_text(path));
+    text_print(&apply, " --bump-revision %" PRId64, bump);
     if (options_bool(options, "json")) {
         struct json json = json_begin();
         json_text(&json, "file", path);
@@ -156,6 +188,7 @@ static void print_result(const struct options *options, const struct replayed *r
         json_u64(&json, "state_digest", digests.state);
         json_i64(&json, "bump_revision", bump);
         json_text(&json, "restore", line);
+        json_text(&json, "apply", apply_line);
         json_end(&json);
         return;
     }
@@ -164,12 +197,14 @@ static void print_result(const struct options *options, const struct replayed *r
     if (replayed->time_ms != 0)
         printf(", %s", format_utc(replayed->time_ms).text);
     print_safely(stdout, ") to %s, %s.\n", path, format_size(size).text);
-    puts(
-        "If the cluster was restored while no archiver ran, add 1000000000 to --bump-revision for\n"
-        "each such restore.");
-    printf("Restore it on each member, with that member's --data-dir, --name and --initial-* "
-           "flags:\n%s\n",
-           line);
+    printf("To restore a cluster from synod init%s:\n%s\n",
+           bytes_is(directory, "DIR") ? ", copy the file to the machine with its directory, and run"
+                                      : "",
+           apply_line);
+    printf(
+        "For another cluster, run this on each member, with its --data-dir, --name and --initial-* "
+        "flags.\nThis bump covers only the restores that the archive has seen:\n%s\n",
+        line);
 }
 
 static enum exit_code export_state(struct opened_archive *opened, const struct options *options,
@@ -215,6 +250,7 @@ static enum exit_code run(struct options *options)
     if (code == EXIT_CODE_OK)
         code = create_partial(options->arguments[1], &fd);
     if (code == EXIT_CODE_OK) {
+        give_to_sudo_user(fd, options->arguments[1]);
         code = export_state(&opened, options, fd);
         close(fd);
     }

@@ -58,7 +58,9 @@ static const struct options_spec spec = {
         "seen\n"
         "           later revisions, add --bump-revision 1000000000 "
         "--mark-compacted. Add another\n"
-        "           1000000000 for each restore since the snapshot was taken.\n" SESSION_EXIT_HELP,
+        "           1000000000 for each restore since the snapshot was taken.\n"
+        "           For a cluster from synod init, use synod apply --ssh --restore "
+        "instead.\n" SESSION_EXIT_HELP,
     .examples = "  synod snapshot save backup.db\n"
                 "  synod snapshot save /backup/$(date +%F).db --endpoints 10.0.0.2:2379\n"
                 "  kubectl exec synod-0 -- synod snapshot save - >backup.db\n"
@@ -225,27 +227,19 @@ static enum exit_code restore(const struct database *database, const struct opti
     return EXIT_CODE_OK;
 }
 
-/* The file stays in memory until the program ends. */
 static enum exit_code with_file(const struct options *options)
 {
     const char *verb = options->arguments[0];
     const char *path = options->arguments[1];
     bool unchecked = options_bool(options, "skip-hash-check");
-    char why[256];
+    char why[PATH_MAX + 256];
     struct text error = text_of(why, sizeof why);
     struct database database;
     struct restored found;
-    struct bytes bytes;
-    if (!file_map(path, &bytes)) {
-        print_safely(stderr, "synod snapshot: %s: %s\n", path, strerror(errno));
+    if (!backup_file_open(path, unchecked, &database, &error)) {
+        print_safely(stderr, "synod snapshot: %s\n", why);
         return EXIT_CODE_FAILED;
     }
-    static void *unwrapped;
-    const char *problem = unwrap_backup(path, &bytes, &unwrapped);
-    if (problem != NULL)
-        return complain(path, problem);
-    if (database_open(bytes, unchecked, &error, &database) != STATUS_OK)
-        return complain(path, why);
     if (strcmp(verb, "status") == 0)
         return show_status(path, &database, options_bool(options, "json"));
     if (!database.summed && !unchecked)

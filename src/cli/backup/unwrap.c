@@ -1,4 +1,4 @@
-/* Extracts the backup from a file that `consul snapshot save` got from Synod. That is a gzipped tar
+/* Opens a backup file. One that `consul snapshot save` got from Synod is wrapped in a gzipped tar
  * archive with a fixed layout (front/consul/snapshot.c). */
 #include "cli/backup/backup.h"
 
@@ -46,4 +46,19 @@ const char *unwrap_backup(const char *path, struct bytes *bytes, void **ret_memo
     const char *problem = extract(file, bytes, ret_memory);
     (void)gzclose(file);
     return problem;
+}
+
+bool backup_file_open(const char *path, bool unchecked, struct database *ret_database,
+                      struct text *error)
+{
+    static void *unwrapped;
+    char why[256];
+    struct text cause = text_of(why, sizeof why);
+    struct bytes bytes;
+    if (!file_map(path, &bytes))
+        return text_fail(error, "%s: %s", path, strerror(errno));
+    const char *problem = unwrap_backup(path, &bytes, &unwrapped);
+    if (problem == NULL && database_open(bytes, unchecked, &cause, ret_database) != STATUS_OK)
+        problem = why;
+    return problem == NULL || text_fail(error, "%s %s", path, problem);
 }
