@@ -4,6 +4,7 @@ import contextlib
 import itertools
 import json
 import os
+import pathlib
 import re
 import shlex
 import shutil
@@ -163,7 +164,9 @@ def before_the_bootstrap(check, site):
     site.start(1, 2)
     site.wait_state(AWAITS_BOOTSTRAP, 1, 2)
     says(check, "a bootstrap waits for every host, and names the missing one", site.apply("--bootstrap", "--timeout", "200ms"), 4,
-         "timed out waiting for all listed hosts", "m3 does not answer", "Nothing was changed")
+         "timed out waiting for all listed hosts", "m3 does not answer", "Nothing was changed", "--ssh --bootstrap")
+    output = times_out(check, "it says what the empty hosts wait for", site, ["--bootstrap"], "m1: it is empty")
+    check("and does not tell the operator to run itself", "synod apply DIR" not in output, output)
     site.start(3)
     site.wait_state(AWAITS_BOOTSTRAP, 3)
     says(check, "no bootstrap without the flag", site.apply(), 1, "use --bootstrap")
@@ -231,7 +234,7 @@ def bootstrap(check, site):
     says(check, "the user writes", site.client("put", "app/k", "v", user="app"), 0)
     says(check, "but not where it may only read", site.client("put", "shared/k", "v", user="app"), 1, "permission denied")
     says(check, "a second run has nothing to do, and says what it has not checked", site.apply("--bootstrap"), 0,
-         "Nothing to do", "Not checked: settings, certificates")
+         "Nothing to do", "Also checked: passwords", "health (see synod status)")
 
 
 def users(check, site):
@@ -243,6 +246,14 @@ def users(check, site):
     says(check, "permissions stay without --prune", site.apply(), 0, "done: add user all", "role app has write on prefix app/",
          "role app has read on prefix shared/")
     says(check, "and so does a changed password", site.client("put", "app/k", "v", user="app", password="changed"), 0)
+    says(check, "which is named", site.apply(), 0, "user app cannot log in with", "--set-passwords", "Nothing was changed")
+    check("but not by the hook, whose secrets may be old", "cannot log in" not in site.apply("--leaving=")[1])
+    says(check, "a dry run sets no password", site.apply("--set-passwords", "--dry-run"), 0, "  set the password of user app")
+    result = json.loads(site.apply("--set-passwords", "--json")[1].splitlines()[-1])
+    check.equal("--set-passwords sets only those that fail", result["made"], ["set the password of user app"])
+    os.rename(site.path("secrets/all.password"), site.path("away"))
+    says(check, "a missing password file is no failure", site.apply(), 0, "Could not check:\n  the password of user all", "in part: passwords")
+    os.rename(site.path("away"), site.path("secrets/all.password"))
     says(check, "the empty prefix is every key", site.client("get", "app/k", user="all"), 0)
     says(check, "--prune revokes them", site.apply("--prune"), 0,
          "done: revoke write on prefix app/", "done: revoke read on prefix shared/")
@@ -252,8 +263,21 @@ def users(check, site):
     site.client("user", "delete", "all")
     right = site.password("root")
     site.client("user", "passwd", "root:changed")
-    says(check, "root's changed password is asked for", site.apply(), 1, "Put root's current password into")
+    says(check, "root's changed password is asked for", site.apply("--set-passwords"), 1, "Put root's current password into")
     site.client("user", "passwd", f"root:{right}", password="changed")
+
+
+def roles(check, site):
+    site.describe([1, 2, 3], USERS.replace("{", "{roles: [services, web], ") + "  web: {read: [web/]}\n")
+    says(check, "listed roles are granted, if they exist", site.apply(), 0, "done: grant role web to user app",
+         "user app lacks role services, which does not exist")
+    site.client("role", "add", "services")
+    says(check, "a listed role is no difference", site.apply(), 0, "done: grant role services to user app", "Done: the cluster has")
+    site.describe([1, 2, 3])
+    site.client("user", "delete", "web")
+    says(check, "and no role is revoked", site.apply("--prune"), 0, "user app also has role services", "`roles`", "Nothing was changed")
+    for role in ("services", "web"):
+        site.client("role", "delete", role)
 
 
 def grow(check, site):
@@ -288,12 +312,23 @@ def shrink(check, site):
     says(check, "except with --prune", site.apply("--prune"), 0, "done: add member m2", "done: add member m3")
     site.settle()
     site.kill(3, 4, 5)
+    stale = site.folder + "-stale"
+    shutil.copytree(site.folder, stale)
     site.describe([1, 2, 6])
     site.start(6)
     result = site.apply("--prune", "--json")
     check.equal("a dead member is removed before its replacement is added",
                 [line.split(" (")[0] for line in json.loads(result[1].splitlines()[-1])["made"]], ["remove member m3", "add member m6"])
     site.settle()
+    cluster_line = re.search(r"cluster \w+", site.read("bootstrapped"))[0]
+    merged = f"\ufeff{cluster_line}\r\n<<<<<<< HEAD\r\n=======\r\nmember https://{host(3)}:{site.ports[1]}\r\n>>>>>>> theirs"
+    record = pathlib.Path(stale, "bootstrapped")
+    for name, words in (("a stale checkout does not add the dead member again", ()), ("nor after a merge, with CRLF", ("merge conflict",))):
+        says(check, name, site.command("apply", stale), 0, "m3 was removed from the cluster, and does not answer", "git pull",
+             "m3: settings and certificates, because it does not answer", "Nothing was changed", *words)
+        appended = record.read_bytes().decode()
+        record.write_bytes(merged.encode())
+    check("new lines begin on a line of their own", appended.startswith(merged + "\nmember ") and appended.count("cluster ") == 1, appended)
 
 
 def login(site, number):
@@ -353,7 +388,7 @@ def disasters(check, site):
     says(check, "which are refused", site.apply("--prune"), 1, "different clusters")
     site.kill(1, 2, 6, erase=True)
     site.start(1, 2, 6)
-    says(check, "erased hosts form no second cluster", site.apply("--bootstrap"), 1, "records that this cluster exists", "restore a backup")
+    says(check, "erased hosts form no second cluster", site.apply("--bootstrap"), 1, "records that this cluster exists", "--ssh --restore FILE")
     site.kill(1, 2, 6)
     site.describe([7])
     site.start(7)
@@ -384,7 +419,7 @@ def expired(check, site):
     site.kill(8)  # a running member would keep its valid certificate
     site.start(8)
     output = times_out(check, "an expired certificate is named", site, [], "certificate has expired")
-    check("and is no reason to restore a backup", "synod init" in output and "backup" not in output, output)
+    check("and is no reason to restore a backup", "--ssh" in output and "backup" not in output, output)
     site.describe([8])
     says(check, "init repairs it", site.apply(), 0, "Nothing to do")
 
@@ -395,7 +430,12 @@ def variants(check, run):
     site.write("cluster.yaml", site.read("cluster.yaml") + "client-certificates: true\narchive: /var/lib/synod-archive\n")
     site.describe([1])
     site.start(1)
-    says(check, "client certificates and the archiver", site.apply("--bootstrap"), 0, "done: grant role root to user archiver")
+    says(check, "client certificates and the archiver", site.apply("--bootstrap"), 0, "done: grant role root to user archiver",
+         "the archiver, which has just been set up")
+    says(check, "an archiver that does not report is a difference", site.apply(), 0, "the archiver has not reported", "Nothing was changed")
+    site.write("secrets/archiver.password", "new\r\n")
+    says(check, "its password is set too", site.apply("--set-passwords"), 0, "done: set the password of user archiver",
+         "archiver: the folder here is out of date")
     site.kill(1)
     made = run.cluster(size=1)
     made.start()
@@ -404,13 +444,14 @@ def variants(check, run):
     os.makedirs(site.folder)
     site.write("cluster.yaml", f"members: {{m1: 127.0.0.1, m2: {host(2)}}}\ntls: false\nauthentication: false\n"
                f"client-port: {member.client_port}\npeer-port: {member.peer_port}\n")
-    says(check, "no TLS, no authentication and no secrets", site.apply(), 0, "done: add member m2", "has the members of")
+    says(check, "no TLS, no authentication and no secrets", site.apply(), 0, "done: add member m2", "has the members of",
+         "Not checked: the members' shared settings, health")
 
 
 def test(run):
     check = cluster.Checks()
     site = Site(run, "prod", [1, 2, 3])
-    for part in (bootstrap, users, resize, disasters, restored_root, expired):
+    for part in (bootstrap, users, roles, resize, disasters, restored_root, expired):
         began = time.monotonic()
         part(check, site)
         cluster.say(f"{part.__name__}: {time.monotonic() - began:.1f} s")

@@ -149,6 +149,35 @@ static void the_next_change_is_the_safest(void **state)
     assert_string_equal(next(SCOPE_ADD), "");
 }
 
+static void a_former_member_returns_only_if_it_is_empty(void **state)
+{
+    (void)state;
+    given("mms", "Lv");
+    view.hosts[2].recorded = true;
+    assert_string_equal(next(SCOPE_ADD), "");
+    assert_string_equal(forecast(SCOPE_ADD), "");
+    assert_string_equal(next(SCOPE_PRUNE), "+m3");
+    view.hosts[2].state = HOST_AWAITS_ADD;
+    assert_string_equal(next(SCOPE_ADD), "+m3");
+}
+
+static void advice_fits_the_directory(void **state)
+{
+    (void)state;
+    given("ees", "");
+    strcpy(view.hosts[0].detail, "to create a new cluster, run `synod apply DIR --bootstrap`");
+    assert_int_equal(cluster(RECORD_NONE, true), PLAN_WAIT);
+    assert_null(strstr(why, "synod apply")); /* the Helm chart has no ssh */
+    view.directory = "prod";
+    assert_int_equal(cluster(RECORD_NONE, true), PLAN_WAIT);
+    assert_non_null(strstr(why, "`synod apply prod --ssh --bootstrap`"));
+    view.installs = true;
+    assert_int_equal(cluster(RECORD_NONE, true), PLAN_WAIT);
+    assert_null(strstr(why, "synod apply"));
+    assert_int_equal(cluster(RECORD_CLUSTER, false), PLAN_WAIT);
+    assert_non_null(strstr(why, "`synod apply prod --ssh --restore FILE`"));
+}
+
 static void a_wait_names_its_member(void **state)
 {
     (void)state;
@@ -186,6 +215,8 @@ int main(void)
         cmocka_unit_test(a_bootstrap_needs_the_flag_and_all_hosts_empty),
         cmocka_unit_test(a_second_cluster_is_refused),
         cmocka_unit_test(the_next_change_is_the_safest),
+        cmocka_unit_test(a_former_member_returns_only_if_it_is_empty),
+        cmocka_unit_test(advice_fits_the_directory),
         cmocka_unit_test(a_wait_names_its_member),
         cmocka_unit_test(a_changed_address_is_refused),
         cmocka_unit_test(the_forecast_has_every_change_in_order),

@@ -2,7 +2,8 @@
  *
  * Each listed user has a role of its own name, with the listed permissions. Like a member, a
  * permission is taken away only with --prune, because the description may be stale. Other users and
- * roles are never changed. */
+ * roles are never changed, and no role is revoked. A password is replaced only with
+ * --set-passwords, because a stale copy of the secrets would bring back a leaked one. */
 #include "cli/deploy/apply/apply.h"
 
 #include <stdlib.h>
@@ -161,10 +162,48 @@ static enum round plan_role(struct apply *apply, const struct existing *existing
 
 /* --- Users ------------------------------------------------------------------------------------ */
 
+static bool lists_role(const struct described_user *user, const char *role)
+{
+    for (size_t i = 0; user != NULL && i < user->roles_count; i++) {
+        if (strcmp(user->roles[i], role) == 0)
+            return true;
+    }
+    return false;
+}
+
+static bool lists_user(const struct description *description, const char *name)
+{
+    for (size_t i = 0; i < description->users_count; i++) {
+        if (strcmp(description->users[i].name, name) == 0)
+            return true;
+    }
+    return false;
+}
+
+/* The role root needs no definition, and a listed user's role is added first. */
+static void plan_grant(struct apply *apply, const struct existing *existing, const char *name,
+                       const char *role)
+{
+    struct arena *arena = &apply->round;
+    if (strcmp(role, "root") == 0 || has_name(existing->roles, role) ||
+        lists_user(&apply->description, role))
+        plan(apply, (struct access_change){
+                        ACCESS_GRANT_ROLE, name, role,
+                        .text = arena_print(arena, "grant role %s to user %s", role, name)});
+    else
+        lines_add(arena, &apply->kept,
+                  arena_print(arena,
+                              "user %s lacks role %s, which does not exist; create it with `synod "
+                              "role add`, and run this command again",
+                              name, role));
+}
+
+/* `user` is NULL for root and the archiver, which have the role root. */
 static enum round plan_user(struct apply *apply, const struct existing *existing, const char *name,
-                            const char *role)
+                            const struct described_user *user)
 {
     const Etcdserverpb__AuthRoleListResponse *roles = &no_names;
+    const char *role = user != NULL ? name : "root";
     struct arena *arena = &apply->round;
     char password[PASSWORD_MAX];
     if (has_name(existing->users, name)) {
@@ -183,16 +222,84 @@ static enum round plan_user(struct apply *apply, const struct existing *existing
     if (roles == NULL)
         return link_failure(apply, "list its users");
     if (!has_name(roles, role))
-        plan(apply, (struct access_change){
-                        ACCESS_GRANT_ROLE, name, role,
-                        .text = arena_print(arena, "grant role %s to user %s", role, name)});
+        plan_grant(apply, existing, name, role);
+    for (size_t i = 0; user != NULL && i < user->roles_count; i++) {
+        if (!has_name(roles, user->roles[i]))
+            plan_grant(apply, existing, name, user->roles[i]);
+    }
     for (size_t i = 0; i < roles->n_roles; i++) {
-        if (strcmp(roles->roles[i], role) != 0)
+        const char *other = roles->roles[i];
+        if (strcmp(other, role) == 0 || lists_role(user, other))
+            continue;
+        /* The Helm chart cannot list roles, so there a second role is no difference. */
+        if (apply->view.directory == NULL || user == NULL)
+            lines_add(arena, &apply->notes,
+                      arena_print(arena, "user %s also has role %s", name, other));
+        else
             lines_add(arena, &apply->kept,
                       arena_print(arena,
-                                  "user %s also has role %s; to revoke it: synod user revoke %s %s",
-                                  name, roles->roles[i], name, roles->roles[i]));
+                                  "user %s also has role %s. If that is intended, add it to the "
+                                  "user's `roles` in " DESCRIPTION_FILE
+                                  "; otherwise: synod user revoke %s %s",
+                                  name, other, name, other));
     }
+    return ROUND_OK;
+}
+
+static void plan_password(struct apply *apply, const char *name, enum password_state state)
+{
+    struct arena *arena = &apply->round;
+    const char *path = arena_print(arena, "%s/secrets/%s.password", apply->directory, name);
+    char password[PASSWORD_MAX];
+    if (state == PASSWORD_FAILS && apply->set_passwords && secret_read(apply, name, password))
+        plan(apply, (struct access_change){
+                        ACCESS_SET_PASSWORD, name, arena_string(arena, bytes_text(password)),
+                        .text = arena_print(arena, "set the password of user %s", name)});
+    else if (state == PASSWORD_FAILS)
+        lines_add(arena, &apply->kept,
+                  arena_print(arena,
+                              "user %s cannot log in with %s. If that file is out of date, update "
+                              "it; otherwise --set-passwords sets this password",
+                              name, path));
+    else if (state == PASSWORD_NONE)
+        lines_add(arena, &apply->notes,
+                  arena_print(arena, "user %s has no password, and logs in only with a certificate",
+                              name));
+    else if (state == PASSWORD_UNREADABLE)
+        lines_add(arena, &apply->unchecked,
+                  arena_print(arena, "the password of user %s, because %s is missing or invalid",
+                              name, path));
+    text_cut(&apply->why, 0);
+}
+
+/* Nobody but root can log in before authentication is enabled. The hook has outdated Secrets. */
+static enum round plan_passwords(struct apply *apply, const struct existing *existing)
+{
+    bool exists[DESCRIPTION_USERS_MAX + 1] = {false};
+    size_t untried = 0;
+    size_t count = 0;
+    if (!apply->auth_enabled || apply->hook)
+        return ROUND_OK;
+    for (; passwords_user(apply, count) != NULL; count++)
+        exists[count] = has_name(existing->users, passwords_user(apply, count));
+    passwords_try(apply, exists);
+    size_t unchecked = apply->unchecked.count;
+    for (size_t i = 0; i < count; i++) {
+        untried += exists[i] && apply->passwords[i] == PASSWORD_UNTRIED;
+        if (exists[i])
+            plan_password(apply, passwords_user(apply, i), apply->passwords[i]);
+    }
+    if (untried > 0 && apply->set_passwords) {
+        text_add(&apply->why, "the members to check the users' passwords");
+        return ROUND_WAIT;
+    }
+    if (untried > 0)
+        lines_add(&apply->round, &apply->unchecked,
+                  arena_print(&apply->round,
+                              "%zu of %zu passwords, for lack of time; --set-passwords --dry-run "
+                              "tries them all",
+                              untried, count));
+    apply->checked |= apply->unchecked.count == unchecked ? CHECK_PASSWORDS : 0;
     return ROUND_OK;
 }
 
@@ -206,7 +313,7 @@ static enum round plan_root(struct apply *apply, const struct existing *existing
         has_name(existing->users, "root") && !lines_have(&apply->made, set_password))
         plan(apply, (struct access_change){ACCESS_SET_PASSWORD, "root", apply->root_password,
                                            .text = set_password});
-    enum round round = plan_user(apply, existing, "root", "root");
+    enum round round = plan_user(apply, existing, "root", NULL);
     if (!apply->auth_enabled)
         plan(apply, (struct access_change){ACCESS_ENABLE, "", .text = "enable authentication"});
     return round;
@@ -217,10 +324,8 @@ static void note_unlisted(struct apply *apply, const struct existing *existing)
     const struct description *description = &apply->description;
     for (size_t i = 0; i < existing->users->n_roles; i++) {
         const char *name = existing->users->roles[i];
-        bool listed = strcmp(name, "root") == 0 ||
+        bool listed = strcmp(name, "root") == 0 || lists_user(description, name) ||
                       (description->archive.text != NULL && strcmp(name, ARCHIVER_NAME) == 0);
-        for (size_t u = 0; u < description->users_count; u++)
-            listed |= strcmp(description->users[u].name, name) == 0;
         if (!listed)
             lines_add(&apply->round, &apply->kept,
                       arena_print(&apply->round,
@@ -244,14 +349,14 @@ enum round access_plan(struct apply *apply, bool exists)
                    (existing.roles = ask_names(apply, AUTH "RoleList", "")) == NULL))
         return link_failure(apply, "list its users");
     enum round round = plan_root(apply, &existing);
-    for (size_t i = 0; round == ROUND_OK && i < description->users_count; i++) {
-        const struct described_user *user = &description->users[i];
-        round = plan_role(apply, &existing, user);
-        if (round == ROUND_OK)
-            round = plan_user(apply, &existing, user->name, user->name);
-    }
+    for (size_t i = 0; round == ROUND_OK && i < description->users_count; i++)
+        round = plan_role(apply, &existing, &description->users[i]);
+    for (size_t i = 0; round == ROUND_OK && i < description->users_count; i++)
+        round = plan_user(apply, &existing, description->users[i].name, &description->users[i]);
     if (round == ROUND_OK && description->archive.text != NULL)
-        round = plan_user(apply, &existing, ARCHIVER_NAME, "root");
+        round = plan_user(apply, &existing, ARCHIVER_NAME, NULL);
+    if (round == ROUND_OK && exists)
+        round = plan_passwords(apply, &existing);
     if (!apply->hook) /* its description may omit the users */
         note_unlisted(apply, &existing);
     return round;
@@ -292,12 +397,23 @@ static enum round carry_out(struct apply *apply, const struct access_change *cha
                        change->text);
 }
 
+static void note_made(struct apply *apply, const struct access_change *change)
+{
+    bool sets = change->verb == ACCESS_ADD_USER || change->verb == ACCESS_SET_PASSWORD;
+    for (size_t i = 0; sets && passwords_user(apply, i) != NULL; i++) {
+        if (strcmp(passwords_user(apply, i), change->name) == 0)
+            apply->passwords[i] = PASSWORD_WORKS;
+    }
+    apply->archiver_enabled |= strcmp(change->name, ARCHIVER_NAME) == 0;
+}
+
 enum round access_change(struct apply *apply)
 {
     for (size_t i = 0; i < apply->changes_count; i++) {
         enum round round = carry_out(apply, &apply->changes[i]);
         if (round != ROUND_PROGRESS)
             return round;
+        note_made(apply, &apply->changes[i]);
         if (apply->changes[i].verb == ACCESS_ENABLE) { /* that ends the login */
             link_close(apply);
             break;

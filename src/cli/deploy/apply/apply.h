@@ -51,6 +51,22 @@ struct access_change {
     const char *text; /* for the operator */
 };
 
+enum password_state {
+    PASSWORD_UNTRIED, /* or no member gave a verdict */
+    PASSWORD_WORKS,
+    PASSWORD_FAILS,
+    PASSWORD_NONE, /* the user was created without a password */
+    PASSWORD_UNREADABLE,
+};
+
+/* What a round can compare besides members, users and permissions. */
+enum check {
+    CHECK_PASSWORDS = 1,
+    CHECK_SETTINGS = 2,
+    CHECK_CERTIFICATES = 4,
+    CHECK_ARCHIVER = 8,
+};
+
 struct apply {
     const char *directory;
     struct description description;
@@ -83,8 +99,11 @@ struct apply {
     uint32_t era;
     struct access_change *changes;
     size_t changes_count;
-    struct lines kept;  /* differences that this run leaves */
-    struct lines notes; /* what else the operator should know */
+    struct lines kept;          /* differences that this run leaves */
+    struct lines notes;         /* what else the operator should know */
+    struct lines unchecked;     /* what could not be compared, and why */
+    unsigned checked;           /* enum check: compared for every host or user */
+    const char *archiver_state; /* as in the status; "": it has not reported */
     struct text why;
 
     /* For the whole run. */
@@ -92,6 +111,9 @@ struct apply {
     struct lines difference; /* the changes, as first planned */
     struct lines made;
     struct lines installed; /* the folders that --ssh has installed */
+    enum password_state passwords[DESCRIPTION_USERS_MAX + 1]; /* by passwords_user's index */
+    uint64_t passwords_spent_ms;
+    bool archiver_enabled; /* this run has given it its login or its role */
     bool had_quorum;
     bool shown; /* `difference` is complete */
     bool sent;  /* a change may have reached the cluster */
@@ -164,6 +186,11 @@ bool record_stamp(struct apply *apply);
 /* The values of all lines of this kind, the oldest first. They live as long as the run. */
 struct lines record_lines(struct apply *apply, const char *kind);
 
+/* Sets `recorded` for each host that was once a member, and notes an unresolved merge. */
+void record_recall(struct apply *apply);
+/* Records the cluster's members that are not there yet. */
+bool record_members(struct apply *apply);
+
 /* --- members.c -------------------------------------------------------------------------------- */
 
 /* Fills view.members, `era` and `cluster_id` by linearizable reads. */
@@ -179,5 +206,20 @@ void members_note(struct apply *apply);
 /* Computes `changes`, and adds to `kept` and `notes`. Without `exists`, for a new cluster. */
 enum round access_plan(struct apply *apply, bool exists);
 enum round access_change(struct apply *apply);
+
+/* --- passwords.c ------------------------------------------------------------------------------ */
+
+/* The listed users, then the archiver if there is one, and then NULL. */
+const char *passwords_user(const struct apply *apply, size_t index);
+/* Tries the untried passwords of the users that exist, and updates `passwords`. */
+void passwords_try(struct apply *apply, const bool *exists);
+
+/* --- drift.c ---------------------------------------------------------------------------------- */
+
+/* The value for view.directory. */
+const char *drift_directory(struct apply *apply);
+/* Compares the folders, the hosts and the archiver with the description. Adds to `kept`, `notes`,
+ * `unchecked` and `checked`. */
+void drift_note(struct apply *apply);
 
 #endif

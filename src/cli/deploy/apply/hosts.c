@@ -48,6 +48,9 @@ static void host_update(struct apply *apply, struct plan_host *host, const struc
     host->member_id = response != NULL ? response->member_id : 0;
     host->other_list = response != NULL && lists_others(&apply->description, response);
     host->was_member |= host->state == HOST_REMOVED;
+    host->client_expires_s = response != NULL ? response->client_certificate_expires_s : 0;
+    host->peer_expires_s = response != NULL ? response->peer_certificate_expires_s : 0;
+    snprintf(host->stamp, sizeof host->stamp, "%s", response != NULL ? response->stamp : "");
     host->too_old = rpc->status.code == GRPC_UNIMPLEMENTED;
     host->bad_certificate = net_cause_is_certificate(rpc->status.cause);
     snprintf(host->detail, sizeof host->detail, "%s",
@@ -76,6 +79,9 @@ void hosts_ask(struct apply *apply)
     struct target *targets = call_hosts(apply, &rpc_member_state, &request.base, ASK_TIMEOUT_MS, 0,
                                         apply->endpoints_count);
     uint64_t cluster_id = 0;
+    apply->view.directory = drift_directory(apply);
+    apply->view.installs = apply->ssh;
+    record_recall(apply);
     for (size_t i = 0; i < apply->endpoints_count; i++) {
         const Synod__StateResponse *response = (const void *)targets[i].rpc.response;
         bool member = response != NULL && state_of(response) == HOST_MEMBER;
@@ -104,8 +110,10 @@ enum round hosts_bootstrap(struct apply *apply)
             text_cut(&apply->why, 0);
             text_print(&apply->why,
                        "%s refuses the bootstrap: its hash is not that of %s/secrets/root.password."
-                       "\nRun `synod init` again, and install the current folder on that host.",
+                       "\nTo correct that, ",
                        apply->view.hosts[i].name, apply->directory);
+            plan_advise_install(&apply->view, true, &apply->why);
+            text_add(&apply->why, ".");
             round = ROUND_FAILED;
         } else if (status->code != GRPC_OK) {
             text_print(&apply->why, "\n  the request to %s failed: %s", apply->view.hosts[i].name,

@@ -120,7 +120,9 @@ enum round link_failure(struct apply *apply, const char *what)
     text_print(&apply->why, final ? "cannot %s: %s: %s" : "the cluster to %s\n  %s: %s", what,
                apply->endpoints[apply->link_index].text, status->message);
     if (status->error == ERROR_PASSWORD_WRONG || (final && status->error == ERROR_NO_USER))
-        text_print(&apply->why, "\nPut root's current password into %s.",
+        text_print(&apply->why,
+                   "\nPut root's current password into %s. If it is lost, see \"Reset root's "
+                   "password\" in doc/operations/authentication.md.",
                    secret_path(apply, "root", "password"));
     link_close(apply);
     return final ? ROUND_FAILED : ROUND_WAIT;

@@ -86,6 +86,8 @@ enum round members_read(struct apply *apply)
                                  .leads = strcmp(field_text(report, "role"), "leader") == 0};
         member_note(apply, member, status, &view->members[i]);
     }
+    const json_t *archive = json_object_get(json_object_get(status, "backup"), "archive");
+    apply->archiver_state = arena_print(&apply->round, "%s", field_text(archive, "state"));
     json_decref(status);
     return ROUND_OK;
 }
@@ -135,6 +137,18 @@ static const char *condition_of(const struct plan_host *host, const struct plan_
     return member->up && member->votes ? NULL : "runs, but has not finished joining";
 }
 
+/* Why this run does not add the host. */
+static const char *absence_of(const struct apply *apply, const struct plan_host *host)
+{
+    if (apply->scope == SCOPE_KEEP)
+        return "is not a member, and --keep-members adds none";
+    if (host->state == HOST_SILENT)
+        return "was removed from the cluster, and does not answer. If " DESCRIPTION_FILE
+               " is out of date, update it (git pull). Otherwise start that host without data, "
+               "or use --prune, to add it again";
+    return "was removed from the cluster; --prune adds it again";
+}
+
 void members_note(struct apply *apply)
 {
     const struct plan_view *view = &apply->view;
@@ -143,18 +157,23 @@ void members_note(struct apply *apply)
         const struct plan_host *host = &view->hosts[i];
         const struct plan_member *member = plan_member_of(view, host);
         const char *condition = member != NULL ? condition_of(host, member) : NULL;
+        const char *detail = plan_host_detail(host);
         /* A host that was just added still asks to be added. */
         bool detailed = host->detail[0] != '\0' && (host->state == HOST_SILENT || !apply->sent);
         if (member == NULL && !plan_adds(view, host, apply->scope))
             lines_add(arena, &apply->kept,
-                      arena_print(arena, "%s %s", host->name,
-                                  apply->scope == SCOPE_KEEP
-                                      ? "is not a member, and --keep-members adds none"
-                                      : "was removed from the cluster; --prune adds it again"));
+                      arena_print(arena, "%s %s", host->name, absence_of(apply, host)));
+        bool awaits_install = member != NULL && !member->started && host->state == HOST_SILENT &&
+                              view->directory != NULL && !apply->ssh;
+        const char *advice =
+            awaits_install
+                ? arena_print(arena, "; to install it: synod apply %s --ssh", view->directory)
+                : "";
         if (condition != NULL)
             lines_add(arena, &apply->notes,
-                      arena_print(arena, "%s %s%s%s%s", host->name, condition, detailed ? " (" : "",
-                                  detailed ? host->detail : "", detailed ? ")" : ""));
+                      arena_print(arena, "%s %s%s%s%s%s", host->name, condition,
+                                  detailed ? " (" : "", detailed ? detail : "", detailed ? ")" : "",
+                                  advice));
     }
     for (size_t i = 0; !apply->prune && i < view->members_count; i++) {
         const struct plan_member *member = &view->members[i];

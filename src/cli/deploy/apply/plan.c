@@ -21,10 +21,13 @@ const struct plan_host *plan_host_of(const struct plan_view *view, const struct 
     return NULL;
 }
 
-/* A host that calls itself a member has not yet learned of its removal. */
+/* A host that calls itself a member has not yet learned of its removal. A former member that is
+ * silent may still have its data; one that answers that it is empty may join, as after a recovery.
+ */
 bool plan_adds(const struct plan_view *view, const struct plan_host *host, enum plan_scope scope)
 {
-    bool removed = host->was_member || host->state == HOST_REMOVED || host->state == HOST_MEMBER;
+    bool removed = host->was_member || host->state == HOST_REMOVED || host->state == HOST_MEMBER ||
+                   (host->recorded && host->state == HOST_SILENT);
     return plan_member_of(view, host) == NULL && scope >= (removed ? SCOPE_PRUNE : SCOPE_ADD);
 }
 
@@ -38,23 +41,67 @@ static size_t count_hosts(const struct plan_view *view, enum host_state state)
     return count;
 }
 
-void plan_describe_hosts(const struct plan_view *view, const char *advice, struct text *why)
+/* An empty host's own text tells the operator to run `synod apply`. */
+const char *plan_host_detail(const struct plan_host *host)
 {
+    if (strstr(host->detail, "`synod apply") == NULL)
+        return host->state == HOST_MEMBER ? "it is a member" : host->detail;
+    if (strstr(host->detail, "other settings") != NULL)
+        return "it is empty, and other hosts have other settings or run in another cluster";
+    return host->state == HOST_REMOVED ? "it was removed"
+           : host->state == HOST_AWAITS_ADD
+               ? "it is empty, has heard of a cluster, and waits to join it"
+           : host->state == HOST_AWAITS_BOOTSTRAP
+               ? "it is empty, and has heard of no cluster"
+               : "it is empty, and waits until all hosts were asked for the bootstrap";
+}
+
+void plan_advise_install(const struct plan_view *view, bool bootstrap, struct text *why)
+{
+    if (view->directory != NULL)
+        text_print(why, "run `synod apply %s --ssh%s`", view->directory,
+                   bootstrap ? " --bootstrap" : "");
+    else
+        text_add(why, "restart the hosts with their current settings and secrets");
+}
+
+static void advise_restore(const struct plan_view *view, struct text *why)
+{
+    text_add(why, "restore a backup: ");
+    if (view->directory != NULL)
+        text_print(why,
+                   "`synod apply %s --ssh --restore FILE`, with a snapshot or the result of `synod "
+                   "archive export`.",
+                   view->directory);
+    else
+        text_add(why, "see `synod help snapshot` or `synod help archive`.");
+}
+
+bool plan_describe_hosts(const struct plan_view *view, struct text *why)
+{
+    bool bad_certificate = false;
+    bool too_old = false;
     for (size_t i = 0; i < view->hosts_count; i++) {
         const struct plan_host *host = &view->hosts[i];
         text_print(why, "\n  %s%s: %s", host->name,
-                   host->state == HOST_SILENT ? " does not answer" : "",
-                   host->state == HOST_MEMBER ? "it is a member" : host->detail);
-        if (host->bad_certificate)
-            advice = "A host with a certificate error is running. Check this machine's clock, and "
-                     "the CA in secrets. To renew expired certificates, run `synod init` again, "
-                     "and install the folders.";
-        if (host->too_old)
-            advice = "A host that cannot report its state is running a release before 0.5, or "
-                     "another server. Upgrade it, or use `synod member` and `synod user` instead.";
+                   host->state == HOST_SILENT ? " does not answer" : "", plan_host_detail(host));
+        bad_certificate |= host->bad_certificate;
+        too_old |= host->too_old;
     }
-    if (advice != NULL)
-        text_print(why, "\n%s", advice);
+    if (bad_certificate) {
+        text_add(why, "\nA host with a certificate error is running. Check this machine's clock, "
+                      "and the CA in secrets. To replace expired certificates, ");
+        if (view->directory != NULL)
+            text_print(why, "run `synod apply %s --ssh`, or `synod init` and each folder's script.",
+                       view->directory);
+        else
+            text_add(why, "renew them on the hosts.");
+    }
+    if (too_old)
+        text_add(why,
+                 "\nA host that cannot report its state is running a release before 0.5, or "
+                 "another server. Upgrade it, or use `synod member` and `synod user` instead.");
+    return bad_certificate || too_old;
 }
 
 static bool clusters_differ(const struct plan_view *view, struct text *why)
@@ -92,13 +139,16 @@ static bool settings_differ(const struct plan_view *view, struct text *why)
         } else {
             continue;
         }
-        text_add(why, ".\nRun `synod init` again, and install the current folders on the hosts.");
+        text_add(why, ".\nTo correct that, ");
+        plan_advise_install(view, true, why);
+        text_add(why, ".");
         return true;
     }
     return false;
 }
 
-static void explain_record(enum record_state record, const char *path, struct text *why)
+static void explain_record(const struct plan_view *view, enum record_state record, const char *path,
+                           struct text *why)
 {
     if (record == RECORD_REQUESTED_OTHER) {
         text_print(why,
@@ -114,11 +164,11 @@ static void explain_record(enum record_state record, const char *path, struct te
                "  If a member still runs elsewhere, list it too. Drop it after the new hosts have "
                "joined.\n"
                "  If a data directory is left, see `synod help recover`.\n"
-               "  If all data is lost, restore a backup: see `synod help snapshot` or `synod help "
-               "archive`.\n"
-               "  To start again without the data, make sure that no old member can return, delete "
-               "that file, and use --bootstrap.",
+               "  If all data is lost, ",
                path);
+    advise_restore(view, why);
+    text_add(why, "\n  To start again without the data, make sure that no old member can return, "
+                  "delete that file, and use --bootstrap.");
 }
 
 enum plan_verb plan_cluster(const struct plan_view *view, enum record_state record, bool bootstrap,
@@ -136,24 +186,33 @@ enum plan_verb plan_cluster(const struct plan_view *view, enum record_state reco
             bootstrap && permitted && empty + count_hosts(view, HOST_SILENT) == view->hosts_count;
         text_add(why, begins ? "all listed hosts to answer, which a bootstrap needs"
                              : "a listed host that is a member of the cluster");
-        const char *advice = "Start a member, and list it in cluster.yaml. If all members are lost "
-                             "for good, restore a backup.";
-        plan_describe_hosts(view, record == RECORD_CLUSTER ? advice : NULL, why);
+        if (plan_describe_hosts(view, why))
+            return PLAN_WAIT;
+        if (record == RECORD_CLUSTER) {
+            text_add(why, "\nStart a member, and list it in cluster.yaml. If all members are lost "
+                          "for good, ");
+            advise_restore(view, why);
+        } else if (begins && view->directory != NULL && !view->installs) {
+            text_add(why, "\nTo install and start the hosts, ");
+            plan_advise_install(view, true, why);
+            text_add(why, ".");
+        }
         return PLAN_WAIT;
     }
     if (!permitted) {
-        explain_record(record, record_path, why);
+        explain_record(view, record, record_path, why);
         return PLAN_REFUSE;
     }
     if (!bootstrap) {
         text_add(why, "all listed hosts are empty, and know of no cluster.\nTo create a new "
-                      "cluster, use --bootstrap. If they had data, restore a backup instead.");
+                      "cluster, use --bootstrap. If they had data, ");
+        advise_restore(view, why);
         return PLAN_REFUSE;
     }
     if (settings_differ(view, why))
         return PLAN_REFUSE;
     text_add(why, "the hosts to form the cluster");
-    plan_describe_hosts(view, NULL, why);
+    (void)plan_describe_hosts(view, why);
     return PLAN_BOOTSTRAP;
 }
 
@@ -242,7 +301,7 @@ static bool must_wait(const struct plan_view *view, const struct plan_member *le
                                      : "start",
                    leaving->label);
         if (host->state != HOST_MEMBER)
-            text_print(why, "\n  %s: %s", host->name, host->detail);
+            text_print(why, "\n  %s: %s", host->name, plan_host_detail(host));
         return true;
     }
     return false;

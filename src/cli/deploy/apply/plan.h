@@ -25,11 +25,15 @@ struct plan_host {
     enum host_state state;
     uint64_t cluster_id; /* before a bootstrap, the one that it would form; 0: unknown */
     uint64_t member_id;
-    bool other_list;      /* its initial members are not the listed hosts */
-    bool was_member;      /* earlier in this run, it was a member or reported its removal */
-    bool too_old;         /* it is silent because it lacks the method, */
-    bool bad_certificate; /* or because of either side's certificate */
-    char detail[400];     /* what it waits for, or why it is silent */
+    bool other_list;           /* its initial members are not the listed hosts */
+    bool was_member;           /* earlier in this run, it was a member or reported its removal */
+    bool recorded;             /* the directory records that it has been a member */
+    bool too_old;              /* it is silent because it lacks the method, */
+    bool bad_certificate;      /* or because of either side's certificate */
+    char detail[400];          /* what it waits for, or why it is silent */
+    char stamp[65];            /* of its settings; "": it reports none */
+    uint64_t client_expires_s; /* of its certificates; 0: it reports none */
+    uint64_t peer_expires_s;
 };
 
 /* A member of the cluster's configuration. */
@@ -49,6 +53,8 @@ struct plan_view {
     size_t hosts_count;
     struct plan_member members[MEMBERS_MAX]; /* read after the hosts were asked */
     size_t members_count;
+    const char *directory; /* as a word of a command; NULL: `synod init` has not written it */
+    bool installs;         /* this run has --ssh */
 };
 
 /* What the directory remembers. */
@@ -92,9 +98,13 @@ struct plan_step plan_members(const struct plan_view *view, enum plan_scope scop
 size_t plan_forecast(const struct plan_view *view, enum plan_scope scope,
                      struct plan_step ret_steps[2 * MEMBERS_MAX]);
 
-/* Appends a line for each host, with what it waits for, and then `advice`, which may be NULL. A
- * certificate error gets its own advice instead. */
-void plan_describe_hosts(const struct plan_view *view, const char *advice, struct text *why);
+/* Appends a line for each host, with what it waits for. True: a host has a certificate error or is
+ * too old, and the advice for that was appended too. */
+bool plan_describe_hosts(const struct plan_view *view, struct text *why);
+/* Appends how the hosts get their current files, as the end of a sentence. */
+void plan_advise_install(const struct plan_view *view, bool bootstrap, struct text *why);
+/* What the host waits for, or why it is silent. */
+const char *plan_host_detail(const struct plan_host *host);
 /* Members and hosts are matched by peer URL. NULL: there is none. */
 const struct plan_member *plan_member_of(const struct plan_view *view,
                                          const struct plan_host *host);

@@ -66,15 +66,42 @@ static void print_json(const struct apply *apply, const char *result)
         json_lines(&json, "installed", &apply->installed);
     json_lines(&json, "kept", &apply->kept);
     json_lines(&json, "notes", &apply->notes);
+    json_lines(&json, "unchecked", &apply->unchecked);
     if (apply->why.size > 0)
         json_text(&json, "reason", apply->why.data);
     json_end(&json);
 }
 
+/* Names each check once, as made or not. Without any, prints nothing. */
+static void print_checks(const struct apply *apply, const char *title, bool made, const char *last)
+{
+    const struct description *description = &apply->description;
+    const struct {
+        enum check check;
+        bool applies;
+        const char *name;
+    } checks[] = {
+        {CHECK_PASSWORDS, description->authentication, "passwords"},
+        {CHECK_SETTINGS, true, "the members' shared settings"},
+        {CHECK_CERTIFICATES, description->tls, "the dates of the members' certificates"},
+        {CHECK_ARCHIVER, description->archive.text != NULL, "whether the archiver reports"},
+    };
+    const char *gap = title;
+    for (size_t i = 0; i < COUNT_OF(checks); i++) {
+        if (!checks[i].applies || ((apply->checked & checks[i].check) != 0) != made)
+            continue;
+        printf("%s%s", gap, checks[i].name);
+        gap = ", ";
+    }
+    if (last != NULL || gap != title)
+        printf("%s%s.\n", last != NULL ? gap : "", last != NULL ? last : "");
+}
+
 void report_end(const struct apply *apply, const char *result)
 {
+    const struct description *description = &apply->description;
     const char *checked =
-        apply->description.authentication ? "members, users and permissions" : "members";
+        description->authentication ? "members, users and permissions" : "members";
     if (apply->json) {
         print_json(apply, result);
         return;
@@ -83,6 +110,7 @@ void report_end(const struct apply *apply, const char *result)
         return;
     print_lines("Differences that remain:", &apply->kept);
     print_lines("Notes:", &apply->notes);
+    print_lines("Could not check:", &apply->unchecked);
     if (apply->dry_run && apply->difference.count > 0)
         puts("This was a dry run: nothing was changed.");
     else if (apply->kept.count > 0)
@@ -90,6 +118,10 @@ void report_end(const struct apply *apply, const char *result)
     else
         printf("%s: the cluster has the %s of " DESCRIPTION_FILE ".\n",
                apply->sent || apply->difference.count > 0 ? "Done" : "Nothing to do", checked);
-    puts("Not checked: settings, certificates, users' passwords, the archive, and health (see "
-         "synod status).");
+    print_checks(apply, "Also checked: ", true, NULL);
+    print_checks(
+        apply,
+        apply->unchecked.count > 0 ? "Not checked, or only in part: " : "Not checked: ", false,
+        description->archive.text != NULL ? "the archiver's files, health (see synod status)"
+                                          : "health (see synod status)");
 }

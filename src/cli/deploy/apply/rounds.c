@@ -65,26 +65,27 @@ static enum round reach_quorum(struct apply *apply)
     failure = arena_print(&apply->round, "%s", failure != NULL ? failure : "");
     text_cut(&apply->why, 0);
     text_print(&apply->why, "a quorum%s", failure);
-    plan_describe_hosts(&apply->view,
-                        "Start any members that are down; `synod status` names the cause. If most "
-                        "of them have lost their data, see `synod help recover`.",
-                        &apply->why);
+    if (!plan_describe_hosts(&apply->view, &apply->why))
+        text_add(&apply->why, "\nStart any members that are down; `synod status` names the cause. "
+                              "If most of them have lost their data, see `synod help recover`.");
     return ROUND_WAIT;
 }
 
 /* A checkout that cannot be written is no obstacle, unless this directory began the bootstrap. */
 static enum round remember(struct apply *apply, enum record_state record, uint64_t recorded_id)
 {
-    if (apply->dry_run || recorded_id == apply->cluster_id)
+    bool known = recorded_id == apply->cluster_id;
+    if (apply->dry_run)
         return ROUND_OK;
-    if (recorded_id != 0 && !apply->shown)
+    if (!known && recorded_id != 0 && !apply->shown)
         fprintf(stderr,
                 "synod apply: warning: the cluster's ID has changed from %" PRIx64 " to %" PRIx64
                 ", as after a restore. Make sure that no member of the old cluster runs.\n",
                 recorded_id, apply->cluster_id);
-    if (record_cluster(apply))
+    known = known || record_cluster(apply);
+    if (known && record_members(apply) && record_stamp(apply))
         return ROUND_OK;
-    if (record == RECORD_REQUESTED)
+    if (!known && record == RECORD_REQUESTED)
         return ROUND_FAILED;
     if (!apply->shown)
         report_why(apply, "warning: ");
@@ -101,6 +102,7 @@ static enum round reconcile(struct apply *apply)
     if (step.verb == PLAN_REFUSE)
         return ROUND_FAILED;
     members_note(apply);
+    drift_note(apply);
     if (!apply->shown)
         show_difference(apply, true);
     else if (apply->made.count == 0 && lines_have(&apply->difference, bootstrap_text(apply)))
@@ -116,17 +118,24 @@ static enum round reconcile(struct apply *apply)
 
 /* The record is read before the hosts are asked. In the other order, a concurrent bootstrap could
  * look like a cluster that has lost its data. */
-static enum round run_round(struct apply *apply)
+static enum record_state begin_round(struct apply *apply, uint64_t *ret_recorded_id)
 {
-    uint64_t recorded_id;
-    enum record_state record = record_read(apply, &recorded_id);
+    enum record_state record = record_read(apply, ret_recorded_id);
     arena_reset(&apply->round);
     apply->changes = NULL;
     apply->changes_count = 0;
-    apply->kept = apply->notes = (struct lines){0};
+    apply->kept = apply->notes = apply->unchecked = (struct lines){0};
+    apply->checked = 0;
     apply->has_quorum = false;
     text_cut(&apply->why, 0);
     hosts_ask(apply);
+    return record;
+}
+
+static enum round run_round(struct apply *apply)
+{
+    uint64_t recorded_id;
+    enum record_state record = begin_round(apply, &recorded_id);
     enum plan_verb verb =
         plan_cluster(&apply->view, record, apply->bootstrap, apply->record_path, &apply->why);
     if (verb == PLAN_BOOTSTRAP)
@@ -153,10 +162,7 @@ static enum round run_round(struct apply *apply)
 bool rounds_observe(struct apply *apply)
 {
     uint64_t recorded_id;
-    enum record_state record = record_read(apply, &recorded_id);
-    arena_reset(&apply->round);
-    apply->has_quorum = false;
-    hosts_ask(apply);
+    enum record_state record = begin_round(apply, &recorded_id);
     if (plan_cluster(&apply->view, record, apply->bootstrap, apply->record_path, &apply->why) ==
         PLAN_NOTHING)
         (void)reach_quorum(apply);
