@@ -1,5 +1,7 @@
 /* synod apply: its flags, and the hosts that they name (apply.h). */
-#include "cli/deploy/apply/apply.h"
+#include "cli/deploy/apply/restore.h"
+#include "cli/deploy/apply/rollout.h"
+#include "cli/deploy/init.h"
 
 #include <stdlib.h>
 
@@ -14,12 +16,25 @@ static const struct option flags[] = {
     {"dry-run", OPTION_BOOL, .help = "print the changes, and make none"},
     {"timeout", OPTION_DURATION, .preset = "2m", .minimum = 1000000,
      .maximum = INT64_C(604800000000000), .help = "time limit for each wait"},
-    {"leaving", OPTION_LIST, .hint = "HOST,...",
+    {"json", OPTION_BOOL, .help = "print JSON"},
+    {"ssh", OPTION_BOOL, .group = "Hosts",
+     .help = "also install the hosts' folders, with your ssh, scp and the hosts' sudo"},
+    {"force", OPTION_BOOL,
+     .help = "with --ssh: restart a member that the quorum needs, and overwrite settings that DIR "
+             "does not know"},
+    {"restore", OPTION_STRING, .group = "Restore", .hint = "FILE",
+     .help = "with --ssh: stop all members, and replace their data with this snapshot"},
+    {"bump-revision", OPTION_NUMBER, .preset = "0", .maximum = INT64_MAX / 2,
+     .help =
+         "raise the restored revision by at least this much, as synod archive export prints it"},
+    {"gone", OPTION_LIST, .hint = "NAME,...",
+     .help = "restore without these members, whose hosts will never run again"},
+    {"yes", OPTION_BOOL, .help = "restore without asking for confirmation"},
+    {"leaving", OPTION_LIST, .group = "Helm chart", .hint = "HOST,...",
      .help = "for the Helm chart's hook: the hosts that are about to stop. Without a quorum or "
              "usable secrets, succeed with a warning unless one of them answers or resolves"},
     {"keep-members", OPTION_BOOL,
      .help = "for the Helm chart's Job: add no members, because its list may be outdated"},
-    {"json", OPTION_BOOL, .help = "print JSON"},
     {.name = NULL},
 };
 
@@ -34,16 +49,23 @@ static const struct options_spec spec = {
         "\n"
         "It adds members, users and permissions, and enables authentication. With --prune it\n"
         "removes a dead member at once, and a live one when all listed members vote. It never\n"
-        "removes a user or resets a password. Settings and certificates are not its job:\n"
-        "install the hosts' folders to change them.\n"
+        "removes a user, and changes passwords only with --set-passwords.\n"
+        "\n"
+        "With --ssh it also runs synod init, and installs the folders, one host at a time and the\n"
+        "leader last. A member restarts if its settings or the installed program have changed, "
+        "but\n"
+        "not while the quorum needs it. The first failure ends the run. A host that ssh cannot\n"
+        "reach is skipped, and the run fails at its end. Set users, keys and ports in\n"
+        "~/.ssh/config.\n"
         "\n"
         "DIR/bootstrapped records that the cluster exists, and prevents a second bootstrap.\n"
         "Keep it together with cluster.yaml.\n"
-        "Exit codes: 0 success, 1 refused, 2 usage error or invalid description, 4 timed out\n"
-        "with nothing changed, 5 timed out after a change (run it again).\n",
-    .examples = "  synod apply prod --bootstrap\n"
+        "Exit codes: 0 success, 1 refused or a host failed, 2 usage error or invalid description,\n"
+        "4 timed out with nothing changed, 5 timed out after a change (run it again).\n",
+    .examples = "  synod apply prod --ssh --bootstrap\n"
+                "  synod apply prod --ssh\n"
                 "  synod apply prod --prune --dry-run\n"
-                "  synod apply prod --prune\n",
+                "  synod apply prod --ssh --restore backup.db\n",
     .arguments_min = 1,
     .arguments_max = 1,
     .tables = {flags},
@@ -87,20 +109,91 @@ static bool list_hosts(struct apply *apply, const struct options *options)
     return true;
 }
 
+static bool find_gone(struct apply *apply, const struct options *options, member_set *ret_gone)
+{
+    const struct description *description = &apply->description;
+    size_t count;
+    const char *const *names = options_list(options, "gone", &count);
+    *ret_gone = 0;
+    for (size_t i = 0; i < count; i++) {
+        size_t at = 0;
+        while (at < description->members_count &&
+               strcmp(description->members[at].name, names[i]) != 0)
+            at++;
+        if (at == description->members_count)
+            return text_fail(&apply->why, "--gone: %s lists no member \"%s\"", description->path,
+                             names[i]);
+        *ret_gone |= (member_set)1 << at;
+    }
+    return true;
+}
+
+static enum exit_code change(struct apply *apply, const struct options *options, member_set gone)
+{
+    const struct restore_request request = {options_string(options, "restore"),
+                                            options_number(options, "bump-revision"), gone,
+                                            options_bool(options, "yes")};
+    if (!link_init(apply))
+        return rounds_fail(apply, false);
+    if (!apply->ssh)
+        return rounds_run(apply);
+    if (!options_given(options, "restore"))
+        return rollout_run(apply, options_bool(options, "force"), 0);
+    if (!restore_run(apply, &request))
+        return rounds_fail(apply, false);
+    if (apply->dry_run)
+        return EXIT_CODE_OK;
+    apply->set_passwords = true;
+    apply->scope = gone != 0 ? SCOPE_KEEP : apply->scope;
+    return rollout_run(apply, options_bool(options, "force"), ~(member_set)0);
+}
+
+static bool is_set(const struct options *options, const char *name)
+{
+    return options_flag(options, name)->kind == OPTION_BOOL ? options_bool(options, name)
+                                                            : options_given(options, name);
+}
+
+static enum exit_code check_flags(const struct options *options)
+{
+    static const char *const needs[][2] = {{"force", "ssh"},
+                                           {"restore", "ssh"},
+                                           {"bump-revision", "restore"},
+                                           {"gone", "restore"},
+                                           {"yes", "restore"}};
+    static const char *const excludes[][2] = {
+        {"prune", "keep-members"}, {"ssh", "leaving"}, {"restore", "bootstrap"}};
+    for (size_t i = 0; i < COUNT_OF(needs); i++) {
+        if (is_set(options, needs[i][0]) && !is_set(options, needs[i][1]))
+            return usage_error(options, "--%s needs --%s", needs[i][0], needs[i][1]);
+    }
+    for (size_t i = 0; i < COUNT_OF(excludes); i++) {
+        if (is_set(options, excludes[i][0]) && is_set(options, excludes[i][1]))
+            return usage_error(options, "use only one of --%s and --%s", excludes[i][0],
+                               excludes[i][1]);
+    }
+    return EXIT_CODE_OK;
+}
+
 static enum exit_code run(struct options *options)
 {
     char why[PLAN_WHY_SIZE];
     bool keep = options_bool(options, "keep-members");
-    if (keep && options_bool(options, "prune"))
-        return usage_error(options, "use only one of --prune and --keep-members");
+    member_set gone = 0;
+    enum exit_code code = check_flags(options);
+    if (code == EXIT_CODE_OK && options_bool(options, "ssh") && !options_bool(options, "dry-run"))
+        code = init_update(options->arguments[0]);
+    if (code != EXIT_CODE_OK)
+        return code;
     struct apply *apply = allocated(calloc(1, sizeof *apply));
-    enum exit_code code = EXIT_CODE_USAGE;
+    code = EXIT_CODE_USAGE;
     apply->directory = options->arguments[0];
     apply->bootstrap = options_bool(options, "bootstrap");
     apply->prune = options_bool(options, "prune");
     apply->scope = apply->prune ? SCOPE_PRUNE : keep ? SCOPE_KEEP : SCOPE_ADD;
     apply->dry_run = options_bool(options, "dry-run");
     apply->set_passwords = options_bool(options, "set-passwords");
+    apply->ssh = options_bool(options, "ssh");
     apply->json = options_bool(options, "json");
     apply->hook = options_given(options, "leaving");
     apply->timeout_ms = (uint64_t)options_duration_ns(options, "timeout") / MILLISECOND;
@@ -109,11 +202,11 @@ static enum exit_code run(struct options *options)
     arena_init(&apply->arena, cli_mem());
     arena_init(&apply->round, cli_mem());
     if (!description_read(apply->directory, &apply->description, &apply->why) ||
-        !list_hosts(apply, options))
+        !list_hosts(apply, options) || !find_gone(apply, options, &gone))
         report_why(apply, "");
     else
-        code = link_init(apply) ? rounds_run(apply) : rounds_fail(apply, false);
-    if (code == EXIT_CODE_OK && apply->why.size == 0)
+        code = change(apply, options, gone);
+    if (code == EXIT_CODE_OK && apply->why.size == 0 && (apply->shown || apply->json))
         report_end(apply, apply->dry_run ? "dry run" : "done");
     if (apply->session.synod != NULL)
         session_release(&apply->session);

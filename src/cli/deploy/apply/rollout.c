@@ -1,0 +1,196 @@
+/*
+ * The order of `synod apply --ssh` (rollout.h): hosts that are not running members, then the
+ * rounds, then the running members with the leader last, and then the archiver.
+ *
+ * Each script decides by itself whether its member may and must restart, so every host is visited,
+ * and a repeated run continues where the last one ended. Installing needs no login and no quorum,
+ * because it repairs expired certificates.
+ */
+#include "cli/deploy/apply/rollout.h"
+
+#include "cli/deploy/apply/remote.h"
+#include "cli/deploy/init.h"
+
+#include <unistd.h>
+
+struct rollout {
+    struct apply *apply;
+    bool force;
+    member_set done;         /* installed, or skipped */
+    const char *stamps;      /* that this directory has recorded; NULL: no cluster exists yet */
+    const char *unreachable; /* the hosts that were skipped */
+    size_t visited;
+    size_t total;
+};
+
+static bool any_member(const struct plan_view *view)
+{
+    bool found = false;
+    for (size_t i = 0; i < view->hosts_count; i++)
+        found |= view->hosts[i].state == HOST_MEMBER;
+    return found;
+}
+
+static const char *known_stamps(struct apply *apply)
+{
+    uint64_t cluster_id;
+    const struct lines stamps = record_lines(apply, "stamp");
+    const char *list = "none";
+    if (record_read(apply, &cluster_id) != RECORD_CLUSTER && !any_member(&apply->view))
+        return NULL;
+    for (size_t i = 0, used = 0; i < stamps.count; i++) {
+        const char *stamp = stamps.of[i];
+        if (stamp[0] != '\0' && stamp[strspn(stamp, "0123456789abcdef")] == '\0')
+            list = used++ == 0 ? stamp : arena_print(&apply->arena, "%s,%s", list, stamp);
+    }
+    return list;
+}
+
+/* False: the run must end; `why` has the reason. */
+static bool install(struct rollout *rollout, const char *folder, const char *host, bool url_known)
+{
+    struct apply *apply = rollout->apply;
+    const char *arguments[5] = {NULL};
+    size_t count = 0;
+    remote_say(apply, "[%zu/%zu] %s %s on %s", ++rollout->visited, rollout->total,
+               apply->dry_run ? "would install" : "installing", folder, host);
+    if (apply->dry_run)
+        return true;
+    if (rollout->force)
+        arguments[count++] = "--force";
+    if (url_known)
+        arguments[count++] = "--new-peer-url";
+    if (rollout->stamps != NULL) {
+        arguments[count++] = "--known-stamps";
+        arguments[count] = rollout->stamps;
+    }
+    enum remote_result result = remote_install(apply, folder, host, arguments, NULL);
+    if (result == REMOTE_FAILED)
+        return text_fail(
+            &apply->why,
+            "\nNo further host was changed. Fix the cause, and run this command again.");
+    if (result == REMOTE_UNREACHABLE) {
+        remote_say(apply, "skipped %s: %s", folder, apply->why.data);
+        text_cut(&apply->why, 0);
+        rollout->unreachable =
+            arena_print(&apply->arena, "%s%s%s (%s)", rollout->unreachable,
+                        rollout->unreachable[0] != '\0' ? ", " : "", folder, host);
+        return true;
+    }
+    apply->sent = true;
+    lines_add(&apply->arena, &apply->installed, folder);
+    (void)unlink(arena_print(&apply->arena, "%s/%s/" UNREPORTED, apply->directory, folder));
+    return true;
+}
+
+enum turn {
+    TURN_STOPPED, /* or new, or silent */
+    TURN_FOLLOWER,
+    TURN_LEADER,
+};
+
+static const struct plan_member *member_of(const struct apply *apply, size_t index)
+{
+    return apply->has_quorum ? plan_member_of(&apply->view, &apply->view.hosts[index]) : NULL;
+}
+
+static enum turn turn_of(const struct apply *apply, size_t index)
+{
+    const struct plan_member *member = member_of(apply, index);
+    if (apply->view.hosts[index].state != HOST_MEMBER)
+        return TURN_STOPPED;
+    return member != NULL && member->leads ? TURN_LEADER : TURN_FOLLOWER;
+}
+
+static bool install_members(struct rollout *rollout, enum turn last)
+{
+    struct apply *apply = rollout->apply;
+    for (enum turn turn = TURN_STOPPED; turn <= last; turn++) {
+        for (size_t i = 0; i < apply->description.members_count; i++) {
+            const struct described_member *described = &apply->description.members[i];
+            if ((rollout->done >> i & 1) != 0 || turn_of(apply, i) != turn)
+                continue;
+            rollout->done |= (member_set)1 << i;
+            if (!install(rollout, described->name, described->host, member_of(apply, i) != NULL))
+                return false;
+        }
+    }
+    return true;
+}
+
+/* A host that was removed must not be started, because an empty one that answers would be added. */
+static void choose_hosts(struct rollout *rollout)
+{
+    const struct apply *apply = rollout->apply;
+    for (size_t i = 0; i < apply->description.members_count; i++) {
+        if (apply->has_quorum && member_of(apply, i) == NULL &&
+            !plan_adds(&apply->view, &apply->view.hosts[i], apply->scope))
+            rollout->done |= (member_set)1 << i;
+        rollout->total += (rollout->done >> i & 1) == 0;
+    }
+    rollout->total +=
+        apply->description.archive_host.text != NULL && apply->description.archive.text != NULL;
+}
+
+static bool install_archiver(struct rollout *rollout)
+{
+    const struct description *description = &rollout->apply->description;
+    if (description->archive.text == NULL)
+        return true;
+    if (description->archive_host.text != NULL)
+        return install(rollout, ARCHIVER_NAME, description->archive_host.text, false);
+    fputs("synod apply: warning: the archiver was not installed, because " DESCRIPTION_FILE
+          " names no host for it. Run `synod init DIR --archive-host HOST`, or copy its folder by "
+          "hand.\n",
+          stderr);
+    return true;
+}
+
+static enum exit_code fail_unreachable(const struct rollout *rollout)
+{
+    text_print(&rollout->apply->why,
+               "not installed, because ssh could not log in: %s.\nRun this command again once it "
+               "can. If a "
+               "member's host is lost, delete it from " DESCRIPTION_FILE ", and add --prune.",
+               rollout->unreachable);
+    return rounds_fail(rollout->apply, false);
+}
+
+static enum exit_code preview(struct rollout *rollout)
+{
+    struct apply *apply = rollout->apply;
+    (void)install_members(rollout, TURN_LEADER);
+    (void)install_archiver(rollout);
+    remote_say(apply, "A running member restarts only if its settings or its program have changed, "
+                      "and the quorum can spare it.");
+    if (apply->has_quorum)
+        return rounds_run(apply);
+    remote_say(apply, "No quorum answers yet, so members and users were not compared. This was a "
+                      "dry run: nothing was changed.");
+    return EXIT_CODE_OK;
+}
+
+enum exit_code rollout_run(struct apply *apply, bool force, member_set done)
+{
+    struct rollout rollout = {apply, force, done, .unreachable = ""};
+    if (!rounds_observe(apply))
+        return rounds_fail(apply, false);
+    choose_hosts(&rollout);
+    if (apply->dry_run)
+        return preview(&rollout);
+    rollout.stamps = known_stamps(apply);
+    if (!record_stamp(apply) ||
+        !install_members(&rollout, apply->has_quorum ? TURN_STOPPED : TURN_LEADER))
+        return rounds_fail(apply, false);
+    hosts_ask(apply);
+    if (rollout.unreachable[0] != '\0' && !any_member(&apply->view))
+        return fail_unreachable(&rollout);
+    enum exit_code code = rounds_run(apply);
+    if (code != EXIT_CODE_OK)
+        return code;
+    if (!install_members(&rollout, TURN_LEADER) || !install_archiver(&rollout))
+        return rounds_fail(apply, false);
+    if (rollout.unreachable[0] != '\0')
+        return fail_unreachable(&rollout);
+    return rounds_run(apply);
+}
