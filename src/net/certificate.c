@@ -10,6 +10,7 @@
 #include <openssl/rand.h>
 #include <openssl/x509v3.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -29,14 +30,21 @@ static bool add_extension(X509 *certificate, X509 *issuer, int kind, const char 
 /* Adds the subject alternative names, in OpenSSL's syntax: "IP:10.0.0.1,DNS:m1". */
 static bool add_hosts(X509 *certificate, const char *const *hosts, size_t count)
 {
-    char buffer[2048];
-    struct text names = text_of(buffer, sizeof buffer);
+    size_t size = 1;
+    for (size_t i = 0; i < count; i++)
+        size += sizeof ",DNS:" + strlen(hosts[i]);
+    char *buffer = malloc(size);
+    if (buffer == NULL)
+        return false;
+    struct text names = text_of(buffer, size);
     for (size_t i = 0; i < count; i++) {
         ASN1_OCTET_STRING *number = a2i_IPADDRESS(hosts[i]);
         text_print(&names, "%s%s%s", i > 0 ? "," : "", number != NULL ? "IP:" : "DNS:", hosts[i]);
         ASN1_OCTET_STRING_free(number);
     }
-    return !names.truncated && add_extension(certificate, NULL, NID_subject_alt_name, buffer);
+    bool good = add_extension(certificate, NULL, NID_subject_alt_name, buffer);
+    free(buffer);
+    return good;
 }
 
 static bool add_name(X509_NAME *name, const char *field, const char *value)

@@ -29,7 +29,9 @@ MISTAKES = [
     (ONE + "peer-port: 2379", 3, "must differ"), (ONE + "client-port: 70000", 3, "65535"), (ONE + "tls: false", 3, "Helm"),
     (ONE + "client-certificates: maybe", 3, "true or false"), (ONE + "archive: backups", 3, "absolute path"),
     (ONE + "archive: s3://key:secret@b", 3, "credentials"), (ONE + "archive: /root", 3, "hides /root"),
-    (ONE + "archive: /srv/../tmp/a", 3, "without"),
+    (ONE + "archive: /srv/../tmp/a", 3, "without"), (ONE + "archive-host: a", 3, "needs a line"),
+    (ONE + "archive: /a\narchive-host: -oX", 4, "the host"), (ONE + "load-balancer:\n- a\n- https://b", 5, "the host"),
+    (ONE + "load-balancer: [" + "a," * 33 + "]", 3, "at most 32"), (ONE + "users:\n  a: {roles: ['']}", 4, "role's name"),
     *((ONE + f"settings:\n  log-format: json\n  {setting}", 5, said) for setting, said in [
         ("log-levle: info", 'did you mean "log-level"'), ("log-level: loud", "debug, info"), ("name: a", "follows from members"),
         ("initial-cluster-state: new", "chosen by synod init"), ("force-new-cluster: true", "single start"),
@@ -89,7 +91,8 @@ def first_run(o):
     check, prod = o.check, o.home / "prod"
     done = o.init("prod", *THREE, "--archive", "s3://backups/prod")
     check.equal("it names every folder", named(done), ["m1", "m2", "m3", "archiver"])
-    check("and the next command", "synod apply prod --bootstrap\n" in done.stdout, done.stdout)
+    check("and the next command", "synod apply prod --ssh --bootstrap\n" in done.stdout, done.stdout)
+    check("and the dashboard", "https://10.0.0.1:2379/" in done.stdout and not done.stderr, done)
     check.equal("IPv6 hosts get brackets", variables(prod / "m2/synod.default")["ETCD_ADVERTISE_CLIENT_URLS"], "https://[2001:db8::2]:2379")
     check.equal("only these are public", {p.name for p in prod.rglob("*") if p.stat().st_mode & 0o77}, {"cluster.yaml", ".gitignore"})
     secrets = [data.strip() for name, data in contents(prod / "secrets").items() if name.endswith((".key", ".password"))]
@@ -149,7 +152,8 @@ def later_runs(o):
     (prod / "bootstrapped").touch()
     replace(prod / "cluster.yaml", "  m3: db3.example.com\n", "")
     done = o.init("prod", "m4=10.0.0.4")
-    check("a replaced host needs --prune", "synod apply prod --prune\n" in done.stdout and "described: m3." in done.stdout, done.stdout)
+    check("a replaced host needs --prune", "synod apply prod --ssh --prune\n" in done.stdout and "described: m3." in done.stdout,
+          done.stdout)
     replace(prod / "cluster.yaml", "10.0.0.4", "10.0.0.5")
     check("a changed address gets a warning", not done.stderr and "peer URL of m4 has changed" in o.init("prod").stderr)
     text = (prod / "cluster.yaml").read_text()
@@ -167,6 +171,101 @@ def new_secrets(o):
     path = o.home / "late/secrets/peer-ca.crt"
     path.write_text(ssl.DER_cert_to_PEM_cert(re.sub(rb"\x17\x0d\d\d", b"\x17\x0d49", ssl.PEM_cert_to_DER_cert(path.read_text()), count=1)))
     o.check("a clock that is behind the CA is refused", "is not valid yet" in o.init("late", code=1).stderr)
+
+
+def stamps(o):
+    def stamp(text):
+        folder = o.describe("stamped", text)
+        o.init("stamped")
+        return variables(folder / "m1/synod.default")["ETCD_SETTINGS_STAMP"]
+    base = ONE + "token: t\nsettings: {log-level: warn, enable-grpc-gateway: true}\n"
+    same = "members: {m2: b, m1: a}\ntoken: t\nusers: {a: {roles: [b]}}\narchive: /a\n" \
+           "settings: {enable-grpc-gateway: yes, auto-compaction-retention: 1h, log-level: warn}\n"
+    others = [base.replace("warn", "info"), base.replace("token: t", "token: u"), base + "client-port: 1\n"]
+    o.check.equal("the stamp follows the token and the settings", len({stamp(text) for text in [base, *others]}), 4)
+    o.check.equal("and nothing else", stamp(base), stamp(same))
+
+
+def archiver(o):
+    folder = o.describe("backed", ONE + "metrics-port: 23792\n")
+    done = o.init("backed", "--archive=/srv/a", "--archive-host=10.0.0.1")
+    o.check("the archiver's host is recorded", "ssh -t 10.0.0.1 sudo archiver/install" in done.stdout and not named(o.init("backed")))
+    o.check.equal("members expect the archiver", variables(folder / "m1/synod.default")["ETCD_EXPECT_ARCHIVER"], "true")
+    o.check.equal("its metrics avoid a member's port",
+                  variables(folder / "archiver/synod-archive.default")["SYNOD_ARCHIVE_LISTEN_METRICS_URL"], "http://0.0.0.0:23793")
+    for location, warned in ("/srv/a", True), ("/srv/b", False):
+        (folder / "secrets/archive.key").unlink()
+        o.check("the advice for a new key names a new location", "empty location" in o.init("backed", code=1).stderr)
+        o.describe("backed", re.sub("archive-key-sha256.*", "", (folder / "cluster.yaml").read_text()).replace("/srv/a", location))
+        o.check.equal(f"warning about a new key for {location}", "only its first key" in o.init("backed").stderr, warned)
+
+
+def make_ca(o, name, *extensions, issuer=None):
+    output("openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-days", "999", "-subj",
+           f"/CN={name}", "-keyout", f"{name}.key", "-out", f"{name}.crt", *(f"-addext={one}" for one in extensions),
+           *(["-CA", f"{issuer}.crt", "-CAkey", f"{issuer}.key"] if issuer else []), cwd=o.home, stderr=subprocess.DEVNULL)
+    return (o.home / f"{name}.crt").read_text()
+
+
+def verifies(ca, certificate, *flags):
+    return subprocess.run(["openssl", "verify", "-x509_strict", "-CAfile", ca, "-untrusted", certificate, *flags, certificate],
+                          capture_output=True, check=False).returncode == 0
+
+
+def company_cas(o):
+    check, usage = o.check, "keyUsage=critical,keyCertSign"
+    root = make_ca(o, "top", usage, "nameConstraints=critical,permitted;DNS:corp.test")
+    issuing = make_ca(o, "issuing", usage, issuer="top")
+    folder = o.describe("corp", "members: {m1: db1.corp.test}\nclient-certificates: true\nload-balancer: [lb.corp.test, 10.0.0.7]\n")
+    server = folder / "m1/server.crt"
+    (folder / "secrets").mkdir()
+    (folder / "secrets/client-ca.crt").write_text(root + issuing)
+    shutil.copy(o.home / "issuing.key", folder / "secrets/client-ca.key")
+    done = o.init("corp")
+    check("it says who can log in", 'the CA "CN=issuing" logs in' in done.stdout and not done.stderr, done)
+    for name in "-verify_hostname=db1.corp.test", "-verify_hostname=lb.corp.test", "-verify_ip=10.0.0.7", "-verify_ip=127.0.0.1":
+        check(f"a client that trusts only the root accepts {name}", verifies(o.home / "top.crt", server, name))
+    check.equal("members do not trust the root", (folder / "m1/client-ca.crt").read_text(), issuing)
+    check.equal("a second run changes nothing", named(o.init("corp")), [])
+    leaf = server.read_text().replace(issuing, "")
+    server.write_text(leaf)
+    (folder / "m1/client-ca.crt").write_text(root + issuing)
+    check("a root that they trust already stays, with a warning",
+          'also trust "CN=top"' in o.init("corp").stderr and root in (folder / "m1/client-ca.crt").read_text())
+    check.equal("an older certificate gets its chain", server.read_text(), leaf + issuing)
+    (folder / "secrets/client-ca.crt").write_text(issuing)
+    check("the warning's remedy works", not o.init("corp").stderr and (folder / "m1/client-ca.crt").read_text() == issuing)
+    replace(folder / "cluster.yaml", "lb.corp.test, 10.0.0.7", "new.corp.test")
+    said = o.init("corp", "--renew").stderr
+    names = output("openssl", "x509", "-noout", "-ext", "subjectAltName", "-in", server)
+    check("a renewal keeps names that are not described, and says so",
+          all(name in said and name in names for name in ("lb.corp.test", "10.0.0.7")) and "new.corp.test" in names, said + names)
+    server.unlink()
+    check("until the file is deleted", not o.init("corp").stderr and "lb.corp" not in output("openssl", "x509", "-text", "-in", server))
+    for name, extensions, code, said in [("lax", [], 0, "Python 3.13"),
+                                         ("narrow", [usage, "nameConstraints=critical,permitted;DNS:corp.test"], 1, "permitted subtree"),
+                                         ("clients", [usage, "extendedKeyUsage=clientAuth"], 1, "may sign for serverAuth")]:
+        (o.home / name / "secrets").mkdir(parents=True)
+        (o.home / name / "secrets/client-ca.crt").write_text(make_ca(o, name, *extensions))
+        shutil.copy(o.home / f"{name}.key", o.home / name / "secrets/client-ca.key")
+        error = o.init(name, "m1=db.example.com", code=code).stderr
+        check(f"an unfit CA is named: {name}", said in error and (o.home / name / "m1/server.crt").exists() == (code == 0), error)
+
+
+def replaced_cas(o):
+    """The steps of tls.md. While they are installed, each host accepts those that are one step ahead or behind."""
+    page = pathlib.Path(cluster.ROOT, "doc/operations/tls.md").read_text(encoding="utf-8")
+    block = re.search(r"## Replace the CAs and passwords.*?-->\n\n(.*?)\n\n", page, re.DOTALL)[1]
+    home = o.home / "leaver"
+    home.mkdir()
+    output("bash", "-ec", """program=$0 n=0
+        synod() { case $1 in init) "$program" "$@" ;; apply) "$program" init prod; cp -r prod/m1 $((n++)) ;; esac; }
+        synod init prod m1=a; synod apply
+        """ + block, o.binary, cwd=home, stderr=subprocess.DEVNULL)
+    for stem, ca in ("server", "client-ca"), ("peer", "peer-ca"):
+        accepted = {(a, b) for a in range(5) for b in range(5) if verifies(home / f"{a}/{ca}.crt", home / f"{b}/{stem}.crt")}
+        o.check(f"each step keeps the trust in {stem}.crt, and the old CA ends",
+                all({(a, a + 1), (a + 1, a)} <= accepted for a in range(4)) and (3, 1) not in accepted, accepted)
 
 
 def interruptions(o):
@@ -216,6 +315,7 @@ def mistakes(o):
     o.check("a file in the place of a folder", "cluster.yaml:2: bad/m1 exists" in o.init("bad", code=2).stderr)
     for arguments, said in [(["new"], "name the members"), (["m1=a"], "first argument"), (["new", "a"], "NAME=HOST"),
                             (["new", "m1=a", "m1=b"], "conflicts"), (["new", "m1=a", "--archive=/tmp/a"], "hides /tmp"),
+                            (["new", "m1=a", "--archive-host=b"], "needs an archive"), (["prod", "--archive-host=-oX"], "host name"),
                             (["prod", "--archive=/srv/b"], "edit this line")]:
         o.check(f"refused: {arguments}", said in o.init(*arguments, code=2).stderr and not (o.home / "new").exists())
 
@@ -239,7 +339,7 @@ def member_runs(o):
 
 def test(run):
     operator = Operator(run)
-    for part in first_run, later_runs, new_secrets, interruptions, edits, mistakes, member_runs:
+    for part in first_run, later_runs, new_secrets, stamps, archiver, company_cas, replaced_cas, interruptions, edits, mistakes, member_runs:
         part(operator)
     operator.check.finish()
 

@@ -37,13 +37,18 @@ static const struct options_spec spec = {
         "missing,\n"
         "and never replaces a CA, a password or the archive key, which are in DIR/secrets.\n"
         "\n"
+        "The keys of cluster.yaml are members, users (each with read, write, readwrite and "
+        "roles),\n"
+        "settings, archive, archive-host, load-balancer (further names for the members'\n"
+        "certificates), client-certificates, client-port, peer-port and metrics-port.\n"
+        "\n"
         "Exit codes: 0 success, 1 a file or a secret is missing or cannot be written, 2 a mistake "
         "in\n"
         "the arguments or the description.\n",
-    .examples =
-        "  synod init prod m1=10.0.0.1 m2=10.0.0.2 m3=10.0.0.3 --archive s3://backups/prod\n"
-        "  synod init prod m4=db4.example.com m5=2001:db8::5\n"
-        "  synod init prod --renew\n",
+    .examples = "  synod init prod m1=10.0.0.1 m2=10.0.0.2 m3=10.0.0.3\n"
+                "  synod init prod --archive s3://backups/prod --archive-host 10.0.0.9\n"
+                "  synod init prod m4=db4.example.com m5=2001:db8::5\n"
+                "  synod init prod --renew\n",
     .arguments_min = 1,
     .arguments_max = -1,
     .tables = {flags},

@@ -6,18 +6,24 @@
 #include <strings.h>
 
 static const char new_description[] =
-    "# After a change, run `synod init` on this directory, and follow its instructions.\n"
+    "# After a change, run `synod apply DIR --ssh` on this directory.\n"
     "# This file holds no secret, so it can go into version control.\n"
     "members:\n"
     "  %s: %s\n"
     "\n"
     "# Each user can read, write or readwrite the keys with these prefixes.\n"
+    "# To grant roles that you made by hand, add roles: [NAME].\n"
     "users:\n"
     "  app: {readwrite: [app/]}\n"
     "\n"
     "# Flags of `synod serve`, for all members.\n"
     "settings:\n"
     "  auto-compaction-retention: 1h\n"
+    "\n"
+    "# Optional keys:\n"
+    "#   load-balancer: [synod.example.com]   further names for the members' certificates\n"
+    "#   archive: s3://BUCKET/PREFIX          continuous backup\n"
+    "#   archive-host: HOST                   where the archiver runs\n"
     "\n";
 
 static const char *scalar(struct init *init, const char *value, bool flow)

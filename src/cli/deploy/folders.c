@@ -8,6 +8,7 @@
 
 #define HEADER                                                                                     \
     "# Written by synod init. To change it, edit cluster.yaml, and run synod init again.\n"
+#define ARCHIVER_METRICS_PORT 23792u
 
 extern const struct bytes install_script; /* install.sh */
 
@@ -108,8 +109,8 @@ static bool write_member(struct init *init, const struct described_member *membe
            certificate_for_member(init, within(init, name, "server"), &init->client_ca,
                                   member->host) &&
            certificate_for_member(init, within(init, name, "peer"), &init->peer_ca, member->host) &&
-           init_write(init, within(init, name, "client-ca.crt"), init->client_ca.pem, 0600) &&
-           init_write(init, within(init, name, "peer-ca.crt"), init->peer_ca.pem, 0600) &&
+           init_write(init, within(init, name, "client-ca.crt"), init->client_ca.trusted, 0600) &&
+           init_write(init, within(init, name, "peer-ca.crt"), init->peer_ca.trusted, 0600) &&
            init_write(init, within(init, name, "root.hash"), init->root_hash, 0600) &&
            init_write(init, within(init, name, MEMBER_SETTINGS),
                       init_format(init, HEADER "%s", settings_of_member(init, member)), 0600) &&
@@ -117,6 +118,43 @@ static bool write_member(struct init *init, const struct described_member *membe
                init, name, "synod",
                "client-ca.crt peer-ca.crt root.hash server.key server.crt peer.key peer.crt",
                settings_bound_address(init, member), "");
+}
+
+/* On all addresses: the archiver exits if it cannot listen, and its host may be unknown, behind
+ * NAT, or a name that only ssh knows. It avoids the ports of a member, which may share the host. */
+static const char *archiver_metrics_url(struct init *init)
+{
+    const struct description *d = &init->description;
+    const char *host = d->archive_host.text != NULL ? d->archive_host.text : d->members[0].host;
+    const char *taken =
+        init_format(init, ":%u:%u:%u", d->client_port, d->peer_port, d->metrics_port);
+    unsigned port = ARCHIVER_METRICS_PORT;
+    for (size_t i = 0; i < d->settings_count; i++)
+        if (strncmp(d->settings[i].name, "listen-", 7) == 0)
+            taken = init_format(init, "%s %s", taken, d->settings[i].text);
+    while (strstr(taken, init_format(init, ":%u", port)) != NULL)
+        port++;
+    return init_format(init, "http://%s:%u", strchr(host, ':') != NULL ? "[::]" : "0.0.0.0", port);
+}
+
+/* An archive has one key for ever, so the install script refuses such a folder. */
+static bool warn_if_rekeyed(struct init *init)
+{
+    const struct described_value *archive = &init->description.archive;
+    const char *key;
+    const char *settings;
+    if (!init_read(init, ARCHIVER_NAME "/archive.key", &key) ||
+        !init_read(init, ARCHIVER_NAME "/" ARCHIVER_SETTINGS, &settings))
+        return false;
+    if (key != NULL && settings != NULL && strcmp(key, init->archive_key) != 0 &&
+        strstr(settings,
+               init_format(init, "\nSYNOD_ARCHIVE=%s\n", init_quote(init, archive->text))) != NULL)
+        print_safely(stderr,
+                     "synod init: warning: %s:%zu: the archive key has changed, but an archive "
+                     "accepts only its first key. Change this line to an empty location, and keep "
+                     "the old key to read %s\n",
+                     init->description.path, archive->line, archive->text);
+    return true;
 }
 
 /* Its files have other names than a member's, because the two may share a host. */
@@ -130,13 +168,15 @@ static bool write_archiver(struct init *init)
     const char *settings = init_format(
         init,
         HEADER "SYNOD_ARCHIVE=%s\nSYNOD_ARCHIVE_KEY_FILE=" HOST_FILES "archive.key\n"
-               "SYNOD_ENDPOINTS=%s\nSYNOD_USER=%s\nSYNOD_CACERT=" HOST_FILES "archiver-ca.crt\n%s",
+               "SYNOD_ENDPOINTS=%s\nSYNOD_USER=%s\nSYNOD_CACERT=" HOST_FILES "archiver-ca.crt\n"
+               "SYNOD_ARCHIVE_LISTEN_METRICS_URL=%s\n%s",
         init_quote(init, d->archive.text), init_quote(init, endpoints(init)),
         init_quote(init, init_format(init, ARCHIVER_NAME ":%s", password)),
+        init_quote(init, archiver_metrics_url(init)),
         certified ? "SYNOD_CERT=" HOST_FILES "archiver.crt\nSYNOD_KEY=" HOST_FILES "archiver.key\n"
                   : "");
     begin_folder(init, ARCHIVER_NAME);
-    return init_folder(init, ARCHIVER_NAME) &&
+    return warn_if_rekeyed(init) && init_folder(init, ARCHIVER_NAME) &&
            init_write(init, ARCHIVER_NAME "/archive.key", init->archive_key, 0600) &&
            init_write(init, ARCHIVER_NAME "/archiver-ca.crt", init->client_ca.pem, 0600) &&
            (!certified || certificate_for_user(init, ARCHIVER_NAME "/archiver", ARCHIVER_NAME)) &&

@@ -6,7 +6,7 @@
 #include "cli/deploy/description.h"
 #include "terminal/terminal.h"
 
-#include <openssl/types.h>
+#include <openssl/x509.h>
 #include <sys/types.h>
 
 #define SECRETS "secrets"
@@ -19,7 +19,13 @@
 struct ca {
     X509 *certificate;
     EVP_PKEY *key;
-    const char *pem;
+    STACK_OF(X509) * all; /* the certificates of its file, each once */
+    const char *name;     /* client-ca or peer-ca */
+    const char *pem;      /* all of them, for clients */
+    const char *chain;    /* what follows a certificate: this CA and its issuers, without a root */
+    const char *trusted;  /* what members trust */
+    const char *others;   /* the quoted subjects in `trusted` besides this CA's; "": none */
+    const char *refusal;  /* why a strict client that trusts the root refuses a member, or NULL */
 };
 
 struct init {
@@ -69,14 +75,16 @@ bool edit_add_member(struct init *init, const char *name, const char *host);
 bool edit_add_key(struct init *init, const char *key, const char *value, const char *comment);
 
 /* certificates.c */
-/* Loads secrets/NAME.crt and .key, and creates what is missing. */
+/* Loads secrets/NAME.crt and .key, and creates what is missing. The certificate that matches the
+ * key signs. The file may also have its issuers, and other CAs to trust. */
 bool ca_open(struct init *init, const char *name, struct ca *ret);
 const char *ca_fingerprint(struct init *init, const struct ca *ca);
+/* In double quotes. */
+const char *ca_subject(struct init *init, const X509 *certificate);
 bool ca_expires_soon(const struct ca *ca);
 void ca_close(struct ca *ca);
-/* Issues STEM.crt and STEM.key, unless they are fit for more than RENEW_DAYS. */
-bool certificate_for_member(struct init *init, const char *stem, const struct ca *ca,
-                            const char *host);
+/* Issues and verifies STEM.crt and STEM.key, unless they are fit for more than RENEW_DAYS. */
+bool certificate_for_member(struct init *init, const char *stem, struct ca *ca, const char *host);
 bool certificate_for_user(struct init *init, const char *stem, const char *user);
 
 /* secrets.c */

@@ -20,16 +20,44 @@ static const char *word_for(struct init *init, const char *name)
     return init_quote(init, init_format(init, "%s%s", misread ? "./" : "", path));
 }
 
-static void print_install(struct init *init, const char *folder, const char *host, bool *first)
+/* Appends the folder's name and the commands that install it, if it has changed. */
+static void note_changed(struct init *init, const char *folder, const char *host,
+                         const char **names, const char **commands)
 {
     if (!init_exists(init, mark_of(init, folder)))
         return;
-    if (*first)
-        printf("\nInstall these folders, one host at a time. Each host needs Synod's package.\n");
-    *first = false;
     const char *target = init_format(init, strchr(host, ':') != NULL ? "'[%s]:'" : "%s:", host);
-    printf("  scp -r %s %s && ssh -t %s sudo %s/install\n", word_for(init, folder), target, host,
-           folder);
+    *names = init_format(init, "%s%s%s", *names, **names != '\0' ? ", " : "", folder);
+    *commands = init_format(init, "%s  scp -r %s %s && ssh -t %s sudo %s/install\n", *commands,
+                            word_for(init, folder), target, host, folder);
+}
+
+static void print_next_step(struct init *init, const char *flag)
+{
+    const struct description *d = &init->description;
+    const char *names = "";
+    const char *commands = "";
+    const char *archive_host = d->archive_host.text;
+    for (size_t i = 0; i < d->members_count; i++)
+        note_changed(init, d->members[i].name, d->members[i].host, &names, &commands);
+    if (d->archive.text != NULL)
+        note_changed(init, ARCHIVER_NAME, archive_host != NULL ? archive_host : "ARCHIVER_HOST",
+                     &names, &commands);
+    if (names[0] == '\0')
+        printf("No host's folder has changed since the last run.\n");
+    else
+        printf("Changed folders: %s.\n", names);
+    printf("\nEach host needs Synod's package, and an ssh login with sudo. Then run:\n"
+           "  synod apply %s --ssh%s\n",
+           word_for(init, NULL), flag);
+    if (d->archive.text != NULL && archive_host == NULL)
+        printf("That installs the archiver only if you first name its host: synod init %s "
+               "--archive-host HOST\n",
+               word_for(init, NULL));
+    if (names[0] != '\0')
+        printf(
+            "\nOr install the folders yourself, one host at a time, and then leave out --ssh:\n%s",
+            commands);
 }
 
 static bool is_described(const struct description *d, const char *name)
@@ -75,8 +103,36 @@ static void print_logins(struct init *init)
            user);
 }
 
+static void print_dashboard(struct init *init)
+{
+    const struct description *d = &init->description;
+    printf("\nThe dashboard is at %s/, and on every other member.\nThe browser must trust %s%s.\n",
+           d->members[0].client_url, word_for(init, SECRETS "/client-ca.crt"),
+           d->client_certificates ? ", and needs a user's certificate" : "");
+}
+
+static void warn_of_others(struct init *init, const struct ca *ca, const char *power)
+{
+    if (ca->others[0] != '\0')
+        print_safely(stderr,
+                     "synod init: warning: members also trust %s, whose certificates can %s. Once "
+                     "nothing depends on that, remove it from %s\n",
+                     ca->others, power,
+                     init_path(init, init_format(init, SECRETS "/%s.crt", ca->name)));
+}
+
 void init_warn(struct init *init)
 {
+    if (init->description.client_certificates)
+        warn_of_others(init, &init->client_ca,
+                       "log in as any user, including root, without a password");
+    warn_of_others(init, &init->peer_ca, "connect to the peer port");
+    if (init->client_ca.refusal != NULL)
+        print_safely(
+            stderr,
+            "synod init: warning: strict clients, such as Python 3.13, will refuse the "
+            "members' certificates: %s. Correct the CAs in %s, and run synod init --renew\n",
+            init->client_ca.refusal, init_path(init, SECRETS "/client-ca.crt"));
     if (ca_expires_soon(&init->client_ca) || ca_expires_soon(&init->peer_ca))
         print_safely(stderr,
                      "synod init: warning: a CA in %s expires within %d days, and its certificates "
@@ -95,31 +151,26 @@ bool init_report(struct init *init)
     const struct description *d = &init->description;
     bool bootstrapped = init_exists(init, "bootstrapped");
     const char *former = former_members(init);
-    bool none = true;
     print_safely(stdout, "%s describes %zu member%s, %zu user%s besides root, and %s archive.\n",
                  d->path, d->members_count, d->members_count == 1 ? "" : "s", d->users_count,
                  d->users_count == 1 ? "" : "s", d->archive.text != NULL ? "an" : "no");
-    for (size_t i = 0; i < d->members_count; i++)
-        print_install(init, d->members[i].name, d->members[i].host, &none);
-    if (d->archive.text != NULL)
-        print_install(init, ARCHIVER_NAME,
-                      d->archive_host.text != NULL ? d->archive_host.text : "ARCHIVER_HOST", &none);
-    if (none)
-        printf("No host's folder has changed since the last run.\n");
+    if (d->client_certificates)
+        print_safely(stdout,
+                     "Any certificate from the CA %s logs in as the user in its common name, "
+                     "without a password.\n",
+                     ca_subject(init, init->client_ca.certificate));
     if (init->users_certified)
         printf("Users have new certificates in %s. Give them to their applications.\n",
                word_for(init, SECRETS));
-    printf("\nThen run:\n  synod apply %s%s\n", word_for(init, NULL),
-           !bootstrapped       ? " --bootstrap"
-           : former[0] != '\0' ? " --prune"
-                               : "");
+    print_next_step(init, !bootstrapped ? " --bootstrap" : former[0] != '\0' ? " --prune" : "");
     if (former[0] != '\0')
-        printf("No longer described: %s. After that command, run `systemctl disable --now synod` "
+        printf("\nNo longer described: %s. After synod apply, run `systemctl disable --now synod` "
                "on each such host, unless it now runs a described member. Then delete the "
                "old folder here.\n",
                former);
     if (!bootstrapped)
         print_logins(init);
+    print_dashboard(init);
     if (init_exists(init, mark_of(init, SECRETS)))
         printf("\nKeep a copy of %s in a safe place.\nIt has new secrets, which git ignores, and "
                "which cannot be made again.\n",

@@ -41,6 +41,18 @@ static const char *line_of(struct init *init, const char *text)
     return arena_string(&init->arena, line);
 }
 
+/* The end of a message about a recorded secret: the steps of a replacement, which is not just a new
+ * file. */
+static const char *how_to_replace(enum recorded which)
+{
+    return which == RECORDED_ARCHIVE_KEY
+               ? "To change the archive key on purpose, keep the old one, delete this line, and "
+                 "set archive to an empty location, because an archive accepts only its first key"
+               : "To replace a CA on purpose, first make all hosts trust the new one, as in "
+                 "\"Replace the CAs and passwords\" in the manual's tls.md, and then delete this "
+                 "line";
+}
+
 static bool check_present(struct init *init)
 {
     static const struct {
@@ -57,12 +69,14 @@ static bool check_present(struct init *init)
     };
     for (size_t i = 0; i < COUNT_OF(needed); i++) {
         const struct described_value *fact = &init->description.recorded[needed[i].fact];
+        bool is_key = strcmp(needed[i].name, ARCHIVE_KEY) == 0;
         if (fact->text != NULL && !init_exists(init, needed[i].name))
             return description_fail(&init->description, fact->line, &init->error,
                                     "this cluster already has its secrets, but %s is missing. "
                                     "Restore it from your copy of the folder " SECRETS
-                                    ". For a new cluster, run synod init on a new directory",
-                                    init_path(init, needed[i].name));
+                                    ". For a new cluster, run synod init on a new directory%s%s",
+                                    init_path(init, needed[i].name), is_key ? ". " : "",
+                                    is_key ? how_to_replace(RECORDED_ARCHIVE_KEY) : "");
     }
     return true;
 }
@@ -73,9 +87,8 @@ static bool check_fact(struct init *init, enum recorded which, const char *name,
     init->facts[which] = found;
     return fact->text == NULL || strcmp(fact->text, found) == 0 ||
            description_fail(&init->description, fact->line, &init->error,
-                            "%s does not match %s. Restore this cluster's file; if you replaced "
-                            "it on purpose, delete this line",
-                            init_path(init, name), fact->name);
+                            "%s does not match %s. Restore this cluster's file. %s",
+                            init_path(init, name), fact->name, how_to_replace(which));
 }
 
 static bool open_archive_key(struct init *init)

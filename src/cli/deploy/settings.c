@@ -27,7 +27,7 @@ static const struct {
      "follows from members, client-port and peer-port"},
     {" data-dir initial-cluster-token initial-cluster-state root-password-hash-file cert-file "
      "key-file auto-tls peer-cert-file peer-key-file peer-client-cert-auth peer-trusted-ca-file "
-     "peer-client-cert-file peer-client-key-file peer-auto-tls ",
+     "peer-client-cert-file peer-client-key-file peer-auto-tls settings-stamp ",
      "is chosen by synod init"},
     {" client-cert-auth trusted-ca-file ", "follows from \"client-certificates: true\""},
     {" peer-cert-allowed-cn ", "would refuse all members, whose certificates have no common name"},
