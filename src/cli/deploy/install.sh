@@ -292,12 +292,11 @@ check_may_stop() {
         say "warning: cannot ask whether the cluster can spare this member: its metrics port is silent, or the program is 0.5"
 }
 
-# start_member SECONDS: restarts it, and sets `outcome` to ready, waiting or exited.
+# watch_start OLD_PID: sets `outcome` to ready, waiting or exited. systemd would restart a failing member forever.
 # With `served`, it waits until the member is ready. Otherwise its peers may be missing, so an answer is enough.
-start_member() {
-    deadline=$(($(date +%s) + $1))
-    old_pid=$(main_pid) new_pid=0 outcome=exited
-    control restart --no-block "$unit" || return 0
+watch_start() {
+    deadline=$(($(date +%s) + patience))
+    new_pid=0 outcome=exited
     while sleep 0.3; do
         job=$(property Job) # until systemd has run it, the state is that of the old process
         case $(property SubState) in
@@ -306,7 +305,7 @@ start_member() {
         running) [ -n "$job" ] || { outcome=ready && return 0; } ;;
         start)
             pid=$(main_pid)
-            [ "$new_pid" != 0 ] || [ "$pid" = "$old_pid" ] || new_pid=$pid
+            [ "$new_pid" != 0 ] || [ "$pid" = "$1" ] || new_pid=$pid
             [ "$new_pid" = 0 ] || [ "$pid" = "$new_pid" ] || return 0
             [ -n "$served" ] || [ "$new_pid" = 0 ] || [ -z "$(http_status /livez)" ] || break
             ;;
@@ -316,16 +315,20 @@ start_member() {
     outcome=waiting
 }
 
+start_member() {
+    old_pid=$(main_pid) outcome=exited
+    if control restart --no-block "$unit"; then watch_start "$old_pid"; fi
+}
+
 restart_member() {
-    served='' patience=15
     # A restart that repairs an outage cannot be ready before the other members have theirs.
     if is_active && [ "$(http_status /readyz)" != 503 ]; then served=yes patience=120; fi
     if is_running; then say "restarting $unit, because $reason"; fi
-    start_member "$patience"
+    start_member
     if [ "$outcome" = exited ]; then
         put_old_settings_back || fail "$unit exits at its start. $halt"
         say "$unit exits at its start, so the old settings are back"
-        start_member "$patience"
+        start_member
         [ "$outcome" != exited ] || fail "$unit exits with the old settings too. $halt"
         rm -f "$pending"
         fail "$unit runs with its old settings again. $correct"
@@ -348,8 +351,9 @@ install_member() {
         say "$unit keeps running; new certificates need no restart"
         return 0
     fi
-    outcome=waiting
-    if [ -n "$reason" ] || [ "$(property SubState)" != start ]; then restart_member; fi
+    served='' patience=15
+    if [ -n "$reason" ] || [ "$(property SubState)" != start ]; then restart_member; else watch_start 0; fi
+    [ "$outcome" != exited ] || fail "$unit exits at its start. $halt"
     if [ "$outcome" = ready ]; then
         say "$unit is ready"
     elif [ -n "$known_stamps" ]; then

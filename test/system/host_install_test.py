@@ -1,0 +1,378 @@
+#!/usr/bin/python3
+"""The install script of a host's folder, with real members.
+
+Each host is a mount and PID namespace with a stand-in for systemctl, which needs root. deploy_test.py has the real systemd.
+"""
+import functools
+import json
+import os
+import pathlib
+import re
+import shutil
+import subprocess
+import sys
+import time
+from collections.abc import Callable, Iterator
+from typing import Any, NamedTuple
+
+import cluster
+
+# As in the units, a member is active once it has been ready, and a process that exits is about to be restarted.
+SYSTEMCTL = r"""#!/bin/bash
+unit=${!#}
+alive() { [ -s /run/$unit.pid ] && grep -qs '^State:.[RSDT]' /proc/$(</run/$unit.pid)/status; }
+ready() { grep -qs READY=1 /run/$unit.notified; }
+state() { if alive; then ready && echo $1 || echo $2; elif [ -e /run/$unit.pid ]; then echo $3; else echo $4; fi; }
+stop() { ! alive || kill $(</run/$unit.pid); while alive; do sleep 0.02; done; rm -f /run/$unit.pid /run/$unit.notified; }
+start() (
+    chown synod /var/lib/synod
+    unset ${!SYNOD_*} ${!ETCD*}
+    set -a
+    [ $unit != synod ] || ETCD_DATA_DIR=/var/lib/synod
+    NOTIFY_SOCKET=/run/$unit.socket
+    . /etc/default/$unit
+    [ $unit = synod ] && set -- serve || set -- archive run "$SYNOD_ARCHIVE"
+    setsid setpriv --reuid synod --regid synod --clear-groups synod "$@" >>/run/log 2>&1 </dev/null &
+    echo $! >/run/$unit.pid
+)
+case $* in
+*LoadState*) echo loaded ;;
+*MainPID*) alive && cat /run/$unit.pid || echo 0 ;;
+*ActiveState*) state active activating activating inactive ;;
+*SubState*) state running start auto-restart dead ;;
+stop*) stop ;;
+restart*)
+    stop
+    start
+    step
+    [ $2 = --no-block ] || until ready; do alive || ready || exit 1; sleep 0.05; done ;;
+esac
+"""
+# Process 1 of a host. It receives the units' notifications.
+MANAGER = """
+import os, select, signal, socket
+signal.signal(signal.SIGCHLD, signal.SIG_IGN)
+units = {socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM): unit for unit in ("synod", "synod-archive")}
+os.umask(0)
+for one, unit in units.items():
+    one.bind(f"/run/{unit}.socket")
+while True:
+    for one in select.select(units, [], [])[0]:
+        with open(f"/run/{units[one]}.notified", "ab") as file:
+            file.write(one.recv(4096))
+"""
+# Each rename and restart is a step. Sends $SIGNAL to the script after step number $LAST_STEP.
+STEP = '#!/bin/sh\necho >>/run/steps\n[ "$(wc -l </run/steps)" != "${LAST_STEP-}" ] || kill -s "${SIGNAL-KILL}" "$SCRIPT"\n'
+MV = f'#!/bin/sh\n{shutil.which("mv")} "$@" && step\n'
+BAD = "peer-crl-file: /etc/synod/missing.crl"
+
+
+class Done(NamedTuple):
+    code: int
+    restarted: bool
+    said: str
+
+
+def write_program(path: pathlib.Path, content: bytes) -> None:
+    """Replaces it, as a package does."""
+    new = path.with_suffix(".new")
+    new.write_bytes(content)
+    new.chmod(0o755)
+    new.rename(path)
+
+
+def replace(path: pathlib.Path, old: str, new: str) -> None:
+    assert old in path.read_text(), old
+    path.write_text(path.read_text().replace(old, new))
+
+
+def append(path: pathlib.Path, text: str) -> None:
+    path.write_text(path.read_text() + text)
+
+
+class Host:
+    def __init__(self, run: Any, name: str, unit: str = "synod") -> None:
+        self.name, self.unit, self.home = name, unit, pathlib.Path(run.folder)
+        self.root = root = self.home / "hosts" / name
+        self.settings, self.files, self.data = root / "etc/default" / unit, root / "etc/synod", root / "lib/synod"
+        self.program = root / "run/bin/synod"
+        self.environment = run.environment()
+        for folder in "etc/default", "lib/synod", "run/systemd/system", "run/bin":
+            (root / folder).mkdir(parents=True)
+        (root / "etc/passwd").write_text("root:x:0:0::/:\nsynod:x:987:987::/:\n")
+        (root / "etc/group").write_text("root:x:0:\nsynod:x:987:\n")
+        shutil.copy(f"{cluster.ROOT}/packaging/systemd/{unit}.default", self.settings)
+        shutil.copy(run.binary, self.program)
+        for program, text in ("systemctl", SYSTEMCTL), ("step", STEP), ("mv", MV):
+            write_program(root / "run/bin" / program, text.encode())
+        mounts = 'cd "$0"; mount --bind lib /var/lib; mount --bind run /run; mount --bind etc /etc; exec "$@"'
+        self.holder = run.spawn(["unshare", "--mount", "--pid", "--kill-child", "--mount-proc", "sh", "-ec", mounts, root,
+                                 sys.executable, "-c", MANAGER])
+        cluster.wait_until("the host is up", (root / "run/synod-archive.socket").exists)
+
+    def do(self, *command: Any, **variables: str) -> subprocess.CompletedProcess[str]:
+        spaces = f"/proc/{self.holder.pid}/ns"
+        return subprocess.run(["nsenter", f"--mount={spaces}/mnt", f"--pid={spaces}/pid_for_children", "sh", "-c",
+                               'PATH=/run/bin:$PATH SCRIPT=$$ exec "$@"', "-", *command], env={**self.environment, **variables},
+                              stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=200, check=False)
+
+    def show(self, what: str) -> str:
+        return self.do("systemctl", "show", what, self.unit).stdout.strip()
+
+    def install(self, *arguments: Any, folder: str = "", **variables: str) -> Done:
+        (self.root / "run/steps").write_text("")
+        before = self.show("MainPID")
+        done = self.do(self.home / (folder or f"prod/{self.name}") / "install", *arguments, **variables)
+        return Done(done.returncode, self.show("MainPID") != before, done.stdout)
+
+    def killed_installs(self, prepare: Callable[[], object], *arguments: Any) -> Iterator[int]:
+        """Kills the script after its first step, after its second, and so on, until it gets through."""
+        for step in range(1, 100):
+            prepare()
+            if self.install(*arguments, LAST_STEP=str(step)).code != -9:
+                assert step > 2
+                return
+            yield step
+
+    def environment_of_process(self) -> str:
+        return self.do("cat", f"/proc/{self.show('MainPID')}/environ").stdout
+
+    def wait_active(self) -> None:
+        cluster.wait_until(f"{self.name} is active", lambda: self.show("ActiveState") == "active", pause=0.1)
+
+
+class Site:
+    def __init__(self, run: Any) -> None:
+        self.run, self.home, self.check = run, pathlib.Path(run.folder), cluster.Checks()
+        self.description = self.home / "prod/cluster.yaml"
+        self.hosts = [Host(run, f"m{n}") for n in (1, 2, 3)]
+        self.synod("init", "prod", "m1=127.0.0.11", "m2=::1", "m3=127.0.0.13", "--archive", "/var/lib/the archive")
+        replace(self.description, "\nsettings:\n", "\nsettings:\n  bcrypt-cost: 4\n  log-level: info\n")
+        self.synod("init", "prod")
+
+    def synod(self, *words: str) -> str:
+        """As root, once the directory exists."""
+        done = subprocess.run(["sh", "-c", '[ "$1" = init ] || . prod/root.env; exec "$0" "$@"', self.run.binary, *words], cwd=self.home,
+                              env=self.run.environment(), capture_output=True, text=True, timeout=120, check=False)
+        if done.returncode != 0:
+            raise cluster.Failure(f"{words}: {done.stdout}{done.stderr}")
+        return done.stdout
+
+    def edit(self, old: str, new: str) -> None:
+        replace(self.description, old, new)
+        self.synod("init", "prod")
+
+    def change_setting(self) -> str:
+        """Returns the new variable."""
+        hours = int(re.findall(r"retention: (\d+)h", self.description.read_text())[0])
+        self.edit(f"retention: {hours}h", f"retention: {hours + 1}h")
+        return f"RETENTION={hours + 1}h"
+
+    def expect(self, what: str, done: Done, code: int, restarted: bool, said: str = "") -> None:
+        self.check(what, (done.code, done.restarted) == (code, restarted) and said in done.said, done)
+
+    def wait_may_stop(self, url: str, code: int) -> None:
+        command = [self.run.binary, "status", "--may-stop", "--endpoints", url]
+        cluster.wait_until(f"--may-stop gives {code}", lambda: subprocess.run(command, capture_output=True, check=False).returncode == code,
+                           pause=0.1)
+
+
+def first_install(s: Site) -> None:
+    m1, m2, m3 = s.hosts
+    s.synod("init", "other", "m1=127.0.0.11", "m2=10.0.0.2", "--archive", "/var/lib/other")
+    s.expect("another host's folder is refused", m1.install(folder="other/m2"), 1, False, "for the host with the address 10.0.0.2")
+    for name, days in ("behind", -2), ("ahead", 731):
+        write_program(m1.root / "run/bin/date", f"#!/bin/sh\necho {int(time.time()) + days * 86400}\n".encode())
+        s.expect(f"so are certificates if the host's clock is {name}", m1.install(), 1, False, "by this host's clock")
+    (m1.root / "run/bin/date").unlink()
+    (m1.data / "identity").touch()
+    s.expect("so is other data", m1.install(), 1, False, "another member or cluster")
+    (m1.data / "identity").unlink()
+    for arguments in ["--wrong"], ["--known-stamps"], ["--restore", "a"], ["--without", "m2"], ["--restore", "a", "--bump-revision", "x"]:
+        s.expect(f"so is {arguments}", m1.install(*arguments), 2, False, "usage")
+    s.check("they change nothing", not m1.files.exists())
+    s.edit("log-level: info", BAD)
+    s.expect("a failed first start does not start the package's settings", m1.install(), 1, False, "exits at its start. Do not go on")
+    s.edit(BAD, "log-level: info")
+    s.expect("a new member waits", m1.install(), 0, True, "waits for its cluster")
+    key = (m1.files / "server.key").stat()
+    s.check.equal("only root and the service read keys", (key.st_uid, key.st_gid, key.st_mode & 0o777), (0, 987, 0o640))
+    s.check("the earlier settings are saved", m1.settings.with_suffix(".before-init").exists())
+    s.expect("repeating it restarts nothing", m1.install(), 0, False)
+    s.expect("the archiver does not wait for a member on its host", m1.install(folder="prod/archiver"), 0, False, "will start once")
+    m1.do("systemctl", "stop", "synod-archive")
+    replace(m1.settings, ",m3=https://127.0.0.13:2380", "")
+    s.expect("a waiting member restarts for a new list", m1.install(), 0, True)
+    s.edit("log-level: info", BAD)
+    s.expect("it gets its old settings back", m1.install(), 1, True, "runs with its old settings again")
+    s.edit(BAD, "log-level: info")
+    cluster.side_by_side([m2.install, m3.install])
+    s.synod("apply", "prod", "--bootstrap")
+    for host in s.hosts:
+        host.wait_active()
+
+
+def changes(s: Site) -> None:
+    m1 = s.hosts[0]
+    replace(m1.settings, ",m3=https://127.0.0.13:2380", "")
+    m1.settings.write_text(re.sub(r"ETCD_(SETTINGS_STAMP|EXPECT_ARCHIVER)=.*\n", "", m1.settings.read_text()))
+    append(m1.settings, "ETCD_LISTEN_METRICS_URLS='http://0.0.0.0:2391'\n")
+    s.synod("init", "prod", "--renew")
+    s.expect("certificates, the list and the stamp need no restart", m1.install("--known-stamps", "none"), 0, False)
+    s.check("they are installed", (m1.files / "peer.crt").read_text() == (s.home / "prod/m1/peer.crt").read_text())
+    stamp = re.findall("STAMP=(.+)", m1.settings.read_text())[0]
+    new = s.change_setting()
+    s.expect("an unknown stamp is refused", m1.install("--known-stamps", f"{stamp}0,1"), 1, False, "update your checkout")
+    done = m1.install("--known-stamps", f"1,{stamp}", LAST_STEP="1", SIGNAL="HUP")
+    s.expect("a setting restarts the member, in spite of SIGHUP", done, 0, True, "is ready")
+    s.check("it has the setting, and the host's own", new in m1.environment_of_process() and ":2391" in m1.environment_of_process())
+    s.check("apply's copy needs no advice", "delete it" not in done.said, done)
+    (m1.files / ".restart-synod").touch()
+    s.expect("the empty marker of 0.5 gets its restart", m1.install(), 0, True)
+
+    program = m1.program.read_bytes()
+    write_program(m1.program, b'#!/bin/sh\n[ "$1" != serve ] || exit 255\nexit 2\n')
+    done = m1.install()
+    s.expect("a new program that exits stops the rollout", done, 1, True, "Do not go on")
+    s.check("the running program is asked if the installed one cannot ask", "cannot ask" not in done.said, done)
+    s.expect("also when it is repeated", m1.install(), 1, False, "Do not go on")
+    write_program(m1.program, program)
+    s.expect("a stopped member starts", m1.install(), 0, True)
+    m1.wait_active()
+    write_program(m1.program, program + b"\0")
+    s.expect("a new program restarts the member", m1.install(), 0, True, "its program changed")
+    write_program(m1.program, program + b"\0")
+    s.expect("the same program does not", m1.install(), 0, False)
+
+
+def kills(s: Site) -> None:
+    m1 = s.hosts[0]
+    for step in m1.killed_installs(s.change_setting):
+        done = m1.install()
+        hours = re.findall(r"retention: (\d+h)", s.description.read_text())[0]
+        s.check(f"a change is completed after a kill at step {step}", done.code == 0 and f"={hours}" in m1.environment_of_process(), done)
+    m1.wait_active()
+    good = m1.settings.read_text()
+    s.edit("log-level: info", BAD)
+    s.synod("init", "prod", "--renew")
+    s.expect("a bad setting is taken back", m1.install(), 1, True, "runs with its old settings again")
+    s.check("the new certificates stay", (m1.files / "peer.crt").read_text() == (s.home / "prod/m1/peer.crt").read_text())
+    for step in m1.killed_installs(lambda: None):
+        s.expect(f"also after a kill at step {step}", m1.install(), 1, True, "runs with its old settings again")
+        assert m1.settings.read_text() == good
+    s.expect("--stop stops the member", m1.install("--stop"), 0, True, "is stopped")
+    s.expect("a stopped member gets its settings back too", m1.install(), 1, True, "runs with its old settings again")
+    s.edit(BAD, "log-level: info")
+    m1.wait_active()
+
+
+def quorum(s: Site) -> None:
+    m1, m2, m3 = s.hosts
+    m3.install("--stop")
+    s.wait_may_stop("http://127.0.0.1:2391", 1)
+    s.wait_may_stop("http://[::1]:2381", 1)
+    s.change_setting()
+    s.synod("init", "prod", "--renew")
+    before = m1.settings.read_text()
+    misleading = {"SYNOD_ENDPOINTS": "127.0.0.13:2379", "SYNOD_CACERT": "/missing", "ETCDCTL_USER": "a:b", "SYNOD_TIMEOUT": "x"}
+    results = cluster.side_by_side([functools.partial(host.install, **misleading) for host in (m1, m2)])
+    for address, done in zip(("its own metrics URL", "IPv6"), results):
+        s.expect(f"a needed member keeps running, with {address}", done, 1, False, "must not stop")
+    s.check("it gets the certificates, but not the settings", m1.settings.read_text() == before
+            and (m1.files / "peer.crt").read_text() == (s.home / "prod/m1/peer.crt").read_text())
+    s.expect("--force restarts it", m1.install("--force"), 0, True)
+    m2.install("--stop")
+    cluster.wait_until("m1 has no quorum", lambda: cluster.http_get("http://127.0.0.1:2391/readyz", 10)[0] == 503)
+    s.change_setting()
+    s.expect("a restart during an outage passes", m1.install(), 0, True, "waits for its cluster")
+    cluster.side_by_side([m2.install, m3.install])
+    for host in s.hosts:
+        host.wait_active()
+
+
+def moves(s: Site) -> None:
+    m3 = s.hosts[2]
+    s.expect("another cluster's m1 is refused", s.hosts[0].install(folder="other/m1"), 1, False, "--keep-data")
+    s.edit("127.0.0.13", "127.0.0.14")
+    s.expect("so is a peer URL that the others do not know", m3.install("--force"), 1, False, "synod member update m3")
+    replace(m3.settings, "ETCD_NAME=m3", 'ETCD_NAME="by-hand"')
+    s.expect("--keep-data for another name does not excuse it", m3.install("--keep-data"), 1, False, "--keep-data --new-peer-url")
+    s.synod("member", "update", "m3", "--peer-urls", "https://127.0.0.14:2380")
+    s.expect("the advice works", m3.install("--keep-data", "--new-peer-url"), 0, True)
+    m3.wait_active()
+    replace(m3.settings, "ADVERTISE_PEER_URLS=https://127.0.0.14", "ADVERTISE_PEER_URLS=https://127.0.0.13")
+    s.expect("--keep-data still moves a member that keeps its name", m3.install("--keep-data"), 0, True)
+
+
+def archiver(s: Site) -> None:
+    host = Host(s.run, "archiver", "synod-archive")
+    dropin = host.root / "etc/systemd/system/synod-archive.service.d/synod-init.conf"
+    append(host.settings, "AWS_REGION=kept")
+    s.expect("the archiver starts", host.install("--force", "--known-stamps", "none"), 0, True)
+    s.check("it can write to its directory",
+            (host.root / "lib/the archive").stat().st_uid == 987 and 'ReadWritePaths="/var/lib/the archive"' in dropin.read_text())
+    s.expect("it keeps running", host.install(), 0, False)
+    write_program(host.program, host.program.read_bytes() + b"\0")
+    s.expect("until its program changes", host.install(), 0, True)
+    s.expect("another cluster's archiver is refused", host.install(folder="other/archiver"), 1, False, "archives another cluster")
+    old_key, old_dropin = (host.files / "archive.key").read_text(), dropin.read_text()
+    (s.home / "prod/secrets/archive.key").unlink()
+    s.edit(re.findall("archive-key-sha256: .*", s.description.read_text())[0], "")
+    s.expect("so is a new key for the old archive", host.install(), 1, False, "A new key needs an empty location")
+    s.edit("/var/lib/the archive", "/var/lib/second")
+    append(s.home / "prod/archiver/synod-archive.default", "SYNOD_CACERT=/missing\n")
+    s.expect("it gets its old settings back", host.install(), 1, True, "runs with its old settings again")
+    s.check("with their key and directory", ((host.files / "archive.key").read_text(), dropin.read_text()) == (old_key, old_dropin))
+    s.synod("init", "prod")
+    s.expect("a new location takes a new key", host.install(), 0, True)
+    s.check("the old key is saved", (host.files / "archive.key.old").read_text() == old_key != (host.files / "archive.key").read_text())
+    s.edit("/var/lib/second", "s3://backups/prod")
+    append(host.settings, "AWS_ENDPOINT_URL=http://127.0.0.1:9\n")
+    s.check("S3 asks for credentials", "add AWS_ACCESS_KEY_ID" in host.install().said)
+    append(host.settings, "AWS_ACCESS_KEY_ID=id\nAWS_SECRET_ACCESS_KEY=secret\n")
+    s.expect("and starts with them", host.install(), 0, True)
+    s.check("they survive", "AWS_REGION=kept" in host.environment_of_process() and not dropin.exists())
+    host.install("--stop")
+
+
+def restore(s: Site) -> None:
+    m1, m2, m3 = s.hosts
+    s.synod("put", "a", "saved")
+    s.synod("snapshot", "save", "saved.db")
+    s.synod("put", "a", "later")
+    flags = "--bump-revision", "1000000000", "--without", "m3"
+    arguments = "--restore", s.home / "saved.db", *flags
+    s.expect("a running member is not restored", m1.install(*arguments), 1, False, "is running")
+    m3.install("--stop")
+    m1.install("--stop")
+    (m1.data / "old").touch()
+    s.expect("nor is a bad file", m1.install("--restore", s.description, *flags), 1, False, "was not changed")
+    s.check("the data stays", (m1.data / "old").exists() and (m1.data / "identity").exists())
+    for step in m1.killed_installs(lambda: None, *arguments):
+        s.expect(f"a restore that is killed at step {step} starts no member", m1.install(), 1, False, "Repeat the restore")
+    s.check.equal("the old data is moved aside", len(list(m1.data.parent.glob("synod.old-*/old"))), 1)
+    s.check("the new data is synod's", all(path.stat().st_uid == 987 for path in m1.data.rglob("*")) and not (m1.data / "old").exists())
+    m2.do("mount", "--bind", "/var/lib/synod", "/var/lib/synod")
+    s.expect("--force restores a running member, here on a mount point", m2.install(*arguments, "--force"), 0, True, "stays stopped")
+    s.check.equal("which keeps the old data", len(list(m2.data.glob("synod.old-*/identity"))), 1)
+    cluster.side_by_side([m1.install, m2.install])
+    m1.wait_active()
+    m2.wait_active()
+    s.check.equal("the cluster has the snapshot", s.synod("get", "a", "--print-value-only").strip(), "saved")
+    s.check("with the bump", int(json.loads(s.synod("get", "a", "--json"))["header"]["revision"]) > 1000000000)
+    s.check("and without the member that is gone", "m3" not in s.synod("member", "list"))
+
+
+def test(run: Any) -> None:
+    subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
+    os.umask(0o022)
+    site = Site(run)
+    for part in first_install, changes, kills, quorum, moves, archiver, restore:
+        part(site)
+    site.check.finish()
+
+
+if __name__ == "__main__":
+    options = cluster.parser(__doc__).parse_args(sys.argv[1:])
+    cluster.in_namespaces("--net", "--mount")
+    cluster.main(test, options)
