@@ -50,7 +50,7 @@ is_running() { [ "$(main_pid)" != 0 ]; }
 # setting NAME FILE: the value without its quotes. The last line wins, as in systemd.
 setting() {
     grep -sE "^[[:space:]]*$1[[:space:]]*=" "$2" | tail -n 1 |
-        sed -E "s/^[^=]*=[[:space:]]*//; s/[[:space:]]*\$//; s/^'(.*)'\$/\\1/; t; s/^\"(.*)\"\$/\\1/; s/\\\\(.)/\\1/g"
+        sed -E "s/^[^=]*=[[:space:]]*//; s/[[:space:]]*\$//; /^'.*'\$/ { s/^.|.\$//g; b; }; s/^\"(.*)\"\$/\\1/; s/\\\\(.)/\\1/g"
 }
 identity() { setting ETCD_NAME "$1" && setting ETCD_INITIAL_CLUSTER_TOKEN "$1"; }
 # The lines that need a restart. A member that has joined has the list of members in its log.
@@ -244,14 +244,13 @@ runs_other_program() {
 # Those of the process, because the file may have changed since its start.
 metrics_urls() {
     { tr '\0' '\n' <"/proc/$(main_pid)/environ" || cat "$settings"; } 2>/dev/null | setting ETCD_LISTEN_METRICS_URLS - |
-        tr ',' '\n' | sed 's|//0\.0\.0\.0:|//127.0.0.1:|; s|//\[::\]:|//[::1]:|; s|//:|//127.0.0.1:|' | tr '\n' ' '
+        tr ', ' '\n' | grep '^http://' | sed 's|//0\.0\.0\.0:|//127.0.0.1:|; s|//\[::\]:|//[::1]:|; s|//:|//127.0.0.1:|'
 }
 
 # Prints the HTTP status of a path on the metrics port, or nothing.
 http_status() (
     set -f
     for url in $(metrics_urls); do
-        case $url in http://*) ;; *) continue ;; esac
         # shellcheck disable=SC2016
         timeout 10 bash -c 'h=${0%:*} p=${0##*:}; exec 3<>"/dev/tcp/${h//[][]/}/${p%/}" && printf "GET %s HTTP/1.0\r\n\r\n" "$1" >&3 &&
             read -r _ status _ <&3 && echo "$status"' "${url#http://}" "$1" 2>/dev/null && break
@@ -264,7 +263,6 @@ ask() (
     set -f
     for url in $(metrics_urls); do
         set -- status --may-stop --endpoints "$url"
-        case $url in https:*) set -- "$@" --insecure-skip-tls-verify ;; esac
         status=0
         answer=$(without_variables "$program" "$@" 2>&1) || status=$?
         if [ "$status" = 2 ]; then # 0.5 lacks the flag, but during a rollback the running program has it
@@ -283,13 +281,12 @@ check_may_stop() {
         why=$(ask) || status=$?
         [ "$status" = 1 ] || break
         [ "$(date +%s)" -lt "$deadline" ] ||
-            fail "$unit needs a restart, but keeps running, because the cluster needs it: ${why%.}. Its certificates are" \
-                "installed. Repair what 'synod status' shows, and install again, as 'synod apply DIR --ssh' does. To accept" \
-                "an outage, add --force"
+            fail "$unit needs a restart, because $reason, but $why. Only the certificates were installed. Repair what" \
+                "'synod status' shows, and install again, as 'synod apply DIR --ssh' does. To accept an outage, add --force"
         sleep 1
     done
     [ "$status" = 0 ] ||
-        say "warning: cannot ask whether the cluster can spare this member: its metrics port is silent, or the program is 0.5"
+        say "warning: cannot ask whether the cluster can spare this member: no http:// metrics URL answers, or the program is 0.5"
 }
 
 # watch_start OLD_PID: sets `outcome` to ready, waiting or exited. systemd would restart a failing member forever.
@@ -297,7 +294,7 @@ check_may_stop() {
 watch_start() {
     deadline=$(($(date +%s) + patience))
     new_pid=0 outcome=exited
-    while sleep 0.3; do
+    while sleep 0.2; do
         job=$(property Job) # until systemd has run it, the state is that of the old process
         case $(property SubState) in
         auto-restart*) return 0 ;;
