@@ -1,0 +1,118 @@
+#!/usr/bin/python3
+"""`synod apply --ssh` visits the hosts in a safe order, stops at the first failure, and passes no name or path to a shell.
+
+The members are real. ssh and scp are stand-ins that run the remote command in a directory for each host, where a stand-in
+for the install script records its arguments. deploy_test.py uses real sshd and systemd.
+"""
+from __future__ import annotations
+
+import json
+import os
+import pathlib
+import re
+import subprocess
+
+import apply_test
+import cluster
+
+SSH = """#!/bin/bash
+while [ "$1" != -- ]; do echo "$1" >>"$HOSTS/options"; shift; done
+[ ! -e "$HOSTS/$2.down" ] || exit 255
+mkdir -p "$HOSTS/$2" && cd "$HOSTS/$2" && HOST=$2 exec sh -c "$3"
+"""
+SCP = """#!/bin/bash
+while [ "$1" != -- ]; do shift; done
+copy=$HOSTS/${3%%:*}/${3#*:}
+cp -r "$2" "$copy"
+echo 'echo "$HOST $*" >>"$HOSTS/runs"; echo script output; [ ! -e "$HOSTS/$HOST.fails" ]' >"$copy/install"
+"""
+SUDO = '#!/bin/sh\nexec "$@"\n'
+DIRECTORY = "-o a:b $(touch injected) 'c"
+ARCHIVER = apply_test.host(9)
+
+
+class Operator:
+    def __init__(self, run: cluster.Run) -> None:
+        self.run, self.hosts = run, pathlib.Path(run.folder, "hosts")
+        self.hosts.mkdir()
+        for name, text in ("ssh", SSH), ("scp", SCP), ("sudo", SUDO):
+            (self.hosts / name).write_text(text)
+            (self.hosts / name).chmod(0o755)
+        self.site = apply_test.Site(run, "prod", [1, 2, 3])
+        pathlib.Path(run.folder, DIRECTORY).symlink_to("prod")
+        self.runs: list[str] = []
+
+    def apply(self, *flags: str) -> subprocess.CompletedProcess[str]:
+        log = self.hosts / "runs"
+        log.write_text("")
+        done = subprocess.run([os.path.abspath(self.run.binary), "apply", "--ssh", *flags, "--", DIRECTORY],
+                              env={**self.run.environment(), "HOSTS": str(self.hosts), "PATH": f"{self.hosts}:{os.environ['PATH']}"},
+                              cwd=self.run.folder, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=180, check=False)
+        self.runs = log.read_text().splitlines()
+        return done
+
+    def visited(self) -> list[int]:
+        return [int(line.split()[0].rpartition(".")[2]) for line in self.runs]
+
+    def mark(self, number: int, state: str) -> pathlib.Path:
+        path = self.hosts / f"{apply_test.host(number)}.{state}"
+        path.touch()
+        return path
+
+
+def first_runs(operator: Operator, check: cluster.Checks) -> None:
+    site = operator.site
+    site.command("init", site.folder, "--archive", "/srv/archive", "--archive-host", ARCHIVER)
+    done = operator.apply("--bootstrap", "--dry-run")
+    check("a dry run names the hosts, and visits none",
+          done.returncode == 0 and done.stdout.count("would install") == 4 and not operator.runs, done)
+    down = operator.mark(2, "down")
+    done = operator.apply("--bootstrap")
+    check("a bootstrap ends at once if a host is unreachable", done.returncode == 1 and "m2 (" in done.stderr, done)
+    down.unlink()
+    site.start(1, 2, 3, more={"ETCD_ELECTION_TIMEOUT": "3000", "ETCD_BCRYPT_COST": "4"})
+    done = operator.apply("--bootstrap", "--json")
+    check.equal("JSON stays alone on standard output", json.loads(done.stdout)["installed"], ["m1", "m2", "m3", "archiver"])
+
+
+def later_runs(operator: Operator, check: cluster.Checks) -> None:
+    site = operator.site
+    site.client("member", "rank", "m3", "0")
+    site.client("member", "rank", "m2", "0")
+    cluster.wait_until("m1 leads", lambda: re.search(r"m1 +leader", site.client("status")[1]), 120, 0.5)
+    site.kill(3)
+    done = operator.apply()
+    check.equal("a stopped host comes first, the leader last, and then the archiver", (done.returncode, operator.visited()),
+                (0, [3, 2, 1, 9]))
+    stamp = re.findall(r"(?m)^stamp (\w+)", site.read("bootstrapped"))[0]
+    check("each script gets the recorded stamps, and no --force",
+          all(f"--known-stamps {stamp}" in line and "--force" not in line for line in operator.runs), operator.runs)
+    down = operator.mark(3, "down")
+    done = operator.apply()
+    check("an unreachable host is skipped, and fails the run",
+          (done.returncode, operator.visited()) == (1, [2, 1, 9]) and "m3 (" in done.stderr, done)
+    down.unlink()
+    fails = operator.mark(2, "fails")
+    done = operator.apply()
+    check("the first failed script ends the run", (done.returncode, operator.visited()) == (1, [3, 2]) and "m2" in done.stderr, done)
+    fails.unlink()
+    site.client("member", "remove", "m3")
+    operator.apply()
+    check.equal("a host that was removed is not started", sorted(operator.visited()), [1, 2, 9])
+    site.write("secrets/root.password", "outdated\n")
+    done = operator.apply()
+    check("the members are installed even if root cannot log in", done.returncode == 1 and {1, 2} <= set(operator.visited()), done)
+
+
+def test(run: cluster.Run) -> None:
+    operator, check = Operator(run), cluster.Checks()
+    first_runs(operator, check)
+    later_runs(operator, check)
+    check.equal("no copy stays on a host", list(operator.hosts.glob("*/.synod-apply")), [])
+    check.equal("the directory's name was never run", list(pathlib.Path(run.folder).rglob("injected")), [])
+    check("ssh's checks of host keys stay as they are", not re.search("(?i)hostkey|knownhosts", (operator.hosts / "options").read_text()))
+    check.finish()
+
+
+if __name__ == "__main__":
+    cluster.main(test, cluster.parser(__doc__).parse_args())
