@@ -2,6 +2,8 @@
  * allows, and a one-sentence headline. The "observer" is the member that computes it. */
 #include "monitor/health.h"
 
+#include "monitor/described.h"
+
 #include <ctype.h>
 
 #define HEARSAY_MS 1500 /* longer than the interval between two reports */
@@ -349,6 +351,7 @@ static bool say_without_cluster(struct observer *observer, struct cluster_health
                     "earlier restore\n"
                     "If this persists, stop all members, restore each one into an empty data "
                     "directory, and only then start them.");
+        described_advise(view, health, REMEDY_RESTORE);
         text_add(text, "No quorum: stop all members, restore all again, and then start them");
     } else {
         return false;

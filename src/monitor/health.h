@@ -51,15 +51,18 @@ struct view {
     uint32_t self; /* the observer's index; the member count if it is not a member */
     struct view_member members[MEMBERS_MAX];
     struct replica_wait wait; /* of the observer */
-    bool grown;               /* see monitor_config */
-    bool set_aside;           /* the observer has no data but that in damaged/ */
-    bool waiting;             /* the observer is empty, and waits to join its cluster */
-    bool bootstrapping;       /* the observer is an initial member with no cluster yet */
-    bool in_setup;            /* the observer serves only root (machine/auth/setup.h) */
-    bool long_outage;         /* the cluster has not served for longer than an election takes */
-    bool no_space;            /* the NOSPACE alarm is raised */
-    member_set corrupt;       /* the members with a CORRUPT alarm */
-    member_set running;       /* the client has reached these, even if no member does */
+    bool described;           /* the observer comes from `synod init` */
+    bool expects_archiver;
+    uint64_t serving_ms;   /* since the observer first saw the cluster serve */
+    bool grown;            /* see monitor_config */
+    bool set_aside;        /* the observer has no data but that in damaged/ */
+    bool waiting;          /* the observer is empty, and waits to join its cluster */
+    bool bootstrapping;    /* the observer is an initial member with no cluster yet */
+    bool in_setup;         /* the observer serves only root (machine/auth/setup.h) */
+    bool long_outage;      /* the cluster has not served for longer than an election takes */
+    bool no_space;         /* the NOSPACE alarm is raised */
+    member_set corrupt;    /* the members with a CORRUPT alarm */
+    member_set running;    /* the client has reached these, even if no member does */
     const char *directory; /* the observer's data directory, as an absolute path; NULL: unknown */
     uint64_t wall_ms;
     bool zoned; /* show times in the zone `zone_minutes` east of UTC */
@@ -94,6 +97,7 @@ struct cluster_health {
     struct warning warnings[WARNINGS_MAX]; /* the most severe first */
     uint32_t notices_count;
     struct warning notices[NOTICES_MAX]; /* these do not change `health` */
+    struct warning *last;                /* the latest of either; NULL: there was no space for it */
 };
 
 void health_compute(const struct view *view, struct cluster_health *ret_health);
@@ -117,6 +121,7 @@ void health_find_warnings(const struct view *view, struct cluster_health *health
 /* outlook.c: the quota, certificates, limits and backups */
 void health_find_quota(const struct view *view, struct cluster_health *health);
 void health_find_certificates(const struct view *view, struct cluster_health *health);
+void health_find_expiry(const struct view *view, struct cluster_health *health);
 void health_find_limits(const struct view *view, struct cluster_health *health);
 void health_find_archive(const struct view *view, struct cluster_health *health);
 

@@ -1,6 +1,7 @@
 /* The monitor (monitor.h). A timer turns the replica's counters into this member's report and sends
  * it to the peers. On request, the reports of all members are combined into a view, from which the
  * health status and /status.json are computed. */
+#include "monitor/described.h"
 #include "monitor/internal.h"
 
 #include <errno.h>
@@ -372,6 +373,8 @@ void monitor_refresh(struct monitor *m, const struct monitor_query *query)
     }
     view->running = query->era == machine_era(machine)->number ? query->running : 0;
     replica_wait(m->config.replica, &view->wait);
+    monitor_adapt_wait(m, &view->wait);
+    view->serving_ms = m->first_served_ns != 0 ? ms_since(m, m->first_served_ns) : 0;
     view->grown = m->config.grown;
     view->set_aside = m->own.set_aside && m->status.lost && m->status.slot_applied == 0;
     /* Silence is noticed after SILENT_MS, and an election takes up to two timeouts. */
@@ -449,8 +452,11 @@ static void take_sample(struct monitor *m)
     struct sample sample = {.at_ns = replica_now(m->config.replica), .leader = m->own.leader};
     view_reports(m);
     member_set alive = m->view.self < m->view.configuration->count ? health_alive(&m->view) : 0;
-    if (alive != 0 && health_serves(&m->view))
+    if (alive != 0 && health_serves(&m->view)) {
         m->served_ns = sample.at_ns;
+        if (m->first_served_ns == 0)
+            m->first_served_ns = sample.at_ns;
+    }
     for (uint32_t i = 0; i < m->view.configuration->count; i++) {
         const struct report *report = &m->view.members[i].report;
         if (!(alive & MEMBER_BIT(i)))
@@ -561,6 +567,12 @@ const struct monitor_installed *monitor_installed(const struct monitor *m)
     return &m->installed;
 }
 
+void monitor_adapt_wait(const struct monitor *m, struct replica_wait *wait)
+{
+    if (m != NULL && m->view.described)
+        described_wait(wait);
+}
+
 void monitor_set_failed_trials(struct monitor *m, const uint16_t *nodes, uint32_t count)
 {
     m->failed_trials_count = count;
@@ -593,9 +605,14 @@ void monitor_report_backup(struct monitor *m, const struct monitor_backup *backu
     }
     if (backup->lost || (own->archive_state == ARCHIVE_STOPPED && !backup->stopped))
         own->archive_covered_ms = own->archive_age_ms = 0;
-    if (backup->stopped ? own->archive_sequence == 0 : is_outdated(own, covered, age))
+    if (!backup->stopped && is_outdated(own, covered, age))
         return;
     own->archive_sequence = max_u64(now, own->archive_sequence + 1);
+    if (backup->stopped &&
+        own->archive_due_ms == 0) { /* none has reported, but one may be expected */
+        own->archive_state = ARCHIVE_STOPPED;
+        return;
+    }
     own->archive_covered_ms = covered != 0 ? covered : own->archive_covered_ms;
     own->archive_age_ms = covered != 0 ? age : own->archive_age_ms;
     own->archive_clock_ms = now;
@@ -619,6 +636,8 @@ struct monitor *monitor_open(const struct monitor_config *config)
     m->own.retention_revisions = config->retention_revisions;
     m->opened_ns = m->progress_ns = m->served_ns = replica_now(config->replica);
     m->installed.stamp = config->stamp != NULL ? config->stamp : "";
+    m->view.described = m->installed.stamp[0] != '\0';
+    m->view.expects_archiver = config->expects_archiver;
     m->own.set_aside = config->set_aside;
     (void)snprintf(m->identity_path, sizeof m->identity_path, "%s/identity", config->directory);
     m->view.directory = realpath(config->directory, m->directory);

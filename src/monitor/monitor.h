@@ -77,6 +77,8 @@ struct monitor_installed {
 };
 
 const struct monitor_installed *monitor_installed(const struct monitor *monitor);
+/* Adapts the remedy in `wait` to a member from `synod init`. `monitor` may be NULL. */
+void monitor_adapt_wait(const struct monitor *monitor, struct replica_wait *wait);
 /* The peers with which the last trial TLS handshake has failed. */
 void monitor_set_failed_trials(struct monitor *monitor, const uint16_t *nodes, uint32_t count);
 

@@ -1,6 +1,6 @@
 /* Warnings and notices about what runs out while all members are up: the quota, certificates,
  * limits and backups. thresholds.h says when each begins. */
-#include "monitor/health.h"
+#include "monitor/described.h"
 
 #include <stdio.h>
 
@@ -66,6 +66,10 @@ static bool compaction_suffices(const struct view *view)
     return true;
 }
 
+#define LIVE_DATA                                                                                  \
+    "Live data fills the store, so a compaction alone is not enough. See what it is with "         \
+    "`synod top --space`. Delete data, and compact if you deleted etcd keys; or raise "
+
 static const char *quota_remedy(const struct view *view)
 {
     if (compaction_suffices(view))
@@ -74,9 +78,9 @@ static const char *quota_remedy(const struct view *view)
                "`synod snapshot save FILE`. Discard old revisions with `synod compact now`; "
                "watches "
                "that still need them are cancelled.";
-    return "Live data fills the store, so a compaction alone is not enough. See what it is with "
-           "`synod top --space`. Delete data, and compact if you deleted etcd keys; or raise "
-           "--quota-backend-bytes on every member.";
+    return view->described ? LIVE_DATA
+               "quota-backend-bytes under `settings` in DIR/cluster.yaml, and run " APPLY "."
+                           : LIVE_DATA "--quota-backend-bytes on every member.";
 }
 
 static void warn_of_low_quota(const struct view *view, uint64_t percent,
@@ -114,13 +118,15 @@ void health_find_quota(const struct view *view, struct cluster_health *health)
                     freed ? "Clear" : "Then clear");
     else if (quota.percent >= QUOTA_WARNING_PERCENT)
         warn_of_low_quota(view, quota.percent, health);
-    if (!view->no_space && quota.full_in_s != 0)
+    if (!view->no_space && quota.full_in_s != 0) {
         health_notice(
             health, "quota forecast", 0,
             "the quota will be full in about %s at the current growth\n"
             "See what grows with `synod top --space`. If it is history, set or shorten "
             "--auto-compaction-retention. Otherwise delete data, or raise --quota-backend-bytes.",
             span_of(quota.full_in_s).text);
+        described_advise(view, health, REMEDY_FORECAST);
+    }
 }
 
 /* --- Certificates ----------------------------------------------------------------------------- */
@@ -136,11 +142,17 @@ static const struct {
                       "a member that restarts cannot reconnect"},
 };
 
+static uint64_t warning_s(const struct report_tls *tls)
+{
+    return max_u64(min_u64(CERTIFICATE_WARNING_S, tls->life_s / CERTIFICATE_WARNING_PART),
+                   min_u64(CERTIFICATE_WARNING_MIN_S, tls->life_s / CERTIFICATE_WARNING_MIN_PART));
+}
+
 static enum certificate_state state_of(const struct view *view, const struct report_tls *tls)
 {
     uint64_t now_s = view->wall_ms / 1000;
     uint64_t notice_s = min_u64(CERTIFICATE_NOTICE_S, tls->life_s / CERTIFICATE_NOTICE_PART);
-    if (tls->expires_s == 0 || now_s + notice_s < tls->expires_s)
+    if (tls->expires_s == 0 || now_s + max_u64(notice_s, warning_s(tls)) < tls->expires_s)
         return CERTIFICATE_VALID;
     return now_s < tls->expires_s ? CERTIFICATE_EXPIRING : CERTIFICATE_EXPIRED;
 }
@@ -250,14 +262,16 @@ static void find_port(const struct view *view, enum port port, struct cluster_he
                     "open new connections\n" REGENERATE,
                     ports[port].name, view_names(view, generated, " and ").text,
                     view_names(view, generated, " and ").text);
-    if (expired != 0)
+    if (expired != 0) {
         health_warn(
             health, "certificate expired", expired,
             "the %s certificate of %s has expired: until it or its CA is renewed, %s\n"
             "Restart no member now. Put a valid certificate and CA into the files of %s. " RELOADED,
             ports[port].name, view_names(view, expired, " and ").text, ports[port].effect,
             ports[port].flags);
-    if (invalid != 0)
+        described_advise(view, health, REMEDY_EXPIRED);
+    }
+    if (invalid != 0) {
         health_warn(health, "certificate files", invalid,
                     "the %s certificate files of %s are unusable: the previous ones work only "
                     "until a restart\n"
@@ -265,7 +279,9 @@ static void find_port(const struct view *view, enum port port, struct cluster_he
                     "certificates\". Repair "
                     "the files of %s. " RELOADED,
                     ports[port].name, view_names(view, invalid, " and ").text, ports[port].flags);
-    if (untrusted != 0)
+        described_advise(view, health, REMEDY_CERTIFICATES);
+    }
+    if (untrusted != 0) {
         health_warn(
             health, "certificate files", untrusted,
             "the %s certificate of %s is no longer trusted: its own CA file or CRL rejects it, or "
@@ -273,6 +289,8 @@ static void find_port(const struct view *view, enum port port, struct cluster_he
             "Restart no member now. Make the files of %s match; while you change the CA, every "
             "member must trust both the old and the new one. " RELOADED,
             ports[port].name, view_names(view, untrusted, " and ").text, ports[port].flags);
+        described_advise(view, health, REMEDY_CERTIFICATES);
+    }
 }
 
 void health_find_certificates(const struct view *view, struct cluster_health *health)
@@ -280,7 +298,7 @@ void health_find_certificates(const struct view *view, struct cluster_health *he
     struct certificate_outlook first = view_certificate(view);
     find_port(view, PORT_MEMBERS, health);
     member_set failing = members_failing_trials(view);
-    if (failing != 0)
+    if (failing != 0) {
         health_warn(health, "certificate files", failing,
                     "new peer connections fail with the certificate files of %s: open ones still "
                     "work, but a member that restarts cannot reconnect\n"
@@ -288,22 +306,59 @@ void health_find_certificates(const struct view *view, struct cluster_health *he
                     "connection to a peer would fail\". Correct the files of %s; while you change "
                     "the CA, every member must trust both the old and the new one. " RELOADED,
                     view_names(view, failing, " and ").text, ports[PORT_MEMBERS].flags);
+        described_advise(view, health, REMEDY_CERTIFICATES);
+    }
     find_port(view, PORT_CLIENTS, health);
     if (first.state != CERTIFICATE_EXPIRING)
         return;
-    if (members_that_generate(view, first.port) & MEMBER_BIT(first.member))
+    if (members_that_generate(view, first.port) & MEMBER_BIT(first.member)) {
         health_notice(health, "certificate expiring", MEMBER_BIT(first.member),
                       "the generated %s certificate of %s expires in %s\n" REGENERATE,
                       ports[first.port].name, view->members[first.member].name,
                       span_of(first.expires_s - view->wall_ms / 1000).text,
                       view->members[first.member].name);
-    else
+    } else {
         health_notice(health, "certificate expiring", MEMBER_BIT(first.member),
                       "the %s certificate of %s, or its CA, expires in %s\n"
                       "Renew the files of %s, and check the other certificates too. " RELOADED,
                       ports[first.port].name, view->members[first.member].name,
                       span_of(first.expires_s - view->wall_ms / 1000).text,
                       ports[first.port].flags);
+        described_advise(view, health, REMEDY_RENEWAL);
+    }
+}
+
+/* The notice remains, for the alerts that wait for it. */
+void health_find_expiry(const struct view *view, struct cluster_health *health)
+{
+    uint64_t now_s = view->wall_ms / 1000;
+    for (enum port port = 0; port < PORTS; port++) {
+        member_set expiring = members_in_state(view, port, CERTIFICATE_EXPIRING);
+        member_set urgent = 0;
+        uint64_t left_s = UINT64_MAX;
+        for (uint32_t i = 0; i < view->configuration->count; i++) {
+            const struct report_tls *tls = &view->members[i].report.tls[port];
+            if (!(expiring & MEMBER_BIT(i)) || tls->expires_s - now_s > warning_s(tls))
+                continue;
+            urgent |= MEMBER_BIT(i);
+            left_s = min_u64(left_s, tls->expires_s - now_s);
+        }
+        if (urgent == 0)
+            continue;
+        struct names names = view_names(view, urgent, " and ");
+        if ((urgent & ~members_that_generate(view, port)) == 0) {
+            health_warn(health, "certificate expiring", urgent,
+                        "the generated %s certificate of %s expires in %s\n" REGENERATE,
+                        ports[port].name, names.text, span_of(left_s).text, names.text);
+            continue;
+        }
+        health_warn(health, "certificate expiring", urgent,
+                    "the %s certificate of %s expires in %s: unless it or its CA is renewed, %s\n"
+                    "Renew the files of %s now. " RELOADED,
+                    ports[port].name, names.text, span_of(left_s).text, ports[port].effect,
+                    ports[port].flags);
+        described_advise(view, health, REMEDY_RENEWAL);
+    }
 }
 
 /* --- Limits ----------------------------------------------------------------------------------- */
@@ -364,13 +419,23 @@ void health_find_archive(const struct view *view, struct cluster_health *health)
 {
     const struct report *own = &view->members[view->self].report;
     bool overdue = archive_is_overdue(own, 0);
+    bool absent = view->expects_archiver && own->archive_sequence == 0 &&
+                  view->serving_ms / 1000 >= ARCHIVE_EXPECTED_S;
     uint64_t late_ms = own->archive_clock_ms - min_u64(own->archive_due_ms, own->archive_clock_ms);
     if (overdue && late_ms == 0)
         health_warn(health, "archive overdue", 0,
                     "the archiver may have stopped: its last report is dated in the future\n"
                     "Correct the members' clocks, and check that the archiver runs. If it was "
                     "stopped for good, run `synod archive retire`.");
-    else if (overdue && late_ms / 1000 >= ARCHIVE_WARNING_S)
+    else if (absent)
+        health_warn(
+            health, "archive overdue", 0,
+            "the archiver has not reported: one is expected, but this member has heard of none "
+            "for %s, so writes may have no backup\n"
+            "Read its log, and start it. If you need none, run `synod archive retire`, and "
+            "remove --expect-archiver from the members' settings.",
+            span_of_age(view->serving_ms).text);
+    else if (overdue && late_ms / 1000 >= ARCHIVE_WARNING_S && !view->expects_archiver)
         health_notice(health, "archive overdue", 0, OVERDUE, span_of_age(late_ms).text);
     else if (overdue)
         health_warn(health, "archive overdue", 0, OVERDUE, span_of_age(late_ms).text);
@@ -388,4 +453,6 @@ void health_find_archive(const struct view *view, struct cluster_health *health)
                     "The archiver's log gives the reason. It needs space for a new base, as much "
                     "memory as a member, and permission to delete. Once that is fixed, restart "
                     "the archiver or wait for its next attempt.");
+    if (absent || (overdue && late_ms != 0))
+        described_advise(view, health, REMEDY_ARCHIVER);
 }

@@ -59,7 +59,7 @@ static void add_backup(struct summary *s)
     const char *word = own->archive_state == ARCHIVE_STOPPED ? "retired" : state;
     json_t *archive = NULL;
     json_t *snapshot = NULL;
-    if (own->archive_sequence != 0) {
+    if (own->archive_sequence != 0 && (own->archive_due_ms != 0 || s->view->expects_archiver)) {
         archive =
             json_pack("{sI ss}", "covered_ms", (json_int_t)own->archive_covered_ms, "state", state);
         if (own->archive_covered_ms == 0)

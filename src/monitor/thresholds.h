@@ -10,6 +10,12 @@
 /* The notice begins this long before the expiry, or for this part of a shorter life. */
 #define CERTIFICATE_NOTICE_S 2592000
 #define CERTIFICATE_NOTICE_PART 10
+/* The warning likewise. It begins later than tools renew, which is at 50% to 90% of the life. */
+#define CERTIFICATE_WARNING_S 604800
+#define CERTIFICATE_WARNING_PART 20
+/* It leaves at least this much time, or this part of a life of a few minutes. */
+#define CERTIFICATE_WARNING_MIN_S 300
+#define CERTIFICATE_WARNING_MIN_PART 5
 
 /* A new log segment needs 16 MiB, or 48 MiB on a copy-on-write file system. */
 #define DISK_LOW_MIB 64
@@ -21,6 +27,7 @@
 #define ARCHIVE_DUE_MAX_S                                                                          \
     180 /* a later due time comes from a wrong clock, and counts as overdue                        \
          */
-#define ARCHIVE_WARNING_S 86400 /* after this, an overdue archiver is only a notice */
+#define ARCHIVE_WARNING_S 86400 /* after this, an overdue one is a notice, unless expected */
+#define ARCHIVE_EXPECTED_S 300  /* for the first report, once the cluster serves */
 
 #endif

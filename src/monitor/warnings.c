@@ -1,7 +1,7 @@
 /* The warnings of the health status: each fault that the monitor recognizes, how it is told apart
  * from the others, and the advice for the operator. The "observer" is the member that computes the
  * status. */
-#include "monitor/health.h"
+#include "monitor/described.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -11,12 +11,22 @@
 #define SLOW_SYNC_US 100000
 #define CLOCK_OFF_MS 1000
 #define HALF_A_DAY_MS UINT64_C(43200000)
-/* Restarted empty with its bootstrap flags, a member that began alone would create a second
- * cluster. */
 #define TO_JOIN "all members in --initial-cluster and --initial-cluster-state existing or join"
 #define LOST_DIRECTORY                                                                             \
     "%s has lost its data directory: it is still running, but its writes will not survive a "      \
     "restart\n"
+
+/* Restarted empty with its bootstrap flags, a member that began alone would create a second
+ * cluster. Those from `synod init` never do. */
+static const char *to_join(const struct view *view)
+{
+    return view->described ? "its installed settings" : TO_JOIN;
+}
+
+static const char *and_to_join(const struct view *view)
+{
+    return view->described ? " and its installed settings" : ", " TO_JOIN;
+}
 
 /* Removes and returns the member whose name sorts first. Indexes follow ids, but readers expect
  * name order. */
@@ -62,8 +72,10 @@ void health_warn(struct cluster_health *health, const char *kind, member_set mem
 {
     va_list arguments;
     va_start(arguments, format);
-    if (health->warnings_count < WARNINGS_MAX)
-        describe(&health->warnings[health->warnings_count++], kind, members, format, arguments);
+    health->last =
+        health->warnings_count < WARNINGS_MAX ? &health->warnings[health->warnings_count++] : NULL;
+    if (health->last != NULL)
+        describe(health->last, kind, members, format, arguments);
     va_end(arguments);
 }
 
@@ -73,7 +85,8 @@ void health_notice(struct cluster_health *health, const char *kind, member_set m
     va_list arguments;
     ensure(health->notices_count < NOTICES_MAX);
     va_start(arguments, format);
-    describe(&health->notices[health->notices_count++], kind, members, format, arguments);
+    health->last = &health->notices[health->notices_count++];
+    describe(health->last, kind, members, format, arguments);
     va_end(arguments);
 }
 
@@ -164,6 +177,8 @@ static void find_refusal(const struct view *view, uint32_t index, struct cluster
                 : " If you have just restored the cluster, stop each member that was not "
                   "restored, move its data directory aside, and restore it like the others. The "
                   "status of a restored member names them.");
+    if (tls || member->foreign)
+        described_advise(view, health, tls ? REMEDY_CERTIFICATES : REMEDY_FOREIGN);
 }
 
 static void warn_of_connecting(const struct view *view, uint32_t index, member_set peers,
@@ -185,6 +200,15 @@ static bool is_connecting(const struct view *view, uint32_t index, uint64_t sile
     return observer_fresh && view->members[index].trouble == LINK_FINE;
 }
 
+static const char *if_data_is_lost(const struct view *view, const struct cluster_health *health)
+{
+    if (!has_intact_quorum(view, health))
+        return "If half or more of the voters or their data are lost for good, see `synod help "
+               "recover`.";
+    return view->described ? APPLY " also starts it, even if its data or settings are lost."
+                           : "If its data directory is lost, start it with " TO_JOIN ".";
+}
+
 static void find_absent(const struct view *view, uint32_t index, struct cluster_health *health)
 {
     const struct view_member *member = &view->members[index];
@@ -195,21 +219,22 @@ static void find_absent(const struct view *view, uint32_t index, struct cluster_
         report_peer(&view->members[view->self].report, view->configuration->members[index].node)
             .connected;
     say_since(view, silent, since, sizeof since);
-    if (is_connecting(view, index, silent))
+    if (is_connecting(view, index, silent)) {
         warn_of_connecting(view, index, health->alive, health);
-    else if (view->running & MEMBER_BIT(index))
+    } else if (view->running & MEMBER_BIT(index)) {
         health_warn(
             health, "cut off", MEMBER_BIT(index),
             "%s is cut off%s: it is running and responds to this client, but cannot reach %s\n"
             "Repair the network between them: check firewalls and routes to and from %s.",
             name, since, view_names(view, health->alive, " or ").text, member->peer_url);
-    else if (member->trouble == LINK_CLOSED && view->bootstrapping)
+    } else if (member->trouble == LINK_CLOSED && view->bootstrapping) {
         health_warn(health, "down", MEMBER_BIT(index),
                     "%s is silent%s: its machine is up, but the process is not running\n"
                     "Start %s with the same --initial-cluster as the other members.",
                     name, since, name);
-    else if (member->unnamed && silent >= SILENT_EVER &&
-             (member->trouble == LINK_CLOSED || member->trouble == LINK_UNREACHABLE))
+        described_advise(view, health, REMEDY_INITIAL_MEMBERS);
+    } else if (member->unnamed && silent >= SILENT_EVER &&
+               (member->trouble == LINK_CLOSED || member->trouble == LINK_UNREACHABLE)) {
         health_warn(
             health, member->trouble == LINK_CLOSED ? "down" : "silent", MEMBER_BIT(index),
             "%s is silent: it was added, but has not started%s\n"
@@ -218,26 +243,22 @@ static void find_absent(const struct view *view, uint32_t index, struct cluster_
             "addition, run `synod member remove %s`.",
             name, member->trouble == LINK_CLOSED ? "" : " or is unreachable", member->peer_url,
             name);
-    else if (member->trouble == LINK_CLOSED)
-        health_warn(
-            health, "down", MEMBER_BIT(index),
-            "%s is silent%s: its machine is up, but the process is not running\n"
-            "Start %s again. Check the end of its log; if it ends abruptly, look for an "
-            "out-of-memory kill. %s",
-            name, since, name,
-            has_intact_quorum(view, health)
-                ? "If its data directory is lost, start it with " TO_JOIN "."
-                : "If half or more of the voters or their data are lost for good, see `synod help "
-                  "recover`.");
-    else if (member->trouble == LINK_MUTE ||
-             (member->trouble == LINK_FINE && connected && silent >= FROZEN_MS))
+        described_advise(view, health, REMEDY_ADDED);
+    } else if (member->trouble == LINK_CLOSED) {
+        health_warn(health, "down", MEMBER_BIT(index),
+                    "%s is silent%s: its machine is up, but the process is not running\n"
+                    "Start %s again. Check the end of its log; if it ends abruptly, look for an "
+                    "out-of-memory kill. %s",
+                    name, since, name, if_data_is_lost(view, health));
+    } else if (member->trouble == LINK_MUTE ||
+               (member->trouble == LINK_FINE && connected && silent >= FROZEN_MS)) {
         health_warn(
             health, "frozen", MEMBER_BIT(index),
             "%s is silent%s: its connections are still open, so the process is frozen, or a proxy "
             "in front of it is\n"
             "Resume %s if it was paused (`kill -CONT`); otherwise kill and restart it.",
             name, since, name);
-    else
+    } else {
         health_warn(health, "silent", MEMBER_BIT(index),
                     "%s is silent%s: nothing answers at %s\n"
                     "Check its machine and the network, and start %s. %s",
@@ -246,6 +267,9 @@ static void find_absent(const struct view *view, uint32_t index, struct cluster_
                         ? "If it is permanently lost, replace it (`synod help member`)."
                         : "It may still be serving in another network partition. Only if "
                           "a quorum is permanently lost, see `synod help recover`.");
+        if (health->leader >= 0)
+            described_advise(view, health, REMEDY_LOST_HOST);
+    }
 }
 
 /* --- Links between members that are alive -----------------------------------------------------*/
@@ -326,6 +350,7 @@ static void find_cuts(const struct view *view, bool one_way, struct cluster_heal
                 "other's CA in --peer-trusted-ca-file, and a valid certificate for its own "
                 "address. Changed files are reloaded without a restart.",
                 to.text, from.text);
+            described_advise(view, health, REMEDY_CERTIFICATES);
             continue;
         }
         health_warn(health, one_way ? "cut one way" : "cut link", one_way ? deaf : deaf | senders,
@@ -345,9 +370,9 @@ static void find_disk(const struct view *view, uint32_t index, struct cluster_he
     bool stuck = report->disk_wait_ms >= STUCK_MS;
     if (report->directory_lost && has_intact_quorum(view, health))
         health_warn(health, "lost directory", MEMBER_BIT(index),
-                    LOST_DIRECTORY "Keep the other members running, and restart %s with " TO_JOIN
-                                   ". It recovers its data from them.",
-                    name, name);
+                    LOST_DIRECTORY "Keep the other members running, and restart %s with %s. It "
+                                   "recovers its data from them.",
+                    name, name, to_join(view));
     else if (report->directory_lost)
         health_warn(health, "lost directory", MEMBER_BIT(index),
                     LOST_DIRECTORY
@@ -466,9 +491,22 @@ static void find_difference(const struct view *view, uint32_t index, struct clus
         "is faulty\n"
         "Each side may hold acknowledged writes that the other lacks, so run `synod snapshot save "
         "FILE` against each. Then stop the side that you want to discard, and start it with an "
-        "empty data directory, " TO_JOIN
-        ". If that side is half or more of the voters, see `synod help recover` instead.",
-        view->members[index].name, view_names(view, others, " and ").text);
+        "empty data directory%s. If that side is half or more of the voters, see `synod help "
+        "recover` instead.",
+        view->members[index].name, view_names(view, others, " and ").text, and_to_join(view));
+}
+
+static void warn_of_bootstrap(const struct view *view, uint32_t index, member_set missing,
+                              struct cluster_health *health)
+{
+    health_warn(
+        health, "no vote", MEMBER_BIT(index),
+        "%s has no vote yet: it is waiting for the remaining initial members (%s)\n"
+        "Start them: a new cluster bootstraps only with all its initial members. To bootstrap "
+        "without one that has never had data, restart the others with "
+        "--initial-cluster-without NAME. If they are running, read its log.",
+        view->members[index].name, view_names(view, missing, " and ").text);
+    described_advise(view, health, REMEDY_INITIAL_MEMBERS);
 }
 
 static void find_state(const struct view *view, uint32_t index, struct cluster_health *health)
@@ -488,13 +526,7 @@ static void find_state(const struct view *view, uint32_t index, struct cluster_h
             "Keep it and the other members running. It resumes automatically.",
             name);
     else if (view->bootstrapping && missing != 0 && !report->votes)
-        health_warn(
-            health, "no vote", MEMBER_BIT(index),
-            "%s has no vote yet: it is waiting for the remaining initial members (%s)\n"
-            "Start them: a new cluster bootstraps only with all its initial members. To bootstrap "
-            "without one that has never had data, restart the others with "
-            "--initial-cluster-without NAME. If they are running, read its log.",
-            name, view_names(view, missing, " and ").text);
+        warn_of_bootstrap(view, index, missing, health);
     else if (view->configuration->members[index].awaits &&
              !configuration_by_majority(view->configuration))
         health_warn(
@@ -516,8 +548,10 @@ static void find_state(const struct view *view, uint32_t index, struct cluster_h
                   "data directory. If you have just restored the cluster, follow the advice in "
                   "a member's log instead.",
             report->rolled_back ? ""
-                                : " If the directory was only moved, restart the member once with "
-                                  "--data-dir-moved.");
+            : view->described ? " If the directory was only moved, add ETCD_DATA_DIR_MOVED=true to "
+                                "the end of /etc/default/synod for one start."
+                              : " If the directory was only moved, restart the member once with "
+                                "--data-dir-moved.");
     else if (report->catching_up && !voter)
         health_warn(
             health, "catching up", MEMBER_BIT(index),
@@ -556,11 +590,13 @@ static void find_lost_quorum(const struct view *view, struct cluster_health *hea
         "If their latest directories still exist, as on a volume that is not mounted, restart them "
         "with those. Otherwise stop all members. On %s, which has the most complete log, copy the "
         "data directory, run `synod recover %s%s%s` as its owner, and start the member again. "
-        "Writes that it lacks are lost; if a backup is newer, restore that instead. Then add the "
-        "others back, one at a time: move the data "
-        "directory aside, run `synod member add NAME --peer-urls URL`, and start the member with "
-        "the flags that this prints.",
-        view_names(view, lost, " and ").text, name, quote, known ? path : "DATA_DIR", quote);
+        "Writes that it lacks are lost; if a backup is newer, restore that instead%s",
+        view_names(view, lost, " and ").text, name, quote, known ? path : "DATA_DIR", quote,
+        view->described ? " (" APPLY_RESTORE "). After the recovery, move the other members' data "
+                          "directories aside, and run " APPLY ", which starts and adds them."
+                        : ". Then add the others back, one at a time: move the data directory "
+                          "aside, run `synod member add NAME --peer-urls URL`, and start the "
+                          "member with the flags that this prints.");
 }
 
 static void find_lost_writes(const struct view *view, uint32_t index, struct cluster_health *health)
@@ -572,10 +608,10 @@ static void find_lost_writes(const struct view *view, uint32_t index, struct clu
         ": a member ran on an old copy of its disk, and the majority continued from there\n"
         "%s has stopped serving. Save its state with `synod snapshot save FILE --endpoints %s`. "
         "Then stop it, move its data directory aside and keep it, and start it with an empty "
-        "one, " TO_JOIN ". The backup may lack the last writes. To read them all, run `synod "
+        "one%s. The backup may lack the last writes. To read them all, run `synod "
         "recover` on a copy of the kept directory, and start that copy on an "
         "isolated machine. Repeat the writes that you need.",
-        member->name, member->report.revision, member->name, member->client_url);
+        member->name, member->report.revision, member->name, member->client_url, and_to_join(view));
 }
 
 static void find_doubt(const struct view *view, uint32_t index, struct cluster_health *health)
@@ -600,8 +636,8 @@ static void find_caller(const struct view *view, uint32_t index, struct cluster_
             "%s may serve a second cluster: a member that it does not know keeps connecting\n"
             "Find the caller's address in the log of %s. If the caller's cluster has the data that "
             "you want, run `synod snapshot save FILE --endpoints %s`, stop %s, move its data "
-            "directory aside, and start it with " TO_JOIN ". Otherwise stop the caller.",
-            member->name, member->name, member->client_url, member->name);
+            "directory aside, and start it with %s. Otherwise stop the caller.",
+            member->name, member->name, member->client_url, member->name, to_join(view));
 }
 
 /* A clock is off unless most clocks agree with it. The observer's own clock gets no preference. */
@@ -647,9 +683,10 @@ static void find_divergence(const struct view *view, struct cluster_health *heal
                 "%s has diverged: its state differs from that of the other members\n"
                 "It serves no data. It may hold acknowledged writes that the others lack, so run "
                 "`synod snapshot save FILE` against it. Then stop it, move its data directory "
-                "aside, and start it with an empty one, " TO_JOIN ".%s If half or more of the "
+                "aside, and start it with an empty one%s.%s If half or more of the "
                 "voters have diverged, see `synod help recover` instead.",
-                view->members[i].name, view->corrupt != 0 ? " Then run `synod alarm disarm`." : "");
+                view->members[i].name, and_to_join(view),
+                view->corrupt != 0 ? " Then run `synod alarm disarm`." : "");
         else
             find_difference(view, i, health);
     }
@@ -659,13 +696,15 @@ static void find_divergence(const struct view *view, struct cluster_health *heal
 static void find_setup(const struct view *view, struct cluster_health *health)
 {
     const struct view_member *self = &view->members[view->self];
-    if (view->in_setup && health->leader >= 0 && self->lag_s == 0)
+    if (view->in_setup && health->leader >= 0 && self->lag_s == 0) {
         health_warn(health, "authentication pending", MEMBER_BIT(view->self),
                     "applications are locked out: authentication is not enabled yet, so %s serves "
                     "only root\n"
                     "Run `synod apply DIR`, or enable authentication as `synod auth --help` shows. "
                     "To run without it, restart the members without --root-password-hash-file.",
                     self->name);
+        described_advise(view, health, REMEDY_AUTHENTICATION);
+    }
 }
 
 /* Adds the most severe warnings first, and causes before effects: a cut link before the lag. */
@@ -711,6 +750,7 @@ void health_find_warnings(const struct view *view, struct cluster_health *health
     }
     if (!view->no_space)
         health_find_quota(view, health);
+    health_find_expiry(view, health);
     health_find_limits(view, health);
     health_find_archive(view, health);
 }

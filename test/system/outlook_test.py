@@ -220,6 +220,42 @@ def archive_reports(run, check):
     check.equal("until the writer's report is due", report(running, stale_ms), ("behind", stale_ms))
 
 
+def from_init(run, check):
+    """What `synod apply` and the install script ask of a member, and the advice that it gives."""
+    made = run.cluster(size=3, name="described", extra=["--settings-stamp", "0a1b", "--expect-archiver"]).start()
+    one, two, three = made.members
+
+    def may_stop(member):
+        words = [run.binary, "status", "--may-stop", "--endpoints", member.client_url]
+        return subprocess.run(words, capture_output=True, check=False).returncode
+
+    await_warnings(one)
+    check.equal("a healthy cluster can spare a member", may_stop(one), 0)
+    check.equal("an archiver that never ran is retired", synod(run, [two], "archive", "retire")[0], 0)
+    cluster.wait_until("another member knows", lambda: (document(one)["backup"]["archive"] or {}).get("state") == "stopped")
+    three.kill()
+    check("the advice fits", "synod apply DIR --ssh" in await_warnings(one, "down")["verdict"]["findings"][0]["advice"])
+    check.equal("a needed member must run, and a dead one is silent", (may_stop(one), may_stop(three)), (1, 4))
+    two.kill()
+    cluster.wait_until("an outage may be repaired", lambda: may_stop(one) == 0, seconds=60, pause=0.5)
+
+    made = run.cluster(size=1, name="empty")
+    member, pki = made.members[0], Pki(made.folder)
+    leaf = pki.leaf(pki.ca("root", days=5), days=100)
+    secure = f"https://127.0.0.1:{next(iter(run.take_ports(1)))}"
+    member.start("--settings-stamp", "0a1b", "--initial-cluster-state", "join", "--cert-file", leaf, "--key-file", pki.leaf_key,
+                 "--listen-metrics-urls", secure)
+    asked = [run.binary, "status", "--may-stop", "--endpoints", secure, "--insecure-skip-tls-verify"]
+    cluster.wait_until("an empty member may stop", lambda: subprocess.run(asked, capture_output=True, check=False).returncode == 0)
+    check("it is told of a restore", "--ssh --restore FILE" in document(member)["verdict"]["findings"][0]["advice"])
+    with grpc.insecure_channel(member.endpoint) as channel:
+        state = channel.unary_unary("/synod.Cluster/State")(b"", timeout=20)
+    stamp, _, expiry = state.rpartition(b"0a1b\x38")
+    expires_s = sum((byte & 127) << 7 * i for i, byte in enumerate(expiry))
+    check("State has that advice and the stamp", b"--ssh --restore FILE" in stamp and stamp.endswith(b"\x32\x04"), state)
+    check("and the expiry of the leaf, not of its CA", abs(expires_s - time.time() - 100 * 86400) < 3600, expires_s)
+
+
 def expired_client_port(run, check):
     made = run.cluster(size=1, name="expired")
     pki = Pki(made.folder)
@@ -233,7 +269,7 @@ def expired_client_port(run, check):
 
 def test(run):
     check = cluster.Checks()
-    for part in (quota, expired_client_port, certificates, ca_change, passing_failure, archive_reports, lost_archive, limits):
+    for part in (quota, expired_client_port, certificates, ca_change, passing_failure, archive_reports, from_init, lost_archive, limits):
         part(run, check)
     check.finish()
 

@@ -104,7 +104,7 @@ class Display:
 
     def certificates(self):
         self.await_kinds([])
-        self.renew(5 * DAY)
+        self.renew(8 * DAY)
         self.shows("certificate-expiring", 0, "certificate expiring", levels={"Certificate": "notice"})
         self.renew(12)
         self.shows("certificate-expired", 1, "certificate expired", levels={"Certificate": "warning"})

@@ -50,6 +50,10 @@ static json_t *fetch(struct session *session)
     struct http_client client = {.net = &session->client.net,
                                  .address = session->endpoints[0].url,
                                  .options = {.body_max = DOCUMENT_MAX}};
+    if (client.address.tls && (client.tls = grpc_client_tls(session->client.grpc)) == NULL) {
+        print_safely(stderr, "synod status: %s\n", session->client.grpc->tls_problem);
+        return NULL;
+    }
     const struct http_client_request request = {.method = bytes_text("GET"),
                                                 .target = bytes_text("/status.json?history")};
     const struct http_reply *reply = http_client_fetch(&client, &request, session->timeout_ms);
@@ -71,9 +75,9 @@ static json_t *fetch(struct session *session)
 
 enum exit_code may_stop_ask(struct session *session, const struct options *options)
 {
-    if (session->endpoints_count != 1 || session->endpoints[0].url.tls ||
-        options_bool(options, "watch") || options_bool(options, "per-endpoint")) {
-        fputs("synod status: --may-stop takes one endpoint, http://HOST:METRICS_PORT, and neither "
+    if (session->endpoints_count != 1 || options_bool(options, "watch") ||
+        options_bool(options, "per-endpoint")) {
+        fputs("synod status: --may-stop takes one endpoint, a member's metrics URL, and neither "
               "--watch nor --per-endpoint\n",
               stderr);
         return EXIT_CODE_USAGE;

@@ -48,6 +48,11 @@ static void degrade(json_t *health, const char *headline, json_t *warning)
     json_object_set_new(health, "text", json_string(headline));
 }
 
+static bool is_from_init(const json_t *document)
+{
+    return field_text(document, "stamp")[0] != '\0';
+}
+
 void stores_report(json_t *document, json_t *first, const json_t *second)
 {
     static const char alone[] =
@@ -84,9 +89,11 @@ void stores_report_foreign(struct survey *survey, const struct session *session)
     static const char advice[] =
         "If it is meant to be another cluster, remove it from --endpoints, also at your clients. "
         "Otherwise run `synod snapshot save FILE --endpoints ENDPOINT` for each side. Then stop "
-        "the "
-        "members of the side that you give up, move their data directories aside, and add them to "
-        "the other side (`synod help member`). If it still lists them, remove them first.";
+        "the members of the side that you give up, move their data directories aside, and ";
+    const char *add = is_from_init(survey->best)
+                          ? "run `synod apply DIR --ssh`."
+                          : "add them to the other side (`synod help member`). If it still lists "
+                            "them, remove them first.";
     json_t *health = json_object_get(survey->best, "verdict");
     char list[4096];
     struct text text = text_of(list, sizeof list);
@@ -97,18 +104,25 @@ void stores_report_foreign(struct survey *survey, const struct session *session)
     }
     if (text.size > 0)
         degrade(health, "Degraded: the endpoints belong to different clusters",
-                json_pack("{ss s[] so ss}", "kind", "other cluster", "members", "text",
-                          json_sprintf("another cluster answers at %s", list), "advice", advice));
+                json_pack("{ss s[] so ss+}", "kind", "other cluster", "members", "text",
+                          json_sprintf("another cluster answers at %s", list), "advice", advice,
+                          add));
 }
+
+#define RECOVERED                                                                                  \
+    "If `synod recover` has removed it, stop it and move its data directory aside, because such "  \
+    "members serve stale reads and can form a second cluster. "
+#define OTHERWISE                                                                                  \
+    "Otherwise keep its data, which may be the newest: check whether the members that serve were " \
+    "started on old or empty data directories."
 
 /* The documents cannot show which side is outdated, so the advice covers both. */
 void stores_report_unlisted(struct survey *survey)
 {
     static const char advice[] =
-        "If it has no data yet, add it (`synod help member`). If `synod recover` has removed it, "
-        "stop it and move its data directory aside, because such members serve stale reads and can "
-        "form a second cluster. Otherwise keep its data, which may be the newest: check whether "
-        "the members that serve were started on old or empty data directories.";
+        "If it has no data yet, add it (`synod help member`). " RECOVERED OTHERWISE;
+    static const char described[] = "If it has no data, `synod apply DIR --ssh` adds it. " RECOVERED
+                                    "Then run that command. " OTHERWISE;
     if (strcmp(survey_health(survey, "health"), "unavailable") == 0)
         return; /* the member list may be outdated */
     for (void *at = json_object_iter(survey->round); at != NULL;
@@ -126,6 +140,6 @@ void stores_report_unlisted(struct survey *survey)
                     "{ss s[s] so ss}", "kind", "not a member", "members", id, "text",
                     json_sprintf("%s is not a member of the cluster that serves, but answers at %s",
                                  field_text(self, "name"), json_string_value(endpoint)),
-                    "advice", advice));
+                    "advice", is_from_init(answer) ? described : advice));
     }
 }

@@ -80,6 +80,7 @@ static const char *check_problem(struct http_pages *pages, const struct replica_
 static bool awaits_cluster(const struct front *front, struct replica_wait *ret_wait)
 {
     replica_wait(front->replica, ret_wait);
+    monitor_adapt_wait(front->config.monitor, ret_wait);
     return ret_wait->on_request && ret_wait->state != REPLICA_MEMBER;
 }
 

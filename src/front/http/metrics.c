@@ -368,9 +368,9 @@ static void write_outlook(const struct monitor *monitor, const struct monitor_he
                           struct buffer *out)
 {
     static const char *const warnings[] = {
-        "low quota",           "full quota",        "limit",
-        "certificate expired", "certificate files", "archive behind",
-        "archive overdue",     "archive retention", "low disk"};
+        "low quota",         "full quota",          "limit",           "certificate expired",
+        "certificate files", "archive behind",      "archive overdue", "archive retention",
+        "low disk",          "certificate expiring"};
     static const char *const notices[] = {"certificate expiring", "quota forecast",
                                           "archive overdue"};
     static const char covered[] = "synod_backup_covered_timestamp_seconds";

@@ -32,6 +32,7 @@ static void state_reply(struct call *call)
     char *urls[MEMBERS_MAX];
     Synod__StateResponse reply = SYNOD__STATE_RESPONSE__INIT;
     replica_wait(replica, &wait);
+    monitor_adapt_wait(call->front->config.monitor, &wait);
     if (call->front->config.monitor != NULL) {
         const struct monitor_installed *installed = monitor_installed(call->front->config.monitor);
         reply.stamp = arena_string(arena, bytes_text(installed->stamp));

@@ -85,7 +85,7 @@ static void a_certificate_is_a_notice_first_and_then_ends_the_margin(void **stat
         assert_string_equal(notice(), "");
         tls->expires_s = NOW_S + 30 * DAY_S;
         assert_string_equal(notice(), "certificate expiring");
-        *tls = (struct report_tls){TLS_USE_ON, NOW_S + 101, 1000, 0, 0};
+        *tls = (struct report_tls){TLS_USE_ON, NOW_S + 1001, 10000, 0, 0};
         assert_string_equal(notice(), "");
         tls->expires_s--;
         assert_string_equal(notice(), "certificate expiring");
@@ -99,14 +99,129 @@ static void a_certificate_is_a_notice_first_and_then_ends_the_margin(void **stat
     }
 }
 
+static void a_certificate_that_is_about_to_expire_is_not_healthy(void **state)
+{
+    static const struct {
+        uint64_t life_s, margin_s;
+    } cases[] = {{730 * DAY_S, 7 * DAY_S}, {20 * DAY_S, DAY_S}, {3600, 300}, {600, 120}};
+    (void)state;
+    for (size_t i = 0; i < COUNT_OF(cases); i++) {
+        struct report_tls *tls = &view.members[2].report.tls[i % PORTS];
+        begin();
+        *tls =
+            (struct report_tls){TLS_USE_ON, NOW_S + cases[i].margin_s + 1, cases[i].life_s, 0, 0};
+        assert_string_equal(warning(), "");
+        tls->expires_s--;
+        assert_string_equal(warning(), "certificate expiring");
+        assert_string_equal(health.notices[0].kind, "certificate expiring");
+        assert_int_equal(health.tolerated, 1);
+        assert_int_equal(health.must_run, 0);
+    }
+    assert_string_equal(
+        health.headline,
+        "Degraded: the peer certificate of m3 expires in 2 min, one more failure is safe");
+}
+
+static void an_expected_archiver_is_missed_without_any_report(void **state)
+{
+    struct report *own = &view.members[0].report;
+    (void)state;
+    begin();
+    view.serving_ms = 2 * DAY_S * 1000;
+    assert_string_equal(notice(), "");
+    view.expects_archiver = true;
+    assert_string_equal(warning(), "archive overdue");
+    assert_string_equal(health.headline,
+                        "Degraded: the archiver has not reported, one more failure is safe");
+    view.serving_ms = 299999;
+    assert_string_equal(notice(), "");
+    view.serving_ms++;
+    assert_string_equal(warning(), "archive overdue");
+    own->archive_sequence = 1;
+    own->archive_clock_ms = own->archive_due_ms = view.wall_ms;
+    assert_string_equal(notice(), "");
+    own->archive_clock_ms += 2 * DAY_S * 1000;
+    assert_string_equal(warning(), "archive overdue");
+    own->archive_state = ARCHIVE_STOPPED;
+    assert_string_equal(notice(), "");
+}
+
+/* Only a cluster from `synod init` gets `wanted`, and only the others get `usual`. */
+static void expect_advice(const char *usual, const char *wanted)
+{
+    for (int described = 0; described < 2; described++) {
+        view.described = described;
+        assert_string_not_equal(warning(), "");
+        assert_int_equal(strstr(health.warnings[0].advice, usual) == NULL, described);
+        assert_int_equal(strstr(health.warnings[0].advice, wanted) != NULL, described);
+    }
+    begin();
+}
+
+static void lose_m3(enum link_trouble trouble)
+{
+    view.members[2].reported = false;
+    view.members[2].trouble = trouble;
+    for (uint32_t i = 0; i < 2; i++)
+        view.members[i].report.peers[2] = (struct report_peer){3, false, SILENT_EVER};
+}
+
+static void a_cluster_from_init_is_repaired_through_its_directory(void **state)
+{
+    static const char apply[] = "`synod apply DIR --ssh`";
+    struct report *m3 = &view.members[2].report;
+    (void)state;
+    begin();
+    lose_m3(LINK_UNREACHABLE);
+    expect_advice("synod help member", "`synod apply DIR --ssh --prune`");
+    lose_m3(LINK_CLOSED);
+    expect_advice("--initial-cluster", apply);
+    lose_m3(LINK_CLOSED);
+    view.members[2].unnamed = true;
+    expect_advice("synod member add", apply);
+    lose_m3(LINK_TLS);
+    view.members[2].reason = "expired";
+    expect_advice("--peer-cert-file", apply);
+    m3->directory_lost = 1;
+    expect_advice("--initial-cluster", "restart m3 with its installed settings.");
+    m3->diverged = 1;
+    expect_advice("--initial-cluster", "an empty one and its installed settings.");
+    m3->votes = 0;
+    expect_advice("--data-dir-moved", "ETCD_DATA_DIR_MOVED");
+    for (uint64_t left_s = 0; left_s <= 85; left_s += 85) {
+        m3->tls[PORT_CLIENTS] = (struct report_tls){TLS_USE_ON, NOW_S + left_s, DAY_S, 0, 0};
+        expect_advice("--cert-file", apply);
+    }
+    m3->tls[PORT_MEMBERS].files = CERTIFICATE_FILES_INVALID;
+    expect_advice("--peer-cert-file", apply);
+    m3->store_bytes = 80;
+    expect_advice("--quota-backend-bytes", apply);
+    view.in_setup = true;
+    expect_advice("--root-password-hash-file", "creates the users");
+    view.expects_archiver = true;
+    view.serving_ms = DAY_S * 1000;
+    expect_advice("--expect-archiver", apply);
+    for (uint32_t i = 0; i < 3; i++) {
+        struct report *report = &view.members[i].report;
+        report->leader = 0;
+        report->era = report->slot = 1;
+        report->lost = i > 0;
+        report->votes = i == 0;
+    }
+    expect_advice("synod member add", apply);
+}
+
 static void a_generated_certificate_is_renewed_by_a_restart(void **state)
 {
     struct report_tls *tls = &view.members[2].report.tls[PORT_CLIENTS];
     (void)state;
     begin();
-    *tls = (struct report_tls){TLS_USE_ON, NOW_S + 1, 1000, .generated = 1};
+    *tls = (struct report_tls){TLS_USE_ON, NOW_S + 900, 10000, .generated = 1};
     assert_string_equal(notice(), "certificate expiring");
     assert_non_null(strstr(health.notices[0].advice, "Restart m3"));
+    tls->expires_s = NOW_S + 1;
+    assert_string_equal(warning(), "certificate expiring");
+    assert_non_null(strstr(health.warnings[0].advice, "Restart m3"));
     tls->expires_s = NOW_S;
     assert_string_equal(warning(), "certificate expired");
     assert_non_null(strstr(health.warnings[0].advice, "Restart m3"));
@@ -329,6 +444,9 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(the_quota_warns_early_and_advises_only_what_helps),
         cmocka_unit_test(a_certificate_is_a_notice_first_and_then_ends_the_margin),
+        cmocka_unit_test(a_certificate_that_is_about_to_expire_is_not_healthy),
+        cmocka_unit_test(an_expected_archiver_is_missed_without_any_report),
+        cmocka_unit_test(a_cluster_from_init_is_repaired_through_its_directory),
         cmocka_unit_test(a_generated_certificate_is_renewed_by_a_restart),
         cmocka_unit_test(a_failed_trial_names_the_member_that_fails_most),
         cmocka_unit_test(a_tls_failure_is_not_called_a_cut),
