@@ -185,6 +185,23 @@ def check_states(run, archive, check, work, revision):
     etcd.stop()
 
 
+def check_apply_command(run, archive, check, time):
+    home = pathlib.Path(run.folder, "my home")
+    (home / "secrets").mkdir(parents=True)
+    (home / "secrets/archive.key").write_bytes(pathlib.Path(archive.key_file).read_bytes())
+    (home / "secrets/archive.key").chmod(0o600)
+    for directory, flags in (("DIR", []), ("'my home'", ["--key-file", "my home/secrets/archive.key"])):
+        result = exported(archive, "--as-of", time, *flags)
+        check.equal("the export prints the command that restores all hosts", result["apply"],
+                    f"synod apply {directory} --ssh --restore out.db --bump-revision {result['bump_revision']}")
+    if os.geteuid() == 0:
+        os.chown(home, 1234, 1234)
+        for user, owner in ((1234, 1234), (1235, 0)):
+            backup_test.tool(run, "env", f"SUDO_UID={user}", run.binary, "archive", "export", archive.location, *archive.flags,
+                             str(home / "out.db"), "--as-of", time, "--force")
+            check.equal("under sudo, a user gets the file only in its own directory", (home / "out.db").stat().st_uid, owner)
+
+
 def check_refusals(run, archive, check, history, before_split):
     def refuses(what, text, *flags):
         done = export(archive, *flags)
@@ -194,6 +211,7 @@ def check_refusals(run, archive, check, history, before_split):
     last = archive.command("list").stdout.splitlines()[1].split()[3]
     check.equal("the last time that list prints", json.loads(export(archive, "--as-of", last).stdout)["time_ms"], history["to_ms"])
     check.equal("only the owner can read an export", os.stat(os.path.join(run.folder, "out.db")).st_mode & 0o777, 0o600)
+    check_apply_command(run, archive, check, last)
     before = output_hash(run)
     refuses("a time after the coverage", last, as_of(history["to_ms"] + 1))
     refuses("a time before it", "is not covered", as_of(history["from_ms"] - 1))

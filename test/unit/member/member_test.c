@@ -2,6 +2,7 @@
  * descriptor or libuv handle may be left. */
 #include "test.h"
 
+#include "front/etcd/backup.h"
 #include "member/member.h"
 #include "member/offline.h"
 #include "world/real.h"
@@ -276,6 +277,63 @@ static void a_failed_start_releases_everything(void **state)
     stop(rig, 2);
 }
 
+static void save_with_root(struct buffer *file)
+{
+    static const struct era era = {.number = 1, .cluster_version = 1};
+    struct machine *machine = machine_new(mem_system(), &era);
+    const struct users_change root = {USERS_ADD, .name = bytes_text(ROOT),
+                                      .value = bytes_text("old")};
+    uint8_t sum[DATABASE_SUM_SIZE];
+    struct users users;
+    struct buffer piece;
+    users_init(&users, mem_system());
+    assert_int_equal(users_apply(&users, &root), REFUSAL_NONE);
+    assert_int_equal(machine_take_users(machine, &users), STATUS_OK);
+    users_release(&users);
+    buffer_init(&piece, mem_system(), INT32_MAX);
+    struct backup *backup = backup_begin(machine, 1, mem_system());
+    for (enum backup_state state = BACKUP_MORE; state == BACKUP_MORE;) {
+        state = backup_next(backup, &piece);
+        buffer_append(file, buffer_bytes(&piece));
+    }
+    backup_sum(backup, sum);
+    buffer_append(file, bytes_of(sum, sizeof sum));
+    backup_end(backup);
+    buffer_release(&piece);
+    machine_free(machine);
+}
+
+static void the_generation_of_a_restore_covers_the_hash_of_root(void **state)
+{
+    static const char *const hashes[] = {NULL, "first", "second", "first"};
+    struct rig *rig = *state;
+    struct text error = text_of(rig->error, sizeof rig->error);
+    uint64_t generations[COUNT_OF(hashes)];
+    struct database database;
+    struct buffer file;
+    buffer_init(&file, mem_system(), INT32_MAX);
+    save_with_root(&file);
+    assert_int_equal(database_open(buffer_bytes(&file), false, &error, &database), STATUS_OK);
+    for (size_t i = 0; i < COUNT_OF(hashes); i++) {
+        const struct database_change change = {.root_hash = hashes[i]};
+        char directory[64];
+        struct identity identity;
+        struct restored restored;
+        snprintf(directory, sizeof directory, "%s/restored%zu", rig->root, i);
+        assert_true(bootstrap_identity(&rig->nodes[0].config.bootstrap, &identity, &error));
+        assert_true(restore_directory(&database, &change, directory, &identity, &error, &restored));
+        assert_true(restored.has_root);
+        generations[i] = identity.generation;
+    }
+    /* As in release 0.5, so that either release can restore a member. */
+    assert_int_equal(generations[0],
+                     hash_fold(hash_bytes(0, bytes_of(database.sum, DATABASE_SUM_SIZE)), 0) | 1);
+    assert_int_not_equal(generations[1], generations[0]);
+    assert_int_not_equal(generations[1], generations[2]);
+    assert_int_equal(generations[1], generations[3]);
+    buffer_release(&file);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -283,6 +341,8 @@ int main(void)
                                         tear_down),
         cmocka_unit_test_setup_teardown(a_recovered_member_serves_alone, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_failed_start_releases_everything, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(the_generation_of_a_restore_covers_the_hash_of_root, set_up,
+                                        tear_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -336,6 +336,22 @@ static bool restore_all(const struct restore *r)
     return false;
 }
 
+/* One that still answers would look like a second cluster, and fail the rest of the run. */
+static void forget_gone(struct apply *apply, member_set gone)
+{
+    size_t count = 0;
+    for (size_t i = 0; i < apply->description.members_count; i++) {
+        if (has(gone, i))
+            continue;
+        apply->description.members[count] = apply->description.members[i];
+        apply->view.hosts[count] = apply->view.hosts[i];
+        apply->endpoints[count++] = apply->endpoints[i];
+    }
+    apply->description.members_count = apply->view.hosts_count = apply->endpoints_count = count;
+    apply->link_index = 0;
+    link_close(apply);
+}
+
 bool restore_run(struct apply *apply, const struct restore_request *request)
 {
     struct restore r = {.apply = apply, .request = request};
@@ -348,5 +364,6 @@ bool restore_run(struct apply *apply, const struct restore_request *request)
     if (start(&r, present(&r)) != present(&r))
         return text_fail(&apply->why, "\nAll members are restored, but serve only once all have "
                                       "started. Remove the cause, and run this command again.");
+    forget_gone(apply, request->gone);
     return true;
 }

@@ -12,6 +12,7 @@ struct restore_request {
 };
 
 /* Stops, restores and starts all members that are not gone. In a dry run, it only prints the plan.
+ * After a restore, `apply` no longer lists the gone hosts.
  * False: `why` has the reason. */
 bool restore_run(struct apply *apply, const struct restore_request *request);
 
