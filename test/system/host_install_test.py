@@ -327,6 +327,9 @@ def archiver(s: Site) -> None:
     s.expect("a new location takes a new key", host.install(), 0, True)
     s.check("the old key is saved", (host.files / "archive.key.old").read_text() == old_key != (host.files / "archive.key").read_text())
     s.edit("/var/lib/second", "s3://backups/prod")
+    (host.root / "etc/ssl/certs").mkdir(parents=True)
+    shutil.copy(s.home / "prod/secrets/client-ca.crt", host.root / "etc/ssl/certs/ca-certificates.crt")
+    (host.root / "etc/ssl/certs/ca-certificates.crt").chmod(0o644)
     append(host.settings, "AWS_ENDPOINT_URL=http://127.0.0.1:9\n")
     s.check("S3 asks for credentials", "add AWS_ACCESS_KEY_ID" in host.install().said)
     append(host.settings, "AWS_ACCESS_KEY_ID=id\nAWS_SECRET_ACCESS_KEY=secret\n")
@@ -358,7 +361,7 @@ def restore(s: Site) -> None:
     cluster.side_by_side([m1.install, m2.install])
     m1.wait_active()
     m2.wait_active()
-    s.check.equal("the cluster has the snapshot", s.synod("get", "a", "--print-value-only").strip(), "saved")
+    s.check.equal("the cluster has the snapshot", s.synod("get", "a", "--value-only").strip(), "saved")
     s.check("with the bump", int(json.loads(s.synod("get", "a", "--json"))["header"]["revision"]) > 1000000000)
     s.check("and without the member that is gone", "m3" not in s.synod("member", "list"))
 

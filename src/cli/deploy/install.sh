@@ -244,13 +244,14 @@ runs_other_program() {
 # Those of the process, because the file may have changed since its start.
 metrics_urls() {
     { tr '\0' '\n' <"/proc/$(main_pid)/environ" || cat "$settings"; } 2>/dev/null | setting ETCD_LISTEN_METRICS_URLS - |
-        tr ', ' '\n' | grep '^http://' | sed 's|//0\.0\.0\.0:|//127.0.0.1:|; s|//\[::\]:|//[::1]:|; s|//:|//127.0.0.1:|'
+        tr ', ' '\n' | grep '^http' | sed 's|//0\.0\.0\.0:|//127.0.0.1:|; s|//\[::\]:|//[::1]:|; s|//:|//127.0.0.1:|'
 }
 
 # Prints the HTTP status of a path on the metrics port, or nothing.
 http_status() (
     set -f
     for url in $(metrics_urls); do
+        case $url in https:*) continue ;; esac
         # shellcheck disable=SC2016
         timeout 10 bash -c 'h=${0%:*} p=${0##*:}; exec 3<>"/dev/tcp/${h//[][]/}/${p%/}" && printf "GET %s HTTP/1.0\r\n\r\n" "$1" >&3 &&
             read -r _ status _ <&3 && echo "$status"' "${url#http://}" "$1" 2>/dev/null && break
@@ -263,6 +264,7 @@ ask() (
     set -f
     for url in $(metrics_urls); do
         set -- status --may-stop --endpoints "$url"
+        case $url in https:*) set -- "$@" --insecure-skip-tls-verify ;; esac # this host's own; its certificate may have expired
         status=0
         answer=$(without_variables "$program" "$@" 2>&1) || status=$?
         if [ "$status" = 2 ]; then # 0.5 lacks the flag, but during a rollback the running program has it
@@ -286,7 +288,7 @@ check_may_stop() {
         sleep 1
     done
     [ "$status" = 0 ] ||
-        say "warning: cannot ask whether the cluster can spare this member: no http:// metrics URL answers, or the program is 0.5"
+        say "warning: cannot ask whether the cluster can spare this member: its metrics port does not answer, or the program is 0.5"
 }
 
 # watch_start OLD_PID: sets `outcome` to ready, waiting or exited. systemd would restart a failing member forever.
