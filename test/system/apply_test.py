@@ -280,6 +280,37 @@ def roles(check, site):
         site.client("role", "delete", role)
 
 
+def drift(check, site):
+    """A colleague's checkout gets a new setting and new certificates, which no host has."""
+    other = site.folder + "-colleague"
+    shutil.copytree(site.folder, other)
+    description = pathlib.Path(other, "cluster.yaml")
+    description.write_bytes(description.read_bytes().replace(b"\n", b"\r\n"))
+    os.utime(os.path.join(other, "m1/synod.default"), (0, 0))
+    says(check, "line ends and the times of files are no difference", site.command("apply", other), 0, "Nothing to do",
+         "Also checked: passwords, the members' shared settings, the dates of the members' certificates.", "Not checked: health")
+    description.write_bytes(description.read_bytes().replace(b"settings:\r\n", b"settings:\r\n  audit-log: admin\r\n"))
+    says(check, "an edit is noticed before init runs", site.command("apply", other), 0, "m1, m2, m3: the folder here is out of date",
+         "m1, m2, m3: runs with other settings", f"synod apply {other} --ssh", "Nothing was changed")
+    site.command("init", other, "--renew")
+    kept = json.loads(site.command("apply", other, "--json")[1].splitlines()[-1])["kept"]
+    check("and after it, with the older certificates", len(kept) == 2 and "other settings" in kept[0] and "older certificates" in kept[1], kept)
+    site.kill(3)
+    os.rename(site.path("m3"), site.path("away"))
+    shutil.copytree(os.path.join(other, "m3"), site.path("m3"))
+    site.start(3)
+    site.wait_state(MEMBER, 3)
+    shutil.copy(site.path("away/synod.default"), site.path("m3"))
+    says(check, "a checkout that has not pulled is told so", site.apply(), 0, "  m3: runs with settings that this directory has never", "git pull")
+    says(check, "the rest of a rollout is named", site.command("apply", other), 0, "  m1, m2: runs with other settings", "  m1, m2: uses older")
+    site.kill(3)
+    site.start(3, more={"ETCD_SETTINGS_STAMP": ""})
+    site.wait_state(MEMBER, 3)
+    says(check, "a member without a stamp was not checked", site.apply(), 0, "m3: settings, because it reports no stamp",
+         "in part: the members' shared settings")
+    site.settle()
+
+
 def grow(check, site):
     site.describe([1, 2, 3, 4, 5])
     site.start(4)
@@ -451,7 +482,7 @@ def variants(check, run):
 def test(run):
     check = cluster.Checks()
     site = Site(run, "prod", [1, 2, 3])
-    for part in (bootstrap, users, roles, resize, disasters, restored_root, expired):
+    for part in (bootstrap, users, roles, drift, resize, disasters, restored_root, expired):
         began = time.monotonic()
         part(check, site)
         cluster.say(f"{part.__name__}: {time.monotonic() - began:.1f} s")
