@@ -291,7 +291,7 @@ def drift(check, site):
          "Also checked: passwords, the members' shared settings, the dates of the members' certificates.", "Not checked: health")
     description.write_bytes(description.read_bytes().replace(b"settings:\r\n", b"settings:\r\n  audit-log: admin\r\n"))
     says(check, "an edit is noticed before init runs", site.command("apply", other), 0, "m1, m2, m3: the folder here is out of date",
-         "m1, m2, m3: runs with other settings", f"synod apply {other} --ssh", "Nothing was changed")
+         "m1, m2, m3: running with other settings", f"synod apply {other} --ssh", "Nothing was changed")
     site.command("init", other, "--renew")
     kept = json.loads(site.command("apply", other, "--json")[1].splitlines()[-1])["kept"]
     check("and after it, with the older certificates", len(kept) == 2 and "other settings" in kept[0] and "older certificates" in kept[1], kept)
@@ -301,12 +301,12 @@ def drift(check, site):
     site.start(3)
     site.wait_state(MEMBER, 3)
     shutil.copy(site.path("away/synod.default"), site.path("m3"))
-    says(check, "a checkout that has not pulled is told so", site.apply(), 0, "  m3: runs with settings that this directory has never", "git pull")
-    says(check, "the rest of a rollout is named", site.command("apply", other), 0, "  m1, m2: runs with other settings", "  m1, m2: uses older")
+    says(check, "a checkout that has not pulled is told so", site.apply(), 0, "  m3: running with settings that this directory has never", "git pull")
+    says(check, "the rest of a rollout is named", site.command("apply", other), 0, "  m1, m2: running with other settings", "  m1, m2: using older")
     site.kill(3)
     site.start(3, more={"ETCD_SETTINGS_STAMP": ""})
     site.wait_state(MEMBER, 3)
-    says(check, "a member without a stamp was not checked", site.apply(), 0, "m3: settings, because it reports no stamp",
+    says(check, "a member without a stamp was not checked", site.apply(), 0, "m3: settings, because no stamp is reported",
          "in part: the members' shared settings")
     site.settle()
 
@@ -356,7 +356,7 @@ def shrink(check, site):
     record = pathlib.Path(stale, "bootstrapped")
     for name, words in (("a stale checkout does not add the dead member again", ()), ("nor after a merge, with CRLF", ("merge conflict",))):
         says(check, name, site.command("apply", stale), 0, "m3 was removed from the cluster, and does not answer", "git pull",
-             "m3: settings and certificates, because it does not answer", "Nothing was changed", *words)
+             "m3: settings and certificates, for lack of an answer", "Nothing was changed", *words)
         appended = record.read_bytes().decode()
         record.write_bytes(merged.encode())
     check("new lines begin on a line of their own", appended.startswith(merged + "\nmember ") and appended.count("cluster ") == 1, appended)

@@ -28,6 +28,7 @@ struct survey {
     const char *stamp;
     struct lines stamps;         /* that DIR/bootstrapped has */
     const char *names[FINDINGS]; /* of the hosts with this finding; NULL: none */
+    bool reloading;
 };
 
 static void found(struct survey *survey, enum finding finding, const char *name)
@@ -35,6 +36,7 @@ static void found(struct survey *survey, enum finding finding, const char *name)
     const char *names = survey->names[finding];
     survey->names[finding] =
         names == NULL ? name : arena_print(&survey->apply->round, "%s, %s", names, name);
+    survey->reloading |= finding == OLD_CERTIFICATES && lines_have(&survey->apply->installed, name);
 }
 
 /* NULL: it is missing, or cannot be read. */
@@ -149,30 +151,31 @@ static void report_findings(struct survey *survey)
         [OLD_FOLDER] = {&apply->kept,
                         "the folder here is out of date; to update and install it: ", ssh, 0},
         [OLD_SETTINGS] = {&apply->kept,
-                          "runs with other settings than " DESCRIPTION_FILE "; to install them: ",
+                          "running with other settings than " DESCRIPTION_FILE
+                          "; to install them: ",
                           ssh, 0},
         [UNKNOWN_SETTINGS] = {&apply->kept,
-                              "runs with settings that this directory has never applied. If "
+                              "running with settings that this directory has never applied. If "
                               "another copy is newer, update this one (git pull). To overwrite "
                               "them: ",
                               arena_print(arena, "%s --force", ssh), 0},
         [OLD_CERTIFICATES] = {&apply->kept,
-                              "uses older certificates than its folder has; to install them: ", ssh,
-                              0},
+                              "using older certificates than the folder has; to install them: ",
+                              ssh, 0},
         [NEW_CERTIFICATES] = {&apply->notes,
-                              "uses newer certificates than its folder has. Before you install "
+                              "using newer certificates than the folder has. Before you install "
                               "from this copy, run: ",
                               arena_print(arena, "%s --renew", init), 0},
-        [SILENT] = {&apply->unchecked, "settings and certificates, because it does not answer", "",
+        [SILENT] = {&apply->unchecked, "settings and certificates, for lack of an answer", "",
                     CHECK_SETTINGS | CHECK_CERTIFICATES},
         [NO_STAMP] = {&apply->unchecked,
-                      "settings, because it reports no stamp. It will from its first restart "
+                      "settings, because no stamp is reported. That needs a restart "
                       "with a release after 0.5 and the folder from: ",
                       ssh, CHECK_SETTINGS},
-        [NO_DATES] = {&apply->unchecked, "certificates, because it does not report their dates", "",
+        [NO_DATES] = {&apply->unchecked, "certificates, because their dates are not reported", "",
                       CHECK_CERTIFICATES},
         [NO_FOLDER] = {&apply->unchecked,
-                       "certificates, because its folder here is missing or incomplete; to write "
+                       "certificates, because the folder here is missing or incomplete; to write "
                        "it: ",
                        init, CHECK_CERTIFICATES},
     };
@@ -229,12 +232,12 @@ const char *drift_directory(struct apply *apply)
     return word;
 }
 
-void drift_note(struct apply *apply)
+bool drift_note(struct apply *apply)
 {
     const struct description *description = &apply->description;
     char ignored[200];
     if (apply->view.directory == NULL)
-        return;
+        return false;
     struct survey survey = {
         .apply = apply,
         .init = {.directory = apply->directory,
@@ -253,4 +256,5 @@ void drift_note(struct apply *apply)
     if (description->archive.text != NULL)
         note_archiver(apply);
     arena_release(&survey.init.arena);
+    return survey.reloading;
 }
