@@ -252,7 +252,8 @@ def users(check, site):
     result = json.loads(site.apply("--set-passwords", "--json")[1].splitlines()[-1])
     check.equal("--set-passwords sets only those that fail", result["made"], ["set the password of user app"])
     os.rename(site.path("secrets/all.password"), site.path("away"))
-    says(check, "a missing password file is no failure", site.apply(), 0, "Could not check:\n  the password of user all", "in part: passwords")
+    says(check, "a missing password file is no failure", site.apply(), 0, "Could not check:\n  the password of user all",
+         "in part: passwords")
     os.rename(site.path("away"), site.path("secrets/all.password"))
     says(check, "the empty prefix is every key", site.client("get", "app/k", user="all"), 0)
     says(check, "--prune revokes them", site.apply("--prune"), 0,
@@ -294,15 +295,18 @@ def drift(check, site):
          "m1, m2, m3: running with other settings", f"synod apply {other} --ssh", "Nothing was changed")
     site.command("init", other, "--renew")
     kept = json.loads(site.command("apply", other, "--json")[1].splitlines()[-1])["kept"]
-    check("and after it, with the older certificates", len(kept) == 2 and "other settings" in kept[0] and "older certificates" in kept[1], kept)
+    check("and after it, with the older certificates",
+          len(kept) == 2 and "other settings" in kept[0] and "older certificates" in kept[1], kept)
     site.kill(3)
     os.rename(site.path("m3"), site.path("away"))
     shutil.copytree(os.path.join(other, "m3"), site.path("m3"))
     site.start(3)
     site.wait_state(MEMBER, 3)
     shutil.copy(site.path("away/synod.default"), site.path("m3"))
-    says(check, "a checkout that has not pulled is told so", site.apply(), 0, "  m3: running with settings that this directory has never", "git pull")
-    says(check, "the rest of a rollout is named", site.command("apply", other), 0, "  m1, m2: running with other settings", "  m1, m2: using older")
+    says(check, "a checkout that has not pulled is told so",
+         site.apply(), 0, "  m3: running with settings that this directory has never", "git pull")
+    says(check, "the rest of a rollout is named", site.command("apply", other), 0, "  m1, m2: running with other settings",
+         "  m1, m2: using older")
     site.kill(3)
     site.start(3, more={"ETCD_SETTINGS_STAMP": ""})
     site.wait_state(MEMBER, 3)
@@ -419,7 +423,8 @@ def disasters(check, site):
     says(check, "which are refused", site.apply("--prune"), 1, "different clusters")
     site.kill(1, 2, 6, erase=True)
     site.start(1, 2, 6)
-    says(check, "erased hosts form no second cluster", site.apply("--bootstrap"), 1, "records that this cluster exists", "--ssh --restore FILE")
+    says(check, "erased hosts form no second cluster", site.apply("--bootstrap"), 1, "records that this cluster exists",
+         "--ssh --restore FILE")
     site.kill(1, 2, 6)
     site.describe([7])
     site.start(7)
