@@ -35,6 +35,7 @@ MISTAKES = [
     *((ONE + f"settings:\n  log-format: json\n  {setting}", 5, said) for setting, said in [
         ("log-levle: info", 'did you mean "log-level"'), ("log-level: loud", "debug, info"), ("name: a", "follows from members"),
         ("initial-cluster-state: new", "chosen by synod init"), ("force-new-cluster: true", "single start"),
+        ("settings-stamp: ab", "chosen by synod init"),
         ("max-wals: 3", "no effect"), ("heartbeat-interval: soon", "heartbeat-interval"), ("election-timeout: 200", "5 times"),
         ("bcrypt-cost: 99", "from 4 to 31"), ("auto-compaction-retention: long", "hours"), ("auto-compaction-mode: revision", "revisions"),
         ("listen-peer-urls: http://0.0.0.0:2380", "https"), ("listen-client-urls: https://0.0.0.0:1", "client-port"),
@@ -94,7 +95,8 @@ def first_run(o):
     check("and the next command", "synod apply prod --ssh --bootstrap\n" in done.stdout, done.stdout)
     check("and the dashboard", "https://10.0.0.1:2379/" in done.stdout and not done.stderr, done)
     check.equal("IPv6 hosts get brackets", variables(prod / "m2/synod.default")["ETCD_ADVERTISE_CLIENT_URLS"], "https://[2001:db8::2]:2379")
-    check.equal("only these are public", {p.name for p in prod.rglob("*") if p.stat().st_mode & 0o77}, {"cluster.yaml", ".gitignore"})
+    check.equal("only these are public", {p.name for p in prod.rglob("*") if p.stat().st_mode & 0o77},
+                {"cluster.yaml", ".gitignore", ".gitattributes"})
     secrets = [data.strip() for name, data in contents(prod / "secrets").items() if name.endswith((".key", ".password"))]
     public = b"".join([*contents(prod / "m1").values(), (prod / "cluster.yaml").read_bytes(), done.stdout.encode()])
     check("no secret reaches a member, the description or the terminal", len(secrets) == 6 and not any(one in public for one in secrets))
@@ -109,7 +111,8 @@ def first_run(o):
     check("servers have no common name", "CN" not in output("openssl", "x509", "-noout", "-subject", "-in", prod / "m1/server.crt"))
     output("git", "init", "-q", cwd=prod)
     check.equal("git sees no secret",
-                output("git", "ls-files", "-o", "--exclude-standard", cwd=prod).split(), [".gitignore", "cluster.yaml"])
+                output("git", "ls-files", "-o", "--exclude-standard", cwd=prod).split(), [".gitattributes", ".gitignore", "cluster.yaml"])
+    check("and merges two operators' records", "merge: union" in output("git", "check-attr", "merge", "bootstrapped", cwd=prod))
     shutil.rmtree(prod / ".git")
     if shutil.which("shellcheck"):
         check.equal("shellcheck accepts the scripts", output("shellcheck", prod / "m2/install", prod / "archiver/install"), "")
@@ -339,7 +342,8 @@ def member_runs(o):
 
 def test(run):
     operator = Operator(run)
-    for part in first_run, later_runs, new_secrets, stamps, archiver, company_cas, replaced_cas, interruptions, edits, mistakes, member_runs:
+    for part in (first_run, later_runs, new_secrets, stamps, archiver, company_cas, replaced_cas, interruptions, edits,
+                 mistakes, member_runs):
         part(operator)
     operator.check.finish()
 

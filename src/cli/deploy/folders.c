@@ -219,24 +219,28 @@ static bool write_user(struct init *init, const char *user)
     return init_write(init, init_format(init, "%s.env", user), text, 0600);
 }
 
-/* Each folder has a .gitignore of its own. This one may also have the operator's lines. */
-static bool ignore_user_files(struct init *init)
+/* The file may also have the operator's lines. */
+static bool provide_line(struct init *init, const char *name, const char *line)
 {
     const char *text;
-    if (!init_read(init, ".gitignore", &text))
+    if (!init_read(init, name, &text))
         return false;
     text = text != NULL ? text : "";
     const char *lines = init_format(init, "\n%s\n", text);
-    if (strstr(lines, "\n/*.env\n") != NULL || strstr(lines, "\n/*.env\r\n") != NULL)
+    if (strstr(lines, init_format(init, "\n%s\n", line)) != NULL ||
+        strstr(lines, init_format(init, "\n%s\r\n", line)) != NULL)
         return true;
     const char *gap = text[0] != '\0' && text[strlen(text) - 1] != '\n' ? "\n" : "";
-    return init_write(init, ".gitignore", init_format(init, "%s%s/*.env\n", text, gap), 0644);
+    return init_write(init, name, init_format(init, "%s%s%s\n", text, gap, line), 0644);
 }
 
 bool folders_write(struct init *init)
 {
     const struct description *d = &init->description;
-    bool good = ignore_user_files(init) && write_user(init, "root");
+    /* Each folder has a .gitignore of its own. Two operators both append to `bootstrapped`. */
+    bool good = provide_line(init, ".gitignore", "/*.env") &&
+                provide_line(init, ".gitattributes", "/bootstrapped merge=union") &&
+                write_user(init, "root");
     for (size_t i = 0; good && i < d->users_count; i++)
         good = write_user(init, d->users[i].name);
     for (size_t i = 0; good && i < d->members_count; i++)

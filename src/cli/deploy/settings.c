@@ -362,6 +362,8 @@ const char *settings_of_member(struct init *init, const struct described_member 
         {"peer-trusted-ca-file", HOST_FILES "peer-ca.crt"},
         {"peer-client-cert-auth", "true"},
         {RETENTION, RETENTION_DEFAULT},
+        {"settings-stamp", description_stamp(d, &init->arena)},
+        {"expect-archiver", d->archive.text != NULL ? "true" : NULL},
     };
     struct options options;
     const char *text = "";
@@ -380,7 +382,5 @@ const char *settings_of_member(struct init *init, const struct described_member 
         text = init_format(init, "%s%s=%s\n", text, variable, init_quote(init, value));
     }
     options_release(&options);
-    return init_format(init, "%sETCD_SETTINGS_STAMP=%s\n%s", text,
-                       description_stamp(d, &init->arena),
-                       d->archive.text != NULL ? "ETCD_EXPECT_ARCHIVER=true\n" : "");
+    return text;
 }
