@@ -1,7 +1,6 @@
 /* Advice for a cluster from `synod init` (described.h). */
 #include "monitor/described.h"
 
-#define APPLY_PRUNE "`synod apply DIR --ssh --prune`"
 #define RENEW                                                                                      \
     "Run " APPLY ", which renews the certificates and installs them without a restart. For a CA, " \
     "see \"Replace the CAs and passwords\" in doc/operations/tls.md."

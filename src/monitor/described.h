@@ -5,6 +5,7 @@
 #include "monitor/health.h"
 
 #define APPLY "`synod apply DIR --ssh`"
+#define APPLY_PRUNE "`synod apply DIR --ssh --prune`"
 #define APPLY_RESTORE "`synod apply DIR --ssh --restore FILE`"
 
 enum remedy {

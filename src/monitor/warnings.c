@@ -593,7 +593,7 @@ static void find_lost_quorum(const struct view *view, struct cluster_health *hea
         "Writes that it lacks are lost; if a backup is newer, restore that instead%s",
         view_names(view, lost, " and ").text, name, quote, known ? path : "DATA_DIR", quote,
         view->described ? " (" APPLY_RESTORE "). After the recovery, move the other members' data "
-                          "directories aside, and run " APPLY ", which starts and adds them."
+                          "directories aside, and run " APPLY_PRUNE ", which starts and adds them."
                         : ". Then add the others back, one at a time: move the data directory "
                           "aside, run `synod member add NAME --peer-urls URL`, and start the "
                           "member with the flags that this prints.");

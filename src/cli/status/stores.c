@@ -91,7 +91,7 @@ void stores_report_foreign(struct survey *survey, const struct session *session)
         "Otherwise run `synod snapshot save FILE --endpoints ENDPOINT` for each side. Then stop "
         "the members of the side that you give up, move their data directories aside, and ";
     const char *add = is_from_init(survey->best)
-                          ? "run `synod apply DIR --ssh`."
+                          ? "run `synod apply DIR --ssh --prune`."
                           : "add them to the other side (`synod help member`). If it still lists "
                             "them, remove them first.";
     json_t *health = json_object_get(survey->best, "verdict");
@@ -121,8 +121,9 @@ void stores_report_unlisted(struct survey *survey)
 {
     static const char advice[] =
         "If it has no data yet, add it (`synod help member`). " RECOVERED OTHERWISE;
-    static const char described[] = "If it has no data, `synod apply DIR --ssh` adds it. " RECOVERED
-                                    "Then run that command. " OTHERWISE;
+    static const char described[] =
+        "If it has no data, `synod apply DIR --ssh --prune` adds it. " RECOVERED
+        "Then run that command. " OTHERWISE;
     if (strcmp(survey_health(survey, "health"), "unavailable") == 0)
         return; /* the member list may be outdated */
     for (void *at = json_object_iter(survey->round); at != NULL;

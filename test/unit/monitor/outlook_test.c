@@ -208,7 +208,7 @@ static void a_cluster_from_init_is_repaired_through_its_directory(void **state)
         report->lost = i > 0;
         report->votes = i == 0;
     }
-    expect_advice("synod member add", apply);
+    expect_advice("synod member add", "`synod apply DIR --ssh --prune`");
 }
 
 static void a_generated_certificate_is_renewed_by_a_restart(void **state)
