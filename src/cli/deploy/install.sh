@@ -15,7 +15,7 @@ usage="usage: $0 [--force] [--keep-data] [--new-peer-url] [--known-stamps STAMP,
   --force         restart a member that the quorum needs, overwrite unknown settings, or restore a running member
   --keep-data     this host's data is meant for $name, although it had another name or cluster token
   --new-peer-url  the cluster has the folder's peer URL, from synod member update
-  --known-stamps  refuse to overwrite settings that have another stamp
+  --known-stamps  refuse to overwrite settings that have another stamp; "any" accepts all
   --stop          only stop the service
   --restore       restore a snapshot, move the old data aside, and do not start
   --without       leave these members out of the restored cluster"
@@ -106,7 +106,7 @@ check_folder() {
             "synod init runs. Then run 'synod apply DIR --ssh', or run synod init again and copy the new folder"
     fi
     stamp=$(setting ETCD_SETTINGS_STAMP "$settings")
-    [ -z "$known_stamps" ] || [ -n "$force" ] || [ -z "$stamp" ] ||
+    [ "${known_stamps:-any}" = any ] || [ -n "$force" ] || [ -z "$stamp" ] ||
         is_listed "$stamp" "$known_stamps,$(setting ETCD_SETTINGS_STAMP "$wanted")" ||
         fail "this host has settings that your directory does not know (stamp $stamp), so nothing was changed. Another" \
             "operator may have installed them: update your checkout. To overwrite them, add --force"

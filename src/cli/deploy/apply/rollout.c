@@ -17,7 +17,7 @@ struct rollout {
     struct apply *apply;
     bool force;
     member_set done;         /* installed, or skipped */
-    const char *stamps;      /* that this directory has recorded; NULL: no cluster exists yet */
+    const char *stamps;      /* for --known-stamps */
     const char *unreachable; /* the hosts that were skipped */
     size_t visited;
     size_t total;
@@ -37,7 +37,7 @@ static const char *known_stamps(struct apply *apply)
     const struct lines stamps = record_lines(apply, "stamp");
     const char *list = "none";
     if (record_read(apply, &cluster_id) != RECORD_CLUSTER && !any_member(&apply->view))
-        return NULL;
+        return "any"; /* stamps are recorded only once the cluster exists */
     for (size_t i = 0, used = 0; i < stamps.count; i++) {
         const char *stamp = stamps.of[i];
         if (stamp[0] != '\0' && stamp[strspn(stamp, "0123456789abcdef")] == '\0')
@@ -47,23 +47,23 @@ static const char *known_stamps(struct apply *apply)
 }
 
 /* False: the run must end; `why` has the reason. */
-static bool install(struct rollout *rollout, const char *folder, const char *host, bool url_known)
+static bool install(struct rollout *rollout, const char *folder, const char *host, bool url_known,
+                    const char *effect)
 {
     struct apply *apply = rollout->apply;
     const char *arguments[5] = {NULL};
     size_t count = 0;
-    remote_say(apply, "[%zu/%zu] %s %s on %s", ++rollout->visited, rollout->total,
-               apply->dry_run ? "would install" : "installing", folder, host);
+    remote_say(apply, "[%zu/%zu] %s %s on %s%s", ++rollout->visited, rollout->total,
+               apply->dry_run ? "would install" : "installing", folder, host,
+               apply->dry_run ? effect : "");
     if (apply->dry_run)
         return true;
     if (rollout->force)
         arguments[count++] = "--force";
     if (url_known)
         arguments[count++] = "--new-peer-url";
-    if (rollout->stamps != NULL) {
-        arguments[count++] = "--known-stamps";
-        arguments[count] = rollout->stamps;
-    }
+    arguments[count++] = "--known-stamps";
+    arguments[count] = rollout->stamps;
     enum remote_result result = remote_install(apply, folder, host, arguments, NULL);
     if (result == REMOTE_FAILED)
         return text_fail(
@@ -102,6 +102,17 @@ static enum turn turn_of(const struct apply *apply, size_t index)
     return member != NULL && member->leads ? TURN_LEADER : TURN_FOLLOWER;
 }
 
+static const char *effect_on(struct apply *apply, const struct plan_host *host)
+{
+    if (host->state == HOST_SILENT)
+        return ", which does not answer, and start it";
+    if (host->stamp[0] == '\0')
+        return ", which does not report its settings";
+    return strcmp(host->stamp, description_stamp(&apply->description, &apply->arena)) != 0
+               ? ", and restart it with other settings"
+               : ", which has these settings";
+}
+
 static bool install_members(struct rollout *rollout, enum turn last)
 {
     struct apply *apply = rollout->apply;
@@ -111,7 +122,8 @@ static bool install_members(struct rollout *rollout, enum turn last)
             if ((rollout->done >> i & 1) != 0 || turn_of(apply, i) != turn)
                 continue;
             rollout->done |= (member_set)1 << i;
-            if (!install(rollout, described->name, described->host, member_of(apply, i) != NULL))
+            if (!install(rollout, described->name, described->host, member_of(apply, i) != NULL,
+                         effect_on(apply, &apply->view.hosts[i])))
                 return false;
         }
     }
@@ -138,7 +150,7 @@ static bool install_archiver(struct rollout *rollout)
     if (description->archive.text == NULL)
         return true;
     if (description->archive_host.text != NULL)
-        return install(rollout, ARCHIVER_NAME, description->archive_host.text, false);
+        return install(rollout, ARCHIVER_NAME, description->archive_host.text, false, "");
     fputs("synod apply: warning: the archiver was not installed, because " DESCRIPTION_FILE
           " names no host for it. Run `synod init DIR --archive-host HOST`, or copy its folder by "
           "hand.\n",
