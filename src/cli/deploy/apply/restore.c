@@ -11,6 +11,7 @@
 
 #include "cli/backup/backup.h"
 #include "cli/deploy/apply/remote.h"
+#include "cli/deploy/init.h"
 #include "net/http/client.h"
 
 #define RECORD_KIND "restore"
@@ -364,6 +365,13 @@ bool restore_run(struct apply *apply, const struct restore_request *request)
     if (start(&r, present(&r)) != present(&r))
         return text_fail(&apply->why, "\nAll members are restored, but serve only once all have "
                                       "started. Remove the cause, and run this command again.");
-    forget_gone(apply, request->gone);
+    for (size_t i = 0; i < apply->description.members_count; i++) {
+        const char *name = apply->description.members[i].name;
+        if (!has(present(&r), i))
+            continue;
+        lines_add(&apply->arena, &apply->installed, name);
+        (void)unlink(arena_print(&apply->arena, "%s/%s/" UNREPORTED, apply->directory, name));
+    }
+    forget_gone(apply, request->gone & r.running);
     return true;
 }

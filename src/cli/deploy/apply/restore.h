@@ -12,7 +12,7 @@ struct restore_request {
 };
 
 /* Stops, restores and starts all members that are not gone. In a dry run, it only prints the plan.
- * After a restore, `apply` no longer lists the gone hosts.
+ * After a restore, `apply` no longer lists gone hosts that still answer.
  * False: `why` has the reason. */
 bool restore_run(struct apply *apply, const struct restore_request *request);
 
