@@ -77,7 +77,8 @@ struct apply {
     bool json;
     bool ssh;
     bool set_passwords;
-    bool hook; /* --leaving was given */
+    member_set gone; /* hosts that a restore has left out: they count as silent former members */
+    bool hook;       /* --leaving was given */
     uint64_t timeout_ms;
     char root_password[PASSWORD_MAX]; /* empty: there is none */
     char record_path[PATH_MAX];

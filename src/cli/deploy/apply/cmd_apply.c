@@ -145,7 +145,7 @@ static enum exit_code change(struct apply *apply, const struct options *options,
     if (apply->dry_run)
         return EXIT_CODE_OK;
     apply->set_passwords = true;
-    apply->scope = gone != 0 ? SCOPE_KEEP : apply->scope;
+    apply->scope = gone != 0 && apply->prune ? SCOPE_ADD : apply->scope;
     return rollout_run(apply, options_bool(options, "force"), ~(member_set)0);
 }
 

@@ -83,6 +83,10 @@ void hosts_ask(struct apply *apply)
     apply->view.installs = apply->ssh;
     record_recall(apply);
     for (size_t i = 0; i < apply->endpoints_count; i++) {
+        if (i < apply->view.hosts_count && (apply->gone >> i & 1) != 0) {
+            rpc_forget(&targets[i].rpc);
+            apply->view.hosts[i].was_member = true;
+        }
         const Synod__StateResponse *response = (const void *)targets[i].rpc.response;
         bool member = response != NULL && state_of(response) == HOST_MEMBER;
         if (i < apply->view.hosts_count) {

@@ -4,6 +4,7 @@
  *     cluster ID                the cluster has had a quorum; no bootstrap is permitted again
  *     member URL                this host has been a member
  *     stamp HEX                 this directory has had these settings
+ *     restore REVISION          a restore has begun, which starts at this revision
  *
  * A file that cannot be read or understood forbids a bootstrap too. The order of the other lines
  * does not matter, so both sides of a merge count, even between conflict markers. */

@@ -337,22 +337,6 @@ static bool restore_all(const struct restore *r)
     return false;
 }
 
-/* One that still answers would look like a second cluster, and fail the rest of the run. */
-static void forget_gone(struct apply *apply, member_set gone)
-{
-    size_t count = 0;
-    for (size_t i = 0; i < apply->description.members_count; i++) {
-        if (has(gone, i))
-            continue;
-        apply->description.members[count] = apply->description.members[i];
-        apply->view.hosts[count] = apply->view.hosts[i];
-        apply->endpoints[count++] = apply->endpoints[i];
-    }
-    apply->description.members_count = apply->view.hosts_count = apply->endpoints_count = count;
-    apply->link_index = 0;
-    link_close(apply);
-}
-
 bool restore_run(struct apply *apply, const struct restore_request *request)
 {
     struct restore r = {.apply = apply, .request = request};
@@ -372,6 +356,7 @@ bool restore_run(struct apply *apply, const struct restore_request *request)
         lines_add(&apply->arena, &apply->installed, name);
         (void)unlink(arena_print(&apply->arena, "%s/%s/" UNREPORTED, apply->directory, name));
     }
-    forget_gone(apply, request->gone & r.running);
+    apply->gone = request->gone;
+    link_close(apply);
     return true;
 }
