@@ -41,7 +41,7 @@ class Restores:
         return code, output
 
     def scripts(self) -> list[str]:
-        return [call for call in self.calls if "/folder/install" in call]
+        return [call for call in self.calls if "/folder/install" in call and "--check-restore" not in call]
 
     def steps(self) -> list[str]:
         return [("stop" if "--stop" in call else "restore" if "--restore" in call else "start") + " " + re.findall(r"/(m\d)\.", call)[0]
@@ -87,6 +87,8 @@ def restores(check: cluster.Checks, r: Restores) -> None:
     says(check, "a failed restore", r.apply("--yes", "--bump-revision=5", fail=f"{host(2)}.*--restore"), 1, "run this command again")
     check.equal("starts no member", r.steps(), STOP + RESTORE[:2])
     check.equal("a second one exceeds the first, despite the flag", r.bumps(), {2 * MARGIN + 2})
+    says(check, "a host that cannot restore", r.apply("--yes", fail=f"{host(3)}.*--check-restore"), 1, "No host was changed")
+    check.equal("stops no member", r.steps(), [])
     says(check, "a failed stop", r.apply("--yes", fail=f"{host(3)}.*--stop"), 1, "no data was moved", "--gone")
     check.equal("starts the others again", r.steps(), STOP + START[:2])
     says(check, "a gone host", r.apply("--yes", "--gone=m2", f"--bump-revision={9 * MARGIN}"), 0, "m2 is declared gone, but answers")

@@ -24,7 +24,8 @@ SCP = """#!/bin/bash
 while [ "$1" != -- ]; do shift; done
 copy=$HOSTS/${3%%:*}/${3#*:}
 cp -r "$2" "$copy"
-echo 'echo "$HOST $*" >>"$HOSTS/runs"; echo script output; [ ! -e "$HOSTS/$HOST.fails" ]' >"$copy/install"
+echo 'echo "$HOST $*" >>"$HOSTS/runs"; echo script output
+[ ! -e "$HOSTS/$HOST.needed" ] || exit 3; [ ! -e "$HOSTS/$HOST.fails" ]' >"$copy/install"
 """
 SUDO = '#!/bin/sh\nexec "$@"\n'
 DIRECTORY = "-o a:b $(touch injected) 'c"
@@ -96,6 +97,12 @@ def later_runs(operator: Operator, check: cluster.Checks) -> None:
     done = operator.apply()
     check("the first failed script ends the run", (done.returncode, operator.visited()) == (1, [3, 2]) and "m2" in done.stderr, done)
     fails.unlink()
+    needed = operator.mark(2, "needed")
+    done = operator.apply("--overwrite")
+    check("a member that must not stop holds up no other host, and fails the run",
+          (done.returncode, operator.visited()) == (1, [3, 2, 1, 9]) and "needs them: m2" in done.stderr, done)
+    check("--overwrite keeps that guard", all("--known-stamps any" in line and "--force" not in line for line in operator.runs))
+    needed.unlink()
     site.client("member", "remove", "m3")
     operator.apply()
     check.equal("a host that was removed is not started", sorted(operator.visited()), [1, 2, 9])

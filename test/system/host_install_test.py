@@ -277,7 +277,7 @@ def quorum(s: Site) -> None:
     misleading = {"SYNOD_ENDPOINTS": "127.0.0.13:2379", "SYNOD_CACERT": "/missing", "ETCDCTL_USER": "a:b", "SYNOD_TIMEOUT": "x"}
     results = cluster.side_by_side([functools.partial(host.install, **misleading) for host in (m1, m2)])
     for address, done in zip(("its own metrics URL", "IPv6"), results):
-        s.expect(f"a needed member keeps running, with {address}", done, 1, False, "must not stop")
+        s.expect(f"a needed member keeps running, with {address}", done, 3, False, "must not stop")
     s.check("it gets the certificates, but not the settings", m1.settings.read_text() == before
             and (m1.files / "peer.crt").read_text() == (s.home / "prod/m1/peer.crt").read_text())
     s.expect("--force restarts it", m1.install("--force"), 0, True)
@@ -293,6 +293,15 @@ def quorum(s: Site) -> None:
 def moves(s: Site) -> None:
     m3 = s.hosts[2]
     s.expect("another cluster's m1 is refused", s.hosts[0].install(folder="other/m1"), 1, False, "--keep-data")
+    s.expect("also for a restore", s.hosts[0].install("--check-restore", folder="other/m1"), 1, False, "another token")
+    s.expect("which its own folder may begin", s.hosts[0].install("--check-restore"), 0, False)
+    shutil.copytree(s.home / "prod/m1", s.home / "stale")
+    shutil.copy(s.home / "other/m1/peer-ca.crt", s.home / "stale")
+    s.expect("a stale folder brings back no CA", s.hosts[0].install("--known-stamps", "none", folder="stale"), 1, False, "has CAs")
+    m3.install("--stop")
+    s.expect("a member that was left out does not start with its data", m3.install("--new-member"), 1, False, "second one")
+    m3.install()
+    m3.wait_active()
     s.edit("127.0.0.13", "127.0.0.14")
     s.expect("so is a peer URL that the others do not know", m3.install("--force"), 1, False, "synod member update m3")
     replace(m3.settings, "ETCD_NAME=m3", 'ETCD_NAME="by-hand"')
@@ -326,6 +335,9 @@ def archiver(s: Site) -> None:
     s.synod("init", "prod")
     s.expect("a new location takes a new key", host.install(), 0, True)
     s.check("the old key is saved", (host.files / "archive.key.old").read_text() == old_key != (host.files / "archive.key").read_text())
+    shutil.copytree(s.home / "prod/archiver", s.home / "old-archiver")
+    (s.home / "old-archiver/archive.key").write_text(old_key)
+    s.expect("a stale folder does not bring it back", host.install("--known-stamps", "none", folder="old-archiver"), 1, False, "newer")
     s.edit("/var/lib/second", "s3://backups/prod")
     (host.root / "etc/ssl/certs").mkdir(parents=True)
     shutil.copy(s.home / "prod/secrets/client-ca.crt", host.root / "etc/ssl/certs/ca-certificates.crt")

@@ -9,16 +9,20 @@ valid_from=0
 valid_until=0
 
 # Run this as root on the host. It installs the files beside it, and starts the service. It can be repeated.
-usage="usage: $0 [--force] [--keep-data] [--new-peer-url] [--known-stamps STAMP,...]
+usage="usage: $0 [--force] [--keep-data] [--new-peer-url] [--new-member] [--known-stamps STAMP,...]
        $0 --stop
+       $0 --check-restore
        $0 --restore FILE --bump-revision N [--without NAME,...] [--force]
   --force         restart a member that the quorum needs, overwrite unknown settings, or restore a running member
   --keep-data     this host's data is meant for $name, although it had another name or cluster token
   --new-peer-url  the cluster has the folder's peer URL, from synod member update
-  --known-stamps  refuse to overwrite settings that have another stamp; "any" accepts all
+  --new-member    the cluster lacks this member, so refuse to start it with old data
+  --known-stamps  refuse to overwrite settings with another stamp, or to bring back old keys; 'any' accepts all
   --stop          only stop the service
+  --check-restore check that a restore could begin here, and change nothing
   --restore       restore a snapshot, move the old data aside, and do not start
-  --without       leave these members out of the restored cluster"
+  --without       leave these members out of the restored cluster
+Exit codes: 0 success, 1 failure, 2 usage error, 3 the restart must wait, because the quorum needs the member."
 set -eu
 umask 077
 PATH=$PATH:/usr/sbin:/sbin
@@ -32,7 +36,7 @@ swapping=/etc/synod/.restore      # exists while a restore replaces the data
 key=/etc/synod/archive.key
 draft=/run/.$unit.draft
 own='# Settings for this host only go below this line. The install script keeps them.'
-changed='' force='' keep_data='' new_peer_url='' known_stamps='' stop='' snapshot='' bump='' without=''
+changed='' force='' keep_data='' new_peer_url='' known_stamps='' new_member='' check_only='' postponed='' stop='' snapshot='' bump='' without=''
 
 # The terminal may be gone, which must not interrupt a change.
 say() { printf '%s: %s\n' "$name" "$*" || true; }
@@ -52,7 +56,8 @@ setting() {
     grep -sE "^[[:space:]]*$1[[:space:]]*=" "$2" | tail -n 1 |
         sed -E "s/^[^=]*=[[:space:]]*//; s/[[:space:]]*\$//; /^'.*'\$/ { s/^.|.\$//g; b; }; s/^\"(.*)\"\$/\\1/; s/\\\\(.)/\\1/g"
 }
-identity() { setting ETCD_NAME "$1" && setting ETCD_INITIAL_CLUSTER_TOKEN "$1"; }
+token() { setting ETCD_INITIAL_CLUSTER_TOKEN "$1"; }
+identity() { setting ETCD_NAME "$1" && token "$1"; }
 # The lines that need a restart. A member that has joined has the list of members in its log.
 effective() { grep -svE '^(#|$|ETCD_(INITIAL_CLUSTER|SETTINGS_STAMP|EXPECT_ARCHIVER)=)' "$1" || true; }
 differ() { [ "$(effective "$1")" != "$(effective "$2")" ]; }
@@ -105,11 +110,28 @@ check_folder() {
         fail "these certificates are not valid by this host's clock, so nothing was changed. Check the clock here and where" \
             "synod init runs. Then run 'synod apply DIR --ssh', or run synod init again and copy the new folder"
     fi
+    if [ "${known_stamps:-any}" != any ] && [ -z "$force" ]; then check_not_stale; fi
+}
+
+certificates() { tr -d '\r\n' <"$1" | grep -o 'BEGIN CERTIFICATE-----[^-]*'; }
+
+check_not_stale() {
+    stale="so nothing was changed. Another operator may have installed them: update your checkout and its secrets. To"
+    stale="$stale overwrite them, add --overwrite to synod apply"
     stamp=$(setting ETCD_SETTINGS_STAMP "$settings")
-    [ "${known_stamps:-any}" = any ] || [ -n "$force" ] || [ -z "$stamp" ] ||
-        is_listed "$stamp" "$known_stamps,$(setting ETCD_SETTINGS_STAMP "$wanted")" ||
-        fail "this host has settings that your directory does not know (stamp $stamp), so nothing was changed. Another" \
-            "operator may have installed them: update your checkout. To overwrite them, add --force"
+    [ -z "$stamp" ] || is_listed "$stamp" "$known_stamps,$(setting ETCD_SETTINGS_STAMP "$wanted")" ||
+        fail "this host has settings that your directory does not know (stamp $stamp), $stale"
+    # Each step of a CA's replacement keeps one CA. Another cluster's host has its own checks.
+    for file in $files; do
+        case $file in *-ca.crt) ;; *) continue ;; esac
+        [ ! -e "/etc/synod/$file" ] || [ "$(token "$settings")" != "$(token "$wanted")" ] ||
+            certificates "/etc/synod/$file" | grep -qxF "$(certificates "$here/$file")" ||
+            fail "this host has CAs that your directory does not know ($file), $stale"
+    done
+    for old in "$key".old*; do
+        [ "$unit" = synod ] || ! key_changes || ! cmp -s "$old" "$here/archive.key" ||
+            fail "this host has newer settings and a newer archive key than your directory, $stale"
+    done
 }
 
 check_member() {
@@ -125,6 +147,9 @@ check_member() {
     elif [ -n "$keep_data" ]; then
         return 0 # for the same member, the flag can only mean --new-peer-url
     fi
+    [ -z "$new_member" ] || is_running ||
+        fail "this member was left out of the cluster, and its old data could form a second one, so nothing was changed." \
+            "Move the contents of $data away, and install again"
     url=$(setting ETCD_INITIAL_ADVERTISE_PEER_URLS "$draft")
     old_url=$(setting ETCD_INITIAL_ADVERTISE_PEER_URLS "$settings")
     if [ -z "$old_url" ]; then
@@ -282,7 +307,8 @@ check_may_stop() {
         status=0
         why=$(ask) || status=$?
         [ "$status" = 1 ] || break
-        [ "$(date +%s)" -lt "$deadline" ] ||
+        [ "$(date +%s)" -lt "$deadline" ] || postponed=3
+        [ -z "$postponed" ] ||
             fail "$unit needs a restart, because $reason, but $why. Only the certificates were installed. Repair what" \
                 "'synod status' shows, and install again, as 'synod apply DIR --ssh' does. To accept an outage, add --force"
         sleep 1
@@ -438,6 +464,14 @@ entries() {
     find "$directory" -mindepth 1 -maxdepth 1 ! -name lost+found ! -name .synod-restored ! -name 'synod.old-*' "$@"
 }
 
+check_restore() {
+    "$program" help snapshot | grep -q -e --root-password-hash-file ||
+        fail "$program is too old to restore with this script; install the current package first"
+    [ ! -e "$data/identity" ] || [ -z "$(token "$settings")" ] || [ "$(token "$settings")" = "$(token "$wanted")" ] ||
+        fail "this host has the data of a cluster with another token. If it is the right host, stop $unit, and move the" \
+            "contents of $data away"
+}
+
 restore() {
     [ -n "$force" ] || ! is_running ||
         fail "$unit is running, so nothing was changed. First stop all members with 'install --stop', or let" \
@@ -484,6 +518,8 @@ while [ $# -gt 0 ]; do
     --force) force=yes ;;
     --keep-data) keep_data=yes ;;
     --new-peer-url) new_peer_url=yes ;;
+    --new-member) new_member=yes ;;
+    --check-restore) check_only=yes ;;
     --stop) stop=yes ;;
     --known-stamps | --restore | --bump-revision | --without)
         [ -n "${2-}" ] || misused "$1 needs a value"
@@ -515,7 +551,7 @@ trap 'exit 1' INT TERM
 trap '[ $? = 0 ] || exit 1' EXIT
 exec 9>"/run/.$unit.install"
 flock -n 9 || { say "waiting for another install on this host" && flock 9; }
-trap 'status=$?; rm -f "$draft"; [ $status = 0 ] || exit 1' EXIT
+trap 'status=$?; rm -f "$draft"; [ $status = 0 ] || exit "${postponed:-1}"' EXIT
 halt="Do not go on to the next host; see: journalctl -u $unit"
 correct="'journalctl -u $unit' shows the cause. Correct cluster.yaml or this host, and install again, as 'synod apply DIR --ssh' does"
 
@@ -525,6 +561,10 @@ if [ -n "$stop" ]; then
     exit 0
 fi
 check_folder
+if [ -n "$check_only" ]; then
+    check_restore
+    exit 0
+fi
 write_draft
 if [ -n "$snapshot" ]; then
     restore

@@ -76,6 +76,8 @@ struct apply {
     bool dry_run;
     bool json;
     bool ssh;
+    bool force;
+    bool overwrite;
     bool set_passwords;
     member_set gone; /* hosts that a restore has left out: they count as silent former members */
     bool hook;       /* --leaving was given */

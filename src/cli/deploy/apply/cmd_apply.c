@@ -19,9 +19,11 @@ static const struct option flags[] = {
     {"json", OPTION_BOOL, .help = "print JSON"},
     {"ssh", OPTION_BOOL, .group = "Hosts",
      .help = "also install the hosts' folders, with your ssh, scp and the hosts' sudo"},
+    {"overwrite", OPTION_BOOL,
+     .help =
+         "with --ssh: replace settings and CAs that DIR does not know, such as another operator's"},
     {"force", OPTION_BOOL,
-     .help = "with --ssh: restart a member that the quorum needs, and overwrite settings that DIR "
-             "does not know"},
+     .help = "with --ssh: like --overwrite, and also restart members that the quorum needs"},
     {"restore", OPTION_STRING, .group = "Restore", .hint = "FILE",
      .help = "with --ssh: stop all members, and replace their data with this snapshot"},
     {"bump-revision", OPTION_NUMBER, .preset = "0", .maximum = INT64_MAX / 2,
@@ -139,14 +141,21 @@ static enum exit_code change(struct apply *apply, const struct options *options,
     if (!apply->ssh)
         return rounds_run(apply);
     if (!options_given(options, "restore"))
-        return rollout_run(apply, options_bool(options, "force"), 0);
+        return rollout_run(apply, 0);
     if (!restore_run(apply, &request))
         return rounds_fail(apply, false);
     if (apply->dry_run)
         return EXIT_CODE_OK;
     apply->set_passwords = true;
     apply->scope = gone != 0 && apply->prune ? SCOPE_ADD : apply->scope;
-    return rollout_run(apply, options_bool(options, "force"), ~(member_set)0);
+    enum exit_code code = rollout_run(apply, ~(member_set)0);
+    if (code != EXIT_CODE_OK)
+        print_safely(stderr,
+                     "The restore itself is complete. Do not repeat it, or new writes are lost. "
+                     "Continue with:\n"
+                     "  synod apply %s --ssh --set-passwords\n",
+                     drift_directory(apply));
+    return code;
 }
 
 static bool is_set(const struct options *options, const char *name)
@@ -157,11 +166,9 @@ static bool is_set(const struct options *options, const char *name)
 
 static enum exit_code check_flags(const struct options *options)
 {
-    static const char *const needs[][2] = {{"force", "ssh"},
-                                           {"restore", "ssh"},
-                                           {"bump-revision", "restore"},
-                                           {"gone", "restore"},
-                                           {"yes", "restore"}};
+    static const char *const needs[][2] = {{"force", "ssh"},    {"overwrite", "ssh"},
+                                           {"restore", "ssh"},  {"bump-revision", "restore"},
+                                           {"gone", "restore"}, {"yes", "restore"}};
     static const char *const excludes[][2] = {
         {"prune", "keep-members"}, {"ssh", "leaving"}, {"restore", "bootstrap"}};
     for (size_t i = 0; i < COUNT_OF(needs); i++) {
@@ -195,6 +202,8 @@ static enum exit_code run(struct options *options)
     apply->dry_run = options_bool(options, "dry-run");
     apply->set_passwords = options_bool(options, "set-passwords");
     apply->ssh = options_bool(options, "ssh");
+    apply->force = options_bool(options, "force");
+    apply->overwrite = options_bool(options, "overwrite");
     apply->json = options_bool(options, "json");
     apply->hook = options_given(options, "leaving");
     apply->timeout_ms = (uint64_t)options_duration_ns(options, "timeout") / MILLISECOND;

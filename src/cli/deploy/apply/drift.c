@@ -158,7 +158,7 @@ static void report_findings(struct survey *survey)
                               "running with settings that this directory has never applied. If "
                               "another copy is newer, update this one (git pull). To overwrite "
                               "them: ",
-                              arena_print(arena, "%s --force", ssh), 0},
+                              arena_print(arena, "%s --overwrite", ssh), 0},
         [OLD_CERTIFICATES] = {&apply->kept,
                               "using older certificates than the folder has; to install them: ",
                               ssh, 0},

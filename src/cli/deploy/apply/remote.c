@@ -16,6 +16,7 @@
 #include <unistd.h>
 
 #define SSH_FAILED 255
+#define SCRIPT_POSTPONED 3
 #define SSH_OPTIONS "-o", "ConnectTimeout=15", "-o", "ServerAliveInterval=15"
 #define COPIES ".synod-apply" /* in the home directory */
 #define AS_ROOT "[ \"$(id -u)\" = 0 ] && sudo= || sudo=sudo; "
@@ -143,6 +144,8 @@ enum remote_result remote_install(struct apply *apply, const char *folder, const
         return REMOTE_FAILED;
     }
     int status = ssh(apply, host, true, INSTALL, words);
+    if (status == SCRIPT_POSTPONED)
+        return REMOTE_POSTPONED;
     if (status == SSH_FAILED)
         text_print(&apply->why, "the connection to %s was lost while the script of %s ran.", host,
                    folder);

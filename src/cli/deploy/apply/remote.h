@@ -7,6 +7,8 @@
 enum remote_result {
     REMOTE_DONE,
     REMOTE_UNREACHABLE, /* ssh could not log in, so nothing has run */
+    REMOTE_POSTPONED,   /* the files are installed, but the quorum needs the member, so it was not
+                           restarted */
     REMOTE_FAILED,      /* the script has failed, or its result is unknown */
 };
 

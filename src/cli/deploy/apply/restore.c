@@ -233,7 +233,8 @@ static void show_plan(const struct restore *r)
             apply,
             "Left out as gone: %s. Such a host must never start with its old data. To add it "
             "again,\n"
-            "empty its /var/lib/synod, and run synod apply --ssh. Otherwise delete it from %s.",
+            "empty its /var/lib/synod, and run synod apply --ssh --prune. Otherwise delete it from "
+            "%s.",
             names(r, r->request->gone, ", "), apply->description.path);
     for (size_t i = 0; i < r->warnings.count; i++)
         remote_say(apply, "Warning: %s", r->warnings.of[i]);
@@ -296,6 +297,13 @@ static member_set start(const struct restore *r, member_set hosts)
     return on_hosts(r, hosts, "Starting", (const char *const[]){UNATTENDED, NULL}, NULL);
 }
 
+static bool check_all(const struct restore *r)
+{
+    const char *const arguments[] = {UNATTENDED, "--check-restore", NULL};
+    return on_hosts(r, present(r), "Checking", arguments, NULL) == present(r) ||
+           text_fail(&r->apply->why, "\nNo host was changed.");
+}
+
 static bool stop_all(const struct restore *r)
 {
     struct text *why = &r->apply->why;
@@ -344,7 +352,7 @@ bool restore_run(struct apply *apply, const struct restore_request *request)
         return text_fail(&apply->why, "\nNo host was changed.");
     if (apply->dry_run)
         return true;
-    if (!stop_all(&r) || !restore_all(&r))
+    if (!check_all(&r) || !stop_all(&r) || !restore_all(&r))
         return false;
     if (start(&r, present(&r)) != present(&r))
         return text_fail(&apply->why, "\nAll members are restored, but serve only once all have "

@@ -15,10 +15,10 @@
 
 struct rollout {
     struct apply *apply;
-    bool force;
     member_set done;         /* installed, or skipped */
     const char *stamps;      /* for --known-stamps */
     const char *unreachable; /* the hosts that were skipped */
+    const char *postponed;   /* the members whose restart must wait */
     size_t visited;
     size_t total;
 };
@@ -36,6 +36,8 @@ static const char *known_stamps(struct apply *apply)
     uint64_t cluster_id;
     const struct lines stamps = record_lines(apply, "stamp");
     const char *list = "none";
+    if (apply->overwrite)
+        return "any";
     if (record_read(apply, &cluster_id) != RECORD_CLUSTER && !any_member(&apply->view))
         return "any"; /* stamps are recorded only once the cluster exists */
     for (size_t i = 0, used = 0; i < stamps.count; i++) {
@@ -47,7 +49,7 @@ static const char *known_stamps(struct apply *apply)
 }
 
 /* False: the run must end; `why` has the reason. */
-static bool install(struct rollout *rollout, const char *folder, const char *host, bool url_known,
+static bool install(struct rollout *rollout, const char *folder, const char *host, const char *flag,
                     const char *effect)
 {
     struct apply *apply = rollout->apply;
@@ -58,10 +60,10 @@ static bool install(struct rollout *rollout, const char *folder, const char *hos
                apply->dry_run ? effect : "");
     if (apply->dry_run)
         return true;
-    if (rollout->force)
+    if (apply->force)
         arguments[count++] = "--force";
-    if (url_known)
-        arguments[count++] = "--new-peer-url";
+    if (flag != NULL)
+        arguments[count++] = flag;
     arguments[count++] = "--known-stamps";
     arguments[count] = rollout->stamps;
     enum remote_result result = remote_install(apply, folder, host, arguments, NULL);
@@ -78,6 +80,10 @@ static bool install(struct rollout *rollout, const char *folder, const char *hos
         return true;
     }
     apply->sent = true;
+    if (result == REMOTE_POSTPONED) { /* the other hosts may need certificates before it can stop */
+        rollout->postponed = arena_print(&apply->arena, "%s %s", rollout->postponed, folder);
+        return true;
+    }
     lines_add(&apply->arena, &apply->installed, folder);
     (void)unlink(arena_print(&apply->arena, "%s/%s/" UNREPORTED, apply->directory, folder));
     return true;
@@ -121,8 +127,11 @@ static bool install_members(struct rollout *rollout, enum turn last)
             const struct described_member *described = &apply->description.members[i];
             if ((rollout->done >> i & 1) != 0 || turn_of(apply, i) != turn)
                 continue;
+            const char *flag = !apply->has_quorum            ? NULL
+                               : member_of(apply, i) != NULL ? "--new-peer-url"
+                                                             : "--new-member";
             rollout->done |= (member_set)1 << i;
-            if (!install(rollout, described->name, described->host, member_of(apply, i) != NULL,
+            if (!install(rollout, described->name, described->host, flag,
                          effect_on(apply, &apply->view.hosts[i])))
                 return false;
         }
@@ -150,7 +159,7 @@ static bool install_archiver(struct rollout *rollout)
     if (description->archive.text == NULL)
         return true;
     if (description->archive_host.text != NULL)
-        return install(rollout, ARCHIVER_NAME, description->archive_host.text, false, "");
+        return install(rollout, ARCHIVER_NAME, description->archive_host.text, NULL, "");
     fputs("synod apply: warning: the archiver was not installed, because " DESCRIPTION_FILE
           " names no host for it. Run `synod init DIR --archive-host HOST`, or copy its folder by "
           "hand.\n",
@@ -158,13 +167,20 @@ static bool install_archiver(struct rollout *rollout)
     return true;
 }
 
-static enum exit_code fail_unreachable(const struct rollout *rollout)
+static enum exit_code fail_incomplete(const struct rollout *rollout)
 {
-    text_print(&rollout->apply->why,
-               "not installed, because ssh could not log in: %s.\nRun this command again once it "
-               "can. If a "
-               "member's host is lost, delete it from " DESCRIPTION_FILE ", and add --prune.",
-               rollout->unreachable);
+    struct text *why = &rollout->apply->why;
+    if (rollout->unreachable[0] != '\0')
+        text_print(why,
+                   "not installed, because ssh could not log in: %s.\nIf a member's host is lost, "
+                   "delete it from " DESCRIPTION_FILE ", and add --prune.\n",
+                   rollout->unreachable);
+    if (rollout->postponed[0] != '\0')
+        text_print(why,
+                   "not restarted, because the quorum needs them:%s.\n`synod status` shows what to "
+                   "repair.\n",
+                   rollout->postponed);
+    text_add(why, "To finish, run `synod apply` with --ssh again.");
     return rounds_fail(rollout->apply, false);
 }
 
@@ -182,9 +198,9 @@ static enum exit_code preview(struct rollout *rollout)
     return EXIT_CODE_OK;
 }
 
-enum exit_code rollout_run(struct apply *apply, bool force, member_set done)
+enum exit_code rollout_run(struct apply *apply, member_set done)
 {
-    struct rollout rollout = {apply, force, done, .unreachable = ""};
+    struct rollout rollout = {apply, done, .unreachable = "", .postponed = ""};
     if (!rounds_observe(apply))
         return rounds_fail(apply, false);
     choose_hosts(&rollout);
@@ -196,13 +212,13 @@ enum exit_code rollout_run(struct apply *apply, bool force, member_set done)
         return rounds_fail(apply, false);
     hosts_ask(apply);
     if (rollout.unreachable[0] != '\0' && !any_member(&apply->view))
-        return fail_unreachable(&rollout);
+        return fail_incomplete(&rollout);
     enum exit_code code = rounds_run(apply);
     if (code != EXIT_CODE_OK)
         return code;
     if (!install_members(&rollout, TURN_LEADER) || !install_archiver(&rollout))
         return rounds_fail(apply, false);
-    if (rollout.unreachable[0] != '\0')
-        return fail_unreachable(&rollout);
+    if (rollout.unreachable[0] != '\0' || rollout.postponed[0] != '\0')
+        return fail_incomplete(&rollout);
     return rounds_run(apply);
 }

@@ -5,6 +5,6 @@
 #include "cli/deploy/apply/apply.h"
 
 /* Does not visit the members in `done`, by index in the description. Ends as rounds_run does. */
-enum exit_code rollout_run(struct apply *apply, bool force, member_set done);
+enum exit_code rollout_run(struct apply *apply, member_set done);
 
 #endif
