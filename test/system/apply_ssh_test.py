@@ -76,6 +76,26 @@ def first_runs(operator: Operator, check: cluster.Checks) -> None:
     check.equal("JSON stays alone on standard output", json.loads(done.stdout)["installed"], ["m1", "m2", "m3", "archiver"])
 
 
+def stale(operator: Operator, check: cluster.Checks) -> None:
+    site = operator.site
+    description, record = site.read("cluster.yaml"), site.read("bootstrapped")
+    site.write("cluster.yaml", description.replace("settings:\n", "settings:\n  snapshot-cuont: 5\n"))
+    check.equal("a dry run rejects a misspelled setting", operator.apply("--dry-run").returncode, 2)
+    apply_test.says(check, "and a run without --ssh names it", site.apply(), 0, "snapshot-cuont")
+    site.write("cluster.yaml", description.replace("users:\n", "users:\n  new: {read: [new/]}\n"))
+    done = operator.apply("--dry-run")
+    check("a dry run plans a user that has no password yet", done.returncode == 0 and "add user new" in done.stdout, done)
+    for what, edited, forgotten in (("settings", description.replace("settings:\n", "settings:\n  audit-log: admin\n"), "stamp"),
+                                    ("member m2", re.sub("  m2: .*\n", "", description), re.escape(f"{apply_test.host(2)}:"))):
+        site.write("cluster.yaml", edited)
+        site.write("bootstrapped", re.sub(f"(?m)^.*{forgotten}.*\n", "", record))
+        done = operator.apply("--prune")
+        check(f"a checkout that does not know the {what} changes nothing",
+              done.returncode == 1 and what in done.stderr and not operator.runs and "done:" not in done.stdout, done)
+    site.write("cluster.yaml", description)
+    site.write("bootstrapped", record)
+
+
 def later_runs(operator: Operator, check: cluster.Checks) -> None:
     site = operator.site
     site.client("member", "rank", "m3", "0")
@@ -103,6 +123,7 @@ def later_runs(operator: Operator, check: cluster.Checks) -> None:
           (done.returncode, operator.visited()) == (1, [3, 2, 1, 9]) and "needs them: m2" in done.stderr, done)
     check("--overwrite keeps that guard", all("--known-stamps any" in line and "--force" not in line for line in operator.runs))
     needed.unlink()
+    stale(operator, check)
     site.client("member", "remove", "m3")
     operator.apply()
     check.equal("a host that was removed is not started", sorted(operator.visited()), [1, 2, 9])

@@ -298,6 +298,8 @@ def moves(s: Site) -> None:
     shutil.copytree(s.home / "prod/m1", s.home / "stale")
     shutil.copy(s.home / "other/m1/peer-ca.crt", s.home / "stale")
     s.expect("a stale folder brings back no CA", s.hosts[0].install("--known-stamps", "none", folder="stale"), 1, False, "has CAs")
+    append(m3.settings, "# load-balancer: lb.example.com\n")
+    s.expect("nor does it drop a load balancer", m3.install("--known-stamps", "none"), 1, False, "lb.example.com")
     m3.install("--stop")
     s.expect("a member that was left out does not start with its data", m3.install("--new-member"), 1, False, "second one")
     m3.install()

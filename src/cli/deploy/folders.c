@@ -101,6 +101,16 @@ static bool warn_if_moved(struct init *init, const struct described_member *memb
     return true;
 }
 
+/* A comment, from which the install script sees that a stale folder would drop a name. */
+static const char *load_balancer_line(struct init *init)
+{
+    const struct description *d = &init->description;
+    const char *line = "# load-balancer:";
+    for (size_t i = 0; i < d->load_balancer_count; i++)
+        line = init_format(init, "%s %s", line, d->load_balancer[i]);
+    return d->load_balancer_count > 0 ? init_format(init, "%s\n", line) : "";
+}
+
 static bool write_member(struct init *init, const struct described_member *member)
 {
     const char *name = member->name;
@@ -113,7 +123,9 @@ static bool write_member(struct init *init, const struct described_member *membe
            init_write(init, within(init, name, "peer-ca.crt"), init->peer_ca.trusted, 0600) &&
            init_write(init, within(init, name, "root.hash"), init->root_hash, 0600) &&
            init_write(init, within(init, name, MEMBER_SETTINGS),
-                      init_format(init, HEADER "%s", settings_of_member(init, member)), 0600) &&
+                      init_format(init, HEADER "%s%s", load_balancer_line(init),
+                                  settings_of_member(init, member)),
+                      0600) &&
            write_script(
                init, name, "synod",
                "client-ca.crt peer-ca.crt root.hash server.key server.crt peer.key peer.crt",

@@ -113,6 +113,7 @@ check_folder() {
     if [ "${known_stamps:-any}" != any ] && [ -z "$force" ]; then check_not_stale; fi
 }
 
+aliases() { sed -n 's/^# load-balancer: //p' "$1" 2>/dev/null | tr ' ' '\n'; }
 certificates() { tr -d '\r\n' <"$1" | grep -o 'BEGIN CERTIFICATE-----[^-]*'; }
 
 check_not_stale() {
@@ -128,6 +129,12 @@ check_not_stale() {
             certificates "/etc/synod/$file" | grep -qxF "$(certificates "$here/$file")" ||
             fail "this host has CAs that your directory does not know ($file), $stale"
     done
+    set -f
+    for alias in $(aliases "$settings"); do
+        aliases "$wanted" | grep -qxF "$alias" ||
+            fail "this host has settings with the load balancer $alias, which your directory does not list, $stale"
+    done
+    set +f
     for old in "$key".old*; do
         [ "$unit" = synod ] || ! key_changes || ! cmp -s "$old" "$here/archive.key" ||
             fail "this host has newer settings and a newer archive key than your directory, $stale"

@@ -205,10 +205,10 @@ static enum round plan_user(struct apply *apply, const struct existing *existing
     const Etcdserverpb__AuthRoleListResponse *roles = &no_names;
     const char *role = user != NULL ? name : "root";
     struct arena *arena = &apply->round;
-    char password[PASSWORD_MAX];
+    char password[PASSWORD_MAX] = ""; /* a dry run of --ssh has not created it yet */
     if (has_name(existing->users, name)) {
         roles = ask_names(apply, AUTH "UserGet", name);
-    } else if (secret_read(apply, name, password)) {
+    } else if ((apply->ssh && apply->dry_run) || secret_read(apply, name, password)) {
         plan(apply, (struct access_change){ACCESS_ADD_USER, name,
                                            arena_string(arena, bytes_text(password)),
                                            .text = arena_print(arena, "add user %s", name)});

@@ -187,6 +187,8 @@ bool record_cluster(struct apply *apply);
 bool record_append(struct apply *apply, const char *kind, const char *value);
 /* Records the description's stamp, unless that is there already or no cluster is recorded. */
 bool record_stamp(struct apply *apply);
+/* Has this directory never listed that member? False if it records no members, as after 0.5. */
+bool record_lacks_member(struct apply *apply, const char *url);
 /* The values of all lines of this kind, the oldest first. They live as long as the run. */
 struct lines record_lines(struct apply *apply, const char *kind);
 

@@ -4,6 +4,7 @@
 #include "cli/deploy/init.h"
 
 #include <stdlib.h>
+#include <unistd.h>
 
 static const struct option flags[] = {
     {"bootstrap", OPTION_BOOL, .group = "Changes",
@@ -131,11 +132,24 @@ static bool find_gone(struct apply *apply, const struct options *options, member
     return true;
 }
 
+/* A new password looks like any other in a checkout that lacks the real one. */
+static void warn_of_new_secrets(struct apply *apply)
+{
+    if (apply->ssh && !apply->dry_run &&
+        unlink(arena_print(&apply->arena, "%s/" SECRETS "/" UNREPORTED, apply->directory)) == 0)
+        print_safely(stderr,
+                     "synod apply: warning: new secrets were created in %s/" SECRETS
+                     ", so update your safe copy. If another operator has "
+                     "added the same user, take their password file instead.\n",
+                     apply->directory);
+}
+
 static enum exit_code change(struct apply *apply, const struct options *options, member_set gone)
 {
     const struct restore_request request = {options_string(options, "restore"),
                                             options_number(options, "bump-revision"), gone,
                                             options_bool(options, "yes")};
+    warn_of_new_secrets(apply);
     if (!link_init(apply))
         return rounds_fail(apply, false);
     if (!apply->ssh)
@@ -212,6 +226,7 @@ static enum exit_code run(struct options *options)
     arena_init(&apply->arena, cli_mem());
     arena_init(&apply->round, cli_mem());
     if (!description_read(apply->directory, &apply->description, &apply->why) ||
+        (apply->ssh && !settings_check(&apply->description, &apply->why)) ||
         !list_hosts(apply, options) || !find_gone(apply, options, &gone))
         report_why(apply, "");
     else

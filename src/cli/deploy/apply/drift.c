@@ -235,15 +235,21 @@ const char *drift_directory(struct apply *apply)
 bool drift_note(struct apply *apply)
 {
     const struct description *description = &apply->description;
-    char ignored[200];
+    char buffer[1024];
+    struct text problem = text_of(buffer, sizeof buffer);
     if (apply->view.directory == NULL)
         return false;
+    if (!settings_check(description, &problem)) {
+        lines_add(&apply->round, &apply->kept,
+                  arena_print(&apply->round, "the settings cannot be installed: %s", problem.data));
+        return false;
+    }
     struct survey survey = {
         .apply = apply,
         .init = {.directory = apply->directory,
                  .description = *description,
                  .facts[RECORDED_TOKEN] = description->recorded[RECORDED_TOKEN].text,
-                 .error = text_of(ignored, sizeof ignored)},
+                 .error = text_of(buffer, sizeof buffer)},
         .stamp = description_stamp(description, &apply->round),
         .stamps = record_lines(apply, "stamp"),
     };

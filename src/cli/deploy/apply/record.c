@@ -2,7 +2,7 @@
  *
  *     requested URL URL URL     a bootstrap of these hosts may have begun; only they may repeat it
  *     cluster ID                the cluster has had a quorum; no bootstrap is permitted again
- *     member URL                this host has been a member
+ *     member URL                this host has been a listed member
  *     stamp HEX                 this directory has had these settings
  *     restore REVISION          a restore has begun, which starts at this revision
  *
@@ -151,11 +151,17 @@ bool record_members(struct apply *apply)
     bool good = true;
     for (size_t i = 0; good && i < apply->view.members_count; i++) {
         const char *url = apply->view.members[i].peer_url;
-        if (url[0] != '\0' && bytes_printable(bytes_text(url)) && strchr(url, ' ') == NULL &&
-            !has_word(&members, url))
+        if (plan_host_of(&apply->view, &apply->view.members[i]) != NULL && !has_word(&members, url))
             good = record_append(apply, "member", url);
     }
     return good;
+}
+
+bool record_lacks_member(struct apply *apply, const char *url)
+{
+    struct lines members = record_lines(apply, "member");
+    struct lines initial = record_lines(apply, "requested");
+    return members.count > 0 && !has_word(&members, url) && !has_word(&initial, url);
 }
 
 /* The request names the initial members, also in a file that release 0.5 wrote. */

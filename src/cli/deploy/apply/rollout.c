@@ -139,6 +139,36 @@ static bool install_members(struct rollout *rollout, enum turn last)
     return true;
 }
 
+/* The scripts check this too, but only after the rounds have changed members and users. */
+static bool is_current(struct apply *apply)
+{
+    const struct plan_view *view = &apply->view;
+    const struct lines stamps = record_lines(apply, "stamp");
+    const char *own = description_stamp(&apply->description, &apply->arena);
+    const char *unknown = NULL;
+    for (size_t i = 0; i < view->hosts_count; i++) {
+        const struct plan_host *host = &view->hosts[i];
+        if (host->state == HOST_MEMBER && host->stamp[0] != '\0' && strcmp(host->stamp, own) != 0 &&
+            !lines_have(&stamps, host->stamp))
+            unknown = arena_print(&apply->arena,
+                                  "%s runs with settings that this directory has never applied",
+                                  host->name);
+    }
+    for (size_t i = 0; apply->has_quorum && i < view->members_count; i++) {
+        const struct plan_member *member = &view->members[i];
+        if (plan_host_of(view, member) == NULL && record_lacks_member(apply, member->peer_url))
+            unknown =
+                arena_print(&apply->arena,
+                            "the cluster has the member %s, which this directory has never listed",
+                            member->label);
+    }
+    return unknown == NULL || apply->overwrite || apply->force ||
+           text_fail(&apply->why,
+                     "%s, so nothing was changed.\nIf another copy is newer, update this one (git "
+                     "pull). Otherwise add --overwrite.",
+                     unknown);
+}
+
 /* A host that was removed must not be started, because an empty one that answers would be added. */
 static void choose_hosts(struct rollout *rollout)
 {
@@ -201,7 +231,7 @@ static enum exit_code preview(struct rollout *rollout)
 enum exit_code rollout_run(struct apply *apply, member_set done)
 {
     struct rollout rollout = {apply, done, .unreachable = "", .postponed = ""};
-    if (!rounds_observe(apply))
+    if (!rounds_observe(apply) || !is_current(apply))
         return rounds_fail(apply, false);
     choose_hosts(&rollout);
     if (apply->dry_run)
