@@ -190,7 +190,8 @@ static void report_findings(struct survey *survey)
     }
 }
 
-/* An archiver retries every 10 s, so one that this run has enabled cannot have reported yet. */
+/* An archiver retries every 10 s, so one that this run has enabled cannot have reported yet. After
+ * an install, the last report may be that of the old process. */
 static void note_archiver(struct apply *apply)
 {
     struct arena *arena = &apply->round;
@@ -199,10 +200,9 @@ static void note_archiver(struct apply *apply)
     const char *log =
         arena_print(arena, "`journalctl -u synod-archive` on %s", host != NULL ? host : "its host");
     bool running = strcmp(state, "running") == 0;
-    if (!running && (apply->archiver_enabled || lines_have(&apply->installed, ARCHIVER_NAME))) {
-        lines_add(
-            arena, &apply->unchecked,
-            "the archiver, which has just been set up; `synod status` shows its first report");
+    if ((!running && apply->archiver_enabled) || lines_have(&apply->installed, ARCHIVER_NAME)) {
+        lines_add(arena, &apply->unchecked,
+                  "the archiver, which has just been set up; `synod status` shows its reports");
         return;
     }
     apply->checked |= CHECK_ARCHIVER;
