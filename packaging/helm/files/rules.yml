@@ -149,7 +149,8 @@ groups:
         expr: >-
           ((synod_tls_certificate_expiry_timestamp_seconds - time()) / 86400 < 30
           unless on (job, namespace, cluster, instance) synod_notice)
-          or max by (job, namespace, cluster, cluster_id) (synod_notice{kind="certificate expiring"}
+          or max by (job, namespace, cluster, cluster_id) (
+          (synod_warning{kind="certificate expiring"} == 1 or synod_notice{kind="certificate expiring"})
           * on (job, namespace, cluster, instance) group_left (cluster_id) synod:member) == 1
         for: 1m
         labels: {severity: warning}
