@@ -298,11 +298,11 @@ def drift(check, site):
     check("and after it, with the older certificates",
           len(kept) == 2 and "other settings" in kept[0] and "older certificates" in kept[1], kept)
     site.kill(3)
-    os.rename(site.path("m3"), site.path("away"))
+    os.rename(site.path("m3"), site.path("m3-before"))
     shutil.copytree(os.path.join(other, "m3"), site.path("m3"))
     site.start(3)
     site.wait_state(MEMBER, 3)
-    shutil.copy(site.path("away/synod.default"), site.path("m3"))
+    shutil.copy(site.path("m3-before/synod.default"), site.path("m3"))
     says(check, "a checkout that has not pulled is told so",
          site.apply(), 0, "  m3: running with settings that this directory has never", "git pull")
     says(check, "the rest of a rollout is named", site.command("apply", other), 0, "  m1, m2: running with other settings",
