@@ -21,8 +21,8 @@ static const struct option flags[] = {
     {"ssh", OPTION_BOOL, .group = "Hosts",
      .help = "also install the hosts' folders, with your ssh, scp and the hosts' sudo"},
     {"overwrite", OPTION_BOOL,
-     .help =
-         "with --ssh: replace settings and CAs that DIR does not know, such as another operator's"},
+     .help = "with --ssh: go on although the cluster has members, settings or CAs that DIR does "
+             "not know"},
     {"force", OPTION_BOOL,
      .help = "with --ssh: like --overwrite, and also restart members that the quorum needs"},
     {"restore", OPTION_STRING, .group = "Restore", .hint = "FILE",
@@ -31,7 +31,7 @@ static const struct option flags[] = {
      .help =
          "raise the restored revision by at least this much, as synod archive export prints it"},
     {"gone", OPTION_LIST, .hint = "NAME,...",
-     .help = "restore without these members, whose hosts will never run again"},
+     .help = "restore without these members, which must never start with their old data"},
     {"yes", OPTION_BOOL, .help = "restore without asking for confirmation"},
     {"leaving", OPTION_LIST, .group = "Helm chart", .hint = "HOST,...",
      .help = "for the Helm chart's hook: the hosts that are about to stop. Without a quorum or "
@@ -56,11 +56,10 @@ static const struct options_spec spec = {
         "other settings or older certificates, and passwords that fail, and still exits with 0.\n"
         "\n"
         "With --ssh it also runs synod init, and installs the folders, one host at a time and the\n"
-        "leader last. A member restarts if its settings or the installed program have changed, "
-        "but\n"
-        "not while the quorum needs it. The first failure ends the run. A host that ssh cannot\n"
-        "reach is skipped, and the run fails at its end. Set users, keys and ports in\n"
-        "~/.ssh/config.\n"
+        "leader last. A member restarts if its settings or the installed program have changed.\n"
+        "The first failed install ends the run. A host that ssh cannot reach, or a restart that\n"
+        "the quorum cannot spare, is skipped, and the run fails at its end. Set users, keys and\n"
+        "ports in ~/.ssh/config.\n"
         "\n"
         "DIR/bootstrapped records that the cluster exists, and prevents a second bootstrap.\n"
         "Keep it together with cluster.yaml.\n"
