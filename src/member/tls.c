@@ -114,16 +114,6 @@ static void inspect(struct net_tls *tls, const struct tls_side *side, enum port 
         report->files = CERTIFICATE_FILES_UNTRUSTED;
 }
 
-static uint64_t leaf_expiry(struct net_tls *tls)
-{
-    struct tm parts;
-    const X509 *leaf = tls != NULL ? SSL_CTX_get0_certificate(tls_context(tls)) : NULL;
-    if (leaf == NULL || ASN1_TIME_to_tm(X509_get0_notAfter(leaf), &parts) != 1)
-        return 0;
-    time_t expires = timegm(&parts);
-    return expires > 0 ? (uint64_t)expires : 1;
-}
-
 void tls_report(struct local_member *m)
 {
     for (enum port port = 0; port < PORTS; port++) {
@@ -135,7 +125,7 @@ void tls_report(struct local_member *m)
         if (port == PORT_MEMBERS)
             inspect(m->dial_tls, side, port, &report);
         if (m->monitor != NULL)
-            monitor_set_tls(m->monitor, port, &report, leaf_expiry(side->accept));
+            monitor_set_tls(m->monitor, port, &report);
     }
     uint16_t nodes[MEMBERS_MAX];
     if (m->monitor != NULL)

@@ -284,7 +284,7 @@ void monitor_document(struct monitor *m, const struct monitor_query *query, stru
     json_object_set_new(document, "cluster_version", number(cluster_version));
     json_object_set_new(document, "oldest_release",
                         document_string(oldest_release(cluster_version)));
-    json_object_set_new(document, "stamp", document_string(m->installed.stamp));
+    json_object_set_new(document, "stamp", document_string(m->stamp));
     json_object_set_new(document, "era", number(agreement.era));
     json_object_set_new(document, "engine", document_string(agreement.engine));
     json_object_set_new(document, "quorums", document_string(agreement.quorums));

@@ -34,7 +34,7 @@ struct monitor {
     uint64_t progress_ns; /* when a slot was last applied, or no write waited */
     uint64_t served_ns;   /* when a sample last found the cluster serving; at first `opened_ns` */
     uint64_t first_served_ns; /* 0: not yet */
-    struct monitor_installed installed;
+    const char *stamp;
     struct replica_status status;
     struct report own;
     uint64_t summary_hash; /* a hash of the key facts in the last report sent */

@@ -555,16 +555,14 @@ void monitor_await_links(struct monitor *m, void (*on_linked)(void *owner))
     (void)uv_timer_start(&m->timer, on_tick, 0, TICK_MS);
 }
 
-void monitor_set_tls(struct monitor *m, enum port port, const struct report_tls *tls,
-                     uint64_t leaf_expires_s)
+void monitor_set_tls(struct monitor *m, enum port port, const struct report_tls *tls)
 {
     m->own.tls[port] = *tls;
-    m->installed.leaf_expires_s[port] = leaf_expires_s;
 }
 
-const struct monitor_installed *monitor_installed(const struct monitor *m)
+const char *monitor_stamp(const struct monitor *m)
 {
-    return &m->installed;
+    return m->stamp;
 }
 
 void monitor_adapt_wait(const struct monitor *m, struct replica_wait *wait)
@@ -635,8 +633,8 @@ struct monitor *monitor_open(const struct monitor_config *config)
     m->own.retention_s = (config->retention_ms + 999) / 1000;
     m->own.retention_revisions = config->retention_revisions;
     m->opened_ns = m->progress_ns = m->served_ns = replica_now(config->replica);
-    m->installed.stamp = config->stamp != NULL ? config->stamp : "";
-    m->view.described = m->installed.stamp[0] != '\0';
+    m->stamp = config->stamp != NULL ? config->stamp : "";
+    m->view.described = m->stamp[0] != '\0';
     m->view.expects_archiver = config->expects_archiver;
     m->own.set_aside = config->set_aside;
     (void)snprintf(m->identity_path, sizeof m->identity_path, "%s/identity", config->directory);

@@ -67,16 +67,9 @@ struct monitor_lines {
 void monitor_set_lines(struct monitor *monitor, const struct monitor_lines *lines);
 /* Puts the checksum of the limits that `synod limit` has set into this member's reports. */
 void monitor_set_limits(struct monitor *monitor, uint32_t count, uint32_t checksum);
-void monitor_set_tls(struct monitor *monitor, enum port port, const struct report_tls *tls,
-                     uint64_t leaf_expires_s);
-
-/* What `synod apply` compares with its directory. */
-struct monitor_installed {
-    const char *stamp;              /* empty: none */
-    uint64_t leaf_expires_s[PORTS]; /* Unix time; 0: there is no certificate */
-};
-
-const struct monitor_installed *monitor_installed(const struct monitor *monitor);
+void monitor_set_tls(struct monitor *monitor, enum port port, const struct report_tls *tls);
+/* Of the settings that the member was started with; empty: none. */
+const char *monitor_stamp(const struct monitor *monitor);
 /* Adapts the remedy in `wait` to a member from `synod init`. `monitor` may be NULL. */
 void monitor_adapt_wait(const struct monitor *monitor, struct replica_wait *wait);
 /* The peers with which the last trial TLS handshake has failed. */

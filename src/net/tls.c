@@ -506,6 +506,16 @@ int64_t net_tls_expires(const struct net_tls *tls)
     return tls->expires;
 }
 
+uint64_t net_tls_leaf_expires(struct net_tls *tls)
+{
+    struct tm parts;
+    const X509 *leaf = tls != NULL ? SSL_CTX_get0_certificate(tls_context(tls)) : NULL;
+    if (leaf == NULL || ASN1_TIME_to_tm(X509_get0_notAfter(leaf), &parts) != 1)
+        return 0;
+    time_t expires = timegm(&parts);
+    return expires > 0 ? (uint64_t)expires : 1;
+}
+
 /* The chain is built again, because a second CA may take over when the first has expired. */
 struct net_tls_state net_tls_inspect(struct net_tls *tls)
 {

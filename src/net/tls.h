@@ -54,6 +54,8 @@ void net_tls_refresh(struct net_tls *tls);
 uint64_t net_tls_reloads(const struct net_tls *tls);
 /* The Unix time at which our certificate or one of its CAs expires; 0: there is no certificate. */
 int64_t net_tls_expires(const struct net_tls *tls);
+/* The same for the certificate alone, as the next handshake would present it. `tls` may be NULL. */
+uint64_t net_tls_leaf_expires(struct net_tls *tls);
 
 struct net_tls_state {
     int64_t expires;    /* as net_tls_expires */

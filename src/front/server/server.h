@@ -197,7 +197,7 @@ struct front_config {
     struct front_protocol *const *listen_protocols;
     struct front_protocol *shared_protocol; /* also accepted on the API's listeners; may be NULL */
     struct net_tls *tls;                    /* borrowed; NULL: no TLS */
-    const struct net_tls *members_tls;      /* only for the certificate expiry metric; or NULL */
+    struct net_tls *members_tls;            /* only to report the certificate's expiry; or NULL */
     /* Zero selects the default, which ends each comment. */
     uint64_t request_bytes_max;     /* of a write; 1.5 MiB */
     uint32_t txn_ops_max;           /* 128 */

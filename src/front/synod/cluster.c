@@ -33,12 +33,10 @@ static void state_reply(struct call *call)
     Synod__StateResponse reply = SYNOD__STATE_RESPONSE__INIT;
     replica_wait(replica, &wait);
     monitor_adapt_wait(call->front->config.monitor, &wait);
-    if (call->front->config.monitor != NULL) {
-        const struct monitor_installed *installed = monitor_installed(call->front->config.monitor);
-        reply.stamp = arena_string(arena, bytes_text(installed->stamp));
-        reply.client_certificate_expires_s = installed->leaf_expires_s[PORT_CLIENTS];
-        reply.peer_certificate_expires_s = installed->leaf_expires_s[PORT_MEMBERS];
-    }
+    if (call->front->config.monitor != NULL)
+        reply.stamp = arena_string(arena, bytes_text(monitor_stamp(call->front->config.monitor)));
+    reply.client_certificate_expires_s = net_tls_leaf_expires(call->front->config.tls);
+    reply.peer_certificate_expires_s = net_tls_leaf_expires(call->front->config.members_tls);
     reply.state = states[wait.state];
     reply.cluster_id = wait.cluster;
     reply.member_id = wait.state == REPLICA_AWAITS_ADD ? 0 : replica_header(replica).member;

@@ -116,7 +116,6 @@ struct apply {
     struct lines installed; /* the folders that --ssh has installed */
     enum password_state passwords[DESCRIPTION_USERS_MAX + 1]; /* by passwords_user's index */
     uint64_t passwords_spent_ms;
-    unsigned reload_polls; /* rounds spent waiting for installed certificates to be loaded */
     bool archiver_enabled; /* this run has given it its login or its role */
     bool had_quorum;
     bool shown; /* `difference` is complete */
@@ -225,8 +224,7 @@ void passwords_try(struct apply *apply, const bool *exists);
 /* The value for view.directory. */
 const char *drift_directory(struct apply *apply);
 /* Compares the folders, the hosts and the archiver with the description. Adds to `kept`, `notes`,
- * `unchecked` and `checked`. True: a host that this run has installed still has older certificates.
- */
-bool drift_note(struct apply *apply);
+ * `unchecked` and `checked`. */
+void drift_note(struct apply *apply);
 
 #endif

@@ -28,7 +28,6 @@ struct survey {
     const char *stamp;
     struct lines stamps;         /* that DIR/bootstrapped has */
     const char *names[FINDINGS]; /* of the hosts with this finding; NULL: none */
-    bool reloading;
 };
 
 static void found(struct survey *survey, enum finding finding, const char *name)
@@ -36,7 +35,6 @@ static void found(struct survey *survey, enum finding finding, const char *name)
     const char *names = survey->names[finding];
     survey->names[finding] =
         names == NULL ? name : arena_print(&survey->apply->round, "%s, %s", names, name);
-    survey->reloading |= finding == OLD_CERTIFICATES && lines_have(&survey->apply->installed, name);
 }
 
 /* NULL: it is missing, or cannot be read. */
@@ -232,17 +230,17 @@ const char *drift_directory(struct apply *apply)
     return word;
 }
 
-bool drift_note(struct apply *apply)
+void drift_note(struct apply *apply)
 {
     const struct description *description = &apply->description;
     char buffer[1024];
     struct text problem = text_of(buffer, sizeof buffer);
     if (apply->view.directory == NULL)
-        return false;
+        return;
     if (!settings_check(description, &problem)) {
         lines_add(&apply->round, &apply->kept,
                   arena_print(&apply->round, "the settings cannot be installed: %s", problem.data));
-        return false;
+        return;
     }
     struct survey survey = {
         .apply = apply,
@@ -262,5 +260,4 @@ bool drift_note(struct apply *apply)
     if (description->archive.text != NULL)
         note_archiver(apply);
     arena_release(&survey.init.arena);
-    return survey.reloading;
 }

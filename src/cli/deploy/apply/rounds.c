@@ -2,7 +2,6 @@
 #include "cli/deploy/apply/apply.h"
 
 #define POLL_MS 100
-#define RELOAD_POLLS 25    /* a member looks for new certificates every second */
 #define QUIET_MS 2000      /* a shorter wait is not announced */
 #define HOOK_GRACE_MS 5000 /* longer than an election */
 
@@ -103,7 +102,7 @@ static enum round reconcile(struct apply *apply)
     if (step.verb == PLAN_REFUSE)
         return ROUND_FAILED;
     members_note(apply);
-    bool reloading = drift_note(apply);
+    drift_note(apply);
     if (!apply->shown)
         show_difference(apply, true);
     else if (apply->made.count == 0 && lines_have(&apply->difference, bootstrap_text(apply)))
@@ -111,10 +110,6 @@ static enum round reconcile(struct apply *apply)
     if (apply->dry_run || apply->changes_count > 0) {
         text_cut(&apply->why, 0);
         return apply->dry_run ? ROUND_OK : access_change(apply);
-    }
-    if (step.verb == PLAN_NOTHING && reloading && apply->reload_polls++ < RELOAD_POLLS) {
-        uv_sleep(2 * POLL_MS);
-        return ROUND_PROGRESS;
     }
     if (step.verb == PLAN_NOTHING)
         return ROUND_OK;
