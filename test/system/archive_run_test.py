@@ -352,6 +352,7 @@ def outage_and_signal(run, check, made):
         os.rename(folder + "-away", folder)
     history = archive.wait_covered()
     check.equal("the history continues after it", (history["history"], history["revision"]), (1, revision))
+    cluster.wait_until("the end is logged, which follows the write to the archive", lambda: "accessible again" in archiver.log())
     check.equal("the outage and its end are logged once",
                 [archiver.log().count(words) for words in ("cannot access the archive", "accessible again")], [1, 1])
     with open(os.path.join(cluster.ROOT, "doc/operations/metrics.md"), encoding="utf-8") as page, \
