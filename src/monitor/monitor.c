@@ -634,7 +634,8 @@ struct monitor *monitor_open(const struct monitor_config *config)
     m->own.retention_revisions = config->retention_revisions;
     m->opened_ns = m->progress_ns = m->served_ns = replica_now(config->replica);
     m->stamp = config->stamp != NULL ? config->stamp : "";
-    m->view.described = m->stamp[0] != '\0';
+    m->view.described =
+        m->stamp[0] != '\0' && !bytes_begin(bytes_text(m->stamp), bytes_text("helm-"));
     m->view.expects_archiver = config->expects_archiver;
     m->own.set_aside = config->set_aside;
     (void)snprintf(m->identity_path, sizeof m->identity_path, "%s/identity", config->directory);

@@ -331,8 +331,33 @@ def grow(check, site):
     site.describe([1, 2, 3, 4, 5], init=False)
     site.start(5)
     site.settle()
+    site.kill(5)
+    site.describe([5, 1, 2], init=False)
+    site.write("next-stamp", "helm-1")
+    says(check, "the hook refuses a shrink that would make its restarts unsafe",
+         site.apply("--prune", "--timeout", "5s", "--leaving", f"{host(3)},{host(4)}"), 1, "would restart m2")
+    os.remove(site.path("next-stamp"))
+    site.describe([1, 2, 3, 4, 5], init=False)
+    site.start(5)
+    site.settle()
     site.write("cluster.yaml", site.read("cluster.yaml").replace(host(5), host(6)))
     says(check, "a changed address is refused", site.apply("--prune"), 1, "give the new one a new name")
+
+
+def restart_guard(check, site):
+    """m3 is down. The order of the list stands for the pods' ordinals."""
+    def hook(order, stamp):
+        site.describe(order, init=False)
+        site.write("next-stamp", stamp)
+        return site.apply("--leaving=", "--dry-run", "--timeout", "5s")
+    running = re.search(r"ETCD_SETTINGS_STAMP=(\w+)", site.read("m1/synod.default"))[1]
+    says(check, "the hook refuses to restart a needed member", hook([3, 1, 2], "helm-1"), 1, "would restart m2", "allowQuorumLoss")
+    os.rename(site.path("secrets"), site.path("away"))
+    says(check, "also without its secrets", hook([3, 1, 2], "helm-1"), 1, "would restart m2")
+    os.rename(site.path("away"), site.path("secrets"))
+    says(check, "but not if nothing restarts", hook([3, 1, 2], running), 0)
+    says(check, "or if the failed member is replaced first", hook([1, 2, 3], "helm-1"), 0)
+    os.remove(site.path("next-stamp"))
 
 
 def shrink(check, site):
@@ -347,6 +372,7 @@ def shrink(check, site):
     says(check, "except with --prune", site.apply("--prune"), 0, "done: add member m2", "done: add member m3")
     site.settle()
     site.kill(3, 4, 5)
+    restart_guard(check, site)
     stale = site.folder + "-stale"
     shutil.copytree(site.folder, stale)
     site.describe([1, 2, 6])

@@ -74,9 +74,10 @@ const struct option serve_flags[] = {
              "lz4: switch an existing cluster to LZ4. "
              "on: like auto, but switch an uncompressed cluster to the slower Zstandard. "
              "off: not on this member"},
-    {"settings-stamp", OPTION_STRING, .hint = "HEX",
-     .help = "set by synod init: identifies the shared settings, so that synod apply notices an "
-             "outdated host. With it, the status advises synod init and synod apply"},
+    {"settings-stamp", OPTION_STRING, .hint = "TEXT",
+     .help = "set by synod init and the Helm chart: identifies the settings, so that synod apply "
+             "notices an outdated member. Unless it begins with helm-, the status advises "
+             "synod init and synod apply"},
     {"expect-archiver", OPTION_BOOL,
      .help = "warn if no archiver has reported 5 minutes after the cluster began to serve"},
 

@@ -384,9 +384,8 @@ static bool read_deployment(struct serve *s)
     const char *stamp = options_string(s->options, "settings-stamp");
     s->config.stamp = stamp;
     s->config.expects_archiver = options_bool(s->options, "expect-archiver");
-    return (strlen(stamp) <= STAMP_SIZE_MAX &&
-            stamp[strspn(stamp, "0123456789abcdefABCDEF")] == '\0') ||
-           text_fail(&s->error, "--settings-stamp takes up to %d hexadecimal digits",
+    return (strlen(stamp) <= STAMP_SIZE_MAX && bytes_printable(bytes_text(stamp))) ||
+           text_fail(&s->error, "--settings-stamp takes up to %d printable characters",
                      STAMP_SIZE_MAX);
 }
 

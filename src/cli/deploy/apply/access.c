@@ -231,7 +231,7 @@ static enum round plan_user(struct apply *apply, const struct existing *existing
         const char *other = roles->roles[i];
         if (strcmp(other, role) == 0 || lists_role(user, other))
             continue;
-        /* The Helm chart cannot list roles, so there a second role is no difference. */
+        /* The Helm chart's manual has users grant further roles by hand. */
         if (apply->view.directory == NULL || user == NULL)
             lines_add(arena, &apply->notes,
                       arena_print(arena, "user %s also has role %s", name, other));
@@ -255,6 +255,12 @@ static void plan_password(struct apply *apply, const char *name, enum password_s
         plan(apply, (struct access_change){
                         ACCESS_SET_PASSWORD, name, arena_string(arena, bytes_text(password)),
                         .text = arena_print(arena, "set the password of user %s", name)});
+    else if (state == PASSWORD_FAILS && apply->view.chart)
+        lines_add(arena, &apply->kept,
+                  arena_print(arena,
+                              "user %s cannot log in with the password in its Secret. To set that "
+                              "password, upgrade with authentication.setPasswords=true",
+                              name));
     else if (state == PASSWORD_FAILS)
         lines_add(arena, &apply->kept,
                   arena_print(arena,
@@ -283,6 +289,10 @@ static enum round plan_passwords(struct apply *apply, const struct existing *exi
     for (; passwords_user(apply, count) != NULL; count++)
         exists[count] = has_name(existing->users, passwords_user(apply, count));
     passwords_try(apply, exists);
+    if (apply->view.chart && passwords_hash_is_stale(apply))
+        lines_add(&apply->round, &apply->kept,
+                  "root's hash in its Secret belongs to another password, which a restore would "
+                  "bring back; see \"Change a password\" in doc/operations/kubernetes.md");
     size_t unchecked = apply->unchecked.count;
     for (size_t i = 0; i < count; i++) {
         untried += exists[i] && apply->passwords[i] == PASSWORD_UNTRIED;

@@ -17,6 +17,7 @@
 #include <limits.h>
 
 #define ASK_TIMEOUT_MS 3000 /* a host that takes longer to report its state is silent */
+#define HOOK_GRACE_MS 5000  /* longer than an election */
 
 enum round {
     ROUND_OK,       /* go on; after a whole round, nothing is left to do */
@@ -149,8 +150,9 @@ void report_end(const struct apply *apply, const char *result);
 
 /* Reads DIR/secrets/NAME.password. False: `why` has the reason. */
 bool secret_read(struct apply *apply, const char *name, char ret_password[PASSWORD_MAX]);
-/* Loads the secrets, and creates the client. False: `why` has the reason. */
-bool link_init(struct apply *apply);
+/* Loads the secrets, and creates the client. An `anonymous` one has no password, and verifies no
+ * server. False: `why` has the reason. */
+bool link_init(struct apply *apply, bool anonymous);
 /* Ends the connection and the login. */
 void link_close(struct apply *apply);
 /* Connects to this endpoint, unless it is in use, and logs in if that is needed. */
@@ -172,8 +174,16 @@ void hosts_ask(struct apply *apply);
 enum round hosts_bootstrap(struct apply *apply);
 /* Fails if two hosts serve with different members, as they do after a mistaken recovery. */
 enum round hosts_compare(struct apply *apply);
-/* The first leaving host that answers or resolves; NULL: there is none. */
-const char *hosts_leaving_present(const struct apply *apply);
+/* The status document of this host, owned; NULL: it gave none. */
+json_t *hosts_status(struct apply *apply, size_t index);
+
+/* --- hook.c ----------------------------------------------------------------------------------- */
+
+/* Can the pods restart with the template whose stamp is in DIR/next-stamp, without stopping a
+ * needed member? Reports a refusal. Call it before link_init. */
+bool hook_allows_restarts(struct apply *apply);
+/* Why a leaving host may still be a member; NULL: none of them exists. */
+const char *hook_leaving_problem(struct apply *apply);
 
 /* --- record.c --------------------------------------------------------------------------------- */
 
@@ -218,6 +228,8 @@ enum round access_change(struct apply *apply);
 const char *passwords_user(const struct apply *apply, size_t index);
 /* Tries the untried passwords of the users that exist, and updates `passwords`. */
 void passwords_try(struct apply *apply, const bool *exists);
+/* Does DIR/secrets/root.hash exist, and belong to another password than root's? */
+bool passwords_hash_is_stale(struct apply *apply);
 
 /* --- drift.c ---------------------------------------------------------------------------------- */
 

@@ -35,7 +35,7 @@ static const struct option flags[] = {
     {"yes", OPTION_BOOL, .help = "restore without asking for confirmation"},
     {"leaving", OPTION_LIST, .group = "Helm chart", .hint = "HOST,...",
      .help = "for the Helm chart's hook: the hosts that are about to stop. Without a quorum or "
-             "usable secrets, succeed with a warning unless one of them answers or resolves"},
+             "usable secrets, succeed with a warning if none of them exists"},
     {"keep-members", OPTION_BOOL,
      .help = "for the Helm chart's Job: add no members, because its list may be outdated"},
     {.name = NULL},
@@ -149,7 +149,9 @@ static enum exit_code change(struct apply *apply, const struct options *options,
                                             options_number(options, "bump-revision"), gone,
                                             options_bool(options, "yes")};
     warn_of_new_secrets(apply);
-    if (!link_init(apply))
+    if (apply->hook && !hook_allows_restarts(apply))
+        return EXIT_CODE_FAILED;
+    if (!link_init(apply, false))
         return rounds_fail(apply, false);
     if (!apply->ssh)
         return rounds_run(apply);
@@ -219,6 +221,7 @@ static enum exit_code run(struct options *options)
     apply->overwrite = options_bool(options, "overwrite");
     apply->json = options_bool(options, "json");
     apply->hook = options_given(options, "leaving");
+    apply->view.chart = apply->hook || keep;
     apply->timeout_ms = (uint64_t)options_duration_ns(options, "timeout") / MILLISECOND;
     apply->why = text_of(why, sizeof why);
     snprintf(apply->record_path, sizeof apply->record_path, "%s/bootstrapped", apply->directory);

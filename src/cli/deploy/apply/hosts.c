@@ -3,14 +3,10 @@
 
 #include "synod.pb-c.h"
 
-#include <errno.h>
-#include <poll.h>
 #include <stdlib.h>
 #include <strings.h>
-#include <unistd.h>
 
 #define BOOTSTRAP_TIMEOUT_MS 5000
-#define LOOKUP_TIMEOUT_MS 30000
 
 static const struct rpc_method rpc_bootstrap = {"/synod.Cluster/Bootstrap",
                                                 &synod__state_response__descriptor, "synod apply"};
@@ -98,6 +94,16 @@ void hosts_ask(struct apply *apply)
     targets_free(&apply->session, targets, apply->endpoints_count);
 }
 
+json_t *hosts_status(struct apply *apply, size_t index)
+{
+    Synod__HealthRequest request = SYNOD__HEALTH_REQUEST__INIT;
+    request.query = "history";
+    struct target *target = call_hosts(apply, &rpc_health, &request.base, ASK_TIMEOUT_MS, index, 1);
+    json_t *status = status_parse(target->rpc.response);
+    targets_free(&apply->session, target, 1);
+    return status;
+}
+
 enum round hosts_bootstrap(struct apply *apply)
 {
     Synod__BootstrapRequest request = SYNOD__BOOTSTRAP_REQUEST__INIT;
@@ -116,6 +122,8 @@ enum round hosts_bootstrap(struct apply *apply)
                        "%s refuses the bootstrap: its hash is not that of %s/secrets/root.password."
                        "\nTo correct that, ",
                        apply->view.hosts[i].name, apply->directory);
+            if (apply->view.chart)
+                text_add(&apply->why, "update root's hash in its Secret, and ");
             plan_advise_install(&apply->view, true, &apply->why);
             text_add(&apply->why, ".");
             round = ROUND_FAILED;
@@ -195,45 +203,4 @@ enum round hosts_compare(struct apply *apply)
         }
     }
     return ROUND_OK;
-}
-
-/* --- Leaving hosts ---------------------------------------------------------------------------- */
-
-/* This needs no certificate. */
-static bool accepts(const struct sockaddr_storage *address)
-{
-    struct pollfd dial = {socket(address->ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0),
-                          POLLOUT, 0};
-    if (dial.fd < 0)
-        return errno != EAFNOSUPPORT;
-    bool connected = (connect(dial.fd, (const struct sockaddr *)address, sizeof *address) == 0 ||
-                      errno == EINPROGRESS) &&
-                     poll(&dial, 1, ASK_TIMEOUT_MS) == 1 &&
-                     (dial.revents & (POLLERR | POLLHUP)) == 0;
-    close(dial.fd);
-    return connected;
-}
-
-/* A name counts as resolved unless the resolver has said otherwise. */
-static bool resolves(const struct net_address *name)
-{
-    struct net_found found;
-    struct pollfd lookup = {net_lookup_start(name), POLLIN, 0};
-    if (lookup.fd < 0)
-        return true;
-    bool unknown = poll(&lookup, 1, LOOKUP_TIMEOUT_MS) == 1 && net_lookup_read(lookup.fd, &found) &&
-                   found.error != 0;
-    close(lookup.fd);
-    return !unknown;
-}
-
-const char *hosts_leaving_present(const struct apply *apply)
-{
-    for (size_t i = apply->view.hosts_count; i < apply->endpoints_count; i++) {
-        const struct net_address *url = &apply->endpoints[i].url;
-        struct sockaddr_storage address;
-        if (net_address_numeric(url, &address) ? accepts(&address) : resolves(url))
-            return url->host;
-    }
-    return NULL;
 }

@@ -27,10 +27,10 @@ bool secret_read(struct apply *apply, const char *name, char ret_password[PASSWO
     if (file != NULL)
         fclose(file);
     if (error != 0)
-        return text_fail(&apply->why,
-                         "cannot read %s: %s.\n`synod init` writes it for a new user. Otherwise "
-                         "copy it from where the secrets are kept.",
-                         path, strerror(error));
+        return text_fail(&apply->why, "cannot read %s: %s.%s", path, strerror(error),
+                         apply->view.chart ? " It comes from the user's Secret."
+                                           : "\n`synod init` writes it for a new user. Otherwise "
+                                             "copy it from where the secrets are kept.");
     line[strcspn(line, "\r\n")] = '\0';
     struct bytes password = bom_skip(bytes_text(line));
     if (password.size == 0 || password.size > 72 || bom_is_wide(bytes_text(line)))
@@ -39,19 +39,24 @@ bool secret_read(struct apply *apply, const char *name, char ret_password[PASSWO
     return bytes_to_string(password, ret_password, PASSWORD_MAX);
 }
 
-bool link_init(struct apply *apply)
+bool link_init(struct apply *apply, bool anonymous)
 {
     const struct description *description = &apply->description;
-    struct synod_config config = {.password = apply->root_password, .fail_fast = true};
+    struct synod_config config = {.password = apply->root_password,
+                                  .fail_fast = true,
+                                  .insecure = anonymous && description->tls};
     struct synod_error error;
-    if (description->tls)
+    if (description->tls && !anonymous)
         config.cacert = secret_path(apply, "client-ca", "crt");
-    if (description->tls && description->client_certificates) {
+    /* The hook meets the members before their next settings apply. */
+    if (description->tls && (apply->hook ? access(secret_path(apply, "root", "key"), F_OK) == 0
+                                         : description->client_certificates)) {
         config.cert = secret_path(apply, "root", "crt");
         config.key = secret_path(apply, "root", "key");
     }
     /* A cluster may have authentication although its description does not ask for it. */
-    if ((description->authentication ||
+    if (!anonymous &&
+        (description->authentication ||
          access(secret_path(apply, "root", "password"), F_OK) == 0) &&
         !secret_read(apply, "root", apply->root_password))
         return false;
@@ -123,7 +128,7 @@ enum round link_failure(struct apply *apply, const char *what)
         text_print(&apply->why,
                    "\nPut root's current password into %s. If it is lost, see \"Reset root's "
                    "password\" in doc/operations/authentication.md.",
-                   secret_path(apply, "root", "password"));
+                   apply->view.chart ? "its Secret" : secret_path(apply, "root", "password"));
     link_close(apply);
     return final ? ROUND_FAILED : ROUND_WAIT;
 }

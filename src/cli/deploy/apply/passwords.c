@@ -4,6 +4,9 @@
  * stays far below a member's limit of waiting logins, and other clients' logins go first. */
 #include "cli/deploy/apply/apply.h"
 
+#include "cli/serve/root_hash.h"
+
+#include <crypt.h>
 #include <stdlib.h>
 
 #define PER_MEMBER 8 /* logins in flight */
@@ -114,4 +117,17 @@ void passwords_try(struct apply *apply, const bool *exists)
         grpc_connection_close(&trial->lanes[i]);
     cli_host_close_handles(&apply->session.client);
     free(trial);
+}
+
+bool passwords_hash_is_stale(struct apply *apply)
+{
+    char hash[ROOT_HASH_SIZE + 1];
+    char buffer[256];
+    struct text ignored = text_of(buffer, sizeof buffer);
+    if (!root_hash_read(arena_print(&apply->round, "%s/secrets/root.hash", apply->directory), hash,
+                        &ignored))
+        return false;
+    const char *own =
+        crypt_r(apply->root_password, hash, arena_zero(&apply->round, sizeof(struct crypt_data)));
+    return own == NULL || strcmp(own, hash) != 0;
 }

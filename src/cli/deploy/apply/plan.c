@@ -61,6 +61,9 @@ void plan_advise_install(const struct plan_view *view, bool bootstrap, struct te
     if (view->directory != NULL)
         text_print(why, "run `synod apply %s --ssh%s`", view->directory,
                    bootstrap ? " --bootstrap" : "");
+    else if (view->chart)
+        text_add(why, "delete the members' pods, so that they restart with the current values. "
+                      "This Job then tries again");
     else
         text_add(why, "restart the hosts with their current settings and secrets");
 }
@@ -73,6 +76,8 @@ static void advise_restore(const struct plan_view *view, struct text *why)
                    "`synod apply %s --ssh --restore FILE`, with a snapshot or the result of `synod "
                    "archive export`.",
                    view->directory);
+    else if (view->chart)
+        text_add(why, "see " PLAN_CHART_RECOVERY ".");
     else
         text_add(why, "see `synod help snapshot` or `synod help archive`.");
 }
@@ -95,7 +100,8 @@ bool plan_describe_hosts(const struct plan_view *view, struct text *why)
             text_print(why, "run `synod apply %s --ssh`, or `synod init` and each folder's script.",
                        view->directory);
         else
-            text_add(why, "renew them on the hosts.");
+            text_add(why,
+                     view->chart ? "renew them in their Secrets." : "renew them on the hosts.");
     }
     if (too_old)
         text_add(why,
@@ -131,8 +137,8 @@ static bool settings_differ(const struct plan_view *view, struct text *why)
     for (size_t i = 0; i < view->hosts_count; i++) {
         const struct plan_host *host = &view->hosts[i];
         if (host->other_list) {
-            text_print(why, "%s was started with other members than cluster.yaml lists",
-                       host->name);
+            text_print(why, "%s was started with other members than %s", host->name,
+                       view->chart ? "the release has now" : "cluster.yaml lists");
         } else if (host->cluster_id != view->hosts[0].cluster_id) {
             text_print(why, "%s and %s were started with different cluster tokens",
                        view->hosts[0].name, host->name);
@@ -188,7 +194,13 @@ enum plan_verb plan_cluster(const struct plan_view *view, enum record_state reco
                              : "a listed host that is a member of the cluster");
         if (plan_describe_hosts(view, why))
             return PLAN_WAIT;
-        if (record == RECORD_CLUSTER) {
+        if (view->chart) {
+            text_add(why,
+                     "\n`kubectl describe pod` says why a pod does not start. Each member needs "
+                     "a volume, and its own node unless antiAffinity=preferred. After you "
+                     "correct a value, upgrade, and delete the pods that cannot start.");
+            text_add(why, begins ? " That upgrade needs bootstrap=true." : "");
+        } else if (record == RECORD_CLUSTER) {
             text_add(why, "\nStart a member, and list it in cluster.yaml. If all members are lost "
                           "for good, ");
             advise_restore(view, why);
@@ -204,8 +216,13 @@ enum plan_verb plan_cluster(const struct plan_view *view, enum record_state reco
         return PLAN_REFUSE;
     }
     if (!bootstrap) {
-        text_add(why, "all listed hosts are empty, and know of no cluster.\nTo create a new "
-                      "cluster, use --bootstrap. If they had data, ");
+        text_print(why,
+                   "all listed hosts are empty, and know of no cluster.\nTo create a new cluster, "
+                   "%s. If they had data, ",
+                   view->chart ? "upgrade once with bootstrap=true and all of this revision's "
+                                 "values, and then set it back. In a "
+                                 "parent chart, that value is synod.bootstrap, or under your alias"
+                               : "use --bootstrap");
         advise_restore(view, why);
         return PLAN_REFUSE;
     }

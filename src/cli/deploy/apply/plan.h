@@ -8,6 +8,7 @@
 
 #define PLAN_URL_SIZE 300
 #define PLAN_WHY_SIZE 4096
+#define PLAN_CHART_RECOVERY "\"Recover or restore\" in doc/operations/kubernetes.md"
 
 enum host_state {
     HOST_SILENT,
@@ -55,6 +56,7 @@ struct plan_view {
     size_t members_count;
     const char *directory; /* as a word of a command; NULL: `synod init` has not written it */
     bool installs;         /* this run has --ssh */
+    bool chart;            /* this run is a Job of the Helm chart */
 };
 
 /* What the directory remembers. */

@@ -2,8 +2,7 @@
 #include "cli/deploy/apply/apply.h"
 
 #define POLL_MS 100
-#define QUIET_MS 2000      /* a shorter wait is not announced */
-#define HOOK_GRACE_MS 5000 /* longer than an election */
+#define QUIET_MS 2000 /* a shorter wait is not announced */
 
 /* --- One round -------------------------------------------------------------------------------- */
 
@@ -66,8 +65,10 @@ static enum round reach_quorum(struct apply *apply)
     text_cut(&apply->why, 0);
     text_print(&apply->why, "a quorum%s", failure);
     if (!plan_describe_hosts(&apply->view, &apply->why))
-        text_add(&apply->why, "\nStart any members that are down; `synod status` names the cause. "
-                              "If most of them have lost their data, see `synod help recover`.");
+        text_print(&apply->why,
+                   "\nStart any members that are down; `synod status` names the cause. If most of "
+                   "them have lost their data, see %s.",
+                   apply->view.chart ? PLAN_CHART_RECOVERY : "`synod help recover`");
     return ROUND_WAIT;
 }
 
@@ -185,9 +186,9 @@ static uint64_t now_ms(void)
 static enum exit_code skip(struct apply *apply, const char *lead)
 {
     report_why(apply, lead);
-    fputs(
-        "Continuing, because no leaving host answers or resolves. The members were not checked.\n",
-        stderr);
+    fputs("Continuing, because this change removes no host that exists. The members were not "
+          "checked.\n",
+          stderr);
     report_end(apply, "skipped");
     return EXIT_CODE_OK;
 }
@@ -195,13 +196,11 @@ static enum exit_code skip(struct apply *apply, const char *lead)
 enum exit_code rounds_fail(struct apply *apply, bool timed_out)
 {
     bool may_skip = apply->hook && !apply->has_quorum;
-    const char *present = may_skip ? hosts_leaving_present(apply) : NULL;
-    if (may_skip && present == NULL)
+    const char *problem = may_skip ? hook_leaving_problem(apply) : NULL;
+    if (may_skip && problem == NULL)
         return skip(apply, timed_out ? "warning: gave up waiting for " : "warning: ");
-    if (present != NULL)
-        text_print(&apply->why,
-                   "\n%s is about to stop and may still be a member, so stopping it is not safe.",
-                   present);
+    if (problem != NULL)
+        text_print(&apply->why, "\n%s", problem);
     report_why(apply, timed_out ? "timed out waiting for " : "");
     if (timed_out)
         fputs(apply->sent ? "Run the command again to continue.\n" : "Nothing was changed.\n",
@@ -234,7 +233,7 @@ enum exit_code rounds_run(struct apply *apply)
         if (waited_ms >= apply->timeout_ms)
             return rounds_fail(apply, true);
         if (apply->hook && now_ms() - quorum_ms >= HOOK_GRACE_MS) {
-            if (hosts_leaving_present(apply) == NULL)
+            if (hook_leaving_problem(apply) == NULL)
                 return skip(apply, "warning: gave up waiting for ");
             quorum_ms = now_ms();
         }
