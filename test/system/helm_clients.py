@@ -117,6 +117,9 @@ class Witness:
         found = self.ask("kv/range", key=encoded(PREFIX), range_end=encoded("app0"), keys_only=True).get("kvs", [])
         return len(written - {pair["key"] for pair in found})
 
+    def revision(self):
+        return int(self.ask("kv/range", key=encoded(PREFIX))["header"]["revision"])
+
     def voters(self):
         """The members' names, with a mark on those that do not vote."""
         members = self.ask("cluster/member/list", linearizable=True)["members"]

@@ -21,8 +21,9 @@ import cluster
 import kubelet
 import kubelet_node
 import s3_mock
+import upgrade_test
 import yaml
-from helm_clients import Witness
+from helm_clients import Client, Witness, encoded
 from kazoo.client import KazooClient
 from kazoo.exceptions import KazooException
 
@@ -31,13 +32,18 @@ PAGE = Path(cluster.ROOT, "doc/operations/kubernetes.md")
 SMALL = {"requests": {"cpu": "10m", "memory": "50Mi"}}
 ONE_NODE = {"antiAffinity": "preferred", "resources": SMALL, "archive": {"resources": SMALL}, "preStopSeconds": 2}
 UPGRADE = "helm upgrade synod packaging/helm --reuse-values"
+IMAGE, OLD_IMAGE = "localhost/synod:" + yaml.safe_load((CHART / "Chart.yaml").read_text())["appVersion"], "localhost/synod:0.5.0"
 MEMBERS = "-l app.kubernetes.io/component=member"
 
 
 def documented(heading):
-    """The lines of the last block of commands under a heading of the manual."""
+    """The commands under a heading of the manual."""
     section = re.split(r"(?m)^#+ ", PAGE.read_text().split(f"# {heading}\n")[1])[0]
-    return section.split("```\n")[-2].replace("REGISTRY", "localhost").splitlines()
+    return "".join(section.split("```\n")[1::2]).replace("REGISTRY", "localhost")
+
+
+INSTALL, TEST = documented("Install").splitlines()[-2:]
+STOP, RECOVER, RESTORE, GROW = "1. Stop all pods", "2a. Recover one member", "2b. Or restore one member", "3. Grow again"
 
 
 class Release:
@@ -73,9 +79,26 @@ class Release:
             raise cluster.Failure(f"`{script}` failed: {done.stdout[-2000:]}")
         return done.stdout
 
+    def pasted(self, heading):
+        """As in an operator's shell, which goes on after an error."""
+        script = "set +e +o pipefail\n" + documented("Recover or restore") + documented(heading)
+        return script.replace(" --force-conflicts", "") if self.helm_3 else script
+
     def follow(self, heading):
-        for line in documented(heading):
-            self.sh(line.replace(" --force-conflicts", "") if self.helm_3 else line)
+        return self.sh(self.pasted(heading))
+
+    def refuses(self, what, script, *words):
+        """The hook fails with these words, and no pod is replaced."""
+        before, code = self.uids(), self.attempt(script).returncode
+        said = self.sh("kubectl logs job/synod-resize")
+        self.check(what, code != 0 and all(word in said for word in words) and self.uids() == before, said)
+
+    def wait_for_advice(self, words):
+        cluster.wait_until(f"the Job says {words}", lambda: words in self.attempt(
+            "kubectl logs -l app.kubernetes.io/component=apply --tail 50 --ignore-errors").stdout, 180, 2)
+
+    def volume(self, pod):
+        return Path(self.run.folder, "node/lib/volumes", self.get("persistentvolumeclaims/data-" + pod)["spec"]["volumeName"])
 
     def create(self, manifest):
         (self.folder / "object.json").write_text(json.dumps(manifest))
@@ -105,13 +128,18 @@ class Release:
     def secret(self, name, key):
         return base64.b64decode(cluster.wait_until(name, lambda: self.get("secrets/" + name), 120, 0.1)["data"][key]).decode()
 
-    def install(self, flags=""):
-        """Watches from the moment at which the Secrets exist."""
-        def watch():
-            login = {"name": "app", "password": self.secret("synod-user-app", "password")}
-            self.witness = self.witness or Witness(self, self.secret("synod-client-tls", "ca.crt"), login)
-        command = documented("Install")[0]
-        return cluster.side_by_side([lambda: self.sh(f"{command} -f one-node.json {flags}"), watch], 600)[0]
+    def watch(self):
+        """From the moment at which the Secrets exist."""
+        login = {"name": "app", "password": self.secret("synod-user-app", "password")}
+        self.witness = self.witness or Witness(self, self.secret("synod-client-tls", "ca.crt"), login)
+
+    def install(self, flags="", chart="packaging/helm"):
+        command = INSTALL.replace("packaging/helm", chart)
+        return cluster.side_by_side([lambda: self.sh(f"{command} -f one-node.json {flags}"), self.watch], 600)[0]
+
+    def logs_in(self, password):
+        client = Client(f"synod.{self.namespace}.svc", self.secret("synod-client-tls", "ca.crt"), {"name": "app", "password": password})
+        return client.call(self.service(), "kv/range", key=encoded("app/")) is not None
 
     def as_root(self, command):
         return self.sh("kubectl get secret synod-user-root -o jsonpath='{.data.password}' | base64 -d | "
@@ -125,7 +153,8 @@ class Release:
     def wait_for_jobs(self):
         cluster.wait_until("the Jobs have ended", lambda: all(
             pod["status"]["phase"] in ("Succeeded", "Failed") for pod in self.pods("apply")), 300, 0.3)
-        self.sh("kubectl wait --for condition=complete job -l app.kubernetes.io/instance=synod --timeout 5m")
+        self.sh("""for job in $(kubectl get job -l app.kubernetes.io/instance=synod -o name); do
+            [[ $job != *-apply-* ]] || kubectl wait --for condition=complete $job --timeout 5m; done""")
 
     def holds(self, what, count=3):
         """Waits for the end of an operation, and checks the promises."""
@@ -146,13 +175,13 @@ class Release:
             self.witness.stop()
         self.attempt("""kubectl get pods,jobs,pvc,events -o wide
             for pod in $(kubectl get pods -o name); do kubectl logs --all-containers --prefix --tail 200 $pod || true; done""")
-        self.sh(f"kubectl delete namespace {self.namespace} --wait=false")
+        self.sh(f"kubectl delete namespace {self.namespace} --wait=false --ignore-not-found")
 
 
 def resize(release, check):
     release.install()
     release.holds("install")
-    shown = release.sh(documented("Install")[1])
+    shown = release.sh(TEST)
     check("helm test shows the status", "Healthy: one more failure is safe" in shown, shown)
     first = release.uids()["synod-0"]
     release.follow("Resize")
@@ -239,21 +268,24 @@ def start_s3(release):
     return server.url.replace("http:", "https:")
 
 
+def archive_flags(release):
+    return (f"--set archive.url=s3://{s3_mock.BUCKET}/prod,archive.s3Endpoint={start_s3(release)},archive.s3Region=eu-central-1 "
+            "--set archive.existingSecret=archive,archive.settings.flush-interval=1s")
+
+
 def disaster(release, check):
-    release.install("--set zookeeper.enabled=true,consul.enabled=true,networkPolicy.enabled=true "
-                    f"--set archive.url=s3://{s3_mock.BUCKET}/prod,archive.s3Endpoint={start_s3(release)},archive.s3Region=eu-central-1 "
-                    "--set archive.existingSecret=archive,archive.settings.flush-interval=1s")
+    release.install(f"--set zookeeper.enabled=true,consul.enabled=true,networkPolicy.enabled=true {archive_flags(release)}")
     release.holds("install with an archiver and the ports of ZooKeeper and Consul")
     other_protocols(release, check)
     witness = release.witness
-    for step in "2a. Recover one member", "2b. Or restore one member":
+    for step in RECOVER, RESTORE:
         with witness.writing:  # the procedure keeps only what has reached the survivor or the archive
             wait_for_archive(release)
-            release.follow("1. Stop all pods")
+            release.follow(STOP)
             if "restore" in step:
                 witness.clusters.clear()  # a restored cluster has a new ID
         release.follow(step)
-        release.follow("3. Run the Job, and grow again")
+        release.follow(GROW)
         release.holds(step)
     release.sh(f"{UPGRADE} --set replicas=1")
     release.holds("Helm can still resize after kubectl has scaled", 1)
@@ -291,11 +323,9 @@ def lose_all_data(release, check, render):
     release.sh(f"{render} --no-hooks | kubectl apply -f -")
     cluster.wait_until("the Job refuses", lambda: "all listed hosts are empty" in json.dumps(release.pods("apply")), 180, 0.3)
     check.equal("with bootstrap=false, the loss of all data creates no empty cluster", (release.is_ready(1), witness.problems), (False, []))
-    release.follow("1. Stop all pods")
+    release.follow(STOP)
     witness.clusters.clear()  # a restored cluster has a new ID
-    release.follow("2b. Or restore one member")
-    release.sh("\n".join(documented("3. Run the Job, and grow again")[:4]))
-    release.sh(f"{render} --no-hooks | kubectl apply -f -")
+    release.sh(re.sub(r"helm upgrade .*", f"{render} --no-hooks | kubectl apply -f -", release.pasted(RESTORE)))
     release.holds("restore a snapshot file", 1)
 
 
@@ -335,17 +365,182 @@ def outage(release, check):
     wait_for_archive(release)
 
 
-PARTS = {part.__name__: part for part in (resize, everyday, disaster, template, outage)}
+def guards(release, check):
+    release.install()
+    release.holds("install")
+    fails = Path(release.run.folder, "node/dns-fails")
+    fails.touch()
+    try:
+        release.refuses("a shrink is refused while DNS fails", f"{UPGRADE} --set replicas=1", "lookup of synod-1.")
+    finally:
+        fails.unlink()
+    release.sh(f"{UPGRADE} --set settings.log-level=wrong")
+    cluster.wait_until("synod-2 fails", lambda: "--log-level=wrong" in json.dumps(release.pods()), 120, 0.3)
+    release.sh("helm rollback synod 1")
+    release.holds("the rollback of a bad setting passes the hook")
+    data = release.volume("synod-0") / "data"
+    data.rename(data.with_name("away"))
+    data.touch()
+    release.sh("kubectl delete pod synod-0; kubectl wait --for create pod/synod-0")
+    change = f"{UPGRADE} --set settings.log-level=debug"
+    release.refuses("with synod-0 down, a restart is refused", change, "would restart synod-2", "allowQuorumLoss=true")
+    release.witness.wait_for_writes()
+    release.sh(f"{UPGRADE} --set 'users.late.read={{app/}}'")
+    check("a change that restarts nothing passes", release.secret("synod-user-late", "password"))
+    first = release.uids()["synod-2"]
+    release.sh(change + ",allowQuorumLoss=true")
+    cluster.wait_until("synod-2 is replaced", lambda: release.uids().get("synod-2") != first, 120, 0.3)
+    data.unlink()
+    data.with_name("away").rename(data)
+    release.sh("kubectl rollout status statefulset/synod --timeout 5m")
+    release.holds("the value overrides the refusal")
+
+
+def first_install(release, check):
+    """Two of three pods find no node. The retry begins with an upgrade, as for a subchart that is turned on."""
+    release.sh(INSTALL.split(" --wait")[0] + " -f one-node.json --set antiAffinity=required")
+    release.watch()
+    release.wait_for_advice("antiAffinity=preferred")
+    release.sh(f"{UPGRADE} --set replicas=1")
+    release.wait_for_advice("upgrade once with bootstrap=true")
+    release.sh(f"{UPGRADE} --set bootstrap=true")
+    release.wait_for_advice("delete the members' pods")
+    release.sh(f"kubectl delete pod {MEMBERS}")
+    release.holds("the Job's advice leads to a cluster", 1)
+
+
+def lost_namespace(release, check):
+    """The archiver has its credentials from a further volume, and a sidecar."""
+    sidecar = {"name": "idle", "image": "localhost/pause:1",
+               "securityContext": {"allowPrivilegeEscalation": False, "capabilities": {"drop": ["ALL"]}}}
+    Path(release.run.folder, "sidecar.json").write_text(json.dumps({"replicas": 1, "archive": {
+        "credentialsFile": "/aws/credentials", "extraVolumes": [{"name": "aws", "secret": {"secretName": "archive"}}],
+        "extraVolumeMounts": [{"name": "aws", "mountPath": "/aws"}], "sidecars": [sidecar]}}))
+    flags = "-f ../sidecar.json " + archive_flags(release)
+    release.install(flags)
+    release.holds("install", 1)
+    written, moment = release.witness.written[:], time.time()
+    wait_for_archive(release)
+    release.witness.stop()
+    new = Release(release.run, check, release.variables, "rebuilt")
+    try:
+        new.sh(f"""kubectl delete namespace {release.namespace} --wait=false; cp {release.folder}/{{credentials,s3-ca.crt}} .
+            synod archive keygen archive.key; kubectl create secret generic archive --from-file archive.key,credentials,s3-ca.crt
+            {INSTALL.split(" --wait")[0]} -f one-node.json {flags} --set bootstrap=false""")
+        cluster.wait_until("a volume", lambda: (new.get("persistentvolumeclaims/data-synod-0") or {}).get("spec", {}).get("volumeName"))
+        new.follow(STOP)
+        volume, failed = new.volume("synod-0"), new.attempt(new.pasted(RESTORE))
+        check("with a wrong key, the restore ends, says why, and deletes no volume",
+              failed.returncode != 0 and "synod archive" in failed.stdout and new.volume("synod-0") == volume, failed.stdout)
+        new.sh(f"""kubectl delete secret archive; cp {release.folder}/archive.key .
+            kubectl create secret generic archive --from-file archive.key,credentials,s3-ca.crt""")
+        for step in STOP, RESTORE, GROW:
+            new.follow(step)
+        new.watch()
+        new.witness.written[:0] = written
+        new.holds("restore into a new namespace, with new passwords", 1)
+        wait_for_archive(new)
+        check("root logs in with its new Secret", "app" in new.as_root("user list").split())
+        new.witness.stop()
+        before = new.witness.revision()
+        new.follow(STOP)
+        new.sh(new.pasted(RESTORE).replace(">job.yaml", f"| sed s/--as-of=latest/--as-of=@{moment:.3f}/ >job.yaml"))
+        new.follow(GROW)
+        check("a second restore, to a time before the first, raises the revision", new.witness.revision() > before)
+    finally:
+        new.end()
+
+
+def secrets(release, check):
+    sync = (f"helm template synced packaging/helm -n {release.namespace} -s templates/passwords.yaml -s templates/certificates.yaml "
+            "| kubectl apply -f -")
+    contents = "kubectl get secret,configmap -l app.kubernetes.io/instance=synced -o jsonpath='{.items[*].data}'"
+    release.sh(sync)
+    before, second = release.sh(contents), release.attempt(sync)
+    check("a second sync fails, and keeps all secrets", "immutable" in second.stdout and release.sh(contents) == before, second.stdout)
+    release.install("--set replicas=1")
+    release.holds("install", 1)
+    release.witness.stop()
+    check.equal("the ConfigMap has only the CA", release.get("configmaps/synod-ca")["data"],
+                {"ca.crt": release.secret("synod-client-tls", "ca.crt")})
+    old = release.secret("synod-user-app", "password")
+    release.sh(f"""kubectl patch secret synod-user-app -p '{{"stringData": {{"password": "second"}}}}'; {UPGRADE}""")
+    release.wait_for_advice("authentication.setPasswords=true")
+    release.follow("Change a password")
+    check.equal("the new password replaces the old one", [release.logs_in(old), release.logs_in("second")], [False, True])
+    release.sh(f"""kubectl exec -i synod-0 -- synod user passwd root --user root:{release.secret('synod-user-root', 'password')} <<<third
+        kubectl patch secret synod-user-root -p '{{"stringData": {{"password": "third"}}}}'; {UPGRADE}""")
+    release.wait_for_advice("root's hash in its Secret belongs to another password")
+    release.sh(f"""kubectl patch secret synod-user-root -p '{{"data": {{"hash": null}}}}'; {UPGRADE} --wait --wait-for-jobs""")
+    said = release.sh("kubectl logs $(kubectl get job -o name | grep apply)")
+    check("root's password changes as the manual says", "Nothing to do" in said, said)
+
+
+def company(release, check):
+    """Turns on, in a running release, what a quota and an API server need."""
+    release.install("--set global.storageClass=local")
+    release.holds("install")
+    check.equal("the volumes have the parent's class", release.sh(
+        "kubectl get statefulset synod -o jsonpath='{.spec.volumeClaimTemplates[0].spec.storageClassName}'"), "local")
+    release.sh(f"""{UPGRADE} --set serviceAccount.create=true,commonLabels.team=a,global.storageClass=other,service.type=NodePort \
+        --set resources.limits.cpu=2,jobs.resources.limits.cpu=1,'users.api.roles={{root}}' --wait --wait-for-jobs
+        kubectl create quota all --hard limits.cpu=99,limits.memory=99Gi,requests.cpu=99,requests.memory=99Gi""")
+    release.holds("add a service account, labels and limits")
+    before = release.uids()
+    release.follow("Grow the volumes")
+    release.holds("grow the volumes")
+    check.equal("that has restarted no pod", release.uids(), before)
+    release.witness.stop()
+    release.sh(f"{UPGRADE} --set tls.clientCertAuth=true --wait --wait-for-jobs; {TEST}")
+    pods = release.get("pods")["items"]
+    check.equal("all pods have the labels and an account of the release", {
+        (pod["metadata"]["labels"].get("team"), pod["spec"]["serviceAccountName"][:5]) for pod in pods}, {("a", "synod")})
+
+    def call(user, words):
+        for key in "tls.crt", "tls.key":
+            (release.folder / key).write_text(release.secret(f"synod-login-{user}-tls", key))
+        return release.attempt(f"synod {words} --endpoints https://{release.service()}:2379 --insecure-skip-tls-verify "
+                               "--cert tls.crt --key tls.key")
+    check.equal("a certificate logs its user in", [call("app", "put app/a 1").returncode, call("api", "compact now").returncode], [0, 0])
+    check("with that user's permissions", "permission denied" in call("app", "put b 1").stdout)
+    check("a password alone is refused", not release.logs_in(release.secret("synod-user-app", "password")))
+    release.sh("kubectl exec synod-0 -- synod user list")
+    release.sh(f"{UPGRADE} --set tls.clientCertAuth=false --wait --wait-for-jobs")
+    said = release.sh("kubectl logs job/synod-resize")
+    check("the hook checks the members when certificates are turned off", "not checked" not in said.split("Not checked")[0], said)
+    check("passwords work again", release.logs_in(release.secret("synod-user-app", "password")))
+
+
+def upgrade(release, check):
+    """To the packaged chart."""
+    def versions():
+        release.sh("kubectl rollout status statefulset/synod --timeout 5m")
+        return {pod["spec"]["containers"][0]["image"] for pod in release.pods()}
+    release.sh(f"mkdir old; git -C {cluster.ROOT} archive {upgrade_test.RELEASE}:packaging/helm | tar -x -C old")
+    release.install(chart="./old")
+    release.holds("install the last release")
+    check.equal("it runs its own image", versions(), {OLD_IMAGE})
+    release.sh("helm upgrade synod ../package/synod-*.tgz --reuse-values --wait --wait-for-jobs")
+    check.equal("the upgrade replaces the image", versions(), {IMAGE})
+    release.holds("upgrade with --reuse-values")
+    release.sh(f"{TEST}; helm rollback synod --wait --wait-for-jobs")
+    check.equal("the rollback brings the old one back", versions(), {OLD_IMAGE})
+    release.holds("roll back")
+
+
+PARTS = {part.__name__: part for part in (resize, everyday, disaster, template, outage, guards, first_install, lost_namespace, secrets,
+                                          company, upgrade)}
 
 
 def test(run):
     check = cluster.Checks()
     kubelet.check_machine()
     run.arguments.helm = os.path.abspath(run.arguments.helm or kubelet.helm())
-    with kubelet.node(run, "localhost/synod:" + yaml.safe_load((CHART / "Chart.yaml").read_text())["appVersion"]) as variables:
-        for name in run.arguments.part or PARTS:
+    parts = run.arguments.part or PARTS
+    with kubelet.node(run, IMAGE, {OLD_IMAGE: upgrade_test.release(upgrade_test.RELEASE)} if "upgrade" in parts else {}) as variables:
+        for name in parts:
             cluster.say(name)
-            release = Release(run, check, variables, name)
+            release = Release(run, check, variables, name.replace("_", "-"))
             try:
                 PARTS[name](release, check)
             except cluster.Failure as failure:

@@ -37,6 +37,20 @@ OPTIONS = {
         "nodeSelector", "tolerations", "high", "d: e", "f: g"],
     "fullnameOverride=" + "n" * 40 + ",replicas=9": ["n" * 40 + "-8=https://"],
     "settings=null": [],
+    S3 + ",tls.clientCertAuth=true,users.api.roles={root}": ["--client-cert-auth", "synod-login-api-tls", "/etc/synod/archiver.key"],
+    "tls.clientCertAuth=true,tls.certManager.enabled=true,tls.certManager.clientIssuer.name=company": ['commonName: "root"'],
+    EXISTING + ",tls.clientCertAuth=true": ["key: client-ca.crt, path: login-ca.crt", "client-certificates: true"],
+    "authentication.setPasswords=true": ["--set-passwords"],
+    "replicas=2": ["maxUnavailable: 0"],
+    "image.digest=sha256:" + "a" * 64: ["localhost/synod@sha256:a"],
+    "global.imageRegistry=mirror.example,global.imagePullSecrets[0]=a,global.imagePullSecrets[1].name=b": [
+        "mirror.example/synod:", '- name: "a"', '- name: "b"'],
+    "service.type=LoadBalancer,service.annotations.a=b,service.loadBalancerSourceRanges={10.0.0.0/8}": [
+        "LoadBalancer", "10.0.0.0/8"],
+    "topologySpreadConstraints[0].topologyKey=rack,affinity.podAffinity.a=b": ['"rack"', '"podAffinity"'],
+    "extraEnvVars[0].name=EXTRA,extraVolumes[0].name=more,extraVolumeMounts[0].name=more": ["EXTRA", '"more"'],
+    S3 + ",archive.credentialsFile=/aws/keys,archive.extraVolumes[0].name=aws,archive.extraVolumeMounts[0].name=aws": [
+        "/aws/keys", "ETCD_EXPECT_ARCHIVER"],
 }
 # Wrong values, and what the error says.
 MISTAKES = {
@@ -44,7 +58,9 @@ MISTAKES = {
     "tls.enable=false": "enable", "users.App.read={a}": "App", "users.app.all={a}": "all", "users.app.read=a": "read",
     "users.root.read={a}": "Choose another name", "storage.size=big": "size", "archive.url=/backup": "url",
     "settings.force-new-cluster=true": "recovery procedure", "settings.initial-cluster-state=new": "conflicts",
-    "settings.client-cert-auth=true": "lock out", "archive.url=s3://b": "archive keygen",
+    "settings.client-cert-auth=true": "tls.clientCertAuth",
+    "tls.enabled=false,tls.clientCertAuth=true": "tls.enabled=true", "image.digest=latest": "digest",
+    "archive.url=s3://b": "archive keygen",
     "archive.existingSecret=key": "starts no archiver",
     S3 + ",archive.existingClaim=disk": "only one", EXISTING + ",tls.certManager.enabled=true": "remove tls.certManager",
     "tls.enabled=false,tls.existingSecret=own": "tls.enabled=true", "authentication.enabled=false,users.a.read={a}": "enabled=true",
@@ -82,13 +98,19 @@ def arguments_of(workload):
     return workload["spec"]["template"]["spec"]["containers"][0]["args"]
 
 
-def faults(text):
-    """What would keep any pod from starting, or expose a CA's key. Includes the Jobs of the recovery procedure."""
-    objects = parse(text)
+def pods_of(objects):
+    """Includes the Jobs of the recovery procedure."""
     recovery = next(one for (_, name), one in objects.items() if name.endswith("-recovery"))
-    secrets = {name: one["data"] for (kind, name), one in objects.items() if kind == "Secret"}
     for one in [*objects.values(), *(job for manifest in recovery["data"].values() for job in parse(manifest).values())]:
-        pod, name = one.get("spec", {}).get("template", one).get("spec", {}), one["metadata"]["name"]
+        yield one, one.get("spec", {}).get("template", one)
+
+
+def faults(text):
+    """What would keep any pod from starting, or expose a CA's key."""
+    objects = parse(text)
+    secrets = {name: one["data"] for (kind, name), one in objects.items() if kind == "Secret"}
+    for one, template in pods_of(objects):
+        pod, name = template.get("spec", {}), one["metadata"]["name"]
         if len(name) > 63:
             yield f"{name} is too long"
         for container in pod.get("containers", []) + pod.get("initContainers", []):
@@ -97,7 +119,7 @@ def faults(text):
             if pod["automountServiceAccountToken"] or not container["securityContext"]["readOnlyRootFilesystem"]:
                 yield f"{name} has needless permissions"
         for source in (source["secret"] for volume in pod.get("volumes", []) for source in volume.get("projected", {}).get("sources", [])):
-            given = source["name"] == "own" or f"secretName: {source['name']}\n" in text
+            given = source["name"] == "own" or source.get("optional") or f"secretName: {source['name']}\n" in text
             if source["name"].endswith("-ca") or not (given or source["items"][0]["key"] in secrets.get(source["name"], {})):
                 yield f"{name} mounts {source}"
 
@@ -110,7 +132,7 @@ def check_copies(run, check):
         check(f"the chart has the current {name}", (CHART / "files" / name).read_text() == (CHART / "../monitoring" / name).read_text(),
               f"run: cp packaging/monitoring/{name} packaging/helm/files")
     flags = set(re.findall(r"--[a-z-]+", subprocess.check_output([run.binary, "serve", "--help"], text=True)))
-    used = set(re.findall(r"- (--[a-z-]+)", (CHART / "templates/members.yaml").read_text()))
+    used = set(re.findall(r"- (--[a-z-]+)", (CHART / "templates/_member.tpl").read_text()))
     check.equal("synod serve has the chart's flags", used - flags, set())
 
 
@@ -149,6 +171,43 @@ def check_safety(helm, check):
     check("peers have their own CA, and the server's certificate names no user", client["ca.crt"] != peer["ca.crt"] and b"CN" not in shown)
 
 
+def check_hook(helm, check):
+    def stamps(values):
+        objects = helm.objects(values)
+        member, hook = (objects[key]["spec"]["template"] for key in (("StatefulSet", "synod"), ("Job", "synod-resize")))
+        return (next(one["value"] for one in member["spec"]["containers"][0]["env"] if one["name"] == "ETCD_SETTINGS_STAMP"),
+                hook["metadata"]["annotations"].get("synod/next-stamp"))
+    own, expected = stamps("")
+    check("the hook knows the members' stamp, which follows their template", own == expected != stamps("podLabels.a=b")[1])
+    check.equal("allowQuorumLoss restarts nothing, and turns the check off", stamps("allowQuorumLoss=true"), (own, None))
+    mutable = [name for (kind, name), one in helm.objects().items() if (kind == "Secret" or name == "synod-ca") and "immutable" not in one]
+    check.equal("a second sync can replace no generated secret", mutable, [])
+
+
+def check_policies(helm, check):
+    values = (S3 + ",commonLabels.team=a,serviceAccount.create=true,affinity.nodeAffinity.a=b,containerSecurityContext.runAsUser=7,"
+              "resources.limits.cpu=1,jobs.resources.limits.cpu=1,archive.resources.limits.cpu=1,global.storageClass=fast,"
+              "monitoring.podMonitor=true,monitoring.labels.team=a")
+    objects, plain = helm.objects(values, "--api-versions", "security.openshift.io/v1"), helm.objects(S3)
+    lacking = []
+    for one, template in pods_of(objects):
+        pod = template.get("spec", {})
+        good = one["metadata"]["labels"].get("team") == template["metadata"]["labels"].get("team") == "a" and all(
+            ("ServiceAccount", pod["serviceAccountName"]) in objects and "nodeAffinity" in pod["affinity"]
+            and "fsGroup" not in pod["securityContext"] and container["securityContext"]["runAsUser"] == 7
+            and container["resources"]["limits"]["cpu"] == 1 for container in pod.get("containers", []) + pod.get("initContainers", []))
+        lacking += [] if good else [one["metadata"]["name"]]
+    check.equal("every object and pod follows the company's values", lacking, [])
+    for kind, name, *fields in ("StatefulSet", "synod", "selector", "volumeClaimTemplates"), ("Deployment", "synod-archiver", "selector"):
+        check.equal(f"they change no immutable field of the {kind}", *([one[kind, name]["spec"][field] for field in fields]
+                                                                        for one in (objects, plain)))
+    for quota, memory, warns in (2**29, "1Gi", True), (2**28, "1Gi", False), (2**31, "4.5Gi", False), (2**31, "4G", True), \
+                                ("8GiB", "1Gi", True), ("100MB", "1Gi", False), (-1, "1Gi", True):
+        done = helm.call("install", "synod", CHART, "--dry-run=client", "--set",
+                         f"settings.quota-backend-bytes={quota},resources.limits.memory={memory}")
+        check.equal(f"the notes on a quota of {quota} in {memory}", (done.returncode, "too large for resources" in done.stdout), (0, warns))
+
+
 def check_subchart(helm, check):
     parent = Path(helm.run.folder, "shop")
     shutil.copytree(CHART, parent / "charts/synod")
@@ -178,7 +237,7 @@ def test(run):
     helm = Helm(run, os.path.abspath(run.arguments.helm or find_helm()))
     done = helm.call("lint", "--strict", CHART)
     check("helm lint", done.returncode == 0, done.stdout + done.stderr)
-    for part in check_options, check_safety, check_subchart:
+    for part in check_options, check_safety, check_hook, check_policies, check_subchart:
         part(helm, check)
     check.finish()
 

@@ -1,24 +1,21 @@
 """Gives a test a Kubernetes node (kubelet_node.py) that has an image of the program under test.
 
-The image has the Containerfile's settings, but its COPY lines are imitated, and the program's libraries are added.
+buildah builds the image from the context that script/package makes, without a registry.
 Kubernetes comes from conda-forge. containerd, runc and the CNI plugins are unpacked from Debian's packages, which starts no service.
 """
 import contextlib
 import ctypes
-import hashlib
-import io
-import json
 import os
 import re
 import shutil
 import subprocess
 import sys
-import tarfile
 from pathlib import Path
 
 import cluster
 import foreign
 import kubelet_node
+from package_test import make_package
 
 KUBERNETES, HELM = "1.34.3", "4.2.0"
 PAUSE = "#include <signal.h>\n#include <unistd.h>\nint main(void) { signal(SIGTERM, _exit); for (;;) pause(); }"
@@ -52,7 +49,7 @@ def check_machine():
         raise cluster.Unavailable("a kubelet needs root, to create its namespaces and cgroups")
     if set(kubelet_node.CONTROLLERS) - set(kubelet_node.own_cgroups()) or not os.access("/sys/fs/cgroup/memory", os.W_OK):
         raise cluster.Unavailable("the test node needs a writable cgroup v1, with a separate hierarchy for each controller")
-    for tool in "cc", "ip", "nft":
+    for tool in "cc", "ip", "nft", "buildah":
         if not shutil.which(tool):
             raise cluster.Unavailable(f"{tool} is not installed; run script/deps nightly")
     trial = subprocess.run(["unshare", "--user", "--mount", "--net", "--cgroup", "true"], capture_output=True, text=True, check=False)
@@ -60,51 +57,42 @@ def check_machine():
         raise cluster.Unavailable(f"cannot create namespaces here: {trial.stderr.strip()}")
 
 
-def tar(entries):
-    """Bytes are a file, a text is a link's target, and a number is a directory's owner."""
-    with tarfile.open(fileobj=(out := io.BytesIO()), mode="w") as archive:
-        for name, what in entries.items():
-            info = tarfile.TarInfo(name.lstrip("/"))
-            info.mode = 0o755
-            if isinstance(what, bytes):
-                info.size = len(what)
-            elif isinstance(what, str):
-                info.type, info.linkname = tarfile.SYMTYPE, what
-            else:
-                info.type, info.uid, info.gid = tarfile.DIRTYPE, what, what
-            archive.addfile(info, io.BytesIO(what) if info.size else None)
-    return out.getvalue()
+def build_images(folder, context, tag, earlier):
+    """`earlier` maps further tags to programs with shared libraries, which replace the image's."""
+    def buildah(*words):
+        storage = "--root", folder / "images", "--runroot", folder / "images/run", "--storage-driver", "vfs"
+        done = subprocess.run(["buildah", *storage, *words], capture_output=True, text=True, check=False)
+        if done.returncode != 0:
+            raise cluster.Failure(f"buildah {words[0]}: {done.stderr}")
+        return done.stdout.strip()
 
+    def derive(base, name, files, *config):
+        container = buildah("from", "--pull-never", base)
+        for target, source in files.items():
+            buildah("copy", container, os.path.realpath(source), target)
+        buildah("config", *config, container)
+        buildah("commit", container, name)
 
-def image(tag, files, config):
-    layer = tar({**{str(parent): 0 for file in files for parent in list(Path(file).parents)[-2::-1]}, **files})
-    about = {"os": "linux", "architecture": {"x86_64": "amd64", "aarch64": "arm64"}[os.uname().machine], "config": config,
-             "rootfs": {"type": "layers", "diff_ids": ["sha256:" + hashlib.sha256(layer).hexdigest()]}}
-    index = [{"Config": "config.json", "RepoTags": [tag], "Layers": ["layer.tar"]}]
-    return tar({"layer.tar": layer, "config.json": json.dumps(about).encode(), "manifest.json": json.dumps(index).encode()})
-
-
-def build_images(folder, program, tag):
-    lines = dict(re.findall(r"(?m)^([A-Z]+) (.*)", Path(cluster.ROOT, "packaging/container/Containerfile").read_text()))
-    libraries = re.findall(r"(/\S+) \(0x", subprocess.run(["ldd", program], capture_output=True, text=True, check=False).stdout)
-    files = {"/usr/bin/synod": Path(program).read_bytes(), lines["VOLUME"]: 65532, **{name: Path(name).read_bytes() for name in libraries}}
-    (folder / "synod.tar").write_bytes(image(tag, files, {
-        "User": lines["USER"], "Env": [lines["ENV"]], "WorkingDir": lines["WORKDIR"], "Volumes": {lines["VOLUME"]: {}},
-        "Entrypoint": json.loads(lines["ENTRYPOINT"]), "Cmd": json.loads(lines["CMD"])}))
+    buildah("build", "--pull-never", "--isolation", "chroot", "-t", tag, context)
+    for name, program in earlier.items():
+        libraries = re.findall(r"(/\S+) \(0x", subprocess.check_output(["ldd", program], text=True))
+        derive(tag, name, {"/usr/bin/synod": program, **{library: library for library in libraries}})
     subprocess.run(["cc", "-static", "-o", folder / "pause", "-xc", "-"], input=PAUSE, text=True, check=True)
-    (folder / "pause.tar").write_bytes(image("localhost/pause:1", {"/pause": (folder / "pause").read_bytes()},
-                                             {"Entrypoint": ["/pause"], "User": "65535:65535"}))
+    derive("scratch", "localhost/pause:1", {"/pause": folder / "pause"}, "--entrypoint", '["/pause"]', "--user", "65535:65535")
+    for number, name in enumerate([tag, *earlier, "localhost/pause:1"]):
+        buildah("push", name, f"docker-archive:{folder}/{number}.tar:{name}")
+    shutil.rmtree(folder / "images")
 
 
 @contextlib.contextmanager
-def node(run, tag):
+def node(run, tag, earlier):
     """Yields the variables with which kubectl reaches the node. Moves the calling thread into the node's network for good,
     so that it, and the threads and programs that it starts, reach the pods and Services, and nothing else."""
     check_machine()
     found, folder = programs(), Path(run.folder, "node")
     folder.mkdir()
     shutil.copy(run.binary, folder / "synod")
-    build_images(folder, run.binary, tag)
+    build_images(folder, Path(make_package(run)).parent / "image", tag, earlier)
     process = run.spawn([sys.executable, "-B", kubelet_node.__file__, folder, found])
     try:
         cluster.wait_until("the node is ready", lambda: (folder / "ready").exists() or process.poll() is not None, 600, 0.2)

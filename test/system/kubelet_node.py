@@ -26,7 +26,7 @@ NODE, PODS, PKI = "10.200.0.1", "10.201.0.0/16", "/etc/kubernetes/pki"
 RUNTIME, KUBECONFIG = "/run/node/runtime.sock", "/etc/kubernetes/admin.conf"
 # The kubelet exits unless it has a cgroup in each of these.
 CONTROLLERS = ["cpu", "cpuacct", "cpuset", "memory", "devices", "freezer", "blkio", "pids", "name=systemd"]
-FIRST_ID, VOLUMES, MEMORY = 2000000, 40, "2800M"
+FIRST_ID, VOLUMES, MEMORY = 2000000, 60, "2800M"
 NEW_MOUNTS, NEW_NAMESPACES = 0x20000, 0x7E020000
 SET_PDEATHSIG, SET_DUMPABLE = 1, 4
 LIBC = ctypes.CDLL(None, use_errno=True)
@@ -50,7 +50,7 @@ def wait(script, seconds=240):
 
 
 class Dns:
-    """Serves the A records of Services and their pods, without a cache."""
+    """Serves the A records of Services and their pods, without a cache. It fails while FOLDER/dns-fails exists."""
 
     def __init__(self):
         self.tls = ssl.create_default_context(cafile=PKI + "/ca.crt")
@@ -95,8 +95,9 @@ class Dns:
                 labels.append(query[at + 1:at + 1 + size].decode().lower())
                 at += size + 1
             found = [address for owner, address in self.records() if owner == ".".join(labels)]
-            answers = found if query[at + 1:at + 3] == b"\0\1" else []
-            server.sendto(query[:2] + struct.pack(">5H", 0x8580 if found else 0x8583, 1, len(answers), 0, 0) + query[12:at + 5]
+            flags = 0x8182 if os.path.exists("dns-fails") else 0x8580 if found else 0x8583
+            answers = found if flags == 0x8580 and query[at + 1:at + 3] == b"\0\1" else []
+            server.sendto(query[:2] + struct.pack(">5H", flags, 1, len(answers), 0, 0) + query[12:at + 5]
                           + b"".join(struct.pack(">3HIH", 0xC00C, 1, 1, 5, 4) + socket.inet_aton(a) for a in answers), client)
 
 
@@ -155,7 +156,7 @@ def start(name, flags):
 def create_volumes():
     """Like new file systems, they belong to root and have lost+found. They are `local`, because hostPath ignores fsGroup."""
     items = [{"apiVersion": "storage.k8s.io/v1", "kind": "StorageClass", "provisioner": "kubernetes.io/no-provisioner",
-              "volumeBindingMode": "WaitForFirstConsumer",
+              "volumeBindingMode": "WaitForFirstConsumer", "allowVolumeExpansion": True,
               "metadata": {"name": "local", "annotations": {"storageclass.kubernetes.io/is-default-class": "true"}}}]
     for number in range(VOLUMES):
         os.makedirs(f"/var/lib/volumes/v{number}/lost+found", 0o700)

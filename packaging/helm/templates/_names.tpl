@@ -15,7 +15,7 @@ app.kubernetes.io/instance: {{ .Release.Name | quote }}
 app.kubernetes.io/component: {{ last . }}
 {{- end }}
 
-{{/* Takes (list $ SUFFIX). It ends with the labels, so that a caller can add more. */}}
+{{/* Takes (list $ SUFFIX). */}}
 {{- define "synod.metadata" -}}
 {{- $ := first . -}}
 name: {{ include "synod.name" $ }}{{ last . }}
@@ -23,6 +23,9 @@ namespace: {{ $.Release.Namespace | quote }}
 labels:
   {{- include "synod.selector" $ | nindent 2 }}
   app.kubernetes.io/managed-by: {{ $.Release.Service }}
+  {{- with omit ($.Values.commonLabels | default dict) "app.kubernetes.io/name" "app.kubernetes.io/instance" "app.kubernetes.io/managed-by" "app.kubernetes.io/component" }}
+  {{- toYaml . | nindent 2 }}
+  {{- end }}
 {{- end }}
 
 {{- define "synod.scheme" -}}
@@ -87,16 +90,59 @@ client: {{ concat $members $services (.Values.tls.extraNames | default list) | t
 {{- end -}}
 {{- end }}
 
-{{/* The Secret and key of a TLS file. Takes (list $ FILE), with a key of tls.existingSecret as FILE. */}}
+{{/*
+The Secret and key of a TLS file. Takes (list $ FILE), with a key of tls.existingSecret as FILE, or login-ca.crt for the
+CA of the users' certificates.
+*/}}
 {{- define "synod.tlsFile" -}}
 {{- $ := first . -}}
 {{- $file := last . -}}
 {{- if $.Values.tls.existingSecret -}}
-{name: {{ quote $.Values.tls.existingSecret }}, key: {{ $file }}}
+{name: {{ quote $.Values.tls.existingSecret }}, key: {{ replace "login-ca" "client-ca" $file }}}
 {{- else -}}
-{{- $key := ternary "ca.crt" (print "tls" (ext $file)) (hasSuffix "-ca.crt" $file) -}}
-{name: {{ include "synod.name" $ }}-{{ ternary "peer" "client" (hasPrefix "peer" $file) }}-tls, key: {{ $key }}}
+{{- $owner := trimSuffix (ext $file) $file -}}
+{{- $secrets := dict "client-ca" "client" "server" "client" "peer-ca" "peer" "peer" "peer" "login-ca" "login-root" -}}
+{{- $key := ternary "ca.crt" (print "tls" (ext $file)) (hasSuffix "-ca" $owner) -}}
+{name: {{ include "synod.name" $ }}-{{ get $secrets $owner | default (print "login-" $owner) }}-tls, key: {{ $key }}}
 {{- end -}}
+{{- end }}
+
+{{/*
+The field `immutable` of a generated object. Takes (list $ EXISTING_OBJECT). A render without access to the cluster
+generates new secrets every time, so its second sync must fail instead of replacing them. Otherwise the field would
+break a rollback.
+*/}}
+{{- define "synod.immutable" -}}
+{{- if last . }}
+{{- if (last .).immutable }}
+immutable: true
+{{- end }}
+{{- else if not (lookup "v1" "Secret" (first .).Release.Namespace "") }}
+immutable: true
+{{- end }}
+{{- end }}
+
+{{/* The StatefulSet's volume claim template cannot change, so global.storageClass counts only if it is known to be new. */}}
+{{- define "synod.storageClass" -}}
+{{- $global := .Values.global | default dict -}}
+{{- $class := $global.storageClass | default $global.defaultStorageClass -}}
+{{- if .Values.storage.className -}}
+  {{- .Values.storage.className -}}
+{{- else -}}
+  {{- with lookup "apps/v1" "StatefulSet" .Release.Namespace (include "synod.name" .) -}}
+    {{- (first .spec.volumeClaimTemplates).spec.storageClassName | default "" -}}
+  {{- else -}}
+    {{- if and $class (lookup "v1" "Secret" $.Release.Namespace "") }}{{ $class }}{{ end -}}
+  {{- end -}}
+{{- end -}}
+{{- end }}
+
+{{/* A Kubernetes quantity, or the value of a flag, in bytes. */}}
+{{- define "synod.bytes" -}}
+{{- $text := toString . | nospace | trimSuffix "B" -}}
+{{- $unit := regexFind "[kKMGT]i?$" $text -}}
+{{- $factors := dict "k" 1e3 "K" 1e3 "M" 1e6 "G" 1e9 "T" 1e12 "Ki" 1024 "Mi" 1048576 "Gi" 1073741824 "Ti" 1099511627776 -}}
+{{- mulf (trimSuffix $unit $text | float64) (get $factors $unit | default 1) | int64 -}}
 {{- end }}
 
 {{/* Not empty if this revision may bootstrap a cluster. */}}

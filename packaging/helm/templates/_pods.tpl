@@ -1,12 +1,19 @@
-{{/* The fields that all pods share. */}}
+{{/* The fields that all pods share. Takes (list $ COMPONENT). */}}
 {{- define "synod.pod" -}}
+{{- $ := first . -}}
+{{- $account := $.Values.serviceAccount | default dict -}}
+{{- if and $account.create (eq (last .) "resize") }}
+serviceAccountName: {{ include "synod.name" $ }}-resize
+{{- else if or $account.create $account.name }}
+serviceAccountName: {{ $account.name | default (include "synod.name" $) | quote }}
+{{- end }}
 automountServiceAccountToken: false
 enableServiceLinks: false
-securityContext: {{ toJson .Values.podSecurityContext }}
-{{- with .Values.image.pullSecrets }}
+securityContext: {{ include "synod.podSecurityContext" $ }}
+{{- with concat ($.Values.image.pullSecrets | default list) (($.Values.global | default dict).imagePullSecrets | default list) }}
 imagePullSecrets:
   {{- range . }}
-  - name: {{ quote . }}
+  - name: {{ if kindIs "map" . }}{{ quote .name }}{{ else }}{{ quote . }}{{ end }}
   {{- end }}
 {{- end }}
 {{- range $field := list "nodeSelector" "tolerations" "priorityClassName" }}
@@ -14,28 +21,75 @@ imagePullSecrets:
 {{ $field }}: {{ toJson . }}
 {{- end }}
 {{- end }}
+{{- if ne (last .) "member" }}
+{{- with pick ($.Values.affinity | default dict) "nodeAffinity" }}
+affinity: {{ toJson . }}
+{{- end }}
+{{- end }}
 {{- end }}
 
-{{/* Takes (list $ COMPONENT). */}}
-{{- define "synod.podLabels" -}}
-{{ merge (include "synod.component" . | fromYaml) ((first .).Values.podLabels | default dict) | toYaml }}
+{{/* OpenShift assigns the group itself. A release whose pods it has admitted with the default group keeps that. */}}
+{{- define "synod.podSecurityContext" -}}
+{{- $context := .Values.podSecurityContext | default dict -}}
+{{- if and (.Capabilities.APIVersions.Has "security.openshift.io/v1") (eq (int $context.fsGroup) 65532) -}}
+  {{- $set := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "synod.name" .) -}}
+  {{- $admitted := lookup "v1" "Pod" .Release.Namespace (print (include "synod.name" .) "-0") -}}
+  {{- if and $set (or $set.status.replicas (not $set.spec.replicas)) }}{{ $admitted = $set.spec.template }}{{ end -}}
+  {{- if ne (dig "spec" "securityContext" "fsGroup" 0 $admitted | int) 65532 -}}
+    {{- $context = omit $context "fsGroup" -}}
+  {{- end -}}
+{{- end -}}
+{{- toJson $context -}}
+{{- end }}
+
+{{/* Takes (list $ COMPONENT), and optionally a map of the pod's own annotations. */}}
+{{- define "synod.podMetadata" -}}
+{{- $ := first . -}}
+{{- $own := include "synod.component" (list $ (index . 1)) | fromYaml -}}
+labels: {{- merge $own ($.Values.podLabels | default dict) ($.Values.commonLabels | default dict) | toYaml | nindent 2 }}
+{{- with merge (dict) (index (append . dict) 2) ($.Values.podAnnotations | default dict) }}
+annotations: {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- end }}
+
+{{/* global.imageRegistry counts unless image.repository names a registry. */}}
+{{- define "synod.image" -}}
+{{- $repository := .Values.image.repository -}}
+{{- $registry := (.Values.global | default dict).imageRegistry -}}
+{{- if and $registry (not (regexMatch "^[^/]*[.:][^/]*/" $repository)) -}}
+  {{- $repository = printf "%s/%s" (trimSuffix "/" $registry) (trimPrefix "localhost/" $repository) -}}
+{{- end -}}
+{{- $repository }}{{ with .Values.image.digest }}@{{ . }}{{ else }}:{{ .Values.image.tag | default .Chart.AppVersion }}{{ end -}}
 {{- end }}
 
 {{/* The fields that all containers share. */}}
 {{- define "synod.container" -}}
-image: {{ printf "%s:%s" .Values.image.repository (.Values.image.tag | default .Chart.AppVersion) | quote }}
+{{- $context := dict "allowPrivilegeEscalation" false "readOnlyRootFilesystem" true "capabilities" (dict "drop" (list "ALL")) -}}
+{{- range $field, $value := .Values.containerSecurityContext }}{{ $_ := set $context $field $value }}{{ end -}}
+image: {{ include "synod.image" . | quote }}
 imagePullPolicy: {{ .Values.image.pullPolicy }}
 terminationMessagePolicy: FallbackToLogsOnError
-securityContext:
-  allowPrivilegeEscalation: false
-  readOnlyRootFilesystem: true
-  capabilities: {drop: [ALL]}
+securityContext: {{ toJson $context }}
 {{- end }}
 
+{{/* `--reuse-values` from an earlier chart has no `jobs`. */}}
 {{- define "synod.clientResources" -}}
-resources:
-  requests: {cpu: 10m, memory: 32Mi}
-  limits: {memory: 128Mi}
+{{- $default := dict "requests" (dict "cpu" "10m" "memory" "32Mi") "limits" (dict "memory" "128Mi") -}}
+resources: {{ with .Values.jobs }}{{ toJson (.resources | default dict) }}{{ else }}{{ toJson $default }}{{ end }}
+{{- end }}
+
+{{/* The items of a user's list, to follow the chart's own. */}}
+{{- define "synod.items" -}}
+{{- range . }}
+- {{ toJson . }}
+{{- end }}
+{{- end }}
+
+{{/* Sidecars as init containers, so that they start first and do not keep a Job from ending. */}}
+{{- define "synod.sidecars" -}}
+{{- range . }}
+- {{ merge (dict "restartPolicy" "Always") . | toJson }}
+{{- end }}
 {{- end }}
 
 {{/* A map as a list of flags. toJson keeps large numbers out of exponent notation. */}}
@@ -75,13 +129,27 @@ The volume `secrets`, with only the files that a pod needs. Takes a dict with `t
   {{- end }}
 {{- end }}
 
-{{/* The variables of a client that has client-ca.crt in /etc/synod. Takes (list $ USER). */}}
+{{/* The TLS files of a client, separated by spaces. Takes (list $ USER). */}}
+{{- define "synod.clientFiles" -}}
+client-ca.crt{{ if (first .).Values.tls.clientCertAuth }} {{ last . }}.crt {{ last . }}.key{{ end }}
+{{- end }}
+
+{{/* The variables that name those files in /etc/synod. Takes (list $ USER). */}}
+{{- define "synod.clientTls" -}}
+{{- if (first .).Values.tls.enabled }}
+- {name: SYNOD_CACERT, value: /etc/synod/client-ca.crt}
+{{- end }}
+{{- if (first .).Values.tls.clientCertAuth }}
+- {name: SYNOD_CERT, value: /etc/synod/{{ last . }}.crt}
+- {name: SYNOD_KEY, value: /etc/synod/{{ last . }}.key}
+{{- end }}
+{{- end }}
+
+{{/* All variables of a client. Takes (list $ USER). */}}
 {{- define "synod.login" -}}
 {{- $ := first . -}}
 - {name: SYNOD_ENDPOINTS, value: {{ include "synod.endpoint" $ | quote }}}
-{{- if $.Values.tls.enabled }}
-- {name: SYNOD_CACERT, value: /etc/synod/client-ca.crt}
-{{- end }}
+{{- include "synod.clientTls" . }}
 {{- if $.Values.authentication.enabled }}
 - {name: SYNOD_USER, value: {{ last . }}}
 - {name: SYNOD_PASSWORD, valueFrom: {secretKeyRef: {{ include "synod.credential" (list $ (last .) "password") }}}}
@@ -97,7 +165,7 @@ synod/authentication: {{ quote .Values.authentication.enabled }}
 {{/* The spec of a member's volume claim. */}}
 {{- define "synod.claim" -}}
 accessModes: [ReadWriteOnce]
-{{- with .Values.storage.className }}
+{{- with include "synod.storageClass" . }}
 storageClassName: {{ quote . }}
 {{- end }}
 resources:
@@ -108,7 +176,7 @@ resources:
 {{- define "synod.archiveEnv" -}}
 - {name: SYNOD_ARCHIVE_KEY_FILE, value: /etc/synod-archive/archive.key}
 {{- if .Values.archive.url }}
-- {name: AWS_SHARED_CREDENTIALS_FILE, value: /etc/synod-archive/credentials}
+- {name: AWS_SHARED_CREDENTIALS_FILE, value: {{ .Values.archive.credentialsFile | default "/etc/synod-archive/credentials" | quote }}}
 {{- if not (hasPrefix "http://" .Values.archive.s3Endpoint) }}
 - {name: AWS_CA_BUNDLE, value: /etc/synod-archive/s3-ca.crt}
 {{- end }}
@@ -119,6 +187,7 @@ resources:
 - {name: AWS_REGION, value: {{ quote . }}}
 {{- end }}
 {{- end }}
+{{- include "synod.items" .Values.archive.extraEnvVars }}
 {{- end }}
 
 {{- define "synod.archiveMounts" -}}
@@ -126,6 +195,7 @@ resources:
 {{- if .Values.archive.existingClaim }}
 - {name: archive, mountPath: /archive}
 {{- end }}
+{{- include "synod.items" .Values.archive.extraVolumeMounts }}
 {{- end }}
 
 {{- define "synod.archiveVolumes" -}}
@@ -136,7 +206,9 @@ resources:
     items:
       - {key: archive.key, path: archive.key}
       {{- if .Values.archive.url }}
+      {{- if not .Values.archive.credentialsFile }}
       - {key: credentials, path: credentials}
+      {{- end }}
       {{- if not (hasPrefix "http://" .Values.archive.s3Endpoint) }}
       - {key: s3-ca.crt, path: s3-ca.crt}
       {{- end }}
@@ -144,10 +216,11 @@ resources:
 {{- with .Values.archive.existingClaim }}
 - {name: archive, persistentVolumeClaim: {claimName: {{ quote . }}}}
 {{- end }}
+{{- include "synod.items" .Values.archive.extraVolumes }}
 {{- end }}
 
 {{/*
-The template of a pod that runs `synod apply`. Takes a dict with `top`, `component`, `flags` and `optional`.
+The template of a pod that runs `synod apply`. Takes a dict with `top`, `component` and `flags`, and for the hook `optional` and `stamp`.
 The pod carries its own description of the cluster, because a hook would see the previous revision's ConfigMap.
 */}}
 {{- define "synod.applyPod" -}}
@@ -157,17 +230,20 @@ The pod carries its own description of the cluster, because a hook would see the
   {{- $_ := set $members (printf "%s-%d" (include "synod.name" $top) .) (include "synod.host" (list $top .)) -}}
 {{- end -}}
 {{- $description := dict "members" $members "tls" $top.Values.tls.enabled "authentication" $top.Values.authentication.enabled -}}
-{{- $passwords := list "root.password" -}}
+{{- if $top.Values.tls.clientCertAuth }}{{ $_ := set $description "client-certificates" true }}{{ end -}}
+{{- $annotations := dict -}}
+{{- with .stamp }}{{ $_ := set $annotations "synod/next-stamp" . }}{{ end -}}
+{{- /* The members may still require a certificate when the hook's values no longer do. */ -}}
+{{- $tls := ternary "client-ca.crt root.crt root.key" (include "synod.clientFiles" (list $top "root")) (eq .component "resize") -}}
+{{- $passwords := list "root.password" "root.hash" -}}
 {{- if $top.Values.authentication.enabled -}}
   {{- with $top.Values.users }}{{ $_ := set $description "users" . }}{{ end -}}
   {{- with include "synod.archive" $top }}{{ $_ := set $description "archive" . }}{{ end -}}
   {{- range include "synod.users" $top | splitList " " }}{{ $passwords = append $passwords (print . ".password") }}{{ end -}}
 {{- end -}}
-metadata:
-  labels: {{- include "synod.podLabels" (list $top .component) | nindent 4 }}
-  annotations: {{- merge (dict "synod/cluster" (toYaml $description)) ($top.Values.podAnnotations | default dict) | toYaml | nindent 4 }}
+metadata: {{- include "synod.podMetadata" (list $top .component (set $annotations "synod/cluster" (toYaml $description))) | nindent 2 }}
 spec:
-  {{- include "synod.pod" $top | nindent 2 }}
+  {{- include "synod.pod" (list $top .component) | trim | nindent 2 }}
   restartPolicy: Never
   containers:
     - name: apply
@@ -178,10 +254,19 @@ spec:
         - {name: cluster, mountPath: /cluster}
         - {name: description, mountPath: /cluster/cluster.yaml, subPath: cluster.yaml, readOnly: true}
         - {name: secrets, mountPath: /cluster/secrets, readOnly: true}
+        {{- if .stamp }}
+        - {name: next-stamp, mountPath: /cluster/next-stamp, subPath: next-stamp, readOnly: true}
+        {{- end }}
   volumes:
+    {{- if .stamp }}
+    # A file instead of a flag, which an earlier release's image would reject.
+    - name: next-stamp
+      downwardAPI:
+        items: [{path: next-stamp, fieldRef: {fieldPath: "metadata.annotations['synod/next-stamp']"}}]
+    {{- end }}
     - {name: cluster, emptyDir: {}}
     - name: description
       downwardAPI:
         items: [{path: cluster.yaml, fieldRef: {fieldPath: "metadata.annotations['synod/cluster']"}}]
-    {{- include "synod.secrets" (dict "top" $top "tls" (list "client-ca.crt") "credentials" $passwords "optional" .optional) | nindent 4 }}
+    {{- include "synod.secrets" (dict "top" $top "tls" (splitList " " $tls) "credentials" (uniq $passwords) "optional" .optional) | nindent 4 }}
 {{- end }}

@@ -1,5 +1,6 @@
 {{- $flags := list "--keep-members" "--timeout=5m" -}}
 {{- if include "synod.bootstraps" . }}{{ $flags = append $flags "--bootstrap" }}{{ end -}}
+{{- if .Values.authentication.setPasswords }}{{ $flags = append $flags "--set-passwords" }}{{ end -}}
 {{- $pod := include "synod.applyPod" (dict "top" . "component" "apply" "flags" $flags) -}}
 {{- $spec := printf "backoffLimit: 10\nactiveDeadlineSeconds: 900\ntemplate:%s" (nindent 2 $pod) -}}
 # Bootstraps the cluster and creates users. As a post-install hook it would deadlock under --wait.

@@ -9,13 +9,12 @@ spec:
   selector:
     matchLabels: {{- include "synod.component" (list . "archiver") | nindent 6 }}
   template:
-    metadata:
-      labels: {{- include "synod.podLabels" (list . "archiver") | nindent 8 }}
-      {{- with .Values.podAnnotations }}
-      annotations: {{ toJson . }}
-      {{- end }}
+    metadata: {{- include "synod.podMetadata" (list . "archiver") | nindent 6 }}
     spec:
-      {{- include "synod.pod" . | nindent 6 }}
+      {{- include "synod.pod" (list . "archiver") | trim | nindent 6 }}
+      {{- with .Values.archive.sidecars }}
+      initContainers: {{- include "synod.sidecars" . | trim | nindent 8 }}
+      {{- end }}
       containers:
         - name: archiver
           {{- include "synod.container" . | nindent 10 }}
@@ -40,6 +39,6 @@ spec:
             - {name: secrets, mountPath: /etc/synod, readOnly: true}
             {{- include "synod.archiveMounts" . | nindent 12 }}
       volumes:
-        {{- include "synod.secrets" (dict "top" . "tls" (list "client-ca.crt") "credentials" list) | nindent 8 }}
+        {{- include "synod.secrets" (dict "top" . "tls" (include "synod.clientFiles" (list . "archiver") | splitList " ") "credentials" list) | nindent 8 }}
         {{- include "synod.archiveVolumes" . | nindent 8 }}
 {{- end }}

@@ -1,20 +1,14 @@
-{{- /* One CA for clients and one for peers. No pod mounts their keys. The certificates have no common name, which would name a user. */ -}}
+{{- /* One CA for clients and one for peers. No pod mounts their keys. Only a user's certificate has a common name. */ -}}
+{{- $name := include "synod.name" . -}}
+{{- $trusted := "" -}}
 {{- if and .Values.tls.enabled (not .Values.tls.existingSecret) (not .Values.tls.certManager.enabled) }}
 {{- range $side, $names := include "synod.certificateNames" . | fromYaml }}
-{{- $prefix := printf "%s-%s" (include "synod.name" $) $side }}
+{{- $keptCA := lookup "v1" "Secret" $.Release.Namespace (printf "%s-%s-ca" $name $side) }}
 {{- $ca := dict }}
-{{- with lookup "v1" "Secret" $.Release.Namespace (print $prefix "-ca") }}
+{{- with $keptCA }}
   {{- $ca = buildCustomCert (get .data "tls.crt") (get .data "tls.key") }}
 {{- else }}
-  {{- $ca = genCAWithKey (print $prefix "-ca") 7300 (genPrivateKey "ecdsa") }}
-{{- end }}
-{{- $inputs := print $ca.Cert (join "," $names) | sha256sum }}
-{{- $kept := lookup "v1" "Secret" $.Release.Namespace (print $prefix "-tls") }}
-{{- $certificate := dict }}
-{{- if eq (dig "metadata" "annotations" "synod/inputs" "" $kept) $inputs }}
-  {{- $certificate = buildCustomCert (get $kept.data "tls.crt") (get $kept.data "tls.key") }}
-{{- else }}
-  {{- $certificate = genSignedCertWithKey "" (list "127.0.0.1") $names 3650 $ca (genPrivateKey "ecdsa") }}
+  {{- $ca = genCAWithKey (printf "%s-%s-ca" $name $side) 7300 (genPrivateKey "ecdsa") }}
 {{- end }}
 ---
 apiVersion: v1
@@ -23,19 +17,55 @@ metadata:
   {{- include "synod.metadata" (list $ (printf "-%s-ca" $side)) | nindent 2 }}
   annotations: {helm.sh/resource-policy: keep}
 type: kubernetes.io/tls
+{{- include "synod.immutable" (list $ $keptCA) }}
 data:
   tls.crt: {{ b64enc $ca.Cert }}
   tls.key: {{ b64enc $ca.Key }}
+{{- $leaves := dict $side (dict "user" "" "addresses" (list "127.0.0.1") "names" $names) }}
+{{- if eq $side "client" }}
+  {{- $trusted = $ca.Cert }}
+  {{- range ternary (include "synod.users" $ | splitList " ") list ($.Values.tls.clientCertAuth | default false) }}
+    {{- $_ := set $leaves (print "login-" .) (dict "user" . "addresses" list "names" list) }}
+  {{- end }}
+{{- end }}
+{{- range $suffix, $leaf := $leaves }}
+{{- $inputs := print $ca.Cert (join "," $leaf.names) | sha256sum }}
+{{- $kept := lookup "v1" "Secret" $.Release.Namespace (printf "%s-%s-tls" $name $suffix) }}
+{{- $certificate := dict }}
+{{- if eq (dig "metadata" "annotations" "synod/inputs" "" $kept) $inputs }}
+  {{- $certificate = buildCustomCert (get $kept.data "tls.crt") (get $kept.data "tls.key") }}
+{{- else }}
+  {{- $certificate = genSignedCertWithKey $leaf.user $leaf.addresses $leaf.names 3650 $ca (genPrivateKey "ecdsa") }}
+{{- end }}
 ---
 apiVersion: v1
 kind: Secret
 metadata:
-  {{- include "synod.metadata" (list $ (printf "-%s-tls" $side)) | nindent 2 }}
+  {{- include "synod.metadata" (list $ (printf "-%s-tls" $suffix)) | nindent 2 }}
   annotations: {helm.sh/resource-policy: keep, synod/inputs: {{ quote $inputs }}}
 type: kubernetes.io/tls
+{{- include "synod.immutable" (list $ $kept) }}
 data:
   ca.crt: {{ b64enc $ca.Cert }}
   tls.crt: {{ b64enc $certificate.Cert }}
   tls.key: {{ b64enc $certificate.Key }}
 {{- end }}
+{{- end }}
+{{- end }}
+{{- $generated := $trusted }}
+{{- if and .Values.tls.enabled (not $generated) }}
+  {{- $from := include "synod.tlsFile" (list . "client-ca.crt") | fromYaml }}
+  {{- $trusted = dig "data" $from.key "" (lookup "v1" "Secret" .Release.Namespace $from.name) | b64dec }}
+{{- end }}
+{{- if $trusted }}
+---
+# For applications, which must not get the members' key.
+apiVersion: v1
+kind: ConfigMap
+metadata: {{- include "synod.metadata" (list . "-ca") | nindent 2 }}
+{{- if $generated }}
+{{- include "synod.immutable" (list . (lookup "v1" "ConfigMap" .Release.Namespace (print $name "-ca"))) }}
+{{- end }}
+data:
+  ca.crt: {{ quote $trusted }}
 {{- end }}

@@ -8,13 +8,13 @@
   {{- if has $flag (list "force-new-cluster" "data-dir-moved" "initial-cluster-without") -}}
     {{- fail (printf "settings.%s would return with every rollback. Remove it, and see the recovery procedure in doc/operations/kubernetes.md" $flag) -}}
   {{- end -}}
-  {{- $own := "name|data-dir|config-file|zoo-cfg|discovery-srv.*|initial-cluster.*|initial-advertise-peer-urls|advertise-client-urls" -}}
+  {{- $own := "name|settings-stamp|data-dir|config-file|zoo-cfg|discovery-srv.*|initial-cluster.*|initial-advertise-peer-urls|advertise-client-urls" -}}
   {{- $own = print $own "|listen-(client|peer|metrics|zookeeper|consul)-urls|(peer-)?(cert|key)-file|peer-trusted-ca-file" -}}
   {{- if regexMatch (printf "^(%s|peer-client-cert-auth|root-password-hash-file)$" $own) $flag -}}
     {{- fail (printf "settings.%s conflicts with the flags that the chart sets. Remove it" $flag) -}}
   {{- end -}}
   {{- if has $flag (list "client-cert-auth" "trusted-ca-file") -}}
-    {{- fail (printf "settings.%s would lock out the chart's Jobs, which have no client certificate. Remove it" $flag) -}}
+    {{- fail (printf "settings.%s would lock out the chart's Jobs. Set tls.clientCertAuth=true instead" $flag) -}}
   {{- end -}}
 {{- end -}}
 
@@ -24,8 +24,8 @@
 {{- if and (not .Values.authentication.enabled) (or .Values.users .Values.authentication.existingSecret) -}}
   {{- fail "`users` and authentication.existingSecret need authentication.enabled=true" -}}
 {{- end -}}
-{{- if and (not .Values.tls.enabled) (or .Values.tls.existingSecret .Values.tls.certManager.enabled) -}}
-  {{- fail "tls.existingSecret and tls.certManager need tls.enabled=true" -}}
+{{- if and (not .Values.tls.enabled) (or .Values.tls.existingSecret .Values.tls.certManager.enabled .Values.tls.clientCertAuth) -}}
+  {{- fail "tls.existingSecret, tls.certManager and tls.clientCertAuth need tls.enabled=true" -}}
 {{- end -}}
 {{- if and .Values.tls.existingSecret (or .Values.tls.certManager.enabled .Values.tls.extraNames) -}}
   {{- fail "tls.existingSecret provides the certificates, so remove tls.certManager and tls.extraNames" -}}

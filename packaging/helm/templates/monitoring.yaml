@@ -1,13 +1,11 @@
-{{- $labels := .Values.monitoring.labels }}
+{{- $labels := dict "labels" (.Values.monitoring.labels | default dict) }}
 {{- $archive := include "synod.archive" . }}
 {{- if .Values.monitoring.podMonitor }}
 {{- range $component := ternary (list "member") (list "member" "archiver") (empty $archive) }}
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
-metadata:
-  {{- include "synod.metadata" (list $ (print "-" $component)) | nindent 2 }}
-  {{- with $labels }}{{ toYaml . | nindent 4 }}{{ end }}
+metadata: {{- mergeOverwrite (include "synod.metadata" (list $ (print "-" $component)) | fromYaml) $labels | toYaml | nindent 2 }}
 spec:
   selector:
     matchLabels: {{- include "synod.component" (list $ $component) | nindent 6 }}
@@ -26,9 +24,7 @@ spec:
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
-metadata:
-  {{- include "synod.metadata" (list . "") | nindent 2 }}
-  {{- with $labels }}{{ toYaml . | nindent 4 }}{{ end }}
+metadata: {{- mergeOverwrite (include "synod.metadata" (list . "") | fromYaml) $labels | toYaml | nindent 2 }}
 spec:
   groups: {{- toYaml $groups | nindent 4 }}
 {{- end }}

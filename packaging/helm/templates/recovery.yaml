@@ -13,8 +13,9 @@ data:
     spec:
       backoffLimit: 0
       template:
+        metadata: {{- include "synod.podMetadata" (list . "recovery") | nindent 10 }}
         spec:
-          {{- include "synod.pod" . | nindent 10 }}
+          {{- include "synod.pod" (list . "recovery") | trim | nindent 10 }}
           restartPolicy: Never
           containers:
             - name: recover
@@ -32,7 +33,7 @@ data:
     metadata:
       name: data-{{ $name }}-0
       namespace: {{ quote .Release.Namespace }}
-      labels: {{- include "synod.component" (list . "member") | nindent 8 }}
+      labels: {{- merge (include "synod.component" (list . "member") | fromYaml) (.Values.commonLabels | default dict) | toYaml | nindent 8 }}
       annotations: {{- include "synod.claimAnnotations" . | nindent 8 }}
     spec: {{- include "synod.claim" . | nindent 6 }}
     ---
@@ -42,11 +43,13 @@ data:
     spec:
       backoffLimit: 0
       template:
+        metadata: {{- include "synod.podMetadata" (list . "recovery") | nindent 10 }}
         spec:
-          {{- include "synod.pod" . | nindent 10 }}
+          {{- include "synod.pod" (list . "recovery") | trim | nindent 10 }}
           restartPolicy: Never
           {{- if $archive }}
           initContainers:
+            {{- include "synod.sidecars" .Values.archive.sidecars | trim | nindent 12 }}
             - name: export
               {{- include "synod.container" . | nindent 14 }}
               # Choose the time here.
@@ -64,7 +67,7 @@ data:
                 - snapshot
                 - restore
                 - /backup/restore.db
-                # Add 1000000000 for each restore since the restored time.
+                # The manual takes this from the export. For a snapshot file, add 1000000000 for each restore since it was saved.
                 - --bump-revision=1000000000
                 - --mark-compacted
                 - --data-dir=/var/lib/synod/data
@@ -72,6 +75,9 @@ data:
                 - --initial-advertise-peer-urls={{ $url }}
                 - --initial-cluster={{ $name }}-0={{ $url }}
                 - --initial-cluster-token={{ include "synod.token" . }}
+                {{- if .Values.authentication.enabled }}
+                - --root-password-hash-file=/etc/synod/root.hash
+                {{- end }}
                 {{- with pick (.Values.settings | default dict) "engine" "value-compression" }}
                 {{- include "synod.flags" . | trim | nindent 16 }}
                 {{- end }}
@@ -79,8 +85,10 @@ data:
               volumeMounts:
                 - {name: data, mountPath: /var/lib/synod}
                 - {name: backup, mountPath: /backup}
+                - {name: secrets, mountPath: /etc/synod, readOnly: true}
           volumes:
             - {name: data, persistentVolumeClaim: {claimName: data-{{ $name }}-0}}
+            {{- include "synod.secrets" (dict "top" . "tls" list "credentials" (list "root.hash")) | nindent 12 }}
             {{- if $archive }}
             - {name: backup, emptyDir: {}}
             {{- include "synod.archiveVolumes" . | nindent 12 }}

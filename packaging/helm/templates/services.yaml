@@ -1,8 +1,18 @@
 {{- $member := include "synod.component" (list . "member") -}}
+{{- $service := .Values.service | default dict -}}
 apiVersion: v1
 kind: Service
-metadata: {{- include "synod.metadata" (list . "") | nindent 2 }}
+metadata:
+  {{- include "synod.metadata" (list . "") | nindent 2 }}
+  {{- with $service.annotations }}
+  annotations: {{ toJson . }}
+  {{- end }}
 spec:
+  {{- range $field, $value := omit $service "annotations" }}
+  {{- with $value }}
+  {{ $field }}: {{ toJson . }}
+  {{- end }}
+  {{- end }}
   selector: {{- $member | nindent 4 }}
   ports:
     {{- range $port, $number := include "synod.clientPorts" . | fromYaml }}

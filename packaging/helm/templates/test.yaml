@@ -8,16 +8,11 @@
 ---
 apiVersion: v1
 kind: Pod
-metadata:
-  {{- include "synod.metadata" (list $ (print "-test-" $check)) | nindent 2 }}
-  {{- $own := (include "synod.metadata" (list $ "") | fromYaml).labels }}
-  {{- range $key, $value := $.Values.podLabels }}{{ if not (hasKey $own $key) }}{{ dict $key $value | toYaml | nindent 4 }}{{ end }}{{ end }}
-  annotations:
-    helm.sh/hook: test
-    helm.sh/hook-delete-policy: before-hook-creation
-    {{- with $.Values.podAnnotations }}{{ toYaml . | nindent 4 }}{{ end }}
+{{- $hook := dict "helm.sh/hook" "test" "helm.sh/hook-delete-policy" "before-hook-creation" }}
+{{- $pod := include "synod.podMetadata" (list $ "test" $hook) | fromYaml }}
+metadata: {{- merge (include "synod.metadata" (list $ (print "-test-" $check)) | fromYaml) $pod | toYaml | nindent 2 }}
 spec:
-  {{- include "synod.pod" $ | nindent 2 }}
+  {{- include "synod.pod" (list $ "test") | trim | nindent 2 }}
   restartPolicy: Never
   containers:
     - name: status
@@ -27,5 +22,5 @@ spec:
       env: {{- include "synod.login" (list $ "root") | nindent 8 }}
       volumeMounts:
         - {name: secrets, mountPath: /etc/synod, readOnly: true}
-  volumes: {{- include "synod.secrets" (dict "top" $ "tls" (list "client-ca.crt") "credentials" list) | nindent 4 }}
+  volumes: {{- include "synod.secrets" (dict "top" $ "tls" (include "synod.clientFiles" (list $ "root") | splitList " ") "credentials" list) | nindent 4 }}
 {{- end }}
