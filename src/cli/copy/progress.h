@@ -8,12 +8,25 @@
 
 #define IMPORT_BATCH_MAX 500u
 
+/* See check.h. */
+struct import_check {
+    bool only;     /* --check */
+    bool force;    /* --force */
+    bool compares; /* the target is filled, so --check compares it with the source */
+    uint64_t problems;
+    uint64_t risks; /* of those, the ones that --force would pass */
+    uint64_t warnings;
+    uint64_t compared;
+    uint64_t differences;
+};
+
 struct import {
     struct session *session;
     const struct options *options;
     enum exit_code code; /* of the first failure; nothing is written after it */
     bool etcd;           /* the source is etcd: `zxid` is a revision, sessions are leases */
     bool consul;         /* the source is Consul: `zxid` is its index */
+    struct import_check check;
     struct bytes path;
     struct bytes top; /* the same, or the first of its ancestors that the cluster lacks */
     uint64_t zxid;    /* the source's, as far as it is known */

@@ -1,11 +1,16 @@
 /* synod import: checks the flags, and dispatches by the kind of source (import.h). */
 #include "cli/cli.h"
+#include "cli/copy/check.h"
 #include "cli/import/import.h"
 #include "cli/shard/shard.h"
 
 #include <unistd.h>
 
 static const struct option flags[] = {
+    {"check", OPTION_BOOL, .group = "Checks",
+     .help = "write nothing: report what would go wrong, or compare a filled cluster with the "
+             "source"},
+    {"force", OPTION_BOOL, .help = "import although clients would lose or gain access"},
     {"once", OPTION_BOOL, .group = "From a running etcd, ZooKeeper or Consul",
      .help = "copy once, without following later changes"},
     {"source-cacert", OPTION_STRING, .hint = "FILE", .help = "like --cacert, for the source"},
@@ -132,6 +137,7 @@ static enum exit_code run(struct session *session, const struct options *options
         .path = bytes_text(options->arguments_count > 2 ? options->arguments[2] : "/"),
         .etcd = strcmp(options->arguments[0], "zookeeper") != 0 && !consul,
         .consul = consul,
+        .check = {options_bool(options, "check"), options_bool(options, "force")},
         .state = "copying",
         .reported_ns = uv_hrtime()};
     if (!consul && import.etcd != (options->arguments_count == 1))
@@ -167,7 +173,10 @@ static enum exit_code run(struct session *session, const struct options *options
         import_files(&import, source);
     else
         import_live(&import, source);
-    import_report(&import, "done", "Clients can connect to this cluster now.\n");
+    if (import.check.only)
+        check_report(&import);
+    else
+        import_report(&import, "done", "Clients can connect to this cluster now.\n");
     arena_release(&import.arena);
     return import.code;
 }
