@@ -13,6 +13,12 @@ enum finding_level {
     FINDING_PROBLEM, /* the import would fail */
 };
 
+/* A key or a path for a finding: quoted, escaped, and cut if it is long. */
+struct check_name {
+    char text[256];
+};
+struct check_name check_name(struct bytes name);
+
 /* `kind` is one word for JSON. The text names the cause and a remedy. */
 void check_finding(struct import *import, enum finding_level level, const char *kind,
                    const char *format, ...) __attribute__((format(printf, 4, 5)));
@@ -26,5 +32,16 @@ void check_difference(struct import *import, struct bytes name, const char *how)
 void check_compared(struct import *import);
 /* Prints the result of --check, and sets the exit code. */
 void check_report(struct import *import);
+
+/* --- fit.c: what the target can take. A failed call is printed, and fails the import ---------- */
+
+/* Reports it if the target's free space cannot take `data_bytes` more, or if it would refuse a
+ * request of `largest_request_bytes`, which is for the key or node `name_of_largest`. Both sizes
+ * must not be overestimated. With --replace, the used space may be freed, so it only warns. */
+void check_fits(struct import *import, uint64_t data_bytes, uint64_t largest_request_bytes,
+                struct bytes name_of_largest);
+/* The unused part of the quota, in bytes. */
+uint64_t check_free_space(struct import *import);
+bool check_target_authenticates(struct import *import);
 
 #endif

@@ -121,7 +121,16 @@ static void call_copy(struct call *call, const void *message)
     call_submit(call, &command, reply_empty);
 }
 
+static void call_import_limits(struct call *call, const void *message)
+{
+    Synod__V1__ImportLimitsResponse response = SYNOD__V1__IMPORT_LIMITS_RESPONSE__INIT;
+    (void)message;
+    response.request_bytes = call->front->config.request_bytes_max;
+    call_reply(call, &response.base);
+}
+
 const struct method import_methods[] = {
+    {"Limits", NULL, ACCESS_ROOT, .fresh = true, .request = call_import_limits},
     {"Copy", NULL, ACCESS_ROOT, .fresh = true, .request = call_copy},
     {0},
 };

@@ -1,0 +1,96 @@
+/* Asks the target of an import for its limits, and checks the source's sizes against them. */
+#include "cli/copy/check.h"
+
+#include <synod_import.pb-c.h>
+
+#define REQUEST_BYTES_DEFAULT ((uint64_t)1536 * 1024)
+#define REQUEST_BYTES_MAX ((uint64_t)32 * 1024 * 1024)
+#define REQUEST_STEP ((uint64_t)512 * 1024) /* the advised limit has at least this much to spare   \
+                                             */
+#define QUOTA_STEP ((uint64_t)64 * 1024 * 1024)
+
+static const struct rpc_method rpc_import_limits = {
+    "/synod.v1.Import/Limits", &synod__v1__import_limits_response__descriptor, NULL};
+static const struct rpc_method rpc_auth_status = {
+    "/etcdserverpb.Auth/AuthStatus", &etcdserverpb__auth_status_response__descriptor, NULL};
+static const Synod__V1__ImportLimitsRequest empty = SYNOD__V1__IMPORT_LIMITS_REQUEST__INIT;
+
+/* NULL after a failure, or if the target lacks the method. */
+static const void *ask(struct import *import, const struct rpc_method *method)
+{
+    if (import->code != EXIT_CODE_OK)
+        return NULL;
+    enum exit_code code = session_try(import->session, method, &empty.base);
+    if (import->session->rpc.status.code == GRPC_UNIMPLEMENTED)
+        return NULL;
+    session_explain(import->session, method, code);
+    import->code = code;
+    return session_response(import->session);
+}
+
+static uint64_t free_space(const Etcdserverpb__StatusResponse *status)
+{
+    if (status == NULL || status->dbsizequota <= 0)
+        return UINT64_MAX;
+    return status->dbsize < status->dbsizequota ? (uint64_t)(status->dbsizequota - status->dbsize)
+                                                : 0;
+}
+
+uint64_t check_free_space(struct import *import)
+{
+    return free_space(ask(import, &rpc_status));
+}
+
+static void check_quota(struct import *import, uint64_t bytes)
+{
+    const Etcdserverpb__StatusResponse *status = ask(import, &rpc_status);
+    if (status == NULL || status->dbsizequota <= 0 || bytes == 0)
+        return;
+    uint64_t quota = (uint64_t)status->dbsizequota;
+    uint64_t total = (uint64_t)status->dbsize + bytes;
+    bool replaces = options_flag(import->options, "replace") != NULL &&
+                    options_bool(import->options, "replace");
+    if (total <= quota / 10 * 9)
+        return;
+    check_finding(import, (replaces ? bytes : total) > quota ? FINDING_PROBLEM : FINDING_WARNING,
+                  "quota",
+                  "the data needs about %s, and %s of this cluster's quota of %s is free: start "
+                  "all members with --quota-backend-bytes %" PRIu64,
+                  format_size(bytes).text, format_size(free_space(status)).text,
+                  format_size(quota).text, (2 * total / QUOTA_STEP + 1) * QUOTA_STEP);
+}
+
+static void check_largest(struct import *import, uint64_t bytes, struct bytes name)
+{
+    const Synod__V1__ImportLimitsResponse *limits = ask(import, &rpc_import_limits);
+    uint64_t advised = min_u64((bytes / REQUEST_STEP + 2) * REQUEST_STEP, REQUEST_BYTES_MAX);
+    struct check_name largest = check_name(name);
+    if (bytes > REQUEST_BYTES_MAX)
+        check_finding(import, FINDING_PROBLEM, "request_size",
+                      "%s needs a request of %" PRIu64 " bytes, and no member accepts more than "
+                      "32 MiB: shrink or delete it at the source",
+                      largest.text, bytes);
+    else if (limits != NULL && bytes > limits->request_bytes)
+        check_finding(import, FINDING_PROBLEM, "request_size",
+                      "%s needs a request of %" PRIu64 " bytes, and this cluster accepts %" PRIu64
+                      ": start all members with --max-request-bytes %" PRIu64,
+                      largest.text, bytes, limits->request_bytes, advised);
+    else if (limits == NULL && (import->check.only || bytes > REQUEST_BYTES_DEFAULT))
+        check_finding(import, FINDING_WARNING, "request_size",
+                      "the request size was not checked, because this member does not report its "
+                      "limit: make sure that --max-request-bytes is at least %" PRIu64,
+                      advised);
+}
+
+void check_fits(struct import *import, uint64_t data_bytes, uint64_t largest_request_bytes,
+                struct bytes name_of_largest)
+{
+    check_quota(import, data_bytes);
+    check_largest(import, largest_request_bytes, name_of_largest);
+}
+
+bool check_target_authenticates(struct import *import)
+{
+    const Etcdserverpb__AuthStatusResponse *status = ask(import, &rpc_auth_status);
+    return status != NULL && status->enabled;
+}
