@@ -53,7 +53,7 @@ bool check_conclude(struct import *import)
     if (!check->only && check->problems > 0)
         import_fail(import, EXIT_CODE_FAILED, "nothing was written%s",
                     check->risks == check->problems &&
-                            options_flag(import->options, "force") != NULL
+                            options_flag(import->options, "check") != NULL
                         ? ". To accept this change of access, add --force"
                         : "");
     return import->code == EXIT_CODE_OK && !check->only;

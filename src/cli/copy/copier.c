@@ -2,6 +2,8 @@
  * compares both clusters. */
 #include "cli/copy/copier.h"
 
+#include "cli/copy/check.h"
+
 #include <stdlib.h>
 
 #define CHANGE_BYTES 128u /* overhead per change, which bounds their number */
@@ -318,6 +320,23 @@ bool changes_equal(const Mvccpb__KeyValue *a, const Mvccpb__KeyValue *b)
            a->version == b->version && a->lease == b->lease;
 }
 
+int changes_order(const Mvccpb__KeyValue *source, const Mvccpb__KeyValue *target)
+{
+    if (source == NULL || target == NULL)
+        return source == NULL ? 1 : -1;
+    return bytes_compare(bytes_pb(source->key), bytes_pb(target->key));
+}
+
+const char *changes_difference(const Mvccpb__KeyValue *source, const Mvccpb__KeyValue *target)
+{
+    int order = changes_order(source, target);
+    if (order != 0)
+        return order < 0 ? "is only at the source" : "is only at the target";
+    if (!bytes_equal(bytes_pb(source->value), bytes_pb(target->value)))
+        return "has another value";
+    return source->lease != target->lease ? "has another lease" : "has another revision or version";
+}
+
 void copier_compare(struct copier *c)
 {
     struct import *import = c->import;
@@ -334,11 +353,13 @@ void copier_compare(struct copier *c)
         import->read++;
         import_progress(import);
     }
-    if (a != NULL || b != NULL || ours.request.revision != c->request.upto)
-        import_fail(import, EXIT_CODE_FAILED,
-                    "the clusters differ; keys that matched before the first difference: %" PRIu64
-                    "%s",
-                    import->read, c->moving ? ". Start again with a new target cluster" : "");
+    const char *advice = c->moving ? ". Start again with a new target cluster" : "";
+    const Mvccpb__KeyValue *first = changes_order(a, b) <= 0 ? a : b;
+    if (first != NULL && copier_good(c))
+        import_fail(import, EXIT_CODE_FAILED, "the clusters differ: the key %s %s%s",
+                    check_name(bytes_pb(first->key)).text, changes_difference(a, b), advice);
+    else if (ours.request.revision != c->request.upto)
+        import_fail(import, EXIT_CODE_FAILED, "the clusters differ in their revisions%s", advice);
     if (import->code == EXIT_CODE_FAILED && !c->moving)
         fprintf(stderr,
                 "Cannot verify that this cluster equals the source at revision %" PRId64

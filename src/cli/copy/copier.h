@@ -71,6 +71,10 @@ Mvccpb__KeyValue **changes_of(const struct buffer *list, size_t *ret_count);
 void changes_sort(struct buffer *list);
 /* False if either is NULL. */
 bool changes_equal(const Mvccpb__KeyValue *a, const Mvccpb__KeyValue *b);
+/* Orders the next keys of the source and the target. NULL, for the end of one side, comes last. */
+int changes_order(const Mvccpb__KeyValue *source, const Mvccpb__KeyValue *target);
+/* If they are not equal: how the first of them differs, to complete "KEY ...". */
+const char *changes_difference(const Mvccpb__KeyValue *source, const Mvccpb__KeyValue *target);
 /* What it counts toward BATCH_BYTES. */
 size_t change_size(const Mvccpb__KeyValue *kv);
 

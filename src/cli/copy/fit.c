@@ -5,8 +5,7 @@
 
 #define REQUEST_BYTES_DEFAULT ((uint64_t)1536 * 1024)
 #define REQUEST_BYTES_MAX ((uint64_t)32 * 1024 * 1024)
-#define REQUEST_STEP ((uint64_t)512 * 1024) /* the advised limit has at least this much to spare   \
-                                             */
+#define REQUEST_STEP ((uint64_t)512 * 1024) /* the least that the advised limit has to spare */
 #define QUOTA_STEP ((uint64_t)64 * 1024 * 1024)
 
 static const struct rpc_method rpc_import_limits = {

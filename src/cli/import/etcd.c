@@ -1,7 +1,7 @@
 /* synod import ENDPOINTS: the keys of an etcd as they are at one revision, then every revision
  * after it (copier.h). Leases are held until the switch, because an expiry would make a revision.
  */
-#include "cli/copy/copier.h"
+#include "cli/copy/preflight.h"
 #include "cli/import/import.h"
 #include "service/kv/command.h"
 
@@ -116,6 +116,32 @@ static void switch_over(struct copier *c)
     grant_leases(c, import->session, false);
 }
 
+/* Returns whether the copy may begin. */
+static bool check_first(struct copier *c)
+{
+    preflight_access(c, COPY_PLAIN);
+    preflight_data(c, c->request.upto);
+    if (c->import->check.only && c->request.upto > 1)
+        preflight_compare(c);
+    return check_conclude(c->import);
+}
+
+static void copy_and_switch(struct copier *c)
+{
+    struct import *import = c->import;
+    if (c->request.upto > 1)
+        copier_compare(c);
+    grant_leases(c, import->session, true);
+    if (c->request.upto == 1)
+        copier_first_copy(c);
+    import->state = "copying";
+    if (!options_bool(import->options, "once")) {
+        catch_up(c);
+        follow(c, INT64_MAX);
+    }
+    switch_over(c);
+}
+
 void import_etcd(struct import *import)
 {
     struct session source;
@@ -131,17 +157,8 @@ void import_etcd(struct import *import)
                     "the source and the destination have the same cluster ID: set --endpoints to "
                     "the new cluster, or create it with another --initial-cluster-token");
     copier_seek(&c, copier_revision(&c, import->session));
-    if (c.request.upto > 1)
-        copier_compare(&c);
-    grant_leases(&c, import->session, true);
-    if (c.request.upto == 1)
-        copier_first_copy(&c);
-    import->state = "copying";
-    if (!options_bool(import->options, "once")) {
-        catch_up(&c);
-        follow(&c, INT64_MAX);
-    }
-    switch_over(&c);
+    if (check_first(&c))
+        copy_and_switch(&c);
     copier_release(&c);
     session_release(&source);
 }

@@ -1,14 +1,11 @@
 /* Checks the source and the target cluster before a key prefix is moved (mover.h): their versions,
  * IDs and users, and that the target is unused. These are reads, so a refused move raises neither
  * cluster's version. */
+#include "cli/copy/preflight.h"
 #include "cli/shard/mover.h"
 
 #define PROBE_MS 1000U /* for each endpoint; one that stays silent is not checked */
 
-static const struct rpc_method rpc_auth_status = {
-    "/etcdserverpb.Auth/AuthStatus", &etcdserverpb__auth_status_response__descriptor, NULL};
-static const struct rpc_method rpc_users = {
-    "/etcdserverpb.Auth/UserList", &etcdserverpb__auth_user_list_response__descriptor, NULL};
 static const Synod__V1__ShardListRequest empty = SYNOD__V1__SHARD_LIST_REQUEST__INIT;
 
 static const char *name_of(const struct mover *m, const struct session *side)
@@ -115,43 +112,12 @@ static void check_target_members(struct mover *m)
     roster_call(&roster, ROSTER_ALL, &rpc_shard_locate, &empty.base, PROBE_MS);
     for (size_t i = 0; i < roster.count; i++) {
         if (roster.members[i].rpc->status.code == GRPC_UNIMPLEMENTED)
-            import_fail(&m->import, EXIT_CODE_FAILED,
-                        "the target's member at %s runs an older version of Synod: upgrade all "
-                        "members first",
-                        roster.members[i].contact->endpoint.text);
+            check_finding(&m->import, FINDING_PROBLEM, "version",
+                          "the target's member at %s runs an older version of Synod: upgrade all "
+                          "members first",
+                          roster.members[i].contact->endpoint.text);
     }
     roster_close(&roster);
-}
-
-static bool authenticates(struct mover *m, struct session *side)
-{
-    if (!mover_good(m))
-        return false;
-    enum exit_code code = session_try(side, &rpc_auth_status, &empty.base);
-    if (side->rpc.status.code == GRPC_UNIMPLEMENTED) /* etcd 3.4 */
-        return side->synod->grpc.token != NULL;
-    copier_note(&m->copier, side, &rpc_auth_status, code);
-    const Etcdserverpb__AuthStatusResponse *status = session_response(side);
-    return status != NULL && status->enabled;
-}
-
-/* A client whose user is missing would lose its locks at the switch. */
-static void check_users(struct mover *m)
-{
-    const Etcdserverpb__AuthUserListResponse *wanted =
-        copier_ask(&m->copier, m->source, &rpc_users, &empty.base);
-    const Etcdserverpb__AuthUserListResponse *found =
-        copier_ask(&m->copier, m->target, &rpc_users, &empty.base);
-    for (size_t i = 0; wanted != NULL && found != NULL && i < wanted->n_users; i++) {
-        size_t k = 0;
-        while (k < found->n_users && strcmp(found->users[k], wanted->users[i]) != 0)
-            k++;
-        if (k == found->n_users)
-            import_fail(&m->import, EXIT_CODE_FAILED,
-                        "the target lacks the source's user \"%s\": create all users there, with "
-                        "the same passwords, and with the roles that they need for these keys",
-                        wanted->users[i]);
-    }
 }
 
 static void check_same_move(struct mover *m, const Synod__V1__ShardRecord *own)
@@ -159,12 +125,12 @@ static void check_same_move(struct mover *m, const Synod__V1__ShardRecord *own)
     if (own->cluster == m->source_id && (own->from_etcd != 0) == m->from_etcd &&
         bytes_is(bytes_pb(own->prefix), m->prefix))
         return;
-    import_fail(&m->import, EXIT_CODE_FAILED,
-                "the target is already used for another move, of \"%.*s\" from cluster %" PRIx64
-                ": use a new, empty cluster. If the source is that cluster, restored under a new "
-                "ID, run `synod shard repair`",
-                (int)own->prefix.len, own->prefix.len > 0 ? (const char *)own->prefix.data : "",
-                own->cluster);
+    check_finding(&m->import, FINDING_PROBLEM, "not_empty",
+                  "the target is already used for another move, of \"%.*s\" from cluster %" PRIx64
+                  ": use a new, empty cluster. If the source is that cluster, restored under a new "
+                  "ID, run `synod shard repair`",
+                  (int)own->prefix.len, own->prefix.len > 0 ? (const char *)own->prefix.data : "",
+                  own->cluster);
 }
 
 void mover_check_target(struct mover *m)
@@ -172,27 +138,30 @@ void mover_check_target(struct mover *m)
     /* The record is read last, because another mover may be filling the target already. */
     const Synod__V1__ShardLeases *leases =
         copier_ask(&m->copier, m->target, &rpc_shard_leases, &empty.base);
-    bool used = leases != NULL &&
-                (leases->n_ids > 0 || (leases->header != NULL && leases->header->revision > 1));
+    int64_t revision = leases != NULL && leases->header != NULL ? leases->header->revision : 0;
+    bool used = revision > 1 || (leases != NULL && leases->n_ids > 0);
     const Synod__V1__ShardResponse *list =
         copier_ask(&m->copier, m->target, &rpc_shard_list, &empty.base);
     if (list == NULL)
         return;
-    if (list->own != NULL)
+    bool begun = list->own != NULL;
+    bool switched = begun && list->own->phase == PHASE(ACTIVE);
+    bool whole = options_flag(m->import.options, "live") != NULL;
+    if (begun)
         check_same_move(m, list->own);
     else if (used || list->n_moves > 0)
-        import_fail(&m->import, EXIT_CODE_FAILED,
-                    "the target is not empty: it has had keys or leases, and two histories cannot "
-                    "be merged. Use a new cluster");
+        check_finding(
+            &m->import, FINDING_PROBLEM, "not_empty",
+            "the target is not empty: it has had keys or leases, and two histories cannot "
+            "be merged. Use a new cluster");
     else
         check_target_members(m);
-    if (!authenticates(m, m->source))
-        return;
-    if (authenticates(m, m->target))
-        check_users(m);
-    else
-        import_fail(&m->import, EXIT_CODE_FAILED,
-                    "authentication is enabled only at the source, so the move would expose the "
-                    "keys: create the users and roles at the target, and run `synod auth enable` "
-                    "there");
+    if (!switched || m->import.check.only)
+        preflight_access(&m->copier, whole ? COPY_LIVE : COPY_SPLIT);
+    /* An earlier run may have left the source read-only, so a rerun does not read all keys. */
+    if (whole && (!begun || m->import.check.only))
+        preflight_data(&m->copier, begun ? revision : 0);
+    if (m->import.check.only && (revision > 1 || switched))
+        preflight_compare(&m->copier);
+    (void)check_conclude(&m->import);
 }

@@ -117,7 +117,7 @@ static inline bool mover_good(struct mover *m)
 
 /* Finds out what both sides are. An etcd is refused as the source unless `etcd_allowed`. */
 void mover_identify(struct mover *m, bool etcd_allowed);
-/* The target must be unused or already part of this move, and as protected as the source. */
+/* The target must be unused or already part of this move, and pass the checks of preflight.h. */
 void mover_check_target(struct mover *m);
 /* For a side that has answered a Shard call with UNIMPLEMENTED: what it is, and what to do. */
 const char *shard_unsupported(struct session *side, const struct grpc_status *status,

@@ -14,6 +14,7 @@
  * Errors are sticky: after one, later calls send nothing. mover_setback fails only the current
  * round (one try), which may be repeated. import_fail prints its message and ends the command.
  */
+#include "cli/copy/check.h"
 #include "cli/shard/mover.h"
 #include "cli/shard/shard.h"
 
@@ -69,13 +70,19 @@ static struct alarms read_alarms(struct mover *m, uint64_t attempt)
 
 static void refuse_foreign(struct mover *m, struct alarms alarms)
 {
-    if (alarms.has_foreign)
-        import_fail(&m->import, EXIT_CODE_FAILED,
-                    "etcd has a CORRUPT alarm for member %" PRIx64
-                    " that no import into this cluster raised: repair that member, or abort the "
-                    "import into the other cluster. If that cluster is gone and has never served "
-                    "clients, run `etcdctl alarm disarm`",
-                    alarms.foreign);
+    char text[320];
+    if (!alarms.has_foreign)
+        return;
+    (void)snprintf(text, sizeof text,
+                   "etcd has a CORRUPT alarm for member %" PRIx64
+                   " that no import into this cluster raised: repair that member, or abort the "
+                   "import into the other cluster. If that cluster is gone and has never served "
+                   "clients, run `etcdctl alarm disarm`",
+                   alarms.foreign);
+    if (m->import.check.only)
+        check_finding(&m->import, FINDING_PROBLEM, "alarm", "%s", text);
+    else
+        import_fail(&m->import, EXIT_CODE_FAILED, "%s", text);
 }
 
 /* Begins a new attempt at the target, which then refuses TakeOver for all earlier ones. Only then
@@ -233,6 +240,20 @@ static void etcd_abort(struct mover *m)
 
 const struct protocol etcd_protocol = {etcd_round, etcd_unfreeze, etcd_abort};
 
+static enum exit_code only_check(struct mover *m)
+{
+    const Synod__V1__ShardResponse *target = mover_locate(m, m->target);
+    if (target != NULL && m->from_etcd)
+        refuse_foreign(m, read_alarms(m, target->own != NULL ? target->own->number : 0));
+    if (target != NULL && target->own != NULL && target->own->phase == PHASE(RECEIVING))
+        check_finding(&m->import, FINDING_PROBLEM, "unfinished",
+                      "the live import into this cluster has not finished, so it serves no "
+                      "clients: run the command without --check to finish it");
+    mover_check_target(m);
+    check_report(&m->import);
+    return mover_explain(m);
+}
+
 enum exit_code shard_import_live(struct session *target, const struct options *options)
 {
     struct session source;
@@ -241,12 +262,18 @@ enum exit_code shard_import_live(struct session *target, const struct options *o
         return usage_error(options, "--abort requires --live");
     if (options_bool(options, "once"))
         return usage_error(options, "--once does not apply to --live, which switches by itself");
+    if (options_bool(options, "abort") && options_bool(options, "check"))
+        return usage_error(options, "--check writes nothing, so it cannot be used with --abort");
     enum exit_code code = copying_open(&source, options, "source", "import: the source");
     if (code != EXIT_CODE_OK)
         return code;
     mover_init(&mover, options, &source, target, "");
+    mover.import.check.only = options_bool(options, "check");
+    mover.import.check.force = options_bool(options, "force");
     mover_identify(&mover, true);
-    if (options_bool(options, "abort"))
+    if (mover.import.check.only)
+        code = only_check(&mover);
+    else if (options_bool(options, "abort"))
         code = mover_abort(&mover);
     else if (mover.from_etcd)
         code =
