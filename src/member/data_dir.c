@@ -1,8 +1,9 @@
-/* Checks the data directory before the member reads it, and imports a restore made by etcdutl.
+/* Checks the data directory before the member reads it, imports a restore made by etcdutl, and
+ * keeps etcd from starting there afterwards.
  *
- * Invariant: etcd's files, below "member", are only read. They are imported only while the
- * directory holds no member of Synod, and a member starts beside them only if they are the ones
- * that it has imported. */
+ * Invariant: etcd's files, below "member", are never changed or removed. They are imported only
+ * while the directory holds no member of Synod. A member starts beside them, and moves them aside,
+ * only if they are the ones that it has imported. */
 #include "member/internal.h"
 
 #include "member/offline/etcd_wal.h"
@@ -10,6 +11,7 @@
 #include "member/offline/target.h"
 #include "world/file_map.h"
 
+#include <fcntl.h>
 #include <limits.h>
 
 #define ETCD_DATABASE "member/snap/db"
@@ -18,6 +20,15 @@
 /* Holds the size and modification time of the imported database. */
 #define IMPORT_RECORD "imported-from-etcd"
 #define RECORD_SIZE_MAX 64
+#define SET_ASIDE "member.imported"
+
+/* The contents of the regular file member/snap. etcd needs a directory there, and exits. Earlier
+ * releases of Synod ignore this file, but would refuse a file named "member", or a false WAL. */
+static const char guard_text[] =
+    "This is Synod's data directory. This file keeps etcd from starting here, because etcd\n"
+    "would serve outdated data, or none.\n"
+    "To go back to etcd: start Synod, stop the clients, run `synod snapshot save FILE`, and\n"
+    "restore FILE with `etcdutl snapshot restore` into a new directory for each member.\n";
 
 static bool map_in(const char *directory, const char *name, struct bytes *ret_bytes)
 {
@@ -37,14 +48,24 @@ static void stamp_database(const char *directory, char ret_stamp[RECORD_SIZE_MAX
 }
 
 /* A new restore may have been moved in, or etcd may have run here since the import. */
-static bool check_imported(struct local_member *m)
+static bool is_imported(const char *directory)
 {
     char stamp[RECORD_SIZE_MAX];
     struct bytes record;
-    stamp_database(m->config.directory, stamp);
-    bool same = map_in(m->config.directory, IMPORT_RECORD, &record) && bytes_is(record, stamp);
+    stamp_database(directory, stamp);
+    bool same = map_in(directory, IMPORT_RECORD, &record) && bytes_is(record, stamp);
     file_unmap(record);
-    return same ||
+    return same;
+}
+
+static bool has_etcd_data(const char *directory)
+{
+    return target_has(directory, ETCD_DATABASE) || target_has(directory, ETCD_WAL);
+}
+
+static bool check_imported(struct local_member *m)
+{
+    return is_imported(m->config.directory) ||
            text_fail(
                &m->error,
                "%s holds Synod's data, and in \"member\" etcd's data that was not imported or "
@@ -149,7 +170,7 @@ bool data_dir_prepare(struct local_member *m)
     snprintf(path, sizeof path, "%s/member", directory);
     if (target_has(directory, "member") && access(path, X_OK) != 0)
         return cannot_read(m, directory, "member");
-    if (target_has(directory, ETCD_DATABASE) || target_has(directory, ETCD_WAL)) {
+    if (has_etcd_data(directory)) {
         bool has_member = target_has(directory, "identity") || target_has(directory, "log");
         return has_member && !target_is_interrupted(directory) ? check_imported(m) : import(m);
     }
@@ -173,11 +194,7 @@ bool data_dir_check(struct local_member *m)
         struct text fields = text_of(line, sizeof line);
         log_field_u64(&fields, "revision", (uint64_t)m->imported.revision);
         log_field_u64(&fields, "keys", m->imported.keys);
-        member_log(
-            m, LOG_INFO,
-            "imported the snapshot that etcdutl restored; \"member\" in the data directory is "
-            "no longer used and can be removed",
-            line);
+        member_log(m, LOG_INFO, "imported the snapshot that etcdutl restored", line);
     }
     if (stat(m->config.directory, &found) != 0)
         return true;
@@ -193,4 +210,63 @@ bool data_dir_check(struct local_member *m)
         member_warn(m, "data-dir", m->config.directory,
                     "other users of this machine can read the data directory; run chmod 700 on it");
     return true;
+}
+
+/* --- Keeping etcd out ------------------------------------------------------------------------- */
+
+static bool set_aside(struct local_member *m, const char *member, struct text *why)
+{
+    const char *directory = m->config.directory;
+    char name[sizeof SET_ASIDE + 16] = SET_ASIDE;
+    char path[2 * PATH_MAX];
+    if (!is_imported(directory))
+        return text_fail(why, "%s holds etcd's data that was not imported", member);
+    for (unsigned number = 2; target_has(directory, name); number++)
+        snprintf(name, sizeof name, SET_ASIDE ".%u", number);
+    snprintf(path, sizeof path, "%s/%s", directory, name);
+    if (rename(member, path) != 0)
+        return text_fail(why, "cannot rename %s: %s", member, strerror(errno));
+    char line[2 * PATH_MAX];
+    struct text fields = text_of(line, sizeof line);
+    log_field_text(&fields, "path", path);
+    member_log(m, LOG_INFO, "moved etcd's files aside; they are no longer used and can be removed",
+               line);
+    return true;
+}
+
+static bool write_guard(const char *directory, const char *member, struct text *why)
+{
+    if (mkdir(member, 0700) != 0 && errno != EEXIST)
+        return text_fail(why, "cannot create %s: %s", member, strerror(errno));
+    if (!target_write(member, "snap", guard_text, why))
+        return false;
+    int root = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    bool good = (root >= 0 && fsync(root) == 0) ||
+                text_fail(why, "cannot sync %s: %s", directory, strerror(errno));
+    if (root >= 0)
+        close(root);
+    return good;
+}
+
+void data_dir_guard(struct local_member *m)
+{
+    const char *directory = m->config.directory;
+    char member[2 * PATH_MAX];
+    char guard[2 * PATH_MAX];
+    char line[512];
+    struct text why = text_of(line, sizeof line);
+    struct stat found;
+    snprintf(member, sizeof member, "%s/member", directory);
+    snprintf(guard, sizeof guard, "%s/member/snap", directory);
+    /* Without an identity, the directory was replaced while the member ran, perhaps for etcd. */
+    if (!target_has(directory, "identity") ||
+        !(m->config.runs_as_etcd || target_has(directory, IMPORT_RECORD)) ||
+        (stat(guard, &found) == 0 && S_ISREG(found.st_mode)))
+        return;
+    if ((has_etcd_data(directory) && !set_aside(m, member, &why)) ||
+        !write_guard(directory, member, &why))
+        member_warn(m, "error", line,
+                    "etcd could start on this data directory, and would serve outdated data or "
+                    "none; to prevent that, move the contents of \"member\" away, and create an "
+                    "empty file \"member/snap\"");
 }

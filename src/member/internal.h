@@ -136,6 +136,9 @@ bool data_dir_prepare(struct local_member *m);
 /* Once it is locked: refuses an interrupted restore, logs an import, and warns of loose
  * permissions. */
 bool data_dir_check(struct local_member *m);
+/* Before the member serves, and when it stops: makes etcd fail on a directory that was imported, or
+ * is served under etcd's name. A failure is only logged. */
+void data_dir_guard(struct local_member *m);
 
 /* limits.c */
 /* Derives the quota and the limits for clients from the machine's resources, and logs them. */

@@ -103,6 +103,7 @@ void member_stop(struct local_member *member)
     member->stopping = true;
     if (member->config.on_stopping != NULL)
         member->config.on_stopping(member->config.owner);
+    data_dir_guard(member);
     front_stop(member->front);
     replica_stop(member->replica, member, on_replica_stopped);
 }
@@ -364,6 +365,7 @@ static enum member_outcome start(struct local_member *m)
     compactor_start(m);
     if (!fronts_open(m) || real_world_start_links(m->real, &m->error) != STATUS_OK)
         return MEMBER_FAILED;
+    data_dir_guard(m);
     zoo_lines_start(m);
     limits_start(m);
     replica_start(m->replica);

@@ -81,6 +81,7 @@ struct member_config {
     uv_loop_t *loop;
     const char *directory;
     const char *etcd_wal_directory; /* of an etcd restore to import; NULL: in `directory` */
+    bool runs_as_etcd;              /* so a rollback may start the real etcd on `directory` */
     bool directory_moved;           /* the operator declares a copied directory current */
     bool force_new_cluster;         /* remove all other members first, as `synod recover` does */
     /* Resize as ZooKeeper does: follow zookeeper.lines, and wait after a removal to be added again.

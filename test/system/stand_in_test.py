@@ -55,12 +55,12 @@ def restore_flags(member):
     return [word for name in names for word in (name, flags[flags.index(name) + 1])]
 
 
-def etcd_files(member):
-    paths = sorted(glob.glob(f"{member.data}/member/*/*"))
+def etcd_files(member, folder):
+    paths = sorted(glob.glob(f"{member.data}/{folder}/*/*"))
     found = []
     for path in paths:
         with open(path, "rb") as file:
-            found.append((path, os.stat(path).st_mtime_ns, hashlib.sha256(file.read(1 << 20)).hexdigest()))
+            found.append((os.path.basename(path), os.stat(path).st_mtime_ns, hashlib.sha256(file.read(1 << 20)).hexdigest()))
     return found
 
 
@@ -83,6 +83,7 @@ def under_the_name_etcd(run, check):
     for line in "established TCP streaming connection with remote peer", "ready to serve client requests":
         check(f"the log says: {line}", cluster.wait_until(line, lambda wanted=line: wanted in read(first.log_path)))
     put(first, b"saved")
+    check("the directory is guarded against etcd", os.path.isfile(f"{first.data}/member/snap"))
     must(run, run.binary, "snapshot", "save", "backup.db", "--endpoints", first.endpoint)
     third.stop()
     made.remove(third)
@@ -192,6 +193,7 @@ def volumes(run, check):
     check("a second restore is refused", "is not empty" in execute(run, *restore)[1])
     made.start()
     check.equal("the restored volume serves", get(member), [b"saved"])
+    check("synod serve adds no guard to its own directory", not os.path.exists(f"{member.data}/member"))
     check("with warnings", all(words in read(member.log_path) for words in ("belongs to another user", "can write to the data")))
     put(member, b"later")
     member.kill()
@@ -220,7 +222,7 @@ def restored_by_etcd(run, check, tool, etcd):
     for member in made.members:
         restore(member)
     first, second, third = made.members
-    before = [etcd_files(member) for member in made.members]
+    before = [etcd_files(member, "member") for member in made.members]
     for name in "restoring", "snap/0000000000000001.tmp", "log/0000000000000001.log":  # an import that was cut short
         os.makedirs(os.path.dirname(f"{second.data}/{name}"), exist_ok=True)
         with open(f"{second.data}/{name}", "w", encoding="utf-8") as file:
@@ -233,15 +235,41 @@ def restored_by_etcd(run, check, tool, etcd):
     made.start()
     check.equal("a restart keeps later writes", [get(member) for member in made.members], [[b"later"]] * 3)
     check.equal("each imported once", [read(member.log_path).count("imported the snapshot") for member in made.members], [1] * 3)
-    check.equal("etcd's files are untouched", [etcd_files(member) for member in made.members], before)
+    check.equal("etcd's files are untouched", [etcd_files(member, "member.imported") for member in made.members], before)
+    shutil.rmtree(f"{second.data}/member")
+    second.stop()
     made.stop()
+    for member, what in (first, "etcd does not start on the directory"), (second, "nor if member/ was removed while Synod ran"):
+        status, output = execute(run, etcd, *restore_flags(member), "--listen-peer-urls", member.peer_url,
+                                 "--listen-client-urls", member.client_url, "--advertise-client-urls", member.client_url)
+        check(what, status != 0 and "member/snap" in output, output)
 
+    shutil.rmtree(f"{first.data}/member")  # as release 0.5 leaves it, with a copy in the way
+    shutil.copytree(f"{first.data}/member.imported", f"{first.data}/member")
+    made.start()
+    check("an earlier import is guarded too", os.path.isfile(f"{first.data}/member/snap"))
+    check.equal("and no files are lost", [etcd_files(first, f"member.imported{end}") for end in ("", ".2")], [before[0]] * 2)
+    shutil.rmtree(f"{second.data}/member")
+    shutil.copytree(f"{second.data}/member.imported", f"{second.data}/member")
+    os.utime(f"{second.data}/member/snap/db", (0, 0))
+    second.stop()
+    made.stop()
+    check("data that was not imported stays, with a warning",
+          os.path.isfile(f"{second.data}/member/snap/db") and "etcd could start" in read(second.log_path))
+
+    for member in made.members:
+        shutil.rmtree(f"{member.data}/member")
+        os.rename(f"{member.data}/member.imported", f"{member.data}/member")
     made.server = [etcd]
     made.start()
     check.equal("the IDs are etcd's", [(status.header.cluster_id, status.header.member_id)
                                        for status in (member.status(30) for member in made.members)], ids)
     made.stop()
     made.server = None
+    copied = must(run, run.binary, "snapshot", "restore", f"{first.data}/member/snap/db", "--skip-hash-check", "--data-dir=copied")
+    saved = must(run, run.binary, "snapshot", "restore", "backup.db", "--skip-hash-check", "--data-dir=saved")
+    check.equal("only etcd's database file is restored with a warning", ["can lack acknowledged" in out for out in (copied, saved)],
+                [True, False])
     os.utime(f"{first.data}/member/snap/db", (0, os.stat(f"{first.data}/member/snap/db").st_mtime + 1))
     check("etcd's data has changed since the import: refused", "has changed since" in refusal(run, first))
     os.rename(f"{third.data}/member", f"{run.folder}/member")

@@ -208,6 +208,12 @@ static enum exit_code restore(const struct database *database, const struct opti
     }
     if (change.bump > 0 && !change.mark_compacted)
         fputs("Without --mark-compacted, watchers are not told to read the keys again.\n", stderr);
+    if (!database->summed)
+        fputs("warning: this file has no checksum, like a database from etcd's data directory. If "
+              "that etcd was killed or crashed, the file can lack acknowledged writes that are "
+              "only in its WAL. To include them, start etcd again, run `etcdctl snapshot save`, "
+              "and restore that snapshot instead\n",
+              stderr);
     fputs("warning: " SHARD_FORGOTTEN_WARNING "\n", stderr);
     print_safely(stdout, "Restored %" PRIu64 " key%s%s %" PRIu64 " lease%s", COUNTED(restored.keys),
                  restored.znodes > 0 ? "," : " and", COUNTED(restored.leases));

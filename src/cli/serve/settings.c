@@ -85,6 +85,7 @@ static void read_replica(struct serve *s)
     c->directory =
         flag_is(s, "data-dir", "") ? s->default_directory : options_string(o, "data-dir");
     c->etcd_wal_directory = options_file(o, "wal-dir");
+    c->runs_as_etcd = serve_runs_as_etcd();
     c->directory_moved = options_bool(o, "data-dir-moved");
     c->force_new_cluster = options_bool(o, "force-new-cluster");
     c->bootstrap = serve_bootstrap_settings(o);
