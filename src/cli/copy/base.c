@@ -19,6 +19,7 @@ static bool read_keys(struct copier *c, struct base *base)
 {
     struct import *import = c->import;
     struct pages pages = pages_of(c->source, &c->range, 0, &import->code);
+    pages.of_source = true;
     bool written = false;
     for (const Mvccpb__KeyValue *kv; (kv = pages_next(&pages)) != NULL; import->read++) {
         if (kv->mod_revision < pages.request.revision)
@@ -32,18 +33,35 @@ static bool read_keys(struct copier *c, struct base *base)
     return written;
 }
 
+/* The watch's first reply that has events or has passed `revision`, or SYNOD_PENDING if the source
+ * stays silent for the timeout. Silence counts only while the source is there. */
+static const struct synod_reply *await_events(struct copier *c, struct synod_task *task,
+                                              int64_t revision)
+{
+    struct synod *client = c->source->synod;
+    for (bool begun = false;;) {
+        const struct synod_reply *reply =
+            synod_wait(task, (int)min_u64(c->source->timeout_ms, INT32_MAX));
+        if (reply->status == SYNOD_OK && reply->count == 0 && reply->revision < revision) {
+            begun = true;
+        } else if (reply->status != SYNOD_PENDING ||
+                   (begun && synod_outage_ms(client, NULL) == 0) ||
+                   copier_revision(c, c->source) == 0) {
+            return reply;
+        }
+    }
+}
+
 /* A revision may have no events: it was set by a restore, or etcd has compacted its deletions. A
  * watch reports that only by silence. */
 static void read_last_events(struct copier *c, struct base *base)
 {
     struct synod_keys keys = {.key = from_wire(c->range.key), .end = from_wire(c->range.end)};
     struct synod_watch_options from = {.revision = base->revision};
-    struct synod_task *task = synod_watch(c->source->synod, keys, &from);
-    const struct synod_reply *reply;
-    do
-        reply = synod_wait(task, (int)min_u64(c->source->timeout_ms, INT32_MAX));
-    while (reply->status == SYNOD_OK && reply->count == 0 && reply->revision < base->revision);
-    c->import->code = session_report(c->source, reply);
+    struct synod_task *task = client_persist(synod_watch(c->source->synod, keys, &from));
+    const struct synod_reply *reply = await_events(c, task, base->revision);
+    if (copier_good(c))
+        c->import->code = session_report(c->source, reply);
     for (size_t i = 0; reply->status == SYNOD_OK && i < reply->count; i++) {
         Mvccpb__KeyValue kv = kv_of(&reply->pairs[i]);
         if (kv.mod_revision != base->revision)

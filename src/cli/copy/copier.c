@@ -54,11 +54,19 @@ void copier_note(struct copier *c, const struct session *side, const struct rpc_
     }
 }
 
+/* A mover repeats its whole round instead. */
+static bool waits_for(const struct copier *c, const struct session *side)
+{
+    return side == c->source && !c->moving;
+}
+
 const void *copier_ask(struct copier *c, struct session *side, const struct rpc_method *method,
                        const ProtobufCMessage *request)
 {
     if (copier_good(c))
-        copier_note(c, side, method, session_try(side, method, request));
+        copier_note(c, side, method,
+                    waits_for(c, side) ? source_try(side, method, request)
+                                       : session_try(side, method, request));
     return c->import->code == EXIT_CODE_OK ? session_response(side) : NULL;
 }
 
@@ -81,6 +89,7 @@ struct pages copier_pages(struct copier *c, struct session *side, int64_t revisi
     struct pages pages = pages_of(side, &c->range, revision, &c->import->code);
     pages.method = range_method(c, side);
     pages.quiet = true;
+    pages.of_source = waits_for(c, side);
     return pages;
 }
 

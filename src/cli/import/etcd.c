@@ -38,7 +38,7 @@ static void follow(struct copier *c, int64_t until)
     struct follower follower = {c, until, false};
     if (!copier_good(c) || c->request.upto >= until)
         return;
-    enum exit_code code = watcher_run(c->source, &c->range, &from, on_events, &follower);
+    enum exit_code code = watcher_run_source(c->source, &c->range, &from, on_events, &follower);
     copier_flush(c);
     if (copier_good(c))
         c->import->code = code;

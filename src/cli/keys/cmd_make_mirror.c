@@ -9,6 +9,7 @@
 
 #define TXN_OPS_MAX 128                     /* the members' default limit */
 #define TXN_BYTES_MAX ((size_t)1024 * 1024) /* well within their default limit */
+#define PROBE_TTL_S 600
 
 static const struct option flags[] = {
     {"prefix", OPTION_STRING, .group = "Mirror", .hint = "KEY",
@@ -37,8 +38,8 @@ static const struct options_spec spec = {
         "The source is --endpoints. Either cluster may be etcd. Changes are applied in order,\n"
         "and those of one revision atomically (up to 128 keys or 1 MiB). Revisions, leases and\n"
         "users are not copied. Keys that exist only at the destination are kept.\n"
-        "Runs until Ctrl-C or until a write fails, and then prints the --rev to resume "
-        "from.\n" SESSION_EXIT_HELP,
+        "Runs until Ctrl-C or until a write fails, and then prints the --rev to resume from.\n"
+        "Once it has started, it waits for a source that becomes unreachable.\n" SESSION_EXIT_HELP,
     .examples = "  synod make-mirror 10.1.0.1:2379,10.1.0.2:2379,10.1.0.3:2379\n"
                 "  synod make-mirror 10.1.0.1:2379 --prefix config/ --dest-prefix dublin/config/\n",
     .arguments_min = 1,
@@ -114,6 +115,7 @@ static void mirror_add(struct mirror *mirror, const Mvccpb__KeyValue *pair, bool
 static int64_t mirror_copy(struct mirror *mirror)
 {
     struct pages pages = pages_of(mirror->source, &mirror->range, 0, &mirror->code);
+    pages.of_source = true;
     for (const Mvccpb__KeyValue *pair; (pair = pages_next(&pages)) != NULL;)
         mirror_add(mirror, pair, false);
     mirror_commit(mirror);
@@ -148,14 +150,44 @@ static void mirror_report(const struct mirror *mirror, const char *what_next, in
     fflush(stdout);
 }
 
+/* Separate clusters with the same names, peer URLs and token have the same ID. To tell them apart,
+ * this grants a lease at the destination and looks for it at the source. That makes no revision. */
+static enum exit_code mirror_probe(struct mirror *mirror, bool *ret_same)
+{
+    Etcdserverpb__LeaseGrantRequest grant = ETCDSERVERPB__LEASE_GRANT_REQUEST__INIT;
+    Etcdserverpb__RangeRequest barrier = ETCDSERVERPB__RANGE_REQUEST__INIT;
+    Etcdserverpb__LeaseTimeToLiveRequest query = ETCDSERVERPB__LEASE_TIME_TO_LIVE_REQUEST__INIT;
+    Etcdserverpb__LeaseRevokeRequest revoke = ETCDSERVERPB__LEASE_REVOKE_REQUEST__INIT;
+    uint64_t random = uv_hrtime();
+    (void)uv_random(NULL, NULL, &random, sizeof random, 0, NULL);
+    /* IDs that such clusters choose themselves may coincide too. */
+    grant.id = query.id = revoke.id = (int64_t)(random >> 2 | 1);
+    grant.ttl = PROBE_TTL_S;
+    barrier.key = mirror->range.key;
+    barrier.count_only = true;
+    enum exit_code code = session_call(&mirror->destination, &rpc_lease_grant, &grant.base);
+    if (code != EXIT_CODE_OK)
+        return code;
+    code = session_call(mirror->source, &rpc_range, &barrier.base);
+    if (code == EXIT_CODE_OK)
+        code = session_call(mirror->source, &rpc_lease_time_to_live, &query.base);
+    const Etcdserverpb__LeaseTimeToLiveResponse *lease = session_response(mirror->source);
+    *ret_same = code == EXIT_CODE_OK && lease->grantedttl > 0;
+    (void)session_try(&mirror->destination, &rpc_lease_revoke, &revoke.base); /* or it expires */
+    return code;
+}
+
 /* Within one cluster, a mirror that writes where it reads would copy its own copies for ever. */
 static enum exit_code mirror_check(struct mirror *mirror, const struct options *options)
 {
     bool same;
     enum exit_code code = copying_same_cluster(mirror->source, &mirror->destination, &same);
     size_t shorter = strnlen(mirror->prefix, strlen(mirror->prefix_new));
-    if (same && memcmp(mirror->prefix, mirror->prefix_new, shorter) == 0)
-        return usage_error(options, "source and destination have the same cluster ID, so --prefix "
+    if (!same || memcmp(mirror->prefix, mirror->prefix_new, shorter) != 0)
+        return code;
+    code = mirror_probe(mirror, &same);
+    if (code == EXIT_CODE_OK && same)
+        return usage_error(options, "source and destination are the same cluster, so --prefix "
                                     "and --dest-prefix must not overlap");
     return code;
 }
@@ -169,7 +201,8 @@ static enum exit_code mirror_run(struct mirror *mirror, const struct options *op
     if (mirror->code != EXIT_CODE_OK)
         return mirror->code;
     mirror_report(mirror, "following the changes from revision", from.revision);
-    enum exit_code code = watcher_run(mirror->source, &mirror->range, &from, on_events, mirror);
+    enum exit_code code =
+        watcher_run_source(mirror->source, &mirror->range, &from, on_events, mirror);
     mirror_report(mirror, "resume with --rev", from.revision);
     return code != EXIT_CODE_OK ? code : mirror->code;
 }

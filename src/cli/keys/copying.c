@@ -10,6 +10,7 @@
 #define PAGE_KEYS_MAX 16384
 #define PAGE_BYTES ((size_t)4 * 1024 * 1024)
 #define RATE_LIMIT_PAUSE_US 100000U
+#define SOURCE_PAUSE_US 250000U
 
 enum exit_code copying_open(struct session *session, const struct options *options,
                             const char *side, const char *name)
@@ -80,6 +81,33 @@ enum exit_code try_patiently(struct session *session, const struct rpc_method *m
     return code;
 }
 
+void source_report_away(const struct session *source, const char *reason)
+{
+    print_safely(stderr, "synod %s: %s; waiting for the source to return\n", source->command,
+                 reason);
+}
+
+void source_report_back(const struct session *source)
+{
+    print_safely(stderr, "synod %s: reachable again; continuing\n", source->command);
+}
+
+enum exit_code source_try(struct session *source, const struct rpc_method *method,
+                          const ProtobufCMessage *request)
+{
+    enum exit_code code = session_try(source, method, request);
+    if (code != EXIT_CODE_UNREACHABLE || !source->synod->home.connection.reached)
+        return code;
+    source_report_away(source, source->rpc.status.message);
+    while (code == EXIT_CODE_UNREACHABLE) {
+        usleep(SOURCE_PAUSE_US);
+        code = session_try(source, method, request);
+    }
+    if (code == EXIT_CODE_OK)
+        source_report_back(source);
+    return code;
+}
+
 struct pages pages_of(struct session *session, const struct range *range, int64_t revision,
                       enum exit_code *code)
 {
@@ -117,8 +145,12 @@ static void pages_fetch(struct pages *pages)
     pages_release(pages);
     if (session_try(pages->session, pages->method, &request->base) != EXIT_CODE_OK) {
         request->limit = PAGE_KEYS_MIN;
-        *pages->code = pages->patient ? try_patiently(pages->session, pages->method, &request->base)
-                                      : session_try(pages->session, pages->method, &request->base);
+        if (pages->of_source)
+            *pages->code = source_try(pages->session, pages->method, &request->base);
+        else if (pages->patient)
+            *pages->code = try_patiently(pages->session, pages->method, &request->base);
+        else
+            *pages->code = session_try(pages->session, pages->method, &request->base);
         if (!pages->quiet)
             session_explain(pages->session, pages->method, *pages->code);
     }

@@ -31,6 +31,11 @@ typedef bool (*watcher_events_fn)(void *owner, const struct synod_pair *events, 
 enum exit_code watcher_run(struct session *session, const struct range *range,
                            struct synod_watch_options *options, watcher_events_fn on_events,
                            void *owner);
+/* The same for the source of a copy, which has answered before: waits for as long as it is away.
+ * Fails if it returns without revisions that were already accepted. */
+enum exit_code watcher_run_source(struct session *session, const struct range *range,
+                                  struct synod_watch_options *options, watcher_events_fn on_events,
+                                  void *owner);
 /* The pair as a protobuf message, which borrows from it. */
 Mvccpb__KeyValue kv_of(const struct synod_pair *pair);
 
@@ -99,6 +104,13 @@ bool waited_for_rate_limit(const struct session *session);
 enum exit_code try_patiently(struct session *session, const struct rpc_method *method,
                              const ProtobufCMessage *request);
 
+/* Tell the user that the command waits for its source, and that it has stopped waiting. */
+void source_report_away(const struct session *source, const char *reason);
+void source_report_back(const struct session *source);
+/* session_try for a read, repeated while a source that was reached before is away. */
+enum exit_code source_try(struct session *source, const struct rpc_method *method,
+                          const ProtobufCMessage *request);
+
 /* The keys of a range at one revision, in order, read a page at a time. */
 struct pages {
     struct session *session;
@@ -106,6 +118,7 @@ struct pages {
     const struct rpc_method *method;    /* KV.Range, unless the caller sets another */
     bool quiet;                         /* the caller prints a failure */
     bool patient;                       /* it waits for rate limits */
+    bool of_source;                     /* it waits as source_try does */
     Etcdserverpb__RangeRequest request; /* its revision is known after the first pages_next */
     Etcdserverpb__RangeResponse *page;
     size_t taken;

@@ -12,6 +12,7 @@
 #define LONG_ROUND_NS (30 * SECOND) /* after such a round, earlier setbacks no longer count */
 #define BACKOFF_MS 50U
 #define BACKOFF_MS_MAX 2000U
+#define AWAY_PAUSE_MS 500U
 
 const struct rpc_method rpc_shard_locate = SHARD_RPC("Locate", synod__v1__shard_response, NULL);
 const struct rpc_method rpc_shard_list = SHARD_RPC("List", synod__v1__shard_response, NULL);
@@ -218,15 +219,35 @@ static bool end_pause(struct mover *m)
     return decided;
 }
 
+/* An import waits for a source that is away, unless the operator must be told that the source may
+ * be read-only. `waiting` is the previous round's result. */
+static bool waits_for_source(struct mover *m, bool waiting)
+{
+    const struct copier *c = &m->copier;
+    bool away = m->prefix[0] == '\0' && c->failed_at == m->source && m->frozen_ns == 0 &&
+                !m->alarm_in_doubt && !interrupted && m->import.code == EXIT_CODE_UNREACHABLE &&
+                (c->failure.code != GRPC_OK || synod_outage_ms(m->source->synod, NULL) > 0);
+    if (away && !waiting)
+        source_report_away(m->source, c->failure.message);
+    return away;
+}
+
 static void run_rounds(struct mover *m)
 {
     const struct copier *c = &m->copier;
+    bool waiting = false;
     for (unsigned setbacks = 0, compactions = 0;;) {
         uint64_t began = uv_hrtime();
         protocol_of(m)->round(m);
         if (m->import.switched && m->import.code == EXIT_CODE_OK)
             return;
         bool decided = end_pause(m);
+        waiting = !decided && waits_for_source(m, waiting);
+        if (waiting) {
+            uv_sleep(AWAY_PAUSE_MS);
+            forget_failure(m);
+            continue;
+        }
         bool compacted = c->failed_at != NULL && c->failure.code == GRPC_OUT_OF_RANGE;
         /* The first refusal may only mean that another mover has just finished. */
         bool refused_at_start =

@@ -1,0 +1,114 @@
+#!/usr/bin/python3
+"""Imports and mirrors outlast a restart of their source, and a mirror tells apart two clusters that have the same ID."""
+import os
+import shutil
+import signal
+import sys
+
+import cluster
+import etcd_api as api
+import shards
+
+WAITING = "waiting for the source"
+
+
+class Command:
+    def __init__(self, run: cluster.Run, name: str, *words: str) -> None:
+        self.path = os.path.join(run.folder, f"{name}.out")
+        with open(self.path, "wb") as output:
+            self.process = run.spawn([run.binary, *words], stdout=output, stderr=output)
+
+    def output(self) -> str:
+        with open(self.path, encoding="utf-8") as file:
+            return file.read()
+
+    def says(self, words: str, times: int = 1) -> None:
+        cluster.wait_until(words, lambda: self.process.poll() is not None or self.output().count(words) >= times)
+        if self.output().count(words) < times:
+            raise cluster.Failure(f"it ended without saying {words!r}: {self.output()}")
+
+    def ends(self, check: cluster.Checks, what: str, status: int, words: str) -> None:
+        check(what, self.process.wait(60) == status and words in self.output(), self.output())
+
+
+def put(member: cluster.Member, key: bytes) -> None:
+    member.api.Put(api.PutRequest(key=key, value=b"v"), timeout=60, wait_for_ready=True)
+
+
+def keys(member: cluster.Member) -> list[bytes]:
+    return [pair.key for pair in member.api.Range(api.RangeRequest(key=b"\0", range_end=b"\0"), timeout=60, wait_for_ready=True).kvs]
+
+
+def mirror(run: cluster.Run, check: cluster.Checks) -> None:
+    source, copy = (run.cluster(1, name=name).members[0] for name in ("source", "copy"))
+    copy.advertised, copy.cluster.token = source.advertised, source.cluster.token
+    for member in source, copy:
+        member.cluster.start()
+        put(member, b"a")  # equal revisions do not tell them apart either
+    check.equal("the clusters have one ID", source.status(30).header.cluster_id, copy.status(30).header.cluster_id)
+    flags = "--endpoints", source.endpoint, "--timeout=60s"
+    Command(run, "itself", "make-mirror", source.endpoint, *flags).ends(check, "a cluster is not its own mirror", 2, "same cluster")
+    running = Command(run, "mirror", "make-mirror", copy.endpoint, *flags)
+    running.says("following")
+    check.equal("no lease is left", [len(one.api.LeaseLeases(api.LeaseLeasesRequest(), timeout=60).leases) for one in (source, copy)],
+                [0, 0])
+    source.kill()
+    Command(run, "never", "make-mirror", copy.endpoint, *flags).ends(check, "a source that never answered is an error", 4, "Nothing")
+    running.says(WAITING)
+    source.cluster.start()
+    running.says("reachable again")
+    put(source, b"b")
+    source.api.DeleteRange(api.DeleteRangeRequest(key=b"a"), timeout=60)
+    check("changes after the outage arrive", cluster.wait_until("the deletion", lambda: keys(copy) == [b"b"]))
+    source.kill()
+    running.says(WAITING, 2)
+    shutil.rmtree(source.data)
+    source.cluster.start()
+    running.ends(check, "a source that has lost revisions ends the mirror", 1, "restored or replaced")
+
+
+def plain_import(run: cluster.Run, check: cluster.Checks) -> None:
+    source = run.cluster(1, name="etcd", server=[shutil.which("etcd")]).start().members[0]
+    target = run.cluster(1, name="target").start().members[0]
+    put(source, b"a")
+    running = Command(run, "import", "import", source.endpoint, "--endpoints", target.endpoint, "--timeout=60s")
+    running.says("following")
+    source.kill()
+    running.says(WAITING)
+    source.cluster.start()
+    running.says("reachable again")
+    put(source, b"b")
+    cluster.wait_until("the new key", lambda: keys(target) == [b"a", b"b"])
+    source.kill()
+    running.process.send_signal(signal.SIGINT)
+    running.says(WAITING, 2)
+    source.cluster.start()
+    running.ends(check, "an import waits while it follows, and at the switch", 0, "done")
+
+
+def live_import(run: cluster.Run, check: cluster.Checks) -> None:
+    source = run.cluster(1, name="live-etcd", server=[shutil.which("etcd")]).start().members[0]
+    target = run.cluster(1, name="live-target").start()
+    put(source, b"a")
+    relay = shards.Relay(run, target, "after", "Copy")
+    running = Command(run, "live", "import", source.endpoint, "--live", "--endpoints", relay.endpoints[0], "--timeout=60s")
+    relay.wait(running)
+    source.kill()
+    relay.release()
+    running.says(WAITING)
+    source.cluster.start()
+    running.ends(check, "a live import waits too", 0, "done")
+    check.equal("and copies the keys", keys(target.members[0]), [b"a"])
+
+
+def test(run: cluster.Run) -> None:
+    check = cluster.Checks()
+    cluster.need_program("etcd")
+    mirror(run, check)
+    plain_import(run, check)
+    live_import(run, check)
+    check.finish()
+
+
+if __name__ == "__main__":
+    cluster.main(test, cluster.parser(__doc__).parse_args(sys.argv[1:]))
