@@ -95,6 +95,7 @@ def access(run: Any) -> None:
     shards.enable_users(new, b"app/a", "pw")
     ends("--live would lock out anonymous clients", imports(run, old, new, "--live", ROOTS[1]), 1, "only at the target", "--force")
     ends("the plain import only warns of that", imports(run, old, new, "--check", ROOTS[1]), 0, "only at the target")
+    ends("a target user without the root role", imports(run, old, new, "--check", "--user=app:secret"), 1, "root role (--user)")
     shards.enable_users(old, b"app/", "pw")
     at(old, "user", "add", "bob:pw")
     at(new, "user", "add", "eve:pw")
@@ -124,12 +125,16 @@ def certificate_login(run: Any) -> None:
     old = run.cluster(1, ["--cert-file", ca.file("server"), "--key-file", ca.file("server", "key"), "--trusted-ca-file", ca.path,
                           "--client-cert-auth", "--bcrypt-cost=4"], "certificates", server=["etcd"])
     member = old.members[0]
-    member.start("--listen-client-urls", f"{member.client_url},{tls_test.https(member)}")
-    old.wait_ready()
-    command = ["import", tls_test.https(member), "--endpoints", start(run).endpoints[0], "--live", "--check", "--source-cacert", ca.path,
-               "--source-cert", ca.file("root"), "--source-key", ca.file("root", "key")]
+    url = tls_test.https(member)
+    member.start("--listen-client-urls", url)  # with both schemes on one port, etcd 3.4 sometimes refuses plain gRPC
+    files = {"cacert": ca.path, "cert": ca.file("root"), "key": ca.file("root", "key")}
+    login = ["--endpoints", url, *(f"--{flag}={path}" for flag, path in files.items())]
+    cluster.wait_until("etcd to serve", lambda: synod(run, "put", "k", "v", *login).returncode == 0, pause=0.1)
+    command = ["import", url, "--endpoints", start(run).endpoints[0], "--live", "--check",
+               *(f"--source-{flag}={path}" for flag, path in files.items())]
     ends("a certificate alone is no authentication", synod(run, *command), 0)
-    shards.enable_users(old, b"app/", "pw")
+    for words in ("user add root:pw", "role add root", "user grant-role root root", "auth enable"):
+        ends(words, synod(run, *words.split(), *login), 0)
     ends("a login by certificate is", synod(run, *command), 1, "only at the source")
 
 

@@ -42,6 +42,8 @@ void check_fits(struct import *import, uint64_t data_bytes, uint64_t largest_req
                 struct bytes name_of_largest);
 /* The unused part of the quota, in bytes. */
 uint64_t check_free_space(struct import *import);
+/* Fails the import, with advice, unless the user has the root role at the target. */
+void check_target_login(struct import *import);
 bool check_target_authenticates(struct import *import);
 
 #endif

@@ -22,7 +22,13 @@ static const void *ask(struct import *import, const struct rpc_method *method)
     enum exit_code code = session_try(import->session, method, &empty.base);
     if (import->session->rpc.status.code == GRPC_UNIMPLEMENTED)
         return NULL;
-    session_explain(import->session, method, code);
+    enum server_error error = import->session->rpc.status.error;
+    if (error == ERROR_DENIED || error == ERROR_NO_USER)
+        import_fail(import, code,
+                    "this cluster says \"%s\": log in as a user with the root role (--user)",
+                    import->session->rpc.status.message);
+    else
+        session_explain(import->session, method, code);
     import->code = code;
     return session_response(import->session);
 }
@@ -86,6 +92,11 @@ void check_fits(struct import *import, uint64_t data_bytes, uint64_t largest_req
 {
     check_quota(import, data_bytes);
     check_largest(import, largest_request_bytes, name_of_largest);
+}
+
+void check_target_login(struct import *import)
+{
+    (void)ask(import, &rpc_import_limits);
 }
 
 bool check_target_authenticates(struct import *import)

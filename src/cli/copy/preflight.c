@@ -145,9 +145,9 @@ void preflight_compare(struct copier *c)
     import->check.compares = true;
     while ((a != NULL || b != NULL) && copier_good(c)) {
         int order = changes_order(a, b);
-        if (!changes_equal(a, b))
-            check_difference(import, bytes_pb(order <= 0 ? a->key : b->key),
-                             changes_difference(a, b));
+        const Mvccpb__KeyValue *first = order <= 0 ? a : b;
+        if (first != NULL && !changes_equal(a, b))
+            check_difference(import, bytes_pb(first->key), changes_difference(a, b));
         check_compared(import);
         if (order <= 0)
             a = copier_next(c, &theirs);

@@ -146,12 +146,14 @@ void import_etcd(struct import *import)
 {
     struct session source;
     struct copier c;
-    bool same;
+    bool same = false;
     import->code = copying_open(&source, import->options, "source", "import: the source");
     if (import->code != EXIT_CODE_OK)
         return;
     copier_init(&c, import, &source, "");
-    import->code = copying_same_cluster(&source, import->session, &same);
+    check_target_login(import);
+    if (import->code == EXIT_CODE_OK)
+        import->code = copying_same_cluster(&source, import->session, &same);
     if (same)
         import_fail(import, EXIT_CODE_USAGE,
                     "the source and the destination have the same cluster ID: set --endpoints to "
