@@ -61,8 +61,13 @@ class Importer:
                    f"exit status {done.returncode}: {done.stderr}")
         return done.stderr
 
+    def checks(self, name, status, words, *arguments, **variables):
+        done = self.attempt(*arguments, "--check", **variables)
+        self.check(f"--check: {name}", done.returncode == status and all(word in done.stdout for word in words),
+                   f"exit status {done.returncode}: {done.stdout}{done.stderr}")
 
-def copies(check, importer, source, url, **variables):
+
+def copies(check, importer, source, url, *flags, **variables):
     """What any source must allow. The target is empty before and after."""
     target = importer.member.http
     fill(source, SAMPLE)
@@ -70,7 +75,10 @@ def copies(check, importer, source, url, **variables):
     session = source.put("session/create", {"Checks": []}).json()["ID"]
     source.put(f"kv/app/lock?acquire={session}", "holder").json()
     wanted, index = content(source), source.get("kv/?keys").index
-    report, warnings = importer(url, "--prefix", "/app/", "--datacenter", "dc1", **variables)
+    source.put("catalog/register", {"Node": "mainframe", "Address": "127.0.0.9", "Service": {"Service": "db"}}).json()
+    importer.checks("what stays behind", 0, ["1 key is locked", "(1 node, such as", "mainframe"], url, *flags, **variables)
+    check.equal("it writes nothing", content(target), {})
+    report, warnings = importer(url, *flags, "--prefix", "/app/", "--datacenter", "dc1", **variables)
     count = len(wanted) - 1
     check.equal("the report", report, {"state": "done", "read": count, "written": count, "deleted": 0, "locked": 1,
                                        "source_index": source.get("kv/app/?keys").index})
@@ -80,13 +88,15 @@ def copies(check, importer, source, url, **variables):
     entries = target.get("kv/?recurse").json()
     check("no key is locked, and all indexes are higher", all("Session" not in e and e["ModifyIndex"] > index for e in entries))
     importer.fails("a target with keys", 1, "add --replace", url, **variables)
-    importer(url, "--prefix", "other", **variables)
+    importer(url, *flags, "--prefix", "other", **variables)
     check("another prefix needs no --replace", content(target) == wanted)
+    importer.checks("an exact copy", 0, [f"{len(wanted)} compared, 0 different"], url, **variables)
     source.delete("kv/app/many/00?recurse").json()
     source.put("kv/app/empty?flags=7").json()
     target.put("kv/app/extra", "x").json()
     target.put("kv/kept", "x").json()
-    report, _ = importer(url, "--replace", "--prefix", "app/", **variables)
+    importer.checks("differences", 1, ["app/empty has a different", "app/extra is only in", "103 different"], url, **variables)
+    report, _ = importer(url, *flags, "--replace", "--prefix", "app/", **variables)
     check.equal("--replace writes only the differences", (report["written"], report["deleted"]), (1, 101))
     check("and leaves other prefixes alone", content(target) == {**content(source), "kept": (b"x", 0)})
     importer.fails("a prefix without keys", 3, "no keys under none/", url, "--prefix", "none/", "--replace", **variables)
@@ -109,7 +119,12 @@ def from_consul(run, check, importer):
     server.http.token = MASTER
     server.cluster.start()
     url = f"http://{server.consul_address}/"
-    copies(check, importer, server.http, url, CONSUL_HTTP_TOKEN=MASTER)
+    server.http.request("POST", "query", {"Name": "nearest", "Service": {"Service": "db"}}).json()
+    server.http.put("kv/app/empty").json()
+    importer.checks("a target without authentication", 1, ["problem: the source requires a token", "prepared queries"], url,
+                    CONSUL_HTTP_TOKEN=MASTER)
+    importer.fails("a target without authentication", 1, "add --force", url, CONSUL_HTTP_TOKEN=MASTER)
+    copies(check, importer, server.http, url, "--force", CONSUL_HTTP_TOKEN=MASTER)
     importer.fails("an unknown token", 1, "403 (ACL not found)", url, CONSUL_HTTP_TOKEN="wrong")
     importer.fails("no token", 3, "--source-token-file or CONSUL_HTTP_TOKEN", url)
     server.http.put("acl/policy", {"Name": "reader", "Rules": 'key_prefix "app/many/" { policy = "read" }'}).json()
@@ -117,9 +132,10 @@ def from_consul(run, check, importer):
     path = os.path.join(run.folder, "token")
     with open(path, "w", encoding="ascii") as file:
         file.write(READER + "\n")
-    report, warnings = importer(CONSUL_HTTP_ADDR=server.consul_address, CONSUL_HTTP_TOKEN_FILE=path, CONSUL_HTTP_TOKEN="wrong")
+    report, warnings = importer("--force", CONSUL_HTTP_ADDR=server.consul_address,
+                                CONSUL_HTTP_TOKEN_FILE=path, CONSUL_HTTP_TOKEN="wrong")
     check("a limited token gets a warning", report["written"] == 200 and "ACLs may hide" in warnings, (report, warnings))
-    check.equal("--source-token-file", importer(url, "--replace", "--source-token-file", path)[0]["read"], 200)
+    check.equal("--source-token-file", importer(url, "--replace", "--force", "--source-token-file", path)[0]["read"], 200)
     importer.member.http.put("kv/hidden", "x").json()
     importer.fails("--replace with a limited token", 1, "would delete the key hidden", url, "--replace", "--source-token-file", path)
     check.equal("it keeps the key", importer.member.http.get("kv/hidden?raw").text, "x")
@@ -150,6 +166,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
     def do_GET(self):
         if urllib.parse.urlsplit(self.path).path == "/v1/acl/token/self":
             self.respond(401, b"ACL support disabled")
+        elif not self.path.startswith("/v1/kv/"):
+            self.respond(200, [])
         else:
             self.server.before_list()
             self.respond(200, sorted(self.server.keys))
@@ -231,7 +249,10 @@ def odd_sources(run, check, importer, mock):
     def always(response):
         return lambda *_: response
     cut_once = first_time(cut("PUT"), lambda _, response: response)
-    for name, changes in [("Content-Length and a silent close", {"framing": "sized"}), ("bodies that end at EOF", {"framing": "eof"}),
+    outage = iter([b"HTTP/1.0 500 X\r\n\r\nNo cluster leader", b"", b"", b""])
+    away = {"keys": {"k": b"v"}, "tamper": lambda c, r: next(outage, r) if c == "PUT" else r}
+    for name, changes in [("an outage", away),
+                          ("Content-Length and a silent close", {"framing": "sized"}), ("bodies that end at EOF", {"framing": "eof"}),
                           ("a limit on transactions", {"batch_max": 5}),
                           ("one truncated response", {"tamper": lambda c, r: cut_once(c, r) if c == "PUT" else r})]:
         importer.member.http.delete("kv/?recurse").json()
@@ -293,14 +314,15 @@ def plain_target(run, check, mock):
     member = run.cluster(1, ["--quota-backend-bytes", "4000000", "--bcrypt-cost", "4"], name="plain").start().members[0]
     importer = Importer(run, check, member)
     check.equal("a target needs no Consul listener", importer(mock.reset())[0]["written"], 100)
-    importer.fails("a value above --max-request-bytes", 1, "the key huge", mock.reset(keys={"huge": LARGE * 5}), "--replace")
+    importer.fails("a value above --max-request-bytes", 1, '"huge" needs a request', mock.reset(keys={"huge": LARGE * 5}), "--replace")
     for arguments in (("user", "add", "root:pw"), ("user", "add", "app:pw"), ("user", "grant", "root", "root"), ("auth", "enable")):
         subprocess.run([run.binary, *arguments, "--endpoints", member.endpoint, "--timeout", "30s"], env=run.environment(),
                        stdout=subprocess.DEVNULL, timeout=120, check=True)
     importer.fails("a user without the root role", 1, "permission denied", mock.reset(), "--replace", "--user", "app:pw")
     text = importer.fails("a full target", 1, "--quota-backend-bytes", mock.reset(keys={f"k{i}": LARGE for i in range(12)}),
                           "--replace", "--user", "root:pw")
-    check("and it says how to go on", "again with --replace" in text, text)
+    check("before it writes", "nothing was written" in text, text)
+    importer.checks("the keys are still there", 0, ["100 compared", "--consul-default-user"], mock.reset(), "--user", "root:pw")
 
 
 def measure(run, check, importer, count):

@@ -41,8 +41,8 @@ def record(zxid, kind, body):
     return struct.pack(">q", zlib.adler32(entry)) + sized(entry) + b"B"
 
 
-def create(node, number, tail=b""):
-    acl = struct.pack(">ii", 1, 31) + sized(b"world") + sized(b"anyone")
+def create(node, number, tail=b"", scheme=b"world"):
+    acl = struct.pack(">ii", 1, 31) + sized(scheme) + sized(b"anyone")
     return record(node[1], 1, sized(node[0]) + sized(b"") + acl + b"\0" + struct.pack(">i", number) + tail)
 
 
@@ -98,21 +98,41 @@ REFUSED = {
 }
 
 
+def write(run, name, files):
+    folder = os.path.join(run.folder, name)
+    os.makedirs(folder)
+    for file_name, data in files.items():
+        with open(os.path.join(folder, file_name), "wb") as file:
+            file.write(data)
+    return folder
+
+
+def checks(run, check, target):
+    whole = write(run, "whole", WHOLE)
+    for scheme, words in ((b"custom", "add --force"), (b"sasl", "JAAS")):
+        folder = write(run, scheme.decode(), START | {"log.100000003": log(create(LOST, 3, scheme=scheme))})
+        said = tool(run, *target.importer, folder, "--replace", fails=scheme == b"custom")
+        said += "" if scheme == b"custom" else tool(run, *target.importer, folder, "--check")
+        check(f"an ACL with the scheme {scheme.decode()}", words in said and "/lost" in said, said)
+    check("--check: another ACL", "/lost has a different ACL" in tool(run, *target.importer, whole, "--check", fails=True))
+    tool(run, *target.importer, whole, "--replace")
+    check("--check: an exact copy", "0 different" in tool(run, *target.importer, whole, "--check"))
+    said = tool(run, *target.importer, write(run, "start", START), "--check", fails=True)
+    check("--check: an extra node", "/lost is only in this cluster" in said, said)
+
+
 def test(run):
     check = cluster.Checks()
     target = Synod(run, "target").start()
     for number, (what, files) in enumerate((ACCEPTED | REFUSED).items()):
-        folder = os.path.join(run.folder, f"files-{number}")
-        os.makedirs(folder)
-        for name, data in files.items():
-            with open(os.path.join(folder, name), "wb") as file:
-                file.write(data)
+        folder = write(run, f"files-{number}", files)
         said = tool(run, *target.importer, folder, "--replace", "--grace=0s", fails=what in REFUSED)
         if what in REFUSED:
             check(f"refused: {what}", "transactions are missing" in said, said)
         client = jute.Connection(int(target.address.split(":")[1]))
         check.equal(f"all nodes are there after {what}", [client("exists", path, False).error for path in ("/a", "/b", "/lost")], [0] * 3)
         client.close()
+    checks(run, check, target)
     check.finish()
 
 

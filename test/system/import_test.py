@@ -67,8 +67,8 @@ class Synod:
         self.kill = self.member.kill
         self.importer = [run.binary, "import", "zookeeper", "--endpoints", self.member.endpoint, "--timeout", "60s"]
 
-    def start(self):
-        self.member.start("--listen-zookeeper-urls", f"http://{self.address}")
+    def start(self, *flags):
+        self.member.start("--listen-zookeeper-urls", f"http://{self.address}", *flags)
         self.cluster.wait_healthy()
         return self
 
@@ -97,8 +97,10 @@ def live(run, check, source, theirs):
         said = tool(run, *wrong, fails=True)
         check(f"refused: {words}", words in said, said)
     command += ["--digest", "ann:secret"]
-    tool(run, *command, "--once", "--replace")
     ours = connect(target.address)
+    said = tool(run, *command, "--check")
+    check("--check names what is not kept, and writes nothing", "containers" in said and not ours.exists("/top"), said)
+    tool(run, *command, "--once")
     same(check, "copied once", dump(ours, "/top/app"), dump(theirs, "/top/app"))
     check.equal("and nothing beside it", ours.get_children("/top"), ["app"])
     check("not over what is there", "--replace" in tool(run, *command, fails=True))
@@ -122,9 +124,47 @@ def live(run, check, source, theirs):
     importer.send_signal(signal.SIGINT)
     check.equal("the switch", (json.loads(cluster.in_time(importer.stdout.readlines)[-1])["state"], importer.wait(60)), ("done", 0))
     same(check, "followed", dump(ours, "/top/app"), dump(theirs, "/top/app"))
+    check("--check passes", "0 different" in tool(run, *command, "--check"))
     check.equal("sequence numbers go on", *(side.create("/top/app/n", sequence=True) for side in (ours, theirs)))
     check("zxids go on", ours.last_zxid > theirs.last_zxid)
     return target, ours
+
+
+def checks(run, check):
+    """A second pair, whose ZooKeeper clients may write more than one request of an import can hold."""
+    source, target = (Synod(run, name).start("--zookeeper-max-packet-bytes", "3000000") for name in ("wide", "narrow"))
+    theirs, ours = connect(source.address), connect(target.address)
+    for made in [theirs.create_async(path) for path in ("/kafka", "/kafka/a", "/kafka/a/x", *(f"/kafka/a-{i}" for i in range(300)))]:
+        made.get()
+    theirs.create("/kafka/owner", ephemeral=True)
+    theirs.create("/kafka/large", b"x" * 2500000)
+    theirs.create("/kafka/secret", acl=SECRET)
+    ours.create("/solr")
+    command = [*target.importer, f"127.0.0.1:{run.take_ports(1)[0]},{source.address}/kafka"]
+    reports = [json.loads(line) for line in tool(run, *command, "--check", "--json", fails=True).splitlines() if line[0] == "{"]
+    check.equal("all findings at once", {(r["state"], r["kind"]) for r in reports if "kind" in r},
+                {("problem", "unreadable"), ("problem", "request_size"), ("warning", "ephemeral"), ("warning", "node_types")})
+    command += ["--digest", "ann:secret"]
+    said = tool(run, *command, "--once", fails=True)
+    check("a large node is named before any write", "/kafka/large" in said and "--max-request-bytes" in said and not ours.exists("/kafka"), said)
+    theirs.set("/kafka/large", b"x" * 1500000)
+    check("a PATH outside the chroot", "outside the chroot" in tool(run, *command, "/solr", "--once", "--replace", fails=True))
+    tool(run, *command, "--once", "--replace")
+    check("only the chroot is replaced", ours.exists("/solr") and ours.exists("/kafka/large"))
+    check("an exact copy", "305 compared, 0 different" in tool(run, *command, "--check"))
+    theirs.set("/kafka/a-1", b"new")
+    ours.set_acls("/kafka/a-2", SECRET)
+    ours.set("/kafka/a-3", b"")
+    theirs.delete(theirs.create("/kafka/a-4/gone"))
+    ours.delete("/kafka/a/x")
+    theirs.delete("/kafka/a-99")
+    said = tool(run, *command, "--check", fails=True)
+    for words in ("a-1 has different data", "a-2 has a different ACL", "a-3 has a different version", "a-4 has a different sequence",
+                  "a/x is missing", "a-99 is only in this cluster", "6 different"):
+        check(f"--check: {words}", words in said, said)
+    for client, server in ((theirs, source), (ours, target)):
+        client.stop()
+        server.kill()
 
 
 def backup(run, check, target, ours):
@@ -168,6 +208,7 @@ def files(run, check, source, theirs):
     check("a missing log is noticed", "missing" in tool(run, *target.importer, source.data, fails=True))
     os.rename(away, log)
     tool(run, *target.importer, source.data)
+    tool(run, *target.importer, source.data, "--check")
     target.member.stop()
     target.start()
     cluster.wait_until("the client returns", lambda: theirs.connected)
@@ -180,6 +221,7 @@ def files(run, check, source, theirs):
 def test(run):
     check = cluster.Checks()
     logging.disable()
+    checks(run, check)
     real = run.arguments.real
     source = (zookeeper_real.Server(run, settings=["snapCount=100", "preAllocSize=64"]) if real else Synod(run, "source")).start()
     theirs = connect(source.address)

@@ -64,11 +64,12 @@ static const struct options_spec spec = {
         "Stop etcd as soon as it is done. If the command is killed, etcd may stay read-only until\n"
         "you run it again, with or without --abort. It raises the cluster version to 6.\n"
         "\n"
-        "From ZooKeeper: copies PATH (default /) and its descendants, with data, ACLs, all Stat "
-        "fields\n"
-        "and sequence counters. If SOURCE is the HOST:PORT of a running ZooKeeper, the command "
-        "follows\n"
-        "changes until Ctrl-C or SIGTERM, compares everything again, and exits. If SOURCE is the\n"
+        "From ZooKeeper: copies PATH (default /) and its descendants, with data, ACLs, all Stat\n"
+        "fields and sequence counters. If SOURCE is HOST:PORT,...[/CHROOT] of a running "
+        "ZooKeeper,\n"
+        "the command follows changes until Ctrl-C or SIGTERM, compares everything again, and "
+        "exits.\n"
+        "CHROOT is the default of PATH, and the nodes keep their full paths. If SOURCE is the\n"
         "dataDir of a stopped ZooKeeper, it also copies what the protocol does not expose: "
         "containers,\n"
         "TTLs, and sessions with their ephemeral nodes.\n"
@@ -90,7 +91,7 @@ static const struct options_spec spec = {
         "5 timed out.\n",
     .examples = "  synod import 10.0.0.7:2379,10.0.0.8:2379 --endpoints 10.0.0.1:2379\n"
                 "  synod import 10.0.0.7:2379 --endpoints 10.0.0.1:2379 --live\n"
-                "  synod import zookeeper 10.0.0.7:2181 /kafka\n"
+                "  synod import zookeeper 10.0.0.7:2181,10.0.0.8:2181/kafka --check\n"
                 "  synod import zookeeper /var/lib/zookeeper --log-dir /var/lib/zookeeper-log\n"
                 "  synod import consul http://10.0.0.7:8500 --prefix vault/\n",
     .arguments_min = 1,
@@ -127,6 +128,29 @@ static const char *misplaced_flag(const struct options *options, bool etcd, bool
     return NULL;
 }
 
+/* Returns the size of the servers in HOST:PORT,.../CHROOT. */
+static size_t servers_size(const char *source)
+{
+    if (strncmp(source, "unix", 4) == 0 && strstr(source, "://") != NULL)
+        return strlen(source);
+    const char *slash = strchr(source, '/');
+    while (slash != NULL && slash > source && strncmp(slash - 1, "://", 3) == 0)
+        slash = strchr(slash + 2, '/');
+    return slash != NULL ? (size_t)(slash - source) : strlen(source);
+}
+
+/* A chroot is the default of PATH. False: PATH lies outside it. */
+static bool apply_chroot(struct import *import, const char *chroot)
+{
+    struct bytes root = bytes_text(chroot);
+    if (root.size <= 1)
+        return true;
+    if (bytes_is(import->path, "/"))
+        import->path = root;
+    return bytes_begin(import->path, root) &&
+           (import->path.size == root.size || import->path.data[root.size] == '/');
+}
+
 static enum exit_code run(struct session *session, const struct options *options)
 {
     const char *source = options->arguments[options->arguments_count > 1];
@@ -157,6 +181,10 @@ static enum exit_code run(struct session *session, const struct options *options
             : consul    ? "Consul"
             : files     ? "ZooKeeper's files"
                         : "a running ZooKeeper");
+    size_t servers = import.etcd || consul || files ? strlen(source) : servers_size(source);
+    if (!apply_chroot(&import, source + servers))
+        return usage_error(options, "PATH is outside the chroot %s: give the full path only once",
+                           source + servers);
     if (!znode_path_valid(import.path))
         return usage_error(
             options, "PATH must be an absolute path without a trailing slash, such as /kafka");
@@ -172,7 +200,7 @@ static enum exit_code run(struct session *session, const struct options *options
     else if (files)
         import_files(&import, source);
     else
-        import_live(&import, source);
+        import_live(&import, bytes_of(source, servers));
     if (import.check.only)
         check_report(&import);
     else

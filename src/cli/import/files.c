@@ -3,7 +3,7 @@
 #include "cli/cli.h"
 #include "cli/import/decompress.h"
 #include "cli/import/image.h"
-#include "cli/import/import.h"
+#include "cli/import/survey.h"
 #include "world/file_map.h"
 
 #include <dirent.h>
@@ -19,6 +19,7 @@ struct files {
     struct image image;
     struct buffer decompressed; /* a struct buffer for each file that was loaded */
     uint32_t grace_ms;
+    struct survey *survey; /* set while the nodes are visited for the checks */
 };
 
 static void list(struct keyspace *found, const char *directory, const char *inside,
@@ -158,7 +159,11 @@ static const char *load_all(struct files *f)
 static void on_node(void *owner, const struct znode_op *op)
 {
     struct files *f = owner;
-    if (import_wants(f->import, op->path) && (op->mode != ZNODE_EPHEMERAL || f->grace_ms > 0))
+    if (!import_wants(f->import, op->path))
+        return;
+    if (f->survey != NULL)
+        survey_node(f->survey, op);
+    else if (op->mode != ZNODE_EPHEMERAL || f->grace_ms > 0)
         import_node(f->import, op);
 }
 
@@ -169,8 +174,25 @@ static void on_session(void *owner, const struct znode_session *session)
     struct znode_session patient = *session;
     if (patient.timeout_ms < f->grace_ms)
         patient.timeout_ms = f->grace_ms;
-    if (f->grace_ms > 0)
+    if (f->grace_ms > 0 && f->survey == NULL)
         import_session(f->import, &patient);
+}
+
+static void walk(void *owner, struct survey *survey)
+{
+    struct files *f = owner;
+    f->survey = survey;
+    image_visit(&f->image, f, on_node, on_session);
+    f->survey = NULL;
+}
+
+static void find_nodes(void *owner, const struct bytes *paths, size_t count, bool *ret_found)
+{
+    const struct files *f = owner;
+    struct znode_key key;
+    struct bytes node;
+    for (size_t i = 0; i < count; i++)
+        ret_found[i] = keyspace_get(f->image.rows, znode_key_node(&key, paths[i]), &node);
 }
 
 void import_files(struct import *import, const char *directory)
@@ -193,9 +215,12 @@ void import_files(struct import *import, const char *directory)
         import_fail(import, EXIT_CODE_NOTHING, "%s has no node %s", directory,
                     (const char *)import->path.data);
     import->zxid = f.image.zxid;
-    import_prepare(import);
-    if (import->code == EXIT_CODE_OK)
+    const struct survey_source source = {&f, walk, find_nodes, .files = true,
+                                         .sessions = f.grace_ms > 0};
+    if (survey_tree(import, &source)) {
+        import_prepare(import);
         image_visit(&f.image, &f, on_node, on_session);
+    }
     import_flush(import);
     image_release(&f.image);
     for (size_t at = 0; at < f.decompressed.size; at += sizeof(struct buffer))

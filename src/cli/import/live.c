@@ -9,14 +9,15 @@
  * persistent.
  */
 #include "cli/dial.h"
-#include "cli/import/import.h"
+#include "cli/import/survey.h"
 #include "cli/session/signals.h"
 
 #include <signal.h>
 
-#define PIPELINE 128u  /* nodes that are asked for at once */
-#define LAST_ROUNDS 5u /* at the switch, until one finds nothing changed */
-#define RECONNECT_MS 60000u
+#define PIPELINE SURVEY_BATCH_MAX /* nodes that are asked for at once */
+#define LAST_ROUNDS 5u            /* at the switch, until one finds nothing changed */
+#define SERVERS_MAX 32u
+#define RECONNECT_MS 60000u /* no limit applies while following */
 #define HANDSHAKE_MS 10000U /* of one attempt to reconnect, so that there is time for more */
 #define SESSION_MS 40000
 #define PAUSE_MS 100u
@@ -24,8 +25,10 @@
 /* The sets of paths have the tree's own keys, so parents come before their children. */
 struct live {
     struct import *import;
-    const char *name;
-    struct grpc_endpoint endpoint;
+    struct grpc_endpoint servers[SERVERS_MAX];
+    size_t servers_count;
+    const struct grpc_endpoint *server; /* the current one */
+    bool following;
     struct net_tls *tls;
     struct dial dial;
     size_t taken; /* bytes consumed of its input */
@@ -144,7 +147,8 @@ static void source_connect(struct live *l, uint64_t limit_ms)
     struct buffer *out = &l->output;
     size_t digests_count;
     const char *const *digests = options_list(l->import->options, "digest", &digests_count);
-    dial_open(&l->dial, &l->import->session->client, &l->endpoint.url, l->tls);
+    dial_open(&l->dial, &l->import->session->client, &l->server->url,
+              l->server->url.tls ? l->tls : NULL);
     l->taken = 0;
     buffer_init(out, cli_mem(), INT32_MAX);
     jute_int(out, 3 * sizeof(int32_t) + 2 * sizeof(uint64_t) + sizeof no_password + 1);
@@ -175,6 +179,48 @@ static void source_close(struct live *l)
     buffer_release(&l->output);
 }
 
+static void fail_unreachable(struct live *l)
+{
+    import_fail(
+        l->import, EXIT_CODE_UNREACHABLE,
+        "%s: %s: SOURCE must be a directory, or the client port of a ZooKeeper that has a quorum",
+        l->server->text, l->dial.why);
+}
+
+static void try_next_server(struct live *l, uint32_t pause_ms)
+{
+    print_safely(stderr, "synod import: %s: %s; reconnecting\n", l->server->text, l->dial.why);
+    source_close(l);
+    uv_sleep(pause_ms);
+    uv_run(&l->import->session->client.loop, UV_RUN_NOWAIT);
+    l->server = &l->servers[(size_t)(l->server - l->servers + 1) % l->servers_count];
+    source_connect(l, HANDSHAKE_MS);
+}
+
+static void source_sync(struct live *l)
+{
+    struct reader answer;
+    source_ask(l, JUTE_SYNC, bytes_text("/"), false);
+    (void)source_answer(l, &answer);
+}
+
+/* If the connection is lost, waits for a new one. Returns whether to repeat the last requests. */
+static bool reconnects(struct live *l)
+{
+    bool lost = !going(l);
+    for (uint64_t since_ns = uv_hrtime(); l->import->code == EXIT_CODE_OK && !going(l);) {
+        if (l->following && !switching)
+            since_ns = uv_hrtime();
+        if (uv_hrtime() - since_ns > RECONNECT_MS * MILLISECOND) {
+            fail_unreachable(l);
+        } else {
+            try_next_server(l, 10 * PAUSE_MS);
+            source_sync(l);
+        }
+    }
+    return lost && going(l);
+}
+
 /* --- One node -------------------------------------------------------------------------------- */
 
 /* Deletes a node and its descendants, one leaf at a time. */
@@ -192,16 +238,21 @@ static void prune(struct live *l, struct bytes path)
     }
 }
 
-static void add_children(struct live *l, struct bytes path, struct reader *names)
+static void add_children(struct live *l, struct bytes path, struct reader *names,
+                         struct survey *survey)
 {
     struct znode_key key;
     for (uint32_t left = jute_read_count(names, sizeof(int32_t)); left > 0; left--) {
         (void)znode_key_below(&key, path, 1);
         struct bytes child = znode_key_path(znode_key_add(&key, jute_read_bytes(names, NULL)));
-        if (child.size > ZNODE_PATH_MAX && import_wants(l->import, child)) /* reports the error */
-            import_node(l->import, &(struct znode_op){.verb = ZNODE_PRUNE, .path = child});
-        else if (import_wants(l->import, child) && copied(l, child) == 0)
+        if (!import_wants(l->import, child) || copied(l, child) != 0)
+            continue;
+        if (child.size <= ZNODE_PATH_MAX)
             add(l->round, child);
+        else if (survey != NULL) /* both report the error */
+            survey_node(survey, &(struct znode_op){.path = child, .stat = &(struct znode_stat){0}});
+        else
+            import_node(l->import, &(struct znode_op){.verb = ZNODE_PRUNE, .path = child});
     }
 }
 
@@ -220,47 +271,134 @@ static bool is_masked(const struct znode_op *op)
 static const enum jute_opcode questions[] = {JUTE_GET_CHILDREN, JUTE_GET_DATA, JUTE_GET_ACL};
 #define QUESTIONS (COUNT_OF(questions))
 
+/* The source's answers about a node. They are in the arena `answers`. */
+struct found {
+    struct znode_op op;
+    struct znode_stat stat;
+    struct reader children;
+    uint64_t hash;
+    int32_t error;
+    bool malformed;
+};
+
+static void read_answers(struct live *l, struct bytes path, struct found *ret_node)
+{
+    struct reader answers[QUESTIONS];
+    *ret_node = (struct found){.op = {.verb = ZNODE_COPY, .path = path, .stat = &ret_node->stat}};
+    for (size_t i = 0; i < QUESTIONS; i++) {
+        int32_t error = source_answer(l, &answers[i]);
+        ret_node->error = ret_node->error != ZNODE_OK ? ret_node->error : error;
+        if (questions[i] != JUTE_GET_CHILDREN)
+            ret_node->hash =
+                hash_bytes(ret_node->hash, bytes_of(answers[i].at, reader_left(&answers[i]))) | 1;
+    }
+    ret_node->children = answers[0];
+    ret_node->op.data = jute_read_bytes(&answers[1], &ret_node->op.null);
+    jute_read_stat(&answers[1], false, &ret_node->stat);
+    jute_read_acl(&answers[2], &l->answers, &ret_node->op);
+    ret_node->op.mode = ret_node->stat.owner != 0 ? ZNODE_EPHEMERAL : ZNODE_PERSISTENT;
+    ret_node->malformed = answers[1].failed || answers[2].failed;
+}
+
+static void fail_node(struct live *l, const struct found *node)
+{
+    import_fail(l->import, EXIT_CODE_FAILED,
+                "%s is gone, ephemeral or unreadable at the source (ZooKeeper's error %d)",
+                check_name(node->op.path).text, node->error);
+}
+
 static void take_answers(struct live *l, struct bytes path)
 {
     struct import *import = l->import;
-    struct reader answers[QUESTIONS];
-    struct znode_stat stat;
-    struct znode_op op = {.verb = ZNODE_COPY, .path = path, .stat = &stat};
+    struct found node;
     struct znode_key key;
-    int32_t error = ZNODE_OK;
-    uint64_t hash = 0;
-    for (size_t i = 0; i < QUESTIONS; i++) {
-        int32_t next = source_answer(l, &answers[i]);
-        error = error != ZNODE_OK ? error : next;
-        if (questions[i] != JUTE_GET_CHILDREN)
-            hash = hash_bytes(hash, bytes_of(answers[i].at, reader_left(&answers[i]))) | 1;
-    }
+    read_answers(l, path, &node);
     bool top = bytes_equal(path, import->top);
     if (!going(l) || (!top && copied(l, znode_parent(path)) == 0))
         return;
     import->zxid = l->zxid;
-    op.data = jute_read_bytes(&answers[1], &op.null);
-    jute_read_stat(&answers[1], false, &stat);
-    jute_read_acl(&answers[2], &l->answers, &op);
-    if (!top && (error == ZNODE_NO_NODE || stat.owner != 0)) {
+    if (!top && (node.error == ZNODE_NO_NODE || node.stat.owner != 0)) {
         prune(l, path);
-    } else if (error == ZNODE_NO_AUTH || is_masked(&op)) {
+    } else if (node.error == ZNODE_NO_AUTH || is_masked(&node.op)) {
         import_fail(import, EXIT_CODE_FAILED,
                     "%.*s: no permission to read this node and its ACL: set --digest to the super "
                     "user or to a user with READ and ADMIN, or import the source's files",
                     (int)path.size, (const char *)path.data);
-    } else if (error != ZNODE_OK || stat.owner != 0 || answers[1].failed || answers[2].failed) {
-        import_fail(import, EXIT_CODE_FAILED,
-                    "%.*s is gone, ephemeral or unreadable at the source (ZooKeeper's error %d)",
-                    (int)path.size, (const char *)path.data, error);
+    } else if (node.error != ZNODE_OK || node.stat.owner != 0 || node.malformed) {
+        fail_node(l, &node);
     } else {
-        uint8_t value[sizeof hash];
-        store_u64(value, hash);
-        if (copied(l, path) != hash)
-            import_node(import, &op);
+        uint8_t value[sizeof node.hash];
+        store_u64(value, node.hash);
+        if (copied(l, path) != node.hash)
+            import_node(import, &node.op);
         keyspace_put(l->copied, znode_key_node(&key, path), bytes_of(value, sizeof value));
-        add_children(l, path, &answers[0]);
+        add_children(l, path, &node.children, NULL);
     }
+}
+
+/* --- The checks: one read of the tree, without watches ---------------------------------------- */
+
+/* Takes the deepest paths first, so that `round` never holds a whole level of the tree. */
+static size_t take_deepest(struct live *l, struct arena *arena, struct bytes *ret_paths)
+{
+    struct row row;
+    size_t count = 0;
+    while (count < PIPELINE && keyspace_seek_before(l->round, bytes_text("\377"), &row)) {
+        (void)keyspace_seek(l->round, bytes_of(row.key.data, ZNODE_KEY_NODE), &row);
+        ret_paths[count++] = arena_copy(arena, znode_key_path(row.key));
+        (void)keyspace_delete(l->round, row.key);
+    }
+    return count;
+}
+
+static void survey_found(struct live *l, struct survey *survey, struct found *node)
+{
+    struct bytes path = node->op.path;
+    if (node->error == ZNODE_NO_AUTH || is_masked(&node->op))
+        survey_unreadable(survey, path);
+    else if (node->error == ZNODE_OK && !node->malformed &&
+             (node->stat.owner == 0 || !bytes_equal(path, l->import->path)))
+        survey_node(survey, &node->op);
+    else if (node->error != ZNODE_NO_NODE)
+        fail_node(l, node);
+    add_children(l, path, &node->children, survey);
+}
+
+static void walk(void *owner, struct survey *survey)
+{
+    struct live *l = owner;
+    struct bytes paths[PIPELINE];
+    struct found nodes[PIPELINE];
+    struct arena batch;
+    arena_init(&batch, cli_mem());
+    add(l->round, l->import->top);
+    for (size_t count; going(l) && (count = take_deepest(l, &batch, paths)) > 0;) {
+        do {
+            arena_reset(&l->answers);
+            for (size_t i = 0; i < count * QUESTIONS; i++)
+                source_ask(l, questions[i % QUESTIONS], paths[i / QUESTIONS], false);
+            for (size_t i = 0; i < count; i++)
+                read_answers(l, paths[i], &nodes[i]);
+        } while (reconnects(l));
+        l->import->zxid = l->zxid;
+        for (size_t i = 0; going(l) && i < count; i++)
+            survey_found(l, survey, &nodes[i]);
+        arena_reset(&batch);
+    }
+    arena_release(&batch);
+}
+
+static void find_nodes(void *owner, const struct bytes *paths, size_t count, bool *ret_found)
+{
+    struct live *l = owner;
+    struct reader answer;
+    do {
+        for (size_t i = 0; i < count; i++)
+            source_ask(l, JUTE_EXISTS, paths[i], false);
+        for (size_t i = 0; i < count; i++)
+            ret_found[i] = source_answer(l, &answer) != ZNODE_NO_NODE;
+        arena_reset(&l->answers);
+    } while (reconnects(l));
 }
 
 /* --- Rounds ---------------------------------------------------------------------------------- */
@@ -281,21 +419,11 @@ static void visit_some(struct live *l)
     arena_reset(&l->answers);
 }
 
-static void fail_unreachable(struct live *l)
-{
-    import_fail(
-        l->import, EXIT_CODE_UNREACHABLE,
-        "%s: %s: SOURCE must be a directory, or the client port of a ZooKeeper that has a quorum",
-        l->name, l->dial.why);
-}
-
 /* True if nothing had changed. The sync brings the events, and keeps the session alive. */
 static bool try_round(struct live *l)
 {
-    struct reader answer;
     struct keyspace *spare = l->round;
-    source_ask(l, JUTE_SYNC, bytes_text("/"), false);
-    (void)source_answer(l, &answer);
+    source_sync(l);
     arena_reset(&l->answers);
     l->round = l->changed;
     l->changed = spare;
@@ -309,17 +437,7 @@ static bool try_round(struct live *l)
 static bool round_is_still(struct live *l)
 {
     bool still = try_round(l);
-    uint64_t limit_ns = uv_hrtime() + RECONNECT_MS * MILLISECOND;
-    while (l->import->code == EXIT_CODE_OK && !going(l)) {
-        if (uv_hrtime() > limit_ns) {
-            fail_unreachable(l);
-            break;
-        }
-        print_safely(stderr, "synod import: %s: %s; reconnecting\n", l->name, l->dial.why);
-        source_close(l);
-        uv_sleep(10 * PAUSE_MS);
-        uv_run(&l->import->session->client.loop, UV_RUN_NOWAIT);
-        source_connect(l, HANDSHAKE_MS);
+    while (reconnects(l)) {
         doubt_all(l);
         still = try_round(l);
     }
@@ -333,6 +451,7 @@ static void follow(struct live *l)
     sigaction(SIGTERM, &once, NULL);
     import_report(l->import, "following",
                   "To switch: stop the source's clients, then press Ctrl-C here.\n");
+    l->following = true;
     while (going(l) && !switching) {
         if (round_is_still(l))
             uv_sleep(PAUSE_MS);
@@ -345,12 +464,18 @@ static void copy(struct live *l)
 {
     struct import *import = l->import;
     struct reader answer;
+    const struct survey_source source = {.owner = l, .walk = walk, .find = find_nodes};
+    for (size_t i = 1; i < l->servers_count && !going(l); i++)
+        try_next_server(l, 0);
+    source_sync(l);
     source_ask(l, JUTE_EXISTS, import->path, false);
     if (source_answer(l, &answer) == ZNODE_NO_NODE)
-        import_fail(import, EXIT_CODE_NOTHING, "%s has no node %s", l->name,
+        import_fail(import, EXIT_CODE_NOTHING, "%s has no node %s", l->server->text,
                     (const char *)import->path.data);
     if (!going(l))
         fail_unreachable(l);
+    if (!survey_tree(import, &source))
+        return;
     import_prepare(import);
     doubt_all(l);
     (void)round_is_still(l);
@@ -364,26 +489,49 @@ static void copy(struct live *l)
     }
 }
 
-void import_live(struct import *import, const char *address)
+/* A server without a port has ZooKeeper's default one. */
+static bool parse_servers(struct live *l, struct bytes list, bool tls, struct text *error)
+{
+    do {
+        struct bytes server = bytes_cut(&list, ',');
+        char address[300];
+        char problem[512];
+        struct text text = text_of(address, sizeof address);
+        text_bytes(&text, server);
+        const char *colon = strrchr(address, ':');
+        if (colon == NULL || strpbrk(colon, "]/") != NULL)
+            text_add(&text, strncmp(address, "unix", 4) == 0 && colon != NULL ? "" : ":2181");
+        if (server.size == 0 || text.truncated || l->servers_count == SERVERS_MAX)
+            return text_fail(error, "SOURCE must list 1 to %u servers as HOST:PORT,HOST:PORT",
+                             SERVERS_MAX);
+        if (!grpc_endpoint_parse(address, tls, &l->servers[l->servers_count++], problem,
+                                 sizeof problem))
+            return text_fail(error, "%s", problem);
+    } while (list.size > 0);
+    return true;
+}
+
+void import_live(struct import *import, struct bytes servers)
 {
     const struct options *options = import->options;
     const struct net_tls_config tls = {.trusted = options_file(options, "source-cacert"),
                                        .certificate = options_file(options, "source-cert"),
                                        .key = options_file(options, "source-key")};
-    struct live l = {.import = import, .name = address};
+    struct live l = {.import = import, .server = l.servers};
     struct keyspace **sets[] = {&l.copied, &l.round, &l.changed};
     char problem[512];
     struct text error = text_of(problem, sizeof problem);
-    if (!grpc_endpoint_parse(address, tls.trusted != NULL || tls.key != NULL, &l.endpoint, problem,
-                             sizeof problem) ||
-        (l.endpoint.url.tls && net_tls_open(&tls, &error, &l.tls) != STATUS_OK)) {
+    bool valid = parse_servers(&l, servers, tls.trusted != NULL || tls.key != NULL, &error);
+    for (size_t i = 0; valid && l.tls == NULL && i < l.servers_count; i++)
+        valid = !l.servers[i].url.tls || net_tls_open(&tls, &error, &l.tls) == STATUS_OK;
+    if (!valid) {
         import->code = usage_error(options, "%s", problem);
         return;
     }
     arena_init(&l.answers, cli_mem());
     for (size_t i = 0; i < COUNT_OF(sets); i++)
         *sets[i] = keyspace_new(cli_mem());
-    source_connect(&l, UINT64_MAX);
+    source_connect(&l, l.servers_count > 1 ? HANDSHAKE_MS : UINT64_MAX);
     copy(&l);
     source_close(&l);
     for (size_t i = 0; i < COUNT_OF(sets); i++)

@@ -7,7 +7,7 @@
 #include "cli/import/import.h"
 #include "cli/keys/keys.h"
 
-#define BATCH_BYTES_MAX ((size_t)256 * 1024) /* one more node still fits the request limit */
+#define BATCH_BYTES_MAX ((size_t)256 * 1024) /* a larger node is written alone */
 
 static const struct rpc_method rpc_import = {
     "/synod.v1.Tree/Graft", &synod__v1__graft_response__descriptor, "import again with --replace"};
@@ -15,6 +15,13 @@ static const struct rpc_method rpc_leaves = {"/synod.v1.Tree/Leaves",
                                              &synod__v1__leaves_response__descriptor, NULL};
 
 /* --- Writing --------------------------------------------------------------------------------- */
+
+bool import_too_large(const struct import *import)
+{
+    const struct grpc_status *status = &import->session->rpc.status;
+    return status->error == ERROR_REQUEST_TOO_LARGE ||
+           strstr(status->message, "received message larger than max") != NULL;
+}
 
 void import_flush(struct import *import)
 {
@@ -28,6 +35,12 @@ void import_flush(struct import *import)
     if (import->code == EXIT_CODE_OK && request.n_nodes + request.n_sessions > 0) {
         import->code = session_call(import->session, &rpc_import, &request.base);
         import_progress(import);
+        if (import->code != EXIT_CODE_OK && request.n_nodes > 0 && import_too_large(import))
+            print_safely(stderr,
+                         "The request with the node %s has %zu bytes. Raise --max-request-bytes on "
+                         "every member, and import again with --replace.\n",
+                         check_name(bytes_pb(request.nodes[0]->path)).text,
+                         protobuf_c_message_get_packed_size(&request.base));
     }
     import->nodes_count = import->sessions_count = 0;
     arena_reset(&import->arena);
@@ -60,8 +73,18 @@ static void describe(struct import *import, const struct znode_op *op, Synod__V1
     }
 }
 
+size_t import_node_bytes(const struct znode_op *op)
+{
+    size_t size = op->path.size + op->data.size;
+    for (uint32_t i = 0; i < op->acl_count; i++)
+        size += op->acl[i].who.scheme.size + op->acl[i].who.id.size;
+    return size;
+}
+
 void import_node(struct import *import, const struct znode_op *op)
 {
+    if (import->arena.used + import_node_bytes(op) > BATCH_BYTES_MAX)
+        import_flush(import);
     Synod__V1__TreeNode *node = arena_alloc(&import->arena, sizeof *node);
     if (!znode_path_valid(op->path) || op->acl_count > ZNODE_ACL_MAX)
         import_fail(import, EXIT_CODE_FAILED,
@@ -120,19 +143,25 @@ static bool occupied(struct import *import, struct bytes path, bool prune)
     return found;
 }
 
+bool import_locate(struct import *import)
+{
+    import->top = import->path;
+    while (!znode_permanent(znode_parent(import->top)) &&
+           !occupied(import, znode_parent(import->top), false))
+        import->top = znode_parent(import->top);
+    return occupied(import, import->path, false);
+}
+
 void import_prepare(struct import *import)
 {
     bool replace = options_bool(import->options, "replace");
     while (occupied(import, import->path, replace)) {
         if (!replace)
             import_fail(import, EXIT_CODE_FAILED,
-                        "this cluster already has nodes at %s: add --replace to delete them first",
+                        "a client has created nodes at %s during the checks: stop it, and import "
+                        "again with --replace",
                         (const char *)import->path.data);
     }
-    import->top = import->path;
-    while (!znode_permanent(znode_parent(import->top)) &&
-           !occupied(import, znode_parent(import->top), false))
-        import->top = znode_parent(import->top);
 }
 
 static bool within(struct bytes path, struct bytes top)

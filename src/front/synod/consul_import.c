@@ -56,6 +56,7 @@ static void call_read_keys(struct call *call, const void *message)
         size += entry.key.size + entry.value.size;
     }
     response.more = cursor.more;
+    response.value_bytes_max = call->front->config.editing.consul_bytes_max;
     call_reply(call, &response.base);
 }
 

@@ -5,6 +5,8 @@
 
 #define IMPORT_MAX 1000u
 #define LEAVES_MAX 256u
+#define PAGE_NODES_MAX 128u
+#define PAGE_BYTES ((size_t)256 * 1024) /* a page ends with the node that reaches this */
 
 static struct znode_op op_of(struct arena *arena, const Synod__V1__TreeNode *node)
 {
@@ -94,6 +96,101 @@ static void call_leaves(struct call *call, const void *message)
     call_reply(call, &response.base);
 }
 
+/* Returns the size of its data and ACL. */
+static size_t describe_node(struct call *call, Synod__V1__TreeNode *message)
+{
+    const struct machine *machine = front_machine(call->front);
+    struct arena *arena = &call->front->arena;
+    struct znode node;
+    message->gone = !znode_get(machine, message_bytes(message->path), &node);
+    if (message->gone)
+        return 0;
+    message->data = message_data(node.data);
+    message->null_data = node.null;
+    message->mode = node.mode;
+    message->ttl_ms = node.ttl_ms;
+    message->czxid = node.stat.czxid;
+    message->mzxid = node.stat.mzxid;
+    message->pzxid = node.stat.pzxid;
+    message->ctime = node.stat.ctime;
+    message->mtime = node.stat.mtime;
+    message->owner = node.stat.owner;
+    message->version = node.stat.version;
+    message->aversion = node.stat.aversion;
+    message->cversion = node.stat.cversion;
+    message->children = node.stat.children;
+    struct reader list = znode_acl_list(machine, node.acl);
+    size_t size = node.data.size + reader_left(&list);
+    for (struct znode_acl entry; znode_acl_next(&list, &entry);) {
+        Synod__V1__TreeAcl *acl = message_new(arena, &synod__v1__tree_acl__descriptor);
+        acl->rights = entry.rights;
+        acl->scheme = message_data(entry.who.scheme);
+        acl->id = message_data(entry.who.id);
+        message->acl =
+            arena_more(arena, message->acl, (uint32_t)message->n_acl, sizeof(Synod__V1__TreeAcl *));
+        message->acl[message->n_acl++] = acl;
+    }
+    return size;
+}
+
+static struct bytes join(struct arena *arena, struct bytes a, struct bytes b)
+{
+    uint8_t *data = arena_alloc(arena, a.size + b.size);
+    (void)bytes_copy(data, a);
+    (void)bytes_copy(data + a.size, b);
+    return bytes_of(data, a.size + b.size);
+}
+
+/* The node after `path`, depth first; empty at the end of the subtree. `path` may be deleted. */
+static struct bytes next_path(struct call *call, struct bytes subtree, struct bytes path)
+{
+    struct arena *arena = &call->front->arena;
+    for (struct bytes name, from = BYTES_EMPTY;;) {
+        struct znode_names names = znode_children_from(front_machine(call->front), path, from);
+        if (znode_names_next(&names, &name))
+            return join(arena, path.size > 1 ? join(arena, path, bytes_text("/")) : path, name);
+        if (path.size <= subtree.size)
+            return BYTES_EMPTY;
+        struct bytes parent = znode_parent(path);
+        from = join(arena, bytes_from(path, parent.size + (parent.size > 1)), bytes_of("", 1));
+        path = parent;
+    }
+}
+
+static void call_read_nodes(struct call *call, const void *message)
+{
+    const Synod__V1__ReadNodesRequest *request = message;
+    Synod__V1__TreeNode *nodes[PAGE_NODES_MAX];
+    Synod__V1__ReadNodesResponse response = SYNOD__V1__READ_NODES_RESPONSE__INIT;
+    struct bytes subtree = message_bytes(request->subtree);
+    struct bytes path = message_bytes(request->after);
+    bool lists = subtree.size > 0;
+    struct znode top;
+    if (lists && !call_require(
+                     call,
+                     znode_path_valid(subtree) &&
+                         (path.size == 0 || (znode_path_valid(path) && bytes_begin(path, subtree))),
+                     "synod: subtree must be a znode's path, and after a path in it"))
+        return;
+    for (size_t size = 0; response.n_nodes < PAGE_NODES_MAX && size < PAGE_BYTES;) {
+        if (lists && path.size > 0)
+            path = next_path(call, subtree, path);
+        else if (lists && znode_get(front_machine(call->front), subtree, &top))
+            path = subtree;
+        if (lists ? path.size == 0 : response.n_nodes == request->n_paths)
+            break;
+        Synod__V1__TreeNode *node =
+            message_new(&call->front->arena, &synod__v1__tree_node__descriptor);
+        node->path = lists ? message_data(path) : request->paths[response.n_nodes];
+        size += node->path.len + (lists ? 0 : describe_node(call, node));
+        nodes[response.n_nodes++] = node;
+    }
+    response.nodes = nodes;
+    response.packet_bytes_max = call->front->config.editing.znode_bytes_max;
+    response.skips_acls = call->front->config.editing.skip_acls;
+    call_reply(call, &response.base);
+}
+
 static void call_copy(struct call *call, const void *message)
 {
     const Synod__V1__CopyRequest *request = message;
@@ -138,5 +235,6 @@ const struct method import_methods[] = {
 const struct method tree_methods[] = {
     {"Graft", NULL, ACCESS_ROOT, .fresh = true, .request = call_import},
     {"Leaves", NULL, ACCESS_ROOT, .fresh = true, .request = call_leaves},
+    {"ReadNodes", NULL, ACCESS_ROOT, .fresh = true, .request = call_read_nodes},
     {0},
 };

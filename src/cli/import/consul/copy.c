@@ -17,6 +17,8 @@
  * its clients migrate. */
 #define INDEX_BUMP (UINT64_C(1) << 32)
 
+#define UNREADABLE                                                                                 \
+    "the source lists the key %.*s, but does not return its value: use a token that can read it"
 #define FIND_OUT "import again with --replace"
 static const struct rpc_method rpc_raise_index = {
     "/synod.v1.ConsulImport/RaiseIndex", &synod__v1__raise_index_response__descriptor, FIND_OUT};
@@ -40,6 +42,14 @@ struct copy {
     struct arena entries;    /* of the current read */
     struct bytes missed;     /* a listed key that this round could not read; in `names` */
     uint64_t compared;
+    uint64_t value_bytes_max; /* for the cluster's Consul clients; 0: unknown */
+
+    /* Of the source's keys, for the checks. The names are in `names`. */
+    uint64_t bytes;
+    uint64_t largest_bytes;
+    struct bytes largest;
+    size_t largest_value;
+
     bool complete; /* the source's ACLs are known to hide no key */
     bool changed;  /* a write was sent to the cluster */
 
@@ -96,7 +106,7 @@ static void call(struct copy *c, const struct rpc_method *method, const Protobuf
             "The cluster's quota is used up. Raise --quota-backend-bytes on every member, then run "
             "`synod alarm disarm`.\n",
             stderr);
-    else if (status->error == ERROR_REQUEST_TOO_LARGE && c->batch_count > 0)
+    else if (import_too_large(c->import) && c->batch_count > 0)
         print_safely(stderr,
                      "The request that ends with the key %.*s has %zu bytes. Raise "
                      "--max-request-bytes on every member.\n",
@@ -159,6 +169,7 @@ static void scan(struct copy *c,
         if (!going(c))
             return;
         const Synod__V1__ReadKeysResponse *page = session_response(c->import->session);
+        c->value_bytes_max = page->value_bytes_max;
         for (size_t i = 0; going(c) && i < page->n_keys; i++) {
             const Synod__V1__ConsulKey *key = page->keys[i];
             visit(c, bytes_pb(key->key),
@@ -174,17 +185,6 @@ static void scan(struct copy *c,
 
 static void note_existing(struct copy *c, struct bytes key, struct stored found)
 {
-    if (!options_bool(c->import->options, "replace"))
-        import_fail(c->import, EXIT_CODE_FAILED,
-                    "this cluster already has Consul keys%s, such as %.*s: add --replace to make "
-                    "them equal to the source's, which deletes those that the source lacks",
-                    c->source.prefix.size > 0 ? " under the prefix" : "", QUOTED(key));
-    else if (!c->complete && !keyspace_get(c->names, key, &(struct bytes){0}))
-        import_fail(
-            c->import, EXIT_CODE_FAILED,
-            "--replace would delete the key %.*s, which the source's ACLs may only be hiding: use "
-            "a management token, a --prefix without that key, or delete it yourself",
-            QUOTED(key));
     keyspace_put(c->stored, key, bytes_of(&found, sizeof found));
 }
 
@@ -252,7 +252,8 @@ static void copy_entry(struct copy *c, const struct consul_entry *entry)
     c->import->written++;
 }
 
-static void copy_listed(struct copy *c)
+static void read_listed(struct copy *c,
+                        void (*visit)(struct copy *c, const struct consul_entry *entry))
 {
     struct bytes keys[SOURCE_BATCH_MAX];
     struct consul_entry entries[SOURCE_BATCH_MAX];
@@ -266,10 +267,11 @@ static void copy_listed(struct copy *c)
         while (count < SOURCE_BATCH_MAX && keyspace_next(&row));
         count = source_read(&c->source, keys, count, &c->entries, entries);
         for (size_t i = 0; i < count; i++)
-            copy_entry(c, &entries[i]);
+            visit(c, &entries[i]);
         rank += count;
         arena_reset(&c->entries);
-        import_progress(c->import);
+        if (!c->import->check.compares)
+            import_progress(c->import);
     }
     flush(c);
 }
@@ -281,7 +283,7 @@ static bool run_round(struct copy *c)
     struct keyspace *names = keyspace_new(cli_mem());
     raise_index(c);
     delete_unlisted(c);
-    copy_listed(c);
+    read_listed(c, copy_entry);
     uint64_t index = source_list(&c->source, names);
     bool still = index == import->zxid && keyspace_rows(names) == keyspace_rows(c->names);
     if (index > import->zxid + INDEX_BUMP) /* raise_index has reached it */
@@ -289,11 +291,7 @@ static bool run_round(struct copy *c)
                     "%s is a member of this cluster: set --endpoints to the new cluster",
                     c->source.name);
     if (still && c->missed.size > 0)
-        import_fail(
-            import, EXIT_CODE_FAILED,
-            "the source lists the key %.*s, but does not return its value: use a token that "
-            "can read it",
-            QUOTED(c->missed));
+        import_fail(import, EXIT_CODE_FAILED, UNREADABLE, QUOTED(c->missed));
     if (keyspace_rows(names) == 0 || (c->complete && c->source.filtered))
         import_fail(import, EXIT_CODE_FAILED,
                     "the source's keys disappeared or became hidden during the import: check the "
@@ -322,54 +320,174 @@ static bool has_no_url(struct bytes key)
     return false;
 }
 
-/* JSON shows invalid UTF-8 as U+FFFD. Such a name is real only if a key can be read by it. */
 static void check_names(struct copy *c)
 {
     struct row row;
     struct bytes example = BYTES_EMPTY;
     uint64_t without_url = 0;
-    for (bool more = keyspace_at(c->names, 0, &row); more && going(c); more = keyspace_next(&row)) {
-        struct consul_entry entry;
+    for (bool more = keyspace_at(c->names, 0, &row); more; more = keyspace_next(&row)) {
         if (has_no_url(row.key) && without_url++ == 0)
             example = row.key;
-        if (contains(row.key, "\xef\xbf\xbd") &&
-            source_read(&c->source, &row.key, 1, &c->entries, &entry) == 1 &&
-            entry.modify_index == 0)
-            import_fail(c->import, EXIT_CODE_FAILED, SOURCE_NOT_UTF8, QUOTED(row.key));
-        arena_reset(&c->entries);
     }
-    if (going(c) && without_url > 0)
-        print_safely(stderr,
-                     "synod import: warning: %" PRIu64
-                     " key%s, such as %.*s, can be reached only by "
-                     "prefix or in transactions, because a URL cannot contain //, /./ or /../\n",
-                     without_url, without_url == 1 ? "" : "s", QUOTED(example));
+    if (without_url > 0)
+        check_finding(c->import, FINDING_WARNING, "key_name",
+                      "%" PRIu64 " key%s, such as %.*s, can be reached only by prefix or in "
+                      "transactions, because a URL cannot contain //, /./ or /../",
+                      without_url, without_url == 1 ? "" : "s", QUOTED(example));
 }
 
-static void prepare(struct copy *c)
+static void check_entry(struct copy *c, const struct consul_entry *entry)
 {
+    struct import *import = c->import;
+    uint64_t index;
+    if (entry->modify_index == 0) {
+        /* JSON shows invalid UTF-8 as U+FFFD. Such a name is real only if it can be read. */
+        if (contains(entry->key, "\xef\xbf\xbd"))
+            check_finding(import, FINDING_PROBLEM, "key_name", SOURCE_NOT_UTF8, QUOTED(entry->key));
+        else
+            c->missed = entry->key;
+        return;
+    }
+    import->read++;
+    import->locked += entry->session.size > 0;
+    c->bytes += entry->key.size + entry->value.size;
+    if (entry->key.size + entry->value.size > c->largest_bytes) {
+        c->largest_bytes = entry->key.size + entry->value.size;
+        c->largest = entry->key;
+    }
+    c->largest_value = (size_t)max_u64(c->largest_value, entry->value.size);
+    if (!import->check.compares)
+        return;
+    struct stored wanted = stored_of(entry->value, entry->flags, 0);
+    if (!keyspace_get(c->stored, entry->key, &(struct bytes){0}))
+        check_difference(import, entry->key, "is missing in this cluster");
+    else if (!holds(c, entry->key, &wanted, &index))
+        check_difference(import, entry->key, "has a different value or flags");
+    check_compared(import);
+}
+
+/* A key that could not be read was deleted meanwhile, unless it is still listed. */
+static void check_missed(struct copy *c)
+{
+    struct keyspace *names = keyspace_new(cli_mem());
+    uint64_t index = source_list(&c->source, names);
+    if (index == c->import->zxid && keyspace_get(names, c->missed, &(struct bytes){0}))
+        check_finding(c->import, FINDING_PROBLEM, "unreadable", UNREADABLE, QUOTED(c->missed));
+    else if (c->import->check.compares)
+        check_difference(c->import, c->missed, "changed at the source during the comparison");
+    keyspace_free(names);
+}
+
+/* The keys that the cluster already has. */
+static void check_existing(struct copy *c)
+{
+    struct import *import = c->import;
+    struct row row;
+    bool more = keyspace_at(c->stored, 0, &row);
+    if (more && !import->check.only && !options_bool(import->options, "replace")) {
+        check_finding(import, FINDING_PROBLEM, "not_empty",
+                      "this cluster already has Consul keys%s, such as %.*s: add --replace to make "
+                      "them equal to the source's, which deletes those that the source lacks",
+                      c->source.prefix.size > 0 ? " under the prefix" : "", QUOTED(row.key));
+        return;
+    }
+    for (; more; more = keyspace_next(&row)) {
+        if (keyspace_get(c->names, row.key, &(struct bytes){0}))
+            continue;
+        if (import->check.compares) {
+            check_difference(import, row.key,
+                             c->complete ? "is only in this cluster"
+                                         : "is only in this cluster, or hidden at the source");
+            check_compared(import);
+        } else if (!c->complete) {
+            check_finding(import, FINDING_PROBLEM, "hidden_keys",
+                          "--replace would delete the key %.*s, which the source's ACLs may only "
+                          "be hiding: use a management token, a --prefix without that key, or "
+                          "delete it yourself",
+                          QUOTED(row.key));
+            return;
+        }
+    }
+}
+
+static void check_access(struct copy *c)
+{
+    struct import *import = c->import;
     struct source *source = &c->source;
-    c->import->zxid = source_list(source, c->names);
+    if (!c->complete)
+        check_finding(import, FINDING_WARNING, "hidden_keys",
+                      "the source's ACLs %s keys, which are not copied: make sure that the token "
+                      "can read all keys",
+                      source->filtered ? "have hidden some" : "may hide some");
+    if (check_target_authenticates(import))
+        check_finding(import, FINDING_WARNING, "authentication", "%s",
+                      source->acls
+                          ? "ACL tokens and policies are not copied: add them with `synod role "
+                            "grant --consul-policy` and `synod user token add`"
+                          : "this cluster has authentication enabled, and the source's clients "
+                            "need no token: give them tokens with `synod user token add`, or set "
+                            "--consul-default-user");
+    else if (source_protects_keys(source, keyspace_rows(c->names)))
+        check_finding(import, import->check.compares ? FINDING_WARNING : FINDING_RISK,
+                      "authentication",
+                      "the source requires a token for these keys, but any client can read and "
+                      "write them in this cluster: add users with `synod user token add`, and run "
+                      "`synod auth enable`");
+    else if (source->acls)
+        check_finding(import, FINDING_WARNING, "authentication",
+                      "the source has ACLs, but any client can write in this cluster: add users "
+                      "with `synod user token add`, and run `synod auth enable`");
+}
+
+static void check_locks(struct import *import)
+{
+    if (import->locked > 0)
+        check_finding(import, FINDING_WARNING, "locks",
+                      "%" PRIu64 " key%s locked at the source. Sessions and locks are not copied: "
+                      "stop the holders before clients use this cluster",
+                      import->locked, import->locked == 1 ? " is" : "s are");
+}
+
+/* Reads every key once, and writes nothing. Returns whether the copy may begin. */
+static bool check_all(struct copy *c)
+{
+    struct import *import = c->import;
+    struct source *source = &c->source;
+    import->zxid = source_list(source, c->names);
     c->complete = !going(c) || source_shows_all(source);
-    if (keyspace_rows(c->names) == 0)
-        import_fail(c->import, EXIT_CODE_NOTHING, "%s has no keys%s%.*s%s", source->name,
+    if (keyspace_rows(c->names) == 0 && import->check.problems == 0)
+        import_fail(import, EXIT_CODE_NOTHING, "%s has no keys%s%.*s%s", source->name,
                     source->prefix.size > 0 ? " under " : "", QUOTED(source->prefix),
                     c->complete
                         ? ""
                         : " that the token can read: set --source-token-file or CONSUL_HTTP_TOKEN");
-    check_names(c);
     scan(c, note_existing);
-    if (going(c) && !c->complete)
-        fprintf(stderr,
-                "synod import: warning: the source's ACLs %s keys, which are not copied: make sure "
-                "that the token can read all keys\n",
-                source->filtered ? "have hidden some" : "may hide some");
+    import->check.compares = import->check.only && keyspace_rows(c->stored) > 0;
+    import->state = "checking";
+    read_listed(c, check_entry);
+    import->state = "copying";
+    if (c->missed.size > 0)
+        check_missed(c);
+    check_existing(c);
+    check_names(c);
+    check_fits(import, import->check.compares ? 0 : c->bytes, c->largest_bytes, c->largest);
+    if (c->value_bytes_max > 0 && c->largest_value > c->value_bytes_max)
+        check_finding(import, FINDING_WARNING, "value_size",
+                      "the largest value has %zu bytes, and this cluster lets a Consul client "
+                      "write %" PRIu64 ": raise --consul-max-value-bytes, up to 3145728",
+                      c->largest_value, c->value_bytes_max);
+    check_access(c);
+    source_check_leftovers(source);
+    if (import->check.only) /* an import reports the locks of its last round */
+        check_locks(import);
+    return check_conclude(import);
 }
 
 static void run(struct copy *c)
 {
     struct import *import = c->import;
-    prepare(c);
+    if (!check_all(c))
+        return;
     for (uint32_t round = 1; going(c) && !run_round(c); round++) {
         if (round == ROUNDS_MAX)
             import_fail(import, EXIT_CODE_FAILED,
@@ -381,11 +499,7 @@ static void run(struct copy *c)
     verify(c);
     if (!going(c) && c->changed)
         fputs("The import is incomplete. To finish it, run it again with --replace.\n", stderr);
-    if (going(c) && import->locked > 0)
-        fprintf(stderr,
-                "synod import: warning: %" PRIu64 " key%s locked at the source. Sessions and locks "
-                "are not copied: stop the holders before clients use this cluster\n",
-                import->locked, import->locked == 1 ? " is" : "s are");
+    check_locks(import);
 }
 
 void import_consul(struct import *import, const char *url)

@@ -8,9 +8,12 @@
 #include <jansson.h>
 #include <openssl/evp.h>
 
-#define ATTEMPTS 4u   /* of a request that fails in a way that may be transient */
-#define PAUSE_MS 200u /* before the second attempt; it doubles */
+#define ATTEMPTS 4u    /* of a request whose response is truncated */
+#define PAUSE_MS 200u  /* before the second attempt; it doubles until the attempt ATTEMPTS */
+#define AWAY_MS 60000u /* how long a source may be unreachable or without a leader */
 #define REQUEST_BYTES ((size_t)64 * 1024) /* a transaction ends with the key that reaches this */
+#define KEY_TOO_LONG                                                                               \
+    "the key %.*s... has %zu bytes, and Synod's limit is %u: rename or delete it at the source"
 #define MANAGEMENT_POLICY "00000000-0000-0000-0000-000000000001"
 
 static bool going(const struct source *source)
@@ -65,15 +68,32 @@ static unsigned status_of(const struct http_reply *reply)
 }
 
 /* Pauses and returns true if the request should be sent again. `attempt` counts from 1. */
-static bool retries(const struct source *source, const struct http_reply *reply, unsigned attempt)
+static bool retries(struct source *source, const struct http_reply *reply, unsigned attempt)
 {
-    bool transient = status_of(reply) >= 500 || status_of(reply) == 429 ||
-                     reply->outcome == HTTP_OUTCOME_NO_REPLY ||
-                     reply->outcome == HTTP_OUTCOME_TRUNCATED;
-    if (!transient || !source->answered || attempt >= ATTEMPTS)
+    bool away = (status_of(reply) >= 500 && status_of(reply) != 501) || status_of(reply) == 429 ||
+                reply->outcome == HTTP_OUTCOME_NO_REPLY;
+    if (attempt == 1)
+        source->failed_ns = uv_hrtime();
+    bool again = away ? uv_hrtime() - source->failed_ns < AWAY_MS * MILLISECOND
+                      : reply->outcome == HTTP_OUTCOME_TRUNCATED && attempt < ATTEMPTS;
+    if (!again || !source->answered)
         return false;
-    uv_sleep(PAUSE_MS << (attempt - 1));
+    if (attempt == ATTEMPTS)
+        print_safely(stderr, "synod import: %s is unavailable; waiting up to %u s for it\n",
+                     source->name, AWAY_MS / 1000);
+    uv_sleep(PAUSE_MS << (min_u64(attempt, ATTEMPTS) - 1));
     return true;
+}
+
+static const struct http_reply *get(struct source *source, const char *path, struct bytes name,
+                                    const char *query)
+{
+    const struct http_reply *reply;
+    unsigned attempt = 0;
+    do
+        reply = send_once(source, path, name, query, BYTES_EMPTY);
+    while (retries(source, reply, ++attempt));
+    return reply;
 }
 
 static void fail_foreign(const struct source *source, const char *sign)
@@ -182,12 +202,12 @@ static void take_name(struct source *source, struct bytes key, struct keyspace *
     struct bytes known;
     if (key.size == 0 || !bytes_begin(key, source->prefix))
         fail_foreign(source, "its list has an entry that is no key under the prefix");
+    else if (key.size > CONSUL_KEY_MAX && !source->answered)
+        check_finding(source->import, FINDING_PROBLEM, "key_size", KEY_TOO_LONG, QUOTED(key),
+                      key.size, CONSUL_KEY_MAX);
     else if (key.size > CONSUL_KEY_MAX)
-        import_fail(
-            source->import, EXIT_CODE_FAILED,
-            "the key %.*s... has %zu bytes, and Synod's limit is %u: rename or delete it at "
-            "the source",
-            QUOTED(key), key.size, CONSUL_KEY_MAX);
+        import_fail(source->import, EXIT_CODE_FAILED, KEY_TOO_LONG, QUOTED(key), key.size,
+                    CONSUL_KEY_MAX);
     else if (keyspace_get(names, key, &known)) /* they differ only in what JSON cannot show */
         import_fail(source->import, EXIT_CODE_FAILED, SOURCE_NOT_UTF8, QUOTED(key));
     else
@@ -196,14 +216,10 @@ static void take_name(struct source *source, struct bytes key, struct keyspace *
 
 uint64_t source_list(struct source *source, struct keyspace *ret_names)
 {
-    const struct http_reply *reply;
     struct bytes field;
-    unsigned attempt = 0;
     if (!going(source))
         return 0;
-    do
-        reply = send_once(source, "/v1/kv/", source->prefix, "?keys&consistent", BYTES_EMPTY);
-    while (retries(source, reply, ++attempt));
+    const struct http_reply *reply = get(source, "/v1/kv/", source->prefix, "?keys&consistent");
     if (status_of(reply) != 200 && status_of(reply) != 404) {
         fail_request(source, reply);
         return 0;
@@ -334,13 +350,11 @@ size_t source_read(struct source *source, const struct bytes *keys, size_t count
 
 bool source_shows_all(struct source *source)
 {
-    if (source->filtered)
-        return false;
-    const struct http_reply *reply =
-        send_once(source, "/v1/acl/token/self", BYTES_EMPTY, "?consistent", BYTES_EMPTY);
-    if (status_of(reply) != 200)
-        return status_of(reply) == 401 &&
-               bytes_begin(buffer_bytes(&reply->body), bytes_text("ACL support disabled"));
+    const struct http_reply *reply = get(source, "/v1/acl/token/self", BYTES_EMPTY, "?consistent");
+    source->acls = source->filtered || status_of(reply) != 401 ||
+                   !bytes_begin(buffer_bytes(&reply->body), bytes_text("ACL support disabled"));
+    if (source->filtered || status_of(reply) != 200)
+        return !source->acls;
     json_t *token = parse(reply);
     const json_t *policies = json_object_get(token, "Policies");
     bool manages = false;
@@ -349,4 +363,82 @@ bool source_shows_all(struct source *source)
                             MANAGEMENT_POLICY);
     json_decref(token);
     return manages;
+}
+
+bool source_protects_keys(struct source *source, uint64_t count)
+{
+    char *token = strstr(source->fields, "X-Consul-Token");
+    bool filtered = source->filtered;
+    if (!source->acls || token == NULL || !going(source))
+        return false;
+    token[0] = '\0'; /* it is the last header line */
+    const struct http_reply *reply = get(source, "/v1/kv/", source->prefix, "?keys&consistent");
+    token[0] = 'X';
+    source->filtered = filtered;
+    json_t *list = status_of(reply) == 200 ? parse(reply) : NULL;
+    bool protects = json_array_size(list) < count;
+    json_decref(list);
+    return protects;
+}
+
+/* --- What stays behind ------------------------------------------------------------------------ */
+
+/* NULL if the source lacks this API, or after a warning. */
+static json_t *get_list(struct source *source, const char *path)
+{
+    bool filtered = source->filtered; /* it is about keys */
+    if (!going(source))
+        return NULL;
+    const struct http_reply *reply =
+        send_once(source, path, BYTES_EMPTY, "?consistent", BYTES_EMPTY);
+    unsigned status = status_of(reply);
+    json_t *list = status == 200 ? parse(reply) : NULL;
+    source->filtered = filtered;
+    if (list == NULL && status != 404 && status != 501)
+        check_finding(source->import, FINDING_WARNING, "not_checked",
+                      "%s could not be read, so external services or prepared queries may stay "
+                      "behind unnoticed: check the source's health, and use a management token",
+                      path);
+    return list;
+}
+
+/* A node is external if it has no agent, which would report a serfHealth. */
+static void check_external_nodes(struct source *source)
+{
+    json_t *checks = get_list(source, "/v1/health/state/any");
+    json_t *nodes = checks != NULL ? get_list(source, "/v1/catalog/nodes") : NULL;
+    struct keyspace *agents = keyspace_new(cli_mem());
+    struct bytes example = BYTES_EMPTY;
+    uint64_t count = 0;
+    for (size_t i = 0; i < json_array_size(checks); i++) {
+        const json_t *check = json_array_get(checks, i);
+        if (bytes_is(string_of(json_object_get(check, "CheckID")), "serfHealth"))
+            keyspace_put(agents, string_of(json_object_get(check, "Node")), BYTES_EMPTY);
+    }
+    for (size_t i = 0; i < json_array_size(nodes); i++) {
+        struct bytes name = string_of(json_object_get(json_array_get(nodes, i), "Node"));
+        if (name.size > 0 && !keyspace_get(agents, name, &(struct bytes){0}) && count++ == 0)
+            example = name;
+    }
+    if (count > 0)
+        check_finding(source->import, FINDING_WARNING, "external_services",
+                      "external services are not copied, and no agent registers them again "
+                      "(%" PRIu64 " node%s, such as %s): register them in this cluster with PUT "
+                      "/v1/catalog/register",
+                      count, count == 1 ? "" : "s", check_name(example).text);
+    keyspace_free(agents);
+    json_decref(nodes);
+    json_decref(checks);
+}
+
+void source_check_leftovers(struct source *source)
+{
+    check_external_nodes(source);
+    json_t *queries = get_list(source, "/v1/query");
+    if (json_array_size(queries) > 0)
+        check_finding(source->import, FINDING_WARNING, "prepared_queries",
+                      "Synod has no prepared queries, and the source has %zu: change their clients "
+                      "to look up the service itself",
+                      json_array_size(queries));
+    json_decref(queries);
 }

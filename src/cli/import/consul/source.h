@@ -27,6 +27,8 @@ struct source {
     struct http_client client;
     bool answered;      /* it has proved to be a Consul, so failures may be transient */
     bool filtered;      /* a response has said that ACLs hid some keys */
+    bool acls;          /* it has ACLs enabled; set by source_shows_all */
+    uint64_t failed_ns; /* when the current request first failed */
     uint32_t batch_max; /* shrinks when a batch fails, and then grows again */
 };
 
@@ -44,5 +46,9 @@ size_t source_read(struct source *source, const struct bytes *keys, size_t count
                    struct arena *arena, struct consul_entry *ret_entries);
 /* False unless ACLs are known to hide nothing. */
 bool source_shows_all(struct source *source);
+/* Do ACLs hide some of its `count` keys from a client without a token? */
+bool source_protects_keys(struct source *source, uint64_t count);
+/* Warns of external services and prepared queries, which no agent registers again. */
+void source_check_leftovers(struct source *source);
 
 #endif
