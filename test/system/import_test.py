@@ -136,7 +136,8 @@ def checks(run, check):
     theirs, ours = connect(source.address), connect(target.address)
     for made in [theirs.create_async(path) for path in ("/kafka", "/kafka/a", "/kafka/a/x", *(f"/kafka/a-{i}" for i in range(300)))]:
         made.get()
-    theirs.create("/kafka/owner", ephemeral=True)
+    # It is not copied, so its ACL need not be readable.
+    theirs.create("/kafka/owner", ephemeral=True, acl=[make_digest_acl("bob", "secret", all=True), ACL(1, ANYONE_ID_UNSAFE)])
     theirs.create("/kafka/large", b"x" * 2500000)
     theirs.create("/kafka/secret", acl=SECRET)
     ours.create("/solr")

@@ -354,10 +354,10 @@ static size_t take_deepest(struct live *l, struct arena *arena, struct bytes *re
 static void survey_found(struct live *l, struct survey *survey, struct found *node)
 {
     struct bytes path = node->op.path;
-    if (node->error == ZNODE_NO_AUTH || is_masked(&node->op))
+    bool skipped = node->stat.owner != 0 && !bytes_equal(path, l->import->path);
+    if (!skipped && (node->error == ZNODE_NO_AUTH || is_masked(&node->op)))
         survey_unreadable(survey, path);
-    else if (node->error == ZNODE_OK && !node->malformed &&
-             (node->stat.owner == 0 || !bytes_equal(path, l->import->path)))
+    else if (skipped || (node->error == ZNODE_OK && !node->malformed && node->stat.owner == 0))
         survey_node(survey, &node->op);
     else if (node->error != ZNODE_NO_NODE)
         fail_node(l, node);
