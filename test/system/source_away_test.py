@@ -66,6 +66,20 @@ def mirror(run: cluster.Run, check: cluster.Checks) -> None:
     source.cluster.start()
     running.ends(check, "a source that has lost revisions ends the mirror", 1, "restored or replaced")
 
+    running = Command(run, "again", "make-mirror", copy.endpoint, *flags, "--prefix=b", "--dest-prefix=c")
+    running.says("following")
+    put(source, b"b1")
+    cluster.wait_until("the new key", lambda: keys(copy) == [b"b", b"c1"])
+    source.kill()
+    running.says(WAITING)
+    other = run.cluster(1, name="other").start().members[0]
+    for key in b"b2", b"b3", b"b4":
+        put(other, key)
+    other.kill()
+    other.start("--listen-client-urls", source.client_url)
+    running.ends(check, "so does another cluster at its address", 1, "another cluster ID")
+    check.equal("whose changes are not applied", keys(copy), [b"b", b"c1"])
+
 
 def plain_import(run: cluster.Run, check: cluster.Checks) -> None:
     source = run.cluster(1, name="etcd", server=[shutil.which("etcd")]).start().members[0]

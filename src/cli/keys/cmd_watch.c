@@ -2,6 +2,9 @@
 #include "cli/keys/keys.h"
 
 #define AWAY_REPORT_MS 1000 /* a shorter outage of a copy's source is not worth a message */
+#define REPLACED                                                                                   \
+    ", so it was restored or replaced. If its data is right, copy it from the start into an "      \
+    "empty destination\n"
 
 static const struct option flags[] = {
     {"rev", OPTION_NUMBER, .group = "Watching", .maximum = INT64_MAX, .hint = "REVISION",
@@ -86,10 +89,22 @@ struct source_watcher {
     struct watcher watcher;
     struct session *session;
     const struct range *range;
+    uint64_t cluster_id; /* of the last reply; 0: unknown */
     bool away;
     bool reported; /* that it is away */
-    bool rewound;
+    bool replaced;
 };
+
+/* Without an outage, a new ID means that the watch has followed a move of the keys. */
+static bool check_identity(struct source_watcher *w, uint64_t id)
+{
+    w->replaced = w->away && w->cluster_id != 0 && id != 0 && id != w->cluster_id;
+    if (w->replaced)
+        print_safely(stderr, "synod %s: the source has returned with another cluster ID" REPLACED,
+                     w->session->command);
+    w->cluster_id = id != 0 ? id : w->cluster_id;
+    return !w->replaced;
+}
 
 /* A source that was restored or replaced accepts a watch from a revision that it has not reached,
  * and sends none of the changes before that one. */
@@ -102,13 +117,13 @@ static void check_return(struct source_watcher *w)
         return;
     const Etcdserverpb__RangeResponse *found = session_response(w->session);
     int64_t copied = *w->watcher.next - 1;
-    w->rewound = found->header != NULL && found->header->revision < copied;
-    if (w->rewound)
+    if (found->header != NULL && !check_identity(w, found->header->cluster_id))
+        return;
+    w->replaced = found->header != NULL && found->header->revision < copied;
+    if (w->replaced)
         print_safely(stderr,
                      "synod %s: the source has returned at revision %" PRId64
-                     ", but revision %" PRId64 " was already copied, so it was restored or "
-                     "replaced. If its data is right, copy it from the start into an empty "
-                     "destination\n",
+                     ", but revision %" PRId64 " was already copied" REPLACED,
                      w->session->command, found->header->revision, copied);
     else if (w->reported)
         source_report_back(w->session);
@@ -119,7 +134,8 @@ static bool hand_on_from_source(void *owner, const struct synod_reply *reply)
 {
     struct source_watcher *w = owner;
     struct synod_error outage;
-    if (!hand_on(&w->watcher, reply))
+    if ((reply->status == SYNOD_OK && !check_identity(w, reply->cluster_id)) ||
+        !hand_on(&w->watcher, reply))
         return false;
     int64_t away_ms = synod_outage_ms(w->session->synod, &outage);
     if (away_ms > AWAY_REPORT_MS && !w->reported) {
@@ -130,7 +146,7 @@ static bool hand_on_from_source(void *owner, const struct synod_reply *reply)
         w->away = true;
     else if (w->away)
         check_return(w);
-    return !w->rewound;
+    return !w->replaced;
 }
 
 enum exit_code watcher_run_source(struct session *session, const struct range *range,
@@ -141,7 +157,7 @@ enum exit_code watcher_run_source(struct session *session, const struct range *r
         .watcher = {&options->revision, on_events, owner}, .session = session, .range = range};
     struct synod_task *task = client_persist(watch_start(session, range, options));
     enum exit_code code = session_follow(session, task, true, hand_on_from_source, &w);
-    return w.rewound ? EXIT_CODE_FAILED : code;
+    return w.replaced ? EXIT_CODE_FAILED : code;
 }
 
 struct printer {

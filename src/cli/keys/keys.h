@@ -32,7 +32,7 @@ enum exit_code watcher_run(struct session *session, const struct range *range,
                            struct synod_watch_options *options, watcher_events_fn on_events,
                            void *owner);
 /* The same for the source of a copy, which has answered before: waits for as long as it is away.
- * Fails if it returns without revisions that were already accepted. */
+ * Fails if it returns as another cluster, or without revisions that were already accepted. */
 enum exit_code watcher_run_source(struct session *session, const struct range *range,
                                   struct synod_watch_options *options, watcher_events_fn on_events,
                                   void *owner);
