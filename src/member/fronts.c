@@ -254,6 +254,10 @@ void fronts_ready(struct local_member *m)
                     "run `synod apply`, or see `synod auth --help`");
     if (!m->stopping) {
         zookeeper_front_start(m->zookeeper, m->front);
+        if (zookeeper_front_awaits_import(m->zookeeper))
+            member_warn(m, "setting", "dataDir",
+                        "refusing ZooKeeper's clients until an import has finished: run `synod "
+                        "import zookeeper`, or move version-2 out of dataDir and restart");
         consul_front_start(m->consul);
         start_redis(m);
     }

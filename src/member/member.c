@@ -311,6 +311,12 @@ static uint32_t on_limits_hit(void *owner)
     return hits;
 }
 
+static bool on_awaits_import(void *owner)
+{
+    const struct local_member *m = owner;
+    return !m->stopping && zookeeper_front_awaits_import(m->zookeeper);
+}
+
 static void open_monitor(struct local_member *m)
 {
     struct string_list urls = m->config.listen[LISTEN_METRICS];
@@ -330,7 +336,8 @@ static void open_monitor(struct local_member *m)
                                  .stamp = m->config.stamp,
                                  .expects_archiver = m->config.expects_archiver,
                                  .election_ns = m->config.election_ns,
-                                 .limits_hit = on_limits_hit});
+                                 .limits_hit = on_limits_hit,
+                                 .awaits_import = on_awaits_import});
     tls_report(m);
 }
 

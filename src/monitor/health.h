@@ -64,6 +64,9 @@ struct view {
     member_set corrupt;    /* the members with a CORRUPT alarm */
     member_set running;    /* the client has reached these, even if no member does */
     const char *directory; /* the observer's data directory, as an absolute path; NULL: unknown */
+    /* The lease of an unfinished import from etcd, ZooKeeper and Consul; 0: there is none. */
+    int64_t imports[3];
+    bool awaits_import; /* the observer refuses ZooKeeper's clients until an import has finished */
     uint64_t wall_ms;
     bool zoned; /* show times in the zone `zone_minutes` east of UTC */
     int zone_minutes;

@@ -3,6 +3,7 @@
  * health status and /status.json are computed. */
 #include "monitor/described.h"
 #include "monitor/internal.h"
+#include "store/import_leases.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -358,6 +359,10 @@ void monitor_refresh(struct monitor *m, const struct monitor_query *query)
     view_addresses(m);
     view->no_space = machine_alarmed(machine, ALARM_NO_SPACE, 0);
     view->in_setup = setup_pending(machine);
+    for (size_t i = 0; i < COUNT_OF(view->imports); i++)
+        view->imports[i] = store_import_lease(machine_store(machine), (enum import_record)i);
+    view->awaits_import =
+        m->config.awaits_import != NULL && m->config.awaits_import(m->config.owner);
     view->corrupt = 0;
     for (uint32_t i = 0; i < view->configuration->count; i++) {
         struct view_member *member = &view->members[i];

@@ -32,6 +32,8 @@ struct monitor_config {
     /* A bit for each limit (enum limit_hit) that has refused or delayed a request since the last
      * call. May be NULL. */
     uint32_t (*limits_hit)(void *owner);
+    /* Does the member refuse ZooKeeper's clients until an import has finished? May be NULL. */
+    bool (*awaits_import)(void *owner);
 };
 
 /* The parameters of a status request. All zero is valid. */

@@ -2,6 +2,7 @@
  * from the others, and the advice for the operator. The "observer" is the member that computes the
  * status. */
 #include "monitor/described.h"
+#include "store/import_leases.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -707,6 +708,43 @@ static void find_setup(const struct view *view, struct cluster_health *health)
     }
 }
 
+static void find_imports(const struct view *view, struct cluster_health *health)
+{
+    static const struct {
+        const char *source;
+        const char *effect;
+        const char *command;
+        const char *first;
+    } kinds[COUNT_OF(view->imports)] = {
+        [IMPORT_ETCD_UNFINISHED] =
+            {"etcd", "keys may be missing or outdated, and the imported leases do not expire",
+             "`synod import` again", "revoke the imported leases (`synod lease list`), and "},
+        [IMPORT_ZOOKEEPER_UNFINISHED] =
+            {"ZooKeeper", "znodes may be missing or outdated",
+             "`synod import zookeeper` again for the same path, with --replace", ""},
+        [IMPORT_CONSUL_UNFINISHED] =
+            {"Consul", "keys may be missing or outdated",
+             "`synod import consul` again for the same prefix, with --replace", ""},
+    };
+    if (view->awaits_import && health->leader >= 0)
+        health_warn(health, "import pending", MEMBER_BIT(view->self),
+                    "%s refuses ZooKeeper's clients: its dataDir holds ZooKeeper's data, and no "
+                    "import has finished\n"
+                    "Run `synod import zookeeper DATA_DIR`. To serve without that data, move "
+                    "version-2 out of dataDir on each member, and restart it.",
+                    view->members[view->self].name);
+    for (size_t i = 0; i < COUNT_OF(kinds); i++) {
+        if (view->imports[i] != 0)
+            health_warn(health, "import unfinished", 0,
+                        "an import from %s is unfinished: %s\n"
+                        "If it is running, let it finish. If it was interrupted, run %s. To keep "
+                        "the data as it is instead, %srun `synod lease revoke %" PRIx64
+                        "` as root.",
+                        kinds[i].source, kinds[i].effect, kinds[i].command, kinds[i].first,
+                        (uint64_t)view->imports[i]);
+    }
+}
+
 /* Adds the most severe warnings first, and causes before effects: a cut link before the lag. */
 void health_find_warnings(const struct view *view, struct cluster_health *health)
 {
@@ -750,6 +788,7 @@ void health_find_warnings(const struct view *view, struct cluster_health *health
     }
     if (!view->no_space)
         health_find_quota(view, health);
+    find_imports(view, health);
     health_find_expiry(view, health);
     health_find_limits(view, health);
     health_find_archive(view, health);

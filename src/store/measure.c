@@ -1,4 +1,5 @@
 /* Feeds the store's keys and a keyspace's rows to a space walk (space.h), in key order. */
+#include "store/import_leases.h"
 #include "store/space.h"
 #include "store/store_internal.h"
 
@@ -52,7 +53,7 @@ bool store_measure(const struct store *store, struct space_walk *walk)
     }
     space_add_labelled(
         walk, "leases",
-        (struct space_usage){.keys = store_leases(store), .live = store->leases_mem.used});
+        (struct space_usage){.keys = store_client_leases(store), .live = store->leases_mem.used});
     return true;
 }
 

@@ -107,7 +107,9 @@ def refuses(run, check, source, made):
     def refused(what, result, status, words):
         check(what, result[0] == status and words in result[1], str(result))
     refused("a cluster is not its own source", Import(run, made.members[0], made).end(), 2, "same cluster ID")
-    running = Import(run, source, made).following()
+    refused("a finished import does not hold the leases again", Import(run, source, made, "--once").end(), 1, "add --resume")
+    check.equal("they keep their TTLs", leases(made.members[0]), {1: 1001, 4: 500})
+    running = Import(run, source, made, "--resume").following()
     put(made.members[0], [b"stray"], b"ours")
     put(source, [b"stray"], b"theirs")
     refused("another writer ends it", running.end(), 1, "stop all other writers")

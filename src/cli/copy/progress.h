@@ -27,6 +27,8 @@ struct import {
     bool etcd;           /* the source is etcd: `zxid` is a revision, sessions are leases */
     bool consul;         /* the source is Consul: `zxid` is its index */
     struct import_check check;
+    bool recorded;   /* record_begin has run */
+    bool unrecorded; /* the target cannot keep a record */
     struct bytes path;
     struct bytes top; /* the same, or the first of its ancestors that the cluster lacks */
     uint64_t zxid;    /* the source's, as far as it is known */

@@ -1,6 +1,7 @@
 /* synod import: checks the flags, and dispatches by the kind of source (import.h). */
 #include "cli/cli.h"
 #include "cli/copy/check.h"
+#include "cli/copy/record.h"
 #include "cli/import/import.h"
 #include "cli/shard/shard.h"
 
@@ -21,6 +22,8 @@ static const struct option flags[] = {
      .help = "like --user, for the source; the user must be able to read all keys"},
     {"source-password", OPTION_STRING, .env = "SYNOD_SOURCE_PASSWORD", .hint = "TEXT",
      .help = "like --password, for the source"},
+    {"resume", OPTION_BOOL,
+     .help = "continue a finished import although this cluster has keys with leases"},
     {"live", OPTION_BOOL,
      .help = "switch over while clients keep running behind `synod proxy --from-etcd`"},
     {"abort", OPTION_BOOL,
@@ -112,6 +115,7 @@ static const char *misplaced_flag(const struct options *options, bool etcd, bool
                 {"source-key", !files},
                 {"source-user", etcd},
                 {"source-password", etcd},
+                {"resume", etcd},
                 {"live", etcd},
                 {"abort", etcd},
                 {"prefix", consul},
@@ -201,10 +205,12 @@ static enum exit_code run(struct session *session, const struct options *options
         import_files(&import, source);
     else
         import_live(&import, bytes_of(source, servers));
-    if (import.check.only)
+    if (import.check.only) {
         check_report(&import);
-    else
+    } else {
+        record_finish(&import);
         import_report(&import, "done", "Clients can connect to this cluster now.\n");
+    }
     arena_release(&import.arena);
     return import.code;
 }

@@ -2,6 +2,7 @@
  * after it (copier.h). Leases are held until the switch, because an expiry would make a revision.
  */
 #include "cli/copy/preflight.h"
+#include "cli/copy/record.h"
 #include "cli/import/import.h"
 #include "service/kv/command.h"
 
@@ -79,13 +80,18 @@ static void grant_leases(struct copier *c, struct session *side, bool held)
     if (copier_revision(c, side) == 0 || copier_ask(c, side, &rpc_lease_leases, &all.base) == NULL)
         return;
     Etcdserverpb__LeaseLeasesResponse *list = session_take_response(side);
-    for (size_t i = 0; i < list->n_leases; i++) {
+    size_t count = list->n_leases;
+    while (count > 0 && lease_is_reserved(list->leases[count - 1]->id))
+        count--;
+    for (size_t i = 0; i < count; i++) {
+        if (lease_is_reserved(list->leases[i]->id)) /* etcd and release 0.5 list them */
+            continue;
         Etcdserverpb__LeaseGrantRequest *grant = arena_alloc(&c->import->arena, sizeof *grant);
         etcdserverpb__lease_grant_request__init(grant);
         grant->id = list->leases[i]->id;
         grant->ttl = held ? LEASE_TTL_MAX : ttl_of(c, grant->id);
         grants[request.n_leases++] = grant;
-        if (request.n_leases < COPY_LEASES_MAX && i + 1 < list->n_leases)
+        if (request.n_leases < COPY_LEASES_MAX && i + 1 < count)
             continue;
         copier_ask(c, c->import->session, &rpc_copy, &request.base);
         import_progress(c->import);
@@ -123,6 +129,7 @@ static bool check_first(struct copier *c)
     preflight_data(c, c->request.upto);
     if (c->import->check.only && c->request.upto > 1)
         preflight_compare(c);
+    record_check(c->import);
     return check_conclude(c->import);
 }
 
@@ -131,6 +138,7 @@ static void copy_and_switch(struct copier *c)
     struct import *import = c->import;
     if (c->request.upto > 1)
         copier_compare(c);
+    record_begin(import);
     grant_leases(c, import->session, true);
     if (c->request.upto == 1)
         copier_first_copy(c);

@@ -1,5 +1,6 @@
 /* The checks and the comparison of a ZooKeeper import (survey.h). */
 #include "cli/import/survey.h"
+#include "cli/copy/record.h"
 
 #define NODE_BYTES_MIN 10u /* that the cluster stores for a node besides its data */
 
@@ -329,5 +330,6 @@ bool survey_tree(struct import *import, const struct survey_source *source)
     report_all(&s);
     import->state = "copying";
     arena_release(&s.arena);
+    record_check(import);
     return check_conclude(import);
 }

@@ -4,6 +4,7 @@
  * One request is in flight at a time, and an unknown outcome ends the import: after a retry, the
  * first attempt could still be applied on top of newer requests.
  */
+#include "cli/copy/record.h"
 #include "cli/import/import.h"
 #include "cli/keys/keys.h"
 
@@ -32,6 +33,8 @@ void import_flush(struct import *import)
     request.n_nodes = import->nodes_count;
     request.sessions = import->sessions;
     request.n_sessions = import->sessions_count;
+    if (request.n_nodes + request.n_sessions > 0)
+        record_begin(import);
     if (import->code == EXIT_CODE_OK && request.n_nodes + request.n_sessions > 0) {
         import->code = session_call(import->session, &rpc_import, &request.base);
         import_progress(import);

@@ -227,6 +227,7 @@ static bool read_zookeeper(struct serve *s)
     const char *standalone = serve_zoo_property(s, "standaloneEnabled");
     struct zookeeper_config config = {
         .directory = options_string(o, "data-dir"),
+        .replaces_data = s->config.zookeeper.replaces_data,
         .id = (uint64_t)options_number(o, "zookeeper-id"),
         .advertised = bytes_text(options_string(o, "advertise-zookeeper-address")),
         .lines = s->config.zookeeper.lines,

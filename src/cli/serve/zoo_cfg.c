@@ -584,7 +584,7 @@ static void take_clients(struct zoo_cfg *z)
 }
 
 /* Refuses a directory with ZooKeeper's data: clients would find an empty tree and start refilling
- * it. */
+ * it. After the first start, only the front end can tell whether an import has finished. */
 static void take_directory(struct zoo_cfg *z)
 {
     const char *theirs = get(z, "dataDir", "");
@@ -597,9 +597,10 @@ static void take_directory(struct zoo_cfg *z)
         access("/synod/identity", F_OK) == 0)
         ours = "/synod";
     set(z, "data-dir", ours);
-    if (access(made(z, "%s/version-2", theirs), F_OK) == 0 &&
-        access(options_string(z->options, "data-dir"), F_OK) != 0 &&
-        !options_given(z->options, "listen-zookeeper-urls"))
+    bool replaces = access(made(z, "%s/version-2", theirs), F_OK) == 0 &&
+                    !options_given(z->options, "listen-zookeeper-urls");
+    z->serve->config.zookeeper.replaces_data = replaces;
+    if (replaces && access(options_string(z->options, "data-dir"), F_OK) != 0)
         fail(z, theirs,
              "this directory holds ZooKeeper's data, so clients would find an empty tree: start "
              "with --listen-zookeeper-urls on another port, run synod import zookeeper, and "

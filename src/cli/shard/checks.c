@@ -2,6 +2,7 @@
  * IDs and users, and that the target is unused. These are reads, so a refused move raises neither
  * cluster's version. */
 #include "cli/copy/preflight.h"
+#include "cli/copy/record.h"
 #include "cli/shard/mover.h"
 
 #define PROBE_MS 1000U /* for each endpoint; one that stays silent is not checked */
@@ -156,6 +157,8 @@ void mover_check_target(struct mover *m)
             "be merged. Use a new cluster");
     else
         check_target_members(m);
+    if (!begun && !used)
+        record_check_none(&m->import);
     if (!switched || m->import.check.only)
         preflight_access(&m->copier, whole ? COPY_LIVE : COPY_SPLIT);
     /* An earlier run may have left the source read-only, so a rerun does not read all keys. */

@@ -2,6 +2,7 @@
  * move with it, and no others. Only the difference is written, so the last pass, during which the
  * source refuses writes, is short. */
 #include "cli/shard/mover.h"
+#include "store/import_leases.h"
 
 #include <stdlib.h>
 
@@ -86,11 +87,13 @@ static Synod__V1__ShardLeases leases_of_etcd(struct mover *m, struct arena *aren
                                              const Synod__V1__ShardLeases *held)
 {
     Synod__V1__ShardLeases leases = SYNOD__V1__SHARD_LEASES__INIT;
-    leases.n_ids = leases.n_ttls = list->n_leases;
-    leases.ids = arena_alloc(arena, (leases.n_ids + 1) * sizeof *leases.ids);
-    leases.ttls = arena_zero(arena, (leases.n_ids + 1) * sizeof *leases.ttls);
-    for (size_t i = 0; i < leases.n_ids; i++)
-        leases.ids[i] = list->leases[i]->id;
+    leases.ids = arena_alloc(arena, (list->n_leases + 1) * sizeof *leases.ids);
+    leases.ttls = arena_zero(arena, (list->n_leases + 1) * sizeof *leases.ttls);
+    for (size_t i = 0; i < list->n_leases; i++) {
+        if (!lease_is_reserved(list->leases[i]->id))
+            leases.ids[leases.n_ids++] = list->leases[i]->id;
+    }
+    leases.n_ttls = leases.n_ids;
     qsort(leases.ids, leases.n_ids, sizeof *leases.ids, by_id);
     bool trusted = m->ttls_queried && !m->named_leases.failed && leases.n_ids > QUERY_ALL_MAX;
     for (size_t i = 0, k = 0; trusted && i < leases.n_ids; i++) {

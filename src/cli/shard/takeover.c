@@ -260,6 +260,8 @@ enum exit_code shard_import_live(struct session *target, const struct options *o
     struct mover mover;
     if (!options_bool(options, "live"))
         return usage_error(options, "--abort requires --live");
+    if (options_bool(options, "resume"))
+        return usage_error(options, "--resume does not apply to --live, which resumes by itself");
     if (options_bool(options, "once"))
         return usage_error(options, "--once does not apply to --live, which switches by itself");
     if (options_bool(options, "abort") && options_bool(options, "check"))

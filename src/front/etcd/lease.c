@@ -1,6 +1,7 @@
 /* etcd's Lease service. Grants and revocations are replicated writes. Only one member, the lessor,
  * knows a lease's remaining time, so renewals and TTL queries are forwarded to it. */
 #include "front/etcd/handler.h"
+#include "store/import_leases.h"
 
 /* --- Grant and revoke -------------------------------------------------------------------------*/
 
@@ -24,6 +25,12 @@ struct command lease_grant_command(const struct call *call, int64_t id, int64_t 
                             .payload = LEASE_PAYLOAD(.id = id, .ttl = ttl < least ? least : ttl)};
 }
 
+/* Checked before proposing, because the state machine does not know the reserved IDs. */
+static bool may_change(struct call *call, int64_t id)
+{
+    return !lease_is_reserved(id) || call_passes(call, access_root(call));
+}
+
 static void call_lease_grant(struct call *call, const void *message)
 {
     const Etcdserverpb__LeaseGrantRequest *request = message;
@@ -31,6 +38,8 @@ static void call_lease_grant(struct call *call, const void *message)
         call_refuse(call, REFUSAL_LEASE_TTL_TOO_LARGE);
         return;
     }
+    if (!may_change(call, request->id))
+        return;
     struct command command = lease_grant_command(call, request->id, request->ttl);
     call_submit(call, &command, on_granted);
 }
@@ -40,7 +49,8 @@ static void call_lease_revoke(struct call *call, const void *message)
     const Etcdserverpb__LeaseRevokeRequest *request = message;
     struct command command = {.kind = COMMAND_LEASE_REVOKE,
                               .payload = LEASE_PAYLOAD(.id = request->id)};
-    call_submit(call, &command, reply_done);
+    if (may_change(call, request->id))
+        call_submit(call, &command, reply_done);
 }
 
 /* --- Keep alive -------------------------------------------------------------------------------*/

@@ -5,6 +5,7 @@
 #include "quorum/releases.h"
 #include "service/kv/local/lessor.h"
 #include "service/stream/read.h"
+#include "store/import_leases.h"
 
 #include <math.h>
 #include <poll.h>
@@ -184,7 +185,8 @@ static void write_contents(struct machine *machine, struct buffer *out)
                  store_logical_size(store) + machine_keyspaces_size(machine));
     metric_gauge(out, "etcd_debugging_mvcc_keys_total", "Current number of keys.",
                  store_keys(store));
-    metric_gauge(out, "synod_store_leases", "Current number of leases.", store_leases(store));
+    metric_gauge(out, "synod_store_leases", "Current number of leases.",
+                 store_client_leases(store));
 }
 
 static void write_state(struct machine *machine, struct buffer *out)

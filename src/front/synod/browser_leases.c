@@ -1,6 +1,7 @@
 /* Lists etcd's leases and ZooKeeper's sessions for the dashboard, a page at a time (browser.h). The
  * cursor identifies the last record that the previous page visited. */
 #include "front/synod/browser.h"
+#include "store/import_leases.h"
 
 #define CURSOR_SIZE 16U
 
@@ -44,7 +45,8 @@ static void call_leases(struct call *call, const void *message)
             break;
         }
         (void)store_lease_first_key(store, lease.id, &first);
-        if (!bytes_begin(first, page.prefix) || !lease_visible(&page, lease.id, keys))
+        if (lease_is_reserved(lease.id) || !bytes_begin(first, page.prefix) ||
+            !lease_visible(&page, lease.id, keys))
             continue;
         Synod__V1__LeaseSummary *row = rows[reply.n_leases++] =
             message_new(page.arena, &synod__v1__lease_summary__descriptor);

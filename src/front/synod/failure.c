@@ -64,8 +64,8 @@ static const struct failure shard_refusals[] = {
                                          "synod: a prefix may have 256 bytes; a shard may have 16 "
                                          "local keys of 1 to 256 bytes, and "
                                          "4096 bytes of endpoints in ASCII"},
-    SHARD(REFUSAL_SHARD_USED, "the target has been written to, has leases, or belongs to another "
-                              "move: use a new cluster"),
+    SHARD(REFUSAL_SHARD_USED, "the target has been written to, has leases or an unfinished import, "
+                              "or belongs to another move: use a new cluster"),
     SHARD(REFUSAL_SHARD_ATTEMPT, "another command has taken over this move, or has aborted it"),
     SHARD(REFUSAL_SHARD_TICKET,
           "this cluster is not the target of that move: see `synod shard list`"),

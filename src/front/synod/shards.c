@@ -9,6 +9,7 @@
  * each prefix that it gives up, its *moves*. */
 #include "front/synod/internal.h"
 #include "service/shard/command.h"
+#include "store/import_leases.h"
 
 #include <openssl/crypto.h>
 #include <openssl/hmac.h>
@@ -156,6 +157,8 @@ static void call_leases(struct call *call, const void *message)
     response.ids = arena_alloc(arena, count * sizeof *response.ids);
     response.ttls = arena_alloc(arena, count * sizeof *response.ttls);
     for (uint32_t i = 0; i < count; i++) {
+        if (lease_is_reserved(leases[i].id))
+            continue;
         bool moves = shard_lease_moves(front_machine(call->front), leases[i].id, prefix);
         if (!moves && fence_has_mark(leases[i].id, prefix)) {
             refuse_torn_lease(call, leases[i].id);

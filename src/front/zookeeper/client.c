@@ -479,6 +479,8 @@ static bool take_packet(struct zk_client *client, struct bytes *input)
     bool done = true;
     if (front_corrupt(client->front->carrier)) {
         reject(client, "this member's state is corrupt");
+    } else if (client->state == ZK_NEW && zk_awaits_import(client->front)) {
+        reject(client, "this member does not have ZooKeeper's data yet: see `synod status`");
     } else if (client->state == ZK_NEW) {
         take_connect(client, &packet.body);
     } else {

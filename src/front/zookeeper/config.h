@@ -32,9 +32,10 @@ struct zookeeper_config {
     bool read_only;        /* clients that allow it are served without a quorum */
     bool reconfig;
     bool hard_quotas;
-    bool skip_acls;              /* every client is super */
-    bool never_standalone;       /* a single member reports the mode "leader" */
-    bool hides_single_server;    /* a single member shows an empty /zookeeper/config */
+    bool skip_acls;           /* every client is super */
+    bool never_standalone;    /* a single member reports the mode "leader" */
+    bool hides_single_server; /* a single member shows an empty /zookeeper/config */
+    bool replaces_data; /* dataDir holds ZooKeeper's files, which clients expect to find here */
     bool certificate_optional;   /* ssl.clientAuth=want */
     const char *command_path;    /* of the admin server; NULL: /commands */
     struct zookeeper_sasl *sasl; /* the front frees it; NULL: no SASL, and no required scheme */

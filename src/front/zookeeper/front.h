@@ -15,6 +15,8 @@ struct front_protocol *zookeeper_front_new(struct mem *mem, const struct zookeep
  * retries until that succeeds. Before the call, srvr reports that the member is not serving. This
  * and the following functions accept a NULL protocol, unless noted. */
 void zookeeper_front_start(struct front_protocol *protocol, struct front *carrier);
+/* Does it refuse clients until an import has finished? False before the start. */
+bool zookeeper_front_awaits_import(struct front_protocol *protocol);
 
 enum zookeeper_comparison {
     ZOOKEEPER_LINES_UNKNOWN, /* this member is not in /zookeeper/config under its number yet */

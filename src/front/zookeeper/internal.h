@@ -57,7 +57,8 @@ struct zk_front {
     struct timer announce_timer;
     struct zk_traffic traffic;
     uint64_t started_ns;
-    bool ready; /* the member has caught up with a leader for the first time */
+    bool has_tree; /* with replaces_data: it has served the imported tree */
+    bool ready;    /* the member has caught up with a leader for the first time */
 };
 
 enum zk_state {
@@ -211,6 +212,8 @@ void zk_sasl_release(struct zk_client *client);
 void zk_servers_init(struct zk_front *front);
 /* Whether clients see no server list, as with a standalone ZooKeeper. */
 bool zk_hides_servers(const struct zk_front *front);
+/* True while clients are refused, because ZooKeeper's data has not been imported. */
+bool zk_awaits_import(struct zk_front *front);
 /* The node as clients see it. */
 struct znode zk_shown_node(const struct zk_front *front, struct bytes path, struct znode node);
 bool zk_take_reconfig(struct zk_packet *packet);

@@ -5,6 +5,7 @@
  * a whole, and then carried out in steps: a read round (a batched ReadIndex, which brings this
  * member up to date), the first change that is still missing, another read round, and so on. */
 #include "front/zookeeper/ensemble.h"
+#include "store/import_leases.h"
 
 #define ANNOUNCE_PAUSE_MS 500
 #define STEPS_MAX (8 * MEMBERS_MAX) /* more are needed only if another client undoes them */
@@ -46,6 +47,36 @@ void zk_servers_init(struct zk_front *front)
 {
     request_init(&front->announce, on_announced);
     timer_init(&front->announce_timer, announce);
+}
+
+/* An import raises the zxid, even if it copies only the root. Earlier releases left no record. */
+static bool tree_was_written(const struct machine *machine)
+{
+    struct znode root;
+    return znode_zxid(machine) >= ZXID_BUMP ||
+           (znode_zxid(machine) != 0 && znode_get(machine, bytes_text("/"), &root) &&
+            root.stat.pzxid != 0);
+}
+
+/* Once the member has served, the import of another subtree does not lock its clients out. */
+bool zk_awaits_import(struct zk_front *front)
+{
+    if (!front->config.replaces_data || front->has_tree)
+        return false;
+    if (front_readable(front->carrier) != STATUS_OK)
+        return true;
+    bool awaits = !tree_was_written(zk_machine(front)) ||
+                  store_import_lease(front_store(front->carrier), IMPORT_ZOOKEEPER_UNFINISHED) != 0;
+    front->has_tree = front->ready && !awaits;
+    return awaits;
+}
+
+bool zookeeper_front_awaits_import(struct front_protocol *protocol)
+{
+    if (protocol == NULL)
+        return false;
+    struct zk_front *front = container_of(protocol, struct zk_front, protocol);
+    return front->ready && front_readable(front->carrier) == STATUS_OK && zk_awaits_import(front);
 }
 
 void zookeeper_front_start(struct front_protocol *protocol, struct front *carrier)

@@ -11,6 +11,7 @@
 #include "service/consul/read.h"
 #include "service/kv/command.h"
 #include "service/znode/read.h"
+#include "store/import_leases.h"
 
 #define FIRST_SLOT 1u
 /* A smaller backup is restored as earlier releases do, and the new cluster compresses it itself. */
@@ -73,7 +74,7 @@ static struct machine *machine_of(const struct database *database,
         struct consul_totals consul = consul_totals(machine);
         *ret_found = (struct restored){.revision = store_revision(store),
                                        .keys = store_keys(store),
-                                       .leases = store_leases(store),
+                                       .leases = store_client_leases(store),
                                        .users = machine_users(machine)->users_count,
                                        .znodes = znode_totals(machine).nodes,
                                        .consul_keys = consul.keys,

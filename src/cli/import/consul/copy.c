@@ -4,6 +4,7 @@
  * back and compared.
  *
  * A write whose outcome is unknown ends the import. */
+#include "cli/copy/record.h"
 #include "cli/import/consul/source.h"
 #include "cli/keys/keys.h"
 
@@ -118,6 +119,8 @@ static void flush(struct copy *c)
     Synod__V1__WriteKeysRequest request = SYNOD__V1__WRITE_KEYS_REQUEST__INIT;
     request.keys = c->batch;
     request.n_keys = c->batch_count;
+    if (c->batch_count > 0)
+        record_begin(c->import);
     if (going(c) && c->batch_count > 0) {
         call(c, &rpc_write_keys, &request.base);
         c->changed |= going(c);
@@ -480,6 +483,7 @@ static bool check_all(struct copy *c)
     source_check_leftovers(source);
     if (import->check.only) /* an import reports the locks of its last round */
         check_locks(import);
+    record_check(import);
     return check_conclude(import);
 }
 

@@ -40,6 +40,8 @@ const char *zk_mode(struct zk_front *front)
     const struct replica_status *status = front_status(front->carrier);
     if (front_corrupt(front->carrier) || front_readable(front->carrier) != STATUS_OK)
         return NULL;
+    if (zk_awaits_import(front))
+        return NULL;
     if (znode_cut_off(front->carrier->replica))
         return front->config.read_only ? "read-only" : NULL;
     if (!status->serving || status->leader == 0 || members_of(front)->count == 0)

@@ -10,8 +10,8 @@
 void lease_renew(struct replica *replica, struct request *request, int64_t id);
 /* The same without renewing. `ttl` is the time left, rounded down; -1 if there is no such lease. */
 void lease_query(struct replica *replica, struct request *request, int64_t id);
-/* The ids of all leases, allocated in the arena, in the order in which they expire as far as this
- * member knows. Only the lessor knows of renewals. */
+/* The ids of all but the reserved leases, allocated in the arena, in the order in which they expire
+ * as far as this member knows. Only the lessor knows of renewals. */
 int64_t *lease_ids(struct replica *replica, struct arena *arena, uint32_t *ret_count);
 /* The shortest TTL that a lease is granted, in seconds. */
 int64_t lease_ttl_min(const struct replica *replica);

@@ -1,6 +1,7 @@
 /* The timers of leases. Every member keeps them, but only one, the lessor, acts on them: it
  * proposes checkpoints and expiries. See internal.h for the safety argument. */
 #include "service/kv/local/internal.h"
+#include "store/import_leases.h"
 
 #define EXPIRE_BATCH_MAX 1000
 #define EXPIRE_LATER_NS (100 * MILLISECOND) /* while too many writes are queued */
@@ -90,14 +91,15 @@ void timers_clear(struct lessor *l)
 static void on_granted(void *owner, const struct lease_info *lease)
 {
     struct lessor *l = owner;
-    histogram_add(&l->counts.ttl_s, 1, (uint64_t)lease->ttl);
+    if (!lease_is_reserved(lease->id))
+        histogram_add(&l->counts.ttl_s, 1, (uint64_t)lease->ttl);
     timer_new(l, lease);
 }
 
 static void on_revoked(void *owner, int64_t id)
 {
     struct lessor *l = owner;
-    l->counts.revoked++;
+    l->counts.revoked += !lease_is_reserved(id);
     struct lease_timer *timer = timer_find(l, id);
     if (timer != NULL)
         timer_free(l, timer);
@@ -153,7 +155,7 @@ static int end_compare(const void *a, const void *b, const void *context)
 int64_t *lease_ids(struct replica *replica, struct arena *arena, uint32_t *ret_count)
 {
     const struct lessor *l = lessor_of(replica);
-    size_t count = *ret_count = l->due.count;
+    size_t count = l->due.count;
     int64_t *ids = arena_alloc(arena, count * sizeof *ids);
     struct lease_end *ends = arena_alloc(arena, count * sizeof *ends);
     for (size_t i = 0; i < count; i++) {
@@ -162,8 +164,11 @@ int64_t *lease_ids(struct replica *replica, struct arena *arena, uint32_t *ret_c
     }
     sort_stable(ends, arena_alloc(arena, count * sizeof *ends), count, sizeof *ends, end_compare,
                 NULL);
-    for (size_t i = 0; i < count; i++)
-        ids[i] = ends[i].id;
+    *ret_count = 0;
+    for (size_t i = 0; i < count; i++) {
+        if (!lease_is_reserved(ends[i].id))
+            ids[(*ret_count)++] = ends[i].id;
+    }
     return ids;
 }
 
@@ -285,7 +290,7 @@ static void expire_due(struct lessor *l, uint64_t now)
     struct heap_item *top;
     while (count < EXPIRE_BATCH_MAX && (top = heap_top(&l->due)) != NULL && top->key <= now) {
         struct lease_timer *timer = container_of(top, struct lease_timer, due);
-        l->counts.expired += !timer->expiring;
+        l->counts.expired += !timer->expiring && !lease_is_reserved(timer->lease.id);
         timer->expiring = true;
         heap_set(&l->due, top, now + EXPIRE_AGAIN_NS, top->key2);
         ids[count] = timer->lease.id;

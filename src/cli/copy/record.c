@@ -1,0 +1,196 @@
+/* The record of an import (record.h). The TTL of an unfinished import's lease is over 200 years,
+ * and encodes a hash of its path or prefix. So finishing one subtree does not hide that another is
+ * incomplete. */
+#include "cli/copy/record.h"
+
+#include "cli/copy/check.h"
+#include "cli/keys/keys.h"
+
+#define FINISHED_TTL (INT64_C(7) * 24 * 3600)
+#define SCOPE_HASHES (UINT64_C(1) << 30)
+#define TRIES 5
+
+static enum import_record unfinished(const struct import *import)
+{
+    return import->etcd     ? IMPORT_ETCD_UNFINISHED
+           : import->consul ? IMPORT_CONSUL_UNFINISHED
+                            : IMPORT_ZOOKEEPER_UNFINISHED;
+}
+
+/* Empty if the import copies everything. */
+static struct bytes scope_of(const struct import *import)
+{
+    if (import->consul)
+        return bytes_text(options_string(import->options, "prefix"));
+    return import->etcd || import->path.size == 1 ? BYTES_EMPTY : import->path;
+}
+
+static int64_t scope_ttl(const struct import *import)
+{
+    return LEASE_TTL_MAX - (int64_t)(hash_bytes(0, scope_of(import)) % SCOPE_HASHES);
+}
+
+/* --- Calls ----------------------------------------------------------------------------------- */
+
+/* Returns whether the call has succeeded. A cluster refuses lease calls while all its keys move,
+ * but still takes znodes and Consul's keys, so that does not fail the import. */
+static bool settle(struct import *import, const struct rpc_method *method, enum exit_code code)
+{
+    const struct grpc_status *status = &import->session->rpc.status;
+    if (code == EXIT_CODE_OK)
+        return true;
+    if (status->error == ERROR_PREFIX_MOVING || status->error == ERROR_PREFIX_MOVED) {
+        import->unrecorded = true;
+        print_safely(stderr, "synod import: warning: the status will not show this import: %s\n",
+                     status->message);
+        return false;
+    }
+    import->code = code;
+    if (method == &rpc_lease_time_to_live)
+        session_explain(import->session, method, code);
+    else /* the usual advice is about a client's lease */
+        session_print_error(import->session, status);
+    if (status->error == ERROR_NO_SPACE)
+        fputs("Raise --quota-backend-bytes on every member, then run `synod alarm disarm`.\n",
+              stderr);
+    return false;
+}
+
+static bool going(const struct import *import)
+{
+    return import->code == EXIT_CODE_OK && !import->unrecorded;
+}
+
+/* 0 if there is no such lease. */
+static int64_t granted_ttl(struct import *import, int64_t id)
+{
+    Etcdserverpb__LeaseTimeToLiveRequest request = ETCDSERVERPB__LEASE_TIME_TO_LIVE_REQUEST__INIT;
+    request.id = id;
+    if (!going(import) ||
+        !settle(import, &rpc_lease_time_to_live,
+                session_try(import->session, &rpc_lease_time_to_live, &request.base)))
+        return 0;
+    const Etcdserverpb__LeaseTimeToLiveResponse *lease = session_response(import->session);
+    return lease->grantedttl;
+}
+
+/* Both writes are safe to repeat. Returns false after a failure, or if it was already done. */
+static bool change(struct import *import, const struct rpc_method *method,
+                   const ProtobufCMessage *request)
+{
+    enum exit_code code = EXIT_CODE_IN_DOUBT;
+    if (!going(import))
+        return false;
+    for (int tries = 0; code == EXIT_CODE_IN_DOUBT && tries < TRIES; tries++)
+        code = session_try(import->session, method, request);
+    const struct grpc_status *status = &import->session->rpc.status;
+    if (code != EXIT_CODE_OK &&
+        (status->error == ERROR_LEASE_EXISTS || status->code == GRPC_NOT_FOUND))
+        return false;
+    return settle(import, method, code);
+}
+
+static bool lease_grant(struct import *import, int64_t id, int64_t ttl)
+{
+    Etcdserverpb__LeaseGrantRequest request = ETCDSERVERPB__LEASE_GRANT_REQUEST__INIT;
+    request.id = id;
+    request.ttl = ttl;
+    return change(import, &rpc_lease_grant, &request.base);
+}
+
+static void lease_revoke(struct import *import, int64_t id)
+{
+    Etcdserverpb__LeaseRevokeRequest request = ETCDSERVERPB__LEASE_REVOKE_REQUEST__INIT;
+    request.id = id;
+    (void)change(import, &rpc_lease_revoke, &request.base);
+}
+
+/* --- The record ------------------------------------------------------------------------------ */
+
+static bool has_leased_keys(struct import *import)
+{
+    struct range all;
+    (void)range_of_prefix(import->options, "", &all);
+    struct pages pages = pages_of(import->session, &all, 0, &import->code);
+    pages.request.keys_only = true;
+    const Mvccpb__KeyValue *kv = pages_next(&pages);
+    while (kv != NULL && kv->lease == 0)
+        kv = pages_next(&pages);
+    bool found = kv != NULL;
+    pages_release(&pages);
+    return found;
+}
+
+void record_check(struct import *import)
+{
+    bool asks = import->check.only || (import->etcd && !options_bool(import->options, "resume"));
+    int64_t found = 0;
+    for (uint32_t slot = 0; asks && found == 0 && slot < IMPORT_SLOTS; slot++) {
+        int64_t id = import_lease(unfinished(import), slot);
+        found = granted_ttl(import, id) > 0 ? id : 0;
+    }
+    if (import->check.only && found != 0)
+        check_finding(import, FINDING_WARNING, "unfinished",
+                      "an import into this cluster is running, or was interrupted: let it finish, "
+                      "or run it again%s",
+                      import->etcd ? ". Until then, the imported leases do not expire"
+                                   : " with --replace");
+    else if (asks && !import->check.only && found == 0 &&
+             granted_ttl(import, import_lease(IMPORT_ETCD_FINISHED, 0)) > 0 &&
+             has_leased_keys(import))
+        check_finding(import, FINDING_PROBLEM, "finished",
+                      "an import into this cluster has already finished, and another would keep "
+                      "its leases from expiring. If no client uses this cluster yet, add --resume");
+}
+
+void record_check_none(struct import *import)
+{
+    for (int64_t id = IMPORT_LEASE_FIRST; lease_is_reserved(id); id++) {
+        if (granted_ttl(import, id) > 0)
+            check_finding(
+                import, FINDING_PROBLEM, "unfinished",
+                "the target has the record of another import, and a move needs a cluster "
+                "without leases: let that import finish, or run `synod lease revoke %" PRIx64
+                "` there",
+                (uint64_t)id);
+    }
+}
+
+void record_begin(struct import *import)
+{
+    if (import->recorded)
+        return;
+    import->recorded = true;
+    for (uint32_t slot = 0; going(import) && slot < IMPORT_SLOTS; slot++) {
+        int64_t id = import_lease(unfinished(import), slot);
+        if (lease_grant(import, id, scope_ttl(import)) ||
+            granted_ttl(import, id) == scope_ttl(import))
+            return;
+    }
+    if (going(import))
+        fprintf(stderr,
+                "synod import: warning: the status will not show this import, because %u others "
+                "are unfinished\n",
+                IMPORT_SLOTS);
+}
+
+void record_finish(struct import *import)
+{
+    /* Without it, the result would look like a restored backup. An empty cluster gets none, because
+     * any lease keeps it from receiving a live import. */
+    if (import->etcd && import->zxid > 1) {
+        lease_revoke(import, import_lease(IMPORT_ETCD_FINISHED, 0));
+        (void)lease_grant(import, import_lease(IMPORT_ETCD_FINISHED, 0), FINISHED_TTL);
+    }
+    for (uint32_t slot = 0; slot < IMPORT_SLOTS; slot++) {
+        int64_t id = import_lease(unfinished(import), slot);
+        int64_t ttl = granted_ttl(import, id);
+        if (ttl == scope_ttl(import) || (ttl > 0 && scope_of(import).size == 0))
+            lease_revoke(import, id);
+        else if (ttl > 0)
+            fprintf(stderr,
+                    "synod import: warning: an import of another %s is unfinished: run it again "
+                    "with --replace, or dismiss it with `synod lease revoke %" PRIx64 "`\n",
+                    import->consul ? "prefix" : "path", (uint64_t)id);
+    }
+}
