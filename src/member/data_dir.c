@@ -170,6 +170,12 @@ bool data_dir_prepare(struct local_member *m)
     snprintf(path, sizeof path, "%s/member", directory);
     if (target_has(directory, "member") && access(path, X_OK) != 0)
         return cannot_read(m, directory, "member");
+    if (target_has(directory, "member/" ETCD_DATABASE))
+        return text_fail(
+            &m->error,
+            "%s/member/member holds etcd's data, which was moved one level too deep. To "
+            "use it, move it to \"member\" in an empty data directory; otherwise move it away",
+            directory);
     if (has_etcd_data(directory)) {
         bool has_member = target_has(directory, "identity") || target_has(directory, "log");
         return has_member && !target_is_interrupted(directory) ? check_imported(m) : import(m);

@@ -51,7 +51,7 @@ bool check_conclude(struct import *import)
 {
     const struct import_check *check = &import->check;
     if (!check->only && check->problems > 0)
-        import_fail(import, EXIT_CODE_FAILED, "nothing was written%s",
+        import_fail(import, EXIT_CODE_FAILED, "nothing was written by this run%s",
                     check->risks == check->problems &&
                             options_flag(import->options, "check") != NULL
                         ? ". To accept this change of access, add --force"
@@ -117,7 +117,8 @@ void check_report(struct import *import)
     bool good = check->problems == 0 && check->differences == 0;
     print_counts(import, good ? "passed" : "failed");
     if (good && !import->session->json)
-        puts(check->compares ? "Both sides have the same data."
-                             : "This cluster has none of the data yet. The import can begin.");
+        puts(check->compares
+                 ? "This cluster has exactly the data that the source lets this login read."
+                 : "This cluster has none of the data yet. The import can begin.");
     import->code = good ? EXIT_CODE_OK : EXIT_CODE_FAILED;
 }
