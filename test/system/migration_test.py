@@ -31,10 +31,12 @@ TOKEN = "11111111-master-token"
 class Migration:
     def __init__(self, run, check, page):
         self.run, self.check, self.source, self.variables = run, check, None, {}
-        blocks = re.findall(r"<!-- run by: test/system/migration_test.py -->\n\n((?:    .*\n)+)", Path(cluster.ROOT, PAGES[page]).read_text())
+        text = Path(cluster.ROOT, PAGES[page]).read_text()
+        blocks = re.findall(r"<!-- run by: test/system/migration_test.py -->\n\n((?:    .*\n)+)", text)
         lines = [line.strip() for line in "".join(blocks).splitlines()]
         self.commands = [line for line in lines if line.startswith("synod import")]
-        check.equal("the page prepares the cluster as this test does", [line for line in lines if not line.startswith(("synod import", "sed"))],
+        check.equal("the page prepares the cluster as this test does",
+                    [line for line in lines if not line.startswith(("synod import", "sed"))],
                     ["synod init prod m1=10.0.0.1 m2=10.0.0.2 m3=10.0.0.3", "synod apply prod --ssh --bootstrap", ". prod/root.env"])
         self.site, (self.port,) = Site(run, "prod", [1, 2, 3]), run.take_ports(1)
         for line in lines:
@@ -52,8 +54,8 @@ class Migration:
 
     def spawn(self, line):
         line = re.sub(r"10\.0\.0\.7:\d+", self.source, line).replace("synod", shlex.quote(self.run.binary), 1)
-        return self.run.spawn(["bash", "-c", f". prod/root.env; exec {line} --timeout 30s"], env={**self.run.environment(), **self.variables},
-                              stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+        return self.run.spawn(["bash", "-c", f". prod/root.env; exec {line} --timeout 30s"],
+                              env={**self.run.environment(), **self.variables}, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
 
     def expect(self, what, line, code, *words):
         process = self.spawn(line)
@@ -102,8 +104,8 @@ def etcd(run, check):
         return subprocess.run([run.binary, *words.split(), "--endpoints", url, "--user", "root:old", "--timeout", "60s"],
                               capture_output=True, check=True, env=run.environment())
     cluster.wait_until("etcd serves", lambda: cluster.http_get(url + "/health")[0] == 200)
-    for words in ("user add root:old", "user grant root root", "user add web:kept", "role add web", "role grant web readwrite web/ --prefix",
-                  "user grant web web", "put web/a 1", "put web/b 2", "auth enable"):
+    for words in ("user add root:old", "user grant root root", "user add web:kept", "role add web",
+                  "role grant web readwrite web/ --prefix", "user grant web web", "put web/a 1", "put web/b 2", "auth enable"):
         at_source(words)
     migration.start()
     first_check, copy, _ = migration.commands
@@ -116,7 +118,7 @@ def etcd(run, check):
     migration.await_status(True)
     at_source("put web/c 3")
     migration.follow(copy, signal.SIGINT)
-    check.equal("the user reads with its old password", migration.site.client("get", "web/c", user="web", password="kept"), (0, "3\n"))
+    check.equal("the user reads with its old password", migration.site.client("get", "web/c", user="web", password="kept"), (0, "web/c\t3\n"))
     migration.prove("web/a", lambda: at_source("put web/a other"), lambda: migration.site.client("put", "web/b", "other"))
 
 
