@@ -118,7 +118,8 @@ def etcd(run, check):
     migration.await_status(True)
     at_source("put web/c 3")
     migration.follow(copy, signal.SIGINT)
-    check.equal("the user reads with its old password", migration.site.client("get", "web/c", user="web", password="kept"), (0, "web/c\t3\n"))
+    check.equal("the user reads with its old password",
+                migration.site.client("get", "web/c", user="web", password="kept"), (0, "web/c\t3\n"))
     migration.prove("web/a", lambda: at_source("put web/a other"), lambda: migration.site.client("put", "web/b", "other"))
 
 
