@@ -3,6 +3,7 @@
  * health status and /status.json are computed. */
 #include "monitor/described.h"
 #include "monitor/internal.h"
+#include "service/shard/command.h"
 #include "store/import_leases.h"
 
 #include <errno.h>
@@ -361,6 +362,8 @@ void monitor_refresh(struct monitor *m, const struct monitor_query *query)
     view->in_setup = setup_pending(machine);
     for (size_t i = 0; i < COUNT_OF(view->imports); i++)
         view->imports[i] = store_import_lease(machine_store(machine), (enum import_record)i);
+    struct shard own;
+    view->receives_etcd = fence_receiving(machine) && shard_own(machine, &own) && own.from_etcd;
     view->awaits_import =
         m->config.awaits_import != NULL && m->config.awaits_import(m->config.owner);
     view->corrupt = 0;

@@ -733,6 +733,11 @@ static void find_imports(const struct view *view, struct cluster_health *health)
                     "Run `synod import zookeeper DATA_DIR`. To serve without that data, move "
                     "version-2 out of dataDir on each member, and restart it.",
                     view->members[view->self].name);
+    if (view->receives_etcd)
+        health_warn(health, "import unfinished", 0,
+                    "a live import from etcd is unfinished: etcd may be read-only\n"
+                    "If it is running, let it finish. Otherwise run `synod import --live` again. "
+                    "To keep etcd, add --abort, and then discard this cluster.");
     for (size_t i = 0; i < COUNT_OF(kinds); i++) {
         if (view->imports[i] != 0)
             health_warn(health, "import unfinished", 0,

@@ -63,7 +63,8 @@ def etcd(run: Any, check: Any) -> None:
     must(run, source, "put", "lock", "held", "--lease", "7")
     interrupt(run, target, source)
     check.equal("an interrupted import shows", list(warnings(target)), [unfinished])
-    check("--check warns of it", "was interrupted" in must(run, target, "import", source, "--check"))
+    code, said = synod(run, target, "import", source, "--check")
+    check("--check fails because of it", code == 1 and "was interrupted" in said, said)
     check.equal("the lease list omits the record", json.loads(must(run, target, "lease", "list", "--json"))["leases"], ["7"])
     metrics = str(cluster.http_get(f"http://{target}/metrics", 60)[1])
     check.equal("and so do the metrics", re.findall(r"(?m)^(?:synod_store_leases|etcd_debugging_lease_revoked_total) .*", metrics),

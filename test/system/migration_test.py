@@ -19,7 +19,7 @@ import cluster
 import consul_cluster
 import consul_programs
 import zookeeper_real
-from apply_test import Site, host
+from apply_test import Site, host, meanwhile
 from kazoo.client import KazooClient
 from kazoo.security import make_digest_acl
 
@@ -141,6 +141,8 @@ def zookeeper(run, check):
         migration.expect("the check passes", first_check, 0)
         migration.follow(copy, signal.SIGKILL)
         migration.await_status(True)
+        with meanwhile(lambda count: source.set("/kafka", b"%d" % count)):
+            migration.expect("it fails while a client writes", copy + " --replace --once", 1, "still receiving writes")
         migration.follow(copy + " --replace", signal.SIGINT)
         check.equal("only the subtree has moved", (target.get("/kafka/a"), target.exists("/other")), (source.get("/kafka/a"), None))
         migration.prove("/kafka/a", lambda: source.set("/kafka/a", b"2"), lambda: target.set("/kafka/b", b"2"))
@@ -192,6 +194,10 @@ def consul(run, check):
         process.communicate()
     migration.await_status(True)
     migration.expect("it finishes with --replace", copy + " --replace", 0, "done")
+    migration.expect("a comparison with itself fails", f"synod import consul https://{host(1)}:{migration.port} --check --source-cacert "
+                     f"prod/secrets/client-ca.crt --source-token-file - <<<{secret}", 1, "is a member of this cluster")
+    shown = subprocess.check_output(["openssl", "x509", "-noout", "-text", "-in", migration.site.path("m1/server.crt")], text=True)
+    check("the members have the name that agents verify", "DNS:server.dc1.consul" in shown)
     migration.prove("app/0", lambda: server.http.put("kv/app/0", "2").json(), lambda: at_target("app/1", "-X", "PUT", "-d", "2"))
 
 

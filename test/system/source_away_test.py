@@ -110,6 +110,8 @@ def live_import(run: cluster.Run, check: cluster.Checks) -> None:
     source.kill()
     relay.release()
     running.says(WAITING)
+    cluster.wait_until("the status is degraded", lambda: "a live import from etcd is unfinished" in cluster.http_get(
+        f"http://{target.members[0].endpoint}/status.json")[1])
     source.cluster.start()
     running.ends(check, "a live import waits too", 0, "done")
     check.equal("and copies the keys", keys(target.members[0]), [b"a"])

@@ -225,7 +225,8 @@ static void compare_users(struct copier *c, enum copy_kind kind,
             compare_user(c, kind, before->users[i]);
         else
             check_finding(c->import, FINDING_RISK, "access_lost",
-                          "the target lacks the source's user %s: create it there with `synod "
+                          "the target lacks the source's user %s: create it there, in cluster.yaml "
+                          "or with `synod "
                           "user add`, with the same password and permissions",
                           check_name(bytes_text(before->users[i])).text);
     }

@@ -157,8 +157,8 @@ void preflight_compare(struct copier *c)
     if (ours.request.revision != theirs.request.revision)
         check_finding(import, FINDING_WARNING, "revision",
                       "this cluster is at revision %" PRId64 ", and the source at %" PRId64
-                      ". An import can continue only if nothing else has written to this cluster; "
-                      "otherwise it needs a new one",
+                      ". That is expected once clients use this cluster. Before that, an import "
+                      "can continue only if nothing else has written here",
                       ours.request.revision, theirs.request.revision);
     pages_release(&theirs);
     pages_release(&ours);

@@ -124,18 +124,20 @@ static bool has_leased_keys(struct import *import)
 void record_check(struct import *import)
 {
     bool asks = import->check.only || (import->etcd && !options_bool(import->options, "resume"));
-    int64_t found = 0;
-    for (uint32_t slot = 0; asks && found == 0 && slot < IMPORT_SLOTS; slot++) {
-        int64_t id = import_lease(unfinished(import), slot);
-        found = granted_ttl(import, id) > 0 ? id : 0;
+    bool found = false;
+    bool own = false; /* it is of this path or prefix */
+    for (uint32_t slot = 0; asks && !own && slot < IMPORT_SLOTS; slot++) {
+        int64_t ttl = granted_ttl(import, import_lease(unfinished(import), slot));
+        found |= ttl > 0;
+        own = ttl == scope_ttl(import);
     }
-    if (import->check.only && found != 0)
-        check_finding(import, FINDING_WARNING, "unfinished",
+    if (import->check.only && found)
+        check_finding(import, own ? FINDING_PROBLEM : FINDING_WARNING, "unfinished",
                       "an import into this cluster is running, or was interrupted: let it finish, "
                       "or run it again%s",
                       import->etcd ? ". Until then, the imported leases do not expire"
                                    : " with --replace");
-    else if (asks && !import->check.only && found == 0 &&
+    else if (asks && !import->check.only && !found &&
              granted_ttl(import, import_lease(IMPORT_ETCD_FINISHED, 0)) > 0 &&
              has_leased_keys(import))
         check_finding(import, FINDING_PROBLEM, "finished",

@@ -165,7 +165,7 @@ static enum exit_code run(struct session *session, const struct options *options
         .path = bytes_text(options->arguments_count > 2 ? options->arguments[2] : "/"),
         .etcd = strcmp(options->arguments[0], "zookeeper") != 0 && !consul,
         .consul = consul,
-        .check = {options_bool(options, "check"), options_bool(options, "force")},
+        .check = {.only = options_bool(options, "check"), .force = options_bool(options, "force")},
         .state = "copying",
         .reported_ns = uv_hrtime()};
     if (!consul && import.etcd != (options->arguments_count == 1))

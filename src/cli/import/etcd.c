@@ -162,6 +162,10 @@ void import_etcd(struct import *import)
     check_target_login(import);
     if (import->code == EXIT_CODE_OK)
         import->code = copying_same_cluster(&source, import->session, &same);
+    if (source.rpc.status.code != GRPC_OK)
+        fputs("The source's login and TLS settings are --source-user, --source-cacert, "
+              "--source-cert and --source-key.\n",
+              stderr);
     if (same)
         import_fail(import, EXIT_CODE_USAGE,
                     "the source and the destination have the same cluster ID: set --endpoints to "

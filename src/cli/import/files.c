@@ -1,6 +1,7 @@
 /* Imports from the directories of a stopped ZooKeeper: the newest intact snapshot, and the logs
  * after it. Everything is read and checked before anything is written. */
 #include "cli/cli.h"
+#include "cli/copy/check.h"
 #include "cli/import/decompress.h"
 #include "cli/import/image.h"
 #include "cli/import/survey.h"
@@ -215,6 +216,12 @@ void import_files(struct import *import, const char *directory)
         import_fail(import, EXIT_CODE_NOTHING, "%s has no node %s", directory,
                     (const char *)import->path.data);
     import->zxid = f.image.zxid;
+    if (strcmp(options_string(options, "log-dir"), "none") == 0)
+        check_finding(import, FINDING_WARNING, "stays_behind",
+                      "with --log-dir none, all writes after the snapshot at zxid 0x%" PRIx64
+                      " stay behind%s. To keep them, set --log-dir to ZooKeeper's dataLogDir",
+                      import->zxid,
+                      import->zxid == 0 ? ", and that snapshot is of an empty tree" : "");
     const struct survey_source source = {&f, walk, find_nodes, .files = true,
                                          .sessions = f.grace_ms > 0};
     if (survey_tree(import, &source)) {

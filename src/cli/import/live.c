@@ -21,6 +21,7 @@
 #define HANDSHAKE_MS 10000U /* of one attempt to reconnect, so that there is time for more */
 #define SESSION_MS 40000
 #define PAUSE_MS 100u
+#define QUIET_MS 500u /* the source must not change for this long at the switch */
 
 /* The sets of paths have the tree's own keys, so parents come before their children. */
 struct live {
@@ -182,9 +183,10 @@ static void source_close(struct live *l)
 static void fail_unreachable(struct live *l)
 {
     import_fail(
-        l->import, EXIT_CODE_UNREACHABLE,
-        "%s: %s: SOURCE must be a directory, or the client port of a ZooKeeper that has a quorum",
-        l->server->text, l->dial.why);
+        l->import, EXIT_CODE_UNREACHABLE, "%s: %s: %s", l->server->text, l->dial.why,
+        l->import->recorded
+            ? "the import is unfinished. When ZooKeeper is back, run it again with --replace"
+            : "SOURCE must be a directory, or the client port of a ZooKeeper that has a quorum");
 }
 
 static void try_next_server(struct live *l, uint32_t pause_ms)
@@ -460,6 +462,15 @@ static void follow(struct live *l)
     doubt_all(l);
 }
 
+/* A round can fit between two writes of a client that is still running. */
+static bool stays_still(struct live *l)
+{
+    if (!round_is_still(l))
+        return false;
+    uv_sleep(QUIET_MS);
+    return round_is_still(l);
+}
+
 static void copy(struct live *l)
 {
     struct import *import = l->import;
@@ -481,7 +492,7 @@ static void copy(struct live *l)
     (void)round_is_still(l);
     if (!options_bool(import->options, "once"))
         follow(l);
-    for (uint32_t i = 0; going(l) && !round_is_still(l); i++) {
+    for (uint32_t i = 0; going(l) && !stays_still(l); i++) {
         if (i == LAST_ROUNDS)
             import_fail(import, EXIT_CODE_FAILED,
                         "the source is still receiving writes, so the copy is inconsistent: stop "

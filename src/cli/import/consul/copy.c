@@ -43,6 +43,7 @@ struct copy {
     struct arena entries;    /* of the current read */
     struct bytes missed;     /* a listed key that this round could not read; in `names` */
     uint64_t compared;
+    uint64_t same_index;      /* compared keys with the same index on both sides */
     uint64_t value_bytes_max; /* for the cluster's Consul clients; 0: unknown */
 
     /* Of the source's keys, for the checks. The names are in `names`. */
@@ -366,6 +367,8 @@ static void check_entry(struct copy *c, const struct consul_entry *entry)
         check_difference(import, entry->key, "is missing in this cluster");
     else if (!holds(c, entry->key, &wanted, &index))
         check_difference(import, entry->key, "has a different value or flags");
+    else
+        c->same_index += index == entry->modify_index;
     check_compared(import);
 }
 
@@ -456,6 +459,7 @@ static bool check_all(struct copy *c)
 {
     struct import *import = c->import;
     struct source *source = &c->source;
+    check_target_login(import);
     import->zxid = source_list(source, c->names);
     c->complete = !going(c) || source_shows_all(source);
     if (keyspace_rows(c->names) == 0 && import->check.problems == 0)
@@ -472,6 +476,10 @@ static bool check_all(struct copy *c)
     if (c->missed.size > 0)
         check_missed(c);
     check_existing(c);
+    if (c->same_index > 0 && c->same_index == import->check.compared) /* an import raises them */
+        check_finding(import, FINDING_PROBLEM, "same_cluster",
+                      "%s is a member of this cluster, or of a copy of it: name the old cluster",
+                      source->name);
     check_names(c);
     check_fits(import, import->check.compares ? 0 : c->bytes, c->largest_bytes, c->largest);
     if (c->value_bytes_max > 0 && c->largest_value > c->value_bytes_max)
