@@ -134,6 +134,9 @@ def single_member_probes(run, check):
     check.equal("admin.commandURL moves the commands", [status for status, _ in pages], [200, 200, 200, 404, 404])
     check("and their links", '"command": "ruok"' in pages[0][1] and 'href="/zk/admin/ruok"' in pages[1][1], pages)
     server.kill()
+    server = Server(run, "left-over", [f"server.1=192.0.2.1:{peer}:{api}"], myid=1).start().wait()
+    check("a standalone server ignores a line for another machine", "ignoring the host" in server.log(), server.log())
+    server.kill()
 
 
 def serves_from_the_first_probe(run, check):

@@ -14,14 +14,16 @@
 #define RESOLVE_TRIES                                                                              \
     30 /* a second apart: a pod's name appears in DNS after the pod has started                    \
         */
+#define STANDALONE_RESOLVE_TRIES 3 /* it can serve without its name */
 
 struct zoo_cfg {
     struct serve *serve;
     struct options *options;
     struct text *error; /* the first; nothing is set after it */
     struct properties settings;
-    const char *adjusted;    /* the settings that Synod does not follow exactly */
-    const char *client_host; /* where it listens; empty: everywhere */
+    const char *adjusted;     /* the settings that Synod does not follow exactly */
+    const char *foreign_host; /* of a standalone server's line, if it is not this machine */
+    const char *client_host;  /* where it listens; empty: everywhere */
     const char *client_port;
     struct zookeeper_line lines[MEMBERS_MAX + 1]; /* the last shows that there are too many */
 };
@@ -222,19 +224,17 @@ static void set_clamped(struct zoo_cfg *z, const char *key, const char *flag, in
     set(z, flag, made(z, "%" PRId64 "%s", value, unit > 1 ? "ms" : ""));
 }
 
-static bool resolve(struct zoo_cfg *z, const struct net_address *address,
+static bool resolve(struct zoo_cfg *z, const struct net_address *address, int tries_max,
                     struct sockaddr_storage found[NET_ADDRESSES_MAX])
 {
     uint32_t count;
-    for (int tries = 0; tries < RESOLVE_TRIES && z->error->size == 0; tries++) {
+    for (int tries = 0; tries < tries_max && z->error->size == 0; tries++) {
         if (net_address_resolve(address, found, &count) == 0)
             return true;
         if (tries == 0)
             print_safely(stderr, "synod serve: waiting for %s to resolve\n", address->host);
         uv_sleep(1000);
     }
-    (void)serve_resource(z->serve,
-                         z->error->size > 0); /* unless an earlier error is the one reported */
     return false;
 }
 
@@ -262,7 +262,8 @@ static const char *listener(struct zoo_cfg *z, const char *scheme, const char *h
     const char *place =
         made(z, strchr(host, ':') != NULL && *host != '[' ? "[%s]:%s" : "%s:%s", host, port);
     const char *problem = net_address_parse(made(z, "http://%s", place), &address);
-    if (problem != NULL || !resolve(z, &address, found)) {
+    if (problem != NULL || !resolve(z, &address, RESOLVE_TRIES, found)) {
+        (void)serve_resource(z->serve, problem != NULL || z->error->size > 0); /* DNS may recover */
         fail(z, made(z, "%s%s", key_with(z, problem != NULL ? port : host), place),
              problem != NULL ? problem : "cannot resolve this host name");
         return "";
@@ -311,6 +312,23 @@ static struct server_line read_server(struct zoo_cfg *z, const char *key)
     return line;
 }
 
+static bool is_this_machine(struct zoo_cfg *z, const char *host)
+{
+    struct sockaddr_storage found[NET_ADDRESSES_MAX];
+    struct net_address address;
+    if (net_address_parse(made(z, "http://%s:1", host), &address) != NULL)
+        return true; /* its listener reports the error */
+    address.port = 0;
+    if (!resolve(z, &address, STANDALONE_RESOLVE_TRIES, found))
+        return false;
+    int probe = socket(found->ss_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    bool foreign = probe >= 0 && bind(probe, (struct sockaddr *)found, sizeof *found) != 0 &&
+                   errno == EADDRNOTAVAIL;
+    if (probe >= 0)
+        close(probe);
+    return !foreign;
+}
+
 /* Synod elects through the first port, so its own API takes the second. That API bypasses all ACLs,
  * as does access to ZooKeeper's peer ports. If those require certificates (sslQuorum), it listens
  * only on loopback. */
@@ -318,7 +336,8 @@ static void take_own_line(struct zoo_cfg *z, const struct server_line *line, con
                           bool wildcard)
 {
     const char *host = wildcard || is_on(z, "quorumListenOnAllIPs") ? "" : line->host;
-    bool guarded = is_on(z, "sslQuorum");
+    bool guarded = is_on(z, "sslQuorum") || z->foreign_host != NULL;
+    host = z->foreign_host != NULL ? "127.0.0.1" : host;
     set(z, "initial-advertise-peer-urls",
         made(z, "%s://%s:%s", scheme, line->host, line->peer_port));
     set(z, "listen-peer-urls", listener(z, scheme, host, line->peer_port));
@@ -421,7 +440,8 @@ static void take_members(struct zoo_cfg *z)
     for (const struct property *at = z->settings.of; at < end; at++)
         found |= server_number(z, at->key, &number) && number == own;
     /* With one line, ZooKeeper runs standalone and needs no myid. */
-    if (!found && count == 1 && strcasecmp(get(z, "standaloneEnabled", ""), "false") != 0)
+    bool standalone = count == 1 && strcasecmp(get(z, "standaloneEnabled", ""), "false") != 0;
+    if (!found && standalone)
         return;
     if (!serve_resource(z->serve, problem == NULL)) /* it may still be provisioned */
         fail(z, myid, problem);
@@ -435,6 +455,9 @@ static void take_members(struct zoo_cfg *z)
         if (number == own) {
             if (wildcard && wildcards < count)
                 line.host = stored_host(z, line.host);
+            if (standalone && !wildcard && !is_on(z, "quorumListenOnAllIPs") &&
+                !is_this_machine(z, line.host))
+                z->foreign_host = line.host;
             set(z, "name", at->key);
             take_own_line(z, &line, scheme, wildcard);
         }
@@ -646,6 +669,14 @@ void serve_zoo_cfg_report(struct serve *s)
     if (serve_zoo_skips_acls(s))
         serve_warn(s, "setting", "skipACL",
                    "ACLs are not checked: every ZooKeeper client is super");
+    if (s->config.zookeeper.certificate_optional)
+        serve_warn(s, "setting", "ssl.clientAuth=want",
+                   "ZooKeeper's TLS ports admit clients without a certificate; to require one, set "
+                   "ssl.clientAuth=need");
+    if (z->foreign_host != NULL)
+        serve_warn(s, "host", z->foreign_host,
+                   "ignoring the host of the only server line, which is not this machine; the "
+                   "line's two ports listen on 127.0.0.1. Correct it before you add servers");
     for (size_t i = 0; i < z->settings.count; i++) {
         if (!z->settings.of[i].used)
             text_print(&s->ignored, "%s%s", s->ignored.size > 0 ? ", " : "", z->settings.of[i].key);
