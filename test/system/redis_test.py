@@ -65,7 +65,7 @@ def check_ports(check, member):
     check.equal("what is no request ends the connection, behind the answers before it",
                 list(map(code, typed(member.client_port, resp.encode("DEL none") + b"*1\r\n$999999999\r\n"))), [0, "ERR"])
     check.equal("what libraries ask first", list(map(code, Client(member.redis_port).send(
-        "HELLO 4", "SELECT 0", "SELECT 1", "CLIENT SETINFO LIB-NAME x", "CLIENT TRACKING on", "CLIENT SETNAME n",
+        "HELLO 4", "SELECT 0", "SELECT 16", "CLIENT SETINFO LIB-NAME x", "CLIENT TRACKING on", "CLIENT SETNAME n",
         "CLIENT GETNAME", "CONFIG GET x", "COMMAND", "ROLE", "WAIT 1 0", "AUTH x", "QUIT", "PING").rest())),
         ["NOPROTO", "+OK", "ERR", "+OK", "ERR", "+OK", "n", [], [], ["master", 0, []], 1, "WRONGPASS" if profile else "ERR", "+OK"])
 
@@ -150,6 +150,49 @@ def check_order(check, made):
     taken = clients[0].pipeline("XGROUP CREATE t g 0", "XREADGROUP GROUP g c STREAMS t >", "MULTI",
                                 *["XREADGROUP GROUP g c STREAMS t 0"] * 64, "EXEC")[-1]
     check.equal("its steps share what may be taken at once", sum(len(ids(one)) for one in taken), 4096)
+
+
+def check_databases(check, made):
+    c, listener = (Client(member.client_port) for member in made.members[:2])
+    listener.pipeline("SELECT 15", "SUBSCRIBE room")
+    check.equal("channels belong to no database", (c.pipeline("SELECT 1", "PUBLISH room m")[0], listener.read()),
+                ("+OK", ["message", "room", "m"]))
+    check("CLIENT INFO shows the database", " db=1 " in c("CLIENT INFO"))
+    check.equal("streams exist only in database 0", list(map(code, c.pipeline(
+        "XADD db 1 f v", "XLEN db", "FLUSHDB", "SELECT -1", "KEYS *", "SELECT 0", "XLEN db"))), ["ERR"] * 5 + ["+OK", 0])
+    check.equal("also after a SELECT in a transaction", list(map(code, c.pipeline(
+        "MULTI", "SELECT 1", "XADD db 1 f v", "EXEC", "XLEN db"))), ["+OK", "+QUEUED", "ERR", "EXECABORT", 0])
+    check.equal("which can return to database 0", c.pipeline("SELECT 1", "MULTI", "SELECT 0", "XADD db 1 f v", "EXEC", "DEL db")[-2:],
+                [["+OK", "1-0"], 1])
+
+
+def check_counts(check, made):
+    leader = made.leader()
+    members = sorted(made.members, key=lambda member: member is not leader)
+    askers, listeners = ([Client(member.client_port, 3) for member in members] for _ in "12")
+    names = [f"c{i}" for i in range(4000)]  # more than one bulletin holds
+
+    def await_counts(what, command, wanted):
+        cluster.wait_until(what, lambda: all(asker(command)[1::2] == wanted for asker in askers))
+    for listener in listeners:
+        listener("SUBSCRIBE all")
+    listeners[2]("SSUBSCRIBE all")
+    await_counts("every member counts all subscribers", "PUBSUB NUMSUB all none", [3, 0])
+    await_counts("and shard channels separately", "PUBSUB SHARDNUMSUB all", [1])
+    listeners[1]("UNSUBSCRIBE all")
+    await_counts("a subscriber that left is not counted", "PUBSUB NUMSUB all", [2])
+    listeners[0].send(["SUBSCRIBE", *names])
+    check.equal("many subscriptions are confirmed", [listeners[0].read()[1] for _ in names], names)
+    await_counts("and counted", ["PUBSUB", "NUMSUB", *names], [1] * len(names))
+    members[2].kill()
+    askers.pop()
+    await_counts("a dead member's subscribers are dropped", "PUBSUB NUMSUB all", [1])
+    start(members[2])
+    made.wait_ready()
+    askers.append(Client(members[2].client_port, 3))
+    await_counts("a restarted member learns the counts", ["PUBSUB", "NUMSUB", "all", *names], [1] * (len(names) + 1))
+    for client in askers + listeners:
+        client.close()
 
 
 def check_many_streams(check, port):
@@ -306,6 +349,8 @@ def check_no_quorum(check, made):
     listener("SUBSCRIBE news")
     unsure = Client(last.client_port)  # a login needs a quorum
     unsure("PING")
+    late = Client(last.client_port)
+    late("PING")
     stopped = Client(others[0].client_port).send("XREAD BLOCK 0 STREAMS s $")
     await_blocked(others[0], 1)
     check.equal("a member stops although a client waits", (others[0].stop(), stopped.rest()), (-signal.SIGTERM, []))
@@ -314,6 +359,9 @@ def check_no_quorum(check, made):
     check.equal("a member that is cut off closes subscribers", listener.rest(), [])
     check.equal("and sends others away", c.pipeline("XADD s * f v", "XLEN s", "SENTINEL get-master-addr-by-name any"),
                 [Error("TRYAGAIN no leader; nothing was changed")] * 2 + [Null("*")])
+    check.equal("a subscription that fails closes its connection", late.send("SUBSCRIBE news", "PING").rest(), [])
+    check.equal("also after a login that has failed for lack of a quorum", list(map(code, Client(last.client_port, user=None).send(
+        "AUTH app any", "SUBSCRIBE news", "QUIT").rest())), ["TRYAGAIN"])
     if cluster.LEVEL == "nightly":  # it takes as long as a request may
         check("a write that may still be applied says so", unsure.read().text.startswith("ERR outcome unknown"))
 
@@ -366,6 +414,8 @@ def test(run):
     check_later_commands(check, Client(made.members[1].client_port))
     check_waiting(check, made)
     check_order(check, made)
+    check_databases(check, made)
+    check_counts(check, made)
     check_many_streams(check, made.members[0].client_port)
     check_failover(check, made)
     for member in made.members[:cluster.by_level(1, 1, 2)]:

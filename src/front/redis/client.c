@@ -139,11 +139,28 @@ struct redis_request *redis_oldest(const struct redis_client *client)
     return container_of(client->begun.next, struct redis_request, link);
 }
 
+static bool failed_with(const struct redis_request *request, const char *code)
+{
+    return request->error != NULL && strncmp(request->error, code, strlen(code)) == 0;
+}
+
+/* Libraries subscribe again after a disconnect, but not after an error. So a subscription that
+ * fails for a temporary reason closes the connection, also if that reason has failed its login. */
+static bool leaves_deaf(const struct redis_request *request)
+{
+    return request->command != NULL && request->command->run == redis_subscribe &&
+           (failed_with(request, "TRYAGAIN") ||
+            (request->client->login_deferred && failed_with(request, "NOAUTH")));
+}
+
 void redis_send(struct redis_request *request)
 {
     struct redis_client *client = request->client;
     struct resp *out = &client->front->out;
-    if (request->hangs_up) {
+    if (has_flag(request, REDIS_NO_AUTH))
+        client->login_deferred = failed_with(request, "TRYAGAIN") ||
+                                 (client->login_deferred && failed_with(request, "NOAUTH"));
+    if (request->hangs_up || leaves_deaf(request)) {
         call_finish(client->call);
         return;
     }
@@ -407,6 +424,14 @@ static bool can_pipeline(const struct redis_client *client)
            client->call->input_held < BEGUN_BYTES_MAX && !input_full(client->call->stream.session);
 }
 
+/* Channels belong to no database, and FLUSHALL covers all. */
+static bool uses_database(const struct redis_request *request)
+{
+    redis_plan_fn *plan = request->command->plan;
+    return has_flag(request, REDIS_READ) ||
+           (plan != NULL && plan != redis_publish && !word_is(request->words[0], "flushall"));
+}
+
 static bool is_admitted(struct redis_request *request)
 {
     struct redis_client *client = request->client;
@@ -415,6 +440,10 @@ static bool is_admitted(struct redis_request *request)
     if (client->subscribed > 0 && !client->version3 && !has_flag(request, REDIS_SUBSCRIBED))
         redis_fail(request, "ERR Can't execute '%n': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING "
                             "/ QUIT / RESET are allowed in this context");
+    uint8_t database = client->multi.open ? client->multi.database : client->database;
+    if (request->error == NULL && database != 0 && uses_database(request))
+        redis_fail(request, "ERR '%n' works only in database 0, where Synod keeps all streams: use "
+                            "SELECT 0, or /0 in the URL");
     return request->error == NULL;
 }
 
@@ -664,6 +693,7 @@ struct front_protocol *redis_front_new(struct mem *mem)
     list_init(&front->connections);
     map_init(&front->client_by_id, mem);
     list_init(&front->channels);
+    tally_init(&front->tally, mem);
     sentinel_init(&front->sentinel);
     return &front->protocol;
 }

@@ -243,7 +243,7 @@ static void write_line(const struct redis_client *client, struct resp *out)
                client->multi.open ? "x" : "", is_blocked(client) ? "b" : "",
                client->no_evict ? "e" : "", client->no_touch ? "T" : "");
     text_add(&text, text.size == flags_begin ? "N" : "");
-    text_print(&text, " db=0 sub=%u psub=%u ssub=%u multi=%d watch=0",
+    text_print(&text, " db=%u sub=%u psub=%u ssub=%u multi=%d watch=0", client->database,
                client->subscribed_to[CHANNEL_PLAIN], client->subscribed_to[CHANNEL_PATTERN],
                client->subscribed_to[CHANNEL_SHARD],
                client->multi.open ? (int)client->multi.count : -1);

@@ -2,6 +2,7 @@
 #include "front/redis/internal.h"
 
 #define DEFAULT_USER "default" /* for AUTH with only a password */
+#define DATABASES 16
 #define MILLION 1000000u
 
 static const char wrong_password[] =
@@ -114,9 +115,23 @@ void redis_ping(struct redis_request *request, struct resp *out)
     }
 }
 
+static uint8_t word_database(struct redis_request *request, uint8_t otherwise)
+{
+    uint64_t database = word_within(request, 0, DATABASES - 1, "ERR DB index is out of range");
+    return request->error == NULL ? (uint8_t)database : otherwise;
+}
+
+uint8_t redis_selected(struct redis_request *request, uint8_t otherwise)
+{
+    request->at = 1;
+    uint8_t database = word_database(request, otherwise);
+    request->error = NULL;
+    return database;
+}
+
 void redis_select(struct redis_request *request, struct resp *out)
 {
-    (void)word_within(request, 0, 0, "ERR DB index is out of range");
+    request->client->database = word_database(request, request->client->database);
     resp_status(out, "OK");
 }
 
@@ -140,6 +155,7 @@ void redis_reset(struct redis_request *request, struct resp *out)
     pubsub_leave(client);
     buffer_release(&client->name);
     client->version3 = client->silent = client->no_evict = client->no_touch = false;
+    client->database = 0;
     access_log_out(client->call);
     resp_status(out, "RESET");
 }

@@ -11,6 +11,7 @@
 #include "front/redis/front.h"
 #include "front/redis/resp.h"
 #include "front/redis/sentinel.h"
+#include "front/redis/tally.h"
 #include "front/server/call.h"
 #include "service/stream/local/waiting.h"
 
@@ -61,6 +62,7 @@ struct redis_front {
     void *channels_by_name;
     struct list channels; /* channels and patterns that have subscribers */
     uint32_t patterns;    /* among them */
+    struct tally tally;
     struct sentinel sentinel;
     struct redis_cursor cursors[REDIS_CURSORS];
     struct redis_poll polls[REDIS_POLLS]; /* a cache: a collision replaces the older poll */
@@ -76,9 +78,10 @@ enum channel_kind {
 /* A transaction, from MULTI until the reply to EXEC. */
 struct redis_multi {
     struct list steps;
-    bool open;      /* requests are queued */
-    bool aborted;   /* one of them was refused */
-    bool answering; /* the header of EXEC's reply was written */
+    bool open;        /* requests are queued */
+    bool aborted;     /* one of them was refused */
+    bool answering;   /* the header of EXEC's reply was written */
+    uint8_t database; /* as the queued requests leave it */
     uint32_t count;
     uint32_t large;     /* steps with REDIS_LARGE */
     uint32_t in_flight; /* commands without a result */
@@ -92,9 +95,11 @@ struct redis_client {
     struct list link;
     uint64_t id;
     bool version3;
-    bool ending;     /* the client has half-closed the connection */
-    bool silent;     /* CLIENT REPLY OFF */
-    uint8_t skipped; /* CLIENT REPLY SKIP: replies to omit */
+    uint8_t database;    /* SELECT; streams exist only in 0 */
+    bool login_deferred; /* its last login got TRYAGAIN */
+    bool ending;         /* the client has half-closed the connection */
+    bool silent;         /* CLIENT REPLY OFF */
+    uint8_t skipped;     /* CLIENT REPLY SKIP: replies to omit */
     /* Sent as an error before closing; "": close silently; NULL: stay open. */
     const char *closing;
 
@@ -306,6 +311,8 @@ void redis_look_up(struct redis_request *request);
 redis_run_fn redis_hello, redis_auth, redis_ping, redis_echo, redis_select, redis_quit, redis_reset,
     redis_hang_up, redis_time, redis_info, redis_wait, redis_command, redis_config_get,
     redis_config_set;
+/* The database that a SELECT names; `otherwise` if it is not valid. Sets no error. */
+uint8_t redis_selected(struct redis_request *request, uint8_t otherwise);
 /* Microseconds since 1970, by this machine's clock. */
 uint64_t redis_wall_us(void);
 

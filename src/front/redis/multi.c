@@ -19,6 +19,8 @@ void redis_multi(struct redis_request *request, struct resp *out)
 {
     if (request->client->multi.open)
         redis_fail(request, "ERR MULTI calls can not be nested");
+    else
+        request->client->multi.database = request->client->database;
     request->client->multi.open = true;
     resp_status(out, "OK");
 }
@@ -51,6 +53,8 @@ void multi_queue(struct redis_request *request)
         multi->aborted = true;
         return;
     }
+    if (request->command->run == redis_select)
+        multi->database = redis_selected(request, multi->database);
     resp_status(redis_out(client), "QUEUED");
     redis_send(request);
     request->queued = true;

@@ -177,7 +177,7 @@ static void announce(struct redis_front *front)
 
 /* --- Connections to a former master ----------------------------------------------------------- */
 
-/* PUBLISH and PUBSUB count local subscribers, so Sentinel clients must all be on one member. */
+/* PUBLISH counts local subscribers, so Sentinel clients must all be on one member. */
 static void move_clients(struct redis_front *front)
 {
     struct sentinel *sentinel = &front->sentinel;
@@ -225,6 +225,7 @@ void redis_front_start(struct front_protocol *protocol, struct front *carrier, u
     front->sentinel.gossip.own = (struct redis_ports){.of = {port, tls_port}};
     front->sentinel.loopback = *loopback;
     gossip_start(front);
+    tally_start(&front->tally, carrier);
     on_check(&front->sentinel.timer);
 }
 
@@ -238,4 +239,5 @@ void redis_front_stop(struct front_protocol *protocol)
     front->sentinel.running = false;
     timer_clear(front_timers(front->carrier), &front->sentinel.timer);
     gossip_stop(front);
+    tally_stop(&front->tally);
 }

@@ -15,6 +15,8 @@ struct channel {
     struct list link;
     struct list subscribers;
     uint32_t count;
+    uint32_t confirmed;   /* among them */
+    struct tally_row row; /* unused for a pattern */
     enum channel_kind kind;
     struct bytes name; /* stored after this structure */
 };
@@ -57,6 +59,7 @@ static struct channel *channel_open(struct redis_front *front, enum channel_kind
     channel = mem_zero(front->mem, sizeof *channel + name.size);
     channel->kind = kind;
     channel->name = bytes_of(memcpy(channel + 1, name.data, name.size), name.size);
+    channel->row.id = tally_id(name, kind == CHANNEL_SHARD);
     front->patterns += kind == CHANNEL_PATTERN;
     list_init(&channel->subscribers);
     list_push(&front->channels, &channel->link);
@@ -102,6 +105,21 @@ static size_t subscriber_weight(struct bytes name)
     return 2 * (sizeof(struct subscriber) + name.size);
 }
 
+static void set_confirmed(struct subscriber *subscriber, bool confirmed)
+{
+    struct redis_client *client = subscriber->client;
+    struct channel *channel = subscriber->channel;
+    bool was = subscriber->confirmed;
+    if (was == confirmed)
+        return;
+    subscriber->confirmed = confirmed;
+    client->subscribed = client->subscribed + confirmed - was;
+    client->subscribed_to[channel->kind] = client->subscribed_to[channel->kind] + confirmed - was;
+    channel->confirmed = channel->confirmed + confirmed - was;
+    if (channel->kind != CHANNEL_PATTERN)
+        tally_set(&client->front->tally, &channel->row, channel->confirmed);
+}
+
 static void subscriber_free(struct subscriber *subscriber)
 {
     struct redis_client *client = subscriber->client;
@@ -109,8 +127,7 @@ static void subscriber_free(struct subscriber *subscriber)
     struct channel *channel = subscriber->channel;
     if (!subscriber->local)
         stream_unsubscribe(front->carrier->replica, &subscriber->subscription);
-    client->subscribed -= subscriber->confirmed;
-    client->subscribed_to[channel->kind] -= subscriber->confirmed;
+    set_confirmed(subscriber, false);
     if (channel->kind == CHANNEL_PATTERN)
         call_return_shared(client->call, 1);
     (void)map_take(&client->subscription_of, (uintptr_t)channel);
@@ -192,9 +209,7 @@ static void subscribe_step(struct redis_request *request)
     for (uint32_t i = 1; i < request->count; i++) {
         struct subscriber *subscriber = subscriber_find(request, request->words[i]);
         if (request->error == NULL) {
-            client->subscribed += !subscriber->confirmed;
-            client->subscribed_to[kind_of(request)] += !subscriber->confirmed;
-            subscriber->confirmed = true;
+            set_confirmed(subscriber, true);
             confirm(request, &request->words[i], subscription_count(request), out);
         } else if (subscriber != NULL && !subscriber->confirmed) {
             subscriber_free(subscriber);
@@ -334,11 +349,13 @@ void redis_pubsub_numsub(struct redis_request *request, struct resp *out)
     resp_header(out, RESP_ARRAY, 2 * (int64_t)words_left(request));
     while (words_left(request) > 0 && redis_spend(request, REDIS_WORK_SEARCH)) {
         struct bytes name = word_next(request);
-        const struct channel *channel =
-            channel_find(request->client->front, kind_of(request), name);
+        struct redis_front *front = request->client->front;
+        const struct channel *channel = channel_find(front, kind_of(request), name);
+        uint64_t id = tally_id(name, kind_of(request) == CHANNEL_SHARD);
         (void)redis_allowed(request, redis_readable(request, name));
         resp_bulk(out, name);
-        resp_count(out, channel == NULL ? 0 : channel->count);
+        resp_count(out,
+                   (channel == NULL ? 0 : channel->confirmed) + tally_elsewhere(&front->tally, id));
     }
 }
 

@@ -119,7 +119,7 @@ void dispatch_message(void *owner, uint16_t from, struct bytes header, struct bl
     if (report && message.inner.size == 0)
         probes_on_message(r, index, &message, blob_bytes(entry));
     else if (report)
-        status_on_report(r, index, &message);
+        status_on_report(r, index, &message, blob_bytes(entry));
     if (status != STATUS_OK || message.kind == MESSAGE_REPORT)
         return;
     bool handshake = message.kind == MESSAGE_HANDSHAKE && index >= 0;

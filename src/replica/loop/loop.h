@@ -4,6 +4,7 @@
 #ifndef SYNOD_REPLICA_LOOP_H
 #define SYNOD_REPLICA_LOOP_H
 
+#include "replica/bulletin.h"
 #include "replica/internal.h"
 
 #define DIVERGED_TEXT                                                                              \
@@ -58,6 +59,8 @@ struct loop {
     uint64_t missed_lsn;                          /* became durable while installing; 0: none */
     struct missed_link missed_links[MEMBERS_MAX]; /* by index; NODE_NONE: no change */
     struct slow slow;
+    void *bulletin_owner;
+    bulletin_fn on_bulletin;
 };
 
 /* --- engine.c: creating and freeing the engine ------------------------------------------------ */
@@ -125,7 +128,8 @@ void install_on_loaded(void *owner, enum status status, const struct snapshot_in
 /* --- status.c --------------------------------------------------------------------------------- */
 
 /* MESSAGE_REPORT from the member at this index. */
-void status_on_report(struct replica *r, int index, const struct message *message);
+void status_on_report(struct replica *r, int index, const struct message *message,
+                      struct bytes payload);
 
 /* --- dispatch.c: the world's events about peers; `owner` is the replica ----------------------- */
 

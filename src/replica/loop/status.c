@@ -16,6 +16,8 @@
 #include "replica/storage/storage.h"
 
 #define WALL_MS_MAX (UINT64_C(1) << 52)
+/* Marks a report whose payload is a bulletin. Earlier releases drop it for its impossible time. */
+#define WALL_MS_BULLETIN UINT64_MAX
 
 /* NULL if the node is not a member, or has not reported. */
 static const struct replica_contact *contact_with(const struct replica *r, uint16_t node)
@@ -42,12 +44,34 @@ void replica_report(struct replica *r, struct bytes report)
     }
 }
 
-void status_on_report(struct replica *r, int index, const struct message *message)
+void replica_on_bulletin(struct replica *r, void *owner, bulletin_fn listener)
+{
+    r->loop->bulletin_owner = owner;
+    r->loop->on_bulletin = listener;
+}
+
+void replica_bulletin(struct replica *r, struct bytes body)
+{
+    struct blob *payload = blob_copy(r->mem, body);
+    for (uint32_t i = 0; i < r->era.configuration.count && !r->failed; i++) {
+        uint16_t node = r->era.configuration.members[i].node;
+        struct message message = {
+            .kind = MESSAGE_REPORT, .wall_ms = WALL_MS_BULLETIN, .inner = bytes_text("b")};
+        if (node != r->self && metadata_of(r, node).cluster_version >= REPORT_CLUSTER_VERSION)
+            replica_send(r, node, &message, payload);
+    }
+    blob_drop(payload);
+}
+
+void status_on_report(struct replica *r, int index, const struct message *message,
+                      struct bytes payload)
 {
     struct contact *contact = &r->loop->contacts[index];
     struct replica_contact *known = &contact->known;
     uint16_t node = r->era.configuration.members[index].node;
     uint64_t now = replica_now(r);
+    if (message->wall_ms == WALL_MS_BULLETIN && r->loop->on_bulletin != NULL)
+        r->loop->on_bulletin(r->loop->bulletin_owner, members_id(r, node), payload);
     if (message->inner.size > REPORT_SIZE_MAX || message->wall_ms > WALL_MS_MAX)
         return;
     if (contact->node != node)
