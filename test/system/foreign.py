@@ -144,6 +144,17 @@ def ioredis():
     return ["node", os.path.join(folder, "client.js")]
 
 
+def socketio():
+    folder = make("socketio", ["npm", "node"], "npm install --no-audit --no-fund --ignore-scripts --prefix . socket.io@4.8.4 "
+                  "socket.io-client@4.8.4 @socket.io/redis-adapter@8.3.0 ioredis@6.2.0")
+    return ["node", os.path.join(folder, "servers.js")]
+
+
+def faststream():
+    folder = make("faststream", ["pip"], "test -d lib/faststream || pip install -q --target lib 'faststream[redis]==0.7.8'")
+    return ["env", f"PYTHONPATH={folder}/lib", "python3", os.path.join(folder, "app.py")]
+
+
 def sentinel_python(debian=False):
     return ["env", f"PYTHONPATH={'' if debian else redis_py_source()}", "/usr/bin/python3", os.path.join(SOURCES, "sentinel/redis_py.py")]
 
