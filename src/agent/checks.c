@@ -33,18 +33,19 @@ static void on_result(void *owner, const struct probe_result *result)
                                        .output = first || check->output.size > 0
                                                      ? buffer_bytes(&check->output)
                                                      : bytes_text("none")};
-    const struct consul_command report = {.status = result->status, .output = result->output};
     probe_history_add(&runner->history, result->status);
+    enum consul_health status = probe_status(&known, &runner->history, result->status);
+    const struct consul_command report = {.status = status, .output = result->output};
     if (!first &&
         !probe_worth_reporting(&known, PROBE_ROLE_ONLY, &runner->history, &report, agent_now()))
         return;
-    if (first || check->status != result->status)
-        agent_log(runner->agent, result->status == CONSUL_PASSING ? LOG_INFO : LOG_WARN,
+    if (first || check->status != status)
+        agent_log(runner->agent, status == CONSUL_PASSING ? LOG_INFO : LOG_WARN,
                   "a check has a new status", "check", "%s is %s: %.*s",
-                  (const char *)check->id.data, consul_health_names[result->status],
+                  (const char *)check->id.data, consul_health_names[status],
                   (int)min_u64(result->output.size, 256), (const char *)result->output.data);
     runner->history.output_ms = agent_now() + PROBE_OUTPUT_PERIOD_MS;
-    check->status = result->status;
+    check->status = status;
     buffer_clear(&check->output);
     buffer_append(&check->output, result->output);
     check->measured = check->unreported = true;

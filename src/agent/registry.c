@@ -269,8 +269,8 @@ bool entries_decode_all(struct agent *agent, json_t *records, struct list *batch
     bool valid = true;
     arena_init(&arena, agent->mem);
     for (size_t i = 0; valid && i < json_array_size(records); i++) {
-        struct decoder d = {.arena = &arena};
         json_t *record = json_array_get(records, i);
+        struct decoder d = {.arena = &arena, .restored = json_object_get(record, "Source") == NULL};
         valid = entries_decode(agent, &d, record, batch) ||
                 text_fail(error, "%s: %s", source_of(record), d.error);
         arena_reset(&arena);

@@ -151,6 +151,34 @@ def reloads(run, check, member):
     check.equal("SIGTERM gives exit code 0", agent.process.wait(60), 0)
 
 
+def newer_fields(run, check, member):
+    """Fields that Consul 1.7.3 lacks, in a file and in a registration that an earlier release saved without validation."""
+    agent = Agent(run, "newer")
+    healthy = agent.home / "healthy"
+    healthy.touch()
+    agent.write("a.hcl", f"""enable_local_script_checks = true
+        service {{ name = "socket" socket_path = "/run/a.sock" }}
+        service {{ name = "multi" ports = [{{ name = "a" port = 1 }}, {{ name = "b" port = 2 default = true }}]
+          check {{ args = ["test", "-e", "{healthy}"] interval = "1s" failures_before_warning = 1 failures_before_critical = 999 }} }}""")
+    agent.spawn("--join", member.consul_address)
+    agent.wait_services(socket=0, multi=2)
+    services = agent.http.get("agent/services").json()
+    check.equal("ports and socket_path are kept", ([port["Name"] for port in services["multi"]["Ports"]], services["socket"]["SocketPath"]),
+                (["a", "b"], "/run/a.sock"))
+    for status in ("passing", "warning"):
+        agent.wait(f"the check is {status}", lambda status=status: [
+            one["Status"] for one in member.http.get("health/checks/multi").json()] == [status])
+        healthy.unlink(missing_ok=True)
+    check.equal("a service is registered", agent.http.put("agent/service/register", {"Name": "old", "Port": 3, "Extra": [1]}).status, 200)
+    agent.process.terminate()
+    agent.process.wait(60)
+    saved = agent.home / "data/registrations.json"
+    saved.write_text(saved.read_text().replace('"Extra"', '"Namespace":"team","Ports"'))
+    agent.spawn("--join", member.consul_address)
+    agent.wait_services(socket=0, multi=2, old=3)
+    agent.process.terminate()
+
+
 def settings(run, check, member):
     agent = Agent(run, "settings")
     join = f'retry_join = ["http://{member.consul_address}"]\n'
@@ -222,7 +250,7 @@ def dev(run, check, victim, number, code):
 def test(run):
     check = cluster.Checks()
     member = consul_cluster.Synod(run, 1).start().members[0]
-    for part in same_as_consul, reloads, settings, tokens:
+    for part in same_as_consul, reloads, newer_fields, settings, tokens:
         try:
             part(run, check, member)
         except cluster.Unavailable as reason:

@@ -230,9 +230,34 @@ def unsupported(check, client):
             ("GET", "kv/a?ns=team", None, "namespaces"), ("GET", "query", None, "prepared queries"),
             ("PUT", "snapshot", None, "synod snapshot restore"),
             ("PUT", "agent/check/register", {"Name": "a", "Args": ["true"], "Interval": "1s"}, "Args"),
+            ("PUT", "agent/service/register", {"Name": "a", "Namespace": "team"}, "Namespace"),
+            ("PUT", "agent/check/register", {"Name": "a", "TTL": "1s", "Partition": "team"}, "Partition"),
+            ("PUT", "catalog/register", {"Node": "a", "Address": "a", "Partition": "team"}, "Partition"),
+            ("PUT", "catalog/register", {"Node": "a", "Address": "a", "Service": {"Service": "a", "PeerName": "b"}}, "PeerName"),
+            ("PUT", "catalog/register", {"Node": "a", "Address": "a", "Check": {"Name": "a", "Definition": {"SessionName": "b"}}},
+             "SessionName"),
             ("PUT", "txn", [{"Node": {"Verb": "get"}}], "only KV")):
         reply = client.request(method, path, body)
         check(f"{method} {path} gets 501", reply.status == 501 and word in reply.text, reply)
+
+
+def listeners(check, client):
+    """Named ports and socket paths come back from discovery."""
+    ports = [{"Name": "metrics", "Port": 9090, "Default": False}, {"Name": "http", "Port": 8080, "Default": True}]
+    wanted = {"Port": 8080, "Ports": ports, "SocketPath": "/run/a.sock", "TaggedAddresses": {"wan": {"Address": "a", "Port": 1}}}
+    body = {**wanted, "Name": "multi", "Port": 0, "Namespace": "default"}
+    check.equal("a service may have named ports", client.put("agent/service/register", body).status, 200)
+    for prefix, service in (("", client.get("agent/service/multi").json()), ("Service", client.get("catalog/service/multi").json()[0]),
+                            ("", client.get("health/service/multi?filter=Service.SocketPath+matches+sock").json()[0]["Service"])):
+        check.equal("discovery returns them", {name: service.get(prefix + name) for name in wanted}, wanted)
+    for fields, word in (({"Port": 1}, "differs"), ({"Ports": ports[:1]}, "Default"), ({"Ports": [8080]}, "object"),
+                         ({"Ports": [ports[1], {**ports[1], "Name": "b"}]}, "Default"), ({"Ports": ports * 2}, "different Name"),
+                         ({"Ports": [{"Name": "a", "Default": True}]}, "above 0"), ({"Ports": ports * 33}, "64")):
+        reply = client.put("agent/service/register", {**body, **fields})
+        check(f"invalid ports get 400 with {word}", reply.status == 400 and word in reply.text, reply)
+    client.put("agent/service/deregister/multi")
+    reply = client.put("catalog/register", {"Node": "a", "Address": "a", "Check": {"Name": "c", "Node": "b"}})
+    check("the check of another node is refused", reply.status == 500 and "does not match" in reply.text, reply)
 
 
 def bounds(check, member):
@@ -277,6 +302,7 @@ def test(run):
     no_quorum(check, made)
     paused_member(check, made)
     nodes(check, made)
+    listeners(check, made.members[0].http)
     bounds(check, made.members[0])
     restored(run, check, made)
     quota(check, transports(run, check))

@@ -266,10 +266,13 @@ def thresholds(check, client, mock):
     index = reaches(client, "flaky", "passing")["ModifyIndex"]
     must_register(client, "fresh", HTTP=f"{mock.url}/fresh", SuccessBeforePassing=1000)
     check("the first result of a new check counts at once", bool(reaches(client, "fresh", "passing")))
+    mock.statuses["/ailing"] = [200, 500]
+    must_register(client, "ailing", HTTP=f"{mock.url}/ailing", FailuresBeforeWarning=1, FailuresBeforeCritical=1000)
     mock.statuses["/rising"] = [500, 200]
     must_register(client, "rising", HTTP=f"{mock.url}/rising", SuccessBeforePassing=3)
     reaches(client, "rising", "passing")
     check("SuccessBeforePassing delays passing", len(mock.seen("/rising")) >= 4)
+    check("FailuresBeforeWarning makes a failing check warn", bool(reaches(client, "ailing", "warning")))
     cluster.wait_until("six probes", lambda: len(mock.seen("/flaky")) >= 6)
     check.equal("FailuresBeforeCritical counts consecutive failures", checks(client)["flaky"]["ModifyIndex"], index)
 

@@ -189,7 +189,7 @@ static const struct field check_fields[FIELDS_MAX] = {
     {"shell", "Shell", as_string},
     {"alias_node", "AliasNode", as_string},
     {"alias_service", "AliasService", as_string},
-    {"failures_before_warning", "failures_before_warning", as_ignored},
+    {"failures_before_warning", "FailuresBeforeWarning", as_number},
     {"output_max_size", "output_max_size", as_ignored},
     {"namespace", "namespace", as_ignored},
     {"partition", "partition", as_ignored},
@@ -253,6 +253,22 @@ static bool as_addresses(const struct translation *t, const struct hcl_node *nod
     return convert_entries(t, node, as_address, child_of(object, name, json_object));
 }
 
+static bool as_ports(const struct translation *t, const struct hcl_node *node, json_t *object,
+                     const char *name)
+{
+    static const struct field fields[] = {{"name", "Name", as_string},
+                                          {"port", "Port", as_number},
+                                          {"default", "Default", as_bool},
+                                          {0}};
+    for (const struct hcl_node *at = NULL; (at = hcl_next(node, at)) != NULL;) {
+        json_t *port = allocated(json_object());
+        json_array_append_new(child_of(object, name, json_array), port);
+        if (!convert_fields(t, at, fields, port))
+            return false;
+    }
+    return true;
+}
+
 /* The agent refuses the service mesh, so the contents of its blocks do not matter. */
 static bool as_mesh(const struct translation *t, const struct hcl_node *node, json_t *object,
                     const char *name)
@@ -276,6 +292,7 @@ static const struct field service_fields[FIELDS_MAX] = {
     {"tags", "Tags", as_strings},
     {"address", "Address", as_string},
     {"port", "Port", as_number},
+    {"ports", "Ports", as_ports},
     {"meta", "Meta", as_map},
     {"tagged_addresses", "TaggedAddresses", as_addresses},
     {"weights", "Weights", as_weights},
@@ -286,7 +303,7 @@ static const struct field service_fields[FIELDS_MAX] = {
     {"kind", "Kind", as_string},
     {"connect", "Connect", as_connect},
     {"proxy", "proxy", as_ignored},
-    {"socket_path", "socket_path", as_ignored},
+    {"socket_path", "SocketPath", as_string},
     {"locality", "locality", as_ignored},
     {"namespace", "namespace", as_ignored},
     {"partition", "partition", as_ignored},

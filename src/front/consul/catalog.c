@@ -154,8 +154,10 @@ static bool node_given(struct query *query, struct bytes datacenter, struct byte
 }
 
 /* Nothing runs such a check. It keeps its status until it is registered again. */
-static bool decode_manual_check(struct decoder *d, json_t *object, struct consul_check *check)
+static bool decode_manual_check(struct decoder *d, json_t *object, struct bytes node,
+                                struct consul_check *check)
 {
+    struct bytes own_node = decode_string(d, object, "Node");
     struct bytes status = decode_string(d, object, "Status");
     *check = (struct consul_check){.id = decode_string(d, object, "CheckID"),
                                    .name = decode_string(d, object, "Name"),
@@ -164,8 +166,16 @@ static bool decode_manual_check(struct decoder *d, json_t *object, struct consul
                                    .output = decode_output(d, object),
                                    .status = CONSUL_CRITICAL};
     check->id = check->id.size > 0 ? check->id : check->name;
-    if (!decode_done(d))
+    if (!decode_done(d) || !decode_scope(d, object))
         return false;
+    if (own_node.size > 0 && !consul_same_name(own_node, node))
+        return query_fail_with(d->query, ERROR_500,
+                               "The check's Node %q does not match the registration's. Register "
+                               "the check with its own node.",
+                               own_node);
+    if (json_string_length(decode_find(decode_find(object, "Definition"), "SessionName")) > 0)
+        return query_fail(d->query, ERROR_501,
+                          "Synod does not implement checks with SessionName. Use a TTL check.");
     if (check->id.size == 0)
         return query_fail(d->query, ERROR_500, "Must provide CheckID or Name");
     return status.size == 0 || consul_health_parse(status, &check->status) ||
@@ -196,7 +206,8 @@ static void put_register(struct query *query, struct decoder *d)
                                      .keeps_node = decode_bool(d, root, "SkipNodeUpdate"),
                                      .instance = service != NULL ? &instance : NULL};
     struct check_list list;
-    if (!decode_check_list(d, root, &list) || !node_given(query, datacenter, node.name))
+    if (!decode_check_list(d, root, &list) || !decode_scope(d, root) ||
+        !node_given(query, datacenter, node.name))
         return;
     if (node.address.size == 0 && !command.keeps_node) {
         (void)query_fail(query, ERROR_500, "Must provide address if SkipNodeUpdate is not set");
@@ -205,7 +216,7 @@ static void put_register(struct query *query, struct decoder *d)
     if (service != NULL && !decode_instance(d, service, "Service", &instance))
         return;
     for (uint32_t i = 0; i < list.count; i++) {
-        if (!decode_manual_check(d, list.objects[i], &list.checks[i]))
+        if (!decode_manual_check(d, list.objects[i], node.name, &list.checks[i]))
             return;
         stamp_definition(&list.checks[i], node.name);
     }

@@ -18,6 +18,7 @@ struct decoder {
     struct bytes body;
     json_t *root;
     char error[256]; /* empty: none */
+    bool restored;   /* an agent's saved registration, perhaps accepted by an earlier release */
 };
 
 struct decoder decoder_of(struct query *query, struct bytes body);

@@ -11,6 +11,7 @@
 #define TIMEOUT_MS_DEFAULT 10000u
 #define SCRIPT_TIMEOUT_MS_DEFAULT 30000u
 #define DEREGISTER_MS_MIN 60000u
+#define PORTS_MAX 64u
 
 /* An agent runs its checks itself, and applies its own address guard. */
 static bool is_for_agent(const struct decoder *d)
@@ -21,6 +22,29 @@ static bool is_for_agent(const struct decoder *d)
 static bool refuse_size(struct decoder *d)
 {
     return decode_refuse(d, ERROR_400, consul_errors.of_refusal(REFUSAL_CONSUL_INVALID).text);
+}
+
+/* The decoder for fields that earlier releases ignored. An error in one must not keep an agent from
+ * starting with its saved registrations, so it then goes to `spare`. */
+static struct decoder *unless_restored(struct decoder *d, struct decoder *spare)
+{
+    *spare = *d;
+    return d->restored ? spare : d;
+}
+
+/* Ignoring one of these fields would mix the instances of different scopes. */
+bool decode_scope(struct decoder *d, json_t *object)
+{
+    static const char *const fields[] = {"Namespace", "Partition", "PeerName"};
+    for (size_t i = 0; i < COUNT_OF(fields) && !d->restored; i++) {
+        struct bytes value = json_bytes(decode_find(object, fields[i]));
+        if (value.size > 0 && !bytes_is(value, "default"))
+            return decode_refuse_with(d, ERROR_501,
+                                      "Synod does not implement namespaces, partitions or peering. "
+                                      "Remove the field %s.",
+                                      bytes_text(fields[i]));
+    }
+    return true;
 }
 
 struct bytes decode_joined(struct decoder *d, const char *before, struct bytes middle,
@@ -80,33 +104,86 @@ struct bytes decode_output(struct decoder *d, json_t *object)
 
 /* --- Services --------------------------------------------------------------------------------- */
 
-static void add_tagged(struct decoder *d, struct packed *list, const char *name,
+static void add_tagged(struct decoder *d, struct packed *list, struct bytes name,
                        struct bytes address, uint64_t port)
 {
     char digits[8];
     snprintf(digits, sizeof digits, "%u", (uint16_t)port);
-    packed_add(d, list, bytes_text(name));
+    packed_add(d, list, name);
     packed_add(d, list, address);
     packed_add(d, list, bytes_text(digits));
 }
 
+/* Adds the named ports to `list`. The default one becomes the instance's port. */
+static void decode_ports(struct decoder *d, json_t *object, struct consul_instance *instance,
+                         struct packed *list)
+{
+    json_t *ports = decode_field(d, object, "Ports", JSON_ARRAY);
+    struct bytes names[PORTS_MAX];
+    size_t defaults = 0;
+    if (json_array_size(ports) > PORTS_MAX) {
+        decode_fail(d, "Ports", "may have 64 items");
+        return;
+    }
+    for (size_t i = 0; i < json_array_size(ports); i++) {
+        json_t *one = decode_as(d, json_array_get(ports, i), JSON_OBJECT, "each of Ports");
+        uint32_t port = (uint32_t)decode_number(d, one, "Port", UINT16_MAX);
+        bool is_default = decode_bool(d, one, "Default");
+        const char *prefix = is_default ? CONSUL_TAGGED_DEFAULT_PORT : CONSUL_TAGGED_PORT;
+        names[i] = decode_string(d, one, "Name");
+        if (!consul_name_valid(names[i], CONSUL_NAME_MAX) || port == 0) {
+            decode_fail(d, "each of Ports", "needs a Name of up to 512 bytes, and a Port above 0");
+            return;
+        }
+        for (size_t j = 0; j < i; j++) {
+            if (bytes_equal(names[i], names[j]))
+                decode_fail(d, "each of Ports", "needs a different Name");
+        }
+        if (is_default && defaults++ == 0 && instance->port == 0)
+            instance->port = port;
+        else if (is_default && defaults == 1 && instance->port != port)
+            decode_fail(d, "Port", "differs from the default of Ports; omit it");
+        add_tagged(d, list, decode_joined(d, prefix, names[i], ""), BYTES_EMPTY, port);
+    }
+    if (json_array_size(ports) > 0 && defaults != 1)
+        decode_fail(d, "exactly one of Ports", "must have Default set to true");
+}
+
+/* The tagged addresses that stand for Ports and SocketPath (encode.h). */
+static struct packed decode_listeners(struct decoder *d, json_t *object,
+                                      struct consul_instance *instance)
+{
+    struct packed list = {0};
+    struct bytes path = decode_string(d, object, "SocketPath");
+    if (path.size > CONSUL_NAME_MAX)
+        decode_fail(d, "SocketPath", "may have 512 bytes");
+    else if (path.size > 0)
+        add_tagged(d, &list, bytes_text(CONSUL_TAGGED_SOCKET), path, 0);
+    decode_ports(d, object, instance, &list);
+    return list;
+}
+
 /* Consul's agent adds the service's own IP address under two names. */
 static struct bytes decode_tagged(struct decoder *d, json_t *object, bool agent,
-                                  const struct consul_instance *instance)
+                                  struct consul_instance *instance)
 {
     static const char *const implied[2][2] = {{"lan_ipv6", "wan_ipv6"}, {"lan_ipv4", "wan_ipv4"}};
     json_t *map = decode_field(d, object, "TaggedAddresses", JSON_OBJECT);
-    struct packed list = {0};
+    struct packed list =
+        decode_listeners(unless_restored(d, &(struct decoder){0}), object, instance);
+    bool has_listeners = list.bytes.size > 0;
     struct consul_ip ip;
     for (const char **name = decode_names(d, map); *name != NULL; name++) {
         json_t *one = decode_as(d, json_object_get(map, *name), JSON_OBJECT, "TaggedAddresses");
-        add_tagged(d, &list, *name, decode_string(d, one, "Address"),
+        if (has_listeners && bytes_begin(bytes_text(*name), bytes_text(CONSUL_TAGGED_PREFIX)))
+            continue; /* a copy of them, read from a member of an earlier release */
+        add_tagged(d, &list, bytes_text(*name), decode_string(d, one, "Address"),
                    decode_number(d, one, "Port", UINT16_MAX));
     }
     for (size_t i = 0; i < 2 && agent && consul_ip_parse(instance->address, &ip); i++) {
         const char *name = implied[consul_ip_is_v4(&ip)][i];
         if (json_object_get(map, name) == NULL)
-            add_tagged(d, &list, name, instance->address, instance->port);
+            add_tagged(d, &list, bytes_text(name), instance->address, instance->port);
     }
     return list.bytes;
 }
@@ -141,7 +218,7 @@ bool decode_instance(struct decoder *d, json_t *object, const char *name_field,
     if (weights == NULL || (!agent && is_empty(weights))) /* Go's catalog client sends zeros */
         instance.weight_passing = instance.weight_warning = 1;
     *ret_instance = instance;
-    if (!decode_done(d))
+    if (!decode_done(d) || !decode_scope(d, object))
         return false;
     if (instance.name.size == 0)
         return agent ? decode_refuse(d, ERROR_400, "Missing service name")
@@ -166,10 +243,24 @@ static uint64_t decode_ms(struct decoder *d, json_t *object, const char *name)
     return ns > 0 ? ((uint64_t)ns + MILLISECOND - 1) / MILLISECOND : 0;
 }
 
-static struct bytes decode_headers(struct decoder *d, json_t *object)
+/* Starts the list of headers with FailuresBeforeWarning (target.h), if that has an effect. */
+static struct packed decode_warning(struct decoder *d, json_t *object, uint32_t failures)
+{
+    struct packed list = {0};
+    char digits[24];
+    uint64_t warning = decode_number(unless_restored(d, &(struct decoder){0}), object,
+                                     "FailuresBeforeWarning", UINT32_MAX);
+    if (warning > 0 && warning < failures) {
+        snprintf(digits, sizeof digits, "%" PRIu64, warning);
+        packed_add(d, &list, bytes_text(CONSUL_WARNING_HEADER));
+        packed_add(d, &list, bytes_text(digits));
+    }
+    return list;
+}
+
+static struct bytes decode_headers(struct decoder *d, json_t *object, struct packed list)
 {
     json_t *map = decode_field(d, object, "Header", JSON_OBJECT);
-    struct packed list = {0};
     if (decode_bool(d, object, "DisableRedirects")) {
         packed_add(d, &list, bytes_text(CONSUL_PROBE_HEADER));
         packed_add(d, &list, bytes_text(CONSUL_NO_REDIRECTS));
@@ -295,7 +386,9 @@ static void decode_probe(struct decoder *d, json_t *object, struct consul_defini
                                                : TIMEOUT_MS_DEFAULT;
     definition->successes = (uint32_t)decode_number(d, object, "SuccessBeforePassing", UINT32_MAX);
     definition->failures = (uint32_t)decode_number(d, object, "FailuresBeforeCritical", UINT32_MAX);
+    struct packed headers = decode_warning(d, object, definition->failures);
     if (script.size > 0) {
+        definition->headers = headers.bytes;
         definition->type = CONSUL_CHECK_SCRIPT;
         definition->body = script;
         return;
@@ -303,7 +396,7 @@ static void decode_probe(struct decoder *d, json_t *object, struct consul_defini
     definition->type = url.size > 0 ? CONSUL_CHECK_HTTP : CONSUL_CHECK_TCP;
     definition->target = url.size > 0 ? url : address;
     definition->method = decode_string(d, object, "Method");
-    definition->headers = decode_headers(d, object);
+    definition->headers = decode_headers(d, object, headers);
     definition->body = decode_string(d, object, "Body");
     definition->server_name = decode_string(d, object, "TLSServerName");
     definition->skip_verify = decode_bool(d, object, "TLSSkipVerify");
@@ -330,7 +423,7 @@ static bool decode_check(struct decoder *d, json_t *object, const struct consul_
     check->notes = decode_string(d, object, "Notes");
     check->status = CONSUL_CRITICAL;
     check->keeps_status = true;
-    if (!decode_done(d) || !type_supported(d, object))
+    if (!decode_done(d) || !type_supported(d, object) || !decode_scope(d, object))
         return false;
     if (interval_ms > 0 && ttl_ms > 0)
         return decode_refuse(d, ERROR_400,

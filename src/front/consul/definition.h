@@ -26,6 +26,8 @@ bool decode_service_registration(struct decoder *d, json_t *root, const struct c
                                  struct consul_instance *ret_instance, struct check_list *ret_list);
 bool decode_check_registration(struct decoder *d, json_t *root, const struct consul_node *caller,
                                struct consul_check *ret_check);
+/* Refuses a namespace, partition or peer other than the default. */
+bool decode_scope(struct decoder *d, json_t *object);
 /* Joins three parts in the decoder's arena. */
 struct bytes decode_joined(struct decoder *d, const char *before, struct bytes middle,
                            const char *after);

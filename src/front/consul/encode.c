@@ -156,24 +156,78 @@ void encode_node(struct json *out, const struct query *query, const struct consu
     end_record(out, node->create_index, node->modify_index);
 }
 
-static void encode_tagged(struct json *out, const char *field, struct bytes list)
-{
+struct tagged {
+    enum tagged_kind {
+        TAGGED_ADDRESS,
+        TAGGED_SOCKET,
+        TAGGED_PORT
+    } kind;
     struct bytes name;
     struct bytes address;
-    struct bytes port;
-    if (list.size == 0)
+    uint64_t port;
+    bool is_default;
+};
+
+/* Takes the next tagged address of this kind. */
+static bool tagged_next(struct bytes *list, enum tagged_kind kind, struct tagged *ret_tagged)
+{
+    struct tagged t;
+    for (struct bytes port; consul_list_next(list, &t.name) && consul_list_next(list, &t.address) &&
+                            consul_list_next(list, &port);) {
+        struct reader digits = reader_of(port);
+        t.port = read_digits(&digits, 10, UINT16_MAX);
+        t.is_default = bytes_begin(t.name, bytes_text(CONSUL_TAGGED_DEFAULT_PORT));
+        struct bytes prefix =
+            bytes_text(t.is_default ? CONSUL_TAGGED_DEFAULT_PORT : CONSUL_TAGGED_PORT);
+        t.kind = bytes_begin(t.name, prefix)              ? TAGGED_PORT
+                 : bytes_is(t.name, CONSUL_TAGGED_SOCKET) ? TAGGED_SOCKET
+                                                          : TAGGED_ADDRESS;
+        if (t.kind != kind)
+            continue;
+        t.name = bytes_from(t.name, kind == TAGGED_PORT ? prefix.size : 0);
+        *ret_tagged = t;
+        return true;
+    }
+    return false;
+}
+
+static void encode_tagged(struct json *out, const char *field, struct bytes list)
+{
+    struct tagged tagged;
+    if (!tagged_next(&list, TAGGED_ADDRESS, &tagged))
         return;
     json_object_begin(out, field);
-    while (consul_list_next(&list, &name) && consul_list_next(&list, &address) &&
-           consul_list_next(&list, &port)) {
-        struct reader digits = reader_of(port);
-        json_key(out, name);
+    do {
+        json_key(out, tagged.name);
         json_object_begin(out, NULL);
-        json_str(out, "Address", address);
-        json_u64(out, "Port", read_digits(&digits, 10, UINT16_MAX));
+        json_str(out, "Address", tagged.address);
+        json_u64(out, "Port", tagged.port);
         json_object_end(out);
-    }
+    } while (tagged_next(&list, TAGGED_ADDRESS, &tagged));
     json_object_end(out);
+}
+
+static void encode_socket(struct json *out, const char *field, struct bytes list)
+{
+    struct tagged tagged;
+    if (tagged_next(&list, TAGGED_SOCKET, &tagged))
+        json_str(out, field, tagged.address);
+}
+
+static void encode_ports(struct json *out, const char *field, struct bytes list)
+{
+    struct tagged tagged;
+    if (!tagged_next(&list, TAGGED_PORT, &tagged))
+        return;
+    json_array_begin(out, field);
+    do {
+        json_object_begin(out, NULL);
+        json_str(out, "Name", tagged.name);
+        json_u64(out, "Port", tagged.port);
+        json_bool(out, "Default", tagged.is_default);
+        json_object_end(out);
+    } while (tagged_next(&list, TAGGED_PORT, &tagged));
+    json_array_end(out);
 }
 
 static void encode_weights(struct json *out, const char *name,
@@ -196,6 +250,8 @@ static void begin_instance(struct json *out, const struct consul_instance *insta
     encode_tagged(out, "TaggedAddresses", instance->tagged_addresses);
     encode_map(out, "Meta", instance->meta, empty_meta);
     json_u64(out, "Port", instance->port);
+    encode_ports(out, "Ports", instance->tagged_addresses);
+    encode_socket(out, "SocketPath", instance->tagged_addresses);
     encode_weights(out, "Weights", instance);
     json_bool(out, "EnableTagOverride", instance->tag_override);
 }
@@ -229,6 +285,8 @@ void encode_flat_instance(struct json *out, const struct query *query,
     encode_weights(out, "ServiceWeights", instance);
     encode_map(out, "ServiceMeta", instance->meta, "{}");
     json_u64(out, "ServicePort", instance->port);
+    encode_ports(out, "ServicePorts", instance->tagged_addresses);
+    encode_socket(out, "ServiceSocketPath", instance->tagged_addresses);
     json_bool(out, "ServiceEnableTagOverride", instance->tag_override);
     json_raw(out, NULL,
              "\"ServiceProxy\":{\"MeshGateway\":{},\"Expose\":{}},\"ServiceConnect\":{}");

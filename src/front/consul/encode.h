@@ -4,6 +4,13 @@
 
 #include "front/consul/api.h"
 
+/* An instance stores its SocketPath and its named Ports as tagged addresses, so that the format of
+ * instances stays the same. A port's name follows its prefix. */
+#define CONSUL_TAGGED_PREFIX "synod:"
+#define CONSUL_TAGGED_SOCKET CONSUL_TAGGED_PREFIX "socket"
+#define CONSUL_TAGGED_PORT CONSUL_TAGGED_PREFIX "port:"
+#define CONSUL_TAGGED_DEFAULT_PORT CONSUL_TAGGED_PREFIX "default-port:"
+
 extern const char *const consul_health_names[CONSUL_CRITICAL + 1];
 bool consul_health_parse(struct bytes name, enum consul_health *ret_health);
 

@@ -57,7 +57,7 @@ static const struct field proxy[] = {
     {0}};
 static const struct field node[] = {
     {"ID Node Address Datacenter", STRING, NULL}, {"TaggedAddresses Meta", MAP, any_string}, {0}};
-static const struct field instance[] = {{"Kind ID Service Address", STRING, NULL},
+static const struct field instance[] = {{"Kind ID Service Address SocketPath", STRING, NULL},
                                         {"Tags", STRINGS, NULL},
                                         {"TaggedAddresses", MAP, any_address},
                                         {"Meta", MAP, any_string},
@@ -69,6 +69,7 @@ static const struct field instance[] = {{"Kind ID Service Address", STRING, NULL
                                         {0}};
 static const struct field flat_instance[] = {
     {"ID Node Address Datacenter ServiceKind ServiceID ServiceName ServiceAddress", STRING, NULL},
+    {"ServiceSocketPath", STRING, NULL},
     {"ServiceTags", STRINGS, NULL},
     {"ServiceTaggedAddresses", MAP, any_address},
     {"TaggedAddresses NodeMeta ServiceMeta", MAP, any_string},

@@ -17,6 +17,9 @@
 /* A definition stores DisableRedirects as that header with this value. Releases that follow no
  * redirects just send it. */
 #define CONSUL_NO_REDIRECTS "no-redirects"
+/* A definition stores FailuresBeforeWarning as this header. Only releases that lack the threshold
+ * send it. */
+#define CONSUL_WARNING_HEADER "X-Synod-Failures-Before-Warning"
 
 /* An IPv4 address is stored as ::ffff:a.b.c.d. */
 struct consul_ip {

@@ -146,6 +146,32 @@ static void only_changes_are_reported(void **state)
     assert_false(reports(PROBE_ROLE_NONE, CONSUL_PASSING, PEER, "CC"));
 }
 
+static void failures_warn_between_the_thresholds(void **state)
+{
+    struct consul_check check = {
+        .output = bytes_text("old"),
+        .definition = {.successes = 2,
+                       .failures = 4,
+                       .headers = bytes_text("\37" CONSUL_WARNING_HEADER "\0012")}};
+    struct probe_history history = {0};
+    const char *results = "CCCPPCCCCCPCC";
+    const char *statuses = "PWWWPPWWCCCCC";
+    (void)state;
+    for (size_t i = 0; results[i] != '\0'; i++) {
+        enum consul_health result = results[i] == 'P' ? CONSUL_PASSING : CONSUL_CRITICAL;
+        probe_history_add(&history, result);
+        struct consul_command report = {.member = SELF,
+                                        .output = check.output,
+                                        .status = probe_status(&check, &history, result)};
+        if (probe_worth_reporting(&check, PROBE_ROLE_ONLY, &history, &report, 0))
+            check.status = report.status;
+        assert_int_equal("PWC"[check.status], statuses[i]);
+    }
+    check.status = CONSUL_WARNING;
+    check.suspect = PEER; /* a confirmation is never softened */
+    assert_int_equal(probe_status(&check, &history, CONSUL_CRITICAL), CONSUL_CRITICAL);
+}
+
 static void outputs_are_rate_limited(void **state)
 {
     struct consul_check check = {0};
@@ -222,6 +248,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(requests_follow_the_definition),
+        cmocka_unit_test(failures_warn_between_the_thresholds),
         cmocka_unit_test(locations_are_resolved),
         cmocka_unit_test(grpc_checks_are_inert_as_tcp_checks),
         cmocka_unit_test(malformed_targets_are_refused),

@@ -4,6 +4,7 @@
 #include "front/consul/probe/policy.h"
 
 #include "front/consul/target.h"
+#include "net/http/syntax.h"
 
 enum probe_role probe_role(const struct consul_check *check, struct consul_probers probers,
                            uint64_t self)
@@ -31,23 +32,52 @@ void probe_history_add(struct probe_history *history, enum consul_health status)
     history->failing = failing;
 }
 
+static uint32_t failures_before_critical(const struct consul_definition *definition)
+{
+    return definition->failures - (consul_is_grpc(definition) ? CONSUL_GRPC_FAILURES_OFFSET : 0);
+}
+
+/* 0: failures never make the check warn. */
+static uint64_t failures_before_warning(const struct consul_definition *definition)
+{
+    struct bytes value;
+    if (!http_fields_find(definition->headers, CONSUL_WARNING_HEADER, &value))
+        return 0;
+    struct reader digits = reader_of(value);
+    return read_digits(&digits, 10, UINT32_MAX);
+}
+
+enum consul_health probe_status(const struct consul_check *check,
+                                const struct probe_history *history, enum consul_health result)
+{
+    if (!history->failing || check->status == CONSUL_CRITICAL || check->suspect != 0 ||
+        probe_is_first(check) || history->streak >= failures_before_critical(&check->definition))
+        return result;
+    uint64_t threshold = failures_before_warning(&check->definition);
+    return threshold > 0 && history->streak >= threshold ? CONSUL_WARNING : result;
+}
+
 bool probe_worth_reporting(const struct consul_check *check, enum probe_role role,
                            const struct probe_history *history, const struct consul_command *report,
                            uint64_t now_ms)
 {
     const struct consul_definition *definition = &check->definition;
     bool critical = check->status == CONSUL_CRITICAL;
-    uint32_t failures =
-        definition->failures - (consul_is_grpc(definition) ? CONSUL_GRPC_FAILURES_OFFSET : 0);
+    uint32_t failures = failures_before_critical(definition);
     bool settled = probe_is_first(check) ||
                    history->streak >= (history->failing ? failures : definition->successes);
     if (role == PROBE_ROLE_NONE)
         return false;
+    if (history->failing && report->status == CONSUL_WARNING)
+        return role != PROBE_ROLE_SECOND && check->status == CONSUL_PASSING;
     if (history->failing && !critical)
         return probe_is_requested(check, report->member) ||
                (settled && (check->suspect == 0 || role == PROBE_ROLE_ONLY));
     if (!history->failing && critical)
         return settled;
+    if (check->status == CONSUL_WARNING && report->status == CONSUL_PASSING &&
+        check->suspect == 0 && failures_before_warning(definition) > 0)
+        return settled && role != PROBE_ROLE_SECOND;
     if (report->status != check->status || check->suspect != 0)
         return true;
     if (consul_is_grpc(definition) && !bytes_begin(check->output, bytes_text(CONSUL_GRPC_LABEL)))

@@ -28,6 +28,10 @@ bool probe_is_first(const struct consul_check *check);
 /* Has another member reported a failure that awaits confirmation? */
 bool probe_is_requested(const struct consul_check *check, uint64_t self);
 void probe_history_add(struct probe_history *history, enum consul_health status);
+/* The status to report for a result, which the history includes. A failure is a warning from
+ * FailuresBeforeWarning until FailuresBeforeCritical. */
+enum consul_health probe_status(const struct consul_check *check,
+                                const struct probe_history *history, enum consul_health result);
 /* Would the report change the check? The history includes its result. The report's `member`,
  * `status` and `output` are used. */
 bool probe_worth_reporting(const struct consul_check *check, enum probe_role role,

@@ -350,12 +350,13 @@ static void report(struct task *task, const struct probe_result *result)
     enum probe_role role = load(task, &check);
     if (role == PROBE_ROLE_NONE || check.generation != task->generation)
         return;
-    struct command command = {
-        .kind = COMMAND_CONSUL_PROBE,
-        .payload = CONSUL_PAYLOAD(.node_name = task->node, .id = task->id, .status = result->status,
-                                  .output = result->output, .member = prober->self,
-                                  .index = task->generation)};
     probe_history_add(&task->history, result->status);
+    enum consul_health status = probe_status(&check, &task->history, result->status);
+    struct command command = {.kind = COMMAND_CONSUL_PROBE,
+                              .payload = CONSUL_PAYLOAD(.node_name = task->node, .id = task->id,
+                                                        .status = status, .output = result->output,
+                                                        .member = prober->self,
+                                                        .index = task->generation)};
     if (!probe_worth_reporting(&check, role, &task->history, CONSUL_COMMAND(&command),
                                now_ms(prober)))
         return;

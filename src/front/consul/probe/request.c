@@ -54,7 +54,8 @@ static void write_headers(struct buffer *out, struct bytes rest)
     for (struct bytes name, value;
          consul_list_next(&rest, &name) && consul_list_next(&rest, &value);) {
         if (http_token_is(name, "Host") || http_token_is(name, "Connection") ||
-            http_token_is(name, "Content-Length") || http_token_is(name, "Transfer-Encoding"))
+            http_token_is(name, "Content-Length") || http_token_is(name, "Transfer-Encoding") ||
+            bytes_is(name, CONSUL_WARNING_HEADER))
             continue;
         buffer_append(out, name);
         buffer_text(out, ": ");
