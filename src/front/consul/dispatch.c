@@ -198,6 +198,12 @@ static bool scope_supported(struct query *query)
     return true;
 }
 
+/* An agent sends its token to a learned member only after that has named its cluster. */
+static bool asks_for_cluster_id(const struct query *query)
+{
+    return query->endpoint->put == agent_node_renew && query->body.size == 0;
+}
+
 static void serve(struct call *call, const struct route_request *request, const struct match *match)
 {
     const struct endpoint *endpoint = match->endpoint;
@@ -225,7 +231,7 @@ static void serve(struct call *call, const struct route_request *request, const 
             query_read(query);
     } else if (http_header_value(request, CONSUL_PROBE_HEADER, &(struct bytes){0})) {
         (void)query_fail(query, ERROR_403, "A health check may not write to Consul's API");
-    } else if (scope_supported(query) && query_identify(query)) {
+    } else if (scope_supported(query) && (asks_for_cluster_id(query) || query_identify(query))) {
         struct decoder decoder = decoder_of(query, request->body);
         write(query, &decoder);
         decoder_release(&decoder);
