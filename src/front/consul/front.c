@@ -9,6 +9,7 @@
 
 /* For bodies other than values and transactions. */
 #define BODY_BYTES_MAX ((uint64_t)1024 * 1024)
+#define DEFAULT_ADDRESS "127.0.0.1"
 
 static bool name_valid(const char *name, const char *punctuation)
 {
@@ -127,7 +128,7 @@ static void choose_address(struct consul_front *api)
     struct net_address address;
     bool chosen = api->config.advertised != NULL;
     snprintf(api->address, sizeof api->address, "%s",
-             chosen ? api->config.advertised : "127.0.0.1");
+             chosen ? api->config.advertised : DEFAULT_ADDRESS);
     for (uint32_t i = 0; i < config->listen_urls_count; i++) {
         if (config->listen_protocols[i] != &api->router.protocol ||
             net_address_parse_as(config->listen_urls[i], "http", &address) != NULL)
@@ -178,6 +179,8 @@ bool consul_front_open(struct consul_front *api, struct front *front, struct tex
 
 void consul_front_start(struct consul_front *api)
 {
+    if (api != NULL && bytes_is(bytes_text(api->address), DEFAULT_ADDRESS))
+        choose_address(api); /* a member that has joined did not know its peer URL before */
     consul_dns_start(consul_front_dns(api));
     if (api == NULL || api->config.dns_only)
         return;
