@@ -277,6 +277,10 @@ const struct option serve_flags[] = {
     {"consul-session-ttl-min", OPTION_DURATION, .preset = "10s", .minimum = INT64_C(1000000),
      .maximum = INT64_C(86400000000000), .hint = "DURATION",
      .help = "shortest TTL that a session may request"},
+    {"consul-remove-failed-agents-after", OPTION_DURATION, .preset = "0s",
+     .maximum = INT64_C(31536000000000000), .hint = "DURATION",
+     .help = "remove the node of a synod agent that has been failed for this long, such as 72h; "
+             "0s never does"},
     {"consul-max-value-bytes", OPTION_NUMBER, .preset = "524288", .minimum = 1, .maximum = 3145728,
      .hint = "BYTES", .rules = OPTION_UNITS,
      .help =

@@ -191,6 +191,7 @@ static void read_consul(struct serve *s)
         .advertised = options_file(o, "advertise-consul-address"),
         .election_ns = (uint64_t)options_number(o, "election-timeout") * MILLISECOND,
         .session_ttl_min_ns = (uint64_t)options_duration_ns(o, "consul-session-ttl-min"),
+        .failed_agents_ns = (uint64_t)options_duration_ns(o, "consul-remove-failed-agents-after"),
         .value_bytes_max = (uint64_t)options_number(o, "consul-max-value-bytes"),
         .dns_addresses = dns.of,
         .dns_addresses_count = dns.count,

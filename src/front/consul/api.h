@@ -45,6 +45,7 @@ struct consul_front {
     struct directory *directory;
     struct timer indexing;        /* runs while the directory is behind the state */
     struct consul_prober *prober; /* NULL until consul_front_start */
+    struct consul_reaper *reaper; /* likewise */
 };
 
 /* The node that a client stands for. */

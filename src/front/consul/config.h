@@ -11,7 +11,8 @@ struct consul_config {
     const char *advertised;   /* the address of this member's machine; NULL: derived from URLs */
     uint64_t election_ns;
     uint64_t session_ttl_min_ns;
-    uint64_t value_bytes_max; /* of a value, and of the body of a transaction */
+    uint64_t failed_agents_ns; /* then their nodes are removed; 0: never */
+    uint64_t value_bytes_max;  /* of a value, and of the body of a transaction */
     /* In CIDR notation. Checks may connect to these, besides the address that registered them. */
     const char *const *check_networks;
     size_t check_networks_count;

@@ -2,6 +2,7 @@
 #include "front/consul/api.h"
 
 #include "front/consul/metrics.h"
+#include "front/consul/reaper.h"
 #include "front/consul/snapshot.h"
 #include "front/grpc/grpc.h"
 
@@ -160,6 +161,8 @@ static void on_change(void *owner, const struct consul_event *event)
 {
     struct consul_front *api = owner;
     directory_note(api->directory, event);
+    if (event->topic == CONSUL_TOPIC_ALL)
+        consul_reaper_reset(api->reaper);
     bool marks = event->topic == CONSUL_TOPIC_INSTANCE || event->topic == CONSUL_TOPIC_ALL;
     if (marks && !heap_contains(&api->indexing.item))
         timer_set(front_timers(api->front), &api->indexing, 1);
@@ -194,6 +197,7 @@ void consul_front_start(struct consul_front *api)
                     bytes_text(api->address), api->port);
     arena_release(&arena);
     api->prober = consul_prober_start(api->front, &api->guard);
+    api->reaper = consul_reaper_start(api);
 }
 
 void consul_front_stop(struct consul_front *api)
@@ -202,6 +206,8 @@ void consul_front_stop(struct consul_front *api)
         return;
     consul_dns_stop(consul_front_dns(api));
     consul_prober_stop(api->prober);
+    consul_reaper_stop(api->reaper);
+    api->reaper = NULL;
     if (api->front == NULL)
         return;
     consul_observe_instances(api->front->replica, NULL, NULL);
