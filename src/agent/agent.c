@@ -8,7 +8,8 @@
 #include <time.h>
 
 #define TICK_MS 100U
-#define STOP_MS 2000U /* for the requests in progress */
+#define STOP_MS 2000U  /* for the requests in progress */
+#define LEAVE_MS 5000U /* to reach a member, and again for its response */
 #define NAME_SIZE_MAX 253U
 #define CONNECTIONS_MAX 4096U
 #define CONNECTIONS_MIN 64U
@@ -24,6 +25,7 @@ static struct {
     struct front_protocol *protocols[2 * AGENT_LISTENERS_MAX];
     uv_timer_t tick;
     uv_signal_t signals[3];
+    uint64_t leave_ms; /* when SIGTERM asked the agent to leave; 0: it has not, or that is over */
 } process;
 
 uint64_t agent_now(void)
@@ -64,12 +66,58 @@ void agent_stop(struct agent *agent)
     front_stop(agent->front);
 }
 
+static void end_leaving(struct agent *agent, struct bytes problem)
+{
+    process.leave_ms = 0;
+    if (problem.size == 0)
+        agent_log(agent, LOG_INFO, "left the cluster", "node", "%s", agent->node);
+    else
+        agent_log(agent, LOG_WARN,
+                  "cannot confirm that the node has left; if it stays, run `consul force-leave` "
+                  "when it has failed",
+                  "reason", "%.*s", (int)problem.size, (const char *)problem.data);
+    agent_stop(agent);
+}
+
+static void on_left(void *owner, const struct answer *answer)
+{
+    end_leaving(owner, answer->status == 200   ? BYTES_EMPTY
+                       : answer->body.size > 0 ? answer->body
+                                               : bytes_text("the member has refused"));
+}
+
+/* A renewal since the signal shows that the member works, and that the name is still this agent's.
+ * The agent stops first, so that lock holders are told, and no renewal brings the node back. */
+static void leave_tick(struct agent *agent)
+{
+    const struct liveness *l = &agent->liveness;
+    if (process.leave_ms == 0 || agent->stop_ms != 0)
+        return;
+    if (l->acknowledged_ms >= process.leave_ms && l->current != NULL &&
+        l->current->renewal == NULL) {
+        const struct message message = {.method = bytes_text("PUT"),
+                                        .path = bytes_text("/v1/agent/leave"),
+                                        .token = agent_token(agent),
+                                        .for_node = true,
+                                        .timeout_ms = LEAVE_MS};
+        agent_stop(agent);
+        agent_request_start(agent_request_new(agent, &message, on_left, agent));
+    } else if (agent_now() >= process.leave_ms + LEAVE_MS) {
+        end_leaving(agent, bytes_text(l->problem));
+    } else {
+        liveness_verify(agent);
+    }
+}
+
 static void on_signal(uv_signal_t *handle, int number)
 {
     (void)handle;
     if (number == SIGHUP) {
         process.agent.reload_due = true;
         sync_wake(&process.agent);
+    } else if (number == SIGTERM && process.agent.config.leave_on_terminate) {
+        if (process.leave_ms == 0 && process.agent.stop_ms == 0)
+            process.leave_ms = agent_now();
     } else {
         agent_stop(&process.agent);
     }
@@ -79,10 +127,13 @@ static void on_tick(uv_timer_t *timer)
 {
     struct agent *agent = &process.agent;
     links_tick(agent);
+    leave_tick(agent);
     liveness_tick(agent);
     agent_requests_advance(agent);
     bool idle = front_calls(agent->front) == 0 && !agent->sync.busy;
-    if (agent->stop_ms != 0 && (idle || agent_now() >= agent->stop_ms + STOP_MS))
+    uint64_t patience_ms = process.leave_ms != 0 ? LEAVE_MS + TICK_MS : STOP_MS;
+    if (agent->stop_ms != 0 &&
+        ((idle && process.leave_ms == 0) || agent_now() >= agent->stop_ms + patience_ms))
         uv_stop(timer->loop);
 }
 
@@ -223,6 +274,10 @@ enum status agent_run(const struct agent_config *config, struct text *error)
     liveness_open(agent);
     for (size_t i = 0; i < config->listen_http.count + config->listen_dns.count; i++)
         agent_log(agent, LOG_INFO, "listening", "url", "%s", process.urls[i]);
+    if (config->leave_on_terminate)
+        agent_log(agent, LOG_INFO,
+                  "SIGTERM will remove the node, which ends its sessions and releases their locks",
+                  "setting", "leave_on_terminate");
     if (config->listening != NULL)
         config->listening(config->owner);
     (void)uv_run(&agent->loop, UV_RUN_DEFAULT);

@@ -35,7 +35,10 @@ struct agent_config {
     json_t *node_meta;         /* an object of strings, or NULL */
     const char *data_dir;      /* created if it is missing */
     const char *token;         /* for the node, and for files that name none; may be NULL */
-    const char *default_token; /* for callers without one, and for DNS; may be NULL */
+    const char *default_token; /* for callers without one; may be NULL */
+    const char *dns_token;     /* may be NULL */
+    bool domain_optional;      /* another domain at the members causes only a warning */
+    bool leave_on_terminate;   /* SIGTERM removes the node */
     bool script_checks;
     bool dns_only_passing; /* DNS leaves out instances with a warning */
 

@@ -259,8 +259,10 @@ static void on_dns_answer(void *owner, const struct answer *answer)
     }
     if (answer->status == 403 && agent_now() >= agent->dns_warning_ms) {
         agent->dns_warning_ms = agent_now() + DNS_WARNING_MS;
-        agent_log(agent, LOG_WARN, "the members refuse DNS queries; check --default-token-file",
-                  "reason", "%.*s", (int)answer->body.size, (const char *)answer->body.data);
+        agent_log(
+            agent, LOG_WARN,
+            "the members refuse DNS queries; check acl.tokens.dns, or else --default-token-file",
+            "reason", "%.*s", (int)answer->body.size, (const char *)answer->body.data);
     }
     if (answer->status == 200 && answer->body.size <= DNS_RESPONSE_MAX)
         pending->reply(pending, answer->body);
@@ -277,7 +279,7 @@ void agent_forward_dns(void *owner, struct bytes packet, struct dns_pending *pen
         .method = bytes_text("PUT"),
         .path = bytes_text("/v1/synod/dns"),
         .query = bytes_text(queries[agent->config.dns_only_passing][pending->over_tcp]),
-        .token = optional_text(agent->config.default_token),
+        .token = optional_text(agent->config.dns_token),
         .body = packet,
         .repeatable = true,
         .stale = true,

@@ -13,6 +13,7 @@
     2000U             /* a starting agent exits once its token has been refused for this long      \
                        */
 #define RETRY_MS 250U /* after every member has failed */
+#define OTHER_DOMAIN "The members serve the DNS domain" /* see agent_renewal.c */
 
 _Static_assert(FENCE_MS < AGENT_TTL_MS, "lock holders must learn of a failure before others do");
 
@@ -198,6 +199,17 @@ static void add_suffix(struct agent *agent)
     l->next_ms = l->attempt_ms + VERIFY_MS;
 }
 
+/* The response has the members' domain. */
+static void drop_domain(struct agent *agent, struct bytes reason)
+{
+    if (agent->config.domain != NULL)
+        agent_log(agent, LOG_WARN,
+                  "ignoring the domain setting; DNS answers only for the members' domain", "reason",
+                  "%.*s", (int)reason.size, (const char *)reason.data);
+    agent->config.domain = NULL;
+    agent->liveness.next_ms = agent->liveness.attempt_ms + VERIFY_MS;
+}
+
 static void on_error(struct upstream *upstream, const struct http_client *client)
 {
     const struct http_reply *reply = &client->reply;
@@ -250,6 +262,9 @@ static void on_response(void *owner, const struct http_client *client)
     outage_on_renewal(agent, status, node);
     if (client->reply.outcome == HTTP_OUTCOME_OK && status == AGENT_STATUS_ADD_SUFFIX)
         add_suffix(agent);
+    else if (status == 400 && agent->config.domain_optional &&
+             bytes_begin(body, bytes_text(OTHER_DOMAIN)))
+        drop_domain(agent, body);
     else if (status == 409)
         on_rejected(upstream, body);
     else if (status != 200 || id == NULL)

@@ -13,6 +13,7 @@ import time
 
 import cluster
 import consul_cluster
+import production
 import tls_test
 from agent_files_test import Agent
 from consul_tokens_test import Admin
@@ -161,15 +162,28 @@ def refusals(run, check):
 
 def settings(run, check, member):
     agent = Watched(run, "steered")
-    for text in ('recursors = ["127.0.0.1"]', 'alt_domain = "x"', "dns_config { allow_stale = false }", 'dns_config { max_stale = "5s" }',
-                 "dns_config { a_record_limit = 1 }", "dns_config { udp_answer_limit = 1 }", "dns_config { enable_truncate = true }",
-                 'advertise_addr_wan = "127.0.0.2"', 'tagged_addresses { a = "b" }', 'segment = "a"',
-                 'discovery_max_stale = "1s"', "verify_outgoing = true", 'tls_min_version = "ssl3"'):
+    for text in "verify_outgoing = true", 'tls_min_version = "ssl3"':
         agent.write("a.hcl", text)
         code = agent.spawn("--join", f"http://{member.consul_address}").wait(60)
-        check(f"{text} is refused", code == 2 and re.findall(r"(\w+) [={]", text)[0] in agent.log.read_text(), agent.log.read_text())
-    agent.write("a.hcl", 'domain = "other"')
-    agent.start("--join", member.consul_address).wait_log("--consul-domain")
+        check(f"{text} is refused", code == 2 and text.split()[0] in agent.log.read_text(), agent.log.read_text())
+    agent.write("b.json", '{"server": true, "acl": {"enabled": true}}')
+    code = agent.spawn("--join", member.consul_address).wait(60)
+    check.equal("one start reports every problem", (code, re.findall(r"(?m)^synod agent: \S+ (\S+)", agent.log.read_text())),
+                (2, ["tls_min_version", "server", "acl.enabled"]))
+    ignored = {"recursors": ["127.0.0.1"], "alt_domain": "x", "advertise_addr_wan": "127.0.0.2", "tagged_addresses": {"a": "b"},
+               "segment": "a", "partition": "a", "discovery_max_stale": "1s", "translate_wan_addrs": True, "retry_join_wan": ["a"]}
+    dns = {"allow_stale": False, "max_stale": "5s", "a_record_limit": 1, "udp_answer_limit": 1, "enable_truncate": True}
+    agent.write("a.hcl", 'domain = "other" partition = "default" dns_config { allow_stale = true node_ttl = "0s" }')
+    agent.write("b.json", json.dumps({**ignored, "dns_config": dns}))
+    agent.start("--join", member.consul_address).wait_metrics(connected=1)
+    agent.wait_log("ignoring the domain setting")
+    warnings = [json.loads(line) for line in agent.log.read_text().splitlines() if '"source"' in line]
+    check.equal("each setting that Synod does not follow gets a warning with its effect",
+                [(line["setting"], "effect" in line) for line in warnings],
+                [(name, True) for name in [*ignored, *(f"dns_config.{key}" for key in dns)]])
+    agent.stop()
+    agent.start("--join", member.consul_address, "--domain=other").wait_log("or their --consul-domain")
+    check.equal("the flag keeps the agent out of another domain", agent.metrics()["connected"], 0)
     agent.stop()
     agent.write("a.hcl", 'domain = "consul." recursors = [] dns_config { only_passing = true allow_stale = true node_ttl = "1s" }')
     agent.write("b.json", json.dumps({"services": [{"id": status, "name": "db", "address": f"192.0.2.{n}", "check": {
@@ -226,6 +240,44 @@ def tokens(run, check, member):
     admin("user", "token", "delete", str(made[1]["id"]))
     agent.wait("callers learn the remedy", lambda: re.match("The members refuse.*SIGHUP.*acl.tokens.agent", agent.http.get("kv/a").text))
     agent.stop()
+
+
+def departures(run, check):
+    """Under the production profile: failover, the token for DNS, and both ways in which a node goes."""
+    run.profile = production.Profile(run)
+    made = consul_cluster.Synod(run, 3, name="departures", extra=["--consul-remove-failed-agents-after=1s"]).start()
+    first, second = made.members[:2]
+    admin = Admin(run, second)
+    admin.add_user("node", ("readwrite", "_consul/"))
+    secret = admin.add_token("node")["secret"]
+    direct = admin.client(secret)
+    cluster.wait_until("the members are in the catalog", lambda: direct.get("catalog/service/consul").text.count('"ServiceID"') == 3)
+    direct.put("catalog/register", {"Node": "outside", "Address": "192.0.2.1",
+                                    "Check": {"CheckID": "serfHealth", "Name": "down", "Status": "critical"}})
+    stays, leaves = Watched(run, "stays"), Watched(run, "leaves")
+    for agent, member in (stays, second), (leaves, first):
+        agent.write("a.hcl", f'acl {{ tokens {{ agent = "{secret}" dns = "{secret}" }} }} service {{ name = "web" }}'
+                             f" leave_on_terminate = {json.dumps(agent is leaves)}")
+        agent.start("--join", member.consul_address, "--cacert", run.profile.ca)
+        agent.wait_metrics(connected=1, services=1, unsynced=0, member_addresses=3)
+    stays.wait("DNS uses its token", lambda: stays.addresses(b"web"))
+    check("HTTP does not", "web" not in stays.http.get("catalog/services").text)
+    stays.stop()
+    check("without leave_on_terminate, the node stays", direct.get("catalog/node/stays").json())
+    first.kill()
+    leaves.wait("it fails over to a learned member", lambda: f"through {first.consul_address}" not in
+                [line for line in leaves.log.read_text().splitlines() if ", through " in line][-1])
+
+    def nodes():
+        reply = direct.get("catalog/nodes")
+        return {node["Node"] for node in reply.json()} if reply.status == 200 else set()
+
+    left = cluster.wait_until("the failed agent's node is removed", lambda: (found := nodes()) and "stays" not in found and found)
+    check.equal("a live agent, a dead member and an external node stay", left, {"leaves", "outside", *(m.name for m in made.members)})
+    leaves.stop()
+    log = leaves.log.read_text()
+    check("leave_on_terminate is announced, and confirmed", "ends its sessions" in log and "left the cluster" in log, log)
+    check.equal("the node has left", (leaves.process.returncode, direct.get("catalog/node/leaves").json()), (0, None))
 
 
 def consuls_certificates(run, check):
@@ -321,6 +373,7 @@ def test(run):
     tokens(run, check, member)
     consuls_certificates(run, check)
     address_family(run, check)
+    departures(run, check)
     check.finish()
 
 

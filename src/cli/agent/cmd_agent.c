@@ -22,7 +22,7 @@ static const struct option flags[] = {
     {"token-file", OPTION_STRING, .hint = "FILE",
      .help = "token for this node, and for service files that name none"},
     {"default-token-file", OPTION_STRING, .hint = "FILE",
-     .help = "token for DNS, and for requests without one"},
+     .help = "token for requests without one, and for DNS unless acl.tokens.dns is set"},
     {"cacert", OPTION_STRING, .hint = "FILE",
      .help = "TLS: verify members with this CA bundle (default: the system's CAs); with it or "
              "--cert, addresses in --join default to https://"},
@@ -95,6 +95,7 @@ static const struct options_spec spec = {
 struct tokens {
     char node[TOKEN_MAX + 1];
     char callers[TOKEN_MAX + 1];
+    char dns[TOKEN_MAX + 1];
 };
 
 struct process {
@@ -164,7 +165,9 @@ static bool read_tokens(struct process *process, const struct agent_files *files
 {
     const char *own = agent_files_setting(files, "token");
     const char *fallback = agent_files_setting(files, "default-token"); /* as in Consul */
+    const char *dns = agent_files_setting(files, "dns-token");
     process->read = process->in_use;
+    snprintf(process->read.dns, sizeof process->read.dns, "%s", dns != NULL ? dns : "");
     return read_token(process, "token-file", own != NULL ? own : fallback, process->read.node,
                       error) &&
            read_token(process, "default-token-file", fallback, process->read.callers, error);
@@ -172,7 +175,7 @@ static bool read_tokens(struct process *process, const struct agent_files *files
 
 static bool needs_restart(const struct agent_files *first, const struct agent_files *now)
 {
-    static const char *const reloaded[] = {"token", "default-token", "files-token"};
+    static const char *const reloaded[] = {"token", "default-token", "dns-token", "files-token"};
     json_t *settings[] = {allocated(json_copy(first->settings)),
                           allocated(json_copy(now->settings))};
     for (size_t i = 0; i < COUNT_OF(reloaded); i++) {
@@ -212,6 +215,7 @@ static void on_loaded(void *owner, struct agent_config *config)
     *tokens = process->read;
     config->token = tokens->node[0] != '\0' ? tokens->node : NULL;
     config->default_token = tokens->callers[0] != '\0' ? tokens->callers : NULL;
+    config->dns_token = tokens->dns[0] != '\0' ? tokens->dns : config->default_token;
 }
 
 static void on_listening(void *owner)
@@ -281,6 +285,8 @@ static bool apply_flags(struct process *process, struct text *error)
     config->node = node != NULL ? node : process->host;
     config->datacenter = options_file(options, "consul-datacenter");
     config->domain = options_file(options, "consul-domain");
+    config->domain_optional = options_source(options, "consul-domain") == OPTION_FROM_CALLER;
+    config->leave_on_terminate = agent_files_flag(&process->files, "leave");
     config->dns_only_passing = agent_files_flag(&process->files, "only-passing");
     config->listen_metrics = options_file(options, "listen-metrics-url");
     config->server_name = server_name_of(process);
@@ -339,7 +345,7 @@ static enum exit_code configure_and_run(struct process *process, struct text *er
 
 static enum exit_code run(struct options *options)
 {
-    char buffer[2048];
+    char buffer[16384];
     struct text error = text_of(buffer, sizeof buffer);
     struct process process = {.options = options,
                               .log = {.fd = STDERR_FILENO,
@@ -355,8 +361,8 @@ static enum exit_code run(struct options *options)
     process.files = agent_files_new(&process.log);
     arena_init(&process.arena, mem_system());
     enum exit_code code = configure_and_run(&process, &error);
-    if (code != EXIT_CODE_OK && error.size > 0)
-        print_safely(stderr, "synod agent: %s\n", buffer);
+    for (char *rest = buffer; code != EXIT_CODE_OK && error.size > 0 && rest != NULL;)
+        print_safely(stderr, "synod agent: %s\n", strsep(&rest, "\n"));
     json_decref(process.config.node_meta);
     agent_files_release(&process.files);
     arena_release(&process.arena);

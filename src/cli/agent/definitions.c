@@ -52,6 +52,7 @@ static bool unknown_key(const struct translation *t, const struct hcl_node *bloc
 static bool convert_fields(const struct translation *t, const struct hcl_node *node,
                            const struct field *fields, json_t *object)
 {
+    bool valid = true;
     for (const struct hcl_node *block = NULL; (block = hcl_next(node, block)) != NULL;) {
         if (!hcl_expect(t, block, HCL_OBJECT))
             return false;
@@ -60,12 +61,12 @@ static bool convert_fields(const struct translation *t, const struct hcl_node *n
             while (f->key != NULL && !hcl_key_is(at->key, f->key) && !hcl_key_is(at->key, f->name))
                 f++;
             if (f->key == NULL)
-                return unknown_key(t, block, at, fields);
-            if (at->kind != HCL_NULL && !f->convert(t, at, object, f->name))
-                return false;
+                valid &= unknown_key(t, block, at, fields);
+            else if (at->kind != HCL_NULL)
+                valid &= f->convert(t, at, object, f->name);
         }
     }
-    return true;
+    return valid;
 }
 
 /* An object whose keys the user chooses. */
@@ -320,6 +321,7 @@ static void finish_service(json_t *service)
 
 static bool add_definitions(const struct translation *t, const struct hcl_node *node, bool service)
 {
+    bool valid = true;
     for (const struct hcl_node *at = NULL; (at = hcl_next(node, at)) != NULL;) {
         json_t *entry = allocated(json_pack("{so}", "Source", hcl_source(t, at)));
         json_t *body = child_of(entry, service ? "Service" : "Check", json_object);
@@ -328,8 +330,10 @@ static bool add_definitions(const struct translation *t, const struct hcl_node *
             return hcl_fail(&t->file, at->line, "the files define more than %u services and checks",
                             DEFINITIONS_MAX);
         if (!hcl_expect(t, at, HCL_OBJECT) ||
-            !convert_fields(t, at, service ? service_fields : check_fields, body))
-            return false;
+            !convert_fields(t, at, service ? service_fields : check_fields, body)) {
+            valid = false;
+            continue;
+        }
         if (json_string_length(json_object_get(body, "Token")) > 0)
             json_object_set(entry, "Token", json_object_get(body, "Token"));
         json_object_del(body, "Token");
@@ -338,17 +342,18 @@ static bool add_definitions(const struct translation *t, const struct hcl_node *
         else
             finish_check(body);
     }
-    return true;
+    return valid;
 }
 
 bool translate_definitions(const struct translation *t, const struct hcl_node *root)
 {
     static const char *const keys[] = {"services", "service", "checks", "check"};
+    bool valid = true;
     for (size_t i = 0; i < COUNT_OF(keys); i++) {
         for (const struct hcl_node *at = root->first; at != NULL; at = at->next) {
-            if (hcl_key_is(at->key, keys[i]) && !add_definitions(t, at, keys[i][0] == 's'))
-                return false;
+            if (hcl_key_is(at->key, keys[i]))
+                valid &= add_definitions(t, at, keys[i][0] == 's');
         }
     }
-    return true;
+    return valid;
 }

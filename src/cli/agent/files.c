@@ -45,9 +45,11 @@ bool agent_files_parse(struct agent_files *files, const char *path, struct bytes
     const struct translation t = {{path, &arena, error}, files};
     files->bytes_read += contents.size;
     if (contents.size > FILE_MAX)
-        return text_fail(error, "%s is larger than 1 MiB; split it into several files", path);
+        return text_fail(hcl_next_problem(error),
+                         "%s is larger than 1 MiB; split it into several files", path);
     if (files->bytes_read > TOTAL_MAX)
-        return text_fail(error, "%s: the configuration files exceed 16 MiB in total", path);
+        return text_fail(hcl_next_problem(error),
+                         "%s: the configuration files exceed 16 MiB in total", path);
     if (contents.size == 0) {
         char line[LOG_LINE_MAX];
         struct text fields = text_of(line, sizeof line);
@@ -56,21 +58,22 @@ bool agent_files_parse(struct agent_files *files, const char *path, struct bytes
     }
     arena_init(&arena, mem_system());
     const struct hcl_node *root = hcl_parse(&t.file, contents);
-    bool valid = root != NULL && translate_settings(&t, root) && translate_definitions(&t, root);
+    bool valid = root != NULL && translate_settings(&t, root);
+    valid &= root != NULL && translate_definitions(&t, root);
     arena_release(&arena);
     return valid;
 }
 
 static bool cannot_read(const char *path, struct text *error)
 {
-    return text_fail(error, "cannot read %s: %s", path, strerror(errno));
+    return text_fail(hcl_next_problem(error), "cannot read %s: %s", path, strerror(errno));
 }
 
 static bool read_file(struct agent_files *files, const char *path, struct text *error)
 {
     struct stat info;
     if (stat(path, &info) == 0 && !S_ISREG(info.st_mode)) /* a pipe would block a reload */
-        return text_fail(error, "%s is not a regular file", path);
+        return text_fail(hcl_next_problem(error), "%s is not a regular file", path);
     FILE *file = fopen(path, "re");
     if (file == NULL)
         return cannot_read(path, error);
@@ -109,7 +112,8 @@ static bool read_directory(struct agent_files *files, const char *directory, str
     for (int i = 0; i < count; i++) {
         char path[PATH_MAX + NAME_MAX + 2];
         snprintf(path, sizeof path, "%s%s%s", directory, separator, entries[i]->d_name);
-        valid = valid && (is_directory(path) || read_file(files, path, error));
+        if (files->bytes_read <= TOTAL_MAX && !is_directory(path))
+            valid &= read_file(files, path, error);
         free(entries[i]);
     }
     free((void *)entries);
@@ -123,14 +127,14 @@ static bool read_flag(struct agent_files *files, const struct options *options, 
     size_t count;
     const char *const *paths = options_list(options, flag, &count);
     bool valid = true;
-    for (size_t i = 0; valid && i < count; i++)
-        valid = is_directory(paths[i]) ? read_directory(files, paths[i], error)
-                                       : read_file(files, paths[i], error);
+    for (size_t i = 0; i < count; i++)
+        valid &= is_directory(paths[i]) ? read_directory(files, paths[i], error)
+                                        : read_file(files, paths[i], error);
     return valid;
 }
 
 bool agent_files_read(struct agent_files *files, const struct options *options, struct text *error)
 {
-    return read_flag(files, options, "config-dir", error) &&
-           read_flag(files, options, "config-file", error);
+    bool valid = read_flag(files, options, "config-dir", error);
+    return read_flag(files, options, "config-file", error) && valid;
 }

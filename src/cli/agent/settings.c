@@ -1,5 +1,5 @@
 /* Translates the settings of a Consul agent into flags. A setting without a counterpart is ignored
- * with a warning, unless the user relies on it for security, or it decides where traffic goes. */
+ * with a warning, unless the user relies on it for security. */
 #include "cli/agent/addresses.h"
 #include "cli/agent/translate.h"
 
@@ -13,7 +13,7 @@ struct setting {
     const char *path; /* a pattern; the first that matches applies */
     bool (*apply)(const struct translation *t, const struct hcl_node *node,
                   const char *target); /* NULL: definitions.c reads it */
-    const char *target;                /* a name in agent_files.settings, or a remedy */
+    const char *target;                /* a name in agent_files.settings, a remedy or an effect */
 };
 
 static const struct setting *setting_at(const char *path);
@@ -33,6 +33,7 @@ static char *lower_case(char *text)
 
 static bool descend(const struct translation *t, const struct hcl_node *node, const char *target)
 {
+    bool valid = true;
     for (const struct hcl_node *block = NULL; (block = hcl_next(node, block)) != NULL;) {
         if (!hcl_expect(t, block, HCL_OBJECT))
             return false;
@@ -42,12 +43,11 @@ static bool descend(const struct translation *t, const struct hcl_node *node, co
             const struct setting *setting = setting_at(lower_case(path));
             struct hcl_node named = *at; /* so that messages give the whole path */
             named.key = path;
-            if (at->kind != HCL_NULL && setting->apply != NULL &&
-                !setting->apply(t, &named, setting->target))
-                return false;
+            if (at->kind != HCL_NULL && setting->apply != NULL)
+                valid &= setting->apply(t, &named, setting->target);
         }
     }
-    return true;
+    return valid;
 }
 
 static bool text_valid(const struct translation *t, const struct hcl_node *node, const char *target)
@@ -128,32 +128,61 @@ static bool add_meta(const struct translation *t, const struct hcl_node *node, c
     return hcl_map(t, node, t->files->node_meta);
 }
 
+/* `target` is the effect, or NULL. */
 static bool ignore(const struct translation *t, const struct hcl_node *node, const char *target)
 {
-    (void)target;
-    hcl_warn_ignored(t, node, node->key);
+    hcl_warn_effect(t, node, node->key, target);
     return true;
 }
 
-/* A feature that the file turns off needs no support. */
-static bool refuse(const struct translation *t, const struct hcl_node *node, const char *target)
+static bool is_off_value(const struct hcl_node *node)
 {
     static const char *const off[] = {"", "false", "0", "0s", "-1"};
     for (size_t i = 0; node->first == NULL && i < COUNT_OF(off); i++) {
         if (strcasecmp(node->text, off[i]) == 0)
             return true;
     }
-    return hcl_fail(&t->file, node->line, "%s is not supported: %s", node->key, target);
+    return false;
 }
 
-/* `target` is the one value that describes Synod, a space, and the remedy for any other. */
-static bool require(const struct translation *t, const struct hcl_node *node, const char *target)
+/* A feature that the file turns off needs no support, nor does a block that turns all off. */
+static bool is_off(const struct hcl_node *node)
 {
-    int size = (int)strcspn(target, " ");
-    return (strlen(node->text) == (size_t)size &&
-            strncasecmp(node->text, target, (size_t)size) == 0) ||
-           hcl_fail(&t->file, node->line, "%s must be %.*s:%s", node->key, size, target,
-                    target + size);
+    if (node->kind != HCL_OBJECT)
+        return is_off_value(node);
+    for (const struct hcl_node *at = node->first; at != NULL; at = at->next) {
+        if (!is_off_value(at))
+            return false;
+    }
+    return true;
+}
+
+static bool refuse(const struct translation *t, const struct hcl_node *node, const char *target)
+{
+    return is_off(node) ||
+           hcl_fail(&t->file, node->line, "%s is not supported: %s", node->key, target);
+}
+
+static bool warn_if_on(const struct translation *t, const struct hcl_node *node, const char *target)
+{
+    return is_off(node) || ignore(t, node, target);
+}
+
+/* `target` is the one value that describes Synod, a space, and the effect of any other. */
+static bool warn_unless(const struct translation *t, const struct hcl_node *node,
+                        const char *target)
+{
+    size_t size = strcspn(target, " ");
+    return (strlen(node->text) == size && strncasecmp(node->text, target, size) == 0) ||
+           ignore(t, node, target + size + 1);
+}
+
+/* Leaving ends sessions, so nothing but "true" asks for it. */
+static bool set_leave(const struct translation *t, const struct hcl_node *node, const char *target)
+{
+    bool leaves = strcasecmp(node->text, "true") == 0;
+    return store(t, target, leaves ? "true" : "false") &&
+           (leaves || warn_if_on(t, node, "the node stays, because the value is not true"));
 }
 
 static bool set_tls_version(const struct translation *t, const struct hcl_node *node,
@@ -172,16 +201,14 @@ static bool set_tls_version(const struct translation *t, const struct hcl_node *
 static bool descend_tls(const struct translation *t, const struct hcl_node *node,
                         const char *target)
 {
-    if (!descend(t, node, target))
-        return false;
+    bool valid = descend(t, node, target);
     for (const struct hcl_node *block = NULL; (block = hcl_next(node, block)) != NULL;) {
         for (const struct hcl_node *at = block->first; at != NULL; at = at->next) {
-            if (strcasecmp(at->key, "internal_rpc") == 0 && at->kind != HCL_NULL &&
-                !descend(t, at, "tls.internal_rpc."))
-                return false;
+            if (strcasecmp(at->key, "internal_rpc") == 0 && at->kind != HCL_NULL)
+                valid &= descend(t, at, "tls.internal_rpc.");
         }
     }
-    return true;
+    return valid;
 }
 
 static const char tls_remedy[] =
@@ -189,21 +216,22 @@ static const char tls_remedy[] =
     "agent's own ports have no TLS, so keep them on the loopback interface";
 static const char acl_remedy[] =
     "the members enforce permissions (see synod auth --help). Remove all ACL settings except "
-    "agent, default and config_file_service_registration in acl.tokens";
+    "agent, default, dns and config_file_service_registration in acl.tokens";
 static const char access_remedy[] =
     "remove it, and restrict clients with permissions on the members (see synod auth --help)";
 static const char server_remedy[] =
     "the agent replaces Consul's client agents. Remove the setting, and run servers with synod "
     "serve --listen-consul-urls";
-static const char dns_remedy[] = "remove it. The members answer DNS for one domain, with up to 3 "
-                                 "instances over plain UDP, and with more over EDNS or TCP";
-static const char recursor_remedy[] =
-    "the agent answers only for Consul's domain. Remove the setting, and let the machine's "
-    "resolver forward that domain to the agent";
-static const char address_remedy[] =
-    "a node has one address. Remove the setting, and use advertise_addr";
-static const char network_remedy[] =
-    "Synod has no federation, segments, partitions or service mesh. Remove the setting";
+static const char answers_effect[] =
+    "a DNS answer has up to 3 instances over plain UDP, and more over EDNS or TCP";
+static const char recursor_effect[] =
+    "the agent answers only for Consul's domain; let the machine's resolver forward that domain to "
+    "the agent, and other names elsewhere";
+static const char cache_effect[] = "DNS answers are not cached, and have TTL 0";
+static const char address_effect[] = "the node has one address, which advertise_addr sets";
+static const char federation_effect[] =
+    "there is one datacenter, and all clients get the same addresses";
+static const char segment_effect[] = "all nodes are in one network segment";
 static const char wrapper_remedy[] = "put the definition inside \"service\" or \"check\"";
 
 static const struct setting settings[] = {
@@ -230,10 +258,12 @@ static const struct setting settings[] = {
     {"enable_local_script_checks", set_bool, "enable-local-script-checks"},
     {"enable_script_checks", set_bool, "enable-script-checks"},
     {"log_level", set_level, "log-level"},
+    {"leave_on_terminate", set_leave, "leave"},
     {"acl", descend, "acl."},
     {"acl.tokens", descend, "acl.tokens."},
     {"acl.tokens.agent", set_token, "token"},
     {"acl.tokens.default", set_token, "default-token"},
+    {"acl.tokens.dns", set_token, "dns-token"},
     {"acl.tokens.config_file_service_registration", set_token, "files-token"},
     {"acl_agent_token", set_token, "token"},
     {"acl_token", set_token, "default-token"},
@@ -268,31 +298,30 @@ static const struct setting settings[] = {
     {"auto_encrypt", refuse, tls_remedy},
     {"auto_config", refuse, tls_remedy},
     {"domain", set_lower_case, "consul-domain"},
-    {"alt_domain", refuse, dns_remedy},
-    {"recursors", refuse, recursor_remedy},
+    {"alt_domain", warn_if_on, "DNS answers only for the members' --consul-domain"},
+    {"recursors", warn_if_on, recursor_effect},
     {"dns_config", descend, "dns_config."},
     {"dns_config.only_passing", set_bool, "only-passing"},
-    {"dns_config.allow_stale", require,
-     "true any member answers DNS from its own state. Remove the setting"},
-    {"dns_config.max_stale", require,
-     "87600h any member answers DNS from its own state. Remove the setting"},
-    {"dns_config.udp_answer_limit", require, "3 the limit is fixed. Remove the setting"},
-    /* Answers are never cached, which is at least as fresh as these ask for. */
-    {"dns_config.*_ttl", ignore, NULL},
-    {"dns_config.*cache*", ignore, NULL},
-    {"dns_config.soa", ignore, NULL},
-    {"dns_config.recursor_*", ignore, NULL},
-    {"dns_config.disable_compression", ignore, NULL},
-    {"dns_config.enable_additional_node_meta_txt", ignore, NULL},
-    {"dns_config.*", refuse, dns_remedy},
-    {"discovery_max_stale", refuse, "remove it, and let clients add ?stale to their requests"},
-    {"advertise_addr_*", refuse, address_remedy},
-    {"tagged_addresses", refuse, address_remedy},
-    {"translate_wan_addrs", refuse, network_remedy},
-    {"*_join_wan", refuse, network_remedy},
-    {"segment", refuse, network_remedy},
-    {"segments", refuse, network_remedy},
-    {"partition", refuse, network_remedy},
+    {"dns_config.allow_stale", warn_unless,
+     "true any member answers DNS from its own state, which may be stale"},
+    {"dns_config.max_stale", warn_unless,
+     "87600h any member answers DNS from its own state, however stale that is"},
+    {"dns_config.udp_answer_limit", warn_unless, "3 plain UDP answers have up to 3 instances"},
+    {"dns_config.a_record_limit", warn_if_on, answers_effect},
+    {"dns_config.enable_truncate", warn_if_on,
+     "a plain UDP answer has up to 3 instances, and does not tell the client that there are more"},
+    {"dns_config.*_ttl", warn_if_on, cache_effect},
+    {"dns_config.*cache*", warn_if_on, cache_effect},
+    {"dns_config.recursor_*", ignore, recursor_effect},
+    {"discovery_max_stale", warn_if_on,
+     "discovery over HTTP needs a quorum, unless the request has ?stale"},
+    {"advertise_addr_*", warn_if_on, address_effect},
+    {"tagged_addresses", warn_if_on, address_effect},
+    {"translate_wan_addrs", warn_if_on, federation_effect},
+    {"*_join_wan", warn_if_on, federation_effect},
+    {"segment", warn_if_on, segment_effect},
+    {"segments", warn_if_on, segment_effect},
+    {"partition", warn_unless, "default all nodes and services are in the default partition"},
     {"*", ignore, NULL},
 };
 

@@ -26,11 +26,17 @@ struct parser {
     size_t top;
 };
 
+struct text *hcl_next_problem(struct text *error)
+{
+    text_add(error, error->size > 0 ? "\n" : "");
+    return error;
+}
+
 bool hcl_fail(const struct hcl_file *file, unsigned line, const char *format, ...)
 {
     va_list values;
     va_start(values, format);
-    text_print(file->error, "%s:%u: ", file->path, line);
+    text_print(hcl_next_problem(file->error), "%s:%u: ", file->path, line);
     text_vprint(file->error, format, values);
     va_end(values);
     return false;

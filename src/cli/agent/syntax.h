@@ -33,5 +33,7 @@ struct hcl_file {
 struct hcl_node *hcl_parse(const struct hcl_file *file, struct bytes contents);
 /* Writes "FILE:LINE: message" as the error, and returns false. */
 bool hcl_fail(const struct hcl_file *file, unsigned line, const char *format, ...) PRINTF_LIKE(3);
+/* Each problem has a line of its own. Returns `error`. */
+struct text *hcl_next_problem(struct text *error);
 
 #endif

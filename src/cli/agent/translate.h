@@ -35,5 +35,8 @@ bool hcl_map(const struct translation *t, const struct hcl_node *node, json_t *m
 /* FILE:LINE, in valid UTF-8. */
 json_t *hcl_source(const struct translation *t, const struct hcl_node *node);
 void hcl_warn_ignored(const struct translation *t, const struct hcl_node *node, const char *name);
+/* The same, with what happens instead. `effect` may be NULL. */
+void hcl_warn_effect(const struct translation *t, const struct hcl_node *node, const char *name,
+                     const char *effect);
 
 #endif

@@ -88,11 +88,19 @@ json_t *hcl_source(const struct translation *t, const struct hcl_node *node)
 
 void hcl_warn_ignored(const struct translation *t, const struct hcl_node *node, const char *name)
 {
+    hcl_warn_effect(t, node, name, NULL);
+}
+
+void hcl_warn_effect(const struct translation *t, const struct hcl_node *node, const char *name,
+                     const char *effect)
+{
     char line[LOG_LINE_MAX];
     struct text fields = text_of(line, sizeof line);
     json_t *source = hcl_source(t, node);
     log_field_text(&fields, "setting", name);
     log_field_text(&fields, "source", json_string_value(source));
+    if (effect != NULL)
+        log_field_text(&fields, "effect", effect);
     log_write(t->files->log, LOG_WARN, "cli/agent", "ignoring an unsupported setting", line);
     json_decref(source);
 }

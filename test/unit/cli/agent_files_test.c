@@ -112,6 +112,11 @@ static void errors_name_the_line_and_quote_no_value(void **state)
     expect("\n#\xe9", "f:2: this is not UTF-8");
     expect("{\n'a' 'SECRET'}", "f:2: invalid JSON");
     expect("{'service': {},\n'service': {}}", "f:2: invalid JSON: duplicate");
+    expect("server = true\nca_path = 'x'", "urls\nf:2: ca_path is not supported");
+    expect("server = true\nservice { prot = 1\nport = -1 }", "\nf:3: port must be");
+    expect("services = [{ port = -1 },\n{ port = -1 }]", "\nf:2: port must be");
+    expect("auto_encrypt { tls = true }", "f:1: auto_encrypt is not supported");
+    expect("auto_encrypt { tls = false } leave_on_terminate = 'yes'", "{'leave':'false'}");
     expect("server = true", "f:1: server is not supported");
     expect("acl {\n default_policy = 'deny' }", "f:2: acl.default_policy is not supported");
     expect("tls { defaults { ca_path = 'x' } }", "f:1: tls.defaults.ca_path is not supported");
