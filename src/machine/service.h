@@ -34,8 +34,9 @@ struct command_type {
     /* Executes the command and fills in machine->result, or returns a refusal and changes nothing.
      * NULL: the kind is valid only inside another command. */
     enum refusal (*apply)(struct machine *machine, const struct command *command);
-    /* Required if `apply` depends on the store and the command can raise the cluster version
-     * (trial.h): returns the refusal that the store would cause, and changes nothing. */
+    /* Required if `apply` depends on the store, or on rows of a lower cluster version, and the
+     * command can raise the cluster version (trial.h): returns the refusal that they would cause,
+     * and changes nothing. */
     enum refusal (*foresee)(struct machine *machine, const struct command *command);
     /* Describes the command for the audit log, without values or passwords. May be NULL. */
     void (*describe)(struct text *fields, const struct command *command);
@@ -60,6 +61,8 @@ struct service {
     /* The cluster version that a backup requires if that keyspace has rows; 0:
      * CLOCK_CLUSTER_VERSION. */
     uint16_t keyspace_version;
+    /* The same for rows of a later feature, which only some states have; 0: there are none. */
+    uint16_t (*rows_version)(const struct machine *machine);
     size_t cache_size; /* of machine_cache */
     /* A snapshot is loaded completely: rebuilds the cache. Returns INVALID if the keyspace has rows
      * that the service never writes. After a `backup`, clients may have seen a later state. */

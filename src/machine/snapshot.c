@@ -73,6 +73,8 @@ static uint64_t extras_version(const struct machine *machine)
     services_each (i) {
         if (keyspace_rows(machine->keyspaces[services[i]->keyspace]) > 0)
             cluster_version = max_u64(cluster_version, services[i]->keyspace_version);
+        if (services[i]->rows_version != NULL)
+            cluster_version = max_u64(cluster_version, services[i]->rows_version(machine));
     }
     return cluster_version;
 }

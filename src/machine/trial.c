@@ -4,7 +4,7 @@
  * A service has no data while the cluster version is below its own. Its command therefore has the
  * same outcome on a new machine with the same users and members, which is cheap to make. Only the
  * store is too large to copy, so a command that depends on it has a `foresee` hook, which predicts
- * the refusal from the real store. */
+ * the refusal from the real store. So has a command that is newer than the rows of its service. */
 #include "machine/trial.h"
 
 #include "machine/state.h"
@@ -49,8 +49,10 @@ struct trial trial_run(struct machine *machine, const struct command *command)
     if (result->refusal == REFUSAL_NONE && type->foresee != NULL)
         result->refusal = type->foresee(machine, command);
     bool futile = result->refusal != REFUSAL_NONE;
-    bool in_store = type->foresee != NULL && services[SERVICE_OF(command->kind)]->keyspace == 0;
-    if (!futile && !in_store && type->cluster_version > machine->era.cluster_version)
+    unsigned keyspace = services[SERVICE_OF(command->kind)]->keyspace;
+    bool foreseen =
+        type->foresee != NULL && (keyspace == 0 || keyspace_rows(machine->keyspaces[keyspace]) > 0);
+    if (!futile && !foreseen && type->cluster_version > machine->era.cluster_version)
         futile = apply_to_copy(copy, machine, command);
     result->revision = store_revision(machine->store);
     return (struct trial){futile, result, copy};

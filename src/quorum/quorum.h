@@ -151,8 +151,9 @@ member_set configuration_all(const struct configuration *configuration);
  *
  * An era stores the version in effect. It starts at 1, and is raised when a command needs a higher
  * one (command_cluster_version in machine/command.h, replica/proposals/version.c). */
-#define CLUSTER_VERSION_LATEST 8
+#define CLUSTER_VERSION_LATEST 9
 /* 2: users, more engines; 3: log clock, locks, streams; 5: Consul; 6: shards */
+#define CLUSTER_VERSION_STREAM_EXPIRY 9
 #define CLUSTER_VERSION_FAST_COMPRESSION 8 /* LZ4, and compressed values in the log */
 #define CLUSTER_VERSION_COMPRESSION 7
 #define CLUSTER_VERSION_LEASE_CHECKPOINTS 4

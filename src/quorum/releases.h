@@ -4,7 +4,7 @@
 
 #include "quorum/quorum.h"
 
-_Static_assert(CLUSTER_VERSION_LATEST == 8,
+_Static_assert(CLUSTER_VERSION_LATEST == 9,
                "add the release of the new cluster version to oldest_release");
 
 /* The oldest release that can run in a cluster of this version. Rollback support began with 0.2. */
@@ -12,6 +12,8 @@ static inline const char *oldest_release(uint16_t cluster_version)
 {
     if (cluster_version < CLUSTER_VERSION_LEASE_CHECKPOINTS)
         return "0.2.0";
+    if (cluster_version >= CLUSTER_VERSION_STREAM_EXPIRY)
+        return "0.6.0";
     return cluster_version == CLUSTER_VERSION_LEASE_CHECKPOINTS ? "0.3.0" : "0.3.0+99dc942e";
 }
 

@@ -4,6 +4,7 @@ errors letter by letter. In RESP 2 and 3, in pipelines and transactions, through
 
 Not compared:
  - times: idle times, times of delivery, and so the ids that `*` makes of the time (it is used behind an id of the future);
+ - the minutes of a time to live, because the log's clock stops during an election;
  - radix-tree-keys and radix-tree-nodes, which tell how Redis stores a stream; and the order of KEYS;
  - the IDMP statistics and nacked-count in XINFO STREAM, which Synod does not have;
  - `lag` and `entries-read` after commands that may falsify the counters. A second phase compares them without those.
@@ -29,6 +30,7 @@ LAST = 2 ** 64 - 1
 FUTURE = 4 * 10 ** 12
 HOUR = 3600000
 WRONG = ["", "x", "1x", "1-x", "1-2-3", "(", "(-", "1.5", "99999999999999999999", "COUNT", "IDLE"]
+TTLS = ["TTL", "PTTL", "EXPIRETIME", "PEXPIRETIME"]
 UNCOMPARED = {"lag", "entries-read", "idmp-duration", "idmp-maxsize", "pids-tracked", "iids-tracked", "iids-added",
               "iids-duplicates", "nacked-count"}
 
@@ -40,6 +42,7 @@ class Commands:
         self.random, self.pick, self.modern = random, random.choice, modern
         self.top = dict.fromkeys(STREAMS, 1)
         self.key = self.group = self.consumer = None
+        self.days = 1
 
     def maybe(self, chance, *words):
         return words if self.random.random() < chance else ()
@@ -161,6 +164,16 @@ class Commands:
     def delete(self):
         yield self.pick([["DEL", self.key, *self.maybe(0.3, self.pick(STREAMS))]] * 9 + [["FLUSHALL"]])
 
+    def expire(self):
+        """No stream expires by itself during the test. Deadlines never repeat, so GT and LT do not depend on timing."""
+        self.days = self.days * 7 % 9973
+        ms = self.pick([self.days * 24 * HOUR] * 18 + [-5000, 2 ** 63 - 1])
+        at = FUTURE * 2 + ms if 0 < ms < FUTURE else min(ms, 0)
+        options = [self.pick(["NX", "XX", "gt", "LT"] * 5 + ["NEVER"]) for _ in range(self.pick([0, 0, 1, 1, 2]))]
+        verb, time = self.pick([("EXPIRE", ms // 1000), ("PEXPIRE", ms), ("EXPIREAT", at // 1000), ("PEXPIREAT", at)])
+        yield self.pick([[verb, self.key, self.pick([time] * 20 + ["soon"]), *options]] * 4 + [["PERSIST", self.key]])
+        yield [self.pick(TTLS), self.key]
+
     def spoiled(self):
         """A command is cut short, or one of its last words is wrong."""
         for key in STREAMS:
@@ -175,7 +188,8 @@ class Commands:
     def some(self, count):
         weights = {self.xadd: 28, self.xreadgroup: 14, self.xack: 7, self.xdel: 3, self.xtrim: 2, self.xrange: 7,
                    self.xread: 5, self.xpending: 8, self.xclaim: 6, self.xautoclaim: 5, self.xgroup: 6, self.xinfo: 10,
-                   self.xsetid: 1, self.look: 4, self.delete: 0.5, self.spoiled: 3, self.at_the_end_of_ids: 0.2}
+                   self.xsetid: 1, self.look: 4, self.delete: 0.5, self.spoiled: 3, self.at_the_end_of_ids: 0.2,
+                   self.expire: 5}
         if self.modern:
             weights.update({self.xdelex: 2, self.xackdel: 3, self.xnack: 3})
         for make in self.random.choices(list(weights), list(weights.values()), k=count):
@@ -222,6 +236,9 @@ def compare(commands, ours, theirs, history, modern):
     for command, our, their in zip(commands, ours, theirs, strict=True):
         if command == ["EXEC"] and isinstance(our, list) and isinstance(their, list):
             compare(commands[1:-1], our, their, history, modern)
+        elif command[0] in TTLS and isinstance(our, int) and isinstance(their, int) and min(our, their) > 0 and (
+                abs(our - their) < (HOUR if command[0][0] == "P" else HOUR // 1000)):
+            history.append((command, their))
         elif plain(command, our, modern) != plain(command, their, modern):
             before = "\n".join(f"    {str(c)[:150]} -> {str(a)[:100]}" for c, a in history[-10:])
             raise cluster.Failure(f"{command}\n  Synod: {our}\n  Redis: {their}\n  after\n{before}")
@@ -273,6 +290,19 @@ def compare_progress(run, synod, redis, modern):
         raise cluster.Failure("the lag was null in most states")
 
 
+def compare_expired(synod, redis):
+    """A stream expires with its groups, which ends a blocked read. Its successor has no expiry."""
+    commands = ["XGROUP CREATE e g $ MKSTREAM", "PEXPIRE e 50"]
+    after = ["TTL e", "XADD e 1 f v", "TTL e", "XINFO GROUPS e"]
+    answers = []
+    for client in (synod, redis):
+        before = client.pipeline(*commands)
+        ended = client("XREADGROUP GROUP g c BLOCK 0 STREAMS e >")
+        answers.append([before, isinstance(ended, resp.Error), client.pipeline(*after)])
+    if answers[0] != answers[1]:
+        raise cluster.Failure(f"after an expiry\n  Synod: {answers[0]}\n  Redis: {answers[1]}")
+
+
 def test(run):
     port = resp.start_redis(run, "--hz", "500", program=run.arguments.redis_server)
     made = run.cluster().start()
@@ -299,6 +329,7 @@ def test(run):
             made.wait_ready()
             synod.update({(victim, version): resp.Client(victim.client_port, version) for version in (2, 3)})
     compare_progress(run, synod[made.members[0], 2], redis[2], modern)
+    compare_expired(synod[made.members[0], 2], redis[2])
     fruitful = collections.Counter(c[0].upper() for c, a in history if a and not isinstance(a, (resp.Error, resp.Null)))
     errors = sum(isinstance(answer, resp.Error) for _, answer in history)
     cluster.say(f"answers that were neither empty nor errors: {dict(fruitful.most_common())}")

@@ -17,6 +17,7 @@ import time
 import cluster
 import fixture
 import jute
+import resp
 import verdict
 from clients import PREFIX, Client, Leaseholder, Operation, Prober, Watcher
 from protocol_load import StreamLoad, ZnodeLoad
@@ -256,11 +257,46 @@ def quiet_rollback(run, old, size, killed):
     made.stop()
 
 
+def expiry_rollback(run, old):
+    """Only an EXPIRE that takes effect rules out a rollback."""
+    old, new = ([*program, *BOOTSTRAP[run.arguments.release]] for program in ([old, "serve"], run.server))
+    made = run.cluster(size=1, name="expiry", server=new).start()
+    member, = made.members
+
+    def expect(commands, wanted):
+        answers = resp.Client(member.client_port).pipeline(*commands)
+        if answers[-len(wanted):] != wanted:
+            raise cluster.Failure(f"{commands}: {answers}")
+
+    def restart(server):
+        member.kill()
+        made.server = server
+        made.start()
+
+    expect(["XADD s 1 f v", "EXPIRE s soon", "EXPIRE none 9", "EXPIRE s 9 XX", "EXPIRE s 9 GT", "PERSIST s", "TTL s"], [0, 0, 0, 0, -1])
+    expect(["MULTI", "XADD t 1 f v", "DEL t", "EXPIRE t 9", "EXPIRE s 9 XX", "PERSIST s", "EXEC"], [["1-0", 1, 0, 0, 0]])
+    restart(old)
+    expect(["XLEN s"], [1])
+    restart(new)
+    expect(["XADD t 1 f v", "EXPIRE t 9000", "XADD t 2 f v"], ["1-0", 1, "2-0"])
+    restart(new)
+    expect(["PERSIST t"], [1])
+    member.stop()
+    made.server = old
+    member.start()
+    cluster.wait_until("the old release refuses the data", lambda: not member.alive())
+    if not any(words in member.log_tail(1) for words in ("use a newer one", "written by a newer version")):
+        raise cluster.Failure(f"{member.name} ended for another reason:\n{member.log_tail()}")
+    made.stop()
+
+
 def test(run):
     commit = run.arguments.release
     old = run.arguments.old or release(commit)
     cluster.side_by_side([lambda size=size, killed=killed: quiet_rollback(run, old, size, killed)
                           for size in (1, 3) for killed in (False, True)], 300)
+    if commit == RELEASE:
+        expiry_rollback(run, old)
     new = run.server
     run.server = [old, "serve", *BOOTSTRAP[commit]]
     made = run.cluster(extra=["--snapshot-count", "100"]).start()

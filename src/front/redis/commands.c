@@ -5,6 +5,7 @@
 #define OK "+OK\r\n"
 #define SUBSCRIBING (REDIS_SUBSCRIBED | REDIS_PUSHED | REDIS_NO_MULTI)
 #define ALWAYS (REDIS_NO_AUTH | REDIS_SUBSCRIBED | REDIS_UNQUEUED)
+#define EXPIRING .run = redis_expire_nothing, .plan = redis_expire, .emit = redis_emit_expired
 
 static redis_run_fn help;
 
@@ -59,6 +60,15 @@ static const struct redis_command commands[] = {
     {"unlink", -2, REDIS_FREES, .plan = redis_del, .emit = redis_emit_count},
     {"flushall", -1, REDIS_LARGE | REDIS_FREES, .plan = redis_flush, .emit = redis_emit_changed},
     {"flushdb", -1, REDIS_LARGE | REDIS_FREES, .plan = redis_flush, .emit = redis_emit_changed},
+    {"expire", -3, REDIS_FREES, EXPIRING},
+    {"pexpire", -3, REDIS_FREES, EXPIRING},
+    {"expireat", -3, REDIS_FREES, EXPIRING},
+    {"pexpireat", -3, REDIS_FREES, EXPIRING},
+    {"persist", 2, EXPIRING},
+    {"ttl", 2, REDIS_READ, .run = redis_ttl},
+    {"pttl", 2, REDIS_READ, .run = redis_ttl},
+    {"expiretime", 2, REDIS_READ, .run = redis_ttl},
+    {"pexpiretime", 2, REDIS_READ, .run = redis_ttl},
     {"exists", -2, REDIS_READ, .run = redis_exists},
     {"dbsize", 1, REDIS_READ, .run = redis_dbsize},
     {"type", 2, REDIS_READ, .run = redis_type},

@@ -153,7 +153,7 @@ static const char *const features[] = {
     [2] = "users or another engine",    [3] = "locks, queues, znodes or another feature of 0.2",
     [4] = "lease checkpoints",          [5] = "Consul's API or tokens",
     [6] = "sharding or a live import",  [7] = "value compression",
-    [8] = "value compression with LZ4",
+    [8] = "value compression with LZ4", [9] = "stream expiry",
 };
 _Static_assert(COUNT_OF(features) == CLUSTER_VERSION_LATEST + 1,
                "name the feature of the new cluster version");
@@ -171,9 +171,9 @@ void version_on_reconfigured(struct replica *r, uint16_t before)
                "in this cluster",
                (unsigned)before, (unsigned)version, features[version], oldest_release(version));
     /* A new cluster takes compression while it starts, and has no release to go back to. */
-    bool initial = (!r->ready || replica_began_at(r, version)) &&
-                   r->config.compression == COMPRESSION_AUTO &&
-                   version >= CLUSTER_VERSION_COMPRESSION;
+    bool initial =
+        (!r->ready || replica_began_at(r, version)) && r->config.compression == COMPRESSION_AUTO &&
+        version >= CLUSTER_VERSION_COMPRESSION && version <= CLUSTER_VERSION_FAST_COMPRESSION;
     replica_log_with(r, initial ? LOG_INFO : LOG_WARN, line,
                      ",\"cluster-version\":%u,\"oldest-release\":\"%s\"", (unsigned)version,
                      oldest_release(version));

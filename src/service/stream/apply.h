@@ -106,6 +106,10 @@ void dead_revive(struct apply *a, const struct stream_group *change);
 /* configure.c */
 enum refusal apply_group(struct apply *a, const struct stream_command *command);
 enum refusal apply_change(struct apply *a, const struct stream_command *command);
+enum refusal apply_expire(struct apply *a, const struct stream_command *command);
+/* expiry_due returns when the first stream expires, or STREAM_NEVER. expiry_fire deletes it. */
+uint64_t expiry_due(const struct keyspace *keys);
+void expiry_fire(struct apply *a);
 /* Creates the group that apply_open did not find. */
 void group_create(struct apply *a, const struct group_settings *settings);
 

@@ -56,6 +56,8 @@ void code_stream(struct codec *c, struct stream_info *stream)
     code_varint(c, &stream->bytes);
     code_varint(c, &stream->added);
     code_varint(c, &stream->groups);
+    if (code_more(c, stream->expires_ms != 0))
+        code_varint(c, &stream->expires_ms);
 }
 
 void code_entry(struct codec *c, struct stream_entry *entry)
@@ -253,6 +255,9 @@ void code_stream_command(struct codec *c, struct command *whole)
         code_group_change(c, &command->group_change);
     } else if (kind == COMMAND_STREAM_CHANGE) {
         code_change(c, &command->change);
+    } else if (kind == COMMAND_STREAM_EXPIRE) {
+        code_varint32(c, &command->expire.conditions, EXPIRE_IF_ALL);
+        code_time(c, &command->expire.ms);
     } else {
         ensure(kind == COMMAND_STREAM_BROADCAST);
         code_sized(c, &command->payload);

@@ -26,6 +26,7 @@
 #define COMMAND_STREAM_GROUP COMMAND_KIND(SERVICE_STREAM, 6)
 #define COMMAND_STREAM_CHANGE COMMAND_KIND(SERVICE_STREAM, 7)
 #define COMMAND_STREAM_BROADCAST COMMAND_KIND(SERVICE_STREAM, 8)
+#define COMMAND_STREAM_EXPIRE COMMAND_KIND(SERVICE_STREAM, 9)
 
 #define REFUSAL_NO_STREAM REFUSAL(70)
 #define REFUSAL_NO_GROUP REFUSAL(71)
@@ -303,6 +304,22 @@ struct stream_change {
     uint32_t also_count;
 };
 
+/* Redis's NX, XX, GT and LT. A stream without an expiry counts as expiring last. */
+enum expire_condition {
+    EXPIRE_IF_UNSET = 1 << 0,
+    EXPIRE_IF_SET = 1 << 1,
+    EXPIRE_IF_LATER = 1 << 2,
+    EXPIRE_IF_EARLIER = 1 << 3,
+    EXPIRE_IF_ALL = (1 << 4) - 1,
+};
+
+/* EXPIRE sets when a stream is deleted, with its groups. Result: `count` is 1. Refusals: NO_STREAM;
+ * GUARD if a condition does not hold. */
+struct stream_expire {
+    uint32_t conditions; /* enum expire_condition */
+    uint64_t ms;         /* from now, capped at CLOCK_MAX; 0: at once; STREAM_NEVER: no expiry */
+};
+
 struct stream_command {
     struct bytes name;  /* of the stream, or the channel; TAKE has its sources instead */
     struct bytes group; /* TAKE, SETTLE, CLAIM, GROUP */
@@ -314,6 +331,7 @@ struct stream_command {
         struct stream_cut cut;            /* COMMAND_STREAM_CUT */
         struct stream_group group_change; /* COMMAND_STREAM_GROUP */
         struct stream_change change;      /* COMMAND_STREAM_CHANGE */
+        struct stream_expire expire;      /* COMMAND_STREAM_EXPIRE */
         struct bytes payload; /* COMMAND_STREAM_BROADCAST. `count`: receivers at this member */
     };
 };

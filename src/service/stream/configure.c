@@ -1,5 +1,5 @@
-/* Creates, configures and deletes streams, consumer groups and consumers: the commands GROUP and
- * CHANGE. */
+/* Creates, configures and deletes streams, consumer groups and consumers: the commands GROUP,
+ * CHANGE and EXPIRE. */
 #include "service/stream/apply.h"
 
 void group_create(struct apply *a, const struct group_settings *settings)
@@ -146,26 +146,41 @@ static enum refusal set_id(struct apply *a, const struct stream_change *change)
     return REFUSAL_NONE;
 }
 
+/* Replaces the open stream's expiry and its timer. 0: none. */
+static void expiry_set(struct apply *a, uint64_t due_ms)
+{
+    struct stream_info *stream = &a->stream;
+    if (stream->expires_ms != 0)
+        keyspace_delete(a->keys, KEY(0, ROW_EXPIRY, stream->expires_ms, stream->number));
+    stream->expires_ms = due_ms;
+    if (due_ms != 0)
+        keyspace_put(a->keys, KEY(0, ROW_EXPIRY, due_ms, stream->number), stream->name);
+}
+
 static void delete_stream(struct apply *a)
 {
+    expiry_set(a, 0);
     apply_notify(a, a->stream.name);
     delayed_set_timer(a, false);
     cleanup_run(a, CLEANUP_STREAM, 0, STREAM_ID_ZERO);
     keyspace_delete(a->keys, NAMED(KEY(0, ROW_STREAM), a->stream.name));
-    a->result->count++;
 }
 
 enum refusal apply_change(struct apply *a, const struct stream_command *command)
 {
     const struct stream_change *change = &command->change;
     if (change->verb == STREAM_DELETE_ALL) {
-        while (a->result->count < STREAM_WORK_MAX && streams_next(a->keys, NULL, &a->stream))
+        while (a->result->count < STREAM_WORK_MAX && streams_next(a->keys, NULL, &a->stream)) {
             delete_stream(a);
+            a->result->count++;
+        }
         a->result->more = a->result->count == STREAM_WORK_MAX;
     } else if (change->verb == STREAM_DELETE) {
         for (uint32_t i = 0; i <= change->also_count; i++) {
-            if (streams_find(a->keys, i == 0 ? command->name : change->also[i - 1], &a->stream))
+            if (streams_find(a->keys, i == 0 ? command->name : change->also[i - 1], &a->stream)) {
                 delete_stream(a);
+                a->result->count++;
+            }
         }
     } else if (streams_find(a->keys, command->name, &a->stream)) {
         if (change->verb == STREAM_SET_ID)
@@ -180,4 +195,36 @@ enum refusal apply_change(struct apply *a, const struct stream_command *command)
         a->result->count = 1;
     }
     return REFUSAL_NONE;
+}
+
+enum refusal apply_expire(struct apply *a, const struct stream_command *command)
+{
+    uint64_t ms = command->expire.ms;
+    enum refusal refusal = streams_expire_refusal(a->keys, command, a->now);
+    if (refusal != REFUSAL_NONE)
+        return refusal;
+    (void)streams_find(a->keys, command->name, &a->stream);
+    if (ms == 0)
+        delete_stream(a);
+    else
+        expiry_set(a, ms == STREAM_NEVER ? 0 : a->now + min_u64(ms, CLOCK_MAX));
+    a->result->count = 1;
+    return REFUSAL_NONE;
+}
+
+uint64_t expiry_due(const struct keyspace *keys)
+{
+    struct found timer;
+    return rows_first(keys, KEY(0, ROW_EXPIRY), &timer) ? found_number(&timer) : STREAM_NEVER;
+}
+
+void expiry_fire(struct apply *a)
+{
+    struct found timer;
+    ensure(rows_first(a->keys, KEY(0, ROW_EXPIRY), &timer));
+    struct bytes name = arena_copy(a->arena, timer.row.value);
+    keyspace_delete(a->keys, timer.row.key);
+    a->budget--;
+    if (streams_find(a->keys, name, &a->stream))
+        delete_stream(a);
 }

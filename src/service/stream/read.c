@@ -77,6 +77,22 @@ bool streams_next(const struct keyspace *keys, const struct bytes *after,
            streams_find(keys, name, ret_stream);
 }
 
+enum refusal streams_expire_refusal(const struct keyspace *keys,
+                                    const struct stream_command *command, uint64_t now_ms)
+{
+    const struct stream_expire *expire = &command->expire;
+    struct stream_info stream;
+    if (!streams_find(keys, command->name, &stream))
+        return REFUSAL_NO_STREAM;
+    uint64_t old = stream.expires_ms != 0 ? stream.expires_ms : STREAM_NEVER;
+    uint64_t due =
+        expire->ms != STREAM_NEVER ? now_ms + min_u64(expire->ms, CLOCK_MAX) : STREAM_NEVER;
+    uint32_t holding = old == STREAM_NEVER ? EXPIRE_IF_UNSET : EXPIRE_IF_SET;
+    if (due != old)
+        holding |= due > old ? EXPIRE_IF_LATER : EXPIRE_IF_EARLIER;
+    return (expire->conditions & ~holding) == 0 ? REFUSAL_NONE : REFUSAL_GUARD;
+}
+
 /* Skips the rows before the first entry, which a trim has not cleaned up yet. */
 static struct stream_id visible(const struct stream_info *stream, struct stream_id least)
 {

@@ -26,6 +26,7 @@ struct stream_info {
     uint64_t bytes; /* of the encoded fields, including delayed entries */
     uint64_t added; /* entries ever added */
     uint64_t groups;
+    uint64_t expires_ms; /* when it is deleted; 0: never */
 };
 
 struct group_info {
@@ -72,6 +73,9 @@ bool streams_names_next(struct stream_walk *walk, struct bytes *ret_name);
 bool streams_find(const struct keyspace *keys, struct bytes name, struct stream_info *ret_stream);
 bool streams_next(const struct keyspace *keys, const struct bytes *after,
                   struct stream_info *ret_stream);
+/* The refusal that this EXPIRE would get at that time. */
+enum refusal streams_expire_refusal(const struct keyspace *keys,
+                                    const struct stream_command *command, uint64_t now_ms);
 
 bool streams_entry(const struct keyspace *keys, const struct stream_info *stream,
                    struct stream_id id, struct stream_entry *ret_entry);

@@ -40,6 +40,8 @@ enum row_kind {
     ROW_DUE,           /* due, id: pending entries that are redelivered at that time */
     ROW_IDLE,          /* delivery time + GIVEN_OFFSET, id: those without a due time */
     ROW_DEAD,          /* 0, id: dead letters. A pending entry is in one of these three. */
+    /* After the number 0, from CLUSTER_VERSION_STREAM_EXPIRY: */
+    ROW_EXPIRY, /* due, stream -> its name */
 };
 
 /* A delivery time (`given_ms`) is negative if XCLAIM sets it to before the log clock's start.

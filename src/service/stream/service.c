@@ -211,6 +211,7 @@ static enum refusal (*const appliers[])(struct apply *a, const struct stream_com
     [INDEX_OF(COMMAND_STREAM_GROUP)] = apply_group,
     [INDEX_OF(COMMAND_STREAM_CHANGE)] = apply_change,
     [INDEX_OF(COMMAND_STREAM_BROADCAST)] = apply_broadcast,
+    [INDEX_OF(COMMAND_STREAM_EXPIRE)] = apply_expire,
 };
 
 static enum refusal apply(struct machine *machine, const struct command *command)
@@ -228,10 +229,23 @@ static enum refusal apply(struct machine *machine, const struct command *command
     return refusal;
 }
 
+static enum refusal foresee_expire(struct machine *machine, const struct command *command)
+{
+    return streams_expire_refusal(machine_keyspace(machine, KEYSPACE_STREAMS),
+                                  STREAM_COMMAND(command), machine_clock(machine)->now);
+}
+
+static uint16_t rows_version(const struct machine *machine)
+{
+    bool expires = expiry_due(machine_keyspace(machine, KEYSPACE_STREAMS)) != STREAM_NEVER;
+    return expires ? CLUSTER_VERSION_STREAM_EXPIRY : 0;
+}
+
 static uint64_t due(const struct machine *machine)
 {
     const struct keyspace *keys = machine_keyspace(machine, KEYSPACE_STREAMS);
-    return cleanup_waits(keys) ? machine_clock(machine)->now : delayed_due(keys);
+    return cleanup_waits(keys) ? machine_clock(machine)->now
+                               : min_u64(delayed_due(keys), expiry_due(keys));
 }
 
 static uint32_t fire(struct machine *machine)
@@ -239,18 +253,20 @@ static uint32_t fire(struct machine *machine)
     struct apply a = apply_begin(machine);
     if (delayed_due(a.keys) <= a.now)
         delayed_enter(&a);
+    else if (expiry_due(a.keys) <= a.now)
+        expiry_fire(&a);
     else
         cleanup_continue(&a);
     return (uint32_t)(STREAM_WORK_MAX - a.budget);
 }
 
-#define COMMON                                                                                     \
-    .cluster_version = STREAM_CLUSTER_VERSION, .data = true, .code = code_stream_command,          \
-    .operation = operation, .check = check, .authorize = authorize, .apply = apply,                \
-    .describe = describe
+#define HOOKS                                                                                      \
+    .data = true, .code = code_stream_command, .operation = operation, .check = check,             \
+    .authorize = authorize, .apply = apply, .describe = describe
+#define COMMON .cluster_version = STREAM_CLUSTER_VERSION, HOOKS
 
-/* Taking, settling, trimming and deleting cost nothing, because they free space when the quota is
- * used up. */
+/* Taking, settling, trimming, deleting and expiring cost nothing, because they free space when the
+ * quota is used up. */
 static const struct command_type types[] = {
     [INDEX_OF(COMMAND_STREAM_ADD)] = {COMMON, .timed = true, .bulk = true, .cost = cost_add},
     [INDEX_OF(COMMAND_STREAM_TAKE)] = {COMMON, .capped = true, .timed = true, .overdraws = true},
@@ -261,12 +277,15 @@ static const struct command_type types[] = {
     [INDEX_OF(COMMAND_STREAM_GROUP)] = {COMMON, .timed = true, .cost = cost_group},
     [INDEX_OF(COMMAND_STREAM_CHANGE)] = {COMMON, .cost = cost_change},
     [INDEX_OF(COMMAND_STREAM_BROADCAST)] = {COMMON},
+    [INDEX_OF(COMMAND_STREAM_EXPIRE)] = {HOOKS, .cluster_version = CLUSTER_VERSION_STREAM_EXPIRY,
+                                         .timed = true, .foresee = foresee_expire},
 };
 
 const struct service stream_service = {
     .types = types,
     .types_count = COUNT_OF(types),
     .keyspace = KEYSPACE_STREAMS,
+    .rows_version = rows_version,
     .due = due,
     .fire = fire,
 };

@@ -592,6 +592,69 @@ static void damaged_rows_crash_nothing(void **state)
     }
 }
 
+static void expiring_stream(const char *name, uint32_t entries, uint64_t ms)
+{
+    struct stream_new_entry entry = {
+        .fields = stream_fields_of(&feed.arena, (struct bytes[]){T("f"), T("v")}, 1)};
+    apply(&(struct command){.kind = COMMAND_CLUSTER_VERSION,
+                            .cluster_version = {CLUSTER_VERSION_STREAM_EXPIRY}});
+    for (uint32_t i = 0; i < entries; i++)
+        assert_int_equal(RUN(ADD, .name = T(name), .add = {.entries = &entry, .entries_count = 1}),
+                         REFUSAL_NONE);
+    assert_int_equal(RUN(EXPIRE, .name = T(name), .expire.ms = ms), REFUSAL_NONE);
+}
+
+static void a_stream_expires_at_its_last_deadline_and_leaves_no_row(void **state)
+{
+    struct stream_info info;
+    (void)state;
+    expiring_stream("s", MANY, 50);
+    expiring_stream("s", 1, 100);
+    pass(99);
+    assert_int_equal(stream("s").length, MANY + 1);
+    pass(1);
+    assert_false(streams_find(keys(), T("s"), &info));
+    clean_up();
+    assert_int_equal(keyspace_rows(keys()), 1);
+    expiring_stream("s", 1, 100);
+    RUN(CHANGE, .change.verb = STREAM_DELETE);
+    assert_int_equal(machine_due(feed.machine), CLOCK_NEVER);
+}
+
+/* A new machine with the services' part of a backup. */
+static struct machine *restored(void)
+{
+    struct era era = *machine_era(feed.machine);
+    uint64_t size;
+    struct machine_saver *saver = machine_save_extras(feed.machine, &size);
+    buffer_clear(&feed.buffer);
+    while (machine_save_next(saver, &feed.buffer))
+        continue;
+    machine_save_end(saver);
+    era.cluster_version = 1;
+    struct machine *copy = machine_new(&feed.mem, &era);
+    struct machine_loader *loader = machine_load_extras(copy);
+    assert_int_equal(machine_load_piece(loader, buffer_bytes(&feed.buffer)), STATUS_OK);
+    assert_int_equal(machine_load_end(loader), STATUS_OK);
+    return copy;
+}
+
+static void a_backup_needs_the_version_of_expiry_only_while_a_stream_has_one(void **state)
+{
+    (void)state;
+    pass(40);
+    expiring_stream("s", 1, 100);
+    struct machine *copy = restored();
+    assert_int_equal(machine_era(copy)->cluster_version, CLUSTER_VERSION_STREAM_EXPIRY);
+    assert_int_equal(machine_due(copy) - machine_clock(copy)->now, 100);
+    machine_free(copy);
+    assert_int_equal(RUN(EXPIRE, .expire.ms = STREAM_NEVER), REFUSAL_NONE);
+    copy = restored();
+    assert_int_equal(machine_era(copy)->cluster_version, CLOCK_CLUSTER_VERSION);
+    assert_int_equal(machine_due(copy), CLOCK_NEVER);
+    machine_free(copy);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -628,6 +691,10 @@ int main(void)
                                         teardown),
         cmocka_unit_test_setup_teardown(
             lag_is_corrected_after_a_trim_without_changing_the_stored_counter, setup, teardown),
+        cmocka_unit_test_setup_teardown(a_stream_expires_at_its_last_deadline_and_leaves_no_row,
+                                        setup, teardown),
+        cmocka_unit_test_setup_teardown(
+            a_backup_needs_the_version_of_expiry_only_while_a_stream_has_one, setup, teardown),
         cmocka_unit_test(damaged_rows_crash_nothing),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
