@@ -1,7 +1,7 @@
 datacenter = "DC1"
 log_level = "INFO"
 enable_local_script_checks = true
-leave_on_terminate = false
+skip_leave_on_interrupt = true
 verify_incoming = false
 node_meta {
   rack = "r12"
