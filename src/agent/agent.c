@@ -87,7 +87,7 @@ static void on_left(void *owner, const struct answer *answer)
 }
 
 /* A renewal since the signal shows that the member works, and that the name is still this agent's.
- * The agent stops first, so that lock holders are told, and no renewal brings the node back. */
+ * The agent stops first, so that lock holders are told, and no new renewal brings the node back. */
 static void leave_tick(struct agent *agent)
 {
     const struct liveness *l = &agent->liveness;
@@ -118,6 +118,8 @@ static void on_signal(uv_signal_t *handle, int number)
     } else if (number == SIGTERM && process.agent.config.leave_on_terminate) {
         if (process.leave_ms == 0 && process.agent.stop_ms == 0)
             process.leave_ms = agent_now();
+    } else if (process.leave_ms != 0 && process.agent.stop_ms == 0) {
+        end_leaving(&process.agent, bytes_text("interrupted"));
     } else {
         agent_stop(&process.agent);
     }

@@ -174,8 +174,10 @@ def newer_fields(run, check, member):
     agent.process.wait(60)
     saved = agent.home / "data/registrations.json"
     saved.write_text(saved.read_text().replace('"Extra"', '"Namespace":"team","Ports"'))
+    member.http.put("catalog/deregister", {"Node": "newer", "ServiceID": "old"}).json()
     agent.spawn("--join", member.consul_address)
     agent.wait_services(socket=0, multi=2, old=3)
+    agent.wait("the catalog has it again", lambda: member.http.get("catalog/service/old").json())
     agent.process.terminate()
 
 

@@ -272,8 +272,8 @@ def departures(run, check):
         reply = direct.get("catalog/nodes")
         return {node["Node"] for node in reply.json()} if reply.status == 200 else set()
 
-    left = cluster.wait_until("the failed agent's node is removed", lambda: (found := nodes()) and "stays" not in found and found)
-    check.equal("a live agent, a dead member and an external node stay", left, {"leaves", "outside", *(m.name for m in made.members)})
+    cluster.wait_until("the failed agent's node is removed, and a live agent, a dead member and an external node stay",
+                       lambda: nodes() == {"leaves", "outside", *(m.name for m in made.members)})
     leaves.stop()
     log = leaves.log.read_text()
     check("leave_on_terminate is announced, and confirmed", "ends its sessions" in log and "left the cluster" in log, log)

@@ -236,6 +236,7 @@ def unsupported(check, client):
             ("PUT", "catalog/register", {"Node": "a", "Address": "a", "Service": {"Service": "a", "PeerName": "b"}}, "PeerName"),
             ("PUT", "catalog/register", {"Node": "a", "Address": "a", "Check": {"Name": "a", "Definition": {"SessionName": "b"}}},
              "SessionName"),
+            ("PUT", "catalog/deregister", {"Node": "a", "ServiceID": "a", "Namespace": "team"}, "Namespace"),
             ("PUT", "txn", [{"Node": {"Verb": "get"}}], "only KV")):
         reply = client.request(method, path, body)
         check(f"{method} {path} gets 501", reply.status == 501 and word in reply.text, reply)

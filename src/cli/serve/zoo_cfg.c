@@ -6,6 +6,7 @@
 #include "cli/serve/stand_in.h"
 
 #include "base/unicode.h"
+#include "replica/identity.h"
 
 #include <errno.h>
 
@@ -312,6 +313,15 @@ static struct server_line read_server(struct zoo_cfg *z, const char *key)
     return line;
 }
 
+/* A server can grow by command while its file keeps one line. */
+static bool has_peers(struct zoo_cfg *z)
+{
+    struct identity *identity = arena_zero(&z->settings.arena, sizeof *identity);
+    struct bytes file;
+    return read_file(z, made(z, "%s/identity", options_string(z->options, "data-dir")), &file) &&
+           (identity_decode(file, identity) != STATUS_OK || identity->members_count > 1);
+}
+
 static bool is_this_machine(struct zoo_cfg *z, const char *host)
 {
     struct sockaddr_storage found[NET_ADDRESSES_MAX];
@@ -455,7 +465,7 @@ static void take_members(struct zoo_cfg *z)
         if (number == own) {
             if (wildcard && wildcards < count)
                 line.host = stored_host(z, line.host);
-            if (standalone && !wildcard && !is_on(z, "quorumListenOnAllIPs") &&
+            if (standalone && !wildcard && !is_on(z, "quorumListenOnAllIPs") && !has_peers(z) &&
                 !is_this_machine(z, line.host))
                 z->foreign_host = line.host;
             set(z, "name", at->key);

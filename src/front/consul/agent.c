@@ -44,6 +44,7 @@ static void register_service(struct query *query, struct decoder *d)
     const struct consul_node *node = query_caller(query, &caller);
     struct consul_instance instance;
     struct check_list list;
+    d->restored = query->agent_node.size > 0;
     if (decode_service_registration(d, decode_root(d, JSON_OBJECT), node, &instance, &list))
         submit_registration(query, node, &instance, list.checks, list.count);
 }
@@ -53,6 +54,7 @@ static void register_check(struct query *query, struct decoder *d)
     struct caller caller;
     const struct consul_node *node = query_caller(query, &caller);
     struct consul_check check;
+    d->restored = query->agent_node.size > 0;
     if (decode_check_registration(d, decode_root(d, JSON_OBJECT), node, &check))
         submit_registration(query, node, NULL, &check, 1);
 }

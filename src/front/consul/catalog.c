@@ -234,7 +234,7 @@ static void put_deregister(struct query *query, struct decoder *d)
                                      .id = decode_string(d, root, "CheckID")};
     if (command.service_id.size > 0)
         command.id = BYTES_EMPTY;
-    if (decode_done(d) && node_given(query, datacenter, command.node_name))
+    if (decode_scope(d, root) && decode_done(d) && node_given(query, datacenter, command.node_name))
         query_submit(query, COMMAND_CONSUL_DEREGISTER, &command, respond_success);
 }
 

@@ -18,7 +18,7 @@ struct decoder {
     struct bytes body;
     json_t *root;
     char error[256]; /* empty: none */
-    bool restored;   /* an agent's saved registration, perhaps accepted by an earlier release */
+    bool restored;   /* an agent has accepted this registration, perhaps in an earlier release */
 };
 
 struct decoder decoder_of(struct query *query, struct bytes body);
