@@ -69,6 +69,11 @@ void agent_stop(struct agent *agent)
 static void end_leaving(struct agent *agent, struct bytes problem)
 {
     process.leave_ms = 0;
+    for (size_t i = 0; i < agent->upstreams_count && problem.size == 0; i++) {
+        if (agent->upstreams[i].unanswered)
+            problem = bytes_text("a member that has not answered may still apply an earlier "
+                                 "renewal, which registers the node again");
+    }
     if (problem.size == 0)
         agent_log(agent, LOG_INFO, "left the cluster", "node", "%s", agent->node);
     else

@@ -28,6 +28,7 @@ struct upstream {
     struct link *renewal;   /* in progress; or NULL */
     uint64_t renewal_ms;    /* when that was sent */
     uint64_t renewal_token; /* the hash of its token */
+    bool unanswered;        /* the last renewal, even if abandoned, may still be applied */
     struct link *inquiry;   /* for its cluster ID, in progress; or NULL */
     uint64_t inquiry_ms;    /* when the last one was sent */
     uint64_t trusted_ms;    /* a learned member may be chosen until this time */

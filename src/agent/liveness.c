@@ -258,6 +258,7 @@ static void on_response(void *owner, const struct http_client *client)
     json_t *node = json_loadb((const char *)body.data, body.size, 0, NULL);
     json_t *id = json_object_get(node, "ID");
     upstream->renewal = NULL;
+    upstream->unanswered = false;
     enforce_fence(agent); /* before a renewal can hide that the deadline has passed */
     outage_on_renewal(agent, status, node);
     if (client->reply.outcome == HTTP_OUTCOME_OK && status == AGENT_STATUS_ADD_SUFFIX)
@@ -321,6 +322,7 @@ static void renew(struct agent *agent, struct upstream *upstream)
                                     .for_node = true,
                                     .repeatable = true};
     upstream->renewal_token = token_hash(token);
+    upstream->unanswered = true;
     l->cursor = (size_t)(upstream - agent->upstreams);
     l->attempt_ms = upstream->renewal_ms = agent_now();
     /* Two silent members of five must leave time for a third. */

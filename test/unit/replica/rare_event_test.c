@@ -190,7 +190,7 @@ static void malformed_reports_and_summaries_of_a_peer_are_ignored(void **state)
     int peer = members_index(r, r->leader);
     static const uint8_t large[REPORT_SIZE_MAX + 1];
     struct message message = {.incarnation = UINT64_MAX, .inner = bytes_of(large, sizeof large)};
-    status_on_report(r, peer, &message);
+    status_on_report(r, peer, &message, BYTES_EMPTY);
     assert_int_not_equal(r->loop->contacts[peer].known.incarnation, UINT64_MAX);
     struct blob *truncated = blob_copy(r->mem, bytes_text("x"));
     history_compare(r, peer, &message, truncated);
