@@ -1,7 +1,8 @@
 /* Fuzzes the import from a running ZooKeeper. The input is the server's packets, each sized. An
  * empty packet breaks the connection. Only valid paths may reach the cluster. */
+#include "cli/copy/record.h"
 #include "cli/dial.h"
-#include "cli/import/import.h"
+#include "cli/import/survey.h"
 
 #include "quiet.h"
 
@@ -10,6 +11,7 @@
 static struct reader packets;
 static struct import import;
 static struct dial *source;
+static size_t packets_taken;
 
 /* The linker substitutes these (test/CMakeLists.txt), so nothing is sent or waited for. */
 __typeof__(dial_open) fake_open __asm__("__wrap_dial_open");
@@ -19,6 +21,8 @@ __typeof__(uv_run) fake_run __asm__("__wrap_uv_run");
 __typeof__(uv_sleep) fake_sleep __asm__("__wrap_uv_sleep");
 __typeof__(session_call) fake_call __asm__("__wrap_session_call");
 __typeof__(import_prepare) fake_prepare __asm__("__wrap_import_prepare");
+__typeof__(survey_tree) fake_survey __asm__("__wrap_survey_tree");
+__typeof__(record_begin) fake_record __asm__("__wrap_record_begin");
 
 void fake_open(struct dial *dial, struct cli_host *host, const struct net_address *address,
                struct net_tls *tls)
@@ -44,7 +48,9 @@ int fake_run(uv_loop_t *loop, uv_run_mode mode)
     (void)loop;
     if (mode == UV_RUN_NOWAIT)
         return 0;
-    struct bytes packet = read_sized(&packets);
+    static const uint8_t synced[16]; /* the second packet answers the first sync */
+    struct bytes packet =
+        packets_taken++ == 1 ? bytes_of(synced, sizeof synced) : read_sized(&packets);
     jute_bytes(&source->input, packet);
     if (packet.size == 0)
         dial_give_up(source, "closed");
@@ -73,6 +79,17 @@ void fake_prepare(struct import *prepared)
     prepared->top = prepared->path;
 }
 
+bool fake_survey(struct import *surveyed, const struct survey_source *walker)
+{
+    (void)walker;
+    return surveyed->code == EXIT_CODE_OK;
+}
+
+void fake_record(struct import *recorded)
+{
+    (void)recorded;
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     static struct session session = {.timeout_ms = 60000};
@@ -82,9 +99,10 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     clearenv(); /* variables can change the settings */
     ensure(options_parse(&options, cmd_import.spec, 3, argv) == OPTIONS_RUN);
     packets = reader_of(bytes_of(data, size));
+    packets_taken = 0;
     import = (struct import){&session, &options, .path = bytes_text("/"), .state = "copying"};
     arena_init(&import.arena, cli_mem());
-    import_live(&import, "127.0.0.1:1");
+    import_live(&import, bytes_text("127.0.0.1:1"));
     arena_release(&import.arena);
     options_release(&options);
     return 0;
