@@ -84,9 +84,9 @@ def archive(run: cluster.Run, options: argparse.Namespace) -> list[Table]:
     full = large_suite.data_size(options, 1000 * MB)
     large_suite.require(run, "archive", memory=4 * full, disk=8 * full)
     table = Table("archive", f"One member, values of 10 KB, and later puts of {LATER_VALUE} B; median of {options.rounds} by ratio",
-                  [("values", "VALUES", ""), ("mb", "DATA MB", ",.0f"), ("writes", "LATER PUTS", ","), ("restart", "RESTART S", ".2f"),
-                   ("save", "SAVE S", ".2f"), ("export", "EXPORT S", ".2f"), ("ratio", "RATIO", ".2f"),
-                   ("member_mb", "MEMBER MB", ",.0f"), ("export_mb", "EXPORT MB", ",.0f")])
+                  [("values", "values", ""), ("mb", "data (MB)", ",.0f"), ("writes", "later puts", ","), ("restart", "restart (s)", ".2f"),
+                   ("save", "snapshot save (s)", ".2f"), ("export", "export (s)", ".2f"), ("ratio", "ratio", ".2f"),
+                   ("member_mb", "member's memory (MB)", ",.0f"), ("export_mb", "export's memory (MB)", ",.0f")])
     for values in ("pods", "random"):
         for size in (full // 10, full):
             table.add(values=values, mb=size / MB, writes=size // BYTES_PER_WRITE, **measure(run, options, values, size))

@@ -10,8 +10,8 @@ SIZES = (1000, 100000)
 
 def measure(run: cluster.Run, shape: str) -> Table:
     table = Table("consul-growth-" + shape.replace(" ", "-"), f"CPU time of one member by the number of instances and keys: {shape}", [
-        ("what", "REQUEST", ""), ("small", f"US AT {SIZES[0]:,}", ",.0f"), ("large", f"US AT {SIZES[1]:,}", ",.0f"),
-        ("ratio", "RATIO", ".1f")])
+        ("what", "request", ""), ("small", f"at {SIZES[0]:,} (µs)", ",.0f"), ("large", f"at {SIZES[1]:,} (µs)", ",.0f"),
+        ("ratio", "ratio", ".1f")])
     store, costs = consul_growth.Store(run, shape), []
     for size in SIZES:
         store.grow(size)

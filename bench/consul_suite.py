@@ -90,7 +90,7 @@ def figures(run: cluster.Run, options: argparse.Namespace, name: str) -> dict[st
             found[f"{what}/s, {load[0]} connections to {load[1]}"] = median["rate"]
             if load == LOADS[0]:
                 found["  p99 ms of these " + what] = median["p99"]
-                found["  cpu us for one of these " + what] = median["cpu"]
+                found["  CPU µs for one of these " + what] = median["cpu"]
     found["resident MiB of a member after the load"] = statistics.mean(servers.resident())
     servers.stop()
     return found
@@ -98,8 +98,8 @@ def figures(run: cluster.Run, options: argparse.Namespace, name: str) -> dict[st
 
 def comparison(run: cluster.Run, options: argparse.Namespace) -> Table:
     table = Table("consul", f"Consul's KV API, three members, {KEYS:,} keys of {VALUE_BYTES} B; medians of {options.rounds}", [
-        ("what", "WHAT", ""), ("ours", "SYNOD", ",.1f"), ("theirs", f"CONSUL {consul_programs.CONSUL}", ",.1f"),
-        ("ratio", "TIMES BETTER", ".1f")])
+        ("what", "measurement", ""), ("ours", "Synod", ",.1f"), ("theirs", f"Consul {consul_programs.CONSUL}", ",.1f"),
+        ("ratio", "times better", ".1f")])
     ours, theirs = (figures(run, options, name) for name in ("synod", "consul"))
     for what, value in ours.items():
         table.add(what=what, ours=value, theirs=theirs[what], ratio=(value / theirs[what]) ** (1 if "/s" in what else -1))
@@ -108,7 +108,7 @@ def comparison(run: cluster.Run, options: argparse.Namespace) -> Table:
 
 def blocking(run: cluster.Run) -> Table:
     table = Table("consul-blocking", f"{BLOCKED:,} blocking queries at one Synod member, each with its own key and connection", [
-        ("added", "ADDED RESIDENT MB", ".1f"), ("each", "BYTES/QUERY", ",.0f"), ("woken", "WOKEN BY ONE WRITE", "d")])
+        ("added", "added resident memory (MB)", ".1f"), ("each", "bytes per query", ",.0f"), ("woken", "woken by one write", "d")])
     servers = Servers(run, "synod")
     servers.fill()
     member, index = servers.members[0], max(servers.modify_indexes())

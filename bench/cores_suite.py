@@ -72,9 +72,10 @@ def cores(run: cluster.Run, options: argparse.Namespace) -> list[Table]:
         variants["baseline"] = ("synod", options.baseline)
     table = Table("cores", f"CPU time per request, {keys:,} pods of 10 KB, at the leader of three members, "
                   f"`--front-threads {FRONT_THREADS}`; medians of {options.rounds}",
-                  [("request", "REQUEST", ""), ("load", "LOAD", ""),
-                   ("core", "CORE THREAD US", ",.0f"), ("total", "SYNOD TOTAL US", ",.0f"),
-                   ("etcd", "ETCD TOTAL US", ",.0f"), ("core_ratio", "CORE/ETCD", ".2f"), ("total_ratio", "TOTAL/ETCD", ".2f")])
+                  [("request", "request", ""), ("load", "load", ""),
+                   ("core", "Synod's core thread (µs)", ",.0f"), ("total", "Synod's total (µs)", ",.0f"),
+                   ("etcd", "etcd's total (µs)", ",.0f"), ("core_ratio", "core thread / etcd", ".2f"),
+                   ("total_ratio", "total / etcd", ".2f")])
     for secure in (False, True):
         client = certificates if secure else []
         with contextlib.ExitStack() as stack:

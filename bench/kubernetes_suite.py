@@ -104,8 +104,8 @@ def kubernetes(run: cluster.Run, options: argparse.Namespace) -> list[Table]:
     count = size // large_suite.VALUE
     table = Table("kubernetes", f"kube-apiserver {KUBERNETES} with {count:,} pods of 10 KB and {WRITERS} writers, on three members "
                   "with mutual TLS; one run", [
-                      ("step", "STEP", ""), ("system", "SYSTEM", ""), ("seconds", "SECONDS", ",.1f"), ("cpu", "MEMBERS' CPU S", ",.2f"),
-                      ("server", "API SERVER'S CPU S", ",.1f"), ("memory", "LARGEST MEMBER MIB", ",.0f")])
+                      ("step", "step", ""), ("system", "system", ""), ("seconds", "seconds", ",.1f"), ("cpu", "members' CPU (s)", ",.2f"),
+                      ("server", "API server's CPU (s)", ",.1f"), ("memory", "largest member (MiB)", ",.0f")])
     for name in suites.beside_etcd(options):
         measure(run, name, os.path.dirname(server), count, table)
     return [table]

@@ -190,7 +190,7 @@ def large_store(run: cluster.Run, options: argparse.Namespace) -> list[Table]:
         restarted = meter.peak_resident(member)
         check_against_generator(system, min(keys, 200))
     table = Table("large-store", f"One member, {keys:,} pods of 10 KB, each written twice; quota {quota / 1e9:.2f} GB",
-                  [("what", "WHAT", ""), ("synod", "SYNOD", ">")])
+                  [("what", "measurement", ""), ("synod", "Synod", ">")])
     for what, figure in (("load, puts/s", f"{load['per_second']:,.0f}"),
                          ("load, p99 ms", f"{load['p99_us'] / 1000:.1f}"),
                          ("logical size, GB", f"{sizes.get('synod_store_logical_bytes', sizes[PHYSICAL]) / 1e9:.2f}"),
@@ -341,7 +341,7 @@ def large_catch_up(run: cluster.Run, options: argparse.Namespace) -> list[Table]
         cluster.say("\n".join(f"  {name}: {what}: {figure}" for what, figure in found[name].items()))
     table = Table("large-catch-up", f"Three members, {size / 1e9:.2f} GB of random 10 KB values, through a backup and a snapshot "
                   f"installation; in brackets, multiples of Synod's quota of {quota / 1e9:.2f} GB",
-                  [("what", "WHAT", ""), ("synod", "SYNOD", ">"), ("etcd", "ETCD", ">")])
+                  [("what", "measurement", ""), ("synod", "Synod", ">"), ("etcd", "etcd", ">")])
     for what in found["synod"]:
         table.add(what=what, **{name: figures[what] for name, figures in found.items()})
     return [table]
@@ -349,8 +349,8 @@ def large_catch_up(run: cluster.Run, options: argparse.Namespace) -> list[Table]
 
 # --- large-puts, large-gets and tls ------------------------------------------------------------------
 
-RATE_COLUMNS = [("system", "SYSTEM", ""), ("per_second", "/S", ",.0f"), ("ratio", "SYNOD/IT", ".2f"),
-                ("p50_ms", "P50 MS", ".2f"), ("p99_ms", "P99 MS", ".2f"), ("cpu_us", "CPU US/REQ", ",.0f")]
+RATE_COLUMNS = [("system", "system", ""), ("per_second", "per second", ",.0f"), ("ratio", "Synod's speedup", ".2f"),
+                ("p50_ms", "p50 (ms)", ".2f"), ("p99_ms", "p99 (ms)", ".2f"), ("cpu_us", "server CPU per request (µs)", ",.0f")]
 
 
 class Samples:
@@ -396,7 +396,7 @@ def large_puts(run: cluster.Run, options: argparse.Namespace) -> list[Table]:
                     samples.add(values, variant.label, sustained_puts(system, values, size // VALUE))
     return samples.medians(Table(
         "large-puts", f"{size // VALUE:,} puts of 10 KB, each key twice, {SHAPE}, three members; medians of {options.rounds}",
-        [("load", "VALUES", ""), *RATE_COLUMNS, ("written", "WRITTEN/BYTE", ".2f"), ("stored", "STORED MB", ",.0f")]))
+        [("load", "values", ""), *RATE_COLUMNS, ("written", "disk bytes per byte put", ".2f"), ("stored", "stored (MB)", ",.0f")]))
 
 
 def large_gets(run: cluster.Run, options: argparse.Namespace) -> list[Table]:
@@ -414,9 +414,9 @@ def large_gets(run: cluster.Run, options: argparse.Namespace) -> list[Table]:
                     raise cluster.Failure(f"{size / MB:.0f} MB of pods take {stored:.0f} MB, so they are not stored compressed")
                 for shape in ((1, 1), (CONNECTIONS, STREAMS)):
                     figures = generators.synod_bench(run, system, ("get", *shape), options.seconds, "--keys", str(keys))
-                    samples.add(f"get l {suites.shape_name(*shape)}", variant.label, {**figures, "stored": stored})
+                    samples.add(f"linearizable get {suites.shape_name(*shape)}", variant.label, {**figures, "stored": stored})
     return samples.medians(Table("large-gets", f"Gets of {keys:,} pods of 10 KB, three members; medians of {options.rounds}",
-                                 [("load", "LOAD", ""), *RATE_COLUMNS, ("stored", "STORED MB", ",.0f")]))
+                                 [("load", "load", ""), *RATE_COLUMNS, ("stored", "stored (MB)", ",.0f")]))
 
 
 class Secured(systems.EtcdLike):
@@ -473,7 +473,7 @@ def tls(run: cluster.Run, options: argparse.Namespace) -> list[Table]:
                         figures = steady_puts(system, shape, options.seconds, flags + client if secure else flags)
                         samples.add(f"{size}, {suites.shape_name(*shape)}", f"{name}, TLS" if secure else name, figures)
     return samples.medians(Table("tls", "Puts without TLS, and with mutual TLS for clients and peers, three members; "
-                                 f"medians of {options.rounds}", [("load", "LOAD", ""), *RATE_COLUMNS]))
+                                 f"medians of {options.rounds}", [("load", "load", ""), *RATE_COLUMNS]))
 
 
 SUITES = {"large-store": large_store, "large-catch-up": large_catch_up, "large-puts": large_puts, "large-gets": large_gets,

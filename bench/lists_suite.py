@@ -134,7 +134,7 @@ def lists(run: cluster.Run, options: argparse.Namespace) -> list[Table]:
         tables += samples.medians(Table(
             "lists-tls" if secure else "lists", f"{keys:,} pods of 10 KB, {PAGE} per page, {WATCHERS_PER_KEY} watchers per key, three "
             f"members, {'mutual' if secure else 'no'} TLS; medians of {options.rounds}",
-            [("load", "LOAD", ""), *large_suite.RATE_COLUMNS, ("client_us", "CLIENT US", ",.0f")]))
+            [("load", "load", ""), *large_suite.RATE_COLUMNS, ("client_us", "client CPU per request (µs)", ",.0f")]))
     return tables
 
 

@@ -50,8 +50,8 @@ def overload(run: cluster.Run, options: argparse.Namespace) -> list[Table]:
               for _ in range(options.rounds)]
     table = Table("overload", f"{RATE} small puts a second for {options.seconds} s beside 3,200 puts of 100 KB in flight, both at the "
                   f"leader of three members; errors of all {options.rounds} rounds, otherwise medians",
-                  [("system", "SYSTEM", ""), ("errors", "ERRORS", ",.0f"), ("p50_ms", "P50 MS", ",.0f"),
-                   ("p99_ms", "P99 MS", ",.0f"), ("flood", "FLOOD PUTS/S", ",.0f")])
+                  [("system", "system", ""), ("errors", "errors", ",.0f"), ("p50_ms", "p50 (ms)", ",.0f"),
+                   ("p99_ms", "p99 (ms)", ",.0f"), ("flood", "flood puts/s", ",.0f")])
     for label in variants:
         samples = [each[label] for each in rounds]
         table.add(system=label, errors=sum(sample["errors"] for sample in samples),

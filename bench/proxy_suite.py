@@ -52,15 +52,15 @@ def one_round(run: cluster.Run, front: Front, leader: str, seconds: int) -> dict
         direct, through = (generators.synod_bench(run, front, (operation, 1, 1), max(1, seconds // 2), *KEYS, "--endpoints", endpoint)
                            for endpoint in (leader, front.endpoints))
         found[f"{what}/s"] = loaded["per_second"]
-        found[f"  proxy's cpu us for one of these {what}"] = loaded["cpu_us"]
-        found[f"  added median us, {what} of a single client"] = (through["p50_ms"] - direct["p50_ms"]) * 1000
+        found[f"  proxy's CPU µs for one of these {what}"] = loaded["cpu_us"]
+        found[f"  added median µs, {what} of a single client"] = (through["p50_ms"] - direct["p50_ms"]) * 1000
     return found
 
 
 def proxy(run: cluster.Run, options: argparse.Namespace) -> list[Table]:
     title = f"One proxy in front of three Synod members, {CONNECTIONS} connections x {STREAMS} requests; medians of {options.rounds}"
-    table = Table("proxy", title, [("what", "WHAT", ""), ("ours", "SYNOD PROXY", ",.1f"), ("theirs", "ETCD GRPC-PROXY", ",.1f"),
-                                   ("ratio", "TIMES BETTER", ".1f")])
+    table = Table("proxy", title, [("what", "measurement", ""), ("ours", "synod proxy", ",.1f"), ("theirs", "etcd grpc-proxy", ",.1f"),
+                                   ("ratio", "times better", ".1f")])
     members = systems.start(run, "synod")
     generators.fill(run, members, KEYS)
     leader = members.leader_first()[0]

@@ -16,9 +16,9 @@ from table import Printed, Table
 def streams(run, options):
     """The same commands to three members, and to one Redis that syncs every write."""
     table = Table("streams", "Queues and topics, entries of 128 B", [
-        ("load", "SYNOD BENCH", ""), ("system", "SYSTEM", ""), ("published", "PUBLISHED/S", ",.0f"),
-        ("consumed", "CONSUMED/S", ",.0f"), ("p50", "P50 MS", ".1f"), ("p99", "P99 MS", ".1f"),
-        ("cpu", "CPU US/ENTRY", ".1f")])
+        ("load", "synod bench", ""), ("system", "system", ""), ("published", "published/s", ",.0f"),
+        ("consumed", "consumed/s", ",.0f"), ("p50", "p50 (ms)", ".1f"), ("p99", "p99 (ms)", ".1f"),
+        ("cpu", "server CPU per entry (µs)", ".1f")])
     port = resp.start_redis(run, "--appendonly", "yes", "--appendfsync", "always", "--auto-aof-rewrite-percentage", "0")
     redis = systems.System()
     redis.processes = [run.processes[-1]]
@@ -55,7 +55,7 @@ def zookeeper_figures(run, options, synod):
         if not synod and not options.quick:  # until Java has compiled what is hot
             generators.zookeeper_load(run, system, (verb, 100, 10), warmup)
         rounds = [generators.zookeeper_load(run, system, (verb, 100, 10), options.seconds) for _ in range(options.rounds)]
-        for key, what in (("per_second", f"{verb}s a second"), ("cpu_us", f"{verb}: cpu us/req")):
+        for key, what in (("per_second", f"{verb}s a second"), ("cpu_us", f"server CPU per {verb} (µs)")):
             found[what] = statistics.median(each[key] for each in rounds)
         if verb == "set":
             found["resident MiB of a member"] = statistics.mean(system.resident())
@@ -70,7 +70,7 @@ def zookeeper(run, options):
     if "zookeeper" not in options.peers:
         return []
     table = Table("zookeeper", f"Sets and gets (100 x 10) of 256 B on 10,000 nodes; medians of {options.rounds}", [
-        ("what", "WHAT", ""), ("ours", "SYNOD", ",.1f"), ("theirs", "ZOOKEEPER", ",.1f"), ("ratio", "TIMES BETTER", ".1f")])
+        ("what", "measurement", ""), ("ours", "Synod", ",.1f"), ("theirs", "ZooKeeper", ",.1f"), ("ratio", "times better", ".1f")])
     ours, theirs = (zookeeper_figures(run, options, synod) for synod in (True, False))
     for what, value in ours.items():
         table.add(what=what, ours=value, theirs=theirs[what], ratio=(value / theirs[what]) ** (1 if "a second" in what else -1))
@@ -79,8 +79,8 @@ def zookeeper(run, options):
 
 def failover(run, options):
     table = Table("failover", "Longest time without a successful write, with default timings", [
-        ("signal", "THE LEADER GETS", ""), ("median", "MEDIAN MS", ",.0f"), ("lowest", "LOWEST", ",.0f"),
-        ("highest", "HIGHEST", ",.0f"), ("prompt", "WITHIN 400 MS", "d"), ("count", "OF", "d")])
+        ("signal", "signal to the leader", ""), ("median", "median (ms)", ",.0f"), ("lowest", "shortest (ms)", ",.0f"),
+        ("highest", "longest (ms)", ",.0f"), ("prompt", "trials within 400 ms", "d"), ("count", "trials", "d")])
     system = systems.start(run, "synod")
     for number, pauses in failover_test.lose_leaders(system.cluster, 5 * options.rounds, 7 * options.rounds - 1).items():
         table.add(signal=signal.Signals(number).name, median=1000 * statistics.median(pauses), lowest=1000 * min(pauses),

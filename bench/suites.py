@@ -58,8 +58,8 @@ class Load:
 
 
 LOADS = ([Load("put", "put", *shape) for shape in SHAPES]
-         + [Load("get l", "get", *shape, "--fill", "--consistency", "l") for shape in SHAPES]
-         + [Load("get s", "get", *shape, "--fill", "--consistency", "s") for shape in SHAPES])
+         + [Load("linearizable get", "get", *shape, "--fill", "--consistency", "l") for shape in SHAPES]
+         + [Load("serializable get", "get", *shape, "--fill", "--consistency", "s") for shape in SHAPES])
 
 
 def puts(run, options):
@@ -84,10 +84,10 @@ def closed_loop(run, options, table_name, title, loads):
             system.stop()
     table = Table(table_name, f"{title} of {VALUE} B, {KEYS:,} keys, three members, "
                   f"every write synced; medians of {options.rounds}", [
-                      ("load", "LOAD", ""), ("system", "SYSTEM", ""), ("per_second", "/S", ",.0f"),
-                      ("ratio", "SYNOD/IT", ".1f"), ("p50_ms", "P50 MS", ".2f"),
-                      ("p99_ms", "P99 MS", ".2f"), ("p999_ms", "P99.9 MS", ".2f"),
-                      ("cpu_us", "CPU US/REQ", ",.0f"), ("client_us", "CLIENT US", ",.0f")],
+                      ("load", "load", ""), ("system", "system", ""), ("per_second", "per second", ",.0f"),
+                      ("ratio", "Synod's speedup", ".1f"), ("p50_ms", "p50 (ms)", ".2f"),
+                      ("p99_ms", "p99 (ms)", ".2f"), ("p999_ms", "p99.9 (ms)", ".2f"),
+                      ("cpu_us", "server CPU per request (µs)", ",.0f"), ("client_us", "client CPU per request (µs)", ",.0f")],
                   plot={"label": "load", "group": "system", "bar": "per_second",
                         "axis": "requests a second", "log": True})
     for one in loads:
@@ -106,8 +106,8 @@ def closed_loop(run, options, table_name, title, loads):
 def ceiling(run, options):
     """Gets by an independent client (h2load) from one member, beside a bare HTTP/2 server."""
     key = b"bench/ceiling"
-    bodies = {"get l": api.RangeRequest(key=key).SerializeToString(),
-              "get s": api.RangeRequest(key=key, serializable=True).SerializeToString()}
+    bodies = {"linearizable get": api.RangeRequest(key=key).SerializeToString(),
+              "serializable get": api.RangeRequest(key=key, serializable=True).SerializeToString()}
     samples = {}
 
     def measure(system, label, url, body=None):
@@ -134,9 +134,9 @@ def ceiling(run, options):
             system.stop()
     table = Table("ceiling", "Gets of 64 B from one member by h2load, beside a bare HTTP/2 server; "
                   f"medians of {options.rounds}", [
-                      ("load", "CONNECTIONS", ""), ("system", "SERVER", ""),
-                      ("per_second", "/S", ",.0f"), ("share", "OF NGHTTPD", ".0%"),
-                      ("cpu_us", "CPU US/REQ", ",.1f"), ("client_us", "CLIENT US", ",.1f")],
+                      ("load", "connections", ""), ("system", "server", ""),
+                      ("per_second", "per second", ",.0f"), ("share", "relative to nghttpd", ".0%"),
+                      ("cpu_us", "server CPU per request (µs)", ",.1f"), ("client_us", "client CPU per request (µs)", ",.1f")],
                   plot={"label": "load", "group": "system", "bar": "per_second",
                         "axis": "requests a second", "log": False})
     for shape in SHAPES[1:]:
@@ -155,9 +155,9 @@ def rate(run, options):
     """Processor time of all members at the peer's own highest rate of puts."""
     table = Table("rate", "Processor time of all members at etcd's highest rate of puts (100 x 10); "
                   f"medians of {options.rounds}", [
-                      ("system", "SYSTEM", ""), ("per_second", "/S", ",.0f"),
-                      ("cpu_us", "CPU US/REQ", ",.1f"), ("share", "OF ETCD'S", ".3f"),
-                      ("p50_ms", "P50 MS", ".2f"), ("p99_ms", "P99 MS", ".2f")])
+                      ("system", "system", ""), ("per_second", "per second", ",.0f"),
+                      ("cpu_us", "server CPU per request (µs)", ",.1f"), ("share", "relative to etcd", ".3f"),
+                      ("p50_ms", "p50 (ms)", ".2f"), ("p99_ms", "p99 (ms)", ".2f")])
     if "etcd" not in options.peers:
         return [table]
     samples = {}
@@ -204,10 +204,10 @@ def watch(run, options):
                 system.stop()
     table = Table("watch", f"{watchers:,} watchers on one key, {updates:,} updates; "
                   f"medians of {options.rounds}", [
-                      ("load", "WATCHERS", ""), ("system", "SYSTEM", ""),
-                      ("per_second", "EVENTS/S", ",.0f"), ("ratio", "SYNOD/IT", ".1f"),
-                      ("p50_ms", "P50 MS", ",.1f"), ("p99_ms", "P99 MS", ",.1f"),
-                      ("events", "DELIVERED", ",.0f")],
+                      ("load", "watchers", ""), ("system", "system", ""),
+                      ("per_second", "events/s", ",.0f"), ("ratio", "Synod's speedup", ".1f"),
+                      ("p50_ms", "p50 (ms)", ",.1f"), ("p99_ms", "p99 (ms)", ",.1f"),
+                      ("events", "delivered", ",.0f")],
                   plot={"label": "load", "group": "system", "bar": "per_second",
                         "axis": "events a second", "log": False})
     for label, _, _ in shapes:
@@ -257,10 +257,10 @@ def memory(run, options):
     """Resident memory idle and with a million keys, and how long a restart takes."""
     table = Table("memory", f"Memory of a member, and its restart, with {options.keys:,} keys of 32 B "
                   f"and values of {VALUE} B", [
-                      ("system", "SYSTEM", ""), ("idle", "IDLE MIB", ",.1f"),
-                      ("idle_cpu", "IDLE % CORE", ".2f"), ("loaded", "LOADED MIB", ",.0f"),
-                      ("share", "OF ETCD'S", ".2f"), ("restart_s", "RESTART S", ".2f"),
-                      ("restarted", "THEN MIB", ",.0f")])
+                      ("system", "system", ""), ("idle", "idle (MiB)", ",.1f"),
+                      ("idle_cpu", "idle CPU (% of a core)", ".2f"), ("loaded", "loaded (MiB)", ",.0f"),
+                      ("share", "relative to etcd", ".2f"), ("restart_s", "restart (s)", ".2f"),
+                      ("restarted", "after the restart (MiB)", ",.0f")])
     found = {}
     for name in [*(peer for peer in options.peers if peer == "etcd"), "synod"]:
         system = systems.start(run, name, extra=["--quota-backend-bytes", str(4 << 30)])
@@ -313,8 +313,8 @@ def watchers_cost(run, system, connections, streams, watchers):
 def footprint(run, options):
     """One member: resident memory for idle connections, streams and watches."""
     table = Table("footprint", "Resident memory of a member for each idle client", [
-        ("system", "SYSTEM", ""), ("connection", "CONNECTION KIB", ",.1f"),
-        ("stream", "STREAM WITH A WATCH KIB", ",.2f"), ("watch", "WATCH B", ",.0f")])
+        ("system", "system", ""), ("connection", "connection (KiB)", ",.1f"),
+        ("stream", "stream with a watch (KiB)", ",.2f"), ("watch", "watch (bytes)", ",.0f")])
     limit = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
     resource.setrlimit(resource.RLIMIT_NOFILE, (limit, limit))
     for name in beside_etcd(options):
@@ -344,9 +344,9 @@ def stall(run, options):
     """Puts while the store is large and is written to a snapshot again and again."""
     table = Table("stall", f"Puts (100 x 1) with {options.keys:,} keys in the store, in windows of "
                   "100 ms", [
-                      ("system", "SYSTEM", ""), ("per_second", "/S", ",.0f"),
-                      ("lowest", "LOWEST /S", ",.0f"), ("share", "LOWEST/MEAN", ".2f"),
-                      ("p1", "1ST CENTILE/MEAN", ".2f"), ("p999_ms", "P99.9 MS", ".1f")])
+                      ("system", "system", ""), ("per_second", "per second", ",.0f"),
+                      ("lowest", "per second in the slowest window", ",.0f"), ("share", "slowest window / mean", ".2f"),
+                      ("p1", "1st percentile / mean", ".2f"), ("p999_ms", "p99.9 (ms)", ".1f")])
     for name in beside_etcd(options):
         system = systems.start(run, name, extra=["--quota-backend-bytes", str(8 << 30)])
         fill(system, options.keys)
@@ -368,10 +368,10 @@ def stall(run, options):
 def stages(run, options):
     """Puts at the leader, and what its own metrics and a follower's say became of their time."""
     table = Table("stages", "Mean time of a put at the leader, in microseconds", [
-        ("load", "LOAD", ""), ("client", "CLIENT SEES", ",.0f"), ("call", "IN THE SERVER", ",.0f"),
-        ("queue", "BATCH WAITS", ",.0f"), ("agree", "AGREEING", ",.0f"), ("sync", "(ITS SYNC)", ",.0f"),
-        ("other", "(A FOLLOWER'S)", ",.0f"), ("apply", "APPLYING", ",.0f"),
-        ("batch", "PUTS A BATCH", ",.1f")])
+        ("load", "load", ""), ("client", "at the client", ",.0f"), ("call", "in the server", ",.0f"),
+        ("queue", "waiting for a batch", ",.0f"), ("agree", "consensus", ",.0f"), ("sync", "leader's sync", ",.0f"),
+        ("other", "follower's sync", ",.0f"), ("apply", "applying", ",.0f"),
+        ("batch", "puts per batch", ",.1f")])
     kinds = {"call": "synod_front_call_duration_seconds", "queue": "synod_batch_queue_duration_seconds",
              "agree": "synod_batch_agree_duration_seconds",
              "apply": "synod_batch_apply_duration_seconds", "batch": "synod_batch_commands",
@@ -400,8 +400,8 @@ def stages(run, options):
 def threads(run, options):
     """Synod with connections on the core thread, and on one or two threads besides."""
     table = Table("threads", "Processor time of all members for one request, by thread, in microseconds", [
-        ("load", "LOAD", ""), ("threads", "--FRONT-THREADS", ",.0f"), ("per_second", "/S", ",.0f"),
-        ("core", "CORE", ",.1f"), ("front", "CONNECTIONS", ",.1f"), ("disk", "DISK", ",.1f")])
+        ("load", "load", ""), ("threads", "--front-threads", ",.0f"), ("per_second", "per second", ",.0f"),
+        ("core", "core thread", ",.1f"), ("front", "connection threads", ",.1f"), ("disk", "disk threads", ",.1f")])
     loads = [(operation, *shape) for operation in ("put", "get") for shape in SHAPES[1:]]
     samples = {}
     for _ in range(options.rounds):
@@ -430,9 +430,9 @@ def threads(run, options):
 def growth(run, options):
     """Synod alone: puts and gets over sizes of values, connections, members, keys."""
     table = Table("growth", "Synod: how cost grows (64 requests in flight unless said)", [
-        ("what", "WHAT", ""), ("value", "IS", ""), ("puts", "PUTS/S", ",.0f"),
-        ("put_p99", "P99 MS", ".2f"), ("put_cpu", "CPU US", ",.0f"), ("gets", "GETS/S", ",.0f"),
-        ("get_p99", "P99 MS", ".2f"), ("get_cpu", "CPU US", ",.0f")])
+        ("what", "measurement", ""), ("value", "value", ""), ("puts", "puts/s", ",.0f"),
+        ("put_p99", "p99 (ms)", ".2f"), ("put_cpu", "CPU per request (µs)", ",.0f"), ("gets", "gets/s", ",.0f"),
+        ("get_p99", "p99 (ms)", ".2f"), ("get_cpu", "CPU per request (µs)", ",.0f")])
     seconds = max(1, options.seconds // 2)
 
     def point(what, value, size=3, shape=(64, 1), value_size=VALUE, keys=KEYS):
@@ -464,9 +464,9 @@ def instructions(run, options):
     """Synod alone, under callgrind: instructions for one request, on the leader and on the others."""
     table = Table("instructions", "Synod: instructions in user space for one request (callgrind), all "
                   "clients at the leader or all at one follower", [
-                      ("load", "LOAD", ""), ("place", "CLIENTS AT", ""), ("count", "REQUESTS", ",.0f"),
-                      ("leader", "LEADER", ",.0f"), ("asked", "ASKED FOLLOWER", ",.0f"),
-                      ("other", "OTHER FOLLOWER", ",.0f")])
+                      ("load", "load", ""), ("place", "clients at", ""), ("count", "requests", ",.0f"),
+                      ("leader", "leader", ",.0f"), ("asked", "follower with the clients", ",.0f"),
+                      ("other", "other follower", ",.0f")])
     if shutil.which("valgrind") is None:
         cluster.say("without instructions: valgrind is not installed")
         return []

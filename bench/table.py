@@ -50,8 +50,8 @@ class Table:
         cells = self.cells()
         rule = ["---:" if form else "---" for _, _, form in self.columns]
         lines = ["| " + " | ".join(line) + " |"
-                 for line in [[cell.lower() for cell in cells[0]], rule, *cells[1:]]]
-        return "\n".join([f"{self.title}:", "", *lines, ""])
+                 for line in [cells[0], rule, *cells[1:]]]
+        return "\n".join([f"{self.title}:", "", *lines, *(["", *self.notes] if self.notes else []), ""])
 
     def data(self):
         return {"name": self.name, "title": self.title, "plot": self.plot, "notes": self.notes,

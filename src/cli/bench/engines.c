@@ -59,7 +59,7 @@ static const struct options_spec spec = {
         "  PUTS/S        throughput with 200 puts in flight at each member\n"
         "  MESSAGES      peer messages per put on an otherwise idle cluster\n"
         "  SYNCS         disk syncs per put on an otherwise idle cluster\n"
-        "  DEATH         how long writes were unavailable after the leader was killed\n\n"
+        "  FAILOVER      how long writes were unavailable after the leader was killed\n\n"
         "Across regions, the prediction of synod plan is shown in brackets, and ALL AT ONCE is\n"
         "a mean. PUT (median) and GET (mean) are measured under a steady load of one put per\n"
         "second and linearizable gets at every member.\n\n"
@@ -359,8 +359,8 @@ static void table_end(struct table *table)
 
 static void print_near(const struct race *race)
 {
-    static const char *const others[] = {">ALL AT ONCE", ">PUTS/S", ">MESSAGES",
-                                         ">SYNCS",       ">DEATH",  NULL};
+    static const char *const others[] = {">ALL AT ONCE", ">PUTS/S",   ">MESSAGES",
+                                         ">SYNCS",       ">FAILOVER", NULL};
     struct table table;
     table_begin(race, &table, "VIA", others);
     for (size_t i = 0; i < race->near.count; i++) {
@@ -386,7 +386,7 @@ static void print_pair(struct table *table, double measured, double planned)
 static void print_far(const struct race *race)
 {
     static const char *const kinds[] = {"PUT", "GET", NULL};
-    static const char *const loads[] = {">ALL AT ONCE", ">PUTS/S", ">DEATH", NULL};
+    static const char *const loads[] = {">ALL AT ONCE", ">PUTS/S", ">FAILOVER", NULL};
     printf("Across regions, in milliseconds (predicted values in brackets):\n\n");
     for (size_t k = 0; k < (race->steady_only ? 2 : 3); k++) {
         struct table table;
