@@ -7,6 +7,9 @@ add_executable(zookeeper_load zookeeper_load.c
     ${PROJECT_SOURCE_DIR}/src/cli/bench/histogram.c ${PROJECT_SOURCE_DIR}/src/terminal/print.c ${PROJECT_SOURCE_DIR}/src/terminal/width.c)
 target_link_libraries(zookeeper_load PRIVATE synod_service synod_world)
 
+add_executable(storm_load storm_load.c storm_tls.c)
+target_link_libraries(storm_load PRIVATE PkgConfig::CRYPTO PkgConfig::NGHTTP2)
+
 # The comparison of io_uring with libuv in src/world/README.md.
 find_library(URING_LIBRARY uring)
 if(URING_LIBRARY)

@@ -31,12 +31,14 @@ import lists_suite
 import overload_suite
 import proxy_suite
 import services
+import storm_suite
 import suites
 from table import write_into
 
 SUITES = {suite.__name__: suite for suite in suites.SUITES + services.SUITES + consul_suite.SUITES + proxy_suite.SUITES}
 SUITES.update(large_suite.SUITES, overload=overload_suite.overload, archive=archive_suite.archive)
 SUITES.update(lists=lists_suite.lists, cores=cores_suite.cores, kubernetes=kubernetes_suite.kubernetes)
+SUITES.update(storm=storm_suite.storm)
 SUITES["consul-growth"] = consul_growth_suite.consul_growth_suite
 
 
@@ -50,10 +52,11 @@ def parse():
     parser.add_argument("--megabytes", type=int, metavar="MB",
                         help="data in large-store (30000), large-catch-up (3221), large-puts (1000), large-gets, lists and "
                              "kubernetes (200), cores (100) and archive (1000)")
+    parser.add_argument("--clients", type=int, help="clients in the storm suite (10000)")
     parser.add_argument("--peers", default="etcd,zookeeper", help="systems to compare with: etcd,zookeeper, or none")
     parser.add_argument("--etcd", default="etcd", metavar="FILE",
                         help=f"the etcd server to compare with (etcd in PATH); current: build {foreign.ETCD} with Go")
-    parser.add_argument("--quick", action="store_true", help="one round of 1 s with 50,000 keys or 100 MB")
+    parser.add_argument("--quick", action="store_true", help="one round of 1 s with 50,000 keys, 100 MB or 1,000 clients")
     parser.add_argument("--binary", help="path of synod (build/release/synod)")
     parser.add_argument("--baseline", metavar="FILE", type=os.path.abspath, help="another build of synod, for lists and cores")
     parser.add_argument("--engine", help="synod's consensus engine")
@@ -68,6 +71,8 @@ def parse():
         parser.error(f"unknown suite {unknown[0]}; valid suites: {', '.join(SUITES)}")
     if options.megabytes is not None and options.megabytes < 1:
         parser.error("--megabytes must be at least 1")
+    if options.clients is not None and options.clients < 1:
+        parser.error("--clients must be at least 1")
     if options.etcd == "current":
         try:
             [options.etcd] = foreign.etcd()
@@ -80,7 +85,9 @@ def parse():
     if options.quick:
         options.rounds, options.seconds, options.keys = 1, 1, 50000
         options.megabytes = options.megabytes or 100
+    options.clients = options.clients or (1000 if options.quick else 10000)
     options.peers = [name for name in options.peers.split(",") if name not in ("", "none")]
+    options.given_settings = list(options.set)  # clusters from `synod init` keep the default threads
     options.set.insert(0, "front-threads=0")  # the default depends on the machine; a later flag overrides this one
     options.named = bool(options.suites)
     options.suites = options.suites or [name for name in SUITES if name not in (*large_suite.ONLY_BY_NAME, "archive", "consul-growth", "kubernetes")]
@@ -107,7 +114,7 @@ def machine(binary, etcd):
 def caption(where, table):
     """The versions, machine and date of a table. etcd is named only if the table has figures for it."""
     compared = any("etcd" in str(row.get(key)) for row in table.rows for key in ("system", "server"))
-    compared |= any("ETCD" in heading and any(row.get(key) for row in table.rows) for key, heading, _ in table.columns)
+    compared |= any("etcd" in heading and any(row.get(key) for row in table.rows) for key, heading, _ in table.columns)
     return ", ".join([where["synod"], *([where["etcd"]] if compared else []), where["cpu"], f"Linux {where['kernel']}", where["when"]])
 
 
