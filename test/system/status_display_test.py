@@ -55,7 +55,9 @@ class Display:
         self.browser.open(self.made.members[0].client_url)
         cluster.wait_until("the page is filled", lambda: self.browser.text("#members tbody"), pause=0.2)
         shown = dict(self.browser.evaluate("[...$('topics').children].map(e => [e.firstChild.firstChild.data, e.dataset.level])"))
-        self.check.equal(f"{name}: the card has the summary", (list(shown), bool(self.browser.text("#outlook"))), (labels, bool(labels)))
+        self.check.equal(f"{name}: the card has the summary", list(shown), [*labels, "Cluster version"])
+        self.check(f"{name}: and the oldest release, which the header leaves out",
+                   "oldest release" in self.browser.text("#outlook") and "oldest release" not in self.browser.text("header"))
         self.check.equal(f"{name}: and its levels", {label: shown[label] for label in levels}, levels)
         for width in (390, 1280):
             self.browser.resize(width)

@@ -46,10 +46,10 @@ function showMembers(members) {
     ...Object.entries(columns).map(([title, cell]) => make("td", {"data-title": title}, cell(member) || "–"))]));
 }
 
-// The members word these lines and choose their levels. Earlier releases send none.
+// The members word the lines of their summary, and choose the levels. Earlier releases send none.
 function showOutlook(summary) {
-  $("outlook").hidden = !summary?.length;
-  fill($("topics"), ...(summary ?? []).map(({label, text, level}) => make("div", {"data-level": level},
+  $("outlook").hidden = !summary.length;
+  fill($("topics"), ...summary.map(({label, text, level}) => make("div", {"data-level": level},
     make("dt", {}, label, " ", level == "warning" || level == "notice" ? pill(level == "warning" ? "degraded" : "noticed", level) : ""),
     make("dd", {}, ...withCommands(text)))));
 }
@@ -135,15 +135,15 @@ function showCluster() {
   const versions = new Set(members.flatMap(member => member.report?.version ?? []));
   const {cluster_version, oldest_release} = members.map(answerOf).reduce(  // members before 0.4 do not report them
     (best, answer) => answer?.cluster_version > (best.cluster_version ?? 0) ? answer : best, shown);
-  fill($("about"), `${shown.engine} · ${shown.quorums} · version ${[...versions].join(", ")}`,
-    cluster_version ? ` · cluster version ${cluster_version} (oldest release that can run: ${oldest_release})` : "");
+  fill($("about"), `${shown.engine} · ${shown.quorums} · version ${[...versions].join(", ")}`);
   fill($("source"), `Reported by ${selfOf(shown)?.name ?? shown.member} at ${shownAt.toLocaleTimeString("en-GB")}. `,
     mute.length ? `This browser cannot reach ${mute.join(", ")}.` : "This browser can reach all members.",
     mute.length && shown.verdict.health == "unavailable" ? " If they are running, check their own dashboards." : "");
   showVerdict(splitVerdict() ?? shown.verdict, shown.notices);
   showMembers(members);
   showMatrix(members);
-  showOutlook(shown.summary);
+  showOutlook([...shown.summary ?? [], ...cluster_version ? [
+    {label: "Cluster version", text: `${cluster_version}; the oldest release that can run is ${oldest_release}`, level: "ok"}] : []]);
   showShards(shown.shards);
   showConsul(shown.consul);
   showActions(members);
