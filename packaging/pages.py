@@ -19,7 +19,7 @@ LINK = re.compile(r"\[((?:[^][]|\[[^][]*\])*)\]\((?![a-z]+:|#)([^)\s#]+)[^)\s]*\
 def is_shipped(path: Path) -> bool:
     if path.is_relative_to(ROOT / "examples"):
         return path.exists()
-    return path.is_file() and (path.suffix in (".md", ".png", ".proto") or path.is_relative_to(ROOT / "packaging"))
+    return path.is_file() and (path.suffix in (".md", ".png", ".svg", ".proto") or path.is_relative_to(ROOT / "packaging"))
 
 
 def without_source_links(page: Path, linked: list[Path]) -> str:

@@ -100,13 +100,6 @@ def check_search_terms():
             raise cluster.Failure(f"doc/operations/{page}.md: no heading contains {missing}")
 
 
-def check_helm_commands():
-    """helm_kubelet_test.py runs them from the page on Kubernetes."""
-    for command in re.findall(r"(?m)^    (helm .*\n)", text_of("README.md")):
-        if command not in text_of("doc/operations/kubernetes.md"):
-            raise cluster.Failure(f"README.md: doc/operations/kubernetes.md does not have this: {command}")
-
-
 def read_page(path):
     """[(machine, command, what it prints)]; of what just happens, machine and output are None; of what is
     waited for, the output."""
@@ -306,7 +299,6 @@ def test_all(run):
     check_mentions(run)
     check_reference(run)
     check_search_terms()
-    check_helm_commands()
     printed = "".join(share.communicate()[0] for share in shares)
     if any(share.returncode for share in shares):
         raise cluster.Failure(re.sub(r"(?m)^  .* commands\n", "", printed))

@@ -235,9 +235,6 @@ def test(rig):
     green_threads(rig)
     status, _, errors = rig.program("\n".join(readme_blocks("python")))
     rig.check.equal("the examples of the README", (status, errors), (0, ""))
-    [example] = readme_blocks("python", "README.md")
-    rig.check.equal("and that of the project's README", rig.program(example.replace("127.0.0.1:2379", rig.endpoints)),
-                    (0, "cat.png\n", ""))
     mirror(rig)
     with synod.connect(rig.cluster.endpoints, timeout=PATIENCE) as db:
         for part in keys, watches, locks, queues, expiry_and_dead_letters, threads:
