@@ -4,7 +4,8 @@
   pages.py FOLDER
 
 Starts at README.md and follows links. Pages, images, protocol definitions, examples and packaging files
-are copied. A link to anything else, such as source code, is replaced by its text.
+are copied. A link to anything else, such as source code, is replaced by its text. All of proto/ is
+copied, because its files import each other.
 """
 import os
 import re
@@ -34,7 +35,7 @@ def without_source_links(page: Path, linked: list[Path]) -> str:
 
 
 def main(folder: Path) -> None:
-    pending = [ROOT / "README.md", ROOT / "doc", ROOT / "examples"]
+    pending = [ROOT / "README.md", ROOT / "doc", ROOT / "examples", ROOT / "proto"]
     seen: set[Path] = set()
     while pending:
         path = pending.pop()

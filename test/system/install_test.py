@@ -57,6 +57,9 @@ def test(run):
     check.equal("the changelog and the images have the program's version", named.split(), 5 * output(synod, "version").split()[1:])
     count, dead = dead_links(f"{share}/doc/synod")
     check(f"all {count} links of the installed manual work", count > 300 and not dead, dead)
+    protos = sorted(glob.glob("*.proto", root_dir=f"{cluster.ROOT}/proto"))
+    check.equal(f"protoc compiles all {len(protos)} installed .proto files",
+                output("protoc", "-I", f"{share}/doc/synod/proto", "--python_out=.", *protos), "")
     check.equal("mandoc has no complaint", output("mandoc", "-Tlint", "-Wwarning", *(
         page for page in glob.glob(f"{share}/man/man1/*") if not page.endswith("-lab.1"))), "")
     names = re.findall(r"(?m)^  ([a-z-]+)  ", output(synod, "help")) + ["sim", "bench engines"]
