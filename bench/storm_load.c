@@ -85,7 +85,8 @@ static void count_reason(enum stage stage, const char *why)
     while (i < REASONS_MAX - 1 && storm.reasons[i].count > 0 &&
            strcmp(storm.reasons[i].text, text) != 0)
         i++;
-    strcpy(storm.reasons[i].text, i < REASONS_MAX - 1 ? text : "other reasons");
+    snprintf(storm.reasons[i].text, REASON_SIZE, "%s",
+             i < REASONS_MAX - 1 ? text : "other reasons");
     storm.reasons[i].count++;
 }
 
@@ -171,7 +172,7 @@ static const char *grpc_message(const uint8_t *block, size_t size)
 {
     static char text[REASON_SIZE];
     nghttp2_hd_inflater *inflater;
-    strcpy(text, "an error without a message");
+    snprintf(text, sizeof text, "an error without a message");
     if (nghttp2_hd_inflate_new(&inflater) != 0)
         errx(1, "out of memory");
     while (size > 0) {
