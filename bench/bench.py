@@ -29,7 +29,9 @@ import kubernetes_suite
 import large_suite
 import lists_suite
 import overload_suite
+import production_suite
 import proxy_suite
+import scaling_suite
 import services
 import storm_suite
 import suites
@@ -38,7 +40,7 @@ from table import write_into
 SUITES = {suite.__name__: suite for suite in suites.SUITES + services.SUITES + consul_suite.SUITES + proxy_suite.SUITES}
 SUITES.update(large_suite.SUITES, overload=overload_suite.overload, archive=archive_suite.archive)
 SUITES.update(lists=lists_suite.lists, cores=cores_suite.cores, kubernetes=kubernetes_suite.kubernetes)
-SUITES.update(storm=storm_suite.storm)
+SUITES.update(production=production_suite.production, scaling=scaling_suite.scaling, storm=storm_suite.storm)
 SUITES["consul-growth"] = consul_growth_suite.consul_growth_suite
 
 

@@ -3,11 +3,13 @@
     {"per_second", "p50_ms", "p99_ms", "p999_ms", "cpu_us": of all members for a request,
      "client_us": of the generator for a request}
 """
+import concurrent.futures
 import json
 import os
 import re
 import resource
 import subprocess
+import time
 
 import cluster
 import systems
@@ -79,6 +81,20 @@ def synod_bench(run, system, load, seconds, *flags, whole=False):
     report["requests"] = series["done"] / share
     report["figures"] = figures(series, spent, share)
     return report if whole else report["figures"]
+
+
+def steady(run, system, load, seconds, *flags):
+    """As synod_bench, but counts the members' CPU time over the measured seconds only, which excludes handshakes and logins."""
+    history = []
+    with concurrent.futures.ThreadPoolExecutor(1) as pool:
+        running = pool.submit(synod_bench, run, system, load, seconds, *flags)
+        while not running.done():
+            concurrent.futures.wait([running], 0.05)
+            history.append((time.monotonic(), system.cpu()))
+    found = running.result()
+    ended, cpu_after = history[-1]
+    began, cpu_before = min(history, key=lambda sample: abs(ended - seconds - sample[0]))
+    return {**found, "cpu_us": (cpu_after - cpu_before) / (ended - began) / found["per_second"] * 1e6}
 
 
 def zookeeper_load(run, system, load, seconds):

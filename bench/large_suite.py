@@ -3,7 +3,6 @@
 Sizes are decimal. Every suite checks the free memory and disk space first, and deletes its data even if it fails.
 """
 import argparse
-import concurrent.futures
 import contextlib
 import json
 import os
@@ -441,20 +440,6 @@ class Secured(systems.EtcdLike):
         return ",".join(self.urls)
 
 
-def steady_puts(system: systems.EtcdLike, shape: tuple[int, int], seconds: int, flags: list[str]) -> Figures:
-    """Counts CPU time over the measured seconds only, which excludes the handshakes."""
-    history = []
-    with concurrent.futures.ThreadPoolExecutor(1) as pool:
-        load = pool.submit(generators.synod_bench, system.run, system, ("put", *shape), seconds, *flags, whole=True)
-        while not load.done():
-            concurrent.futures.wait([load], 0.05)
-            history.append((time.monotonic(), system.cpu()))
-    report = load.result()
-    ended, cpu_after = history[-1]
-    began, cpu_before = min(history, key=lambda sample: abs(ended - seconds - sample[0]))
-    return {**report["figures"], "cpu_us": (cpu_after - cpu_before) / (ended - began) / report["figures"]["per_second"] * 1e6}
-
-
 def tls(run: cluster.Run, options: argparse.Namespace) -> list[Table]:
     most = 200 * MB * (options.seconds + generators.WARMUP_S)  # what a fast machine stores in one round
     require(run, "tls", memory=3 * most, disk=9 * most)
@@ -470,7 +455,7 @@ def tls(run: cluster.Run, options: argparse.Namespace) -> list[Table]:
             for secure in (False, True):
                 with running(Secured(run, name, authority, extra) if secure else systems.start(run, name, extra=extra)) as system:
                     for size, shape, flags in loads:
-                        figures = steady_puts(system, shape, options.seconds, flags + client if secure else flags)
+                        figures = generators.steady(run, system, ("put", *shape), options.seconds, *flags, *(client if secure else []))
                         samples.add(f"{size}, {suites.shape_name(*shape)}", f"{name}, TLS" if secure else name, figures)
     return samples.medians(Table("tls", "Puts without TLS, and with mutual TLS for clients and peers, three members; "
                                  f"medians of {options.rounds}", [("load", "load", ""), *RATE_COLUMNS]))

@@ -50,25 +50,24 @@ class Load:
     def __init__(self, name, operation, connections, streams, *flags):
         self.name = f"{name} {shape_name(connections, streams)}"
         self.load = (operation, connections, streams)
-        self.flags = flags
-
-    def run(self, run, system, seconds):
-        return generators.synod_bench(run, system, self.load, seconds, *self.flags,
-                                      "--value-size", str(VALUE), "--keys", str(KEYS))
+        self.flags = (*flags, "--value-size", str(VALUE), "--keys", str(KEYS))
 
 
-LOADS = ([Load("put", "put", *shape) for shape in SHAPES]
-         + [Load("linearizable get", "get", *shape, "--fill", "--consistency", "l") for shape in SHAPES]
-         + [Load("serializable get", "get", *shape, "--fill", "--consistency", "s") for shape in SHAPES])
+PUTS = [Load("put", "put", *shape) for shape in SHAPES]
+LINEARIZABLE_GETS = [Load("linearizable get", "get", *shape, "--fill", "--consistency", "l") for shape in SHAPES]
+SERIALIZABLE_GETS = [Load("serializable get", "get", *shape, "--fill", "--consistency", "s") for shape in SHAPES]
+LOAD_COLUMNS = [("load", "load", ""), ("system", "system", ""), ("per_second", "per second", ",.0f"), ("ratio", "Synod's speedup", ".1f"),
+                ("p50_ms", "p50 (ms)", ".2f"), ("p99_ms", "p99 (ms)", ".2f"), ("p999_ms", "p99.9 (ms)", ".2f"),
+                ("cpu_us", "server CPU per request (µs)", ",.0f"), ("client_us", "client CPU per request (µs)", ",.0f")]
 
 
 def puts(run, options):
     """The headline figures: the three put loads alone."""
-    return closed_loop(run, options, "puts", "Puts", [one for one in LOADS if one.load[0] == "put"])
+    return closed_loop(run, options, "puts", "Puts", PUTS)
 
 
 def load(run, options):
-    return closed_loop(run, options, "load", "Puts and gets", LOADS)
+    return closed_loop(run, options, "load", "Puts and gets", PUTS + LINEARIZABLE_GETS + SERIALIZABLE_GETS)
 
 
 def closed_loop(run, options, table_name, title, loads):
@@ -79,15 +78,11 @@ def closed_loop(run, options, table_name, title, loads):
         for name in names:
             system = systems.start(run, name)
             for one in loads:
-                figures = one.run(run, system, options.seconds)
+                figures = generators.synod_bench(run, system, one.load, options.seconds, *one.flags)
                 samples.setdefault((one.name, name), []).append(figures)
             system.stop()
     table = Table(table_name, f"{title} of {VALUE} B, {KEYS:,} keys, three members, "
-                  f"every write synced; medians of {options.rounds}", [
-                      ("load", "load", ""), ("system", "system", ""), ("per_second", "per second", ",.0f"),
-                      ("ratio", "Synod's speedup", ".1f"), ("p50_ms", "p50 (ms)", ".2f"),
-                      ("p99_ms", "p99 (ms)", ".2f"), ("p999_ms", "p99.9 (ms)", ".2f"),
-                      ("cpu_us", "server CPU per request (µs)", ",.0f"), ("client_us", "client CPU per request (µs)", ",.0f")],
+                  f"every write synced; medians of {options.rounds}", LOAD_COLUMNS,
                   plot={"label": "load", "group": "system", "bar": "per_second",
                         "axis": "requests a second", "log": True})
     for one in loads:
