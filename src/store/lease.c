@@ -226,14 +226,23 @@ uint64_t store_lease_keys_count(const struct store *store, int64_t id)
     return lease != NULL ? lease->keys.count : 0;
 }
 
-bool store_lease_first_key(const struct store *store, int64_t id, struct bytes *ret_key)
+bool store_lease_seek(const struct store *store, int64_t id, struct bytes from, bool after,
+                      struct bytes *ret_key)
 {
     const struct lease *lease = lease_find(store, id);
-    if (lease == NULL || lease->keys.count == 0)
+    if (lease == NULL)
         return false;
-    struct tree_cursor first = tree_first(&lease->keys);
-    *ret_key = key_bytes(tree_key(&first));
-    return true;
+    struct tree_cursor at = tree_seek(&lease->keys, from);
+    if (after && at.node != NULL && bytes_equal(key_bytes(tree_key(&at)), from))
+        tree_next(&at);
+    if (at.node != NULL)
+        *ret_key = key_bytes(tree_key(&at));
+    return at.node != NULL;
+}
+
+bool store_lease_first_key(const struct store *store, int64_t id, struct bytes *ret_key)
+{
+    return store_lease_seek(store, id, BYTES_EMPTY, false, ret_key);
 }
 
 void store_lease_listen(struct store *store, const struct lease_events *events)

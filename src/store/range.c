@@ -117,26 +117,6 @@ enum refusal range_walk_begin(const struct store *store, const struct range_quer
     return refusal;
 }
 
-void range_walk_count(const struct store *store, struct range_walk *walk, uint32_t changes_max)
-{
-    const struct range_query *query = &walk->query;
-    if (walk->counted || (query->limit <= 0 && !query->count_only))
-        return;
-    int64_t count = (int64_t)store_count(store, &query->range);
-    uint64_t most = min_u64(changes_max, (uint64_t)count); /* otherwise the walk costs less */
-    if ((uint64_t)(store_revision(store) - query->revision) > most)
-        return;
-    struct history_position at = history_seek(&store->history, query->revision + 1, 0);
-    for (const struct version *v; (v = history_next(&store->history, &at)) != NULL;) {
-        if (most-- == 0)
-            return;
-        if (key_range_contains(&query->range, key_bytes(v->key)))
-            count += (int64_t)version_lives(v->prev) - (int64_t)version_lives(v);
-    }
-    walk->count = count;
-    walk->counted = true;
-}
-
 /* How many pairs the walk will return if all pass the filters; 0 if that is unknown. */
 static uint64_t walk_expects(const struct range_walk *walk)
 {

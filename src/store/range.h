@@ -32,9 +32,11 @@ bool range_walk_possible(const struct range_query *query);
 enum refusal range_walk_begin(const struct store *store, const struct range_query *query,
                               struct range_walk *ret_walk);
 /* Optional, directly after range_walk_begin. A walk at a past revision visits its whole range to
- * count it, whatever its limit. This derives the count from the changes since then, if there are at
- * most `changes_max`. */
-void range_walk_count(const struct store *store, struct range_walk *walk, uint32_t changes_max);
+ * count it, whatever its limit. This derives the count from an earlier page of the same list, or
+ * from the range's changes since then, if that takes at most about `steps_max` steps. */
+void range_walk_count(const struct store *store, struct range_walk *walk, uint32_t steps_max);
+/* Optional, when a walk is done: keeps its count for the following pages. */
+void range_walk_remember(struct store *store, const struct range_walk *walk);
 /* Returns the next pairs in the arena. Visits at most `keys_max` keys, and returns about
  * `bytes_max` bytes of keys and values. Afterwards walk->from is borrowed from the store, so the
  * caller must copy it before yielding. COMPACTED or NONE. */

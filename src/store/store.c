@@ -42,6 +42,7 @@ void store_free(struct store *store)
     savers_abandon(store);
     readers_abandon(store);
     store_count_prefixes(store, NULL, 0);
+    range_counts_release(store);
     lease_free_all(store);
     store_free_keys(store);
     history_release(&store->history);
@@ -156,6 +157,7 @@ const struct version *store_append(struct store *store, struct key *key, struct 
         if (!list_empty(&store->savers))
             savers_on_superseded(store, before);
     }
+    tree_mark(&store->keys, path, change->kv.mod_revision);
     if (key == NULL) {
         key = key_new(&store->mem, change->kv.key);
         tree_insert(&store->keys, path, key, !change->deletion);

@@ -195,6 +195,9 @@ struct bytes *store_lease_keys(const struct store *store, int64_t id, struct are
 uint64_t store_lease_keys_count(const struct store *store, int64_t id);
 /* The first of those keys, borrowed. False: there is none. */
 bool store_lease_first_key(const struct store *store, int64_t id, struct bytes *ret_key);
+/* The same for the first one that is at least `from`, or greater than it if `after`. */
+bool store_lease_seek(const struct store *store, int64_t id, struct bytes from, bool after,
+                      struct bytes *ret_key);
 /* Visits the attached keys of each lease. Returns false if it stopped because there are more than
  * `visits_max` leases and keys. */
 bool store_visit_leased(const struct store *store, uint32_t visits_max,

@@ -46,6 +46,8 @@ struct compression {
     struct arena scratch; /* empty between calls */
 };
 
+#define RANGE_COUNTS 128U /* lists whose next page is counted quickly */
+
 struct store {
     struct mem mem; /* counts what the store takes */
     struct tree keys;
@@ -76,6 +78,7 @@ struct store {
     struct store_counts counts;
     struct prefix_counter *counters; /* sorted; not part of the state (counters.h) */
     uint32_t counters_count;
+    struct range_count *range_counts[RANGE_COUNTS]; /* not part of the state */
 };
 
 /* The key's current version; NULL if it is missing or deleted. */
@@ -119,6 +122,8 @@ bool compression_encode(const struct store *store, const struct version *v,
 
 /* `v` has just become the newest version of its key. */
 void counters_on_append(struct store *store, const struct version *v);
+
+void range_counts_release(struct store *store);
 
 struct lease *lease_find(const struct store *store, int64_t id);
 void lease_attach(struct store *store, int64_t id, struct key *key);

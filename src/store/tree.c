@@ -5,33 +5,11 @@
 #include "store/tree.h"
 
 #include "store/repack_internal.h"
+#include "store/tree_node.h"
 
 #define LEAF_CAPACITY_FIRST 4u
 #define MERGE_BELOW (TREE_FANOUT / 4)
 #define MERGE_INTO (TREE_FANOUT * 3 / 4)
-#define NODE_SHARED 32u
-
-struct tree_slot {
-    uint64_t prefix; /* the 8 bytes after the shared ones, big-endian, padded with zeros */
-    struct key *key;
-};
-
-/* In an inner node, the slots are followed by the children and their counts of live keys.
- *
- * Invariant: all keys of the node share their first `skip` bytes, and the slots' prefixes start
- * there. Inserting a key that shares fewer lowers `skip`. */
-struct tree_node {
-    uint32_t skip; /* leading bytes that all keys of the node share, or fewer */
-    bool leaf;
-    uint8_t count;
-    uint8_t capacity; /* a leaf that is the root grows up to TREE_FANOUT */
-    uint8_t run_end;  /* leaf: the index after the last inserted key; a hint for splitting */
-    uint64_t live;    /* leaf: bit i is set if the key in slot i is live */
-    struct tree_node *prev;
-    struct tree_node *next;      /* leaves in order */
-    uint8_t shared[NODE_SHARED]; /* the first of the shared bytes, so that no key need be fetched */
-    struct tree_slot slots[];
-};
 
 /* --- One node: an array of slots in order, searched and changed in place ---------------------- */
 
@@ -52,11 +30,6 @@ static struct tree_node *node_new(struct mem *mem, uint32_t capacity, bool leaf)
 static void node_free(struct mem *mem, struct tree_node *node)
 {
     mem_free(mem, node, node_size(node->capacity, node->leaf));
-}
-
-static struct tree_node **node_children(struct tree_node *node)
-{
-    return (struct tree_node **)(void *)(node->slots + TREE_FANOUT);
 }
 
 static uint64_t *node_lives(struct tree_node *node)
@@ -285,6 +258,8 @@ static void node_append(struct tree_node *node, struct tree_node *from)
 {
     node_copy_tail(node, node->count, from, 0);
     node_rebuild(node);
+    if (from->changed > node->changed)
+        node->changed = from->changed;
 }
 
 /* --- Finding, inserting, removing ------------------------------------------------------------- */
@@ -431,6 +406,7 @@ static void tree_new_root(struct tree *tree, struct tree_node *right)
     ensure(tree->depth < TREE_DEPTH_MAX);
     struct tree_node *left = tree->root;
     tree->root = node_new(tree->mem, TREE_FANOUT, false);
+    tree->root->changed = left->changed;
     node_insert_child(tree->root, 0, left);
     node_insert_child(tree->root, 1, right);
     tree->depth++;
@@ -453,6 +429,7 @@ void tree_insert(struct tree *tree, struct tree_path *path, struct key *key, boo
     tree->live += live;
     if (tree->root == NULL) {
         tree->root = node_new(tree->mem, LEAF_CAPACITY_FIRST, true);
+        tree->root->changed = INT64_MAX; /* tree_mark found no node; the next one corrects this */
         tree->depth = 1;
         tree->shape++;
         path->steps[0] = (struct tree_step){tree->root, 0};

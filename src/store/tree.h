@@ -79,6 +79,21 @@ void tree_replace(struct tree *tree, const struct tree_path *path, struct key *k
 /* The number of live keys that are less than `key`. */
 uint64_t tree_rank(const struct tree *tree, struct bytes key);
 
+/* Records that the key at the path gets a version of this revision, which is the latest so far. For
+ * a new key, call it before tree_insert. Every node thus knows when its subtree last changed. */
+void tree_mark(struct tree *tree, const struct tree_path *path, int64_t revision);
+
+struct tree_changes {
+    int64_t since;
+    int32_t budget; /* in steps that take as long as checking one version; negative: used up */
+    void (*visit)(struct tree_changes *changes, const struct key *key); /* may lower the budget */
+};
+
+/* Visits at least the keys of the range that have a version at or after `since`, until the budget
+ * is used up. It skips unchanged subtrees, so the size of the range does not matter. */
+void tree_visit_changed(const struct tree *tree, const struct key_range *range,
+                        struct tree_changes *changes);
+
 /* The first key that is not less than `key`. */
 struct tree_cursor tree_seek(const struct tree *tree, struct bytes key);
 /* The same for the key that the path was searched for. */

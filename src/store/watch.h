@@ -29,6 +29,8 @@ struct watch_spec {
 };
 
 #define WATCH_OWNER_MAX ((size_t)1024)
+/* Steps that take about 0.1 ms, and the most changes that watch_part scans. */
+#define WATCH_SLICE 4096U
 
 /* Copies the spec. Never fails; the caller has checked that the range is not empty. */
 struct watcher *watch_open(struct store *store, const struct watch_spec *spec);
@@ -43,7 +45,7 @@ struct key_range watch_range(const struct watcher *watcher);
 enum watch_state {
     WATCH_IDLE,      /* all caught up: on_ready will be called */
     WATCH_EVENTS,    /* a batch; ask again */
-    WATCH_AGAIN,     /* a slice of history had no match; yield, then ask again */
+    WATCH_AGAIN,     /* a stretch of history had no match; yield, then ask again */
     WATCH_LARGE,     /* the revision after ret_batch's exceeds one batch: use watch_part */
     WATCH_COMPACTED, /* what comes next was compacted: the watcher is finished, close it */
 };
@@ -51,7 +53,7 @@ enum watch_state {
 struct watch_batch {
     struct event *events; /* in the arena; values are borrowed as kv.h says */
     uint32_t count;
-    uint32_t slices;   /* whole slices of history that were scanned */
+    uint32_t steps;    /* the work of finding the events */
     int64_t revision;  /* every event <= this revision has now been given to this watcher */
     int64_t compacted; /* WATCH_COMPACTED: the compaction revision */
 };

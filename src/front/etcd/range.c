@@ -18,7 +18,7 @@
 #define AT_ONCE ((uint64_t)FRONT_OUTPUT_HIGH)
 #define SLICE_KEYS 1024U /* looked at in one slice */
 #define SLICES_PER_WAKE 4U
-#define COUNTED_CHANGES_MAX 8192U
+#define COUNTING_STEPS_MAX 65536U
 #define TINY_PAIRS_SIZE (OUTPUT_TINY - 16) /* `more` and `count` follow them */
 #define TINY_LIMIT 16                      /* the order of so few keys never waits for memory */
 #define KVS_FIELD 2U                       /* RangeResponse.kvs */
@@ -268,6 +268,8 @@ static void range_step(struct call *call, struct range *range)
     buffer_clear(&range->from);
     buffer_append(&range->from, range->walk.from);
     range->walk.from = buffer_bytes(&range->from);
+    if (range->walk.done && range->order == NULL && range->phase != RANGE_WRITING)
+        range_walk_remember(front_store(call->front), &range->walk);
     if (measuring)
         range->size += slice.size;
     else if (range->phase == RANGE_STREAMING)
@@ -320,7 +322,7 @@ static void range_walk(struct call *call, struct range *range)
     if (range_walk_possible(&range->query)) {
         refusal = range_walk_begin(store, &range->query, &range->walk);
         if (refusal == REFUSAL_NONE)
-            range_walk_count(store, &range->walk, COUNTED_CHANGES_MAX);
+            range_walk_count(store, &range->walk, COUNTING_STEPS_MAX);
         range->phase = phase_of_pairs(call);
     } else {
         range->order = mem_zero(front->mem, sizeof *range->order);

@@ -375,7 +375,7 @@ static uint32_t watch_pull(struct watch *watch)
         break;
     }
     arena_reset(arena);
-    return 1 + batch.slices;
+    return 1 + batch.steps / WATCH_SLICE;
 }
 
 /* The response to a progress request covers all watches of the stream. If one is behind, there is

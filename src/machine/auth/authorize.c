@@ -150,19 +150,30 @@ bool authorize_first_readable(const struct authority *authority, const struct pr
     return found;
 }
 
+/* Skips all keys under a permission in one step. */
+static bool lease_covered(const struct authority *authority, const struct user *user,
+                          enum permission_kind kind, int64_t id)
+{
+    struct bound next = {0};
+    struct bound key = {0};
+    while (!next.open && store_lease_seek(authority->store, id, next.at, next.after, &key.at)) {
+        next = reach(authority, user, kind, &key);
+        if (bound_compare(&next, &key) <= 0)
+            return false;
+    }
+    return true;
+}
+
 enum refusal authorize_lease(const struct authority *authority, const struct principal *who,
                              int64_t id, enum permission_kind kind)
 {
-    if (authorize_root(authority, who) == REFUSAL_NONE)
-        return REFUSAL_NONE;
-    uint32_t count;
-    const struct bytes *keys = store_lease_keys(authority->store, id, authority->arena, &count);
-    enum refusal refusal = authorize_user(authority, who);
-    for (uint32_t i = 0; i < count && refusal == REFUSAL_NONE; i++) {
-        struct key_range range = {.key = keys[i]};
-        refusal = authorize_range(authority, who, &range, kind);
-    }
-    return refusal;
+    const struct user *user;
+    enum refusal refusal = identify(authority, who, &user);
+    if (user == NULL)
+        return refusal;
+    bool reading = kind == PERMISSION_WRITE || lease_covered(authority, user, PERMISSION_READ, id);
+    bool writing = kind == PERMISSION_READ || lease_covered(authority, user, PERMISSION_WRITE, id);
+    return reading && writing ? REFUSAL_NONE : REFUSAL_DENIED;
 }
 
 /* --- Commands ----------------------------------------------------------------------------------*/

@@ -196,6 +196,37 @@ static void every_command_needs_what_the_model_says(void **state)
     assert_true(counts[0] > 2000 && counts[1] > 2000);
 }
 
+/* The check skips from one permission to the next, so its keys lie on their boundaries. */
+static void a_lease_needs_permission_for_each_of_its_keys(void **state)
+{
+    (void)state;
+    struct prng prng = prng_seed(12);
+    uint32_t counts[2] = {0};
+    for (int round = 0; round < 1500; round++) {
+        struct feed feed;
+        make_users(&feed);
+        for (uint64_t i = 1 + prng_below(&prng, 12); i > 0; i--) {
+            struct users_change grant = {.verb = ROLES_GRANT, .name = bytes_text("r1")};
+            grant.permission.range = random_range(&prng);
+            grant.permission.kind = (uint32_t)prng_below(&prng, 3);
+            change(&feed, &grant);
+        }
+        struct command lease = {.kind = COMMAND_LEASE_GRANT, .payload = LEASE_PAYLOAD(1, 60)};
+        feed_apply(&feed, &lease);
+        for (uint64_t i = prng_below(&prng, 8); i > 0; i--) {
+            struct bytes key = random_key(&prng);
+            struct command put = {.kind = COMMAND_PUT, .put = {.key = key, .lease = 1}};
+            put.put.key.size += prng_below(&prng, 4) == 0; /* its successor */
+            feed_apply(&feed, &put);
+        }
+        change_name(&feed, USERS_ENABLE, "", "");
+        lease.kind = COMMAND_LEASE_REVOKE;
+        compare_with_model(&feed, &lease, "u1", counts);
+        feed_release(&feed);
+    }
+    assert_true(counts[0] > 200 && counts[1] > 200);
+}
+
 /* --- By hand -----------------------------------------------------------------------------------*/
 
 static enum refusal may_read(struct feed *feed, const char *key, const char *end, size_t end_size)
@@ -431,6 +462,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(every_command_needs_what_the_model_says),
+        cmocka_unit_test(a_lease_needs_permission_for_each_of_its_keys),
         cmocka_unit_test(a_range_without_end_is_more_than_its_first_key),
         cmocka_unit_test(permissions_that_touch_are_as_good_as_one),
         cmocka_unit_test(a_permission_that_is_taken_away_holds_at_once),

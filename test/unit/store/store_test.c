@@ -635,6 +635,7 @@ static void random_walk(struct fixture *f)
         assert_int_equal(at, expected.kvs_count);
         assert_int_equal(walk.count, expected.count);
         assert_int_equal(walk.more, expected.more);
+        range_walk_remember(f->store, &walk);
     }
     free(expected.kvs);
     buffer_release(&from);

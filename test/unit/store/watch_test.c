@@ -338,36 +338,6 @@ static void a_watch_at_the_compacted_revision_still_sees_its_delete(void **state
     fixture_release(&f);
 }
 
-static void a_long_history_without_a_match_is_passed_in_slices(void **state)
-{
-    (void)state;
-    struct fixture f;
-    fixture_init(&f, 0);
-    for (int i = 0; i < 10000; i++)
-        put_text(f.store, "noise", "x");
-    int64_t last = put_text(f.store, "signal", "x");
-    struct watching w = {0};
-    struct watching *self = &w;
-    struct watch_spec spec = {.range = {bytes_text("signal"), bytes_text("signam")},
-                              .start_revision = 2,
-                              .owner = &self,
-                              .owner_size = sizeof self,
-                              .on_ready = on_ready};
-    struct watcher *watcher = watch_open(f.store, &spec);
-    struct watch_batch batch;
-    assert_int_equal(watch_next(f.store, watcher, &f.arena, 1000, 10, &batch), WATCH_AGAIN);
-    assert_true(batch.revision > 2 && batch.revision < last);
-    enum watch_state result = WATCH_AGAIN;
-    for (int i = 0; i < 4 && result == WATCH_AGAIN; i++)
-        result = watch_next(f.store, watcher, &f.arena, 1000, 10, &batch);
-    assert_int_equal(result, WATCH_EVENTS);
-    assert_int_equal(batch.events[0].kv.mod_revision, last);
-    assert_int_equal(watch_next(f.store, watcher, &f.arena, 1000, 10, &batch), WATCH_IDLE);
-    assert_true(watch_synced(f.store, watcher));
-    watch_close(f.store, watcher);
-    fixture_release(&f);
-}
-
 #define MANY 20000
 
 /* A watch of one key is not kept waiting by whatever else happened. */
@@ -392,7 +362,7 @@ static void the_changes_of_one_key_are_found_at_once(void **state)
     assert_int_equal(watch_next(f.store, watcher, &f.arena, 1000, 1, &batch), WATCH_EVENTS);
     assert_int_equal(batch.count, 1);
     assert_int_equal(batch.events[0].kv.mod_revision, first);
-    assert_int_equal(batch.revision, last - 1);
+    assert_in_range(batch.revision, first, last - 1);
     assert_int_equal(watch_next(f.store, watcher, &f.arena, 1000, 1, &batch), WATCH_EVENTS);
     assert_int_equal(batch.events[0].kv.mod_revision, last);
     assert_int_equal(watch_next(f.store, watcher, &f.arena, 1000, 1, &batch), WATCH_IDLE);
@@ -602,7 +572,6 @@ int main(void)
         cmocka_unit_test(every_watcher_gets_every_event_once_and_in_order),
         cmocka_unit_test(adopted_watchers_go_on_from_their_place),
         cmocka_unit_test(a_watch_at_the_compacted_revision_still_sees_its_delete),
-        cmocka_unit_test(a_long_history_without_a_match_is_passed_in_slices),
         cmocka_unit_test(the_changes_of_one_key_are_found_at_once),
         cmocka_unit_test(a_revision_with_very_many_changes_is_read_in_parts),
         cmocka_unit_test(only_watchers_of_the_changed_key_are_woken_among_many),
