@@ -41,11 +41,13 @@ struct consul_front {
     uint16_t port;               /* of its first HTTP listener; 0: none */
     char too_large[192];         /* the response to a body that is not read at all */
     uint64_t requests[AREAS][2]; /* reads and writes */
+    uint64_t shared_answers;
 
     struct directory *directory;
     struct timer indexing;        /* runs while the directory is behind the state */
     struct consul_prober *prober; /* NULL until consul_front_start */
     struct consul_reaper *reaper; /* likewise */
+    struct answers *answers;
 };
 
 /* The node that a client stands for. */
@@ -81,6 +83,7 @@ struct query {
     uint64_t max_stale_ns;  /* 0: no limit */
     struct bytes tags;      /* a list of the decoded ?tag parameters; see selection_prepare */
     struct bytes node_meta; /* the same for ?node-meta */
+    uint64_t fresh_slot;    /* of the first state that it could have been answered from */
     struct consul_wait wait;
     uint8_t uuid[CONSUL_UUID_SIZE]; /* of the session that it names */
     struct consul_snapshot *snapshot;
@@ -178,8 +181,11 @@ bool query_knows_leader(const struct query *query);
 bool request_prefers(const struct route_request *request, const char *type);
 /* Remembers what the client accepts. */
 void query_negotiate(struct query *query, const struct route_request *request);
-/* Sends the response, compressed if the client accepts that and its size is suitable. */
-void query_send(struct query *query, const struct http_response *response);
+/* Compresses the body into `out`, if the client accepts that and its size is suitable. Otherwise
+ * `out` stays empty. */
+void query_compress(const struct query *query, struct bytes body, struct buffer *out);
+/* Sends the response, with that compressed body instead of its own unless it is empty. */
+void query_send(struct query *query, const struct http_response *response, struct bytes compressed);
 
 /* --- caller.c --------------------------------------------------------------------------------- */
 

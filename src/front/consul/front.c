@@ -1,6 +1,7 @@
 /* Opening and stopping Consul's API. */
 #include "front/consul/api.h"
 
+#include "front/consul/answers.h"
 #include "front/consul/metrics.h"
 #include "front/consul/reaper.h"
 #include "front/consul/snapshot.h"
@@ -55,6 +56,7 @@ struct consul_front *consul_front_new(struct mem *mem, const struct consul_confi
     api->mem = mem;
     api->config = *config;
     api->directory = directory_new(mem, hash_u64(uv_hrtime()));
+    api->answers = answers_new(mem);
     api->guard.member_address = api->address;
     if (!settings_valid(api, error) || !prepare_dns(api, error)) {
         consul_front_free(api);
@@ -173,6 +175,7 @@ bool consul_front_open(struct consul_front *api, struct front *front, struct tex
     if (api == NULL)
         return true;
     api->front = front;
+    answers_attach(api->answers, front);
     timer_init(&api->indexing, on_indexing);
     consul_observe_instances(front->replica, on_change, api);
     on_change(api, &(struct consul_event){.topic = CONSUL_TOPIC_ALL});
@@ -208,6 +211,7 @@ void consul_front_stop(struct consul_front *api)
     consul_prober_stop(api->prober);
     consul_reaper_stop(api->reaper);
     api->reaper = NULL;
+    answers_attach(api->answers, NULL);
     if (api->front == NULL)
         return;
     consul_observe_instances(api->front->replica, NULL, NULL);
@@ -221,5 +225,6 @@ void consul_front_free(struct consul_front *api)
     consul_dns_free(consul_front_dns(api));
     consul_prober_free(api->prober);
     directory_free(api->directory);
+    answers_free(api->answers);
     mem_free(api->mem, api, sizeof *api);
 }

@@ -41,6 +41,8 @@ void consul_metrics_write(struct front_protocol *protocol, struct front *front, 
                  waits.waiting);
     metric_counter(out, "synod_consul_blocking_queries_woken_total",
                    "Blocking queries that a change has woken.", waits.woken);
+    metric_counter(out, "synod_consul_blocking_queries_shared_total",
+                   "Blocking queries whose answer was already encoded.", api->shared_answers);
     metric_gauge(out, "synod_consul_index", "The index of the latest change to Consul data.",
                  consul_indexes(machine)->latest);
     metric_gauge(out, "synod_consul_keys", "Consul keys.", totals.keys);

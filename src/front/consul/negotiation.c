@@ -48,38 +48,35 @@ void query_negotiate(struct query *query, const struct route_request *request)
         !has_values && http_header_value(request, "Accept-Encoding", &value) && accepts_gzip(value);
 }
 
-/* Empty if the result would not be smaller. */
-static struct bytes compressed(struct bytes body, struct buffer *out)
+void query_compress(const struct query *query, struct bytes body, struct buffer *out)
 {
+    if (!query->accepts_gzip || body.size < GZIP_BYTES_MIN || body.size > GZIP_BYTES_MAX)
+        return;
     z_stream stream = {.next_in = body.data,
                        .avail_in = (uInt)body.size,
                        .next_out = buffer_extend(out, body.size),
                        .avail_out = (uInt)body.size};
+    out->size = 0;
     if (out->failed || deflateInit2(&stream, Z_BEST_SPEED, Z_DEFLATED, GZIP_WINDOW_BITS,
                                     GZIP_MEMORY_LEVEL, Z_DEFAULT_STRATEGY) != Z_OK)
-        return BYTES_EMPTY;
-    size_t size = deflate(&stream, Z_FINISH) == Z_STREAM_END ? stream.total_out : 0;
+        return;
+    if (deflate(&stream, Z_FINISH) == Z_STREAM_END) /* otherwise it would not be smaller */
+        out->size = stream.total_out;
     (void)deflateEnd(&stream);
-    return bytes_of(out->data, size);
 }
 
-void query_send(struct query *query, const struct http_response *response)
+void query_send(struct query *query, const struct http_response *response, struct bytes compressed)
 {
     struct http_header headers[HEADERS_MAX] = {{"Content-Encoding", "gzip"},
                                                {"Vary", "Accept-Encoding"}};
     struct http_response sent = *response;
-    struct buffer out = query_buffer(query);
-    bool worthwhile = sent.body.size >= GZIP_BYTES_MIN && sent.body.size <= GZIP_BYTES_MAX;
-    struct bytes body =
-        query->accepts_gzip && worthwhile ? compressed(sent.body, &out) : BYTES_EMPTY;
-    if (body.size > 0) {
+    if (compressed.size > 0) {
         for (size_t i = 0; sent.headers != NULL && sent.headers[i].name != NULL; i++) {
             ensure(i + 3 < HEADERS_MAX);
             headers[i + 2] = sent.headers[i];
         }
         sent.headers = headers;
-        sent.body = body;
+        sent.body = compressed;
     }
     http_respond(query->call, &sent);
-    buffer_release(&out);
 }

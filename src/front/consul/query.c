@@ -2,6 +2,7 @@
  * read until its index changes or its time is up, submits a write, and sends the response. */
 #include "front/consul/api.h"
 
+#include "front/consul/answers.h"
 #include "front/consul/encode.h"
 #include "front/consul/selection.h"
 
@@ -125,18 +126,28 @@ struct buffer query_buffer(const struct query *query)
     return buffer;
 }
 
-static void respond_with(struct query *query, unsigned status, const struct http_header *headers,
-                         struct bytes body)
+/* Gives the body its final form. */
+static void answer_finish(const struct query *query, struct answer *answer)
 {
-    struct buffer pretty = query_buffer(query);
-    bool is_json = !query->plain_text && body.size > 0;
+    bool is_json = !query->plain_text && answer->body.size > 0;
+    answer->type = is_json ? HTTP_TYPE_JSON : HTTP_TYPE_TEXT;
     if (is_json && query_has(query, "pretty")) {
-        encode_indented(&pretty, body);
-        body = pretty.failed ? body : buffer_bytes(&pretty);
+        struct buffer pretty = query_buffer(query);
+        encode_indented(&pretty, buffer_bytes(&answer->body));
+        buffer_release(pretty.failed ? &pretty : &answer->body);
+        if (answer->body.size == 0)
+            answer->body = pretty;
     }
-    query_send(query, &(struct http_response){status, is_json ? HTTP_TYPE_JSON : HTTP_TYPE_TEXT,
-                                              headers, body});
-    buffer_release(&pretty);
+    answer->compressed = query_buffer(query);
+    query_compress(query, buffer_bytes(&answer->body), &answer->compressed);
+}
+
+static void answer_send(struct query *query, const struct answer *answer,
+                        const struct http_header *headers)
+{
+    const struct http_response response = {answer->status, answer->type, headers,
+                                           buffer_bytes(&answer->body)};
+    query_send(query, &response, buffer_bytes(&answer->compressed));
 }
 
 static void fail_response_size(struct query *query, const struct buffer *out)
@@ -150,28 +161,38 @@ static void fail_response_size(struct query *query, const struct buffer *out)
 
 void query_respond(struct query *query, unsigned status, struct buffer *json)
 {
-    if (json->failed)
+    if (json->failed) {
         fail_response_size(query, json);
-    else
-        respond_with(query, status, NULL, buffer_bytes(json));
-    buffer_release(json);
+        buffer_release(json);
+        return;
+    }
+    struct answer answer = {status, .body = *json};
+    *json = query_buffer(query);
+    answer_finish(query, &answer);
+    answer_send(query, &answer, NULL);
+    answer_release(&answer);
 }
 
 void respond_empty(struct query *query, const struct consul_result *result)
 {
     (void)result;
-    respond_with(query, 200, NULL, BYTES_EMPTY);
+    struct buffer empty = query_buffer(query);
+    query_respond(query, 200, &empty);
 }
 
 void respond_success(struct query *query, const struct consul_result *result)
 {
-    respond_with(query, 200, NULL, bytes_text(result->failures_count == 0 ? "true" : "false"));
+    struct buffer json = query_buffer(query);
+    buffer_text(&json, result->failures_count == 0 ? "true" : "false");
+    query_respond(query, 200, &json);
 }
 
 /* `index` is 0 for a read that has none. A transaction still gets the other headers, and a content
  * hash comes alone. False: the response waits for the output budget. */
-static bool render(struct query *query, uint64_t index)
+static bool send_read(struct query *query, uint64_t index, const struct answer *answer)
 {
+    if (!query->endpoint->local && !call_await_budget(query->call, answer->body.size))
+        return false;
     char index_text[24];
     char contact_text[24];
     struct text number = text_of(index_text, sizeof index_text);
@@ -187,22 +208,36 @@ static bool render(struct query *query, uint64_t index)
                                            : query_has(query, "consistent") ? "consistent"
                                                                             : "leader"},
         {0}};
-    struct buffer out = query_buffer(query);
-    struct json json = json_into(&out);
-    unsigned status = selection_render(query, &json);
-    bool waits =
-        !out.failed && !query->endpoint->local && !call_await_budget(query->call, out.size);
-    if (out.failed)
-        fail_response_size(query, &out);
-    else if (!waits && !query->call->finished &&
-             query->snapshot == NULL) /* a snapshot is streamed */
-        respond_with(query, status,
-                     index != 0                      ? headers
-                     : query->endpoint->reads_by_put ? headers + 1
-                                                     : NULL,
-                     buffer_bytes(&out));
-    buffer_release(&out);
-    return !waits;
+    answer_send(query, answer,
+                index != 0                      ? headers
+                : query->endpoint->reads_by_put ? headers + 1
+                                                : NULL);
+    return true;
+}
+
+/* Returns as send_read does. */
+static bool render(struct query *query, uint64_t index)
+{
+    struct bytes key = answer_key(query, index);
+    const struct answer *shared = answers_find(query, key);
+    if (shared != NULL) {
+        bool sent = send_read(query, index, shared);
+        query->api->shared_answers += sent;
+        return sent;
+    }
+    struct answer answer = {.body = query_buffer(query)};
+    struct json json = json_into(&answer.body);
+    answer.status = selection_render(query, &json);
+    if (answer.body.failed)
+        fail_response_size(query, &answer.body);
+    if (query->call->finished || query->snapshot != NULL) { /* a snapshot is streamed */
+        buffer_release(&answer.body);
+        return true;
+    }
+    answer_finish(query, &answer);
+    bool sent = send_read(query, index, &answer);
+    answers_keep(query, key, &answer);
+    return sent;
 }
 
 /* --- Reads ------------------------------------------------------------------------------------ */
@@ -246,7 +281,7 @@ static void on_waited(struct call *call)
 
 /* A linearizable query fails when its member loses the leader for long. That is how a lock holder
  * learns that it may have lost the lock. */
-static void answer(struct call *call)
+static void on_readable(struct call *call)
 {
     struct query *query = call->state;
     const struct endpoint *endpoint = query->endpoint;
@@ -255,6 +290,8 @@ static void answer(struct call *call)
         (endpoint->admits != NULL && !endpoint->admits(query)))
         return;
     uint64_t index = endpoint->index != NULL ? max_u64(endpoint->index(query), 1) : 0;
+    if (index != 0 && query->fresh_slot == 0)
+        query->fresh_slot = machine_slot(query_machine(query));
     bool blocks = index != 0 && should_block(query, index);
     call->meter.waits |= blocks;
     call->meter.exempt = blocks || endpoint->local;
@@ -262,7 +299,7 @@ static void answer(struct call *call)
         return;
     if (!blocks) {
         if (!render(query, index))
-            call->again = answer;
+            call->again = on_readable;
         return;
     }
     uint32_t cost = WAIT_COST + 2 * (uint32_t)query->wait.name.size;
@@ -282,11 +319,11 @@ void query_read(struct query *query)
     if (query->max_stale_ns > 0 && query_last_contact_ms(query) * MILLISECOND > query->max_stale_ns)
         query->stale = false;
     if (query->endpoint->local)
-        answer(call);
+        on_readable(call);
     else if (!query->stale)
-        call_when_fresh(call, answer);
+        call_when_fresh(call, on_readable);
     else if (call_passes(call, call_check_corrupt(call)))
-        call_when_recent(call, answer);
+        call_when_recent(call, on_readable);
 }
 
 /* --- Writes ----------------------------------------------------------------------------------- */
