@@ -400,6 +400,7 @@ enum member_outcome member_open(const struct member_config *config, struct text 
 {
     ensure(config->loop != NULL && config->directory != NULL && config->on_fatal != NULL);
     ensure(config->heartbeat_ns > 0 && config->election_ns > config->heartbeat_ns);
+    mem_system_disable_huge_pages();
     struct local_member *m = member_new(config);
     enum member_outcome outcome = start(m);
     *ret_member = outcome == MEMBER_OK ? m : NULL;

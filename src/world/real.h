@@ -105,6 +105,10 @@ struct mem *mem_system(void);
 /* See world_ops.keep_memory. Returning pages and faulting them in again would double the CPU time
  * of loading a snapshot. */
 void mem_system_keep(bool keep);
+/* For a server. Where transparent huge pages are always on, the kernel would fill released and
+ * untouched pages again, in slabs, malloc's heap and the mappings of connections. Child processes
+ * inherit the setting. */
+void mem_system_disable_huge_pages(void);
 /* An allocator without slabs, for each of `threads` connection threads to copy. */
 struct mem mem_for_threads(uint32_t threads);
 

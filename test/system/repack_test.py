@@ -175,6 +175,8 @@ def test(run):
         member = made.members[0]
         jute.start(member)
         made.wait_ready()
+        with open(f"/proc/{member.process.pid}/status", encoding="ascii") as status:
+            check("the kernel does not refill released memory with huge pages", "THP_enabled:\t1" not in status.read())
         model = kind(member) if kind in (Znodes, Entries) else kind
         kept = churn(member, model)
         bound = member.status(30).dbSize * 3 // 2 + 96 * MIB

@@ -171,6 +171,7 @@ static enum exit_code archive(struct process *process, struct session *session)
     a->config.verify = &process->verify.process;
     a->config.feed = (struct feed_config){&session->client.loop, session->synod};
     panic_hook_install(a->log.format);
+    mem_system_disable_huge_pages();
     (void)uv_signal_start(&process->signals[0], on_signal, SIGTERM);
     (void)uv_signal_start(&process->signals[1], on_signal, SIGINT);
     announce(a, &process->opened);

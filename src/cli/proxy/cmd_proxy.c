@@ -184,6 +184,7 @@ static void begin_serving(struct process *process, const struct proxy_config *co
     process->terminate.data = process->interrupt.data = process;
     (void)uv_signal_start(&process->terminate, on_signal, SIGTERM);
     (void)uv_signal_start(&process->interrupt, on_signal, SIGINT);
+    mem_system_disable_huge_pages();
     serve_watchdog(&process->loop, &process->watchdog);
     for (size_t i = 0; i < config->listen.count; i++) {
         char line[LOG_LINE_MAX];

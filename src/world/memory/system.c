@@ -17,6 +17,7 @@
 
 #include <malloc.h>
 #include <stdlib.h>
+#include <sys/prctl.h>
 
 #define MEM_ARENAS 2
 #define MEM_TRIM_THRESHOLD (8 * 1024 * 1024)
@@ -126,6 +127,11 @@ struct mem *mem_system(void)
         tune_malloc(0);
     }
     return &mem;
+}
+
+void mem_system_disable_huge_pages(void)
+{
+    (void)prctl(PR_SET_THP_DISABLE, 1UL, 0UL, 0UL, 0UL);
 }
 
 /* Under a sanitizer every small block moves, so that a stale pointer is found. */
