@@ -174,6 +174,7 @@ bool fronts_open(struct local_member *m)
                                                 : AUDIT_ADMIN,
         .root_hash = c->root_hash,
         .bcrypt_cost = c->bcrypt_cost,
+        .password_cache_ms = c->password_cache_ns / MILLISECOND,
         .threads = c->front_threads,
         .threads_mem = mem_for_threads(c->front_threads),
         .input_bytes_max = m->input_bytes,

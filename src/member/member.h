@@ -136,6 +136,7 @@ struct member_config {
     bool no_fair_admission;
     enum member_audit audit;
     uint32_t bcrypt_cost;
+    uint64_t password_cache_ns;
     const char *root_hash; /* of root's first password; may be NULL */
     const char *stamp;     /* of the settings from `synod init`; may be NULL */
     bool expects_archiver;

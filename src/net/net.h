@@ -46,6 +46,10 @@ struct net_events {
     /* The stream has failed, and the owner must close it. `error` is UV_EOF or another libuv
      * error. */
     void (*lost)(struct net_stream *stream, int error);
+    /* An incoming handshake has input, but this loop iteration has no time left for it. `begun`: it
+     * was already answered once. Unless the owner pauses reading, it is polled again. May be NULL.
+     */
+    void (*postponed)(struct net_stream *stream, bool begun);
     /* Follows net_stream_close. The stream's memory may now be freed. */
     void (*closed)(struct net_stream *stream);
     /* After this many bytes in one loop iteration, the rest waits for the next. 0: up to 32 reads.

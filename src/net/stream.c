@@ -134,6 +134,9 @@ static void on_read(uv_stream_t *handle, ssize_t size, const uv_buf_t *buffer)
         stream->events->read(stream, bytes);
     else if (size < 0 && size != UV_ENOBUFS) /* on_buffer has postponed the read */
         stream_lost(stream, (int)size);
+    else if (size < 0 && stream->secure != NULL && !stream->secure->established &&
+             stream->events->postponed != NULL)
+        stream->events->postponed(stream, !SSL_in_before(stream->secure->ssl));
 }
 
 int net_stream_read(struct net_stream *stream, bool on)

@@ -241,6 +241,10 @@ const struct option serve_flags[] = {
     {"bcrypt-cost", OPTION_NUMBER, .preset = "10", .minimum = 4, .maximum = 31, .hint = "N",
      .rules = OPTION_RESET,
      .help = "bcrypt cost of new password hashes; each increment doubles the work"},
+    {"password-cache-ttl", OPTION_DURATION, .preset = "5m", .maximum = INT64_C(3600000000000),
+     .hint = "DURATION",
+     .help = "accept a repeated login without bcrypt for this long, up to 1h (0: check every "
+             "login with bcrypt)"},
 
     {"auto-compaction-retention", OPTION_STRING, .group = "Compaction", .preset = "0",
      .hint = "N|DURATION",

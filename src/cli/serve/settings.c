@@ -138,6 +138,7 @@ static bool read_fronts(struct serve *s)
                : flag_is(s, "audit-log", "all") ? MEMBER_AUDIT_ALL
                                                 : MEMBER_AUDIT_ADMIN;
     c->bcrypt_cost = (uint32_t)options_number(o, "bcrypt-cost");
+    c->password_cache_ns = (uint64_t)options_duration_ns(o, "password-cache-ttl");
     c->token_ttl_s = (uint64_t)options_number(o, "auth-token-ttl");
     if (options_given(o, "listen-client-urls") &&
         options_source(o, "listen-client-urls") != OPTION_FROM_CALLER &&

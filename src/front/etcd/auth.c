@@ -300,8 +300,8 @@ static void authenticate(struct call *call)
         secret_make(call);
     } else {
         state->revision = users->revision;
-        if (!password_compare(call, state->texts, user == NULL ? BYTES_EMPTY : user->password,
-                              on_compared))
+        if (!password_compare(call, state->change.name, state->texts,
+                              user == NULL ? BYTES_EMPTY : user->password, on_compared))
             call_fail(call, failure_too_many_requests);
     }
 }

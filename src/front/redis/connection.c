@@ -39,7 +39,7 @@ static bool log_in(struct redis_request *request, struct bytes name, struct byte
     if (request->revision == 0 || user == NULL || user->since > request->revision) {
         request->revision = users->revision;
         request->culprit = name;
-        if (!password_compare_user(client->call, user, password, on_compared))
+        if (!password_compare_user(client->call, name, password, on_compared))
             return redis_fail(request, redis_busy);
         (void)redis_begin(request, NULL);
         return false;

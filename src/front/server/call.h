@@ -30,9 +30,9 @@ struct call {
     struct principal who; /* the user that access.c has identified */
     bool logged_in;       /* a raw connection logged in with a password; it owns who.name */
     bool default_user;    /* the client is anonymous, and `who` only lends it permissions */
-    struct password_job *password; /* the job that it waits for */
-    size_t input_held;             /* of the input budget, by its handler */
-    enum resource shared;          /* the one kind that it has taken with call_take_shared */
+    struct password_wait *password; /* while it waits for a hash or a comparison */
+    size_t input_held;              /* of the input budget, by its handler */
+    enum resource shared;           /* the one kind that it has taken with call_take_shared */
     uint32_t shared_held;
     char *audit;           /* the fields of its audit log line; or NULL */
     struct list listening; /* in front->listening */

@@ -67,7 +67,8 @@ extern const struct transport raw_transport;
 struct front_socket {
     struct list link;
     struct list dirty;
-    struct list spare; /* in front->spares, or in no list */
+    struct list spare;     /* in front->spares, or in no list */
+    struct list postponed; /* in front->postponed, or in no list */
     struct host *host;
     struct io_thread *io;
     struct net_stream stream;
@@ -89,6 +90,8 @@ struct front_socket {
     bool uncounted;   /* in its host: it is a spare, was refused, or has moved */
     bool of_operator; /* see transport.is_operator */
     bool reads_first; /* a blocked write has ended, and the socket was not polled since */
+    bool was_postponed;
+    bool lost; /* its client has gone, and it waits to be closed */
     bool closing;
     bool ending;  /* further input is ignored */
     bool aborted; /* close at the end of this loop iteration, without waiting for the client */
@@ -96,6 +99,8 @@ struct front_socket {
 
 /* Accepts one connection from a listener. */
 void front_socket_accept(const struct front_listener *listener, uv_stream_t *queue);
+/* At the end of a loop iteration: lets some postponed TLS handshakes continue. */
+void front_sockets_resume(struct front *front);
 /* For tests: a socket without a descriptor. Each write stays in progress until front_socket_take
  * appends it to `into`. */
 struct front_socket *front_socket_detached(struct io_thread *io);

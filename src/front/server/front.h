@@ -67,6 +67,8 @@ struct front {
     struct hosts hosts;
     struct list spares; /* sockets that their host's share did not admit, oldest first */
     uint32_t spares_count;
+    struct list postponed; /* sockets whose TLS handshake waits for CPU time; they are not polled */
+    uint32_t accepted;     /* connections, in this loop iteration */
     _Atomic uint64_t input_bytes; /* in use of the input budget */
     _Atomic uint64_t sessions_opened;
 
@@ -224,12 +226,15 @@ struct front_listener {
     struct net_address address;
     struct front_protocol *protocol;
     bool open;
-    bool plain; /* accepts connections without TLS */
-    bool tls;   /* accepts connections with TLS */
+    bool plain;  /* accepts connections without TLS */
+    bool tls;    /* accepts connections with TLS */
+    bool paused; /* it holds a connection for the next loop iteration, and is not polled */
     union net_handle handle;
 };
 
 enum status front_listeners_open(struct front *front, struct text *error);
+/* At the end of a loop iteration: lets the listeners accept again. */
+void front_listeners_resume(struct front *front);
 void front_listeners_close(struct front *front);
 
 #endif

@@ -2,12 +2,32 @@
  * member listens on never depend on DNS. */
 #include "front/server/call.h"
 
-#define BACKLOG 1024
+#define BACKLOG 65535 /* the kernel lowers it to net.core.somaxconn */
+/* In one loop iteration. Otherwise libuv accepts for as long as clients keep arriving, and the
+ * leader sends no heartbeats meanwhile. */
+#define ACCEPTED_MAX 32U
 
+/* libuv stops polling a listener until its pending connection is accepted. */
 static void on_connection(uv_stream_t *stream, int status)
 {
-    if (status == 0)
-        front_socket_accept(stream->data, stream);
+    struct front_listener *listener = stream->data;
+    if (status != 0)
+        return;
+    listener->paused = ++listener->front->accepted > ACCEPTED_MAX;
+    if (!listener->paused)
+        front_socket_accept(listener, stream);
+}
+
+void front_listeners_resume(struct front *front)
+{
+    for (uint32_t i = 0; front->accepted > ACCEPTED_MAX && i < front->config.listen_urls_count;
+         i++) {
+        struct front_listener *listener = &front->listeners[i];
+        if (listener->paused && listener->open)
+            front_socket_accept(listener, &listener->handle.stream);
+        listener->paused = false;
+    }
+    front->accepted = 0;
 }
 
 /* The listener of an earlier URL with the same socket address, or NULL. */

@@ -3,6 +3,7 @@
  * then flushes the sockets. */
 #include "front/server/output.h"
 #include "front/server/space_limits.h"
+#include "front/server/users/password_cache.h"
 
 #define MIB (UINT64_C(1024) * 1024)
 
@@ -83,13 +84,15 @@ void front_end_iteration(struct front *front)
             call_wake(container_of(at, struct call, woken));
     }
     turns_run(front);
-    passwords_start_jobs(front);
+    passwords_run(front);
+    front_listeners_resume(front);
+    front_sockets_resume(front);
     io_flush(&front->core);
     front->turn_end_ns = 0;
     for (uint32_t i = 0; i < front->threads_count; i++)
         io_signal(&front->threads[i]);
     if (list_empty(&front->woken) && list_empty(&front->deferred) && !io_busy(&front->core) &&
-        !output_can_admit(front))
+        !output_can_admit(front) && list_empty(&front->passwords.decided))
         (void)uv_idle_stop(&front->core.idle);
     if (front->space_limits != NULL)
         space_limits_count(front);
@@ -233,7 +236,10 @@ enum status front_open(const struct front_config *config, struct text *error,
     buffer_init(&front->packed, front->mem, SIZE_MAX / 2);
     logins_init(&front->logins, front->mem);
     list_init(&front->passwords.waiting);
+    list_init(&front->passwords.decided);
+    front->passwords.cache = password_cache_new(front);
     list_init(&front->spares);
+    list_init(&front->postponed);
     /* A member gives Consul's waiting queries as much (local_config.wait_bytes). */
     uint64_t query_bytes = front->config.input_bytes_max / 4;
     hosts_init(&front->hosts, front->mem, front->config.connections_max, query_bytes);
@@ -306,6 +312,8 @@ void front_close(struct front *front, void (*closed)(void *owner), void *owner)
     timer_clear(front_timers(front), &front->leader_timer);
     timer_clear(front_timers(front), &front->stall_timer);
     timer_clear(front_timers(front), &front->load_timer);
+    password_cache_free(front->passwords.cache);
+    front->passwords.cache = NULL;
     front_listeners_close(front);
     front_broadcast(front, ACTION_CLOSE);
     if (front->threads != NULL && front->threads_left == 0)

@@ -215,11 +215,12 @@ struct front_config {
     const struct jwt *jwt;          /* NULL: simple tokens */
     const char *root_hash;          /* of root's first password; may be NULL */
     enum audit_mode audit;
-    bool no_fair_admission; /* writes enter the log in the order of their arrival */
-    bool no_gateway;        /* disables the API's JSON gateway */
-    uint32_t bcrypt_cost;   /* of new passwords; 10 */
-    uint32_t threads;       /* I/O threads besides the core thread */
-    struct mem threads_mem; /* a template for their allocators; must be thread-safe */
+    bool no_fair_admission;     /* writes enter the log in the order of their arrival */
+    bool no_gateway;            /* disables the API's JSON gateway */
+    uint32_t bcrypt_cost;       /* of new passwords; 10 */
+    uint64_t password_cache_ms; /* how long an accepted password is remembered; 0: not at all */
+    uint32_t threads;           /* I/O threads besides the core thread */
+    struct mem threads_mem;     /* a template for their allocators; must be thread-safe */
 };
 
 /* Listens on every URL. On failure, `error` names the address and the cause. The caller closes the

@@ -9,6 +9,10 @@
 /* The kernel would otherwise take megabytes for a stalled client, and charge them to the member's
  * memory limit. Bytes in flight do not count, so this does not limit throughput. */
 #define KERNEL_UNSENT_MAX (128 * 1024)
+/* A handshake that had to wait for CPU time gets as long as a gRPC client waits for it. */
+#define POSTPONED_MS 20000
+#define RESUMED_MAX 16U /* handshakes per loop iteration; more than its budget has time for */
+#define LOST_MAX 64U    /* sockets closed per loop iteration because their clients have gone */
 #define KEEPALIVE_S 60
 #define WRITE_STALL_MS 60000
 #define SPARES_MAX 16U    /* connections beyond the limit, for health checks and the operator */
@@ -45,6 +49,7 @@ static struct front_socket *socket_new(struct io_thread *io, struct front_protoc
     socket->protocol = protocol;
     list_init(&socket->dirty);
     list_init(&socket->spare);
+    list_init(&socket->postponed);
     list_push(&io->sockets, &socket->link);
     timer_init(&socket->timer, on_timer);
     input_init(socket);
@@ -75,6 +80,7 @@ void front_socket_close(struct front_socket *socket)
     if (!list_empty(&socket->spare))
         socket->io->front->spares_count--;
     list_remove(&socket->spare);
+    list_remove(&socket->postponed);
     if (socket->session != NULL)
         front_session_close(socket->session);
     timer_clear(&socket->io->timers, &socket->timer);
@@ -222,22 +228,62 @@ static void log_tls_failure(struct front_socket *socket, int error)
     front_log(front, LOG_WARN, "rejected connection on client endpoint", line);
 }
 
+/* Closing takes about 60 microseconds, and a load balancer can drop all connections at once. */
+static void close_lost(struct front_socket *socket)
+{
+    if (++socket->io->lost <= LOST_MAX) {
+        front_socket_close(socket);
+        return;
+    }
+    socket->lost = socket->ending = true;
+    (void)net_stream_read(&socket->stream, false);
+    front_socket_touch(socket);
+}
+
 static void on_lost(struct net_stream *stream, int error)
 {
     struct front_socket *socket = container_of(stream, struct front_socket, stream);
     const struct transport *transport = socket->transport;
+    if (socket->lost)
+        return;
     if (error == UV_EPROTO)
         log_tls_failure(socket, error);
     if (error != UV_EOF || transport == NULL || transport->half_closed == NULL ||
         !transport->half_closed(socket))
-        front_socket_close(socket);
+        close_lost(socket);
+}
+
+/* Thousands of readable sockets would make every poll long, and delay the messages of peers. So a
+ * handshake waits in a queue instead. Those that have begun go first, so that clients get in one
+ * after another, instead of all timing out together. */
+static void on_postponed(struct net_stream *stream, bool begun)
+{
+    struct front_socket *socket = container_of(stream, struct front_socket, stream);
+    struct list *queue = &socket->io->front->postponed;
+    (void)net_stream_read(stream, false);
+    list_remove(&socket->postponed);
+    list_push(begun || socket->was_postponed ? queue->next : queue, &socket->postponed);
+    if (!socket->was_postponed)
+        front_socket_expire(socket, LIMIT_HANDSHAKE, POSTPONED_MS);
+    socket->was_postponed = true;
+}
+
+void front_sockets_resume(struct front *front)
+{
+    for (unsigned i = 0; i < RESUMED_MAX && !list_empty(&front->postponed); i++) {
+        struct front_socket *socket =
+            container_of(front->postponed.next, struct front_socket, postponed);
+        list_remove(&socket->postponed);
+        if (net_stream_read(&socket->stream, true) != 0)
+            front_socket_close(socket);
+    }
 }
 
 void front_socket_read(struct front_socket *socket, bool on)
 {
     if (socket->transport != NULL && socket->transport->read != NULL)
         socket->transport->read(socket, on);
-    else if (!socket->closing && !socket->stream.writing)
+    else if (!socket->closing && !socket->lost && !socket->stream.writing)
         (void)net_stream_read(&socket->stream, on);
 }
 
@@ -316,6 +362,10 @@ static bool socket_write(struct front_socket *socket, struct bytes bytes)
 void front_socket_flush(struct front_socket *socket)
 {
     const struct transport *transport = socket->transport;
+    if (socket->lost && !socket->aborted) {
+        close_lost(socket);
+        return;
+    }
     if (socket->aborted || (transport == NULL && socket->ending)) {
         front_socket_close(socket); /* frees a detached socket at once */
         return;
@@ -349,6 +399,7 @@ static const struct net_events events = {.burst_max = READ_BURST_MAX,
                                          .read = on_read,
                                          .written = on_written,
                                          .lost = on_lost,
+                                         .postponed = on_postponed,
                                          .closed = on_closed};
 
 /* Closes the oldest spare, but the operator's last. So a leak cannot keep the spares for itself. */

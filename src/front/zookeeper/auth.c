@@ -167,8 +167,8 @@ static bool log_in(struct zk_client *client, struct bytes secret)
     if (client->progress.step++ == 0) {
         client->progress.revision = users->revision;
         client->state = ZK_WAITING;
-        if (!password_compare_user(client->call, users_find(users, name),
-                                   bytes_from(secret, name.size + 1), on_compared))
+        if (!password_compare_user(client->call, name, bytes_from(secret, name.size + 1),
+                                   on_compared))
             call_finish(client->call); /* overloaded; after AuthFailed the client would not retry */
         return false;
     }

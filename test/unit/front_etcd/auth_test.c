@@ -1,6 +1,7 @@
 /* Users through the whole front: proving who one is, and that no way leads past what one may. */
 #include "front/server/connection.h"
 #include "front/server/server.h"
+#include "front/server/users/password_cache.h"
 #include "front/server/users/token.h"
 #include "front_etcd/support_rig.h"
 #include "test.h"
@@ -113,10 +114,10 @@ static struct exchange *put_as(struct rig *rig, const char *token, const char *k
     return call_as(rig, token, KV "Put", &request.base);
 }
 
-static struct guarded guarded_open(uint64_t ttl_s)
+static struct guarded guarded_open_with(struct front_config config)
 {
-    struct guarded g = {
-        .rig = rig_open_with((struct front_config){.bcrypt_cost = 4, .token_ttl_s = ttl_s})};
+    config.bcrypt_cost = 4;
+    struct guarded g = {.rig = rig_open_with(config)};
     Etcdserverpb__AuthRoleAddRequest role = ETCDSERVERPB__AUTH_ROLE_ADD_REQUEST__INIT;
     Etcdserverpb__AuthEnableRequest enable = ETCDSERVERPB__AUTH_ENABLE_REQUEST__INIT;
     user_add(g.rig, "root", "r");
@@ -133,6 +134,12 @@ static struct guarded guarded_open(uint64_t ttl_s)
     assert_non_null(g.root);
     assert_non_null(g.u1);
     return g;
+}
+
+static struct guarded guarded_open(uint64_t ttl_s)
+{
+    return guarded_open_with(
+        (struct front_config){.token_ttl_s = ttl_s, .password_cache_ms = 3600000});
 }
 
 static void guarded_close(struct guarded *g)
@@ -198,6 +205,65 @@ static void only_the_right_password_proves_who_one_is(void **state)
     change.password = (char *)(uintptr_t) "";
     assert_fine(call_as(g.rig, g.root, AUTH "UserChangePassword", &change.base));
     assert_null(authenticate(g.rig, "u1", ""));
+    guarded_close(&g);
+}
+
+/* Logs in so many times at once, and returns the number of bcrypt jobs. */
+static uint64_t jobs_for(struct rig *rig, uint32_t count, const char *name, const char *password,
+                         bool accepted)
+{
+    Etcdserverpb__AuthenticateRequest request = ETCDSERVERPB__AUTHENTICATE_REQUEST__INIT;
+    struct exchange *exchanges[RIG_CALLS_MAX];
+    uint64_t before = rig->front->passwords.started;
+    request.name = (char *)(uintptr_t)name;
+    request.password = (char *)(uintptr_t)password;
+    rig_reconnect(rig);
+    for (uint32_t i = 0; i < count; i++) {
+        exchanges[i] = rig_begin(rig, AUTH "Authenticate", NULL, NULL);
+        rig_send(exchanges[i], &request.base);
+        rig_end(exchanges[i]);
+    }
+    for (uint32_t i = 0; i < count; i++) {
+        rig_wait(rig, exchanges[i]);
+        assert_int_equal(exchanges[i]->grpc_status, accepted ? 0 : 3);
+    }
+    return rig->front->passwords.started - before;
+}
+
+static void a_repeated_login_needs_no_bcrypt(void **state)
+{
+    (void)state;
+    struct guarded g = guarded_open(0);
+    assert_int_equal(jobs_for(g.rig, 50, "u1", "1", true), 0);
+    assert_int_equal(jobs_for(g.rig, 1, "root", "1", false), 1);
+    assert_int_equal(jobs_for(g.rig, 1, "u1", "1", true), 0);
+    assert_int_equal(jobs_for(g.rig, 1, "u1", "2", false), 1);
+    assert_int_equal(jobs_for(g.rig, 1, "u1", "2", false), 1);
+    assert_int_equal(jobs_for(g.rig, 1, "u1", "1", true), 0);
+    /* After a guess that nobody has paid for, the right password does not stand out. */
+    struct password_cache *cache = g.rig->front->passwords.cache;
+    struct password_id guess = password_cache_id(cache, bytes_text("u1"), BYTES_EMPTY, "3");
+    struct password_job *job;
+    assert_false(password_cache_find(cache, &guess, &job));
+    password_cache_end_job(cache, &guess, NULL, PASSWORD_CANCELLED);
+    assert_int_equal(jobs_for(g.rig, 50, "u1", "1", true), 1);
+    Etcdserverpb__AuthUserDeleteRequest delete = ETCDSERVERPB__AUTH_USER_DELETE_REQUEST__INIT;
+    delete.name = (char *)(uintptr_t) "u1";
+    assert_fine(call_as(g.rig, g.root, AUTH "UserDelete", &delete.base));
+    assert_int_equal(jobs_for(g.rig, 1, "u1", "1", false), 1);
+    guarded_close(&g);
+}
+
+static void the_password_cache_expires_and_can_be_turned_off(void **state)
+{
+    (void)state;
+    struct guarded g = guarded_open_with((struct front_config){.password_cache_ms = 0});
+    assert_int_equal(jobs_for(g.rig, 5, "u1", "1", true), 5);
+    guarded_close(&g);
+    g = guarded_open_with((struct front_config){.password_cache_ms = 20});
+    usleep(50 * 1000);
+    (void)uv_run(&g.rig->loop, UV_RUN_NOWAIT);
+    assert_int_equal(jobs_for(g.rig, 1, "u1", "1", true), 1);
     guarded_close(&g);
 }
 
@@ -525,6 +591,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_simple_token_is_what_was_signed),
         cmocka_unit_test(only_the_right_password_proves_who_one_is),
+        cmocka_unit_test(a_repeated_login_needs_no_bcrypt),
+        cmocka_unit_test(the_password_cache_expires_and_can_be_turned_off),
         cmocka_unit_test(a_token_that_is_not_used_becomes_too_old),
         cmocka_unit_test(no_method_answers_whom_it_should_not),
         cmocka_unit_test(no_secondary_way_leads_past_a_permission),

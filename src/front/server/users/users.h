@@ -7,7 +7,8 @@
 #include "front/server/server.h"
 #include "machine/service.h"
 
-struct password_job;
+struct password_cache;
+struct password_wait;
 
 /* The user for replica requests; NULL while authentication is disabled. It is the user that the
  * last check below identified. Each check identifies the user again, because a token can expire. */
@@ -86,25 +87,31 @@ bool login_issue(struct front *front, const struct principal *who, struct buffer
 #define PASSWORD_HASH_SIZE 60
 
 struct passwords {
-    struct list waiting;
+    struct list waiting; /* jobs */
     uint32_t waiting_count;
     uint32_t running;
+    uint64_t started;             /* jobs, since the start */
+    struct list decided;          /* calls that have yet to learn their outcome */
+    uint32_t calls;               /* that wait for a job, or are in `decided` */
+    struct password_cache *cache; /* NULL: it is turned off */
 };
 
 /* Runs on the core thread when the job has ended. `hash` is NULL if the password did not match, or
  * if hashing failed. */
 typedef void (*password_done_fn)(struct call *call, const char *hash);
 
-/* At the end of a loop iteration: starts waiting jobs. */
-void passwords_start_jobs(struct front *front);
+/* At the end of a loop iteration: continues the calls whose outcome is known, for a bounded time,
+ * and starts waiting jobs. */
+void passwords_run(struct front *front);
 /* Hashes a password. A call may have one job at a time, and its end cancels the job. False: too
  * many jobs are waiting. */
 bool password_hash(struct call *call, const char *password, password_done_fn done);
-/* Does the password match the hash? An invalid hash matches none, and takes just as long. */
-bool password_compare(struct call *call, const char *password, struct bytes hash,
+/* Does the password match that user's hash? An invalid hash matches none, and takes just as long.
+ */
+bool password_compare(struct call *call, struct bytes name, const char *password, struct bytes hash,
                       password_done_fn done);
-/* The same for any bytes, and a user who may be NULL. */
-bool password_compare_user(struct call *call, const struct user *user, struct bytes password,
+/* The same for any bytes, and the current hash of a user who may not exist. */
+bool password_compare_user(struct call *call, struct bytes name, struct bytes password,
                            password_done_fn done);
 /* The same for front_config.root_hash, which must be set. It needs no replica. */
 bool password_compare_root(struct call *call, struct bytes password, password_done_fn done);

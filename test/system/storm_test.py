@@ -1,0 +1,89 @@
+#!/usr/bin/python3
+"""A crowd that connects with TLS, or disconnects, all at once is served over many loop iterations.
+
+The member is frozen while the crowd acts, so it finds all events in one poll. Its metrics show how far it had got when it answered.
+"""
+import contextlib
+import re
+import signal
+import socket
+import ssl
+import time
+
+import cluster
+import consul_wire
+
+CROWD = 500
+HANDSHAKE_TIMEOUT_S = 5
+
+
+@contextlib.contextmanager
+def frozen(member):
+    def stopped():
+        with open(f"/proc/{member.process.pid}/stat", encoding="ascii") as file:
+            return file.read().rpartition(")")[2].split()[0] == "T"
+    member.process.send_signal(signal.SIGSTOP)
+    try:
+        cluster.wait_until("the member is frozen", stopped)
+        yield
+    finally:
+        member.process.send_signal(signal.SIGCONT)
+
+
+def open_connections(probe):
+    return int(re.search(rb"(?m)^synod_front_connections (\d+)", probe.receive().body)[1])
+
+
+def hello(context, port):
+    connection = context.wrap_socket(socket.create_connection(("127.0.0.1", port), 60), do_handshake_on_connect=False)
+    connection.setblocking(False)
+    with contextlib.suppress(ssl.SSLWantReadError):
+        connection.do_handshake()
+    connection.settimeout(60)
+    return connection
+
+
+def served(connection):
+    try:
+        connection.sendall(b"GET /version HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n")
+        return connection.recv(4096).startswith(b"HTTP/1.1 200")
+    except OSError:
+        return False
+
+
+def test(run):
+    check = cluster.Checks()
+    consul_wire.allow_connections(2 * CROWD)
+    port, plain = run.take_ports(2)
+    member, = run.cluster(1, ["--auto-tls", "--listen-metrics-urls", f"http://127.0.0.1:{plain}",
+                              "--listen-client-http-urls", f"https://127.0.0.1:{port}"]).start().members
+    context = ssl.create_default_context()
+    context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+
+    with frozen(member):
+        crowd = [hello(context, port) for _ in range(CROWD)]
+        probe = consul_wire.Connection(plain).send("GET", "/metrics")
+    accepted = open_connections(probe)
+    check("another port is served before the crowd is accepted", accepted < CROWD // 2, f"{accepted} connections")
+    cluster.wait_until("the crowd is accepted", lambda: open_connections(probe.send("GET", "/metrics")) > CROWD // 2)
+    time.sleep(HANDSHAKE_TIMEOUT_S + 1)
+    count = sum(served(connection) for connection in crowd)
+    check("handshakes that had to wait outlast the usual timeout", count > CROWD // 5, f"{count} were served")
+    for connection in crowd:
+        connection.close()
+
+    crowd = [consul_wire.Connection(plain).send("GET", "/version") for _ in range(CROWD)]
+    for connection in crowd:
+        connection.receive()
+    with frozen(member):
+        for connection in crowd:
+            connection.close()
+        probe = consul_wire.Connection(plain).send("GET", "/metrics")
+    left = open_connections(probe)
+    check("another port is served before the crowd is closed", left > CROWD // 4, f"{left} connections")
+    cluster.wait_until("the crowd is closed", lambda: open_connections(probe.send("GET", "/metrics")) < 10)
+    check.finish()
+
+
+if __name__ == "__main__":
+    cluster.main(test, cluster.parser(__doc__).parse_args())
