@@ -15,6 +15,7 @@ import consul_wire
 
 CROWD = 500
 HANDSHAKE_TIMEOUT_S = 5
+HTTP2_PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\4\0\0\0\0\0"
 
 
 @contextlib.contextmanager
@@ -55,7 +56,7 @@ def test(run):
     check = cluster.Checks()
     consul_wire.allow_connections(2 * CROWD)
     port, plain = run.take_ports(2)
-    member, = run.cluster(1, ["--auto-tls", "--listen-metrics-urls", f"http://127.0.0.1:{plain}",
+    member, = run.cluster(1, ["--auto-tls", "--front-threads=0", "--listen-metrics-urls", f"http://127.0.0.1:{plain}",
                               "--listen-client-http-urls", f"https://127.0.0.1:{port}"]).start().members
     context = ssl.create_default_context()
     context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
@@ -72,9 +73,10 @@ def test(run):
     for connection in crowd:
         connection.close()
 
-    crowd = [consul_wire.Connection(plain).send("GET", "/version") for _ in range(CROWD)]
+    crowd = [socket.create_connection(("127.0.0.1", member.client_port), 60) for _ in range(CROWD)]
     for connection in crowd:
-        connection.receive()
+        connection.sendall(HTTP2_PREFACE)
+        connection.recv(4096)
     with frozen(member):
         for connection in crowd:
             connection.close()

@@ -91,7 +91,7 @@ struct front_socket {
     bool of_operator; /* see transport.is_operator */
     bool reads_first; /* a blocked write has ended, and the socket was not polled since */
     bool was_postponed;
-    bool lost; /* its client has gone, and it waits to be closed */
+    bool close_due; /* its connection has ended, and it waits to be closed */
     bool closing;
     bool ending;  /* further input is ignored */
     bool aborted; /* close at the end of this loop iteration, without waiting for the client */

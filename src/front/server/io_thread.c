@@ -328,7 +328,7 @@ void io_flush(struct io_thread *io)
     struct list dirty;
     list_init(&dirty);
     list_splice(&dirty, &io->dirty);
-    io->lost = 0;
+    io->closes = 0;
     while (!list_empty(&dirty)) {
         struct front_socket *socket = container_of(dirty.next, struct front_socket, dirty);
         list_remove(&socket->dirty);

@@ -164,7 +164,7 @@ struct io_thread {
     uv_idle_t idle; /* keeps the loop from sleeping while work is pending */
 
     struct list sockets;
-    uint32_t lost;         /* sockets whose clients have gone, since the last flush began */
+    uint32_t closes;       /* sockets that were due to close, since the last flush began */
     struct list dirty;     /* sockets that have something to write */
     struct list woken;     /* streams to resume before this iteration ends */
     struct list half_sent; /* streams of the socket that is being written, with output left */

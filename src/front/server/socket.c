@@ -12,7 +12,7 @@
 /* A handshake that had to wait for CPU time gets as long as a gRPC client waits for it. */
 #define POSTPONED_MS 20000
 #define RESUMED_MAX 16U /* handshakes per loop iteration; more than its budget has time for */
-#define LOST_MAX 64U    /* sockets closed per loop iteration because their clients have gone */
+#define CLOSED_MAX 64U  /* ended connections per loop iteration */
 #define KEEPALIVE_S 60
 #define WRITE_STALL_MS 60000
 #define SPARES_MAX 16U    /* connections beyond the limit, for health checks and the operator */
@@ -229,13 +229,13 @@ static void log_tls_failure(struct front_socket *socket, int error)
 }
 
 /* Closing takes about 60 microseconds, and a load balancer can drop all connections at once. */
-static void close_lost(struct front_socket *socket)
+static void close_paced(struct front_socket *socket)
 {
-    if (++socket->io->lost <= LOST_MAX) {
+    if (++socket->io->closes <= CLOSED_MAX) {
         front_socket_close(socket);
         return;
     }
-    socket->lost = socket->ending = true;
+    socket->close_due = socket->ending = true;
     (void)net_stream_read(&socket->stream, false);
     front_socket_touch(socket);
 }
@@ -244,13 +244,13 @@ static void on_lost(struct net_stream *stream, int error)
 {
     struct front_socket *socket = container_of(stream, struct front_socket, stream);
     const struct transport *transport = socket->transport;
-    if (socket->lost)
+    if (socket->close_due)
         return;
     if (error == UV_EPROTO)
         log_tls_failure(socket, error);
     if (error != UV_EOF || transport == NULL || transport->half_closed == NULL ||
         !transport->half_closed(socket))
-        close_lost(socket);
+        close_paced(socket);
 }
 
 /* Thousands of readable sockets would make every poll long, and delay the messages of peers. So a
@@ -283,7 +283,7 @@ void front_socket_read(struct front_socket *socket, bool on)
 {
     if (socket->transport != NULL && socket->transport->read != NULL)
         socket->transport->read(socket, on);
-    else if (!socket->closing && !socket->lost && !socket->stream.writing)
+    else if (!socket->closing && !socket->close_due && !socket->stream.writing)
         (void)net_stream_read(&socket->stream, on);
 }
 
@@ -362,8 +362,8 @@ static bool socket_write(struct front_socket *socket, struct bytes bytes)
 void front_socket_flush(struct front_socket *socket)
 {
     const struct transport *transport = socket->transport;
-    if (socket->lost && !socket->aborted) {
-        close_lost(socket);
+    if (socket->close_due && !socket->aborted) {
+        close_paced(socket);
         return;
     }
     if (socket->aborted || (transport == NULL && socket->ending)) {
@@ -383,7 +383,7 @@ void front_socket_flush(struct front_socket *socket)
     streams_shrink(socket->io);
     struct bytes bytes = buffer_bytes(&socket->io->gather);
     if ((bytes.size > 0 && !socket_write(socket, bytes)) || (!open && !socket->stream.writing)) {
-        front_socket_close(socket);
+        close_paced(socket);
         return;
     }
     if (bytes.size >= FRONT_GATHER_SIZE)
