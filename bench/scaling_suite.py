@@ -125,7 +125,7 @@ def history(run: cluster.Run, options: argparse.Namespace, name: str, scale: flo
     system = systems.start(run, name, size=1, extra=FLAGS)
     member, stopwatch, pages = system.members[0], Stopwatch(system.members, options), min(20, listed // PAGE - 1)
     loaded = put_all(member, (b"large/%07d" % (i * 7919 % keys) for i in range(keys)))
-    written = put_all(member, (b"later/%07d" % i for i in range(later)), 100)
+    written = put_all(member, (b"large/%07d" % (i * 7919 % listed) for i in range(later)), 100)
 
     def page(number: int) -> None:
         start = b"large/%07d\0" % (number * PAGE - 1) if number else b"large/"
@@ -144,7 +144,7 @@ def history(run: cluster.Run, options: argparse.Namespace, name: str, scale: flo
             await_each(stream := open_watches(member, prefixes, written + 1), watches, "events")
         stream.cancel()
 
-    yield LIST, f"{listed:,} keys, {later:,} later writes", stopwatch.median(read_pages) / pages
+    yield LIST, f"{listed:,} keys, {later:,} of them written later", stopwatch.median(read_pages) / pages
     change_other_keys(member, changes)
     put_all(member, (prefix + b"last" for prefix in [*own_prefixes(watches), b"large/"]), 100)  # its event shows that a watch has caught up
     yield RESUME, f"{watches:,} watches, {changes:,} changes", stopwatch.median(lambda: resume(own_prefixes(watches)))

@@ -46,9 +46,8 @@ struct net_events {
     /* The stream has failed, and the owner must close it. `error` is UV_EOF or another libuv
      * error. */
     void (*lost)(struct net_stream *stream, int error);
-    /* An incoming handshake has input, but this loop iteration has no time left for it. `begun`: it
-     * was already answered once. Unless the owner pauses reading, it is polled again. May be NULL.
-     */
+    /* An incoming handshake has input, but this loop iteration has no time left for it. It is
+     * polled again, unless the owner pauses reading. `begun`: it was answered once. May be NULL. */
     void (*postponed)(struct net_stream *stream, bool begun);
     /* Follows net_stream_close. The stream's memory may now be freed. */
     void (*closed)(struct net_stream *stream);

@@ -49,11 +49,11 @@ static uint32_t earlier_page(const struct store *store, const struct range_query
     return found;
 }
 
-/* The most recently used count comes first. */
+/* The most recently used count comes first. Locks read with a limit of 1, and get no next page. */
 void range_walk_remember(struct store *store, const struct range_walk *walk)
 {
     const struct key_range *range = &walk->query.range;
-    if (!walk->more || range->key.size + range->end.size > KEYS_BYTES_MAX)
+    if (!walk->more || walk->query.limit == 1 || range->key.size + range->end.size > KEYS_BYTES_MAX)
         return;
     struct range_count **counts = store->range_counts;
     uint32_t replaced = (uint32_t)min_u64(earlier_page(store, &walk->query), RANGE_COUNTS - 1);
@@ -68,7 +68,7 @@ void range_walk_remember(struct store *store, const struct range_walk *walk)
 
 /* Subtracts the keys since an earlier page. That need not be the previous one, because a client
  * spreads its pages over the members. */
-static bool count_from_page(const struct store *store, struct range_walk *walk, uint32_t keys_max)
+static bool count_from_page(const struct store *store, struct range_walk *walk, int32_t steps)
 {
     const struct range_query *query = &walk->query;
     uint32_t index = earlier_page(store, query);
@@ -80,9 +80,12 @@ static bool count_from_page(const struct store *store, struct range_walk *walk, 
          count > 0 && at.node != NULL &&
          bytes_compare(key_bytes(tree_key(&at)), query->range.key) < 0;
          tree_next(&at)) {
-        if (keys_max-- == 0)
+        const struct version *v = tree_key(&at)->newest;
+        while (--steps >= 0 && v != NULL && v->mod > query->revision)
+            v = v->prev;
+        if (steps < 0)
             return false;
-        count -= version_lives(version_at(tree_key(&at)->newest, query->revision));
+        count -= version_lives(v);
     }
     walk->count = count;
     return true;
@@ -103,10 +106,10 @@ static void undo_key(struct tree_changes *changes, const struct key *key)
 }
 
 /* Takes today's count, and undoes the range's later changes. */
-static bool count_from_now(const struct store *store, struct range_walk *walk, uint32_t steps_max)
+static bool count_from_now(const struct store *store, struct range_walk *walk, int32_t steps)
 {
     const struct range_query *query = &walk->query;
-    struct undone_changes undone = {{query->revision + 1, (int32_t)steps_max, undo_key},
+    struct undone_changes undone = {{query->revision + 1, steps, undo_key},
                                     (int64_t)store_count(store, &query->range)};
     tree_visit_changed(&store->keys, &query->range, &undone.changes);
     if (undone.changes.budget < 0)
@@ -118,8 +121,10 @@ static bool count_from_now(const struct store *store, struct range_walk *walk, u
 void range_walk_count(const struct store *store, struct range_walk *walk, uint32_t steps_max)
 {
     const struct range_query *query = &walk->query;
-    if (!walk->counted && (query->limit > 0 || query->count_only) &&
-        !key_range_single(&query->range))
-        walk->counted =
-            count_from_page(store, walk, steps_max) || count_from_now(store, walk, steps_max);
+    if (walk->counted || (query->limit <= 0 && !query->count_only) ||
+        key_range_single(&query->range))
+        return;
+    int32_t half = (int32_t)(steps_max / 2);
+    walk->counted = count_from_now(store, walk, half / 64) || count_from_page(store, walk, half) ||
+                    count_from_now(store, walk, half);
 }

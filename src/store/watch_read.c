@@ -6,15 +6,16 @@
  * them in turn with growing budgets. */
 #include "store/store_internal.h"
 
-/* A revision with more than WATCH_SLICE events, or with this many bytes of them, is read in parts.
- */
+/* A revision with so many bytes of events, or over WATCH_SLICE events, is read in parts. */
 #define REVISION_BYTES ((uint64_t)4 * 1024 * 1024)
+/* No further revision is added to a batch of so many events. */
+#define BATCH_EVENTS_MAX (4 * WATCH_SLICE)
 
 /* The unrelated changes that the walk may pass in each round, and in addition for each event. */
 #define PASSED_FIRST 8U
 #define PASSED_LAST (8 * WATCH_SLICE)
 #define PASSED_GROWTH 8U
-#define PASSED_PER_EVENT 8U
+#define PASSED_PER_EVENT 4U
 /* Collecting gets twice as many steps, plus enough to reach a few leaves. */
 #define COLLECT_STEPS_MIN 256U
 
@@ -79,7 +80,8 @@ static bool pull_reach(struct pull *pull, int64_t revision)
     pull->whole.count = pull->found.count;
     pull->whole.bytes = pull->bytes;
     return pull->found.count == 0 ||
-           (pull->bytes < pull->bytes_max && pull->whole.revisions < pull->revisions_max);
+           (pull->bytes < pull->bytes_max && pull->whole.revisions < pull->revisions_max &&
+            pull->found.count < BATCH_EVENTS_MAX);
 }
 
 /* Adds an event of revision `next`. Returns false if that revision is too large for a batch. */

@@ -34,7 +34,8 @@ def wake(check, member, root, change, targets, different):
     expected = [read(member, target).body for target in targets]
     check.equal(f"{targets[0][:20]} has different answers", len(set(expected)), different)
     check.equal("each waiter gets its own answer", [answer.body for answer in answers], expected * COPIES)
-    check.equal("equal waiters share", shared(member) - before, len(waiting) - different)
+    count = shared(member) - before  # on a busy machine, an answer can expire before all have it
+    check("equal waiters share", 0 < count <= len(waiting) - different, f"{count} of {len(waiting)}")
 
 
 def test(run):

@@ -12,6 +12,7 @@ import time
 
 import cluster
 import consul_wire
+from tls_test import openssl
 
 CROWD = 500
 HANDSHAKE_TIMEOUT_S = 5
@@ -56,7 +57,10 @@ def test(run):
     check = cluster.Checks()
     consul_wire.allow_connections(2 * CROWD)
     port, plain = run.take_ports(2)
-    member, = run.cluster(1, ["--auto-tls", "--front-threads=0", "--listen-metrics-urls", f"http://127.0.0.1:{plain}",
+    pem = f"{run.folder}/server.pem"  # with a slow key, most handshakes have to wait on any machine
+    openssl("req", "-x509", "-newkey", "rsa:3072", "-nodes", "-subj", "/CN=server", "-keyout", pem + ".key", "-out", pem)
+    member, = run.cluster(1, ["--cert-file", pem, "--key-file", pem + ".key", "--front-threads=0",
+                              "--listen-metrics-urls", f"http://127.0.0.1:{plain}",
                               "--listen-client-http-urls", f"https://127.0.0.1:{port}"]).start().members
     context = ssl.create_default_context()
     context.check_hostname, context.verify_mode = False, ssl.CERT_NONE

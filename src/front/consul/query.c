@@ -134,9 +134,12 @@ static void answer_finish(const struct query *query, struct answer *answer)
     if (is_json && query_has(query, "pretty")) {
         struct buffer pretty = query_buffer(query);
         encode_indented(&pretty, buffer_bytes(&answer->body));
-        buffer_release(pretty.failed ? &pretty : &answer->body);
-        if (answer->body.size == 0)
+        if (pretty.failed) {
+            buffer_release(&pretty);
+        } else {
+            buffer_release(&answer->body);
             answer->body = pretty;
+        }
     }
     answer->compressed = query_buffer(query);
     query_compress(query, buffer_bytes(&answer->body), &answer->compressed);
@@ -188,11 +191,9 @@ void respond_success(struct query *query, const struct consul_result *result)
 }
 
 /* `index` is 0 for a read that has none. A transaction still gets the other headers, and a content
- * hash comes alone. False: the response waits for the output budget. */
-static bool send_read(struct query *query, uint64_t index, const struct answer *answer)
+ * hash comes alone. */
+static void send_read(struct query *query, uint64_t index, const struct answer *answer)
 {
-    if (!query->endpoint->local && !call_await_budget(query->call, answer->body.size))
-        return false;
     char index_text[24];
     char contact_text[24];
     struct text number = text_of(index_text, sizeof index_text);
@@ -212,32 +213,41 @@ static bool send_read(struct query *query, uint64_t index, const struct answer *
                 index != 0                      ? headers
                 : query->endpoint->reads_by_put ? headers + 1
                                                 : NULL);
-    return true;
 }
 
-/* Returns as send_read does. */
+static bool fits_budget(struct query *query, const struct answer *answer)
+{
+    return query->endpoint->local || call_await_budget(query->call, answer->body.size);
+}
+
+/* False: the response waits for the output budget. */
 static bool render(struct query *query, uint64_t index)
 {
     struct bytes key = answer_key(query, index);
     const struct answer *shared = answers_find(query, key);
     if (shared != NULL) {
-        bool sent = send_read(query, index, shared);
-        query->api->shared_answers += sent;
-        return sent;
+        if (!fits_budget(query, shared))
+            return false;
+        query->api->shared_answers++;
+        send_read(query, index, shared);
+        return true;
     }
     struct answer answer = {.body = query_buffer(query)};
     struct json json = json_into(&answer.body);
     answer.status = selection_render(query, &json);
     if (answer.body.failed)
         fail_response_size(query, &answer.body);
-    if (query->call->finished || query->snapshot != NULL) { /* a snapshot is streamed */
+    bool over = query->call->finished || query->snapshot != NULL; /* a snapshot is streamed */
+    bool fits = over || fits_budget(query, &answer);
+    if (over || (!fits && key.size == 0)) {
         buffer_release(&answer.body);
-        return true;
+        return fits;
     }
     answer_finish(query, &answer);
-    bool sent = send_read(query, index, &answer);
+    if (fits)
+        send_read(query, index, &answer);
     answers_keep(query, key, &answer);
-    return sent;
+    return fits;
 }
 
 /* --- Reads ------------------------------------------------------------------------------------ */

@@ -63,7 +63,7 @@ static char *authenticate(struct rig *rig, const char *name, const char *passwor
     return token;
 }
 
-static void user_add(struct rig *rig, const char *name, const char *password)
+static void user_add_as(struct rig *rig, const char *token, const char *name, const char *password)
 {
     Etcdserverpb__AuthUserAddRequest request = ETCDSERVERPB__AUTH_USER_ADD_REQUEST__INIT;
     Authpb__UserAddOptions options = AUTHPB__USER_ADD_OPTIONS__INIT;
@@ -71,7 +71,12 @@ static void user_add(struct rig *rig, const char *name, const char *password)
     request.name = (char *)(uintptr_t)name;
     request.password = (char *)(uintptr_t)(password == NULL ? "" : password);
     request.options = &options;
-    assert_fine(call_as(rig, NULL, AUTH "UserAdd", &request.base));
+    assert_fine(call_as(rig, token, AUTH "UserAdd", &request.base));
+}
+
+static void user_add(struct rig *rig, const char *name, const char *password)
+{
+    user_add_as(rig, NULL, name, password);
 }
 
 static void user_grant(struct rig *rig, const char *name, const char *role)
@@ -245,12 +250,40 @@ static void a_repeated_login_needs_no_bcrypt(void **state)
     struct password_id guess = password_cache_id(cache, bytes_text("u1"), BYTES_EMPTY, "3");
     struct password_job *job;
     assert_false(password_cache_find(cache, &guess, &job));
-    password_cache_end_job(cache, &guess, NULL, PASSWORD_CANCELLED);
+    password_cache_end_job(cache, &guess, NULL, PASSWORD_UNCHECKED);
     assert_int_equal(jobs_for(g.rig, 50, "u1", "1", true), 1);
     Etcdserverpb__AuthUserDeleteRequest delete = ETCDSERVERPB__AUTH_USER_DELETE_REQUEST__INIT;
     delete.name = (char *)(uintptr_t) "u1";
     assert_fine(call_as(g.rig, g.root, AUTH "UserDelete", &delete.base));
     assert_int_equal(jobs_for(g.rig, 1, "u1", "1", false), 1);
+    guarded_close(&g);
+}
+
+static void a_shared_login_survives_the_end_of_the_first_call(void **state)
+{
+    (void)state;
+    struct guarded g = guarded_open(0);
+    struct passwords *passwords = &g.rig->front->passwords;
+    Etcdserverpb__AuthenticateRequest request = ETCDSERVERPB__AUTHENTICATE_REQUEST__INIT;
+    struct exchange *exchanges[2];
+    user_add_as(g.rig, g.root, "u3", "3");
+    request.name = (char *)(uintptr_t) "u3";
+    request.password = (char *)(uintptr_t) "3";
+    passwords->running += 100; /* so that the job has to wait */
+    for (uint32_t i = 0; i < 2; i++) {
+        exchanges[i] = rig_begin(g.rig, AUTH "Authenticate", NULL, NULL);
+        rig_send(exchanges[i], &request.base);
+        rig_end(exchanges[i]);
+    }
+    rig_turn(g.rig);
+    assert_int_equal(passwords->calls, 2);
+    assert_int_equal(passwords->waiting_count, 1);
+    rig_reset(exchanges[0]);
+    rig_turn(g.rig);
+    assert_int_equal(passwords->calls, 1);
+    passwords->running -= 100;
+    rig_wait(g.rig, exchanges[1]);
+    assert_fine(exchanges[1]);
     guarded_close(&g);
 }
 
@@ -592,6 +625,7 @@ int main(void)
         cmocka_unit_test(a_simple_token_is_what_was_signed),
         cmocka_unit_test(only_the_right_password_proves_who_one_is),
         cmocka_unit_test(a_repeated_login_needs_no_bcrypt),
+        cmocka_unit_test(a_shared_login_survives_the_end_of_the_first_call),
         cmocka_unit_test(the_password_cache_expires_and_can_be_turned_off),
         cmocka_unit_test(a_token_that_is_not_used_becomes_too_old),
         cmocka_unit_test(no_method_answers_whom_it_should_not),

@@ -145,7 +145,7 @@ static void random_change(struct fixture *f)
 {
     struct prng *prng = &f->prng;
     uint64_t first = prng_below(prng, RANDOM_KEYS);
-    uint64_t choice = prng_below(prng, 400);
+    uint64_t choice = prng_below(prng, 1400);
     int64_t uncompacted = store_revision(f->store) - store_compacted(f->store);
     if (choice == 0 && uncompacted > 0)
         assert_int_equal(
@@ -296,12 +296,12 @@ static void the_pages_of_a_list_are_counted_once(void **state)
     fixture_init(&f, 0);
     int64_t revision = put_keys(&f, 0, 10000, 1);
     (void)put_keys(&f, 20000, 10000, 1);
-    assert_true(read_page(&f, range_of(&f, 0, 9000), revision, 400)); /* the range is unchanged */
+    assert_true(read_page(&f, range_of(&f, 0, 9000), revision, 1400)); /* the range is unchanged */
     delete_keys(&f, 0, 10000);
-    assert_false(read_page(&f, range_of(&f, 0, 10000), revision, 400));
+    assert_false(read_page(&f, range_of(&f, 0, 10000), revision, 1400));
     for (uint64_t first = 300; first < 10000; first += 300) /* every third page */
-        assert_true(read_page(&f, range_of(&f, first, 10000), revision, 400));
-    assert_false(read_page(&f, range_of(&f, 0, 9000), revision + 1, 400));
+        assert_true(read_page(&f, range_of(&f, first, 10000), revision, 1400));
+    assert_false(read_page(&f, range_of(&f, 0, 9000), revision + 1, 1400));
     fixture_release(&f);
 }
 

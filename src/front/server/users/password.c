@@ -29,6 +29,7 @@ struct password_job {
     uint32_t position;     /* the queue is sorted by this, lowest first */
     unsigned cost;
     bool compares;
+    bool pretends; /* there is no hash to compare with */
     bool good;
     char password[PASSWORD_MAX + 1];
     char hash[PASSWORD_HASH_SIZE + 1];
@@ -118,7 +119,9 @@ static void on_worked(uv_work_t *work, int cancelled)
             memcpy(wait->hash, job->hash, sizeof wait->hash);
         list_move(&passwords->decided, &wait->link);
     }
-    job_free(job, job->good ? PASSWORD_ACCEPTED : PASSWORD_REJECTED);
+    job_free(job, job->pretends ? PASSWORD_UNCHECKED
+                  : job->good   ? PASSWORD_ACCEPTED
+                                : PASSWORD_REJECTED);
     front_wake(front);
     front_handle_closed(front);
 }
@@ -229,6 +232,7 @@ bool password_compare(struct call *call, struct bytes name, const char *password
     if (hash.size == PASSWORD_HASH_SIZE) {
         memcpy(job->hash, hash.data, hash.size);
     } else {
+        job->pretends = true;
         memset(job->hash, '.', PASSWORD_HASH_SIZE);
         memcpy(job->hash, "$2b$", PREFIX_SIZE);
         job->hash[4] = (char)('0' + job->cost / 10);
@@ -279,5 +283,5 @@ void password_cancel(struct call *call)
         return;
     list_remove(&job->waiting);
     front->passwords.waiting_count--;
-    job_free(job, PASSWORD_CANCELLED);
+    job_free(job, PASSWORD_UNCHECKED);
 }

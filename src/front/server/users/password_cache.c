@@ -161,7 +161,7 @@ void password_cache_end_job(struct password_cache *cache, const struct password_
     if (accepted)
         entry->right = *id;
     entry->accepted |= accepted;
-    entry->suspended &= outcome == PASSWORD_CANCELLED;
+    entry->suspended &= outcome == PASSWORD_UNCHECKED;
     if (entry->job == job)
         entry->job = NULL;
     if (!entry->accepted && entry->job == NULL)

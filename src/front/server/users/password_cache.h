@@ -21,7 +21,7 @@ struct password_id {
 };
 
 enum password_outcome {
-    PASSWORD_CANCELLED, /* the job never ran */
+    PASSWORD_UNCHECKED, /* the job never ran, or not with the user's hash */
     PASSWORD_REJECTED,
     PASSWORD_ACCEPTED,
 };

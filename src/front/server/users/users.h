@@ -106,8 +106,7 @@ void passwords_run(struct front *front);
 /* Hashes a password. A call may have one job at a time, and its end cancels the job. False: too
  * many jobs are waiting. */
 bool password_hash(struct call *call, const char *password, password_done_fn done);
-/* Does the password match that user's hash? An invalid hash matches none, and takes just as long.
- */
+/* Does the password match the user's hash? An invalid hash matches none, and takes as long. */
 bool password_compare(struct call *call, struct bytes name, const char *password, struct bytes hash,
                       password_done_fn done);
 /* The same for any bytes, and the current hash of a user who may not exist. */
