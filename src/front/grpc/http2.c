@@ -122,6 +122,13 @@ static bool is_request(const nghttp2_frame *frame)
     return frame->hd.type == NGHTTP2_HEADERS && frame->headers.cat == NGHTTP2_HCAT_REQUEST;
 }
 
+/* Every header of a request looks up its stream. */
+static struct rpc *find_rpc(const struct http2 *http2, int32_t id)
+{
+    return id == http2->newest_id ? http2->newest
+                                  : nghttp2_session_get_stream_user_data(http2->nghttp2, id);
+}
+
 static int on_begin_headers(nghttp2_session *nghttp2, const nghttp2_frame *frame, void *user)
 {
     struct http2 *http2 = user;
@@ -134,6 +141,8 @@ static int on_begin_headers(nghttp2_session *nghttp2, const nghttp2_frame *frame
     buffer_clear(&http2->fields);
     struct rpc *rpc = rpc_new(http2->socket->session, http2, frame->hd.stream_id);
     (void)nghttp2_session_set_stream_user_data(nghttp2, frame->hd.stream_id, rpc);
+    http2->newest = rpc;
+    http2->newest_id = frame->hd.stream_id;
     return 0;
 }
 
@@ -142,8 +151,8 @@ static int on_header(nghttp2_session *nghttp2, const nghttp2_frame *frame, const
                      void *user)
 {
     (void)flags;
-    (void)user;
-    struct rpc *rpc = nghttp2_session_get_stream_user_data(nghttp2, frame->hd.stream_id);
+    (void)nghttp2;
+    struct rpc *rpc = find_rpc(user, frame->hd.stream_id);
     if (rpc == NULL)
         return 0;
     /* 32 bytes a field, as HTTP/2 counts them; trailers count as well. */
@@ -168,9 +177,8 @@ static void on_alive(struct http2 *http2)
 static int on_frame(nghttp2_session *nghttp2, const nghttp2_frame *frame, void *user)
 {
     struct http2 *http2 = user;
-    struct rpc *rpc = frame->hd.stream_id == 0
-                          ? NULL
-                          : nghttp2_session_get_stream_user_data(nghttp2, frame->hd.stream_id);
+    (void)nghttp2;
+    struct rpc *rpc = frame->hd.stream_id == 0 ? NULL : find_rpc(http2, frame->hd.stream_id);
     switch (frame->hd.type) {
     case NGHTTP2_HEADERS:
     case NGHTTP2_DATA:
@@ -215,8 +223,7 @@ static int on_data(nghttp2_session *nghttp2, uint8_t flags, int32_t id, const ui
                    size_t size, void *user)
 {
     (void)flags;
-    (void)user;
-    struct rpc *rpc = nghttp2_session_get_stream_user_data(nghttp2, id);
+    struct rpc *rpc = find_rpc(user, id);
     (void)nghttp2_session_consume_connection(nghttp2, size);
     if (rpc != NULL)
         rpc_data(rpc, bytes_of(data, size));
@@ -226,8 +233,11 @@ static int on_data(nghttp2_session *nghttp2, uint8_t flags, int32_t id, const ui
 static int on_stream_close(nghttp2_session *nghttp2, int32_t id, uint32_t error, void *user)
 {
     (void)error;
-    (void)user;
-    struct rpc *rpc = nghttp2_session_get_stream_user_data(nghttp2, id);
+    (void)nghttp2;
+    struct http2 *http2 = user;
+    struct rpc *rpc = find_rpc(http2, id);
+    if (id == http2->newest_id)
+        http2->newest = NULL;
     if (rpc != NULL)
         stream_gone(&rpc->call.stream);
     return 0;

@@ -67,9 +67,11 @@ struct http2 {
     struct session_memory memory;
     struct frame_filter filter;
     struct buffer fields; /* the headers of the arriving request, until it is known to be gRPC */
-    struct list pinged;   /* streams that wait for the answer to a ping */
-    uint64_t bucket_ms;   /* when the token buckets were last refilled */
-    uint32_t resets;      /* tokens left for resets and for pings */
+    struct rpc *newest;   /* the stream that was opened last; NULL once it is closed */
+    int32_t newest_id;
+    struct list pinged; /* streams that wait for the answer to a ping */
+    uint64_t bucket_ms; /* when the token buckets were last refilled */
+    uint32_t resets;    /* tokens left for resets and for pings */
     uint32_t pings;
     struct timer keepalive;
     uint64_t heard_ms; /* the client's last sign of life */

@@ -11,13 +11,16 @@
 
 enum status_carrier status_carrier_of(struct bytes user_agent)
 {
-    static const char go[] = "grpc-go/1.";
-    const uint8_t *at =
-        user_agent.size == 0 ? NULL : memmem(user_agent.data, user_agent.size, go, strlen(go));
-    if (at == NULL)
-        return CARRIER_TRAILERS;
-    struct reader r =
-        reader_of(bytes_from(user_agent, (size_t)(at - user_agent.data) + strlen(go)));
+    const struct bytes go = bytes_text("grpc-go/1.");
+    /* This runs for every call, and memmem first builds a table. */
+    const uint8_t *at;
+    while (!bytes_begin(user_agent, go)) {
+        if (user_agent.size <= go.size ||
+            (at = memchr(user_agent.data + 1, 'g', user_agent.size - 1)) == NULL)
+            return CARRIER_TRAILERS;
+        user_agent = bytes_from(user_agent, (size_t)(at - user_agent.data));
+    }
+    struct reader r = reader_of(bytes_from(user_agent, go.size));
     return read_digits(&r, 10, UINT32_MAX) >= GO_MINOR_WITH_RESET_STATUS ? CARRIER_RESET
                                                                          : CARRIER_CLOSE;
 }

@@ -170,6 +170,8 @@ void io_emit(struct io_thread *io, enum io_event event, void *about, struct byte
     struct mail mail = {.about = about, .kind = (uint8_t)event};
     if (io->posts)
         io_post(io, &mail, bytes);
+    else if (event <= EVENT_GONE)
+        call_on_event(about, event, bytes);
     else
         (void)read_event(io, &mail, bytes);
 }
@@ -246,7 +248,10 @@ void io_read_actions(struct io_thread *io)
 void io_send_action(struct io_thread *io, const struct mail *action, struct bytes bytes)
 {
     if (!io->posts) {
-        (void)read_action(io, action, bytes);
+        if (action->kind <= ACTION_RELEASED)
+            stream_run_action(&((struct call *)action->about)->stream, action, bytes);
+        else
+            (void)read_action(io, action, bytes);
         return;
     }
     if (mailbox_post(&io->actions, action, bytes) > ACTIONS_BYTES_HIGH && !io->behind) {

@@ -77,11 +77,12 @@ enum io_event {
     EVENT_CANCELLED,    /* the transport failed the call: a deadline or a bad message */
     EVENT_DAMAGED,      /* a value in packed output does not match its checksum */
     EVENT_GONE,         /* the stream is closed, which returns the rest of its credit */
+    /* The rest is not about a call. */
     EVENT_BLOCKED,      /* about a session: a write keeps io_event_size bytes in memory */
     EVENT_UNBLOCKED,    /* about a session: that write has ended */
-    EVENT_LIMIT,        /* not about a call: a limit to log, and the fields of the line */
-    EVENT_CAUGHT_UP,    /* not about a call: it has reached ACTION_MARK */
-    EVENT_THREAD_ENDED, /* not about a call: the thread has ended */
+    EVENT_LIMIT,        /* a limit to log, and the fields of the line */
+    EVENT_CAUGHT_UP,    /* it has reached ACTION_MARK */
+    EVENT_THREAD_ENDED, /* the thread has ended */
 };
 
 static inline size_t io_event_size(struct bytes event)
@@ -93,14 +94,15 @@ static inline size_t io_event_size(struct bytes event)
 
 /* The actions that the core requests of an I/O thread, for one call or for the whole thread. */
 enum io_action {
-    ACTION_OUTPUT,       /* bytes for the client */
-    ACTION_PACKED,       /* the same, with values to decompress (packed.c) */
-    ACTION_METADATA,     /* bytes for the transport itself */
-    ACTION_FINISH,       /* the end: code and text */
-    ACTION_NEXT,         /* the message was handled, and the next may come */
-    ACTION_PING,         /* check that the client is alive */
-    ACTION_PROBE,        /* answer with EVENT_DELIVERING if that is true */
-    ACTION_RELEASED,     /* the core has forgotten the call */
+    ACTION_OUTPUT,   /* bytes for the client */
+    ACTION_PACKED,   /* the same, with values to decompress (packed.c) */
+    ACTION_METADATA, /* bytes for the transport itself */
+    ACTION_FINISH,   /* the end: code and text */
+    ACTION_NEXT,     /* the message was handled, and the next may come */
+    ACTION_PING,     /* check that the client is alive */
+    ACTION_PROBE,    /* answer with EVENT_DELIVERING if that is true */
+    ACTION_RELEASED, /* the core has forgotten the call */
+    /* The rest is not for a call. */
     ACTION_EVICT,        /* for a session: close its connection, and discard its output */
     ACTION_UNBLOCKED,    /* for a session: answers EVENT_UNBLOCKED */
     ACTION_ADOPT,        /* a connection: its descriptor, its host, and what was read of it */
