@@ -22,7 +22,7 @@ class Deployed(systems.System):
         self.run, self.name = run, name
         self.folder = pathlib.Path(run.folder, f"deployed-{name}")
         self.ca = self.folder / "secrets/client-ca.crt"
-        self.port, peer_port, self.metrics_port = run.take_ports(3)
+        self.port, peer_port, self.metrics_port, self.http_port = run.take_ports(4)
         self.endpoints = ",".join(f"https://{host}:{self.port}" for host in HOSTS.values())
         self.synod("init", str(self.folder), *(f"{member}={host}" for member, host in HOSTS.items()))
         with open(self.folder / "cluster.yaml", "a", encoding="utf-8") as file:
@@ -47,6 +47,8 @@ class Deployed(systems.System):
         settings = dict(line.split("=", 1) for line in lines if line.startswith("ETCD_"))
         if self.name == "etcd":
             settings = {variable: value for variable, value in settings.items() if variable not in SYNOD_ONLY}
+            # etcd recommends this for production. On a shared port, its gRPC goes through a slower HTTP server.
+            settings["ETCD_LISTEN_CLIENT_HTTP_URLS"] = f"https://{HOSTS[member]}:{self.http_port}"
         environment = {**self.run.environment(), **settings, "ETCD_DATA_DIR": str(home / "data")}
         with open(self.folder / f"{member}.log", "ab") as log:
             process: subprocess.Popen[bytes] = self.run.spawn(command, env=environment, stdout=log, stderr=log)
