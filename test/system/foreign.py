@@ -15,7 +15,6 @@ SOURCES = os.path.join(cluster.ROOT, "test/system/foreign")
 ETCD = "v3.7.4"
 ETCD_3_6 = "v3.6.18"
 ETCDCTL_3_5 = "v3.5.36"
-KUBERNETES = "v1.36.3"
 REDIS_PY = "8.2.1"
 
 
@@ -81,19 +80,6 @@ def go_lists():
 
 def go_locks():
     return go_program("go-locks", "server", ETCD, ".")
-
-
-def kubernetes():
-    """The folder of kube-apiserver and kube-controller-manager. Kubernetes' go.mod finds its staging modules in its
-    own tree, which the proxy does not serve: they are replaced by their published versions."""
-    module, staged = f"k8s.io/kubernetes@{KUBERNETES}", KUBERNETES.replace("v1.", "v0.")
-    programs = "k8s.io/kubernetes/cmd/kube-apiserver k8s.io/kubernetes/cmd/kube-controller-manager"
-    return make("kubernetes", ["go"], f"""set -e; rm -f go.mod; go mod init foreign
-        theirs=$(go list -m -f '{{{{.GoMod}}}}' {module})
-        go mod edit -require {module} $(awk '/=> ..staging/ {{print "-replace", $1 "=" $1 "@{staged}"}}' "$theirs")
-        go list -mod=mod -deps {programs} >/dev/null""",
-                "go build -buildvcs=false -gcflags=all='-N -l -dwarf=false' "
-                f"-ldflags='-s -X k8s.io/component-base/version.gitVersion={KUBERNETES}' -o . {programs}")
 
 
 def python_client():

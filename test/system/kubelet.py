@@ -15,9 +15,10 @@ from pathlib import Path
 import cluster
 import foreign
 import kubelet_node
+from kubernetes_test import KUBERNETES
 from package_test import make_package
 
-KUBERNETES, HELM = "1.34.3", "4.2.0"
+HELM = "4.2.0"
 PAUSE = "#include <signal.h>\n#include <unistd.h>\nint main(void) { signal(SIGTERM, _exit); for (;;) pause(); }"
 NEW_NETWORK = 0x40000000
 

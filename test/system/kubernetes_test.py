@@ -18,14 +18,22 @@ import threading
 import time
 
 import cluster
+import consul_programs
 import foreign
 
+KUBERNETES = "1.34.3"
 EXAMPLE = os.path.join(cluster.ROOT, "examples/kubernetes")
 CORE = "/api/v1/namespaces/default/"
 APPS = "/apis/apps/v1/namespaces/default/"
 MAPS = CORE + "configmaps"
 REPLICAS = 100
 TOKEN = os.urandom(16).hex()
+
+
+def programs(run):
+    """The folder of kube-apiserver and kube-controller-manager."""
+    return run.arguments.kubernetes or os.path.dirname(
+        consul_programs.from_conda_forge("kube-apiserver", KUBERNETES, "--version", "kubernetes-server")[0])
 
 
 def example_flags(name):
@@ -258,10 +266,10 @@ def freeze(ledger, main):
 
 def test(run):
     check, given = cluster.Checks(), run.arguments
-    programs = given.kubernetes or foreign.kubernetes()
+    folder = programs(run)
     execute(run, os.path.join(EXAMPLE, "certificates.sh"), "pki", "127.0.0.1")
     main, events = Storage(run, "main", [given.etcd] if given.etcd else foreign.etcd()), Storage(run, "events")
-    kube = Kubernetes(run, programs, with_members(example_flags("apiserver.flags"), main, events))
+    kube = Kubernetes(run, folder, with_members(example_flags("apiserver.flags"), main, events))
     controllers = kube.spawn("kube-controller-manager", "--kubeconfig=kubeconfig", "--secure-port=0", "--kube-api-qps=100",
                              "--leader-elect-lease-duration=180s", "--leader-elect-renew-deadline=150s")
     ledger = Ledger(kube)
@@ -301,8 +309,8 @@ def test(run):
 if __name__ == "__main__":
     parser = cluster.parser(__doc__)
     parser.add_argument("--kubernetes", metavar="DIR", type=os.path.abspath,
-                        help="has kube-apiserver and kube-controller-manager (default: built from the Go module proxy)")
-    parser.add_argument("--etcd", metavar="FILE", type=os.path.abspath, help="3.6 or later (default: built likewise)")
+                        help=f"has kube-apiserver and kube-controller-manager (default: {KUBERNETES} from PATH or conda-forge)")
+    parser.add_argument("--etcd", metavar="FILE", type=os.path.abspath, help="3.6 or later (default: built from its Go module)")
     parser.add_argument("--pods", type=int, default=1000)
     parser.add_argument("--minutes", type=int, default=3)
     cluster.main(test, parser.parse_args(sys.argv[1:]))

@@ -11,20 +11,12 @@ import sys
 import time
 
 import cluster
-import consul_programs
 import yaml
-from kubernetes_test import CORE, EXAMPLE, MAPS, Kubernetes, Ledger, Storage, example_flags, execute, with_members
+from kubernetes_test import CORE, EXAMPLE, KUBERNETES, MAPS, Kubernetes, Ledger, Storage, example_flags, execute, programs, with_members
 
 from proxy import Proxy
 
-KUBERNETES = "1.34.3"
 TARGET_SECONDS = {"follower": 1, "leader": 2}
-
-
-def programs(run):
-    """The folder of kube-apiserver."""
-    return run.arguments.kubernetes or os.path.dirname(
-        consul_programs.from_conda_forge("kube-apiserver", KUBERNETES, "--version", "kubernetes-server")[0])
 
 
 def manifest():

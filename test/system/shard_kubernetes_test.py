@@ -14,8 +14,7 @@ import time
 
 import cluster
 import shards
-from kubernetes_test import CORE, EXAMPLE, Kubernetes, Ledger, Storage, example_flags, execute
-from proxy_kubernetes_test import KUBERNETES, programs
+from kubernetes_test import CORE, EXAMPLE, KUBERNETES, Kubernetes, Ledger, Storage, example_flags, execute, programs
 
 from proxy import Proxy
 

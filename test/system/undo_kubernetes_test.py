@@ -6,8 +6,7 @@ import sys
 import time
 
 import cluster
-import foreign
-from kubernetes_test import EXAMPLE, Kubernetes, Storage, example_flags, execute, with_members
+from kubernetes_test import EXAMPLE, KUBERNETES, Kubernetes, Storage, example_flags, execute, programs, with_members
 
 NAMESPACES = "/api/v1/namespaces/"
 KINDS = ("configmaps", "secrets")
@@ -20,10 +19,10 @@ def contents(kube, namespace):
 
 def test(run):
     check = cluster.Checks()
-    programs = run.arguments.kubernetes or foreign.kubernetes()
+    folder = programs(run)
     execute(run, os.path.join(EXAMPLE, "certificates.sh"), "pki", "127.0.0.1")
     storage = Storage(run, "main")
-    kube = Kubernetes(run, programs, [*with_members(example_flags("apiserver.flags"), storage, storage), "--etcd-compaction-interval=1h"])
+    kube = Kubernetes(run, folder, [*with_members(example_flags("apiserver.flags"), storage, storage), "--etcd-compaction-interval=1h"])
     kube.spawn("kube-controller-manager", "--kubeconfig=kubeconfig", "--secure-port=0", "--leader-elect=false",
                "--controllers=namespace-controller,garbage-collector-controller,serviceaccount-controller")
     for namespace in ("shop", "shop2"):
@@ -52,5 +51,5 @@ def test(run):
 if __name__ == "__main__":
     parser = cluster.parser(__doc__)
     parser.add_argument("--kubernetes", metavar="DIR", type=os.path.abspath,
-                        help="has kube-apiserver and kube-controller-manager (default: built from the Go module proxy)")
+                        help=f"has kube-apiserver and kube-controller-manager (default: {KUBERNETES} from PATH or conda-forge)")
     cluster.main(test, parser.parse_args(sys.argv[1:]))
