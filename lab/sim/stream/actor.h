@@ -52,6 +52,7 @@ struct actor {
     struct stream_id id; /* a reader's position; for others, the entry in question */
     uint32_t behind;     /* iterations that the reader has waited for an available entry */
     uint64_t heard;      /* a subscriber's last broadcast */
+    bool unbroken;       /* it has not subscribed again, or been told of a gap, since then */
     uint32_t step;       /* the historian's step, for the write described below */
     int64_t revision;
     uint64_t written_ns[2];

@@ -292,13 +292,24 @@ static void on_message(struct subscription *subscription, struct bytes channel,
     demand(o, number > a->heard, "order",
            "a subscriber at member %u hears broadcast %" PRIu64 " after %" PRIu64, a->member + 1,
            number, a->heard);
+    demand(o, !a->unbroken || number == a->heard + 1, "order",
+           "a subscriber at member %u misses broadcast %" PRIu64 ", and is not told", a->member + 1,
+           a->heard + 1);
     a->heard = number;
+    a->unbroken = true;
+}
+
+static void on_gap(struct subscription *subscription)
+{
+    container_of(subscription, struct actor, subscription)->unbroken = false;
 }
 
 /* A subscriber listens during its pause, and then moves to another member at once. */
 static void subscribe(struct actor *a)
 {
-    a->subscription = (struct subscription){.channel = model_name(TOPIC), .on_message = on_message};
+    a->subscription = (struct subscription){
+        .channel = model_name(TOPIC), .on_message = on_message, .on_gap = on_gap};
+    a->unbroken = false;
     a->subscribed = true;
     actor_request(a);
     stream_subscribe(a->replica, &a->subscription);

@@ -175,6 +175,16 @@ static void on_message(struct subscription *subscription, struct bytes channel,
         deliver(subscriber, channel, payload);
 }
 
+/* As with Redis, a subscriber learns from its closed connection that it has missed messages. */
+static void on_gap(struct subscription *subscription)
+{
+    struct call *call = container_of(subscription, struct subscriber, subscription)->client->call;
+    if (call->finished)
+        return;
+    call_log_limit(call, LIMIT_MISSED_MESSAGES);
+    call_fail_text(call, GRPC_UNAVAILABLE, "the subscriber may have missed messages");
+}
+
 void pubsub_notify(struct redis_client *client, const char *channel, const char *payload)
 {
     struct bytes name = bytes_text(channel);
@@ -262,6 +272,7 @@ static void subscriber_add(struct redis_request *request, struct bytes name)
     subscription->channel = channel->name;
     subscription->matches = channel->kind == CHANNEL_PATTERN ? glob_matches : NULL;
     subscription->on_message = on_message;
+    subscription->on_gap = on_gap;
     request->total++;
     stream_subscribe(front->carrier->replica, subscription);
 }

@@ -91,6 +91,9 @@ struct front {
     uint64_t calls_cut;    /* calls that were failed to free that memory */
     struct list listening; /* calls whose clients wait for events (call_listen) */
     struct timer leader_timer;
+    struct request progress_read; /* while the disk is full or stalled */
+    bool progress_reading;
+    bool behind;           /* the last such read has failed */
     struct list lasting;   /* calls that can last indefinitely, such as watches */
     uint64_t fence_digest; /* the fence's hash at the last front_check_fence */
 

@@ -33,6 +33,12 @@ static const struct {
     [LIMIT_REQUEST_SIZE] = {"request-size",
                             "closed a client connection: a request was malformed or too large; see "
                             "--max-request-bytes"},
+    [LIMIT_RESPONSE_SIZE] = {"response-size",
+                             "rejected a Consul request: its response is too large; a larger "
+                             "--quota-backend-bytes raises the limit, up to 256 MiB"},
+    [LIMIT_MISSED_MESSAGES] = {"missed-messages",
+                               "closed a Redis subscriber's connection: this member has caught up "
+                               "from a snapshot, which holds no published messages"},
     [LIMIT_PIPELINE] = {"pipeline", "closed a client connection: it pipelined too many HTTP/1.1 "
                                     "requests; wait for responses before sending more"},
     [LIMIT_RESETS] = {"stream-resets", "closed a client connection: it cancelled too many calls "

@@ -98,13 +98,36 @@ void front_end_iteration(struct front *front)
         space_limits_count(front);
 }
 
+static void on_progress_read(struct request *request, enum status status,
+                             const struct result *result)
+{
+    struct front *front = container_of(request, struct front, progress_read);
+    (void)result;
+    front->progress_reading = false;
+    front->behind = status != STATUS_OK;
+}
+
+/* A member whose disk is full or hangs still knows its leader, but soon applies nothing. A read
+ * shows whether it is that far behind. */
+static bool is_behind(struct front *front)
+{
+    const struct replica_status *status = front_status(front);
+    if (!status->journal.full && status->disk_wait_ns <= front->config.leaderless_ns_max) {
+        front->behind = false;
+    } else if (!front->progress_reading) {
+        front->progress_reading = true;
+        replica_read(front->replica, &front->progress_read);
+    }
+    return front->behind;
+}
+
 /* A client that only waits for events sends no request that could fail. So its call is failed here
- * if it needs a leader and there is none, or if it is a whole connection (`raw`) whose user must
- * log in again. */
+ * if it needs a leader and this member follows none, or if it is a whole connection (`raw`) whose
+ * user must log in again. */
 static void on_leader_check(struct timer *timer)
 {
     struct front *front = container_of(timer, struct front, leader_timer);
-    bool leaderless = front_leaderless(front);
+    bool leaderless = front_leaderless(front) || is_behind(front);
     list_each (at, &front->listening) {
         struct call *call = container_of(at, struct call, listening);
         if (leaderless && call->needs_leader)
@@ -230,6 +253,7 @@ enum status front_open(const struct front_config *config, struct text *error,
     list_init(&front->listening);
     list_init(&front->lasting);
     timer_init(&front->leader_timer, on_leader_check);
+    request_init(&front->progress_read, on_progress_read);
     arena_init(&front->arena, front->mem);
     arena_init(&front->slice, front->mem);
     buffer_init(&front->posting, front->mem, SIZE_MAX / 2);
@@ -310,6 +334,7 @@ void front_close(struct front *front, void (*closed)(void *owner), void *owner)
     front->closed = closed;
     front->closed_owner = owner;
     timer_clear(front_timers(front), &front->leader_timer);
+    replica_cancel(&front->progress_read);
     timer_clear(front_timers(front), &front->stall_timer);
     timer_clear(front_timers(front), &front->load_timer);
     password_cache_free(front->passwords.cache);

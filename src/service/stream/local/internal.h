@@ -177,6 +177,7 @@ void queue_stop(struct wait_queue *queue);
 /* subscription.c */
 /* Returns the number of subscriptions that received the message. */
 uint64_t subscriptions_publish(struct waiting *w, struct bytes channel, struct bytes payload);
+void subscriptions_report_gap(struct waiting *w);
 void subscriptions_stop(struct waiting *w);
 
 #endif

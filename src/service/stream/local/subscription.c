@@ -77,15 +77,30 @@ uint64_t subscriptions_publish(struct waiting *w, struct bytes channel, struct b
     return count + deliver(w, &w->patterns, channel, payload);
 }
 
-static void unsubscribe_all(struct waiting *w, struct list *subscriptions)
+/* `visit` may end the subscription that it is given. */
+static void visit_all(struct waiting *w, void (*visit)(struct waiting *w, struct subscription *s))
 {
-    list_each (at, subscriptions)
-        unsubscribe(w, container_of(at, struct subscription, link));
+    for (struct id_node *node = NULL; (node = id_tree_next(&w->watches, node)) != NULL;) {
+        list_each (at, &container_of(node, struct name_watch, node)->subscriptions)
+            visit(w, container_of(at, struct subscription, link));
+    }
+    list_each (at, &w->patterns)
+        visit(w, container_of(at, struct subscription, link));
+}
+
+static void report_gap(struct waiting *w, struct subscription *s)
+{
+    (void)w;
+    if (s->on_gap != NULL)
+        s->on_gap(s);
+}
+
+void subscriptions_report_gap(struct waiting *w)
+{
+    visit_all(w, report_gap);
 }
 
 void subscriptions_stop(struct waiting *w)
 {
-    for (struct id_node *at = NULL; (at = id_tree_next(&w->watches, at)) != NULL;)
-        unsubscribe_all(w, &container_of(at, struct name_watch, node)->subscriptions);
-    unsubscribe_all(w, &w->patterns);
+    visit_all(w, unsubscribe);
 }

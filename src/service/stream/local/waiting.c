@@ -103,6 +103,7 @@ static void on_notice(void *state, enum replica_notice notice)
         return;
     list_each (at, &w->queues)
         queue_mark_dirty(container_of(at, struct wait_queue, link));
+    subscriptions_report_gap(w);
 }
 
 static void waiting_stop(void *state)

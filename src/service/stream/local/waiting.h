@@ -47,12 +47,15 @@ struct subscription {
      * that time. It may end any subscription. */
     void (*on_message)(struct subscription *subscription, struct bytes channel,
                        struct bytes payload);
+    /* If not NULL, it is called when a snapshot has replaced log entries, which may have held
+     * broadcasts. It must not end a subscription. */
+    void (*on_gap)(struct subscription *subscription);
     /* Private. */
     struct list link;
     struct name_watch *watch;
 };
 
-/* The caller initializes `request` and sets `channel`, `matches` and `on_message`. */
+/* The caller initializes `request` and sets the other public fields. */
 void stream_subscribe(struct replica *replica, struct subscription *subscription);
 /* May be called at any time after stream_subscribe, and more than once. */
 void stream_unsubscribe(struct replica *replica, struct subscription *subscription);

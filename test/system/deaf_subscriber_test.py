@@ -1,0 +1,74 @@
+#!/usr/bin/python3
+"""A Redis subscriber gets every message, or its connection is closed: also at a follower whose disk is full, and at one that
+catches up from a snapshot. A watch that requires a leader leaves the full member too. This needs root."""
+import os
+import signal
+import subprocess
+
+import cluster
+import etcd_api as api
+import grpc
+from disk_test import fill
+from resp import Client
+
+
+def subscribe(member):
+    clients = [Client(member.client_port), Client(member.client_port)]
+    clients[0]("SUBSCRIBE news")
+    clients[1]("PSUBSCRIBE new*")
+    return clients
+
+
+def publish(member, count):
+    """Each message is followed by 2 MB of log, in 10 entries."""
+    client = Client(member.client_port)
+    for number in range(count):
+        client(f"PUBLISH news {number}")
+        for _ in range(10):
+            client(["XADD", "s", "MAXLEN", "1", "*", "f", os.urandom(100000).hex()])
+
+
+def closed_without_gap(check, what, clients):
+    for client in clients:
+        heard = [int(message[-1]) for message in client.rest()]
+        check.equal(what, heard, list(range(len(heard))))
+
+
+def test(run):
+    check, made = cluster.Checks(), run.cluster(extra=["--snapshot-count=20"])
+    leader, follower, _ = made.members
+    os.makedirs(follower.data)
+    subprocess.run(["mount", "-n", "-t", "tmpfs", "-o", "size=256m,mode=700", "none", follower.data], check=True)
+    made.start().make_leader(leader)
+    steady, deaf = subscribe(leader)[0], subscribe(follower)
+    follower.send(signal.SIGSTOP)
+    publish(leader, 40)
+    follower.send(signal.SIGCONT)
+    closed_without_gap(check, "a snapshot closes the connection", deaf)
+    check("the log says why", cluster.wait_until("the warning", lambda: "missed-messages" in follower.log_tail(1000)))
+
+    made.settle(120)
+    deaf = subscribe(follower)
+    watch = follower.api.Watch(iter([api.WatchRequest(create_request=api.WatchCreateRequest(key=b"k"))]),
+                               metadata=[("hasleader", "true")], timeout=120)
+    next(watch)
+    fill(os.path.join(follower.data, "filler"))
+    publish(leader, 40)
+    closed_without_gap(check, "a full disk closes the connection", deaf)
+    check.equal("and ends the watch", watch.code(), grpc.StatusCode.UNAVAILABLE)
+    check.equal("the leader's subscriber has every message", [int(steady.read()[-1]) for _ in range(80)], 2 * list(range(40)))
+
+    os.remove(os.path.join(follower.data, "filler"))
+    made.settle(120)
+    back = subscribe(follower)[0]
+    publish(leader, 1)
+    check.equal("with space, the member delivers again", back.read()[-1], "0")
+    made.stop()
+    subprocess.run(["umount", "-n", follower.data], check=True)
+    check.finish()
+
+
+if __name__ == "__main__":
+    arguments = cluster.parser(__doc__, profile="production").parse_args()
+    cluster.in_namespaces("--mount")
+    cluster.main(test, arguments)
