@@ -222,6 +222,19 @@ def quota(check, member):
         member.http.delete("kv/fill?recurse").text], [200, "true", "true"])
 
 
+def large_prefix(run, check):
+    member, = consul_cluster.Synod(run, 1, name="prefix", extra=["--quota-backend-bytes", str(256 << 20)]).start().members
+    for i in range(30):
+        retried(lambda i=i: member.http.put(f"kv/big/{i}", bytes(500000)))
+    reply = member.http.get("kv/big/?recurse")
+    check("a response over the limit names the remedy", reply.status == 413 and "--quota-backend-bytes" in reply.text, reply.status)
+    cluster.wait_until("the same advice in the log", lambda: "response-size" in member.log_tail(100))
+    member.stop()
+    member.start("--quota-backend-bytes", str(512 << 20))
+    member.cluster.wait_ready()
+    check.equal("which works", len(member.http.get("kv/big/?recurse").json()), 30)
+
+
 def unsupported(check, client):
     for method, path, body, word in (
             ("GET", "connect/ca/roots", None, "service mesh"), ("PUT", "config", {}, "service mesh"),
@@ -307,6 +320,7 @@ def test(run):
     bounds(check, made.members[0])
     restored(run, check, made)
     quota(check, transports(run, check))
+    large_prefix(run, check)
     bad_flags(run, check)
     check.finish()
 

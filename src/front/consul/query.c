@@ -155,10 +155,12 @@ static void answer_send(struct query *query, const struct answer *answer,
 
 static void fail_response_size(struct query *query, const struct buffer *out)
 {
-    char text[160];
+    char text[256];
     snprintf(text, sizeof text,
-             "The response would exceed %zu bytes. Request a longer prefix, or fewer keys at once.",
+             "The response would exceed %zu bytes. Request a longer prefix, or fewer keys at once. "
+             "The limit is 1/16 of --quota-backend-bytes, from 16 to 256 MiB.",
              out->limit);
+    call_log_limit(query->call, LIMIT_RESPONSE_SIZE); /* Consul's CLI prints only the status */
     (void)query_fail(query, ERROR_413, text);
 }
 
