@@ -7,6 +7,7 @@
 #include <string.h>
 
 #define BATCH 64U /* objects that are listed, and then removed */
+#define OTHER_CLUSTER_MS UINT64_C(86400000)
 
 /* `*ret_history` is the oldest that has one of the `bases_min` bases. */
 static uint64_t period_start(const struct archive *archive, struct archive_retention retention,
@@ -27,6 +28,19 @@ static uint64_t period_start(const struct archive *archive, struct archive_reten
 static bool is_recent(uint64_t time_ms, uint64_t from_ms, uint64_t now_ms)
 {
     return time_ms >= from_ms && time_ms <= now_ms + ARCHIVE_SKEW_MS;
+}
+
+/* Another cluster that is still running may share the archive by mistake, with a longer retention.
+ * Its writes are seen only at a load, which is up to an hour old. */
+static bool is_in_use(const struct archive *archive, uint64_t cluster, uint64_t now_ms)
+{
+    uint64_t from_ms = now_ms - min_u64(OTHER_CLUSTER_MS, now_ms);
+    for (uint32_t i = 0; i < archive->histories_count; i++) {
+        const struct archive_history *history = &archive->histories[i];
+        if (history->cluster == cluster && is_recent(history->end.written_ms, from_ms, now_ms))
+            return true;
+    }
+    return false;
 }
 
 bool archive_expire(struct archive *archive, const struct archive_history *history,
@@ -53,7 +67,9 @@ bool archive_expire(struct archive *archive, const struct archive_history *histo
          * the clock is behind, every time looks like the future. */
         if (old->number >= kept || history->created_ms > retention.now_ms ||
             is_recent(old->end.written_ms, from_ms, retention.now_ms) ||
-            is_recent(archive_history(archive, i + 1)->created_ms, from_ms, retention.now_ms))
+            is_recent(archive_history(archive, i + 1)->created_ms, from_ms, retention.now_ms) ||
+            (old->cluster != history->cluster &&
+             is_in_use(archive, old->cluster, retention.now_ms)))
             break;
         catalog->first_history = max_u64(catalog->first_history, old->number + 1);
     }

@@ -422,6 +422,8 @@ void health_find_archive(const struct view *view, struct cluster_health *health)
     bool absent = view->expects_archiver && own->archive_sequence == 0 &&
                   view->serving_ms / 1000 >= ARCHIVE_EXPECTED_S;
     uint64_t late_ms = own->archive_clock_ms - min_u64(own->archive_due_ms, own->archive_clock_ms);
+    if (overdue && health->leader < 0)
+        return; /* an archiver reports only while the cluster serves */
     if (overdue && late_ms == 0)
         health_warn(health, "archive overdue", 0,
                     "the archiver may have stopped: its last report is dated in the future\n"

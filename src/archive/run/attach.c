@@ -78,7 +78,7 @@ static enum judgement judge(struct archiver *a, const Synod__V1__PositionRespons
         return breaks(ret_reason, "the cluster ID has changed; if two clusters share this archive, "
                                   "give each its own");
     if (position->generation != history->generation)
-        return breaks(ret_reason, "the cluster was restored, or recovered by force");
+        return breaks(ret_reason, "the cluster was restored, wiped, or recovered by force");
     if (clock_break(a) != NULL)
         return breaks(ret_reason, clock_break(a));
     const struct archive_position end = pending_end(a);

@@ -92,6 +92,14 @@ static bool is_outage(enum exit_code code)
     return code == EXIT_CODE_IN_DOUBT || code == EXIT_CODE_UNREACHABLE;
 }
 
+static void await_retry(struct undo *undo, unsigned failures)
+{
+    undo_clear_progress(undo);
+    fprintf(stderr, "warning: the cluster does not answer; starting attempt %u of %u\n",
+            failures + 1, FAILURES_MAX);
+    usleep(RETRY_PAUSE_US);
+}
+
 void undo_batch_flush(struct undo *undo)
 {
     struct undo_batch *batch = &undo->batch;
@@ -114,8 +122,8 @@ void undo_batch_flush(struct undo *undo)
                 undo->session->rpc.status = cause;
             if (reading == EXIT_CODE_OK || is_outage(reading))
                 code = ++failures < FAILURES_MAX ? EXIT_CODE_OK : code;
-            if (is_outage(reading))
-                usleep(RETRY_PAUSE_US);
+            if (is_outage(reading) && code == EXIT_CODE_OK)
+                await_retry(undo, failures);
         }
         if (remove_settled(undo, count)) {
             failures = 0;

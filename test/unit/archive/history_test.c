@@ -259,6 +259,22 @@ static void an_old_history_stays_until_a_later_one_is_verified(void **state)
     assert_int_equal(objects_in(""), 1 + 1 + 3 + 2);
 }
 
+static void another_cluster_keeps_its_history_for_a_day(void **state)
+{
+    const uint64_t day_ms = 86400000;
+    const struct archive_position start = {.next_slot = 10, .written_ms = 200};
+    (void)state;
+    add_base(10, true);
+    assert_int_equal(archive_begin(archive, 8, 1, &start, &error), ARCHIVE_OK);
+    add_base(210, true);
+    for (uint64_t now_ms = day_ms - 1000; now_ms <= day_ms + 1000; now_ms += 2000) {
+        struct archive_catalog catalog = newest(archive)->catalog;
+        (void)archive_expire(archive, newest(archive),
+                             (struct archive_retention){now_ms, .retain_ms = 1}, &catalog);
+        assert_int_equal(catalog.first_history > 1, now_ms > day_ms);
+    }
+}
+
 static void a_paused_writer_neither_forks_nor_collects(void **state)
 {
     (void)state;
@@ -320,6 +336,7 @@ int main(void)
         TEST(the_lost_end_of_an_old_history_is_noticed),
         TEST(retention_keeps_the_newest_verified_base_before_the_window),
         TEST(an_old_history_stays_until_a_later_one_is_verified),
+        TEST(another_cluster_keeps_its_history_for_a_day),
         TEST(a_paused_writer_neither_forks_nor_collects),
         TEST(nothing_is_written_where_the_history_is_not),
         TEST(a_clock_that_is_ahead_does_not_empty_the_archive),

@@ -142,6 +142,9 @@ static void an_expected_archiver_is_missed_without_any_report(void **state)
     assert_string_equal(notice(), "");
     own->archive_clock_ms += 2 * DAY_S * 1000;
     assert_string_equal(warning(), "archive overdue");
+    health = (struct cluster_health){.leader = -1};
+    health_find_archive(&view, &health);
+    assert_int_equal(health.warnings_count, 0);
     own->archive_state = ARCHIVE_STOPPED;
     assert_string_equal(notice(), "");
 }
