@@ -41,13 +41,54 @@ def dismissal(advice: str) -> list[str]:
     return str(re.findall(r"`synod (lease revoke \w+)`", advice)[0]).split()
 
 
-def interrupt(run: Any, target: str, *words: str) -> None:
+def follow(run: Any, target: str, *words: str) -> Any:
     process = run.spawn([run.binary, "import", *words, "--endpoints", target, "--json", "--timeout=60s"],
-                        stdout=subprocess.PIPE, text=True)
+                        stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
     if not any(json.loads(line)["state"] == "following" for line in process.stdout):
-        raise cluster.Failure(f"the import of {words} ended with {process.wait()}")
+        raise cluster.Failure(f"the import of {words} ended with {process.wait()}: {process.stderr.read()}")
+    return process
+
+
+def interrupt(run: Any, target: str, *words: str) -> None:
+    process = follow(run, target, *words)
     process.send_signal(signal.SIGKILL)
     process.wait()
+
+
+def has_stopped(process: Any) -> bool:
+    return "another run has finished" in process.communicate(timeout=60)[1] and process.returncode == 1
+
+
+def forgotten(run: Any, check: Any) -> None:
+    """An import is still following when another one finishes."""
+    source, target = (run.cluster(1, name=name).start().members[0].endpoint for name in ("left", "used"))
+    must(run, source, "lease", "grant", "900", "--id", "7")
+    must(run, source, "put", "lock", "held", "--lease", "7")
+    following, switching = follow(run, target, source), follow(run, target, source)
+    must(run, target, "import", source, "--once")
+    switching.send_signal(signal.SIGTERM)
+    check("a forgotten import does not switch again", has_stopped(switching))
+    must(run, source, "lease", "revoke", "7")
+    check("nor does it follow etcd", has_stopped(following))
+    check("so the lock keeps its holder", "held" in must(run, target, "get", "lock"))
+
+    old, new = Server(run, "zk-left", []).start().wait(), Server(run, "zk-used", []).start().wait()
+    source, target = f"127.0.0.1:{old.port}", new.flags[0].split("//")[1]
+    old.call("create", "/a", b"old")
+    following = follow(run, target, "zookeeper", source)
+    must(run, target, "import", "zookeeper", source, "--once", "--replace")
+    new.call("set", "/a", b"new")
+    old.call("set", "/a", b"late")
+    check("nor ZooKeeper", has_stopped(following) and new.call("get", "/a")[0] == b"new")
+
+
+def small_quota(run: Any, check: Any) -> None:
+    old = Server(run, "zk-large", []).start().wait()
+    target = run.cluster(1, ["--quota-backend-bytes=4000000"], name="small").start().members[0].endpoint
+    for number in range(8):
+        old.call("create", f"/{number}", run.random.randbytes(400000))
+    code, said = synod(run, target, "import", "zookeeper", f"127.0.0.1:{old.port}", "--check")
+    check("a tree of 80% of the quota does not pass the check", code == 1 and "only 75%" in said, said)
 
 
 def etcd(run: Any, check: Any) -> None:
@@ -153,7 +194,7 @@ def consul(run: Any, check: Any) -> None:
 def test(run: Any) -> None:
     check = cluster.Checks()
     logging.disable()
-    for part in etcd, only_root, zookeeper, consul:
+    for part in etcd, forgotten, small_quota, only_root, zookeeper, consul:
         part(run, check)
     check.finish()
 

@@ -520,8 +520,6 @@ static const struct options_spec auth_spec = {
 
 static const struct rpc_method rpc_auth_enable = USERS_METHOD("AuthEnable", "synod auth status");
 static const struct rpc_method rpc_auth_disable = USERS_METHOD("AuthDisable", "synod auth status");
-static const struct rpc_method rpc_auth_status = {
-    "/etcdserverpb.Auth/AuthStatus", &etcdserverpb__auth_status_response__descriptor, NULL};
 
 static enum exit_code auth_status(struct session *session)
 {

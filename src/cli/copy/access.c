@@ -8,7 +8,6 @@
     }
 #define ROOT "root"
 
-static const struct rpc_method rpc_auth_status = AUTH_RPC("AuthStatus", auth_status);
 static const struct rpc_method rpc_authenticate = AUTH_RPC("Authenticate", authenticate);
 static const struct rpc_method rpc_users = AUTH_RPC("UserList", auth_user_list);
 static const struct rpc_method rpc_user = AUTH_RPC("UserGet", auth_user_get);

@@ -3,6 +3,7 @@
 #include "cli/copy/copier.h"
 
 #include "cli/copy/check.h"
+#include "cli/copy/record.h"
 
 #include <stdlib.h>
 
@@ -49,6 +50,8 @@ void copier_note(struct copier *c, const struct session *side, const struct rpc_
     if (c->moving) {
         c->failed_at = side;
         c->failure = side->rpc.status;
+    } else if (side == c->import->session) {
+        import_explain(c->import, method, code);
     } else {
         session_explain(side, method, code);
     }
@@ -118,6 +121,8 @@ void copier_flush(struct copier *c)
 {
     struct import *import = c->import;
     Synod__V1__CopyRequest *request = &c->request;
+    if (!c->moving && request->upto != request->after)
+        record_before_write(import);
     if (!copier_good(c) || request->upto == request->after)
         return;
     request->changes = (void *)c->changes.data;
@@ -130,8 +135,7 @@ void copier_flush(struct copier *c)
         else if (code == EXIT_CODE_FAILED) /* once more, for the reason */
             code = session_try(import->session, &rpc_copy, &request->base);
     }
-    bool large = code == EXIT_CODE_FAILED && c->bytes > BATCH_BYTES &&
-                 (!c->moving || import->session->rpc.status.error == ERROR_REQUEST_TOO_LARGE);
+    bool large = code == EXIT_CODE_FAILED && c->bytes > BATCH_BYTES && import_too_large(import);
     if (large)
         session_explain(import->session, &rpc_copy, code);
     else

@@ -10,8 +10,6 @@
 
 static const struct rpc_method rpc_import_limits = {
     "/synod.v1.Import/Limits", &synod__v1__import_limits_response__descriptor, NULL};
-static const struct rpc_method rpc_auth_status = {
-    "/etcdserverpb.Auth/AuthStatus", &etcdserverpb__auth_status_response__descriptor, NULL};
 static const Synod__V1__ImportLimitsRequest empty = SYNOD__V1__IMPORT_LIMITS_REQUEST__INIT;
 
 /* NULL after a failure, or if the target lacks the method. */
@@ -55,14 +53,16 @@ static void check_quota(struct import *import, uint64_t bytes)
     uint64_t total = (uint64_t)status->dbsize + bytes;
     bool replaces = options_flag(import->options, "replace") != NULL &&
                     options_bool(import->options, "replace");
-    if (total <= quota / 10 * 9)
+    bool tree = !import->etcd && !import->consul;
+    uint64_t usable = tree ? quota / 4 * 3 : quota;
+    if (total <= usable / 10 * 9)
         return;
-    check_finding(import, (replaces ? bytes : total) > quota ? FINDING_PROBLEM : FINDING_WARNING,
-                  "quota",
-                  "the data needs about %s, and %s of this cluster's quota of %s is free: start "
-                  "all members with --quota-backend-bytes %" PRIu64,
-                  format_size(bytes).text, format_size(free_space(status)).text,
-                  format_size(quota).text, (2 * total / QUOTA_STEP + 1) * QUOTA_STEP);
+    check_finding(
+        import, (replaces ? bytes : total) > usable ? FINDING_PROBLEM : FINDING_WARNING, "quota",
+        "the data needs about %s, and %s of this cluster's quota of %s is free%s: start "
+        "all members with --quota-backend-bytes %" PRIu64,
+        format_size(bytes).text, format_size(free_space(status)).text, format_size(quota).text,
+        tree ? ", but znodes may fill only 75%" : "", (2 * total / QUOTA_STEP + 1) * QUOTA_STEP);
 }
 
 static void check_largest(struct import *import, uint64_t bytes, struct bytes name)

@@ -16,6 +16,31 @@ void import_fail(struct import *import, enum exit_code code, const char *format,
     va_end(arguments);
 }
 
+bool import_too_large(const struct import *import)
+{
+    const struct grpc_status *status = &import->session->rpc.status;
+    return status->error == ERROR_REQUEST_TOO_LARGE ||
+           strstr(status->message, "received message larger than max") != NULL;
+}
+
+void import_explain(const struct import *import, const struct rpc_method *method,
+                    enum exit_code code)
+{
+    const struct session *session = import->session;
+    if (code == EXIT_CODE_UNREACHABLE && import->record != 0) {
+        session_print_error(session, &session->rpc.status);
+        if (!import->consul) /* that one gives this advice after any failure */
+            fprintf(stderr, "The import is unfinished. Once the cluster serves, run it again%s.\n",
+                    import->etcd ? "" : " with --replace");
+    } else {
+        session_explain(session, method, code);
+    }
+    if (code != EXIT_CODE_OK && session->rpc.status.error == ERROR_NO_SPACE)
+        fputs("The cluster's quota is used up. Raise --quota-backend-bytes on every member, then "
+              "run `synod alarm disarm`.\n",
+              stderr);
+}
+
 void import_report(struct import *import, const char *state, const char *more)
 {
     import->state = state;

@@ -27,8 +27,9 @@ struct import {
     bool etcd;           /* the source is etcd: `zxid` is a revision, sessions are leases */
     bool consul;         /* the source is Consul: `zxid` is its index */
     struct import_check check;
-    bool recorded;   /* record_begin has run */
+    bool recorded;   /* record_before_write has run */
     bool unrecorded; /* the target cannot keep a record */
+    int64_t record;  /* the ID of its lease; 0: it has none */
     struct bytes path;
     struct bytes top; /* the same, or the first of its ancestors that the cluster lacks */
     uint64_t zxid;    /* the source's, as far as it is known */
@@ -52,6 +53,11 @@ struct import {
 /* Records and prints the first failure. */
 void import_fail(struct import *import, enum exit_code code, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
+/* Did the last call fail because of the member's --max-request-bytes? */
+bool import_too_large(const struct import *import);
+/* Like session_explain for the last call to the target, but true after earlier writes too. */
+void import_explain(const struct import *import, const struct rpc_method *method,
+                    enum exit_code code);
 /* Prints the counts so far. `state` is one word; `more` is omitted from JSON. */
 void import_report(struct import *import, const char *state, const char *more);
 /* Repeats the report if the last one is a second old. */

@@ -46,13 +46,11 @@ static bool settle(struct import *import, const struct rpc_method *method, enum 
         return false;
     }
     import->code = code;
-    if (method == &rpc_lease_time_to_live)
-        session_explain(import->session, method, code);
-    else /* the usual advice is about a client's lease */
-        session_print_error(import->session, status);
-    if (status->error == ERROR_NO_SPACE)
-        fputs("Raise --quota-backend-bytes on every member, then run `synod alarm disarm`.\n",
-              stderr);
+    if (code == EXIT_CODE_IN_DOUBT && method != &rpc_lease_time_to_live)
+        session_print_error(import->session,
+                            status); /* the usual advice is about a client's lease */
+    else
+        import_explain(import, method, code);
     return false;
 }
 
@@ -61,28 +59,35 @@ static bool going(const struct import *import)
     return import->code == EXIT_CODE_OK && !import->unrecorded;
 }
 
+/* All calls here are safe to repeat. */
+static enum exit_code repeat(struct import *import, const struct rpc_method *method,
+                             const ProtobufCMessage *request)
+{
+    enum exit_code code = EXIT_CODE_IN_DOUBT;
+    for (int tries = 0; code == EXIT_CODE_IN_DOUBT && tries < TRIES; tries++)
+        code = session_try(import->session, method, request);
+    return code;
+}
+
 /* 0 if there is no such lease. */
 static int64_t granted_ttl(struct import *import, int64_t id)
 {
     Etcdserverpb__LeaseTimeToLiveRequest request = ETCDSERVERPB__LEASE_TIME_TO_LIVE_REQUEST__INIT;
     request.id = id;
-    if (!going(import) ||
-        !settle(import, &rpc_lease_time_to_live,
-                session_try(import->session, &rpc_lease_time_to_live, &request.base)))
+    if (!going(import) || !settle(import, &rpc_lease_time_to_live,
+                                  repeat(import, &rpc_lease_time_to_live, &request.base)))
         return 0;
     const Etcdserverpb__LeaseTimeToLiveResponse *lease = session_response(import->session);
     return lease->grantedttl;
 }
 
-/* Both writes are safe to repeat. Returns false after a failure, or if it was already done. */
+/* Returns false after a failure, or if it was already done. */
 static bool change(struct import *import, const struct rpc_method *method,
                    const ProtobufCMessage *request)
 {
-    enum exit_code code = EXIT_CODE_IN_DOUBT;
     if (!going(import))
         return false;
-    for (int tries = 0; code == EXIT_CODE_IN_DOUBT && tries < TRIES; tries++)
-        code = session_try(import->session, method, request);
+    enum exit_code code = repeat(import, method, request);
     const struct grpc_status *status = &import->session->rpc.status;
     if (code != EXIT_CODE_OK &&
         (status->error == ERROR_LEASE_EXISTS || status->code == GRPC_NOT_FOUND))
@@ -158,22 +163,33 @@ void record_check_none(struct import *import)
     }
 }
 
-void record_begin(struct import *import)
+static void record_begin(struct import *import)
 {
-    if (import->recorded)
-        return;
     import->recorded = true;
     for (uint32_t slot = 0; going(import) && slot < IMPORT_SLOTS; slot++) {
         int64_t id = import_lease(unfinished(import), slot);
         if (lease_grant(import, id, scope_ttl(import)) ||
-            granted_ttl(import, id) == scope_ttl(import))
+            granted_ttl(import, id) == scope_ttl(import)) {
+            import->record = id;
             return;
+        }
     }
     if (going(import))
         fprintf(stderr,
                 "synod import: warning: the status will not show this import, because %u others "
                 "are unfinished\n",
                 IMPORT_SLOTS);
+}
+
+void record_before_write(struct import *import)
+{
+    if (!import->recorded)
+        record_begin(import);
+    else if (import->record != 0 && granted_ttl(import, import->record) != scope_ttl(import) &&
+             going(import))
+        import_fail(import, EXIT_CODE_FAILED,
+                    "another run has finished this import, or it was dismissed. This run stops, "
+                    "because clients may be using the cluster");
 }
 
 void record_finish(struct import *import)

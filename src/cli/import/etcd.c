@@ -93,6 +93,7 @@ static void grant_leases(struct copier *c, struct session *side, bool held)
         grants[request.n_leases++] = grant;
         if (request.n_leases < COPY_LEASES_MAX && i + 1 < count)
             continue;
+        record_before_write(c->import);
         copier_ask(c, c->import->session, &rpc_copy, &request.base);
         import_progress(c->import);
         request.n_leases = 0;
@@ -138,7 +139,7 @@ static void copy_and_switch(struct copier *c)
     struct import *import = c->import;
     if (c->request.upto > 1)
         copier_compare(c);
-    record_begin(import);
+    record_before_write(import);
     grant_leases(c, import->session, true);
     if (c->request.upto == 1)
         copier_first_copy(c);

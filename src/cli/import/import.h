@@ -21,8 +21,6 @@ bool import_wants(const struct import *import, struct bytes path);
 void import_node(struct import *import, const struct znode_op *op);
 void import_session(struct import *import, const struct znode_session *session);
 void import_flush(struct import *import);
-/* Did the last call fail because of the member's --max-request-bytes? */
-bool import_too_large(const struct import *import);
 
 void import_etcd(struct import *import);
 /* Without a URL, it uses CONSUL_HTTP_ADDR. */

@@ -17,13 +17,6 @@ static const struct rpc_method rpc_leaves = {"/synod.v1.Tree/Leaves",
 
 /* --- Writing --------------------------------------------------------------------------------- */
 
-bool import_too_large(const struct import *import)
-{
-    const struct grpc_status *status = &import->session->rpc.status;
-    return status->error == ERROR_REQUEST_TOO_LARGE ||
-           strstr(status->message, "received message larger than max") != NULL;
-}
-
 void import_flush(struct import *import)
 {
     Synod__V1__GraftRequest request = SYNOD__V1__GRAFT_REQUEST__INIT;
@@ -34,9 +27,10 @@ void import_flush(struct import *import)
     request.sessions = import->sessions;
     request.n_sessions = import->sessions_count;
     if (request.n_nodes + request.n_sessions > 0)
-        record_begin(import);
+        record_before_write(import);
     if (import->code == EXIT_CODE_OK && request.n_nodes + request.n_sessions > 0) {
-        import->code = session_call(import->session, &rpc_import, &request.base);
+        import->code = session_try(import->session, &rpc_import, &request.base);
+        import_explain(import, &rpc_import, import->code);
         import_progress(import);
         if (import->code != EXIT_CODE_OK && request.n_nodes > 0 && import_too_large(import))
             print_safely(stderr,

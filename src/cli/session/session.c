@@ -54,6 +54,7 @@ METHOD(member_update, "Cluster/MemberUpdate", member_list_response, "synod membe
 METHOD(member_promote, "Cluster/MemberPromote", member_list_response, "synod member list");
 METHOD(hash_kv, "Maintenance/HashKV", hash_kvresponse, NULL);
 METHOD(move_leader, "Maintenance/MoveLeader", move_leader_response, "synod status");
+METHOD(auth_status, "Auth/AuthStatus", auth_status_response, NULL);
 
 const char rpc_watch_path[] = "/etcdserverpb.Watch/Watch";
 const char rpc_lease_keep_alive_path[] = "/etcdserverpb.Lease/LeaseKeepAlive";

@@ -9,9 +9,6 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-static const struct rpc_method rpc_auth_status = {
-    "/etcdserverpb.Auth/AuthStatus", &etcdserverpb__auth_status_response__descriptor, NULL};
-
 static const char *secret_path(struct apply *apply, const char *name, const char *suffix)
 {
     return arena_print(&apply->round, "%s/secrets/%s.%s", apply->directory, name, suffix);

@@ -97,17 +97,9 @@ static void call(struct copy *c, const struct rpc_method *method, const Protobuf
     if (going(c))
         return;
     const struct grpc_status *status = &session->rpc.status;
-    if (c->changed) /* "Nothing was written" would be wrong */
-        session_print_error(session, status);
-    else
-        session_explain(session, method, c->import->code);
+    import_explain(c->import, method, c->import->code);
     if (status->code == GRPC_UNIMPLEMENTED)
         fputs("--endpoints must name a Synod cluster that supports Consul's API.\n", stderr);
-    else if (status->error == ERROR_NO_SPACE)
-        fputs(
-            "The cluster's quota is used up. Raise --quota-backend-bytes on every member, then run "
-            "`synod alarm disarm`.\n",
-            stderr);
     else if (import_too_large(c->import) && c->batch_count > 0)
         print_safely(stderr,
                      "The request that ends with the key %.*s has %zu bytes. Raise "
@@ -121,7 +113,7 @@ static void flush(struct copy *c)
     request.keys = c->batch;
     request.n_keys = c->batch_count;
     if (c->batch_count > 0)
-        record_begin(c->import);
+        record_before_write(c->import);
     if (going(c) && c->batch_count > 0) {
         call(c, &rpc_write_keys, &request.base);
         c->changed |= going(c);
