@@ -15,7 +15,7 @@ MARGIN = 10**9
 # A call is logged with the number of recorded restores. It fails if it matches the pattern in the file "fail".
 STAND_IN = """#!/bin/sh
 cd "$(dirname "$0")"
-call="$(grep -c ^restore ../bootstrapped) $(printf %s "${0##*/} $*" | tr '\\n' ' ')"
+call="$(grep -c "^restore " ../bootstrapped) $(printf %s "${0##*/} $*" | tr '\\n' ' ')"
 printf '%s\\n' "$call" >>calls
 ! printf '%s\\n' "$call" | grep -qEf fail || exit 255
 """
@@ -87,6 +87,7 @@ def restores(check: cluster.Checks, r: Restores) -> None:
     says(check, "a failed restore", r.apply("--yes", "--bump-revision=5", fail=f"{host(2)}.*--restore"), 1, "run this command again")
     check.equal("starts no member", r.steps(), STOP + RESTORE[:2])
     check.equal("a second one exceeds the first, despite the flag", r.bumps(), {2 * MARGIN + 2})
+    says(check, "a plain run does not start the old cluster", r.site.apply("--ssh"), 1, "a restore was interrupted", "--overwrite")
     says(check, "a host that cannot restore", r.apply("--yes", fail=f"{host(3)}.*--check-restore"), 1, "No host was changed")
     check.equal("stops no member", r.steps(), [])
     says(check, "a failed stop", r.apply("--yes", fail=f"{host(3)}.*--stop"), 1, "no data was moved", "--gone")
@@ -95,6 +96,11 @@ def restores(check: cluster.Checks, r: Restores) -> None:
     check("is not contacted", not any(host(2) in call for call in r.calls), r.calls)
     check.equal("and is left out", [call.endswith("--without m2") for call in r.scripts() if "--restore" in call], [True, True])
     check.equal("a higher flag counts", r.bumps(), {9 * MARGIN})
+    says(check, "a finished restore lifts that guard", r.site.apply("--ssh", "--dry-run"), 0)
+    r.apply("--yes", fail="--restore")
+    (r.tools / "fail").write_text("", encoding="utf-8")
+    for flags in ["--overwrite"], []:
+        says(check, "and so does --overwrite", r.site.apply("--ssh", *flags), 0)
 
     for numbers, bump, name in (((2, 3), MARGIN + 2, "a member without a quorum reports its revision"), ((1,), MARGIN, "the default")):
         r.forget()

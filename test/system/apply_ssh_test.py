@@ -25,6 +25,7 @@ while [ "$1" != -- ]; do shift; done
 copy=$HOSTS/${3%%:*}/${3#*:}
 cp -r "$2" "$copy"
 echo 'echo "$HOST $*" >>"$HOSTS/runs"; echo script output
+[ ! -e "$HOSTS/$HOST.vanishes" ] || kill -9 "$(cat "$HOSTS/$HOST.vanishes")"
 [ ! -e "$HOSTS/$HOST.needed" ] || exit 3; [ ! -e "$HOSTS/$HOST.fails" ]' >"$copy/install"
 """
 SUDO = '#!/bin/sh\nexec "$@"\n'
@@ -123,6 +124,14 @@ def later_runs(operator: Operator, check: cluster.Checks) -> None:
           (done.returncode, operator.visited()) == (1, [3, 2, 1, 9]) and "needs them: m2" in done.stderr, done)
     check("--overwrite keeps that guard", all("--known-stamps any" in line and "--force" not in line for line in operator.runs))
     needed.unlink()
+    vanishes = operator.mark(2, "vanishes")
+    vanishes.write_text(str(site.processes[2].pid))
+    done = operator.apply()
+    check("a member that clients can no longer reach ends the run",
+          (done.returncode, operator.visited()) == (1, [3, 2]) and "m2 no longer answers" in done.stderr, done)
+    vanishes.unlink()
+    site.start(2, more={"ETCD_ELECTION_TIMEOUT": "3000", "ETCD_BCRYPT_COST": "4"})
+    apply_test.says(check, "it returns", site.apply(), 0)
     stale(operator, check)
     site.client("member", "remove", "m3")
     operator.apply()

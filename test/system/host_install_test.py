@@ -298,6 +298,16 @@ def moves(s: Site) -> None:
     shutil.copytree(s.home / "prod/m1", s.home / "stale")
     shutil.copy(s.home / "other/m1/peer-ca.crt", s.home / "stale")
     s.expect("a stale folder brings back no CA", s.hosts[0].install("--known-stamps", "none", folder="stale"), 1, False, "has CAs")
+    shutil.copy(s.home / "prod/m1/peer-ca.crt", s.home / "stale")
+    append(s.home / "stale/peer-ca.crt", (s.home / "other/m1/peer-ca.crt").read_text())
+    for folder in "stale", "prod/m1":
+        s.expect("a CA is added, and dropped", s.hosts[0].install("--known-stamps", "any", folder=folder), 0, False)
+    s.expect("a folder from between those steps is refused", s.hosts[0].install("--known-stamps", "none", folder="stale"),
+             1, False, "newer CAs")
+    s.expect("but the current one is not", s.hosts[0].install("--known-stamps", "none"), 0, False)
+    s.hosts[0].do("mount", "-n", "-t", "tmpfs", "-o", "size=8m", "none", "/var/lib/synod")
+    s.expect("a restore does not begin on a full disk", s.hosts[0].install("--check-restore"), 1, False, "64 MiB")
+    s.hosts[0].do("umount", "-n", "/var/lib/synod")
     append(m3.settings, "# load-balancer: lb.example.com\n")
     s.expect("nor does it drop a load balancer", m3.install("--known-stamps", "none"), 1, False, "lb.example.com")
     m3.install("--stop")

@@ -33,6 +33,7 @@ data=/var/lib/synod
 dropin=/etc/systemd/system/$unit.service.d/synod-init.conf
 pending=/etc/synod/.restart-$unit # exists until a needed restart has succeeded; holds the old settings, if any can return
 swapping=/etc/synod/.restore      # exists while a restore replaces the data
+replaced=/etc/synod/.replaced-cas # fingerprints of the CA files that this host has had
 key=/etc/synod/archive.key
 draft=/run/.$unit.draft
 own='# Settings for this host only go below this line. The install script keeps them.'
@@ -115,6 +116,8 @@ check_folder() {
 
 aliases() { sed -n 's/^# load-balancer: //p' "$1" 2>/dev/null | tr ' ' '\n'; }
 certificates() { tr -d '\r\n' <"$1" | grep -o 'BEGIN CERTIFICATE-----[^-]*'; }
+fingerprint() { { echo "${1##*/}" && certificates "$1" | sort -u; } | sha256sum; }
+cas_change() { [ -e "/etc/synod/$1" ] && [ "$(fingerprint "/etc/synod/$1")" != "$(fingerprint "$here/$1")" ]; }
 
 check_not_stale() {
     stale="so nothing was changed. Another operator may have installed them: update your checkout and its secrets. To"
@@ -128,6 +131,8 @@ check_not_stale() {
         [ ! -e "/etc/synod/$file" ] || [ "$(token "$settings")" != "$(token "$wanted")" ] ||
             certificates "/etc/synod/$file" | grep -qxF "$(certificates "$here/$file")" ||
             fail "this host has CAs that your directory does not know ($file), $stale"
+        ! cas_change "$file" || ! grep -qsxF "$(fingerprint "$here/$file")" "$replaced" ||
+            fail "this host has newer CAs than your directory ($file), $stale"
     done
     set -f
     for alias in $(aliases "$settings"); do
@@ -203,6 +208,7 @@ install_files() {
         if [ "$unit" != synod ] || { [ "$file" = root.hash ] && ! is_active; }; then
             cmp -s "$here/$file" "/etc/synod/$file" || need_restart
         fi
+        case $file in *-ca.crt) ! cas_change "$file" || fingerprint "/etc/synod/$file" >>"$replaced" ;; esac
         put "$here/$file" "/etc/synod/$file" synod 640
     done
 }
@@ -355,7 +361,7 @@ start_member() {
 restart_member() {
     # A restart that repairs an outage cannot be ready before the other members have theirs.
     if is_active && [ "$(http_status /readyz)" != 503 ]; then served=yes patience=120; fi
-    if is_running; then say "restarting $unit, because $reason"; fi
+    if is_running; then say "restarting $unit${reason:+, because $reason}"; fi
     start_member
     if [ "$outcome" = exited ]; then
         put_old_settings_back || fail "$unit exits at its start. $halt"
@@ -477,6 +483,8 @@ check_restore() {
     [ ! -e "$data/identity" ] || [ -z "$(token "$settings")" ] || [ "$(token "$settings")" = "$(token "$wanted")" ] ||
         fail "this host has the data of a cluster with another token. If it is the right host, stop $unit, and move the" \
             "contents of $data away"
+    [ ! -d "$data" ] || [ "$(df -k --output=avail "$data/" | tail -n 1)" -ge 65536 ] ||
+        fail "$data has less than 64 MiB free. A restore keeps the old data, so free enough space for the new data"
 }
 
 restore() {

@@ -170,6 +170,8 @@ enum round link_change(struct apply *apply, const struct rpc_method *method,
 
 /* Fills view.hosts and `usable`. */
 void hosts_ask(struct apply *apply);
+/* Asks one host, and leaves the view as it is. */
+bool hosts_answers(struct apply *apply, size_t index);
 /* Asks each host that waits for it for a bootstrap. */
 enum round hosts_bootstrap(struct apply *apply);
 /* Fails if two hosts serve with different members, as they do after a mistaken recovery. */

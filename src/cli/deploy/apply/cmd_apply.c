@@ -22,7 +22,7 @@ static const struct option flags[] = {
      .help = "also install the hosts' folders, with your ssh, scp and the hosts' sudo"},
     {"overwrite", OPTION_BOOL,
      .help = "with --ssh: go on although the cluster has members, settings or CAs that DIR does "
-             "not know"},
+             "not know, or a restore was interrupted"},
     {"force", OPTION_BOOL,
      .help = "with --ssh: like --overwrite, and also restart members that the quorum needs"},
     {"restore", OPTION_STRING, .group = "Restore", .hint = "FILE",
@@ -156,7 +156,7 @@ static enum exit_code change(struct apply *apply, const struct options *options,
     if (!apply->ssh)
         return rounds_run(apply);
     if (!options_given(options, "restore"))
-        return rollout_run(apply, 0);
+        return restore_allows_start(apply) ? rollout_run(apply, 0) : rounds_fail(apply, false);
     if (!restore_run(apply, &request))
         return rounds_fail(apply, false);
     if (apply->dry_run)

@@ -94,6 +94,16 @@ void hosts_ask(struct apply *apply)
     targets_free(&apply->session, targets, apply->endpoints_count);
 }
 
+bool hosts_answers(struct apply *apply, size_t index)
+{
+    Synod__StateRequest request = SYNOD__STATE_REQUEST__INIT;
+    struct target *target =
+        call_hosts(apply, &rpc_member_state, &request.base, ASK_TIMEOUT_MS, index, 1);
+    bool answers = target->rpc.response != NULL;
+    targets_free(&apply->session, target, 1);
+    return answers;
+}
+
 json_t *hosts_status(struct apply *apply, size_t index)
 {
     Synod__HealthRequest request = SYNOD__HEALTH_REQUEST__INIT;

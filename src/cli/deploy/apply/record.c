@@ -5,6 +5,8 @@
  *     member URL                this host has been a listed member
  *     stamp HEX                 this directory has had these settings
  *     restore REVISION          a restore has begun, which starts at this revision
+ *     restoring REVISION        it may have replaced a host's data
+ *     restored REVISION         it has replaced the data of all hosts, or was given up
  *
  * A file that cannot be read or understood forbids a bootstrap too. The order of the other lines
  * does not matter, so both sides of a merge count, even between conflict markers. */

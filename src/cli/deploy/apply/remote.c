@@ -138,7 +138,8 @@ enum remote_result remote_install(struct apply *apply, const char *folder, const
             arena_print(arena, "%s/folder", copy)) != 0 ||
         (file != NULL && scp(apply, file, host, file_copy) != 0)) {
         text_print(&apply->why,
-                   "cannot copy the files to ~/" COPIES " on %s, so nothing was changed there.",
+                   "cannot copy the files to ~/" COPIES " on %s, so nothing was changed there. "
+                   "Check its free space, and that no other `synod apply` is running.",
                    host);
         (void)ssh(apply, host, false, REMOVE ":", copy);
         return REMOTE_FAILED;

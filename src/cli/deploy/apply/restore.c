@@ -322,6 +322,39 @@ static bool stop_all(const struct restore *r)
     return false;
 }
 
+/* Returns the revision of a restore that may have reached only some hosts, or NULL. */
+static const char *unfinished(struct apply *apply)
+{
+    struct lines begun = record_lines(apply, "restoring");
+    struct lines ended = record_lines(apply, "restored");
+    for (size_t i = 0; i < begun.count; i++) {
+        if (!lines_have(&ended, begun.of[i]))
+            return begun.of[i];
+    }
+    return NULL;
+}
+
+static bool end_unfinished(struct apply *apply)
+{
+    for (const char *revision; (revision = unfinished(apply)) != NULL;) {
+        if (!record_append(apply, "restored", revision))
+            return false;
+    }
+    return true;
+}
+
+bool restore_allows_start(struct apply *apply)
+{
+    if (apply->overwrite || apply->force)
+        return apply->dry_run || end_unfinished(apply);
+    return unfinished(apply) == NULL ||
+           text_fail(
+               &apply->why,
+               "a restore was interrupted, and some hosts may still have the old data, so "
+               "nothing was changed.\nRun it again with --restore. To start the hosts as they "
+               "are, add --overwrite.");
+}
+
 static bool restore_all(const struct restore *r)
 {
     struct apply *apply = r->apply;
@@ -334,14 +367,17 @@ static bool restore_all(const struct restore *r)
         r->request->gone != 0 ? "--without" : NULL,
         names(r, r->request->gone, ","),
         NULL};
-    member_set restored = on_hosts(r, present(r), "Restoring", arguments, r->request->file);
+    const char *revision = arena_print(&apply->arena, "%" PRId64, r->revision);
+    member_set restored = record_append(apply, "restoring", revision)
+                              ? on_hosts(r, present(r), "Restoring", arguments, r->request->file)
+                              : 0;
     if (restored == present(r))
-        return true;
+        return end_unfinished(apply);
     text_add(&apply->why,
              "\nAll members are stopped. Remove the cause, and run this command again.");
     if (restored == 0 && r->had_quorum)
         text_add(&apply->why, "\nIf that host's data was not changed, you can instead start the "
-                              "old cluster: leave out --restore and its flags.");
+                              "old cluster: replace --restore and its flags with --overwrite.");
     return false;
 }
 

@@ -13,6 +13,9 @@
 
 #include <unistd.h>
 
+#define ANSWER_TRIES 20
+#define ANSWER_PAUSE_MS 500
+
 struct rollout {
     struct apply *apply;
     member_set done;         /* installed, or skipped */
@@ -119,6 +122,25 @@ static const char *effect_on(struct apply *apply, const struct plan_host *host)
                : ", which has these settings";
 }
 
+/* A script sees its member only from its own host. New settings can hide it from all clients. */
+static bool still_answers(struct apply *apply, size_t index)
+{
+    const struct described_member *described = &apply->description.members[index];
+    if (apply->force || apply->view.hosts[index].state != HOST_MEMBER ||
+        !lines_have(&apply->installed, described->name))
+        return true;
+    for (int tries = 0; tries < ANSWER_TRIES; tries++) {
+        if (hosts_answers(apply, index))
+            return true;
+        uv_sleep(ANSWER_PAUSE_MS);
+    }
+    return text_fail(&apply->why,
+                     "%s no longer answers at %s, so no further host was changed.\nCheck the "
+                     "network, and the client URLs and TLS settings in " DESCRIPTION_FILE
+                     ". Then run this command again.",
+                     described->name, described->client_url);
+}
+
 static bool install_members(struct rollout *rollout, enum turn last)
 {
     struct apply *apply = rollout->apply;
@@ -132,7 +154,8 @@ static bool install_members(struct rollout *rollout, enum turn last)
                                                              : "--new-member";
             rollout->done |= (member_set)1 << i;
             if (!install(rollout, described->name, described->host, flag,
-                         effect_on(apply, &apply->view.hosts[i])))
+                         effect_on(apply, &apply->view.hosts[i])) ||
+                !still_answers(apply, i))
                 return false;
         }
     }
