@@ -79,12 +79,15 @@ def test(run):
         write(root / page, "")
     check("uncommitted changes are refused", "uncommitted" in release()[2])
     commit()
-    check.equal("a corrected page restarts nothing", release()[:2], (0, 0))
+    check.equal("a corrected page restarts only the checks of pages", (release()[:2], "lint" in selections()[0]), ((0, 1), True))
+    write(root / "README.md", "<!-- run by: test/system/cited_test.py -->\n\n    synod status\n")
+    commit()
+    check.equal("a changed command also restarts the test that runs it", (release()[:2], selections()[1]["normal cited_test"]), ((0, 2), 1))
     write(root / "test/system/helper.py", "")
     second = commit()
     check.equal("a changed test is not green", release("--table")[:2], (1, 0))
     status, calls, text = release(SKIPS_PART="cited_test")
-    check("only the stages with that test run again", calls == 3 and all(
+    check("only the stages with that test run again", calls == 4 and all(
         row in text for row in (f"| evidence | {second} |", f"| test | {second} |", f"| system | {first} |", f"| asan | {first} |")), text)
     check("skipped evidence is not green, even if the rest has passed", status == 1 and "readiness.md was skipped" in text, text)
     check.equal("it runs again", release()[:2], (0, 1))
