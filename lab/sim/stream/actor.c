@@ -133,6 +133,11 @@ static void wake(void *owner, uint64_t alarm)
     struct workload *w = c->w;
     if (alarm != a->alarm || sim_violated(w->sim) || (w->stopped && !drains(a)))
         return;
+    /* Some subscribers stay while their member is cut off, and catches up. */
+    if (a->subscribed && !a->busy && draw_percent(&c->prng, 5)) {
+        wake_in(a, draw_between(&c->prng, WORKLOAD_S, 10 * WORKLOAD_S));
+        return;
+    }
     bool waited = a->busy;
     give_up(a);
     if (c->made_ns == 0 && a->role != &operator_role)
