@@ -303,7 +303,7 @@ def moves(s: Site) -> None:
     for folder in "stale", "prod/m1":
         s.expect("a CA is added, and dropped", s.hosts[0].install("--known-stamps", "any", folder=folder), 0, False)
     s.expect("a folder from between those steps is refused", s.hosts[0].install("--known-stamps", "none", folder="stale"),
-             1, False, "newer CAs")
+             1, False, "were replaced")
     s.expect("but the current one is not", s.hosts[0].install("--known-stamps", "none"), 0, False)
     s.hosts[0].do("mount", "-n", "-t", "tmpfs", "-o", "size=8m", "none", "/var/lib/synod")
     s.expect("a restore does not begin on a full disk", s.hosts[0].install("--check-restore"), 1, False, "64 MiB")

@@ -27,7 +27,7 @@ void import_explain(const struct import *import, const struct rpc_method *method
                     enum exit_code code)
 {
     const struct session *session = import->session;
-    if (code == EXIT_CODE_UNREACHABLE && import->record != 0) {
+    if (code == EXIT_CODE_UNREACHABLE && import->recorded) {
         session_print_error(session, &session->rpc.status);
         if (!import->consul) /* that one gives this advice after any failure */
             fprintf(stderr, "The import is unfinished. Once the cluster serves, run it again%s.\n",

@@ -132,7 +132,8 @@ check_not_stale() {
             certificates "/etc/synod/$file" | grep -qxF "$(certificates "$here/$file")" ||
             fail "this host has CAs that your directory does not know ($file), $stale"
         ! cas_change "$file" || ! grep -qsxF "$(fingerprint "$here/$file")" "$replaced" ||
-            fail "this host has newer CAs than your directory ($file), $stale"
+            fail "this host has had these CAs before, and they were replaced ($file), so nothing was changed. If your secrets are" \
+                "outdated, update them. To go back to these CAs, add --overwrite to synod apply"
     done
     set -f
     for alias in $(aliases "$settings"); do

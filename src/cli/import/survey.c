@@ -331,5 +331,7 @@ bool survey_tree(struct import *import, const struct survey_source *source)
     import->state = "copying";
     arena_release(&s.arena);
     record_check(import);
-    return check_conclude(import);
+    if (check_conclude(import))
+        record_before_write(import);
+    return import->recorded && import->code == EXIT_CODE_OK;
 }

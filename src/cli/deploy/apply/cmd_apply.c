@@ -156,7 +156,7 @@ static enum exit_code change(struct apply *apply, const struct options *options,
     if (!apply->ssh)
         return rounds_run(apply);
     if (!options_given(options, "restore"))
-        return restore_allows_start(apply) ? rollout_run(apply, 0) : rounds_fail(apply, false);
+        return rollout_unless_restoring(apply);
     if (!restore_run(apply, &request))
         return rounds_fail(apply, false);
     if (apply->dry_run)

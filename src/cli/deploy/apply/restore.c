@@ -11,6 +11,7 @@
 
 #include "cli/backup/backup.h"
 #include "cli/deploy/apply/remote.h"
+#include "cli/deploy/apply/rollout.h"
 #include "cli/deploy/init.h"
 #include "net/http/client.h"
 
@@ -343,16 +344,19 @@ static bool end_unfinished(struct apply *apply)
     return true;
 }
 
-bool restore_allows_start(struct apply *apply)
+enum exit_code rollout_unless_restoring(struct apply *apply)
 {
-    if (apply->overwrite || apply->force)
-        return apply->dry_run || end_unfinished(apply);
-    return unfinished(apply) == NULL ||
-           text_fail(
-               &apply->why,
-               "a restore was interrupted, and some hosts may still have the old data, so "
-               "nothing was changed.\nRun it again with --restore. To start the hosts as they "
-               "are, add --overwrite.");
+    if (unfinished(apply) != NULL && !apply->overwrite && !apply->force) {
+        text_add(&apply->why,
+                 "a restore was interrupted, and some hosts may still have the old data, so "
+                 "nothing was changed.\nRun it again with --restore. To start the hosts as they "
+                 "are, update your checkout, and add --overwrite.");
+        return rounds_fail(apply, false);
+    }
+    enum exit_code code = rollout_run(apply, 0);
+    if (code == EXIT_CODE_OK && !apply->dry_run && !end_unfinished(apply))
+        return rounds_fail(apply, false);
+    return code;
 }
 
 static bool restore_all(const struct restore *r)

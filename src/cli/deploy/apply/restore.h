@@ -15,7 +15,7 @@ struct restore_request {
  * After a restore, `apply` no longer lists gone hosts that still answer.
  * False: `why` has the reason. */
 bool restore_run(struct apply *apply, const struct restore_request *request);
-/* False, with the reason in `why`, after an interrupted restore. */
-bool restore_allows_start(struct apply *apply);
+/* Like rollout_run for all hosts, but it refuses after an interrupted restore. */
+enum exit_code rollout_unless_restoring(struct apply *apply);
 
 #endif

@@ -53,7 +53,6 @@ struct copy {
     size_t largest_value;
 
     bool complete; /* the source's ACLs are known to hide no key */
-    bool changed;  /* a write was sent to the cluster */
 
     Synod__V1__ConsulKey *batch[CONSUL_OPS_MAX]; /* in the import's arena */
     size_t batch_count;
@@ -114,10 +113,8 @@ static void flush(struct copy *c)
     request.n_keys = c->batch_count;
     if (c->batch_count > 0)
         record_before_write(c->import);
-    if (going(c) && c->batch_count > 0) {
+    if (going(c) && c->batch_count > 0)
         call(c, &rpc_write_keys, &request.base);
-        c->changed |= going(c);
-    }
     c->batch_count = c->batch_bytes = 0;
     arena_reset(&c->import->arena);
 }
@@ -492,6 +489,7 @@ static void run(struct copy *c)
     struct import *import = c->import;
     if (!check_all(c))
         return;
+    record_before_write(import);
     for (uint32_t round = 1; going(c) && !run_round(c); round++) {
         if (round == ROUNDS_MAX)
             import_fail(import, EXIT_CODE_FAILED,
@@ -501,7 +499,7 @@ static void run(struct copy *c)
         import_report(import, "copying", "The source has changed. Reading it again.\n");
     }
     verify(c);
-    if (!going(c) && c->changed)
+    if (!going(c))
         fputs("The import is incomplete. To finish it, run it again with --replace.\n", stderr);
     check_locks(import);
 }
