@@ -493,7 +493,7 @@ def variants(check, run):
     site.describe([1])
     site.start(1)
     says(check, "client certificates and the archiver", site.apply("--bootstrap"), 0, "done: grant role root to user archiver",
-         "the archiver, which has just been set up")
+         "the archiver, which may have just started")
     says(check, "an archiver that does not report is a difference", site.apply(), 0, "the archiver has not reported", "Nothing was changed")
     site.write("secrets/archiver.password", "new\r\n")
     says(check, "its password is set too", site.apply("--set-passwords"), 0, "done: set the password of user archiver",

@@ -1,5 +1,6 @@
 #!/usr/bin/python3
 """`synod archive run` with a directory archive: coverage, failover, new histories, two archivers, retention and errors."""
+import contextlib
 import glob
 import itertools
 import os
@@ -7,6 +8,7 @@ import pathlib
 import re
 import shutil
 import signal
+import socket
 import subprocess
 import threading
 import time
@@ -403,13 +405,42 @@ def errors_and_users(run, check, made):
     check.equal("SIGTERM without a cluster: exit code", archiver.stop(), 0)
 
 
+def slow_link(run, check):
+    """One entry takes twice the timeout to arrive."""
+    def relay(source, target):
+        with contextlib.suppress(OSError):
+            while data := source.recv(10000):
+                target.sendall(data)
+                time.sleep(len(data) / 100000)
+
+    def accept():
+        with contextlib.suppress(OSError):
+            while near := listener.accept()[0]:
+                far = socket.create_connection(("127.0.0.1", member.client_port))
+                for ends in (near, far), (far, near):
+                    threading.Thread(target=relay, args=ends, daemon=True).start()
+
+    member, = run.cluster(size=1, name="slow-link").start().members
+    with socket.create_server(("127.0.0.1", *run.take_ports(1))) as listener:
+        threading.Thread(target=accept, daemon=True).start()
+        endpoint = member.endpoint.replace(str(member.client_port), str(listener.getsockname()[1]))
+        api.SECURED[endpoint] = api.SECURED.get(member.endpoint)
+        archive = archives.Archive(run, "slow")
+        archiver = archive.follow([endpoint], "--timeout=5s")
+        cluster.wait_until("the first base is verified", lambda: archive.newest()["verified_ms"])
+        put(member, run.random.randbytes(1000000))
+        archive.wait_covered(archives.now_ms())
+        check("a response that keeps arriving does not time out", "no response in time" not in archiver.log(), archiver.log())
+        archiver.stop()
+
+
 def test(run):
     check = cluster.Checks()
     made = run.cluster(size=1).start()
     for story in outage_and_signal, outage_during_verification, idle_after_a_write, retention, kills, errors_and_users:
         if run.arguments.only in story.__name__:
             story(run, check, made)
-    for story in wrong_clocks, new_histories, failover_and_disaster, *cluster.by_level([], [], [forgotten_digests]):
+    for story in slow_link, wrong_clocks, new_histories, failover_and_disaster, *cluster.by_level([], [], [forgotten_digests]):
         if run.arguments.only in story.__name__:
             story(run, check)
     check.finish()

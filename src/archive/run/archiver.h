@@ -61,7 +61,7 @@ enum activity {
 struct backoff {
     uint64_t delay_ms; /* 0: the last attempt succeeded */
     uint64_t retry_ms;
-    uint64_t logged_ms;
+    uint64_t log_ms; /* when to log a lasting failure again */
     uint64_t failures;
 };
 

@@ -80,7 +80,8 @@ bool feed_leave(struct feed *feed, const char *why)
 
 /* --- Calls ------------------------------------------------------------------------------------ */
 
-/* Sends a request, and waits for its response. It does not leave the member. */
+/* Sends a request, and waits for its response. It does not leave the member. The timeout restarts
+ * while the response is arriving, because a large one can take longer on a slow link. */
 static bool exchange(struct feed *feed, struct rpc *rpc, const struct rpc_method *method,
                      const ProtobufCMessage *request, uint64_t wait_ms)
 {
@@ -94,8 +95,12 @@ static bool exchange(struct feed *feed, struct rpc *rpc, const struct rpc_method
         rpc_stream_send(rpc, &feed->connection, method, request);
     else
         (void)rpc_start(rpc, &feed->connection, method, request, 0);
-    while (!rpc->done && !feed->cancelled && grpc_client_clock(feed->roster.grpc) < deadline_ms)
+    while (!rpc->done && !feed->cancelled && grpc_client_clock(feed->roster.grpc) < deadline_ms) {
+        size_t before = grpc_call_partial(&rpc->call);
         uv_run(feed->config->loop, UV_RUN_ONCE);
+        if (grpc_call_partial(&rpc->call) > before)
+            deadline_ms = grpc_client_clock(feed->roster.grpc) + feed->roster.timeout_ms;
+    }
     if (!rpc->done) {
         grpc_call_cancel(&rpc->call);
         rpc->status = (struct grpc_status){

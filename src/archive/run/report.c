@@ -6,6 +6,7 @@
 #define REPORT_MS 2000
 #define REPORT_GRACE_MS 20000 /* for a restart, a failover or a slow step */
 #define LOG_AGAIN_MS (10 * MINUTE_MS)
+#define LOG_SECOND_MS MINUTE_MS /* the first error of an outage may not be its lasting cause */
 
 static const struct {
     const char *name;
@@ -61,10 +62,10 @@ bool archiver_failed(struct archiver *a, enum activity activity, const char *why
     struct backoff *backoff = &a->backoffs[activity];
     uint64_t now = archiver_now();
     bool verifies = activity == ACTIVITY_VERIFY; /* each further attempt costs a base */
-    if (backoff->delay_ms == 0 || verifies || now >= backoff->logged_ms + LOG_AGAIN_MS) {
+    if (backoff->delay_ms == 0 || verifies || now >= backoff->log_ms) {
         archiver_log(a, activity == ACTIVITY_MEMBER ? LOG_WARN : LOG_ERROR,
                      activities[activity].failed, "error", why);
-        backoff->logged_ms = now;
+        backoff->log_ms = now + (backoff->delay_ms == 0 ? LOG_SECOND_MS : LOG_AGAIN_MS);
     }
     if (activity == ACTIVITY_BUCKET)
         a->missing = archive_is_missing(a->archive);

@@ -49,6 +49,11 @@ bool grpc_call_active(const struct grpc_call *call)
     return call->connection != NULL;
 }
 
+size_t grpc_call_partial(const struct grpc_call *call)
+{
+    return call->in.size;
+}
+
 bool grpc_call_alone(const struct grpc_call *call)
 {
     return call->link.next == call->link.prev;

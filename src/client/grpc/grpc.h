@@ -301,6 +301,8 @@ struct grpc_call {
 void grpc_call_init(struct grpc_call *call);
 void grpc_call_release(struct grpc_call *call);
 bool grpc_call_active(const struct grpc_call *call);
+/* How much of an incomplete message has arrived. */
+size_t grpc_call_partial(const struct grpc_call *call);
 /* Is it the only active call on its connection? */
 bool grpc_call_alone(const struct grpc_call *call);
 /* Forgets the previous request. Not while active. */

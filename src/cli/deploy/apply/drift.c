@@ -200,7 +200,7 @@ static void note_archiver(struct apply *apply)
     bool running = strcmp(state, "running") == 0;
     if ((!running && apply->archiver_enabled) || lines_have(&apply->installed, ARCHIVER_NAME)) {
         lines_add(arena, &apply->unchecked,
-                  "the archiver, which has just been set up; `synod status` shows its reports");
+                  "the archiver, which may have just started; `synod status` shows its reports");
         return;
     }
     apply->checked |= CHECK_ARCHIVER;

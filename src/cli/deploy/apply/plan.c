@@ -201,8 +201,9 @@ enum plan_verb plan_cluster(const struct plan_view *view, enum record_state reco
                      "correct a value, upgrade, and delete the pods that cannot start.");
             text_add(why, begins ? " That upgrade needs bootstrap=true." : "");
         } else if (record == RECORD_CLUSTER) {
-            text_add(why, "\nStart a member, and list it in cluster.yaml. If all members are lost "
-                          "for good, ");
+            text_add(why, "\nIf the members run, check that this machine can reach their client "
+                          "port. Otherwise start one, and list it in cluster.yaml. If all members "
+                          "are lost for good, ");
             advise_restore(view, why);
         } else if (begins && view->directory != NULL && !view->installs) {
             text_add(why, "\nTo install and start the hosts, ");
