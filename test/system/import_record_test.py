@@ -82,6 +82,19 @@ def forgotten(run: Any, check: Any) -> None:
     check("nor ZooKeeper", has_stopped(following) and new.call("get", "/a")[0] == b"new")
 
 
+def repeated(run: Any, check: Any) -> None:
+    """A supervisor starts the import again after it has finished."""
+    source, target = (run.cluster(1, name=name).start().members[0].endpoint for name in ("done", "again"))
+    must(run, source, "put", "key", "value")
+    for _ in range(2):
+        must(run, target, "import", source, "--once")
+    code, said = synod(run, target, "import", source)
+    check("a finished import does not follow again", code == 1 and "--resume" in said, said)
+    must(run, target, "lease", "grant", "900")
+    code, said = synod(run, target, "import", source, "--once")
+    check("nor does it change a lease without keys", code == 1 and "--resume" in said, said)
+
+
 def small_quota(run: Any, check: Any) -> None:
     old = Server(run, "zk-large", []).start().wait()
     target = run.cluster(1, ["--quota-backend-bytes=4000000"], name="small").start().members[0].endpoint
@@ -194,7 +207,7 @@ def consul(run: Any, check: Any) -> None:
 def test(run: Any) -> None:
     check = cluster.Checks()
     logging.disable()
-    for part in etcd, forgotten, small_quota, only_root, zookeeper, consul:
+    for part in etcd, forgotten, repeated, small_quota, only_root, zookeeper, consul:
         part(run, check)
     check.finish()
 

@@ -36,8 +36,8 @@ void import_explain(const struct import *import, const struct rpc_method *method
         session_explain(session, method, code);
     }
     if (code != EXIT_CODE_OK && session->rpc.status.error == ERROR_NO_SPACE)
-        fputs("The cluster's quota is used up. Raise --quota-backend-bytes on every member, then "
-              "run `synod alarm disarm`.\n",
+        fputs("If the quota is used up, raise --quota-backend-bytes on every member, then run "
+              "`synod alarm disarm`.\n",
               stderr);
 }
 

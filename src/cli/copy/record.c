@@ -4,7 +4,6 @@
 #include "cli/copy/record.h"
 
 #include "cli/copy/check.h"
-#include "cli/keys/keys.h"
 
 #define FINISHED_TTL (INT64_C(7) * 24 * 3600)
 #define SCOPE_HASHES (UINT64_C(1) << 30)
@@ -46,7 +45,7 @@ static bool settle(struct import *import, const struct rpc_method *method, enum 
         return false;
     }
     import->code = code;
-    if (code == EXIT_CODE_IN_DOUBT && method != &rpc_lease_time_to_live)
+    if (code == EXIT_CODE_IN_DOUBT && method->how_to_check != NULL)
         session_print_error(import->session,
                             status); /* the usual advice is about a client's lease */
     else
@@ -112,17 +111,19 @@ static void lease_revoke(struct import *import, int64_t id)
 
 /* --- The record ------------------------------------------------------------------------------ */
 
-static bool has_leased_keys(struct import *import)
+/* A run holds every lease until its switch, and then ends those that the source lacks. While it
+ * follows, clients can grant more. */
+static bool endangers_leases(struct import *import)
 {
-    struct range all;
-    (void)range_of_prefix(import->options, "", &all);
-    struct pages pages = pages_of(import->session, &all, 0, &import->code);
-    pages.request.keys_only = true;
-    const Mvccpb__KeyValue *kv = pages_next(&pages);
-    while (kv != NULL && kv->lease == 0)
-        kv = pages_next(&pages);
-    bool found = kv != NULL;
-    pages_release(&pages);
+    Etcdserverpb__LeaseLeasesRequest all = ETCDSERVERPB__LEASE_LEASES_REQUEST__INIT;
+    if (!options_bool(import->options, "once"))
+        return true;
+    if (!settle(import, &rpc_lease_leases, repeat(import, &rpc_lease_leases, &all.base)))
+        return false;
+    const Etcdserverpb__LeaseLeasesResponse *list = session_response(import->session);
+    bool found = false;
+    for (size_t i = 0; i < list->n_leases; i++)
+        found |= !lease_is_reserved(list->leases[i]->id);
     return found;
 }
 
@@ -144,10 +145,11 @@ void record_check(struct import *import)
                                    : " with --replace");
     else if (asks && !import->check.only && !found &&
              granted_ttl(import, import_lease(IMPORT_ETCD_FINISHED, 0)) > 0 &&
-             has_leased_keys(import))
-        check_finding(import, FINDING_PROBLEM, "finished",
-                      "an import into this cluster has already finished, and another would keep "
-                      "its leases from expiring. If no client uses this cluster yet, add --resume");
+             endangers_leases(import))
+        check_finding(
+            import, FINDING_PROBLEM, "finished",
+            "an import into this cluster has already finished, and another would "
+            "change the TTLs of its leases. If no client uses this cluster yet, add --resume");
 }
 
 void record_check_none(struct import *import)

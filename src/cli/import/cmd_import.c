@@ -23,7 +23,7 @@ static const struct option flags[] = {
     {"source-password", OPTION_STRING, .env = "SYNOD_SOURCE_PASSWORD", .hint = "TEXT",
      .help = "like --password, for the source"},
     {"resume", OPTION_BOOL,
-     .help = "continue a finished import although this cluster has keys with leases"},
+     .help = "continue a finished import, if no client uses this cluster yet"},
     {"live", OPTION_BOOL,
      .help = "switch over while clients keep running behind `synod proxy --from-etcd`"},
     {"abort", OPTION_BOOL,
