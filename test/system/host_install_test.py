@@ -290,6 +290,16 @@ def quorum(s: Site) -> None:
         host.wait_active()
 
 
+def restart_loop(s: Site) -> None:
+    m1, m2, _ = s.hosts
+    for _ in range(3):
+        m1.install("--stop")
+        m1.install()
+        m1.wait_active()
+    write_program(m2.program, m2.program.read_bytes() + b"after a loop")
+    s.expect("planned restarts of another member only delay an install", m2.install(), 0, True)
+
+
 def moves(s: Site) -> None:
     m3 = s.hosts[2]
     s.expect("another cluster's m1 is refused", s.hosts[0].install(folder="other/m1"), 1, False, "--keep-data")
@@ -394,7 +404,7 @@ def test(run: Any) -> None:
     subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
     os.umask(0o022)
     site = Site(run)
-    for part in first_install, changes, kills, quorum, moves, archiver, restore:
+    for part in first_install, changes, kills, quorum, restart_loop, moves, archiver, restore:
         part(site)
     site.check.finish()
 

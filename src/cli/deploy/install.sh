@@ -316,12 +316,14 @@ ask() (
 )
 
 check_may_stop() {
-    deadline=$(($(date +%s) + 10))
+    began=$(date +%s) seconds=10
     while :; do
         status=0
         why=$(ask) || status=$?
         [ "$status" = 1 ] || break
-        [ "$(date +%s)" -lt "$deadline" ] || postponed=3
+        # Several rollouts in a row look like a restart loop, until that member has run for 90 s.
+        case $seconds,$why in 10,*"keeps restarting"*) seconds=100 && say "waiting up to $seconds s, because $why" ;; esac
+        [ "$(date +%s)" -lt $((began + seconds)) ] || postponed=3
         [ -z "$postponed" ] ||
             fail "$unit needs a restart, because $reason, but $why. Only the certificates were installed. Repair what" \
                 "'synod status' shows, and install again, as 'synod apply DIR --ssh' does. To accept an outage, add --force"
