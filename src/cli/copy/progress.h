@@ -30,6 +30,7 @@ struct import {
     bool recorded;   /* record_before_write has run */
     bool unrecorded; /* the target cannot keep a record */
     int64_t record;  /* the ID of its lease; 0: it has none */
+    bool superseded; /* that lease is gone */
     struct bytes path;
     struct bytes top; /* the same, or the first of its ancestors that the cluster lacks */
     uint64_t zxid;    /* the source's, as far as it is known */

@@ -45,9 +45,9 @@ static bool settle(struct import *import, const struct rpc_method *method, enum 
         return false;
     }
     import->code = code;
+    /* The usual advice after an unknown outcome is about a client's lease. */
     if (code == EXIT_CODE_IN_DOUBT && method->how_to_check != NULL)
-        session_print_error(import->session,
-                            status); /* the usual advice is about a client's lease */
+        session_print_error(import->session, status);
     else
         import_explain(import, method, code);
     return false;
@@ -185,13 +185,15 @@ static void record_begin(struct import *import)
 
 void record_before_write(struct import *import)
 {
-    if (!import->recorded)
+    if (!import->recorded) {
         record_begin(import);
-    else if (import->record != 0 && granted_ttl(import, import->record) != scope_ttl(import) &&
-             going(import))
+    } else if (import->record != 0 && granted_ttl(import, import->record) != scope_ttl(import) &&
+               going(import)) {
+        import->superseded = true;
         import_fail(import, EXIT_CODE_FAILED,
                     "another run has finished this import, or it was dismissed. This run stops, "
                     "because clients may be using the cluster");
+    }
 }
 
 void record_finish(struct import *import)

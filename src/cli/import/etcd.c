@@ -107,6 +107,7 @@ static void grant_leases(struct copier *c, struct session *side, bool held)
 static void switch_over(struct copier *c)
 {
     struct import *import = c->import;
+    record_before_write(import);
     catch_up(c);
     uint64_t written = import->written;
     uint64_t began = uv_hrtime();

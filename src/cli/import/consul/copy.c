@@ -499,7 +499,7 @@ static void run(struct copy *c)
         import_report(import, "copying", "The source has changed. Reading it again.\n");
     }
     verify(c);
-    if (!going(c))
+    if (!going(c) && !import->superseded)
         fputs("The import is incomplete. To finish it, run it again with --replace.\n", stderr);
     check_locks(import);
 }
