@@ -168,8 +168,8 @@ if(SYNOD_FUZZ)
     fuzz_wraps(cli_archive_fuzz SHA256 cli_archive_fail)
     fuzz_wraps(cli_sources_fuzz http_client_fetch import_fail uv_sleep)
     fuzz_wraps(cli_startup_fuzz fopen net_address_resolve res_search regcomp)
-    fuzz_wraps(cli_zookeeper_source_fuzz dial_open dial_send dial_close uv_run uv_sleep session_call import_prepare
-               survey_tree record_begin)
+    fuzz_wraps(cli_zookeeper_source_fuzz dial_open dial_send dial_close uv_run uv_sleep session_try import_prepare
+               survey_tree record_before_write)
     fuzz_wraps(front_etcd_grpc_fuzz monitor_set_limits monitor_report_backup)
     fuzz_wraps(proxy_relay_fuzz connect net_lookup_start clock_gettime front_open)
 else() # never built: it puts the files into compile_commands.json, for clang-tidy

@@ -19,10 +19,10 @@ __typeof__(dial_send) fake_send __asm__("__wrap_dial_send");
 __typeof__(dial_close) fake_close __asm__("__wrap_dial_close");
 __typeof__(uv_run) fake_run __asm__("__wrap_uv_run");
 __typeof__(uv_sleep) fake_sleep __asm__("__wrap_uv_sleep");
-__typeof__(session_call) fake_call __asm__("__wrap_session_call");
+__typeof__(session_try) fake_call __asm__("__wrap_session_try");
 __typeof__(import_prepare) fake_prepare __asm__("__wrap_import_prepare");
 __typeof__(survey_tree) fake_survey __asm__("__wrap_survey_tree");
-__typeof__(record_begin) fake_record __asm__("__wrap_record_begin");
+__typeof__(record_before_write) fake_record __asm__("__wrap_record_before_write");
 
 void fake_open(struct dial *dial, struct cli_host *host, const struct net_address *address,
                struct net_tls *tls)
