@@ -60,7 +60,7 @@ void mencius_enter_ballot(struct mencius *m)
     m->entered_ns = m->paxos.my.now;
     m->index = m->durable_upto = 0;
     m->lost = 0;
-    m->followed = m->claimed = false;
+    m->followed = m->claimed = m->slow_phase1 = false;
     memset(m->members, 0, sizeof m->members);
 }
 
@@ -132,6 +132,7 @@ static void mencius_on_message(void *engine, const struct input *input, struct e
     struct peer *peer = multipaxos_receive(p, input, &message, fx);
     if (peer == NULL)
         return;
+    mencius_note_rival(m, &message);
     if (!entitled(m, peer, &message))
         p->my.counters.dropped++;
     else if (message.kind == MENCIUS_SUGGEST)

@@ -106,6 +106,7 @@ void mencius_on_turn(struct mencius *m, uint16_t from, const struct multipaxos_m
                      struct effects *fx);
 void mencius_on_peer(void *engine, const struct input *input, struct effects *fx);
 void mencius_on_transfer(void *engine, const struct input *input, struct effects *fx);
+void mencius_note_rival(struct mencius *m, const struct multipaxos_message *message);
 void mencius_revocation_tick(struct mencius *m);
 void mencius_pump_barrier(struct mencius *m);
 void mencius_pump_claim(struct mencius *m, struct effects *fx);

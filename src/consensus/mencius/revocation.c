@@ -31,7 +31,18 @@ void mencius_pump_barrier(struct mencius *m)
     p->barrier = mencius_slot_of(m, p->my.index, last + 1) - 1;
     mencius_take_turn(m, p->barrier + 1);
     m->index = p->takeover_next;
-    m->slow_phase1 = local_passed(&p->my, m->entered_ns, 2 * p->my.config.election_ns);
+    m->slow_phase1 |= local_passed(&p->my, m->entered_ns, 2 * p->my.config.election_ns);
+}
+
+/* Another member leads in this round while this member's ballot still waits for the disk. The
+ * PREPARE cannot be withdrawn, and will depose that leader. */
+void mencius_note_rival(struct mencius *m, const struct multipaxos_message *message)
+{
+    const struct multipaxos *p = &m->paxos;
+    bool leads = message->kind == MESSAGE_ACCEPT || (message->flags & FLAG_LEADING) != 0;
+    if (leads && message->ballot.round == p->ballot.round &&
+        election_undeclared(&p->election, &p->my))
+        m->slow_phase1 = true;
 }
 
 /* --- Getting a turn -------------------------------------------------------------------------- */
@@ -137,7 +148,7 @@ static void revoke_if_held_up(struct mencius *m, struct effects *fx)
                 m->members[owner].unfit_ticks >= patience(&p->my);
     bool overdue = own->stuck_upto + 1 == slot && own->stuck_ticks > patience(&p->my);
     bool slow = m->slow_phase1 || (p->my.sick & p->my.self) != 0;
-    if ((gone || (overdue && !slow)) && local_suffice(&p->my, connected)) {
+    if (((gone && !m->slow_phase1) || (overdue && !slow)) && local_suffice(&p->my, connected)) {
         /* If the owner has delivered the slot, it is this member that lags. */
         bool waited = own->stuck_upto + 1 == slot && own->stuck_ticks > patience(&p->my) / 2;
         if (sick || (waited && p->my.peers[owner].delivered_upto < slot))
@@ -145,8 +156,8 @@ static void revoke_if_held_up(struct mencius *m, struct effects *fx)
         multipaxos_step_down(p);
         multipaxos_prepare(p, fx);
         mencius_enter_ballot(m);
-    } else if (overdue) {
-        multipaxos_give_way(p); /* to a member with better links to a phase 1 quorum */
+    } else if (overdue || (gone && m->slow_phase1)) {
+        multipaxos_give_way(p); /* to a member with a faster disk, or better links */
     }
 }
 

@@ -127,6 +127,27 @@ static void a_leader_that_cannot_revoke_gives_way(void **state)
     cluster_free(c);
 }
 
+/* The others elect a leader while the revocation waits for the old leader's disk. Its PREPARE then
+ * deposes the new leader, because its ballot is higher. That must not repeat at every crash. */
+static void a_leader_with_a_slow_disk_does_not_keep_deposing_its_successors(void **state)
+{
+    (void)state;
+    struct cluster *c = equidistant(5, quorum_majority(5));
+    cluster_transfer(c, 0, 5);
+    cluster_run_for(c, 500 * MS);
+    c->members[4].disk_delay_ns = 1600 * MS;
+    for (uint32_t crashes = 0; crashes < 2; crashes++) {
+        assert_int_equal(cluster_leader(c), 4);
+        cluster_crash(c, 0);
+        assert_true(cluster_propose(c, 1));
+        cluster_run_for(c, 8000 * MS);
+        cluster_restart(c, 0);
+        cluster_run_for(c, 4000 * MS);
+    }
+    assert_in_range(cluster_leader(c), 1, 3);
+    cluster_free(c);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -136,6 +157,7 @@ int main(void)
         cmocka_unit_test(a_silent_owner_holds_all_up_for_an_election_timeout),
         cmocka_unit_test(owners_that_miss_each_other_leave_their_slots_to_the_leader),
         cmocka_unit_test(a_leader_that_cannot_revoke_gives_way),
+        cmocka_unit_test(a_leader_with_a_slow_disk_does_not_keep_deposing_its_successors),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -63,6 +63,7 @@ static void host_written(struct cluster *c, uint32_t index, const struct effect 
 {
     struct cluster_member *m = &c->members[index];
     uint64_t time = c->now + cluster_random(c, c->options.disk_min_ns, c->options.disk_max_ns);
+    time += m->disk_delay_ns;
     if (time < m->durable_time)
         time = m->durable_time;
     m->durable_time = time;

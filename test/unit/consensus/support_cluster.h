@@ -45,9 +45,10 @@ struct cluster_member {
     struct engine_host host;
     bool alive;
     bool paused;
-    uint32_t boot;         /* events of an earlier life are dropped */
-    uint64_t durable_time; /* of the last record queued */
-    uint64_t log_from;     /* what is applied from here on came out of this log */
+    uint64_t disk_delay_ns; /* added to each sync */
+    uint32_t boot;          /* events of an earlier life are dropped */
+    uint64_t durable_time;  /* of the last record queued */
+    uint64_t log_from;      /* what is applied from here on came out of this log */
     uint64_t fetching_until;
     uint16_t fetched_from; /* in vain, as far as is known */
     enum role role;
