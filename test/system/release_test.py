@@ -15,12 +15,16 @@ STUB = """#!/bin/sh
 [ "$1" != --list ] || { seq -f CHANGED_%g 100; exec seq -f BUG_%g 100; }
 echo "$0 $*" >> build/calls
 echo "$SYNOD_TEST_SEED" >> build/seeds
+[ "$3" != system ] || echo "$5" | tr '|' '\\n' | sed -E 's/^[^ ]+ +//; s/(,all)?[$]$//; s/ +(--)?/./g' | while read -r name; do
+    case $name in "${FAILS:-none}"*) verdict='***Failed' ;; "${SKIPS:-none}"*) verdict='***Skipped' ;; *) verdict='   Passed' ;; esac
+    [ "$name" = "$UNREPORTED" ] || echo "1/1 Test #1: system.$name ...$verdict 0.01 sec"
+done
 case "$*" in *CHANGED_*) set -- CHANGED ;; *BUG_*) set -- OTHER ;; esac
 case "$*" in
 *"${FAILS:-none}"*) echo "1 passed, 1 failed, 0 skipped"; exit 1 ;;
 *"${INTERRUPTS:-none}"*) kill -INT 0 ;;
-*"${SKIPS_PART:-none}"*) echo "skipped system.$SKIPS_PART.flag: no library"; echo "2 passed, 0 failed, 1 skipped" ;;
-*"${SKIPS:-none}"*) echo "skipped system: it needs a tool"; echo "0 passed, 0 failed, 1 skipped" ;;
+*"${SKIPS_PART:-none}"*) echo "skipped system.$SKIPS_PART.real: no library"; echo "2 passed, 0 failed, 1 skipped" ;;
+*"${SKIPS:-none}"*) echo "skipped system.$SKIPS: it needs a tool"; echo "0 passed, 0 failed, 1 skipped" ;;
 *) echo "2 passed, 0 failed, 0 skipped" ;;
 esac
 """
@@ -88,9 +92,14 @@ def test(run):
     check.equal("a changed test is not green", release("--table")[:2], (1, 0))
     status, calls, text = release(SKIPS_PART="cited_test")
     check("only the stages with that test run again", calls == 4 and all(
-        row in text for row in (f"| evidence | {second} |", f"| test | {second} |", f"| system | {first} |", f"| asan | {first} |")), text)
+        row in text for row in (f"| evidence | {second}, {first} |", f"| test | {second} |", f"| system | {first} |", f"| asan | {first} |")), text)
     check("skipped evidence is not green, even if the rest has passed", status == 1 and "readiness.md was skipped" in text, text)
     check.equal("it runs again", release()[:2], (0, 1))
+    write(root / "test/system/helper.py", "changed")
+    commit()
+    check.equal("a test fails in a batch", release("evidence", FAILS="cited_test.real")[:2], (1, 1))
+    status = release("evidence", UNREPORTED="cited_test.real")[0]
+    check.equal("only that test runs again, and must be reported", (status, [selections()[1][line] for line in RUNS[-4:]]), (1, [0, 1, 0, 0]))
     write(root / "src/fix.c", "")
     commit()
     status, _, text = release("--table", "--keep")
