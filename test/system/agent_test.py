@@ -3,6 +3,7 @@
 import asyncio
 import concurrent.futures
 import contextlib
+import itertools
 import json
 import pathlib
 import re
@@ -348,12 +349,12 @@ def rollback(run, check):
         check("old and new members have agreed on the state", "Healthy" in Admin(run, member)("status"))
 
 
-async def simulate_agent(number, member, seconds):
-    """Sends what an idle agent sends."""
+async def simulate_agent(number, member, until):
+    """Sends what an idle agent sends. All stop together, because a node fails soon after its agent has stopped."""
     await asyncio.sleep(number * 0.003)
     reader, writer = await asyncio.open_connection("127.0.0.1", member.consul_port)
     renewal = ("PUT", "renew", json.dumps({"ID": str(uuid.uuid4())}))
-    for turn in range(seconds // 3):
+    for turn in itertools.takewhile(lambda _: time.monotonic() < until, itertools.count()):
         for method, name, body in [renewal] + [("GET", "contents", "")] * (turn % 10 == 0):
             writer.write(f"{method} /v1/synod/node/n{number}/v1/synod/{name} HTTP/1.1\r\nHost: localhost\r\n"
                          f"Content-Length: {len(body)}\r\n\r\n{body}".encode())
@@ -365,7 +366,8 @@ async def simulate_agent(number, member, seconds):
 
 def thousand(run, check):
     async def simulate():
-        await asyncio.gather(*(simulate_agent(number, made.members[number % 3], 300) for number in range(1000)))
+        until = time.monotonic() + 300
+        await asyncio.gather(*(simulate_agent(number, made.members[number % 3], until) for number in range(1000)))
     made = members(run, "thousand", 3)
     agent = Agent(made, "host").start()
     asyncio.run(simulate())

@@ -50,6 +50,7 @@ SORT_FIELDS = {1: "version", 2: "create_revision", 3: "mod_revision", 4: "value"
 LONGEST_STABLE_SORT = 12
 TXN_DEPTH = 3
 CATCH_UP_SECONDS = 0.1
+STARTED = time.monotonic()  # no lease is older
 
 
 class Side:
@@ -181,7 +182,7 @@ def normalise(method, request, reply):
         del reply.keys[:]
         reply.keys.extend(keys)
         if reply.TTL > 0:
-            assert reply.grantedTTL - 60 <= reply.TTL <= reply.grantedTTL, str(reply)
+            assert reply.grantedTTL - (time.monotonic() - STARTED) - 1 <= reply.TTL <= reply.grantedTTL, str(reply)
             reply.TTL = reply.grantedTTL
     elif method == "LeaseLeases":
         ids = sorted(lease.ID for lease in reply.leases)
