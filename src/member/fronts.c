@@ -85,10 +85,48 @@ static bool prepare_consul(struct local_member *m)
     return true;
 }
 
+static bool is_loopback(const struct net_address *address)
+{
+    struct sockaddr_storage found;
+    char host[NET_HOST_MAX];
+    return net_address_numeric(address, &found) &&
+           uv_ip_name((struct sockaddr *)&found, host, sizeof host) == 0 &&
+           (strncmp(host, "127.", 4) == 0 || strcmp(host, "::1") == 0);
+}
+
+/* The first port of --listen-redis-urls that clients of the advertised host may reach, or 0. */
+static uint16_t redis_port(const struct member_config *config, bool tls)
+{
+    struct net_address address;
+    bool remote = config->client_urls.count > 0 &&
+                  net_address_parse(config->client_urls.of[0], &address) == NULL &&
+                  !is_loopback(&address);
+    for (size_t i = 0; i < config->listen[LISTEN_REDIS].count; i++) {
+        if (net_address_parse_as(config->listen[LISTEN_REDIS].of[i], "redis", &address) == NULL &&
+            !address.local && address.tls == tls && !(remote && is_loopback(&address)))
+            return address.port;
+    }
+    return 0;
+}
+
+static void prepare_redis(struct local_member *m)
+{
+    struct net_address loopback = {0};
+    for (size_t i = m->config.listen[LISTEN_REDIS].count; i-- > 0;) {
+        struct net_address address;
+        if (net_address_parse_as(m->config.listen[LISTEN_REDIS].of[i], "redis", &address) == NULL &&
+            !address.local && !address.tls && is_loopback(&address))
+            loopback = address;
+    }
+    m->redis = redis_front_new(mem_system());
+    redis_front_set_ports(m->redis, redis_port(&m->config, false), redis_port(&m->config, true),
+                          &loopback);
+}
+
 bool fronts_prepare(struct local_member *m, struct real_world_config *world)
 {
     const struct string_list *listen = m->config.listen;
-    m->redis = redis_front_new(mem_system());
+    prepare_redis(m);
     if (listen[LISTEN_ZOOKEEPER].count > 0)
         m->zookeeper = zookeeper_front_new(mem_system(), &m->config.zookeeper);
     ensure(m->zookeeper != NULL || listen[LISTEN_ZOOKEEPER_ADMIN].count == 0);
@@ -189,15 +227,6 @@ bool fronts_open(struct local_member *m)
     return consul_front_open(m->consul, m->front, &m->error);
 }
 
-static bool is_loopback(const struct net_address *address)
-{
-    struct sockaddr_storage found;
-    char host[NET_HOST_MAX];
-    return net_address_numeric(address, &found) &&
-           uv_ip_name((struct sockaddr *)&found, host, sizeof host) == 0 &&
-           (strncmp(host, "127.", 4) == 0 || strcmp(host, "::1") == 0);
-}
-
 /* A URL of Synod's own API that other machines may reach without a certificate, or NULL. */
 static const char *exposed_url(const struct member_config *config)
 {
@@ -210,34 +239,6 @@ static const char *exposed_url(const struct member_config *config)
             return urls[i];
     }
     return NULL;
-}
-
-/* The first port of --listen-redis-urls that clients of the advertised host may reach, or 0. */
-static uint16_t redis_port(const struct member_config *config, bool tls)
-{
-    struct net_address address;
-    bool remote = config->client_urls.count > 0 &&
-                  net_address_parse(config->client_urls.of[0], &address) == NULL &&
-                  !is_loopback(&address);
-    for (size_t i = 0; i < config->listen[LISTEN_REDIS].count; i++) {
-        if (net_address_parse_as(config->listen[LISTEN_REDIS].of[i], "redis", &address) == NULL &&
-            !address.local && address.tls == tls && !(remote && is_loopback(&address)))
-            return address.port;
-    }
-    return 0;
-}
-
-static void start_redis(struct local_member *m)
-{
-    struct net_address loopback = {0};
-    for (size_t i = m->config.listen[LISTEN_REDIS].count; i-- > 0;) {
-        struct net_address address;
-        if (net_address_parse_as(m->config.listen[LISTEN_REDIS].of[i], "redis", &address) == NULL &&
-            !address.local && !address.tls && is_loopback(&address))
-            loopback = address;
-    }
-    redis_front_start(m->redis, m->front, redis_port(&m->config, false),
-                      redis_port(&m->config, true), &loopback);
 }
 
 /* Whether authentication is enabled is known only now. */
@@ -260,7 +261,7 @@ void fronts_ready(struct local_member *m)
                         "refusing ZooKeeper's clients until an import has finished: run `synod "
                         "import zookeeper`, or move version-2 out of dataDir and restart");
         consul_front_start(m->consul);
-        start_redis(m);
+        redis_front_start(m->redis, m->front);
     }
     for (uint32_t i = 0; i < m->listeners_count; i++) {
         char line[512];

@@ -91,15 +91,15 @@ def test(run):
     second = commit()
     check.equal("a changed test is not green", release("--table")[:2], (1, 0))
     status, calls, text = release(SKIPS_PART="cited_test")
-    check("only the stages with that test run again", calls == 4 and all(
-        row in text for row in (f"| evidence | {second}, {first} |", f"| test | {second} |", f"| system | {first} |", f"| asan | {first} |")), text)
+    rows = (f"| evidence | {second}, {first} |", f"| test | {second} |", f"| system | {first} |", f"| asan | {first} |")
+    check("only the stages with that test run again", calls == 4 and all(row in text for row in rows), text)
     check("skipped evidence is not green, even if the rest has passed", status == 1 and "readiness.md was skipped" in text, text)
     check.equal("it runs again", release()[:2], (0, 1))
     write(root / "test/system/helper.py", "changed")
     commit()
     check.equal("a test fails in a batch", release("evidence", FAILS="cited_test.real")[:2], (1, 1))
     status = release("evidence", UNREPORTED="cited_test.real")[0]
-    check.equal("only that test runs again, and must be reported", (status, [selections()[1][line] for line in RUNS[-4:]]), (1, [0, 1, 0, 0]))
+    check.equal("only it runs again, and must be reported", (status, [selections()[1][line] for line in RUNS[-4:]]), (1, [0, 1, 0, 0]))
     write(root / "src/fix.c", "")
     commit()
     status, _, text = release("--table", "--keep")

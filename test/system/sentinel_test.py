@@ -2,6 +2,7 @@
 """The members as Redis sentinels: what they announce, whose connections they close, and which port they name.
 With --control, their answers and notices are compared with those of a real Redis with three sentinels.
 """
+import contextlib
 import os
 import pathlib
 import re
@@ -176,6 +177,14 @@ def check_ports(check, run):
     made.make_leader(moved)
     cluster.wait_until("the others learn its new port", agree, 10)
     check.equal("plain clients get the client port", master(moved.client_port), moved.client_port)
+    made.stop()
+    start(moved)
+
+    def sentinels():
+        with contextlib.suppress(OSError):
+            answer = Client(ports[moved], tls=context)("SENTINEL sentinels m")
+            return isinstance(answer, list) and [answer]  # TRYAGAIN while it expects a leader
+    check.equal("a member that is not ready lists no port without TLS", cluster.wait_until("it answers", sentinels), [[]])
     made.stop()
 
 

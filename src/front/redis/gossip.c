@@ -135,7 +135,7 @@ void gossip_named(struct redis_front *front)
 uint16_t gossip_port(const struct redis_front *front, uint64_t member, bool tls)
 {
     const struct gossip *gossip = &front->sentinel.gossip;
-    if (member == gossip->own.member)
+    if (member == front_status(front->carrier)->member) /* also before gossip_start */
         return gossip->own.of[tls];
     for (size_t i = 0; i < MEMBERS_MAX; i++) {
         if (gossip->heard[i].member == member)

@@ -216,14 +216,19 @@ void sentinel_init(struct sentinel *sentinel)
     timer_init(&sentinel->timer, on_check);
 }
 
-void redis_front_start(struct front_protocol *protocol, struct front *carrier, uint16_t port,
-                       uint16_t tls_port, const struct net_address *loopback)
+void redis_front_set_ports(struct front_protocol *protocol, uint16_t port, uint16_t tls_port,
+                           const struct net_address *loopback)
+{
+    struct redis_front *front = container_of(protocol, struct redis_front, protocol);
+    front->sentinel.gossip.own = (struct redis_ports){.of = {port, tls_port}};
+    front->sentinel.loopback = *loopback;
+}
+
+void redis_front_start(struct front_protocol *protocol, struct front *carrier)
 {
     struct redis_front *front = container_of(protocol, struct redis_front, protocol);
     front->carrier = carrier;
     front->sentinel.running = true;
-    front->sentinel.gossip.own = (struct redis_ports){.of = {port, tls_port}};
-    front->sentinel.loopback = *loopback;
     gossip_start(front);
     tally_start(&front->tally, carrier);
     on_check(&front->sentinel.timer);

@@ -32,7 +32,7 @@ static bool address_of(const struct redis_front *front, const struct command_mem
     if (!tls && front->sentinel.gossip.own.of[tls] == 0 && front->sentinel.loopback.port != 0 &&
         front->carrier->config.tls != NULL) {
         *ret = front->sentinel.loopback;
-        return member->id == front->sentinel.gossip.own.member;
+        return member->id == front_status(front->carrier)->member;
     }
     uint16_t port = gossip_port(front, member->id, tls);
     ret->port = port != 0 ? port : ret->port;

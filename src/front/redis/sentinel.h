@@ -62,7 +62,7 @@ struct sentinel {
     struct master_name names[SENTINEL_NAMES];
     bool named;       /* clients were told that this member is the master, and may still be here */
     uint64_t move_ns; /* when their connections are closed; 0: not planned */
-    struct net_address loopback; /* see redis_front_start */
+    struct net_address loopback; /* see redis_front_set_ports */
     struct gossip gossip;
 };
 
