@@ -100,6 +100,9 @@ def test(run):
     check.equal("a test fails in a batch", release("evidence", FAILS="cited_test.real")[:2], (1, 1))
     status = release("evidence", UNREPORTED="cited_test.real")[0]
     check.equal("only it runs again, and must be reported", (status, [selections()[1][line] for line in RUNS[-4:]]), (1, [0, 1, 0, 0]))
+    write(root / "test/system/runs.txt", "\n".join(RUNS).replace("nightly cited_test --real", "slow cited_test --real"))
+    commit()
+    check("a failure does not outlive its line", "FAILED" not in release("evidence")[2])
     write(root / "src/fix.c", "")
     commit()
     status, _, text = release("--table", "--keep")
