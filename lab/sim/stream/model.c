@@ -178,6 +178,8 @@ static enum refusal add(struct stream_model *m, uint32_t stream, const struct st
     if (what->guards_count > 0 &&
         truth_living(truth_key(m->truth, what->guards[0].range.key)) == NULL)
         return REFUSAL_GUARD;
+    if (!s->exists)
+        return REFUSAL_NO_STREAM; /* where streams expire, clients set `no_create` */
     for (uint32_t i = 0; i < what->entries_count; i++)
         count += !is_repeat(m, stream, &what->entries[i]);
     if (limits->queue && count > 0 &&
@@ -190,9 +192,10 @@ static enum refusal add(struct stream_model *m, uint32_t stream, const struct st
         struct repeat_note *note = &m->repeats[job];
         bool fresh = !is_repeat(m, stream, e);
         if (fresh && what->delay_ms == 0) {
-            *note = (struct repeat_note){true, m->clock.now, 0, append(m, stream, e->fields)};
+            *note =
+                (struct repeat_note){true, stream, m->clock.now, 0, append(m, stream, e->fields)};
         } else if (fresh) {
-            *note = (struct repeat_note){true, m->clock.now, ++m->tokens, STREAM_ID_ZERO};
+            *note = (struct repeat_note){true, stream, m->clock.now, ++m->tokens, STREAM_ID_ZERO};
             m->delays[m->delays_count++] =
                 (struct delay_note){stream, note->at + what->delay_ms, note->token, job};
             s->delayed++;
@@ -232,6 +235,39 @@ static void end_delays(struct stream_model *m)
     }
 }
 
+/* Deletes the stream with its groups, delayed entries and repeat ids. */
+static void expire(struct stream_model *m, uint32_t stream)
+{
+    memset(m->streams[stream], 0, offsetof(struct stream_state, items));
+    for (uint32_t i = m->delays_count; i-- > 0;) {
+        if (m->delays[i].stream == stream)
+            m->delays[i] = m->delays[--m->delays_count];
+    }
+    for (uint32_t job = 0; job <= ITEMS_MAX; job++) {
+        if (m->repeats[job].stream == stream)
+            m->repeats[job] = (struct repeat_note){0};
+    }
+    fact_set(m, FACT(FACT_EXPIRED, m->slot, stream), m->ttl_ms[stream] + 1);
+}
+
+static enum refusal set_expiry(struct stream_model *m, uint32_t stream,
+                               const struct stream_expire *what)
+{
+    struct stream_state *s = m->streams[stream];
+    uint64_t left = s->expires == 0 ? STREAM_NEVER : s->expires - m->clock.now;
+    if (((what->conditions & EXPIRE_IF_UNSET) && s->expires != 0) ||
+        ((what->conditions & EXPIRE_IF_SET) && s->expires == 0) ||
+        ((what->conditions & EXPIRE_IF_LATER) && what->ms <= left) ||
+        ((what->conditions & EXPIRE_IF_EARLIER) && what->ms >= left))
+        return REFUSAL_GUARD;
+    m->ttl_ms[stream] = what->ms;
+    s->expires = what->ms == STREAM_NEVER ? 0 : m->clock.now + what->ms;
+    if (what->ms == 0)
+        expire(m, stream);
+    answer(m, 1);
+    return REFUSAL_NONE;
+}
+
 static void tick(struct stream_model *m, const struct stamp *stamp)
 {
     if (stamp->owner == 0)
@@ -241,6 +277,10 @@ static void tick(struct stream_model *m, const struct stamp *stamp)
         m->idle_takes = 0;
     m->clock = m->truth->clock;
     end_delays(m);
+    for (uint32_t i = 0; i < STREAMS; i++) {
+        if (m->streams[i]->expires != 0 && m->streams[i]->expires <= m->clock.now)
+            expire(m, i);
+    }
 }
 
 static void cut(struct stream_model *m, struct stream_state *s, const struct stream_cut *what)
@@ -498,6 +538,10 @@ static enum refusal carry_out(struct stream_model *m, enum command_kind kind,
 {
     uint32_t stream = index_of(c->name);
     struct group g = group_of(m, c->name, c->group);
+    bool needs_stream = kind != COMMAND_STREAM_ADD && kind != COMMAND_STREAM_TAKE &&
+                        kind != COMMAND_STREAM_CHANGE && kind != COMMAND_STREAM_BROADCAST;
+    if (needs_stream && !g.s->exists)
+        return REFUSAL_NO_STREAM;
     switch ((unsigned)kind) {
     case COMMAND_STREAM_ADD:
         return add(m, stream, &c->add);
@@ -517,10 +561,12 @@ static enum refusal carry_out(struct stream_model *m, enum command_kind kind,
                    ? change_group(&g, &c->group_change)
                    : REFUSAL_NO_GROUP;
     case COMMAND_STREAM_CHANGE:
-        answer(m, !m->made[stream]);
-        m->made[stream] = true;
+        answer(m, !g.s->exists);
+        g.s->exists = true;
         m->settings[stream] = c->change.settings;
         break;
+    case COMMAND_STREAM_EXPIRE:
+        return set_expiry(m, stream, &c->expire);
     default:
         fact_set(m, FACT(FACT_BROADCAST, hash_bytes(0, c->payload)), ++m->broadcasts);
     }

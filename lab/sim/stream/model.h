@@ -13,7 +13,7 @@
 
 enum {
     JOBS,         /* a queue; its first group sends dead letters, the second marks them */
-    TOPIC,        /* a trimmed topic; its second group has no visibility timeout */
+    TOPIC,        /* a trimmed topic; its second group has no visibility timeout; it may expire */
     DEAD_LETTERS, /* for dead letters; its length limit is 1 */
     STREAMS,
 };
@@ -59,6 +59,8 @@ struct item {
 };
 
 struct stream_state {
+    uint64_t exists;
+    uint64_t expires; /* on the log clock; 0: never */
     struct stream_id last;
     struct stream_id positions[GROUPS];
     uint64_t groups; /* a bit for each that exists */
@@ -72,6 +74,7 @@ struct stream_state {
 /* The record of a job's repeat id, by which a repeated publish is deduplicated. */
 struct repeat_note {
     bool known;
+    uint32_t stream;
     uint64_t at;
     uint64_t token; /* of its delay */
     struct stream_id id;
@@ -87,7 +90,6 @@ struct delay_note {
 struct stream_model {
     struct truth *truth;
     struct stream_state *streams[STREAMS];
-    bool made[STREAMS];
     struct stream_settings settings[STREAMS];
     struct group_settings group_settings[STREAMS][GROUPS];
     struct repeat_note repeats[ITEMS_MAX + 1]; /* by job */
@@ -101,6 +103,7 @@ struct stream_model {
     bool counted;    /* that slot's stamp was of the current clock epoch */
     uint64_t answer; /* hash of the answer that is being built */
     struct map facts;
+    uint64_t ttl_ms[STREAMS]; /* of the last EXPIRE that took effect */
     uint64_t broadcasts;
     uint64_t idle_takes; /* since the last delivery or new clock epoch */
 };
@@ -124,6 +127,8 @@ enum fact {
     FACT_TWICE,     /* job: it has two entries, which only `once` reports */
     FACT_LETTER,    /* job: it has a dead letter */
     FACT_RESULT,    /* id: its result was written */
+    FACT_TTL,       /* stream, time to live -> when a client first requested it */
+    FACT_EXPIRED,   /* slot, stream -> the time to live that has ended, plus 1 */
 };
 
 #define FACT(...)                                                                                  \

@@ -103,14 +103,17 @@ static void read_group(const struct keyspace *keys, const struct group_info *gro
     }
 }
 
-static void read_stream(const struct keyspace *keys, uint32_t index, struct stream_state *s)
+/* Returns the stream's number, or 0 if it does not exist. */
+static uint64_t read_stream(const struct keyspace *keys, uint32_t index, struct stream_state *s)
 {
     struct stream_entry entries[ITEMS_MAX];
     struct stream_info stream;
     struct group_info group;
     memset(s, 0, offsetof(struct stream_state, items));
     if (!streams_find(keys, model_name(index), &stream))
-        return;
+        return 0;
+    s->exists = true;
+    s->expires = stream.expires_ms;
     s->last = stream.last;
     s->length = stream.length;
     s->delayed = stream.delayed;
@@ -123,6 +126,7 @@ static void read_stream(const struct keyspace *keys, uint32_t index, struct stre
         if (streams_group(keys, &stream, model_name(i), &group))
             read_group(keys, &group, i, s);
     }
+    return stream.number;
 }
 
 static bool same(const struct stream_state *a, const struct stream_state *b)
@@ -234,10 +238,38 @@ static void check_past(struct stream_oracle *o, uint32_t stream)
                    fact_get(o->model, FACT(FACT_CUT, stream, was->id.ms, was->id.seq)),
                "job", "entry %" PRIu64 " is lost", was->content.job);
         for (struct published *p = o->published; p < o->published + o->published_count; p++) {
-            if (stream == TOPIC && stream_id_compare(p->id, was->id) == 0)
+            if (stream == TOPIC && p->gone == 0 && stream_id_compare(p->id, was->id) == 0)
                 p->gone = o->slot;
         }
     }
+}
+
+/* The stream was deleted in this slot. The model says which time to live has ended, and true time
+ * must confirm it. The previous state is then cleared, because a new stream of the same name may
+ * use the same ids again. */
+static void check_expired(struct stream_oracle *o, uint32_t stream)
+{
+    struct stream_model *m = o->model;
+    struct stream_state *s = o->before[stream];
+    uint64_t expired = fact_get(m, FACT(FACT_EXPIRED, o->slot, stream));
+    demand(o, expired != 0, "job", "stream %u is deleted at slot %" PRIu64 ", where it is not due",
+           stream, o->slot);
+    uint64_t ms = expired == 0 ? 0 : expired - 1;
+    uint64_t lived_ns = sim_now(o->sim) - fact_get(m, FACT(FACT_TTL, stream, ms));
+    demand(o, drifted(o, lived_ns, 1) + ROUNDING_NS >= (int64_t)(ms * MILLISECOND), "job",
+           "stream %u expires after %" PRIu64 " ns of its %" PRIu64 " ms", stream, lived_ns, ms);
+    for (const struct item *was = s->items; was < s->items + s->count; was++) {
+        for (uint32_t g = 0; g < GROUPS; g++) {
+            if (was->assignments[g].token != 0)
+                fact_set(m, FACT(FACT_VOID, was->assignments[g].token), o->slot);
+        }
+    }
+    for (struct published *p = o->published; p < o->published + o->published_count; p++) {
+        if (stream == TOPIC && p->gone == 0)
+            p->gone = o->slot;
+    }
+    memset(s, 0, offsetof(struct stream_state, items));
+    o->changed_ns = sim_now(o->sim);
 }
 
 void stream_oracle_applied(struct stream_oracle *o, const struct machine *machine)
@@ -253,7 +285,12 @@ void stream_oracle_applied(struct stream_oracle *o, const struct machine *machin
         struct stream_state *spare = o->before[i];
         o->before[i] = o->states[i];
         o->states[i] = spare;
-        read_stream(machine_keyspace(machine, KEYSPACE_STREAMS), i, spare);
+        uint64_t number = read_stream(machine_keyspace(machine, KEYSPACE_STREAMS), i, spare);
+        if (o->numbers[i] != 0 && o->numbers[i] != number)
+            check_expired(o, i);
+        o->numbers[i] = number;
+        demand(o, spare->expires == 0 || spare->expires > machine_clock(machine)->now, "again",
+               "stream %u outlives its expiry at slot %" PRIu64, i, o->slot);
         if (same(o->before[i], spare) && !letters)
             continue;
         letters |= i == DEAD_LETTERS;
@@ -331,5 +368,5 @@ bool stream_oracle_drained(const struct stream_oracle *o)
         if (item_open(s, item, 0))
             return false;
     }
-    return s->delayed == 0 && o->states[TOPIC]->delayed == 0;
+    return s->delayed == 0 && o->states[TOPIC]->delayed == 0 && o->states[TOPIC]->expires == 0;
 }

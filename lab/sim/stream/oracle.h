@@ -4,11 +4,13 @@
  * and answers, and the changes in a member's state from one slot to the next.
  *
  * - job: an entry stays until a client settles or deletes it, a limit trims it, or it becomes a
- *   dead letter. It is never both a dead letter and still in its group.
+ *   dead letter. It is never both a dead letter and still in its group. A stream stays until its
+ *   time to live has passed, both on the log clock and in true time since the request, less drift.
  * - held: no entry is held by two consumers. The log clock never runs ahead of true time. An old
  *   token settles nothing.
  * - again: the log clock keeps pace. An unsettled entry is redelivered, no more often than allowed.
- *   A job has at most one dead letter. No member sends fruitless TAKEs without end.
+ *   A job has at most one dead letter. No member sends fruitless TAKEs without end. No stream
+ *   outlives its expiry on the log clock.
  * - order: ids increase. Readers miss only deleted entries. Subscribers get messages in log order.
  * - once: a repeat id gives one entry. A job has one result if and only if it was settled.
  * - moment: a write happens within the uncertainty of its commit timestamp, which has passed on
@@ -35,7 +37,8 @@ struct stream_oracle {
     uint64_t slot;                        /* the last that was examined */
     struct stream_state *states[STREAMS]; /* a member's state after it */
     struct stream_state *before[STREAMS]; /* the previous state */
-    uint64_t token;                       /* the highest token in earlier states */
+    uint64_t numbers[STREAMS]; /* in `states`; a recreated stream has a new one; 0: none */
+    uint64_t token;            /* the highest token in earlier states */
     uint64_t clock;
     uint64_t proposed_ns; /* of the last stamped batch, and by whom */
     uint64_t proposer;
@@ -64,7 +67,8 @@ void stream_oracle_settled(struct stream_oracle *o, struct machine *machine,
 /* The entry after `after` that a reader of the topic must get from a member at `slot`, or NULL. */
 const struct published *stream_oracle_next(const struct stream_oracle *o, uint64_t slot,
                                            struct stream_id after);
-/* True if the queue has nothing left for waiting consumers, now or after a delay. */
+/* True if the queue has nothing left for waiting consumers, now or after a delay, and the topic has
+ * no timer left. */
 bool stream_oracle_drained(const struct stream_oracle *o);
 
 #endif
