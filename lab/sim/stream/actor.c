@@ -11,6 +11,8 @@
 #include "machine/service.h"
 
 #define DRAW_STREAM 20u
+#define DRAW_EXPIRY 22u
+#define EXPIRY_PERCENT 25u /* of the runs with stream clients */
 /* Allows for the visibility timeout, the longest delay and a change of leader, and also for a batch
  * that was lost before the cluster was healed and is resent with exponential backoff. */
 #define DRAIN_NS (40 * WORKLOAD_S)
@@ -32,7 +34,8 @@ static void wake_in(struct actor *a, uint64_t ns)
 static void think(struct actor *a)
 {
     struct stream_clients *c = a->all;
-    uint64_t mean_ms = c->made_ns == 0 && a->index == 0 ? 10 : a->role == &worker_role ? 60 : 250;
+    bool often = a->role == &worker_role || a->role == &expirer_role;
+    uint64_t mean_ms = c->made_ns == 0 && a->index == 0 ? 10 : often ? 60 : 250;
     a->busy = false;
     wake_in(a, draw_exponential(&c->prng, mean_ms * WORKLOAD_MS));
 }
@@ -56,8 +59,8 @@ static void on_done(struct request *request, enum status status, const struct re
     if (kind == 0 || kind == COMMAND_STREAM_TAKE)
         return;
     ensure(result != NULL);
-    /* Below that version, the model skips the command, and the answer comes from a trial. */
-    if (machine_era(machine)->cluster_version < CLOCK_CLUSTER_VERSION)
+    /* Below its cluster version, the model skips the command, and the answer comes from a trial. */
+    if (machine_era(machine)->cluster_version < command_cluster_version(&a->command))
         demand(o,
                refusal != REFUSAL_NONE ||
                    STREAM_RESULT(result)->ids_count + STREAM_RESULT(result)->count == 0,
@@ -116,10 +119,10 @@ static bool drains(struct actor *a)
         a->alarm++;
         return false;
     }
-    demand(o,
-           stream_oracle_drained(o) || now - c->stopped_ns < DRAIN_NS ||
-               now - o->changed_ns < DRAIN_NS,
-           "again", "a worker waits at member %u for jobs that do not come", a->member + 1);
+    bool overdue = now - c->stopped_ns >= DRAIN_NS && now - o->changed_ns >= DRAIN_NS;
+    demand(o, !overdue || o->states[TOPIC]->expires == 0, "again", "the topic does not expire");
+    demand(o, !overdue || stream_oracle_drained(o), "again",
+           "a worker waits at member %u for jobs that do not come", a->member + 1);
     if (!a->busy || a->asked_ns < c->stopped_ns || !sim_belongs(o->sim, a->member))
         return true;
     wake_in(a, WORKLOAD_S);
@@ -187,12 +190,16 @@ static void *start(struct workload *w)
     c->w = w;
     c->oracle = stream_oracle_new(w->oracle);
     c->prng = draw_stream(w->options->seed, DRAW_STREAM);
-    c->count =
+    struct prng own = draw_stream(w->options->seed, DRAW_EXPIRY);
+    c->expiry = draw_percent(&own, EXPIRY_PERCENT);
+    uint32_t regular =
         w->options->stream_clients > LAST_WORKER ? w->options->stream_clients : LAST_WORKER + 1;
+    c->count = regular + c->expiry;
     c->actors = mem_zero(w->mem, c->count * sizeof *c->actors);
     draw_settings(c);
     for (uint32_t i = 0; i < c->count; i++) {
-        c->actors[i] = (struct actor){.all = c, .role = roles[i], .index = i};
+        c->actors[i] =
+            (struct actor){.all = c, .role = i < regular ? roles[i] : &expirer_role, .index = i};
         think(&c->actors[i]);
     }
     return c;

@@ -23,7 +23,7 @@ struct actor_role {
 };
 
 extern const struct actor_role operator_role, publisher_role, worker_role, reader_role,
-    subscriber_role, historian_role;
+    subscriber_role, historian_role, expirer_role;
 
 struct actor {
     struct stream_clients *all;
@@ -70,6 +70,7 @@ struct stream_clients {
     struct prng prng;
     struct actor *actors;
     uint32_t count;
+    bool expiry; /* the run has an additional actor, which sends EXPIRE */
     struct stream_settings settings[STREAMS];
     struct group_settings groups[STREAMS][GROUPS];
     uint32_t made;    /* the streams, then a group; other actors wait for all of them */

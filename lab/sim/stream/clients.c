@@ -1,6 +1,6 @@
 /*
  * The roles of the simulated stream clients (actor.h): the requests of each, and its checks of the
- * answers. The roles are operator, publisher, worker, reader, subscriber and historian.
+ * answers. The roles are operator, expirer, publisher, worker, reader, subscriber and historian.
  */
 #include "machine/service.h"
 #include "sim/stream/actor.h"
@@ -60,6 +60,12 @@ static void change_group(struct actor *a, enum group_verb verb)
     change->consumer = model_name(between(a, 2, 3));
 }
 
+static void create_stream(struct actor *a)
+{
+    begin(a, COMMAND_STREAM_CHANGE)->change =
+        (struct stream_change){.verb = STREAM_CREATE, .settings = a->all->settings[a->stream]};
+}
+
 static void operate(struct actor *a)
 {
     struct stream_clients *c = a->all;
@@ -68,8 +74,7 @@ static void operate(struct actor *a)
     pick_entry(a);
     if (c->made < STREAMS) {
         a->stream = c->made;
-        begin(a, COMMAND_STREAM_CHANGE)->change =
-            (struct stream_change){.verb = STREAM_CREATE, .settings = c->settings[a->stream]};
+        create_stream(a);
     } else if (c->made_ns == 0) {
         a->stream = JOBS;
         a->group = 0;
@@ -102,6 +107,41 @@ static void operated(struct actor *a, struct machine *machine, const struct resu
 
 const struct actor_role operator_role = {operate, operated};
 
+/* --- The expirer sets, changes and clears expiries, and recreates the topic ------------------ */
+
+#define DAY_MS UINT64_C(86400000)
+
+/* Only the topic reaches its expiry. The other streams get one that is later than the end of any
+ * run, so the oracles of jobs need no exception. */
+static void draw_expire(struct actor *a)
+{
+    static const uint32_t conditions[] = {EXPIRE_IF_UNSET, EXPIRE_IF_SET, EXPIRE_IF_LATER,
+                                          EXPIRE_IF_EARLIER, EXPIRE_IF_SET | EXPIRE_IF_EARLIER};
+    struct stream_oracle *o = a->all->oracle;
+    struct stream_expire *what = &begin(a, COMMAND_STREAM_EXPIRE)->expire;
+    if (chance(a, 40))
+        what->conditions = conditions[between(a, 0, COUNT_OF(conditions) - 1)];
+    if (chance(a, 25))
+        what->ms = STREAM_NEVER;
+    else if (a->stream != TOPIC)
+        what->ms = DAY_MS + between(a, 0, 2000);
+    else
+        what->ms = chance(a, 3) ? 0 : draw_logarithmic(&a->all->prng, 20, 3000);
+    fact_set(o->model, FACT(FACT_TTL, a->stream, what->ms), sim_now(o->sim));
+}
+
+static void expire(struct actor *a)
+{
+    a->stream = chance(a, 60) ? TOPIC : between(a, 0, STREAMS - 1);
+    if (!a->all->oracle->states[a->stream]->exists && chance(a, 80))
+        create_stream(a);
+    else
+        draw_expire(a);
+    submit(a);
+}
+
+const struct actor_role expirer_role = {expire, NULL};
+
 /* --- Publishers ------------------------------------------------------------------------------ */
 
 static void draw_add(struct actor *a)
@@ -112,6 +152,7 @@ static void draw_add(struct actor *a)
     struct stream_add *add = &begin(a, COMMAND_STREAM_ADD)->add;
     *add = (struct stream_add){
         .entries = a->entries, .producer = model_name(a->index), .guards = &a->guard};
+    add->no_create = c->expiry; /* the expirer recreates the topic, with its settings */
     add->entries_count = between(a, 1, ACTOR_BATCH);
     for (uint32_t i = 0; i < add->entries_count; i++) {
         a->entries[i].fields = job_fields(&c->w->arena, ++c->jobs);
