@@ -89,6 +89,9 @@ struct slow_entry {
 
 /* The longest silence since its last message that a peer of this engine is allowed now, or 0. */
 uint64_t engine_excused_silence(const void *engine);
+/* The last time at which a phase 2 quorum was heard, of members that hear this one; 0 if there is
+ * none. This member counts as heard `now`. */
+uint64_t engine_quorum_heard(const void *engine, uint64_t now);
 
 struct input {
     enum input_kind kind;
@@ -100,6 +103,7 @@ struct input {
     uint8_t type;
     struct slow_entry slow; /* on any input */
     member_set sick;        /* on any input: a hint that these members are too slow to wait for */
+    member_set slow_disks;  /* on any input: a hint that the syncs of these members take long */
     struct lsn lsn;
     uint64_t slot;
     uint64_t token;

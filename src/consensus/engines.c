@@ -30,6 +30,7 @@ static bool note_input(struct local *my, const struct input *input)
     struct peer *peer = of_peer ? local_peer(my, input->from) : NULL;
     my->again = false;
     my->sick = input->sick;
+    my->slow_disks = input->slow_disks;
     if (input->slow.allowance_ns > 0)
         peers_excuse(my, &input->slow, input->now);
     local_advance(my, input->now);
@@ -68,6 +69,16 @@ static bool note_input(struct local *my, const struct input *input)
 uint64_t engine_excused_silence(const void *engine)
 {
     return peers_excused_silence(engine);
+}
+
+uint64_t engine_quorum_heard(const void *engine, uint64_t now)
+{
+    const struct local *my = engine;
+    uint64_t heard[MEMBERS_MAX] = {0};
+    heard[my->index] = now;
+    peers_each (peer, my)
+        heard[peer->index] = peer->hears_us ? peer->heard_ns : 0;
+    return local_quorum_slot(my, heard);
 }
 
 void engine_step(const struct engine_ops *ops, void *engine, const struct input *input,

@@ -11,7 +11,6 @@ enum replica_notice {
     NOTICE_AFTER_SNAPSHOT,  /* it has: any state may have changed, without an event */
     NOTICE_LESSOR_CHANGED,
     NOTICE_ROUTE_CHANGED, /* messages to the leader or the lessor may have been lost */
-    NOTICE_BLOCKED,       /* a slow apply has ended: replica_blocked_ns has grown */
 };
 
 /* Hooks may submit requests, which are only collected. They never run the engine. */
@@ -42,8 +41,11 @@ uint16_t replica_node(const struct replica *replica);
 void replica_log(const struct replica *replica, enum log_level level, const char *message);
 uint64_t replica_election_timeout(const struct replica *replica);
 uint64_t replica_request_timeout(const struct replica *replica);
-/* The total time by which this member's slow applies have postponed expiries. */
-uint64_t replica_blocked_ns(const struct replica *replica);
+/* A monotonic clock that stops while clients cannot renew their leases and sessions. */
+uint64_t replica_service_time(const struct replica *replica);
+/* When that clock reaches `service_ns`, by replica_now; TIME_NEVER if it would stop before. It
+ * continues only in a loop iteration, after which deadlines are computed again. */
+uint64_t replica_service_wake(const struct replica *replica, uint64_t service_ns);
 /* Why this member cannot serve requests now; OK if it can. */
 enum status replica_serving(const struct replica *replica);
 /* True once it has caught up with a leader for the first time. */

@@ -54,7 +54,6 @@ struct replica {
     uint64_t leaderless_since; /* 0: there is a leader */
     uint64_t claimed;          /* the LSN of the engine's last record, or of the replayed log */
     struct snapshot_mark mark; /* the engine's mark for the last applied slot */
-    uint64_t blocked_ns;       /* by which slow applies have postponed expiries */
     uint64_t apply_began_ns;   /* of the entry that is being applied */
     bool booting;
     bool started;
@@ -77,6 +76,7 @@ struct replica {
     bool quorum_disks_full;        /* storage/: no quorum of peers has disk space */
     struct snapshot_info snapshot; /* catchup/, storage/ at boot: the newest published one */
     member_set sick;               /* health/: members that are much slower than another voter */
+    member_set slow_disks;         /* health/: members that have recently waited long for a sync */
     uint16_t lessor_node;          /* membership/: according to the log; NODE_NONE: none yet */
     uint64_t lessor_round;
     struct replica_counts counts; /* any part */
@@ -105,6 +105,7 @@ struct replica {
     struct catchup *catchup;
     struct cluster_version *version;
     struct admission *admission;
+    struct service_time *service_time;
     struct log_clock *log_clock;
     struct probes *probes;
     struct health *health;

@@ -38,6 +38,7 @@ struct peer {
     uint64_t round_trip_ns;
     uint64_t distance_ns; /* the round trip without queueing: the last sample, if that is shorter */
     bool gap_ignored;     /* the gap before its next message is no delay of its own */
+    bool replaced;        /* it was replaced as the leader, and has been silent since */
     struct delays delays;
     uint32_t allowances_count;
     struct allowance allowances[ALLOWANCES_MAX]; /* for slots above applied_upto, oldest first */
@@ -49,7 +50,8 @@ struct local {
     member_set self;
     member_set everybody;
     member_set voters;
-    member_set sick; /* too slow to wait for, according to the last input */
+    member_set sick;       /* too slow to wait for, according to the last input */
+    member_set slow_disks; /* likewise: their syncs take long */
     uint64_t now;
     struct lsn durable;
     bool started;
@@ -59,7 +61,8 @@ struct local {
     uint64_t told_upto; /* the highest slot that any leader reported as chosen */
     struct peer peers[MEMBERS_MAX]; /* by member index */
     struct engine_counters counters;
-    uint64_t resumed_ns; /* when the last stall of this member ended; 0: there was none */
+    uint64_t resumed_ns;  /* when the last stall of this member ended; 0: there was none */
+    struct delays pauses; /* of leaders that were replaced for them */
 };
 
 /* Notes that a leader reports everything up to `upto` as chosen. Every leader of a higher ballot
@@ -118,6 +121,8 @@ bool peer_backlogged(const struct local *my, const struct peer *peer);
 bool peer_arriving(const struct local *my, const struct peer *peer);
 /* The members that are reachable in both directions, including this one. */
 member_set peers_connected(const struct local *my);
+/* True if the connected members are a quorum, but only with one of these slow disks. */
+bool peers_need_slow_disk(const struct local *my, member_set among);
 /* True if the peer may be sent an extra heartbeat now. At most one per quarter interval. */
 bool peer_may_ping(struct local *my, struct peer *peer);
 /* Round-trip measurement. A heartbeat carries the sender's clock (`stamp`), and the receiver's last

@@ -5,7 +5,7 @@
  * proposes one occasionally, because the time since the last TICK is lost when the leader fails.
  *
  * Invariant: all stamps of one clock epoch count from the instant at which its first
- * stamp was applied here, without the time of slow applies and stalls. */
+ * stamp was applied here, in service time (service_time.c). */
 #include "replica/clock/clock.h"
 
 /* Without a timer, TICKs are an eighth of the idle time apart, within these bounds. */
@@ -14,6 +14,7 @@
 #define TICK_AGAIN_NS (100 * MILLISECOND)
 #define WAIT_MS_MAX (3 * (uint64_t)UINT16_MAX)
 
+/* The times of observations and stamps are in service time. */
 struct log_clock {
     struct replica *replica;
     uint64_t owner;    /* this member's ID as clock owner; 0: none drawn for this leadership yet */
@@ -22,7 +23,7 @@ struct log_clock {
     uint64_t seen;     /* the log's time, as last observed */
     uint64_t seen_ns;  /* when that time or the epoch last changed */
     uint64_t used_ns;  /* when a client's batch was last stamped */
-    uint64_t tick_ns;  /* no TICK before */
+    uint64_t tick_ns;  /* no TICK before, by replica_now */
     struct request tick;
     struct list waits; /* for the wall clock, ordered by request.until in milliseconds */
 };
@@ -32,7 +33,6 @@ void log_clock_init(struct replica *r)
     r->log_clock = arena_zero(&r->parts, sizeof *r->log_clock);
     r->log_clock->replica = r;
     list_init(&r->log_clock->waits);
-    r->log_clock->seen_ns = replica_now(r);
 }
 
 void log_clock_stop(struct replica *r)
@@ -46,14 +46,7 @@ void log_clock_stop(struct replica *r)
 void log_clock_on_leadership(struct replica *r)
 {
     r->log_clock->owner = 0;
-    r->log_clock->used_ns = replica_now(r);
-}
-
-/* Clients could not renew their sessions meanwhile. A lower stamp never turns the clock back. */
-void log_clock_on_blocked(struct replica *r, uint64_t ns)
-{
-    r->log_clock->epoch_ns = min_u64(r->log_clock->epoch_ns + ns, replica_now(r));
-    r->log_clock->seen_ns = min_u64(r->log_clock->seen_ns + ns, replica_now(r));
+    r->log_clock->used_ns = replica_service_time(r);
 }
 
 static void observe(struct replica *r, uint64_t now)
@@ -74,7 +67,7 @@ struct blob *log_clock_stamp(struct replica *r, struct blob *entry)
     size_t index = stamp_offset(blob_bytes(entry));
     if (index == 0 || !replica_check_entry(r, entry))
         return blob_keep(entry);
-    uint64_t now = replica_now(r);
+    uint64_t now = replica_service_time(r);
     observe(r, now);
     if (t->owner == 0)
         t->owner = replica_random(r) | 1;
@@ -91,7 +84,7 @@ uint64_t replica_log_time(const struct replica *r)
     const struct log_clock *t = r->log_clock;
     const struct clock *clock = machine_clock(r->machine);
     bool seen = clock->epoch == t->epoch && clock->now == t->seen;
-    return clock->now + (seen ? (replica_now(r) - t->seen_ns) / MILLISECOND : 0);
+    return clock->now + (seen ? (replica_service_time(r) - t->seen_ns) / MILLISECOND : 0);
 }
 
 static uint64_t tick_at(const struct replica *r)
@@ -107,7 +100,7 @@ static uint64_t tick_at(const struct replica *r)
     pause = min_u64(max_u64(pause, IDLE_NS_MIN), IDLE_NS_MAX);
     if (due - t->seen < pause / MILLISECOND)
         pause = (due - t->seen) * MILLISECOND;
-    return max_u64(t->seen_ns + pause, t->tick_ns);
+    return max_u64(replica_service_wake(r, t->seen_ns + pause), t->tick_ns);
 }
 
 static void on_ticked(struct request *request, enum status status, const struct result *result)
@@ -172,7 +165,7 @@ void log_clock_tick(struct replica *r, uint64_t now)
 {
     struct log_clock *t = r->log_clock;
     struct request *request;
-    observe(r, now);
+    observe(r, replica_service_time(r));
     if (tick_at(r) <= now) {
         request_init(&t->tick, on_ticked);
         submit_tick(r, &t->tick);

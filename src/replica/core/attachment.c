@@ -39,11 +39,6 @@ uint64_t replica_request_timeout(const struct replica *r)
     return r->request_timeout_ns;
 }
 
-uint64_t replica_blocked_ns(const struct replica *r)
-{
-    return r->blocked_ns;
-}
-
 bool replica_ready(const struct replica *r)
 {
     return r->ready;

@@ -142,7 +142,6 @@ static void arm_at(struct replica *r, uint64_t wake)
     wake = min_u64(wake, discard_wake(r));
     if (r->loop->stop_deadline != 0)
         wake = min_u64(wake, r->loop->stop_deadline);
-    r->loop->slow.wake_ns = wake;
     if (wake != r->loop->armed) {
         r->loop->armed = wake;
         r->world->ops->arm(r->world, wake);
@@ -195,7 +194,7 @@ void replica_iterate(void *owner)
         iterate_installing(r, now);
         return;
     }
-    slow_check_stall(r, now);
+    service_time_tick(r, now);
     voter_tick(r, now);
     if (r->failed)
         return;

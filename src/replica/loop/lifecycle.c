@@ -159,6 +159,7 @@ static void init_parts(struct replica *r)
     proposals_init(r);
     version_init(r);
     admission_init(r);
+    service_time_init(r);
     log_clock_init(r);
     discovery_init(r);
     peers_init(r);

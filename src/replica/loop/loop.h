@@ -29,14 +29,6 @@ struct slow {
     uint64_t last_slot;        /* the highest accepted slot whose entry is slow to apply */
     uint64_t first_slot;       /* the first slow entry of the current backlog */
     uint64_t applying_ns;      /* spent in the applies of the current step */
-    uint64_t credit_used_ns;   /* of the credit that postpones expiries */
-    uint64_t credit_used_at;   /* when it was last used, without the time credited before */
-    uint64_t credited_ns;      /* in total */
-    uint64_t wake_ns;          /* when the next loop iteration was due */
-    uint64_t iterated_ns;      /* when the last one began */
-    uint64_t checked_ns;       /* when a stall was last looked for */
-    uint64_t checked_slot;     /* applied by then */
-    uint64_t progress_ns;      /* when a slot was last applied, or none waited */
     struct slow_entry pending; /* for the engine's next input */
 };
 
@@ -83,8 +75,6 @@ void slow_excuse_peers(struct replica *r);
 bool slow_may_block(const struct replica *r, const struct effects *fx);
 /* If the step's applies took long, postpones the timeouts that ran meanwhile. */
 void slow_after_step(struct replica *r);
-/* Stops the log's clock for the time in which this leader has stalled. Call it before stamping. */
-void slow_check_stall(struct replica *r, uint64_t now);
 
 /* --- step.c: stepping the engine and executing its effects ------------------------------------ */
 

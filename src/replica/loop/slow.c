@@ -2,15 +2,11 @@
  * keys. Every member is then silent for a while, although none has failed.
  *
  * A member that accepts such an entry tells its engine how long the peers may be silent. A member
- * that was blocked does not count that time against its peers, its disk or its clients.
+ * that was blocked does not count that time against its peers or its disk.
  *
- * A leader that was paused, or could commit nothing, stops the log's clock in the same way, because
- * no client could renew a session meanwhile.
- *
- * Invariant: this only postpones suspicions and expiries. Read leases count real time. */
+ * Invariant: this only postpones suspicions. Read leases count real time. */
 #include "replica/loop/loop.h"
 
-#include "replica/clock/clock.h"
 #include "replica/health/health.h"
 
 /* 20 times what deleting a key takes on an idle core. */
@@ -21,15 +17,6 @@
 #define BLOCKED_MIN_NS (100 * MILLISECOND)
 /* Peers may take this many times as long as this member did, whatever the estimate was. */
 #define PEER_FACTOR 2u
-/* Clients renew between steps, so a shorter step postpones no expiry. */
-#define CREDIT_MIN_NS (500 * MILLISECOND)
-/* Longer steps draw on a credit of this size, which regains a tenth of all uncredited time. So an
- * expiry is late by at most 60 s plus a tenth of its timeout. */
-#define CREDIT_MAX_NS (60 * SECOND)
-#define CREDIT_REGAIN_DIVISOR 10u
-/* A leader has stalled if its timer is this late, or if its entries have waited this long. */
-#define STALL_NS SECOND
-#define STALL_CHECK_NS (100 * MILLISECOND)
 
 static void expect_silence(struct replica *r, uint64_t slot, uint64_t ns)
 {
@@ -89,41 +76,6 @@ bool slow_may_block(const struct replica *r, const struct effects *fx)
     return false;
 }
 
-/* Returns the time that was credited. */
-static uint64_t stop_log_clock(struct replica *r, uint64_t took)
-{
-    struct slow *slow = &r->loop->slow;
-    uint64_t began = replica_now(r) - took - slow->credited_ns;
-    uint64_t regained = (began - min_u64(began, slow->credit_used_at)) / CREDIT_REGAIN_DIVISOR;
-    uint64_t used = slow->credit_used_ns - min_u64(slow->credit_used_ns, regained);
-    uint64_t credit = min_u64(took, CREDIT_MAX_NS - used);
-    slow->credit_used_ns = used + credit;
-    ensure(slow->credit_used_ns <= CREDIT_MAX_NS);
-    slow->credit_used_at = began;
-    log_clock_on_blocked(r, credit);
-    slow->credited_ns += credit;
-    return credit;
-}
-
-void slow_check_stall(struct replica *r, uint64_t now)
-{
-    struct slow *slow = &r->loop->slow;
-    uint64_t since = slow->checked_ns;
-    uint64_t ran_ns = max_u64(slow->iterated_ns, since);
-    slow->iterated_ns = now;
-    if (now < since + STALL_CHECK_NS)
-        return;
-    slow->checked_ns = now;
-    bool paused = now > slow->wake_ns && now - slow->wake_ns >= STALL_NS && now - since >= STALL_NS;
-    if (r->role != ROLE_LEADER || slow->checked_slot != machine_slot(r->machine) ||
-        replica_unapplied(r, &(uint64_t){0}) == 0)
-        slow->progress_ns = now;
-    slow->checked_slot = machine_slot(r->machine);
-    bool stuck = now - slow->progress_ns >= STALL_NS;
-    if (r->role == ROLE_LEADER && (paused || stuck))
-        (void)stop_log_clock(r, now - (stuck ? since : ran_ns));
-}
-
 void slow_after_step(struct replica *r)
 {
     struct slow *slow = &r->loop->slow;
@@ -134,9 +86,4 @@ void slow_after_step(struct replica *r)
     slow->pending.blocked = true;
     health_on_slow_apply(r, 2 * health_period(r) + PEER_FACTOR * took);
     expect_silence(r, machine_slot(r->machine), PEER_FACTOR * took);
-    slow->checked_ns += took; /* it is no stall */
-    if (took >= CREDIT_MIN_NS) {
-        r->blocked_ns += stop_log_clock(r, took);
-        replica_notify(r, NOTICE_BLOCKED);
-    }
 }

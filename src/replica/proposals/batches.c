@@ -370,6 +370,12 @@ uint32_t proposals_pending(const struct replica *r)
     return r->proposals.batches_count;
 }
 
+bool proposals_wait(const struct replica *r)
+{
+    return r->proposals.batches_count > 0 || r->proposals.open_count > 0 ||
+           !list_empty(&r->proposals.forwarded);
+}
+
 static uint64_t batched_bytes(const struct proposals *p)
 {
     return p->backlog_bytes + blob_begun(&p->open);

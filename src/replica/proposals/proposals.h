@@ -28,6 +28,8 @@ bool proposals_admit(struct replica *r, struct sender sender, const struct comma
 bool proposals_fit(const struct replica *r, const struct blob *entry);
 /* The number of batches that are closed and not yet applied here. */
 uint32_t proposals_pending(const struct replica *r);
+/* Is any write of this member not applied yet, or any forwarded batch not proposed? */
+bool proposals_wait(const struct replica *r);
 
 /* Call before proposals_next in each loop iteration. False if nothing may be sent yet. */
 bool proposals_prepare(struct replica *r);

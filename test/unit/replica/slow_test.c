@@ -1,4 +1,4 @@
-/* What slow entries postpone: the timeout of links, and expiries. */
+/* Slow entries postpone the timeout of links. */
 #include "replica/loop/loop.h"
 #include "replica/support_cluster.h"
 #include "test.h"
@@ -41,37 +41,10 @@ static void links_are_held_for_the_sum_of_the_allowances(void **state)
     cluster_free(c);
 }
 
-/* Reports steps that fill 95% of the time. Returns by how much they postponed expiries. */
-static uint64_t postponed_by(struct cluster *c, uint32_t steps, uint64_t step_ns)
-{
-    struct replica *r = cluster_replica(c, 0);
-    uint64_t before = replica_blocked_ns(r);
-    for (uint32_t i = 0; i < steps; i++) {
-        cluster_run(c, step_ns * 100 / 95);
-        r->loop->slow.applying_ns = step_ns;
-        slow_after_step(r);
-    }
-    return replica_blocked_ns(r) - before;
-}
-
-static void expiries_are_postponed_by_a_bounded_time(void **state)
-{
-    (void)state;
-    struct cluster *c = cluster_new(1, 1);
-    assert_int_equal(cluster_run_until_leader(c, 10 * SECOND), 0);
-    assert_int_equal(postponed_by(c, 50, 190 * MILLISECOND), 0);
-    uint64_t postponed = postponed_by(c, 100, 1900 * MILLISECOND);
-    assert_in_range(postponed, 60 * SECOND, 60 * SECOND + (200 * SECOND - postponed) / 10);
-    cluster_run(c, 200 * SECOND);
-    assert_int_equal(postponed_by(c, 1, 19 * SECOND), 19 * SECOND);
-    cluster_free(c);
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(links_are_held_for_the_sum_of_the_allowances),
-        cmocka_unit_test(expiries_are_postponed_by_a_bounded_time),
     };
     cluster_use_engine(engines_all[0]);
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -8,7 +8,8 @@
  * and is normally the leader. Every member has a timer for every lease. A new lessor restarts them
  * all, so no lease expires early because the lessor changed. When a timer expires, the lessor
  * proposes the expiry and names its claim in the command. The machine ignores that command if
- * another claim has won since.
+ * another claim has won since. The timers run on service time, which stops while no client could
+ * renew: an expiry that was proposed during an outage would be committed after it.
  *
  * Safety: a renewal counts only after a read round (a batched ReadIndex) has shown that this member
  * is still the lessor. A lease is gone only when the log says so, because a lessor that was paused
@@ -44,11 +45,10 @@ struct lessor {
     struct lease_counts counts;
 
     struct id_tree timers;   /* by lease id */
-    struct heap due;         /* the same, by deadline; only meaningful on the lessor */
+    struct heap due;         /* the same, by deadline in service time; only valid on the lessor */
     struct list checkpoints; /* the same, in the order of their next checkpoint */
     uint64_t checkpoint_ns;  /* no checkpoint is proposed before */
     uint64_t expire_ns;      /* no expiry is proposed before */
-    uint64_t blocked_ns;     /* replica_blocked_ns, as far as the timers were postponed for it */
     bool held;               /* no lease expires: keys are still moving in from another cluster */
     bool warned;             /* that checkpoints stay off */
 
@@ -72,8 +72,6 @@ void timers_clear(struct lessor *l);
 struct lease_timer *timer_find(const struct lessor *l, int64_t lease);
 void timer_restart(struct lessor *l, struct lease_timer *timer);
 void timers_restart(struct lessor *l);
-/* After a slow apply, during which no client could renew its lease. */
-void timers_postpone(struct lessor *l);
 void checkpoint_clear(struct lessor *l, struct lease_timer *timer);
 void timers_tick(struct lessor *l, uint64_t now);
 uint64_t timers_deadline(const struct lessor *l);

@@ -44,8 +44,6 @@ static void on_notice(void *state, enum replica_notice notice)
     struct lessor *l = state;
     if (notice == NOTICE_AFTER_SNAPSHOT)
         timers_adopt(l);
-    if (notice == NOTICE_BLOCKED)
-        timers_postpone(l);
     if (notice == NOTICE_LESSOR_CHANGED || notice == NOTICE_ROUTE_CHANGED)
         asks_reset(l);
     if (notice == NOTICE_LESSOR_CHANGED &&

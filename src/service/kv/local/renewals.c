@@ -87,7 +87,7 @@ static struct lease_result carry_out(struct lessor *l, const struct request *req
         return (struct lease_result){.id = request->subject, .ttl = renew ? 0 : -1};
     if (renew)
         timer_restart(l, timer);
-    uint64_t now = replica_now(l->replica);
+    uint64_t now = replica_service_time(l->replica);
     uint64_t left = timer->due.key > now ? timer->due.key - now : 0;
     l->counts.renewed += renew;
     return (struct lease_result){.id = request->subject,
@@ -105,7 +105,7 @@ static void on_confirmed(struct replica *r, struct request *request)
     bool moved = fence_lease(replica_machine(r), request->subject, false) == REFUSAL_PREFIX_MOVED ||
                  fence_mark(replica_machine(r), request->subject, false) == REFUSAL_PREFIX_MOVED;
     struct lease_timer *timer = moved ? NULL : timer_find(l, request->subject);
-    bool ending = timer != NULL && (timer->expiring || timer->due.key <= replica_now(r));
+    bool ending = timer != NULL && (timer->expiring || timer->due.key <= replica_service_time(r));
     bool clearing = timer != NULL && timer->checkpointed && renews(request);
     if (!replica_is_lessor(r) || ending || clearing) {
         if (replica_is_lessor(r) && !ending)

@@ -34,7 +34,7 @@ void timer_restart(struct lessor *l, struct lease_timer *timer)
     timer->expiring = false;
     checkpoint_schedule(l, timer);
     heap_set(&l->due, &timer->due,
-             replica_now(l->replica) + (uint64_t)timer_logged_ttl(timer) * SECOND,
+             replica_service_time(l->replica) + (uint64_t)timer_logged_ttl(timer) * SECOND,
              (uint64_t)timer->lease.id);
 }
 
@@ -42,20 +42,6 @@ void timers_restart(struct lessor *l)
 {
     for (struct id_node *at = NULL; (at = id_tree_next(&l->timers, at)) != NULL;)
         timer_restart(l, container_of(at, struct lease_timer, lease));
-}
-
-void timers_postpone(struct lessor *l)
-{
-    uint64_t blocked = replica_blocked_ns(l->replica) - l->blocked_ns;
-    uint64_t now = replica_now(l->replica);
-    l->blocked_ns += blocked;
-    if (!replica_is_lessor(l->replica))
-        return;
-    for (struct id_node *at = NULL; (at = id_tree_next(&l->timers, at)) != NULL;) {
-        struct lease_timer *timer = container_of(at, struct lease_timer, lease);
-        uint64_t full = now + (uint64_t)timer_logged_ttl(timer) * SECOND;
-        heap_set(&l->due, &timer->due, min_u64(timer->due.key + blocked, full), timer->due.key2);
-    }
 }
 
 static void timer_new(struct lessor *l, const struct lease_info *lease)
@@ -215,15 +201,16 @@ static bool checkpoint_due(struct lessor *l, uint64_t now)
         .kind = COMMAND_LEASE_CHECKPOINT,
         .payload = EXPIRE_PAYLOAD(.ids = ids, .generations = generations, .remaining = remaining)};
     struct command_expire *batch = EXPIRE_COMMAND(&command);
+    uint64_t service_ns = replica_service_time(l->replica);
     uint32_t visited = 0;
     for (; visited < CHECKPOINT_BATCH_MAX; visited++) {
         struct lease_timer *timer = checkpoint_next(l);
         if (timer == NULL || timer->checkpoint_ns > now)
             break;
         checkpoint_schedule(l, timer);
-        if (timer->expiring || timer->due.key <= now)
+        if (timer->expiring || timer->due.key <= service_ns)
             continue;
-        int64_t left = (int64_t)((timer->due.key - now + SECOND - 1) / SECOND);
+        int64_t left = (int64_t)((timer->due.key - service_ns + SECOND - 1) / SECOND);
         if (left >= timer_logged_ttl(timer))
             continue;
         timer->checkpointed = true;
@@ -282,8 +269,9 @@ static void checkpoints_tick(struct lessor *l, uint64_t now)
 
 /* --- Expiry ----------------------------------------------------------------------------------- */
 
-static void expire_due(struct lessor *l, uint64_t now)
+static void expire_due(struct lessor *l)
 {
+    uint64_t now = replica_service_time(l->replica);
     int64_t ids[EXPIRE_BATCH_MAX];
     uint64_t generations[EXPIRE_BATCH_MAX];
     uint32_t count = 0;
@@ -319,7 +307,7 @@ void timers_tick(struct lessor *l, uint64_t now)
     if (replica_crowded(l->replica))
         l->expire_ns = now + EXPIRE_LATER_NS;
     else
-        expire_due(l, now);
+        expire_due(l);
 }
 
 uint64_t timers_deadline(const struct lessor *l)
@@ -330,7 +318,8 @@ uint64_t timers_deadline(const struct lessor *l)
         return TIME_NEVER;
     const struct heap_item *top = heap_top(&l->due);
     const struct lease_timer *next = checkpoint_next(l);
-    uint64_t wake = top != NULL ? max_u64(top->key, l->expire_ns) : TIME_NEVER;
+    uint64_t due = top != NULL ? replica_service_wake(l->replica, top->key) : TIME_NEVER;
+    uint64_t wake = max_u64(due, l->expire_ns);
     if (wants_version(l))
         wake = min_u64(wake, l->checkpoint_ns);
     if (next != NULL)
