@@ -164,6 +164,12 @@ static uint64_t percentile_us(const uint64_t *buckets, const uint64_t *before, u
     return 0;
 }
 
+static uint64_t sync_median_us(const struct monitor *m, uint32_t seconds)
+{
+    return percentile_us(m->status.journal.sync_buckets,
+                         m->syncs[(m->samples_count + SYNCS_S - seconds) % SYNCS_S], 50);
+}
+
 static void measure_growth(struct monitor *m)
 {
     struct report *own = &m->own;
@@ -195,8 +201,8 @@ static void measure(struct monitor *m, uint64_t elapsed_ms)
     uint64_t p99 = percentile_us(syncs, oldest, 99);
     struct report *own = &m->own;
     own->sync_p99_us = p99 != 0 ? p99 : own->sync_p99_us;
-    own->sync_median_us =
-        percentile_us(syncs, m->syncs[(m->samples_count + SYNCS_S - MEDIAN_S) % SYNCS_S], 50);
+    /* Slow syncs are few, so the fast ones before them would hide them for the whole window. */
+    own->sync_median_us = max_u64(sync_median_us(m, MEDIAN_S), sync_median_us(m, MEDIAN_S / 2));
     uint64_t writes = status->counts.writes - m->writes;
     own->write_p99_us =
         writes > 0 ? percentile_us(status->counts.commit_ns.buckets, m->commits, 99) : 0;
