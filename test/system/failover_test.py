@@ -62,6 +62,8 @@ def hurt(made, writers, done, number):
         return later if len(later) > 30 and later[-1] - began > 0.5 else None
     try:
         later = cluster.wait_until("writes again", resumed, 60)
+        if number == signal.SIGSTOP:  # a shorter freeze is a pause, which lengthens the adaptive timeout
+            time.sleep(max(0, began + 1.2 - time.monotonic()))
     finally:
         leader.send(signal.SIGCONT)
     before = max((t for t in list(done) if t <= began), default=began)

@@ -337,8 +337,9 @@ static uint64_t mencius_fingerprint(const void *engine)
     const struct multipaxos *p = &m->paxos;
     uint64_t hash = hash_fold(multipaxos_fingerprint(engine), m->forgotten_upto);
     hash = FOLD(hash, m->index, m->durable_upto, m->transfer_upto, m->lost);
-    hash = hash_fold(hash,
-                     (uint64_t)m->followed << 2 | (uint64_t)m->claimed << 1 | mencius_revoking(m));
+    hash = FOLD(hash, m->followed, m->claimed, m->slow_phase1, mencius_revoking(m));
+    if (p->election.phase >= PHASE_CANDIDATE && p->barrier == 0)
+        hash = hash_fold(hash, mencius_phase1_is_slow(m));
     for (uint32_t i = 0; i < p->my.config.configuration->count; i++)
         hash = hash_bytes(hash_fold(hash, m->barred_ticks[i]),
                           bytes_of(&m->members[i], sizeof m->members[i]));

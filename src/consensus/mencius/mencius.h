@@ -108,6 +108,8 @@ void mencius_on_peer(void *engine, const struct input *input, struct effects *fx
 void mencius_on_transfer(void *engine, const struct input *input, struct effects *fx);
 void mencius_note_rival(struct mencius *m, const struct multipaxos_message *message);
 void mencius_revocation_tick(struct mencius *m);
+/* Has the phase 1 of this ballot taken longer by now than electing another leader would? */
+bool mencius_phase1_is_slow(const struct mencius *m);
 void mencius_pump_barrier(struct mencius *m);
 void mencius_pump_claim(struct mencius *m, struct effects *fx);
 void mencius_pump_leader(struct mencius *m, struct effects *fx);

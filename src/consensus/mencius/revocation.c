@@ -21,6 +21,11 @@ static uint32_t patience(const struct local *my)
     return (uint32_t)(my->config.election_ns / my->config.heartbeat_ns);
 }
 
+bool mencius_phase1_is_slow(const struct mencius *m)
+{
+    return local_passed(&m->paxos.my, m->entered_ns, 2 * m->paxos.my.config.election_ns);
+}
+
 /* Phase 1 is over: no-ops complete the rotation, and the last of them is the barrier. */
 void mencius_pump_barrier(struct mencius *m)
 {
@@ -31,7 +36,7 @@ void mencius_pump_barrier(struct mencius *m)
     p->barrier = mencius_slot_of(m, p->my.index, last + 1) - 1;
     mencius_take_turn(m, p->barrier + 1);
     m->index = p->takeover_next;
-    m->slow_phase1 |= local_passed(&p->my, m->entered_ns, 2 * p->my.config.election_ns);
+    m->slow_phase1 |= mencius_phase1_is_slow(m);
 }
 
 /* Another member leads in this round while this member's ballot still waits for the disk. The
@@ -131,12 +136,30 @@ void mencius_revocation_tick(struct mencius *m)
     }
 }
 
+/* The next slot. If every quorum needs a slow disk, it is that of a disconnected owner, because
+ * waiting for the slots before it would postpone its revocation by several syncs. */
+static uint64_t awaited_slot(const struct mencius *m)
+{
+    const struct multipaxos *p = &m->paxos;
+    uint64_t next = p->log.delivered_upto + 1;
+    if (!peers_need_slow_disk(&p->my, p->my.everybody))
+        return next;
+    for (member_set away = p->my.voters & ~peers_connected(&p->my); away != 0; away &= away - 1) {
+        uint64_t slot = mencius_slot_of(m, (uint32_t)__builtin_ctzll(away), next);
+        const struct window_cell *cell = window_find(&p->log, slot);
+        if (slot <= mencius_horizon(m) && mencius_in_turn(m, slot) &&
+            (cell == NULL || !cell->chosen))
+            return slot;
+    }
+    return next;
+}
+
 /* Revokes only when the log is waiting for the owner. In an idle cluster a failed owner is
  * harmless. */
 static void revoke_if_held_up(struct mencius *m, struct effects *fx)
 {
     struct multipaxos *p = &m->paxos;
-    uint64_t slot = p->log.delivered_upto + 1;
+    uint64_t slot = awaited_slot(m);
     uint32_t owner = mencius_owner(p->my.config.configuration, slot);
     if (slot > mencius_horizon(m) || owner == p->my.index || !mencius_in_turn(m, slot))
         return;
@@ -146,9 +169,14 @@ static void revoke_if_held_up(struct mencius *m, struct effects *fx)
     bool sick = (p->my.sick >> owner & 1) != 0 && local_suffice(&p->my, connected & ~p->my.sick);
     bool gone = sick || ((connected & ~m->lost) >> owner & 1) == 0 ||
                 m->members[owner].unfit_ticks >= patience(&p->my);
-    bool overdue = own->stuck_upto + 1 == slot && own->stuck_ticks > patience(&p->my);
-    bool slow = m->slow_phase1 || (p->my.sick & p->my.self) != 0;
-    if (((gone && !m->slow_phase1) || (overdue && !slow)) && local_suffice(&p->my, connected)) {
+    bool overdue = own->stuck_upto + 1 == slot && own->stuck_ticks > patience(&p->my) &&
+                   !peers_need_slow_disk(&p->my, p->my.everybody);
+    /* A slow leader leaves the new ballot to the others, if they are a quorum. */
+    bool slow = (m->slow_phase1 || (!gone && (p->my.sick & p->my.self) != 0)) &&
+                local_suffice(&p->my, connected & ~p->my.self);
+    if (!gone && !overdue)
+        return;
+    if (!slow && local_suffice(&p->my, connected)) {
         /* If the owner has delivered the slot, it is this member that lags. */
         bool waited = own->stuck_upto + 1 == slot && own->stuck_ticks > patience(&p->my) / 2;
         if (sick || (waited && p->my.peers[owner].delivered_upto < slot))
@@ -156,7 +184,7 @@ static void revoke_if_held_up(struct mencius *m, struct effects *fx)
         multipaxos_step_down(p);
         multipaxos_prepare(p, fx);
         mencius_enter_ballot(m);
-    } else if (overdue || (gone && m->slow_phase1)) {
+    } else if (overdue || slow) {
         multipaxos_give_way(p); /* to a member with a faster disk, or better links */
     }
 }

@@ -3,6 +3,9 @@
 #include "consensus/shared/election.h"
 
 #define BACKOFF_MAX 5
+/* A voter may need two syncs for its answer. The wait is bounded, because members that the
+ * candidate does not reach may have a better quorum. */
+#define SLOW_VOTER_TIMEOUTS 10
 
 /* A random time between `from` and `to` percent of a heartbeat interval. */
 static uint64_t election_delay(struct election *e, const struct local *my, uint32_t from,
@@ -48,22 +51,26 @@ static uint64_t patience(const struct election *e, const struct local *my)
         return my->config.election_ns;
     /* After a stall of its own, a member may not have read the leader's messages yet. */
     uint64_t stalled = max_u64(my->resumed_ns, e->leader_heard_ns) - e->leader_heard_ns;
+    uint64_t distance = peers_distance(my);
     uint64_t timeout =
-        delays_timeout(&leader->delays, &my->config, e->leader_heard_ns, peers_distance(my));
+        max_u64(delays_timeout(&leader->delays, &my->config, e->leader_heard_ns, distance),
+                delays_timeout(&my->pauses, &my->config, e->leader_heard_ns, distance));
     return min_u64(stalled + timeout, my->config.election_ns);
 }
 
-/* The gap for which a leader was replaced has had its effect. If it counted as a delay too, that
- * member's next failure would be noticed late. The gap may have ended during the election. */
-static void note_leader(struct election *e, const struct local *my, uint16_t leader)
+/* A replaced leader may only have paused, as under a CPU limit. Its load has moved to the next
+ * leader, which may then pause too, and each election restarts all leases. So such a gap counts for
+ * every leader. It may have ended during the election. */
+static void note_leader(struct election *e, struct local *my, uint16_t leader)
 {
     struct peer *replaced = e->last_leader != leader ? local_peer(my, e->last_leader) : NULL;
     e->last_leader = leader;
     if (replaced == NULL)
         return;
-    peer_ignore_gap(replaced);
+    replaced->replaced = true;
     if (my->now - replaced->delays.at_ns < my->config.election_ns)
-        replaced->delays = (struct delays){0};
+        delays_observe(&my->pauses, &my->config, my->now,
+                       my->config.heartbeat_ns + replaced->delays.longest_ns);
 }
 
 /* A leader that may be blocked by a slow entry is not suspected before this time; 0: any time. */
@@ -143,7 +150,7 @@ bool election_leader_is_fresh(const struct election *e, const struct local *my)
            (my->now - e->leader_heard_ns < patience(e, my) || my->now < excused_until(e, my));
 }
 
-void election_follow(struct election *e, const struct local *my, uint16_t leader)
+void election_follow(struct election *e, struct local *my, uint16_t leader)
 {
     ensure(e->phase == PHASE_FOLLOWING);
     if (e->leader != leader) {
@@ -160,7 +167,7 @@ void election_follow(struct election *e, const struct local *my, uint16_t leader
     e->campaign_at = my->now + my->config.election_ns + e->jitter_ns;
 }
 
-void election_on_heard(struct election *e, const struct local *my, uint16_t node)
+void election_on_heard(struct election *e, struct local *my, uint16_t node)
 {
     if (e->phase == PHASE_FOLLOWING && e->leader == node && !e->suspected)
         election_follow(e, my, node);
@@ -251,6 +258,7 @@ void election_campaign(struct election *e, struct local *my)
     e->phase = PHASE_CANDIDATE;
     e->deadline = my->now + my->config.election_ns;
     e->repeat_at = my->now + repeat_pause(my);
+    e->slow_voter_until = my->now + SLOW_VOTER_TIMEOUTS * my->config.election_ns;
     my->counters.elections++;
 }
 
@@ -262,10 +270,10 @@ bool election_undeclared(const struct election *e, const struct local *my)
 bool election_repeat(struct election *e, const struct local *my)
 {
     e->repeat_at = my->now + repeat_pause(my);
-    if (!election_undeclared(e, my))
-        return true;
-    e->deadline = my->now + my->config.election_ns;
-    return false;
+    bool undeclared = election_undeclared(e, my);
+    if (undeclared || (my->now < e->slow_voter_until && peers_need_slow_disk(my, ~my->self)))
+        e->deadline = my->now + my->config.election_ns;
+    return !undeclared;
 }
 
 bool election_on_beat(struct election *e, struct local *my, struct peer *peer, bool hears_us)
@@ -276,7 +284,7 @@ bool election_on_beat(struct election *e, struct local *my, struct peer *peer, b
     return !hears_us && peer_may_ping(my, peer);
 }
 
-void election_lead(struct election *e, const struct local *my)
+void election_lead(struct election *e, struct local *my)
 {
     note_leader(e, my, my->config.self);
     e->leader = NODE_NONE;

@@ -43,8 +43,9 @@ struct election {
     uint64_t attempt;
     uint64_t deadline;
     uint64_t repeat_at;
-    struct lsn ballot_lsn; /* the record of its ballot, or term */
-    uint64_t promised_ns;  /* when this member last voted for another; 0: never */
+    uint64_t slow_voter_until; /* it waits for a slow voter until then at most */
+    struct lsn ballot_lsn;     /* the record of its ballot, or term */
+    uint64_t promised_ns;      /* when this member last voted for another; 0: never */
     /* The era starts with this member's candidacy, so it requests votes before it has heard any
      * peer. */
     bool undisputed;
@@ -91,9 +92,9 @@ void election_back_off(struct election *e, const struct local *my);
 bool election_leader_is_fresh(const struct election *e, const struct local *my);
 /* Notes a message from the leader. If the leader is new, the engine must have stepped down
  * first. */
-void election_follow(struct election *e, const struct local *my, uint16_t leader);
+void election_follow(struct election *e, struct local *my, uint16_t leader);
 /* Bytes are arriving from `node`. If it is the leader, its heartbeats wait behind them. */
-void election_on_heard(struct election *e, const struct local *my, uint16_t node);
+void election_on_heard(struct election *e, struct local *my, uint16_t node);
 /* True if large messages from the leader are arriving. */
 bool election_leader_is_sending(const struct election *e, const struct local *my);
 /* For engines whose phase 1 carries entries: a candidate does not give up while they arrive.
@@ -121,14 +122,15 @@ void election_campaign(struct election *e, struct local *my);
  * ballot would abandon its leader long before it is asked for a promise or vote. */
 bool election_undeclared(const struct election *e, const struct local *my);
 /* Schedules the next repeat of the candidate's request. True if the request should be resent now;
- * false if it cannot have left yet. */
+ * false if it cannot have left yet. A candidate that needs a voter with a slow disk keeps waiting,
+ * because a new ballot would need another sync there. */
 bool election_repeat(struct election *e, const struct local *my);
 /* Handles a peer's heartbeat. If this candidate requested votes at the start of the era, a peer
  * that entered the era later missed the request, so it is repeated. Returns true if the peer has
  * just appeared and should get a heartbeat before the next tick. */
 bool election_on_beat(struct election *e, struct local *my, struct peer *peer, bool hears_us);
 /* Notes that this member has won the election. */
-void election_lead(struct election *e, const struct local *my);
+void election_lead(struct election *e, struct local *my);
 /* Is it time for heartbeats? */
 bool election_tick(struct election *e, const struct local *my);
 /* Check quorum, at each heartbeat of a leader. False if it must step down. A leader without a

@@ -135,9 +135,10 @@ void peer_heard(struct local *my, struct peer *peer, uint64_t delivered_upto, bo
 {
     /* A gap that spans a stall of this member may be this member's own. */
     if (!peer->gap_ignored && peer->heard_ns != 0 && peer->heard_ns >= my->resumed_ns)
-        delays_observe(&peer->delays, &my->config, my->now, my->now - peer->heard_ns);
+        delays_observe(peer->replaced ? &my->pauses : &peer->delays, &my->config, my->now,
+                       my->now - peer->heard_ns);
     peer->heard_ns = my->now;
-    peer->down = peer->gap_ignored = false;
+    peer->down = peer->gap_ignored = peer->replaced = false;
     if (state || delivered_upto > peer->delivered_upto)
         peer->delivered_upto = delivered_upto;
     /* Other messages may be sent between the delivery of a slot and its apply. */
@@ -219,6 +220,15 @@ member_set peers_connected(const struct local *my)
         if (peer_up(my, peer) && peer->hears_us)
             set |= peer_bit(peer);
     return set;
+}
+
+bool peers_need_slow_disk(const struct local *my, member_set among)
+{
+    if ((my->slow_disks & among) == 0)
+        return false;
+    member_set connected = peers_connected(my);
+    return local_suffice(my, connected) &&
+           !local_suffice(my, connected & ~(my->slow_disks & among));
 }
 
 bool peer_may_ping(struct local *my, struct peer *peer)

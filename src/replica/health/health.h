@@ -60,7 +60,7 @@ uint64_t probes_wake(const struct replica *r);
 /* --- judge.c: which members are outdone ------------------------------------------------------- */
 
 void health_init(struct replica *r);
-/* In every loop iteration. Publishes r->sick, and returns true after each round. */
+/* In every loop iteration. Publishes r->sick and r->slow_disks. True after each round. */
 bool health_tick(struct replica *r, uint64_t now);
 void health_on_reconfigured(struct replica *r);
 /* An entry blocks members while they apply it. That is load, so for this long evidence grows much

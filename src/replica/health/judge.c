@@ -18,6 +18,7 @@
 #define EVIDENCE_MIN 2   /* a member is outdone from this much evidence on */
 #define EVIDENCE_MAX 4   /* a leader has had time to hand over */
 #define BUSY_ALLOWANCE 2 /* the delay that the load of a busy member explains */
+#define SLOW_DISK 3      /* a long wait for a sync is remembered for this long */
 #define COST_MAX 16
 #define HOLD 30        /* an outdone leader's cost is remembered for this long, */
 #define RELAPSES_MAX 6 /* doubled with each relapse */
@@ -27,7 +28,8 @@ struct record {
     uint64_t recent_ns; /* the peak of its cost, which decays with each round */
     uint64_t delay_ns; /* the part of its cost that late answers caused, when it was last outdone */
     uint64_t held_ns;  /* its cost when it was outdone as the leader, */
-    uint64_t held_until; /* which counts until then */
+    uint64_t held_until;      /* which counts until then */
+    uint64_t slow_disk_until; /* it has recently waited long for a sync */
     uint32_t relapses;
     bool slow; /* when it was last outdone, the reason was not only its reach */
 };
@@ -74,7 +76,7 @@ void health_on_reconfigured(struct replica *r)
             r->health->of[i] = before.of[index];
     }
     probes_reset(r);
-    r->sick = 0;
+    r->sick = r->slow_disks = 0;
 }
 
 void health_on_slow_apply(struct replica *r, uint64_t ns)
@@ -317,15 +319,26 @@ static void judge(struct replica *r, const struct survey *s, uint32_t index, uin
         h->better = better;
 }
 
+/* The wait starts again with each sync, so a long one is remembered for a while. */
+static void note_disk(struct replica *r, uint32_t index, uint64_t now)
+{
+    struct record *record = &r->health->of[index];
+    if (disk_wait(r, index) >= r->config.election_ns / 4)
+        record->slow_disk_until = now + SLOW_DISK * health_period(r);
+    r->slow_disks |= (member_set)(now < record->slow_disk_until) << index;
+}
+
 bool health_tick(struct replica *r, uint64_t now)
 {
     struct survey survey;
     if (!probes_measure(r, now))
         return false;
     survey_take(r, now, &survey);
-    r->sick = r->health->outdone = r->health->better = 0;
-    for (uint32_t i = 0; i < r->era.configuration.count; i++)
+    r->sick = r->slow_disks = r->health->outdone = r->health->better = 0;
+    for (uint32_t i = 0; i < r->era.configuration.count; i++) {
         judge(r, &survey, i, now);
+        note_disk(r, i, now);
+    }
     r->health->judged_ns = now;
     if (r->leader != NODE_NONE)
         r->health->leader = r->leader;

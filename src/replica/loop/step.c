@@ -261,6 +261,7 @@ void replica_step(struct replica *r, struct input input)
     uint64_t applied = machine_slot(r->machine);
     input.slow = slow_take_pending(r);
     input.sick = r->sick;
+    input.slow_disks = r->slow_disks;
     if (!r->booting)
         fx->lsn_last.value = journal_last(r->journal);
     if (r->observer.on_input != NULL)

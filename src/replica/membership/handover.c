@@ -173,10 +173,15 @@ static bool try_now(struct replica *r, uint64_t now, uint64_t duration)
     return true;
 }
 
+/* If every quorum needs a slow leader, its successor would be just as slow, and so would the
+ * election. A leader that only reaches fewer members delays neither. */
 static bool resign(struct replica *r, uint64_t now, uint16_t *ret_node)
 {
     member_set better = health_better(r) & able(r);
-    if (better == 0 || !list_empty(&r->handover->asked) || !try_now(r, now, r->config.lease_ns))
+    bool needed = ((r->sick | r->slow_disks) >> members_index(r, r->self) & 1) != 0 &&
+                  !quorum_suffices(&r->era.configuration.quorums, able(r));
+    if (better == 0 || needed || !list_empty(&r->handover->asked) ||
+        !try_now(r, now, r->config.lease_ns))
         return false;
     *ret_node = best_of(r, better);
     members_log(r, LOG_WARN,

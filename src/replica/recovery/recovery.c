@@ -6,6 +6,7 @@
 
 #define LISTEN_NS (1200 * MILLISECOND) /* for calls from absent or unknown members */
 #define RECORD_LAZILY_NS SECOND        /* between records of changes that need not be durable */
+#define RECORD_SLOWLY_NS (30 * SECOND) /* the same on a slow disk */
 
 void recovery_init(struct replica *r)
 {
@@ -179,11 +180,14 @@ bool recovery_may_start_engine(const struct replica *r, uint64_t now)
     return now >= r->voter->quiet_ns && (ready == others(r) || now >= r->voter->patience_ns);
 }
 
-/* When the peers' log lengths are recorded next. Records that a handshake waits for go first. */
+/* When the peers' log lengths are recorded next. Records that a handshake waits for go first. These
+ * records would keep a slow disk busy, so that every vote had to wait for two syncs. */
 static uint64_t log_lengths_due(const struct replica *r)
 {
     bool due = r->metadata->changed && r->handshakes->owed == 0;
-    return due ? r->metadata->written_ns + RECORD_LAZILY_NS : TIME_NEVER;
+    bool slow = (r->slow_disks >> self_index(r) & 1) != 0;
+    return due ? r->metadata->written_ns + (slow ? RECORD_SLOWLY_NS : RECORD_LAZILY_NS)
+               : TIME_NEVER;
 }
 
 void recovery_tick(struct replica *r, uint64_t now)

@@ -60,12 +60,15 @@ static void note(struct replica *r, bool *known, bool full, const char *begins, 
     *known = full;
 }
 
-/* A seal takes up to a block, so it never uses the space that is reserved for votes. */
+/* A seal takes up to a block, so it never uses the space that is reserved for votes. A log that
+ * waits for a sync is not idle: a seal right after that sync would delay the next step of an
+ * election by another one. */
 static void seal_if_idle(struct replica *r, uint64_t now)
 {
     struct disks *s = r->disks;
     uint64_t last = journal_last_appended(r->journal);
-    if (last != s->seal_lsn || (now >= s->seal_ns && journal_low_on_space(r->journal))) {
+    if (last != s->seal_lsn || journal_durable(r->journal) < last ||
+        (now >= s->seal_ns && journal_low_on_space(r->journal))) {
         s->seal_lsn = last;
         s->seal_ns = now + SEAL_AFTER_NS;
     } else if (now >= s->seal_ns) {

@@ -114,17 +114,21 @@ static void a_follower_s_pause_does_not_slow_the_next_failover(void **state)
     }
 }
 
-/* Each leader resumes as soon as it has been replaced, and leads again later. */
-static void the_gap_that_replaced_a_leader_is_forgotten(void **state)
+/* Whichever member leads pauses. The first one resumes during the election, or after it. */
+static void the_pause_that_replaced_a_leader_is_remembered_for_a_while(void **state)
 {
-    struct scene s = begin(9, ALL);
     (void)state;
-    for (int i = 0; i < 10; i++) {
+    for (uint64_t ms = 225; ms < 800; ms += ms < 260 ? 5 : 100) {
+        struct scene s = begin(ms, ALL);
+        for (int i = 0; i < 10; i++) {
+            stall(&s, 1U << s.leader, ms * MS);
+            s.leader = (uint32_t)cluster_run_until_leader(s.c, SECONDS);
+        }
+        assert_in_range(elections(&s), s.elections, s.elections + 2);
+        cluster_run(s.c, 200 * SECONDS);
         assert_in_range(silence_leader(&s), 100 * MS, 300 * MS);
-        cluster_run(s.c, 5 * SECONDS);
-        s.leader = (uint32_t)cluster_run_until_leader(s.c, SECONDS);
+        finish(&s);
     }
-    finish(&s);
 }
 
 static void a_quick_restart_does_not_slow_the_next_failover(void **state)
@@ -248,7 +252,7 @@ int main(void)
         cmocka_unit_test(a_silent_leader_is_replaced_in_300_ms),
         cmocka_unit_test(failures_do_not_slow_the_next_failover),
         cmocka_unit_test(a_follower_s_pause_does_not_slow_the_next_failover),
-        cmocka_unit_test(the_gap_that_replaced_a_leader_is_forgotten),
+        cmocka_unit_test(the_pause_that_replaced_a_leader_is_remembered_for_a_while),
         cmocka_unit_test(a_quick_restart_does_not_slow_the_next_failover),
         cmocka_unit_test(a_thawed_member_does_not_take_its_backlog_for_distance),
         cmocka_unit_test(a_new_leader_gets_the_full_timeout),
