@@ -93,6 +93,11 @@ bool forms_quorum(const struct sim *sim, uint32_t machines)
     return decide(&sim->newest.configuration, machines) && decide(&sim->before, machines);
 }
 
+bool forms_newest_quorum(const struct sim *sim, uint32_t machines)
+{
+    return decide(&sim->newest.configuration, machines);
+}
+
 bool can_recover_votes(const struct sim *sim, uint32_t machines)
 {
     const struct configuration *configuration = &sim->newest.configuration;

@@ -161,6 +161,7 @@ struct sim_member {
     uint64_t applied_slot; /* this and the next two: for sim_stalled_ns */
     uint64_t applied_at;
     uint64_t stall_counted_at;
+    uint64_t proposed_ns;   /* as the leader, it has waited for a commit since; 0: it does not */
     uint64_t blocked_until; /* a slow apply ends then; the rest of its step happens at that time */
     uint64_t apply_ns;      /* how long the entry that is being applied takes */
     uint64_t cpu_ns;        /* spent in slow applies */
@@ -194,6 +195,7 @@ struct link {
     uint64_t arrival;         /* of the last in-order message */
     uint64_t busy_until;      /* a slow link has transmitted all that was sent by then */
     uint64_t drained_ns;      /* the same for what was sent in the safety phase or while sick */
+    uint64_t contact_ns;      /* of the last delivery at which the way back was not cut */
     uint64_t bytes_sent;
     uint64_t bytes_received;
     uint64_t packets_sent;
@@ -256,6 +258,34 @@ enum sick_outcome {
     SICK_UNSERVED,
 };
 
+/* --- slow_quorum.c, outage.c, service.c ------------------------------------------------------ */
+
+struct slow_quorum {
+    struct sim_member *slow;         /* NULL: this run has none */
+    const struct sim_member *leader; /* that must stay; NULL: any member may lead */
+    uint32_t era;
+    uint64_t slot;        /* the last that a leader has applied, */
+    uint64_t progress_ns; /* and when */
+};
+
+struct outage {
+    uint64_t ends_ns; /* 0: it has not begun */
+    uint32_t kind;
+    uint32_t machines; /* that it affects now */
+};
+
+struct span {
+    uint64_t from_ns;
+    uint64_t to_ns;
+};
+
+struct service_log {
+    uint64_t until_ns; /* without further service, an outage begins then */
+    struct span *outages;
+    uint32_t count;
+    uint32_t capacity;
+};
+
 #define SIM_ERAS 256u
 
 struct sim {
@@ -280,6 +310,9 @@ struct sim {
     uint64_t addresses_slot;            /* the log slot that `seeds` reflects */
     struct nemesis nemesis;
     struct sick sick;
+    struct slow_quorum slow_quorum;
+    struct outage outage;
+    struct service_log service[RENEWAL_OF_SESSION + 1];
     struct era newest; /* the newest era that any member has entered */
     struct configuration before;
     struct workload *workload;
@@ -361,6 +394,28 @@ enum sick_outcome sickness_watch(struct sim *sim);
 bool sickness_excuses(const struct sim *sim, const struct sim_member *m,
                       const struct sim_member *leader);
 
+/* The leader with the highest ballot, or NULL. */
+struct sim_member *sickness_leader(struct sim *sim);
+/* Keeps one write pending at the member. False if it is late or has failed. */
+bool sickness_write(struct sim *sim, struct sim_member *m);
+
+/* slow_quorum.c: like sickness_begin and sickness_watch */
+bool slow_quorum_begin(struct sim *sim, struct sim_member *leader);
+enum sick_outcome slow_quorum_watch(struct sim *sim);
+
+/* outage.c */
+/* At each tick of the safety phase. True during the outage, when no other fault should begin. */
+bool outage_tick(struct sim *sim);
+/* 0 unless the outage has begun. */
+uint64_t outage_length(const struct sim *sim);
+void leader_pauses_start(struct sim *sim);
+
+/* service.c */
+void service_on_delivery(struct sim *sim, uint32_t from, uint32_t to);
+void service_on_input(struct sim_member *m, const struct input *input);
+/* Call after each event of a member. */
+void service_watch(struct sim_member *m);
+
 /* regions.c */
 /* The minimum one-way delay between two members. */
 uint64_t regions_delay_ns(const struct sim_options *options, uint32_t from, uint32_t to);
@@ -388,6 +443,8 @@ void churn_on_era(struct sim *sim, const struct era *era);
 bool member_decides_alone(const struct sim_member *m, const struct era *era);
 /* Whether this set of machines is a quorum on its own. */
 bool forms_quorum(const struct sim *sim, uint32_t machines);
+/* The same, once no member is in an earlier era. */
+bool forms_newest_quorum(const struct sim *sim, uint32_t machines);
 /* Whether any two quorums intersect within this set, so that a member that has lost its data can
  * recover its vote from it. */
 bool can_recover_votes(const struct sim *sim, uint32_t machines);

@@ -115,6 +115,7 @@ static void on_input(void *owner, const struct input *input)
 {
     struct sim_member *m = owner;
     const struct replica_observer *o = oracle_observer(m->sim->oracle, m->index);
+    service_on_input(m, input);
     if (o->on_input != NULL)
         o->on_input(o->owner, input);
 }
@@ -155,6 +156,7 @@ static void on_applied(void *owner, uint64_t slot, const struct machine *machine
     trace_fold(m->sim, TRACE_APPLIED, m->index, slot, machine_digest(machine));
     if (o->on_applied != NULL)
         o->on_applied(o->owner, slot, machine);
+    m->proposed_ns = 0;
     slow_apply_end(m);
 }
 
@@ -607,6 +609,7 @@ void member_settle(struct sim_member *m)
     crash_loop_watch(m);
     revert_watch(m);
     erased_watch(m);
+    service_watch(m);
     if (m->state == MEMBER_STOPPING && m->stopped) {
         workload_member_down(m->sim->workload, m->index);
         replica_halt(m->replica);

@@ -715,7 +715,9 @@ static void watch_sickness(struct sim *sim)
 {
     enum sick_outcome outcome = sickness_watch(sim);
     if (outcome == SICK_UNSERVED)
-        explain(sim, "a sick minority keeps the healthy members from serving");
+        explain(sim, sim->slow_quorum.slow != NULL
+                         ? "a quorum with a slow disk stalls, or replaces its leader"
+                         : "a sick minority keeps the healthy members from serving");
     if (outcome != SICK_SERVED)
         return;
     phase_set(sim, PHASE_RECOVERY);
@@ -777,9 +779,10 @@ static void tick(void *owner, uint64_t argument)
     addresses_tick(sim);
     if (sim->nemesis.phase != PHASE_OVER)
         churn_tick(sim);
-    if (sim->nemesis.phase == PHASE_SAFETY && sim->now >= sim->options.safety_ns) {
+    bool faults = sim->nemesis.phase == PHASE_SAFETY && !outage_tick(sim);
+    if (faults && sim->now >= sim->options.safety_ns + outage_length(sim)) {
         liveness_begin(sim);
-    } else if (sim->nemesis.phase == PHASE_SAFETY) {
+    } else if (faults) {
         partition(sim);
         clog_link(sim);
         swizzle(sim);

@@ -102,7 +102,9 @@ static const struct field fields[] = {
     RATE(crash_loop),
     RATE(revert),
     RATE(erase),
-    NUMBER(sickness, SICK_NONE, SICK_ANY),
+    NUMBER(sickness, SICK_NONE, SICK_SLOW_QUORUM),
+    WIDE(outage_ns, 0, 1000 * SECONDS),
+    WIDE(leader_pause_ns, 0, 100 * SECONDS),
     WIDE(down_ns, 1, 1000 * SECONDS),
     NUMBER(drift, 0, 500000),
     RATE(jump),
@@ -374,8 +376,13 @@ void sim_options_calm(struct sim_options *o)
     o->pause = o->wipe = o->mistake = o->restore = o->bit_flip = 0;
     o->crash_loop = o->revert = o->erase = 0;
     o->damage_all_copies = false;
-    o->slow_apply_ns = 0;
+    o->slow_apply_ns = o->outage_ns = o->leader_pause_ns = 0;
     o->sickness = SICK_NONE;
+}
+
+bool sim_options_pause(const struct sim_options *o)
+{
+    return o->pause != 0 || o->outage_ns != 0 || o->leader_pause_ns != 0;
 }
 
 /* Some seeds have no faults: the fault-free path must be correct and fast too. */
@@ -518,6 +525,33 @@ static void draw_sickness(struct sim_options *o)
 {
     struct prng prng = draw_stream(o->seed, 83);
     o->sickness = draw_percent(&prng, 40) ? SICK_ANY : SICK_NONE;
+    if (o->sickness == SICK_NONE && draw_percent(&prng, 15))
+        o->sickness = SICK_SLOW_QUORUM;
+}
+
+/* Leases last 1 to 6 s, so outages are shorter or longer than that, or over a minute. */
+static void draw_outage(struct sim_options *o)
+{
+    struct prng prng = draw_stream(o->seed, 115);
+    if (!draw_percent(&prng, 20))
+        return;
+    o->outage_ns = draw_percent(&prng, 90) ? draw_logarithmic(&prng, o->election_ns, 15 * SECONDS)
+                                           : draw_between(&prng, 61 * SECONDS, 90 * SECONDS);
+    o->weight_lease = (uint32_t)max_u64(o->weight_lease, 10);
+}
+
+/* The only faults of these runs are pauses between the adaptive and the full election timeout. */
+static void draw_leader_pauses(struct sim_options *o)
+{
+    struct prng prng = draw_stream(o->seed, 116);
+    if (!draw_percent(&prng, 3))
+        return;
+    sim_options_calm(o);
+    o->slow_links = o->regions = o->diverge = o->ranks = 0;
+    o->adaptive = (1U << SIM_MEMBERS_MAX) - 1;
+    o->election_ns = 10 * o->heartbeat_ns;
+    o->leader_pause_ns = draw_between(&prng, o->election_ns * 3 / 10, o->election_ns / 2);
+    o->weight_lease = (uint32_t)max_u64(o->weight_lease, 10);
 }
 
 static void draw_consul(struct sim_options *o)
@@ -604,6 +638,8 @@ void sim_options_draw(struct sim_options *options, uint16_t engine, uint64_t see
     draw_slow_applies(options);
     draw_sickness(options);
     draw_archivers(options);
+    draw_outage(options);
+    draw_leader_pauses(options);
     options->checkpoint_ns =
         draw_percent(&prng, 25) ? draw_logarithmic(&prng, 50 * MS, SECONDS) : 0;
 }
@@ -639,6 +675,7 @@ void sim_options_move(struct sim_options *o, enum sim_move move)
     o->members = sizes[prng_below(&prng, sizeof sizes)];
     o->founders = o->ranks = o->regions = o->slow_links = o->old = o->diverge = 0;
     o->revert = o->erase = 0;
+    o->outage_ns = o->leader_pause_ns = 0;
     o->clients = o->watchers = o->lockers = o->archivers = 0;
     o->stream_clients = o->znode_clients = o->consul_clients = 0;
     o->sickness = SICK_NONE;

@@ -23,13 +23,14 @@ enum sim_move {
 /* What a minority suffers from in the last part of the liveness phase (sick.c). */
 enum sickness {
     SICK_NONE,
-    SICK_HUNG,       /* its disk completes nothing */
-    SICK_SLOW_DISK,  /* each sync takes up to three election timeouts */
-    SICK_STARVED,    /* it runs for 3% of the time */
-    SICK_THROTTLED,  /* its links carry a few kB a second */
-    SICK_CUT,        /* some of its links carry nothing */
-    SICK_RESTARTING, /* it is killed and started again, in a loop */
-    SICK_ANY,        /* each sick member has one of these */
+    SICK_HUNG,        /* its disk completes nothing */
+    SICK_SLOW_DISK,   /* each sync takes up to three election timeouts */
+    SICK_STARVED,     /* it runs for 3% of the time */
+    SICK_THROTTLED,   /* its links carry a few kB a second */
+    SICK_CUT,         /* some of its links carry nothing */
+    SICK_RESTARTING,  /* it is killed and started again, in a loop */
+    SICK_ANY,         /* each sick member has one of these */
+    SICK_SLOW_QUORUM, /* instead: every quorum needs a slow disk (slow_quorum.c) */
 };
 
 struct sim_options {
@@ -94,7 +95,9 @@ struct sim_options {
     uint32_t revert;     /* per 50 ms: a process and its disk go back to an image (revert.c) */
     uint32_t erase;      /* per 50 ms: a member starts empty, with its bootstrap flags (erased.c) */
     enum sickness sickness;
-    uint64_t down_ns; /* mean time until it is started again */
+    uint64_t outage_ns;       /* once, no client is served for this long (outage.c) */
+    uint64_t leader_pause_ns; /* again and again, the leader pauses for this long */
+    uint64_t down_ns;         /* mean time until it is started again */
 
     /* Clocks. */
     uint32_t drift;         /* maximum error of each member's clock rate, in ppm */
@@ -182,6 +185,8 @@ struct sim_options sim_options_source(const struct sim_options *target);
 const char *sim_move_name(size_t i);
 /* Switches off the random faults of network, disks and processes. */
 void sim_options_calm(struct sim_options *o);
+/* Whether members may be paused, apart from slow applies and sickness. */
+bool sim_options_pause(const struct sim_options *o);
 /* Sets an option by name, such as ("members", "3"). False if the name or value is invalid. */
 bool sim_options_set(struct sim_options *options, const char *name, const char *value);
 /* Iterates over the options, starting with *cursor == 0. Returns the next name and stores its

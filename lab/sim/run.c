@@ -44,6 +44,7 @@ static void cluster_start(struct sim *sim)
     crash_loop_start(sim);
     revert_start(sim);
     erased_start(sim);
+    leader_pauses_start(sim);
     workload_start(sim->workload);
 }
 

@@ -115,7 +115,7 @@ static void sicken(struct sim_member *m)
     crash_loop(m, 0);
 }
 
-static struct sim_member *leader_of(struct sim *sim)
+struct sim_member *sickness_leader(struct sim *sim)
 {
     struct sim_member *found = NULL;
     for (uint32_t i = 0; i < sim->options.members; i++) {
@@ -138,11 +138,13 @@ static bool sick_are_minority(const struct sim *sim, uint32_t healthy)
 
 bool sickness_begin(struct sim *sim)
 {
-    struct sim_member *leader = leader_of(sim);
+    struct sim_member *leader = sickness_leader(sim);
     uint32_t before = machines_healthy(sim);
     if (sim->options.sickness == SICK_NONE || sim->sick.began_ns != 0)
         return false;
     sim->sick.began_ns = sim->sick.steady_ns = sim->now;
+    if (sim->options.sickness == SICK_SLOW_QUORUM)
+        return leader != NULL && slow_quorum_begin(sim, leader);
     sim->sick.long_run = draw_percent(prng_of(sim), LONG_RUN_PERCENT);
     for (uint32_t i = 0; i < 3; i++) {
         struct sim_member *m = &sim->members[prng_below(prng_of(sim), sim->options.members)];
@@ -231,8 +233,7 @@ static void on_written(struct request *request, enum status status, const struct
     write->failed = status != STATUS_OK;
 }
 
-/* Keeps one write pending at the member. False if it is late or has failed. */
-static bool writes_promptly(struct sim *sim, struct sim_member *m)
+bool sickness_write(struct sim *sim, struct sim_member *m)
 {
     const struct sim_options *o = &sim->options;
     struct sick_write *write = &sim->sick.writes[m->index];
@@ -259,8 +260,10 @@ static bool writes_promptly(struct sim *sim, struct sim_member *m)
 enum sick_outcome sickness_watch(struct sim *sim)
 {
     struct sick *sick = &sim->sick;
-    const struct sim_member *leader = leader_of(sim);
+    const struct sim_member *leader = sickness_leader(sim);
     uint32_t healthy = machines_healthy(sim);
+    if (sim->slow_quorum.slow != NULL)
+        return slow_quorum_watch(sim);
     if (!sick_are_minority(sim, healthy))
         return SICK_SERVED; /* a pending reconfiguration has changed the quorums */
     /* Mencius takes a new ballot whenever it revokes an owner. */
@@ -272,7 +275,7 @@ enum sick_outcome sickness_watch(struct sim *sim)
     sick->ballot = ballot;
     for (uint32_t i = 0; i < sim->options.members; i++) {
         struct sim_member *m = &sim->members[i];
-        if ((healthy >> i & 1) != 0 && !writes_promptly(sim, m))
+        if ((healthy >> i & 1) != 0 && !sickness_write(sim, m))
             steady = steady && sickness_excuses(sim, m, leader);
     }
     if (!steady)

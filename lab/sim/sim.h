@@ -28,6 +28,7 @@ enum sim_stream {
     STREAM_MEMBERS, /* for the replicas' world.random */
     STREAM_REVERT,
     STREAM_ERASED,
+    STREAM_OUTAGE,
     STREAM_COUNT,
 };
 
@@ -66,6 +67,15 @@ bool sim_was_starved(const struct sim *sim, uint32_t index);
 uint64_t sim_blocked_ns(const struct sim *sim);
 /* The total of the long periods in which a leader applied nothing. */
 uint64_t sim_stalled_ns(const struct sim *sim);
+/* What a renewal needs (service.c). */
+enum renewal {
+    RENEWAL_OF_LEASE,   /* a leader with a quorum */
+    RENEWAL_OF_SESSION, /* and a commit */
+};
+/* By how much a lease or session has ended too early; 0 if it has not. It was promised to last for
+ * `lifetime_ns`, until `promised_ns`, and outages during its life come on top of that. */
+uint64_t sim_ended_early(const struct sim *sim, enum renewal renewal, uint64_t promised_ns,
+                         uint64_t lifetime_ns, uint64_t ended_ns);
 /* The true time at which that member acts: in the rest of a slow step, the end of its apply. */
 uint64_t sim_now_at(const struct sim *sim, uint32_t index);
 /* Increases with each boot. A request to an earlier incarnation has an unknown outcome. */

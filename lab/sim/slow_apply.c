@@ -5,7 +5,6 @@
 #include "replica/internal.h"
 
 #define SLOW_ONE_IN 16
-#define STALL_NS (900 * MILLISECOND) /* the replica's threshold, with a margin for drift */
 
 /* The simulated store is tiny, so the entry's checksum decides instead of its keys. */
 uint64_t slow_apply_allowance(struct world *world, struct bytes entry)
@@ -59,8 +58,10 @@ void slow_apply_count_stall(struct sim_member *m)
     struct sim *sim = m->sim;
     bool leads = m->replica->role == ROLE_LEADER;
     uint64_t slot = machine_slot(m->replica->machine);
-    if (leads && sim->now - m->applied_at >= STALL_NS) {
-        sim->stalled_ns += sim->now - max_u64(m->applied_at, m->stall_counted_at);
+    /* Service time stops half an election timeout after evidence, which may precede the apply. */
+    uint64_t stalls_at = m->applied_at + sim->options.election_ns / 4;
+    if (leads && sim->now > stalls_at) {
+        sim->stalled_ns += sim->now - max_u64(stalls_at, m->stall_counted_at);
         m->stall_counted_at = sim->now;
     }
     if (!leads || slot != m->applied_slot)

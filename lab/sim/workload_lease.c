@@ -4,7 +4,7 @@
  * reappears, and a lease that is not renewed expires.
  *
  * Invariant: a TTL is counted in true time from when the client sent its request, less the maximum
- * drift of a member's clock.
+ * drift of a member's clock, and without outages (service.c).
  */
 #include "sim/draw.h"
 #include "sim/workload_internal.h"
@@ -41,11 +41,15 @@ void lease_note_use(struct workload *w, int64_t id)
     known(w, id)->asked_ns = sim_now(w->sim);
 }
 
-static uint64_t alive_until(const struct ask *ask, int64_t ttl)
+static uint64_t lifetime(const struct workload *w, int64_t ttl)
 {
     uint64_t ns = (uint64_t)ttl * WORKLOAD_S;
-    uint64_t drift = ask->workload->options->drift;
-    return ask->call_ns + ns - ns / MILLION * drift - WORKLOAD_MS;
+    return ns - ns / MILLION * w->options->drift - WORKLOAD_MS;
+}
+
+static uint64_t alive_until(const struct ask *ask, int64_t ttl)
+{
+    return ask->call_ns + lifetime(ask->workload, ttl);
 }
 
 /* --- Expiry ---------------------------------------------------------------------------------- */
@@ -56,10 +60,11 @@ static void check_ended(struct workload *w, const struct known_lease *lease)
     if (truth == NULL || truth->slot_ended == 0 || !truth->expired || lease->revoking ||
         !lease->granted)
         return;
-    if (truth->ended_ns < lease->alive_until)
+    uint64_t early = sim_ended_early(w->sim, RENEWAL_OF_LEASE, lease->alive_until,
+                                     lifetime(w, lease->ttl), truth->ended_ns);
+    if (early > 0)
         workload_violation(w, "lease", "a lease ended before its time (id, ms too early)", NULL,
-                           lease->id,
-                           (int64_t)((lease->alive_until - truth->ended_ns) / WORKLOAD_MS));
+                           lease->id, (int64_t)(early / WORKLOAD_MS));
 }
 
 /* A new lessor could start from the checkpoint at any time, so it must never promise less than the
@@ -406,12 +411,13 @@ void lease_submit(struct ask *ask)
 
 /* An unused lease must expire within its TTL after the latest of: its grant, the last request about
  * it, the last change of lessor, and the end of the safety phase. Some slack allows for committing
- * the expiry. */
+ * the expiry. Short pauses of the leader must not keep changing the lessor, so those changes do not
+ * count. */
 bool lease_overdue(const struct workload *w, const struct truth_lease *truth)
 {
     uint64_t slack = 4 * w->options->election_ns + 10 * WORKLOAD_S;
     uint64_t ttl = (uint64_t)truth->ttl * WORKLOAD_S;
-    uint64_t from = w->truth->lessor_ns > w->calm_ns ? w->truth->lessor_ns : w->calm_ns;
+    uint64_t from = max_u64(w->calm_ns, w->options->leader_pause_ns == 0 ? w->truth->lessor_ns : 0);
     if (truth->id >= 1 && truth->id <= w->leases_count && w->leases[truth->id - 1].asked_ns > from)
         from = w->leases[truth->id - 1].asked_ns;
     from = truth->granted_ns > from ? truth->granted_ns : from;

@@ -138,9 +138,13 @@ void consul_promise(struct consul_model *m, uint32_t session, uint64_t sent_ns)
 void consul_check_promise(struct consul_model *m, uint32_t session)
 {
     const struct model_session *s = &m->sessions[session];
-    if (s->expired_ns != 0 && s->expired_ns < s->promised_ns && sim_options(m->sim)->jump == 0)
+    if (s->expired_ns == 0 || sim_options(m->sim)->jump != 0)
+        return;
+    uint64_t early = sim_ended_early(m->sim, RENEWAL_OF_SESSION, s->promised_ns,
+                                     least_ns(m, s->lifetime_ms), s->expired_ns);
+    if (early > 0)
         sim_violation(m->sim, "exclusion", "session %u expires %" PRIu64 " ns too early", session,
-                      s->promised_ns - s->expired_ns);
+                      early);
 }
 
 /* A client cannot know when a failed check has ended its session, so that case is left to the

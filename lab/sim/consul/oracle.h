@@ -5,7 +5,7 @@
  *   check turns critical only after two members, or its only prober, saw it fail.
  * - exclusion: a session expires no earlier than twice its TTL after its last acknowledged renewal
  *   was sent, and its locks then stay free for the lock-delay. Both are measured in true time, less
- *   clock drift.
+ *   clock drift. Outages do not count against the session.
  * - blocking: the index of a read rises whenever its content changes. Its waiters are woken then,
  *   and otherwise only by their timeout or a snapshot.
  */

@@ -199,12 +199,16 @@ static void promise(struct tree_link *link)
 {
     struct tree_oracle *o = link->oracle;
     struct tree_session *s = tree_session(o->model, link->client.session.id);
-    uint64_t until = link->ping_ns +
-                     (link->client.session.timeout_ms - 2) * (WORKLOAD_MS - o->w->options->drift);
+    uint64_t lifetime =
+        (link->client.session.timeout_ms - 2) * (WORKLOAD_MS - o->w->options->drift);
+    uint64_t until = link->ping_ns + lifetime;
     link->ping_ns = 0;
     if (s == NULL)
         return;
-    s->promised_ns = until > s->promised_ns ? until : s->promised_ns;
+    if (until > s->promised_ns) {
+        s->promised_ns = until;
+        s->lifetime_ns = lifetime;
+    }
     tree_check_promise(o->sim, s);
 }
 
@@ -315,7 +319,7 @@ void tree_link_check(struct tree_link *link, const struct machine *machine)
     bool late =
         link->heard_ns > s->touched_ns &&
         sim_now(link->oracle->sim) - link->heard_ns > own->timeout_ms * WORKLOAD_MS / 8 * 7 &&
-        link->oracle->w->options->pause == 0 && sim_blocked_ns(link->oracle->sim) == 0 &&
+        !sim_options_pause(link->oracle->w->options) && sim_blocked_ns(link->oracle->sim) == 0 &&
         !sim_was_starved(link->oracle->sim, link->member);
     require(link, !late, "session", "what it sends neither keeps it alive nor ends the connection");
 }

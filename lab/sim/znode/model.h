@@ -51,6 +51,7 @@ struct tree_session {
     uint64_t touched_ns;  /* true time, as are the next two */
     uint64_t expired_ns;  /* 0: not expired */
     uint64_t promised_ns; /* its client may rely on it until then; set by the oracle */
+    uint64_t lifetime_ns; /* of that promise */
     bool ended;
 };
 

@@ -17,9 +17,13 @@ bool tree_node_equal(const struct znode *node, const struct tree_version *v)
 
 void tree_check_promise(struct sim *sim, const struct tree_session *s)
 {
-    if (s->expired_ns != 0 && s->expired_ns < s->promised_ns && sim_options(sim)->jump == 0)
+    if (s->expired_ns == 0 || sim_options(sim)->jump != 0)
+        return;
+    uint64_t early =
+        sim_ended_early(sim, RENEWAL_OF_SESSION, s->promised_ns, s->lifetime_ns, s->expired_ns);
+    if (early > 0)
         sim_violation(sim, "session", "session %" PRIx64 " expires %" PRIu64 " ns too early",
-                      s->connected.id, s->promised_ns - s->expired_ns);
+                      s->connected.id, early);
 }
 
 static void compare_nodes(struct oracle *o, const struct machine *machine)

@@ -9,8 +9,8 @@
  * - event: each watch that fires sends one event, before any answer with that zxid or a later one.
  *   After a reconnect, the client gets exactly the events that it missed. No watch outlives its
  *   connection.
- * - session: a session lasts its timeout, in true time, from an answered ping. Any request keeps it
- *   alive. Once it has ended or moved, its old connection is not served.
+ * - session: a session lasts its timeout from an answered ping, in true time without outages. Any
+ *   request keeps it alive. Once it has ended or moved, its old connection is not served.
  */
 #ifndef SYNOD_SIM_ZNODE_ORACLE_H
 #define SYNOD_SIM_ZNODE_ORACLE_H

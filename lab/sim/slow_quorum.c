@@ -1,0 +1,76 @@
+/*
+ * A slow disk in the only quorum (SICK_SLOW_QUORUM). One voter's syncs outlast an election timeout,
+ * and others are killed until every quorum needs it. The cluster must keep committing, and a leader
+ * that survives must keep the leadership, because no other member could do better.
+ */
+#include "replica/internal.h"
+#include "sim/internal.h"
+
+#define LENGTH_SYNCS 30
+/* An election has three steps that need the slow disk, and each may find it busy. */
+#define STALL_SYNCS 6
+
+static struct prng *prng_of(struct sim *sim)
+{
+    return &sim->streams[STREAM_NEMESIS];
+}
+
+static struct sim_member *any_member(struct sim *sim)
+{
+    return &sim->members[prng_below(prng_of(sim), sim->options.members)];
+}
+
+/* The voters that remain when as many others as possible have failed, starting with `first`. */
+static uint32_t survivors(struct sim *sim, uint32_t slow, uint32_t first)
+{
+    uint32_t left = machines_voting(sim) & machines_intact(sim);
+    for (uint32_t i = 0; i < sim->options.members; i++) {
+        uint32_t index = (first + i) % sim->options.members;
+        if (index != slow && forms_newest_quorum(sim, left & ~(1U << index)))
+            left &= ~(1U << index);
+    }
+    return left;
+}
+
+bool slow_quorum_begin(struct sim *sim, struct sim_member *leader)
+{
+    struct slow_quorum *q = &sim->slow_quorum;
+    struct sim_member *slow = draw_percent(prng_of(sim), 50) ? leader : any_member(sim);
+    uint32_t left = survivors(sim, slow->index, leader->index);
+    if (!forms_newest_quorum(sim, left) || forms_newest_quorum(sim, left & ~(1U << slow->index)))
+        return false;
+    uint64_t period = max_u64(sim->options.election_ns, SECONDS);
+    slow->sickness = SICK_SLOW_DISK;
+    slow->severity = draw_between(prng_of(sim), period * 5 / 4, 2 * period);
+    *q = (struct slow_quorum){.slow = slow, .era = sim->newest.number, .progress_ns = sim->now};
+    sim->result->faults++;
+    sim_trace(sim, slow->index, "slow quorum", left, slow->severity);
+    for (uint32_t i = 0; i < sim->options.members; i++) {
+        if (((machines_voting(sim) & ~left) >> i & 1) != 0)
+            member_die(&sim->members[i], DEATH_KILL);
+    }
+    /* Without a hint, it may notice its disk before the deaths. A rank may move the leadership. */
+    if ((left >> leader->index & 1) != 0 && sim->options.hints && sim->options.ranks == 0)
+        q->leader = leader;
+    return true;
+}
+
+enum sick_outcome slow_quorum_watch(struct sim *sim)
+{
+    struct slow_quorum *q = &sim->slow_quorum;
+    struct sim_member *leader = sickness_leader(sim);
+    uint64_t sync_ns = q->slow->severity + 10 * sim->options.disk_ns;
+    if (sim->newest.number != q->era || q->slow->state != MEMBER_UP)
+        return SICK_SERVED; /* a pending reconfiguration has changed the quorums */
+    if (leader != NULL && machine_slot(leader->replica->machine) != q->slot) {
+        q->slot = machine_slot(leader->replica->machine);
+        q->progress_ns = sim->now;
+    }
+    if (leader != NULL)
+        sickness_write(sim, leader);
+    if (leader != NULL && q->leader != NULL && leader != q->leader)
+        return SICK_UNSERVED;
+    if (sim->now - q->progress_ns > 2 * sim->options.election_ns + STALL_SYNCS * sync_ns)
+        return SICK_UNSERVED;
+    return sim->now - sim->nemesis.since < LENGTH_SYNCS * sync_ns ? SICK_WAITING : SICK_SERVED;
+}
