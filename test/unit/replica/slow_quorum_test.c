@@ -86,6 +86,25 @@ static void a_slow_leader_stays_if_every_quorum_needs_it(void **state)
     }
 }
 
+/* Under Mencius, the slots of the live follower wait for that disk too. */
+static void a_disk_that_becomes_slow_later_causes_no_election(void **state)
+{
+    (void)state;
+    for (uint32_t leads = 0; leads < 2; leads++) {
+        struct scene s = begin(1);
+        cluster_crash(s.c, s.last, false);
+        run(&s, s.leader, 3 * SECONDS);
+        uint64_t before = elections(&s, s.leader) + elections(&s, s.next);
+        slow_down(&s, leads ? s.leader : s.next);
+        cluster_put(s.c, s.leader);
+        cluster_run(s.c, 100 * MS);
+        run(&s, leads ? s.next : s.leader, 45 * SECONDS);
+        assert_int_equal(elections(&s, s.leader) + elections(&s, s.next), before);
+        assert_in_range(max_u64(s.read_gap_ns, s.write_gap_ns), 0, 2 * SYNC_NS + SLACK_NS);
+        finish(&s);
+    }
+}
+
 static void a_candidate_waits_for_a_slow_voter_that_it_needs(void **state)
 {
     (void)state;
@@ -107,6 +126,7 @@ int main(void)
     int failed = 0;
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_slow_leader_stays_if_every_quorum_needs_it),
+        cmocka_unit_test(a_disk_that_becomes_slow_later_causes_no_election),
         cmocka_unit_test(a_candidate_waits_for_a_slow_voter_that_it_needs),
     };
     for (uint32_t i = 0; engines_all[i] != NULL; i++) {
