@@ -13,6 +13,7 @@ enum outage_kind {
     OUTAGE_KILL,
     OUTAGE_CUT,
     OUTAGE_HANG,
+    OUTAGE_FULL,
     OUTAGE_KINDS,
 };
 
@@ -31,6 +32,12 @@ static void cut_off(struct sim_member *m, bool cut)
     }
 }
 
+static void fill_disk(struct sim_member *m, bool full)
+{
+    m->disk_full_until = full ? TIME_NEVER : 0;
+    member_faults_changed(m);
+}
+
 static void strike(struct sim_member *m, enum outage_kind kind)
 {
     if (kind == OUTAGE_PAUSE && member_works(m))
@@ -41,6 +48,8 @@ static void strike(struct sim_member *m, enum outage_kind kind)
         cut_off(m, true);
     if (kind == OUTAGE_HANG)
         m->disk_hangs = (1U << DISK_QUEUES) - 1;
+    if (kind == OUTAGE_FULL)
+        fill_disk(m, true);
 }
 
 static void restore(struct sim_member *m, enum outage_kind kind)
@@ -51,10 +60,12 @@ static void restore(struct sim_member *m, enum outage_kind kind)
         member_boot_later(m, draw_between(prng_of(m->sim), 0, 100 * MS));
     if (kind == OUTAGE_CUT)
         cut_off(m, false);
+    if (kind == OUTAGE_FULL)
+        fill_disk(m, false);
     m->disk_hangs = 0;
 }
 
-/* Hits all members but the leader, and in half of the pauses and hangs the leader too. */
+/* Hits all other members. Half of the outages hit the leader too, unless they kill. */
 static void begin(struct sim *sim, const struct sim_member *leader)
 {
     struct outage *outage = &sim->outage;

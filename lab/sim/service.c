@@ -72,6 +72,8 @@ void service_watch(struct sim_member *m)
         m->proposed_ns = 0;
         return;
     }
+    if (m->proposed_ns == 0 && journal_low_on_space(m->replica->journal))
+        m->proposed_ns = sim->now; /* it drops the writes of other members */
     uint64_t timeout = sim->options.election_ns;
     if (sim->now + ALLOWED_TIMEOUTS * timeout <
         sim->service[RENEWAL_OF_SESSION].until_ns + timeout / CHECKS_PER_TIMEOUT)

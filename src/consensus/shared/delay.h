@@ -3,8 +3,8 @@
  *
  * Every member sends a heartbeat to every other in each interval. A longer gap between two messages
  * of a peer is a delay of that peer. Its longest recent delay predicts how long it may be silent
- * while it is healthy. One member's delays say nothing about another member, except for the pause
- * of a leader that was replaced for it.
+ * while it is healthy. One member's delays say nothing about another member, except that a
+ * pause which caused an election counts for every later leader.
  *
  * This only decides when a member asks for an election, or agrees to one. Safety does not depend on
  * it: read leases and client leases have their own timers. */

@@ -51,7 +51,7 @@ struct local {
     member_set everybody;
     member_set voters;
     member_set sick;       /* too slow to wait for, according to the last input */
-    member_set slow_disks; /* likewise: their syncs take long */
+    member_set slow_disks; /* likewise. The model checker gives neither hint */
     uint64_t now;
     struct lsn durable;
     bool started;
@@ -62,7 +62,7 @@ struct local {
     struct peer peers[MEMBERS_MAX]; /* by member index */
     struct engine_counters counters;
     uint64_t resumed_ns;  /* when the last stall of this member ended; 0: there was none */
-    struct delays pauses; /* of leaders that were replaced for them */
+    struct delays pauses; /* that caused an election */
 };
 
 /* Notes that a leader reports everything up to `upto` as chosen. Every leader of a higher ballot

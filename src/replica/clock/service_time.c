@@ -20,6 +20,7 @@
 struct service_time {
     uint64_t stops_ns;    /* without further evidence, the clock stops then */
     uint64_t stopped_ns;  /* the total of all stops that have ended */
+    uint64_t check_ns;    /* while it runs, evidence is not looked for before */
     uint64_t served_ns;   /* the last evidence */
     uint64_t progress_ns; /* when a slot was last applied, or none waited */
     uint64_t slot;        /* applied by then */
@@ -51,14 +52,19 @@ uint64_t replica_service_wake(const struct replica *r, uint64_t service_ns)
     return service_ns <= t->stops_ns - t->stopped_ns ? service_ns + t->stopped_ns : TIME_NEVER;
 }
 
+/* A member whose disk lags drops the writes that others forward, so it cannot see them. */
+static bool writes_wait(const struct replica *r)
+{
+    return replica_disk_lags(r) || proposals_wait(r) || replica_unapplied(r, &(uint64_t){0}) > 0;
+}
+
 /* The last time at which clients could renew here; 0 if they cannot now. The clock of a member that
  * neither leads nor is the lessor ends nothing, so it only has to be running. */
 static uint64_t last_served(struct replica *r, uint64_t now)
 {
     struct service_time *t = r->service_time;
     bool coordinates = replica_coordinator(r) == r->self;
-    if (!coordinates || t->slot != machine_slot(r->machine) ||
-        (!proposals_wait(r) && replica_unapplied(r, &(uint64_t){0}) == 0))
+    if (!coordinates || t->slot != machine_slot(r->machine) || !writes_wait(r))
         t->progress_ns = now;
     t->slot = machine_slot(r->machine);
     if (!coordinates)
@@ -69,7 +75,7 @@ static uint64_t last_served(struct replica *r, uint64_t now)
 void service_time_tick(struct replica *r, uint64_t now)
 {
     struct service_time *t = r->service_time;
-    if (now < t->served_ns + r->config.heartbeat_ns / 2)
+    if (now < t->stops_ns && !time_for(&t->check_ns, now, r->config.heartbeat_ns / 8))
         return;
     uint64_t served = last_served(r, now);
     if (served <= t->served_ns || served + grace(r) <= now)

@@ -173,14 +173,21 @@ static bool try_now(struct replica *r, uint64_t now, uint64_t duration)
     return true;
 }
 
-/* If every quorum needs a slow leader, its successor would be just as slow, and so would the
- * election. A leader that only reaches fewer members delays neither. */
+/* Would the others still wait for this slow leader after a transfer? An election would also wait
+ * for its disk, which may hang. A leader that only reaches fewer members delays nothing. */
+static bool is_needed(const struct replica *r)
+{
+    const struct quorum_system *quorums = &r->era.configuration.quorums;
+    int self = members_index(r, r->self);
+    if ((r->slow_disks >> self & 1) != 0)
+        return !quorum_suffices(quorums, able(r));
+    return (r->sick >> self & 1) != 0 && !quorum_phase2(quorums, able(r));
+}
+
 static bool resign(struct replica *r, uint64_t now, uint16_t *ret_node)
 {
     member_set better = health_better(r) & able(r);
-    bool needed = ((r->sick | r->slow_disks) >> members_index(r, r->self) & 1) != 0 &&
-                  !quorum_suffices(&r->era.configuration.quorums, able(r));
-    if (better == 0 || needed || !list_empty(&r->handover->asked) ||
+    if (better == 0 || is_needed(r) || !list_empty(&r->handover->asked) ||
         !try_now(r, now, r->config.lease_ns))
         return false;
     *ret_node = best_of(r, better);

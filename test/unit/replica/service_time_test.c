@@ -117,6 +117,25 @@ static void an_outage_counts_for_half_an_election_timeout(void **state)
     finish(&s);
 }
 
+static void a_leader_with_a_full_disk_stops_its_clock(void **state)
+{
+    struct scene s = begin(3, 1000);
+    const struct replica *r = cluster_replica(s.c, s.leader);
+    (void)state;
+    cluster_crash(s.c, s.last, false);
+    cluster_fill_disk(s.c, s.leader, true);
+    cluster_set_value_size(s.c, 20000);
+    for (int i = 0; i < 1000 && !replica_disk_lags(r); i++) {
+        cluster_put(s.c, s.next);
+        cluster_run(s.c, 20 * MS);
+    }
+    assert_true(replica_disk_lags(r));
+    uint64_t before = replica_service_time(r);
+    cluster_run(s.c, 20 * SECONDS);
+    assert_in_range(replica_service_time(r) - before, 0, 600 * MS);
+    finish(&s);
+}
+
 /* Every commit takes that long, under steady writes. Mencius needs two syncs for it.
  * Returns how long the lease lasted. */
 static uint64_t lifetime_with_commits(int64_t ttl, uint64_t commit_ns)
@@ -152,6 +171,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_lease_outlasts_an_outage_and_then_ends),
         cmocka_unit_test(an_outage_counts_for_half_an_election_timeout),
+        cmocka_unit_test(a_leader_with_a_full_disk_stops_its_clock),
         cmocka_unit_test(a_slow_cluster_still_ends_a_dead_holder),
     };
     for (uint32_t i = 0; engines_all[i] != NULL; i++) {

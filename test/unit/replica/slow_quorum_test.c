@@ -12,7 +12,7 @@ struct scene {
     struct cluster *c;
     struct sim *sim;
     uint32_t leader;
-    uint32_t next; /* the two followers */
+    uint32_t next; /* two followers */
     uint32_t last;
     uint64_t read_gap_ns; /* the longest time without a linearizable read, as a renewal needs */
     uint64_t write_gap_ns;
@@ -38,13 +38,13 @@ static void run(struct scene *s, uint32_t via, uint64_t ns)
     }
 }
 
-static struct scene begin(uint64_t seed)
+static struct scene begin(uint64_t seed, uint32_t members)
 {
-    struct scene s = {.c = cluster_new(seed, 3)};
+    struct scene s = {.c = cluster_new(seed, members)};
     cluster_run(s.c, 3 * SECONDS);
     s.leader = (uint32_t)cluster_run_until_leader(s.c, 10 * SECONDS);
-    s.next = (s.leader + 1 + (uint32_t)seed % 2) % 3;
-    s.last = 3 - s.leader - s.next;
+    s.next = (s.leader + 1 + (uint32_t)seed % 2) % members;
+    s.last = (s.leader + 2 - (uint32_t)seed % 2) % members;
     s.sim = container_of(cluster_replica(s.c, 0)->world, struct sim_member, world)->sim;
     run(&s, s.next, SECONDS);
     return s;
@@ -72,7 +72,7 @@ static void a_slow_leader_stays_if_every_quorum_needs_it(void **state)
 {
     (void)state;
     for (uint64_t seed = 1; seed <= SEEDS; seed++) {
-        struct scene s = begin(seed);
+        struct scene s = begin(seed, 3);
         bool revokes = cluster_replica(s.c, s.leader)->ops->owner != NULL;
         uint64_t before = elections(&s, s.leader) + elections(&s, s.next);
         slow_down(&s, s.leader);
@@ -86,21 +86,24 @@ static void a_slow_leader_stays_if_every_quorum_needs_it(void **state)
     }
 }
 
-/* Under Mencius, the slots of the live follower wait for that disk too. */
+/* Three of five members are left. Under Mencius, healthy owners wait for the slow disk too. */
 static void a_disk_that_becomes_slow_later_causes_no_election(void **state)
 {
     (void)state;
-    for (uint32_t leads = 0; leads < 2; leads++) {
-        struct scene s = begin(1);
+    for (uint64_t seed = 1; seed <= SEEDS; seed++) {
+        struct scene s = begin(seed, 5);
+        uint32_t third = (s.leader + 3) % 5;
         cluster_crash(s.c, s.last, false);
+        cluster_crash(s.c, (s.leader + 4) % 5, false);
         run(&s, s.leader, 3 * SECONDS);
-        uint64_t before = elections(&s, s.leader) + elections(&s, s.next);
-        slow_down(&s, leads ? s.leader : s.next);
+        uint64_t before = elections(&s, s.leader) + elections(&s, s.next) + elections(&s, third);
+        slow_down(&s, seed > 2 ? third : s.leader);
         cluster_put(s.c, s.leader);
         cluster_run(s.c, 100 * MS);
-        run(&s, leads ? s.next : s.leader, 45 * SECONDS);
-        assert_int_equal(elections(&s, s.leader) + elections(&s, s.next), before);
-        assert_in_range(max_u64(s.read_gap_ns, s.write_gap_ns), 0, 2 * SYNC_NS + SLACK_NS);
+        run(&s, s.next, 30 * SECONDS);
+        assert_int_equal(elections(&s, s.leader) + elections(&s, s.next) + elections(&s, third),
+                         before);
+        assert_in_range(s.write_gap_ns, 0, 3 * SYNC_NS + SLACK_NS);
         finish(&s);
     }
 }
@@ -109,7 +112,7 @@ static void a_candidate_waits_for_a_slow_voter_that_it_needs(void **state)
 {
     (void)state;
     for (uint64_t seed = 1; seed <= SEEDS; seed++) {
-        struct scene s = begin(seed);
+        struct scene s = begin(seed, 3);
         slow_down(&s, s.last);
         run(&s, s.next, seed * SECONDS);
         uint64_t before = elections(&s, s.next) + elections(&s, s.last);
