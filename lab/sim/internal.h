@@ -264,6 +264,7 @@ struct slow_quorum {
     struct sim_member *slow;         /* NULL: this run has none */
     const struct sim_member *leader; /* that must stay; NULL: any member may lead */
     uint32_t era;
+    uint64_t fatals;      /* of the run, when it began */
     uint64_t slot;        /* the last that a leader has applied, */
     uint64_t progress_ns; /* and when */
 };

@@ -42,7 +42,8 @@ bool slow_quorum_begin(struct sim *sim, struct sim_member *leader)
     uint64_t period = max_u64(sim->options.election_ns, SECONDS);
     slow->sickness = SICK_SLOW_DISK;
     slow->severity = draw_between(prng_of(sim), period * 5 / 4, 2 * period);
-    *q = (struct slow_quorum){.slow = slow, .era = sim->newest.number, .progress_ns = sim->now};
+    *q = (struct slow_quorum){
+        .slow = slow, .era = sim->newest.number, .fatals = sim->fatals, .progress_ns = sim->now};
     sim->result->faults++;
     sim_trace(sim, slow->index, "slow quorum", left, slow->severity);
     for (uint32_t i = 0; i < sim->options.members; i++) {
@@ -60,8 +61,9 @@ enum sick_outcome slow_quorum_watch(struct sim *sim)
     struct slow_quorum *q = &sim->slow_quorum;
     struct sim_member *leader = sickness_leader(sim);
     uint64_t sync_ns = q->slow->severity + 10 * sim->options.disk_ns;
-    if (sim->newest.number != q->era || q->slow->state != MEMBER_UP)
-        return SICK_SERVED; /* a pending reconfiguration has changed the quorums */
+    /* A pending reconfiguration changes the quorums, or a member finds earlier damage and exits. */
+    if (sim->newest.number != q->era || sim->fatals != q->fatals)
+        return SICK_SERVED;
     if (leader != NULL && machine_slot(leader->replica->machine) != q->slot) {
         q->slot = machine_slot(leader->replica->machine);
         q->progress_ns = sim->now;
