@@ -113,7 +113,8 @@ bool mencius_phase1_is_slow(const struct mencius *m);
 void mencius_pump_barrier(struct mencius *m);
 void mencius_pump_claim(struct mencius *m, struct effects *fx);
 void mencius_pump_leader(struct mencius *m, struct effects *fx);
-/* True while the leader last reported to the host is moving to a higher ballot. */
+/* True while the leader last reported to the host is moving to a higher ballot: for an
+ * election timeout, or longer while a disk is slow. */
 bool mencius_revoking(const struct mencius *m);
 
 #endif

@@ -193,8 +193,11 @@ bool mencius_revoking(const struct mencius *m)
 {
     const struct multipaxos *p = &m->paxos;
     const struct election *e = &p->election;
+    /* A new leadership would cost the host another slow commit before it renews leases. */
+    bool slow =
+        e->host_role == ROLE_LEADER && p->my.slow_disks != 0 && p->my.now < e->slow_voter_until;
     if (e->host_leader != m->ballot.node || ballot_compare(e->host_ballot, m->ballot) >= 0 ||
-        local_passed(&p->my, m->entered_ns, p->my.config.election_ns))
+        (!slow && local_passed(&p->my, m->entered_ns, p->my.config.election_ns)))
         return false;
     if (e->host_role == ROLE_LEADER)
         return e->phase >= PHASE_CANDIDATE && !multipaxos_ready(p);

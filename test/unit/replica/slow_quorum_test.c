@@ -75,6 +75,7 @@ static void a_slow_leader_stays_if_every_quorum_needs_it(void **state)
         struct scene s = begin(seed, 3);
         bool revokes = cluster_replica(s.c, s.leader)->ops->owner != NULL;
         uint64_t before = elections(&s, s.leader) + elections(&s, s.next);
+        uint64_t lessor_round = cluster_replica(s.c, s.leader)->lessor_round;
         slow_down(&s, s.leader);
         cluster_crash(s.c, s.last, false);
         run(&s, s.next, 45 * SECONDS);
@@ -82,6 +83,7 @@ static void a_slow_leader_stays_if_every_quorum_needs_it(void **state)
                         (revokes ? 3 : 2) * SYNC_NS + SLACK_NS);
         assert_int_equal(elections(&s, s.leader) + elections(&s, s.next), before + revokes);
         assert_int_equal(cluster_replica(s.c, s.leader)->role, ROLE_LEADER);
+        assert_int_equal(cluster_replica(s.c, s.leader)->lessor_round, lessor_round);
         finish(&s);
     }
 }
