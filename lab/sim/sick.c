@@ -214,11 +214,13 @@ bool sickness_excuses(const struct sim *sim, const struct sim_member *m,
     uint32_t voters = machines_healthy(sim) & machines_voting(sim);
     bool transfers = sends_probes(leader);
     bool replaceable = connected_quorum(sim, voters & ~(1U << leader->index));
-    if (!cut_between(sim, m->index, leader->index))
+    bool cut = cut_between(sim, m->index, leader->index);
+    /* Members count a link that is far too slow like a cut one. */
+    if (!cut && leader->sickness != SICK_THROTTLED)
         return false;
+    uint32_t served = reach_of(sim, leader->index, UINT32_MAX) - !cut;
     for (uint32_t i = 0; i < sim->options.members; i++) {
-        if ((voters >> i & 1) != 0 &&
-            reach_of(sim, i, voters) > reach_of(sim, leader->index, UINT32_MAX) &&
+        if ((voters >> i & 1) != 0 && reach_of(sim, i, voters) > served &&
             (replaceable || (transfers && !cut_between(sim, i, leader->index))))
             return false;
     }

@@ -61,6 +61,8 @@ struct replica *sim_replica(struct sim *sim, uint32_t index);
 bool sim_paused(const struct sim *sim, uint32_t index);
 /* True while a minority is kept sick. A reconfiguration would then count as a change of leader. */
 bool sim_sick(const struct sim *sim);
+/* True while every quorum needs a slow disk (slow_quorum.c). */
+bool sim_slow_quorum(const struct sim *sim);
 /* True once that member has been starved of CPU, which pauses it again and again. */
 bool sim_was_starved(const struct sim *sim, uint32_t index);
 /* The time that all members together have spent in slow applies. */

@@ -32,6 +32,11 @@ static uint32_t survivors(struct sim *sim, uint32_t slow, uint32_t first)
     return left;
 }
 
+bool sim_slow_quorum(const struct sim *sim)
+{
+    return sim_sick(sim) && sim->slow_quorum.slow != NULL;
+}
+
 bool slow_quorum_begin(struct sim *sim, struct sim_member *leader)
 {
     struct slow_quorum *q = &sim->slow_quorum;

@@ -381,6 +381,7 @@ void ask_submit(struct ask *ask)
     /* With slow disks, eras can change so quickly that no lessor has time to answer. */
     bool of_lessor = ask->kind == ASK_RENEW || ask->kind == ASK_QUERY;
     bool due = !of_lessor || ask->call_ns > w->truth->lessor_ns + 2 * SECOND;
+    due &= !sim_slow_quorum(w->sim); /* a commit may then outlast the timeout */
     w->asked[ask->kind] += due && w->calm && w->progress[ask->index] > w->calm_ns;
     sim_at(w->sim, ask->call_ns + timeout, on_timeout, w, number << CLIENT_BITS | ask->client);
     ask->waiting = sim_paused(w->sim, ask->index);
