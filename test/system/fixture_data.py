@@ -27,6 +27,7 @@ PARTS = ("snapshot", "log")
 ALL_KEYS = {"key": b"\0", "range_end": b"\0"}
 MONTH_S = 30 * 86400
 MONTH_MS = MONTH_S * 1000
+EXPIRY_STREAMS = ("expiring", "persisted", "expired")
 ZK_EPHEMERAL, ZK_SEQUENTIAL, ZK_CONTAINER, ZK_TTL = 1, 2, 4, 5
 
 
@@ -194,6 +195,14 @@ def write_streams(d: Deployment, part: str, notes: Notes) -> None:
     notes.setdefault("deliveries", []).append([jobs.decode(), held.entry.id, held.token])
 
 
+def write_expiry(d: Deployment, part: str, _: Notes) -> None:
+    with redis(d, d.members[0]) as call:
+        for command in (*(f"XADD @.{name} 1-1 a b" for name in EXPIRY_STREAMS), f"EXPIRE @.expiring {MONTH_S}",
+                        f"EXPIRE @.persisted {MONTH_S}", "PERSIST @.persisted", "PEXPIRE @.expired 1"):
+            call(command.replace("@", part))
+        cluster.wait_until("a stream expires", lambda: not call(f"EXISTS {part}.expired"))
+
+
 def write_znodes(d: Deployment, part: str, notes: Notes) -> None:
     one, top = d.members[0], "/" + part
     with zookeeper(d, one, notes, part) as call:
@@ -278,7 +287,7 @@ def write_alarm(d: Deployment, part: str, _: Notes) -> None:
 
 WRITERS = {"users": write_users, "engine": write_engine, "configuration": write_configuration, "learner": write_learner,
            "keys": write_keys, "moments": write_moments, "locks": write_locks, "streams": write_streams, "znodes": write_znodes,
-           "consul": write_consul, "shards": write_shards, "alarm": write_alarm}
+           "expiry": write_expiry, "consul": write_consul, "shards": write_shards, "alarm": write_alarm}
 
 
 def read_history(d: Deployment, member: Member, notes: Notes) -> Any:
@@ -340,6 +349,13 @@ def read_streams(d: Deployment, member: Member, _: Notes) -> Any:
                     "consumers": [consumer[:4] for consumer in call(f"XINFO CONSUMERS {name} {group['name']}")],
                     "pending": [[entry, owner, count] for entry, owner, _, count in call(f"XPENDING {name} {group['name']} - + 100")]}
     return found
+
+
+def read_expiry(d: Deployment, member: Member, _: Notes) -> Any:
+    """The time to live in started days, or Redis's negative answer."""
+    with redis(d, member) as call:
+        seconds = {f"{part}.{name}": call(f"TTL {part}.{name}") for part in PARTS for name in EXPIRY_STREAMS}
+    return {name: ttl if ttl < 0 else -(-ttl // 86400) for name, ttl in seconds.items()}
 
 
 def read_znodes(d: Deployment, member: Member, _: Notes) -> Any:
@@ -406,6 +422,7 @@ READERS: dict[str, tuple[str, Callable[[Deployment, Member, Notes], Any]]] = {
     "moments": ("moments", lambda d, member, notes: [post(d, member, "/synod/v1/clock/moment", revision=at) for at in notes["moments"]]),
     "locks": ("locks", read_locks),
     "streams": ("streams", read_streams),
+    "expiry": ("expiry", read_expiry),
     "znodes": ("znodes", read_znodes),
     "sessions": ("znodes", read_sessions),
     "consul": ("consul", read_consul),

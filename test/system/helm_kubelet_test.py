@@ -32,7 +32,7 @@ PAGE = Path(cluster.ROOT, "doc/operations/kubernetes.md")
 SMALL = {"requests": {"cpu": "10m", "memory": "50Mi"}}
 ONE_NODE = {"antiAffinity": "preferred", "resources": SMALL, "archive": {"resources": SMALL}, "preStopSeconds": 2}
 UPGRADE = "helm upgrade synod packaging/helm --reuse-values"
-IMAGE, OLD_IMAGE = "localhost/synod:" + yaml.safe_load((CHART / "Chart.yaml").read_text())["appVersion"], "localhost/synod:0.5.0"
+IMAGE, OLD_IMAGE = "localhost/synod:" + yaml.safe_load((CHART / "Chart.yaml").read_text())["appVersion"], "localhost/synod:previous"
 MEMBERS = "-l app.kubernetes.io/component=member"
 
 
@@ -517,6 +517,7 @@ def upgrade(release, check):
         release.sh("kubectl rollout status statefulset/synod --timeout 5m")
         return {pod["spec"]["containers"][0]["image"] for pod in release.pods()}
     release.sh(f"mkdir old; git -C {cluster.ROOT} archive {upgrade_test.RELEASE}:packaging/helm | tar -x -C old")
+    release.sh("sed -i 's/^appVersion:.*/appVersion: previous/' old/Chart.yaml")  # this build may still have the same version
     release.install(chart="./old")
     release.holds("install the last release")
     check.equal("it runs its own image", versions(), {OLD_IMAGE})

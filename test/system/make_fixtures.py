@@ -62,6 +62,8 @@ PLANS = {
     "zstd": Plan(1, "multipaxos", ("keys",), low=True, flags=("--value-compression=on",)),
     "consul": Plan(1, "multipaxos", ("keys", "consul"), killed=True, backup=True, low=True),
     "shards": Plan(1, "raft", ("shards",), backup=True, low=True),
+    "expiry": Plan(1, "raft", ("keys", "expiry"), killed=True, backup=True),
+    "archive-expiry": Plan(1, "multipaxos", ("keys", "expiry"), archive=True),
     "archive": Plan(1, "multipaxos", SERVICES, archive=True),
     "archive-consul": Plan(1, "raft", ("keys", "consul"), archive=True),
     "init": Plan(1, "multipaxos", ("init",)),
@@ -78,7 +80,7 @@ def import_part(d: Deployment, source: Deployment, part: str) -> None:
         source.call(origin, "Put", key=f"{part}/{number % 3}".encode(), value=b"v" * number, lease=lease)
     source.call(origin, "DeleteRange", key=f"{part}/1".encode())
     fixture_data.write_znodes(source, part, {})
-    d.command("import", origin.endpoint, "--once", member=d.members[0])
+    d.command("import", origin.endpoint, "--once", *(["--resume"] if part == "log" else []), member=d.members[0])
     d.command("import", "zookeeper", f"127.0.0.1:{origin.zk_port}", "/" + part, "--once", "--digest", f"root:{fixture.PASSWORD}",
               member=d.members[0])
 

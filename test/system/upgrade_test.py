@@ -27,7 +27,9 @@ IDLE_S = 4  # long enough for the records that a member writes when its log is q
 
 # The commit of the last release: members of one release and the next work together. Whoever makes a release
 # writes it here.
-RELEASE = "4d34e5d9"
+RELEASE = "629a928b"
+# The last release without stream expiry.
+RELEASE_0_5 = "4d34e5d9"
 # The last release that ignores --era, and spells x509 identities as OpenSSL does.
 RELEASE_0_4 = "c4d0cfe9"
 # Other tests need this build as a member that has Consul's API, but is too old for agents.
@@ -39,7 +41,7 @@ RELEASE_0_2 = "4733f3a"
 IGNORED = ["--feature-gates=LeaseCheckpoint=true", "--experimental-enable-lease-checkpoint"]
 
 # For each release, the flags of the first start, which keep a new cluster at version 1.
-BOOTSTRAP = {commit: ["--value-compression=off"] for commit in (RELEASE, RELEASE_0_4, BEFORE_0_4)} | {RELEASE_0_2: IGNORED}
+BOOTSTRAP = {commit: ["--value-compression=off"] for commit in (RELEASE, RELEASE_0_5, RELEASE_0_4, BEFORE_0_4)} | {RELEASE_0_2: IGNORED}
 
 # Flags that turn on a feature which the release lacks. It waits for the last member, and then rules out a rollback.
 NEWS = {RELEASE_0_2: ["--lease-checkpoint-interval=100ms"]}
@@ -258,7 +260,7 @@ def quiet_rollback(run, old, size, killed):
 
 
 def expiry_rollback(run, old):
-    """Only an EXPIRE that takes effect rules out a rollback."""
+    """Only an EXPIRE that takes effect rules out a rollback to 0.5. Later releases keep the expiry."""
     old, new = ([*program, *BOOTSTRAP[run.arguments.release]] for program in ([old, "serve"], run.server))
     made = run.cluster(size=1, name="expiry", server=new).start()
     member, = made.members
@@ -279,8 +281,11 @@ def expiry_rollback(run, old):
     expect(["XLEN s"], [1])
     restart(new)
     expect(["XADD t 1 f v", "EXPIRE t 9000", "XADD t 2 f v"], ["1-0", 1, "2-0"])
-    restart(new)
+    restart(new if run.arguments.release == RELEASE_0_5 else old)
     expect(["PERSIST t"], [1])
+    if run.arguments.release != RELEASE_0_5:
+        made.stop()
+        return
     member.stop()
     made.server = old
     member.start()
@@ -295,7 +300,7 @@ def test(run):
     old = run.arguments.old or release(commit)
     cluster.side_by_side([lambda size=size, killed=killed: quiet_rollback(run, old, size, killed)
                           for size in (1, 3) for killed in (False, True)], 300)
-    if commit == RELEASE:
+    if commit in (RELEASE, RELEASE_0_5):
         expiry_rollback(run, old)
     new = run.server
     run.server = [old, "serve", *BOOTSTRAP[commit]]
