@@ -172,10 +172,11 @@ if(SYNOD_FUZZ)
                survey_tree record_before_write)
     fuzz_wraps(front_etcd_grpc_fuzz monitor_set_limits monitor_report_backup)
     fuzz_wraps(proxy_relay_fuzz connect net_lookup_start clock_gettime front_open)
-else() # never built: it puts the files into compile_commands.json, for clang-tidy
+else() # script/check compiles them, and clang-tidy finds them in compile_commands.json
     file(GLOB targets CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/fuzz/*_fuzz.c)
     add_library(fuzz_sources OBJECT EXCLUDE_FROM_ALL ${targets})
     target_link_libraries(fuzz_sources PRIVATE test_cli synod_sim)
+    target_compile_options(fuzz_sources PRIVATE -Wno-unused-result) # gcc ignores a cast to void
 endif()
 
 if(SYNOD_SANITIZE STREQUAL "thread")

@@ -5,7 +5,7 @@ if(NOT unit_tests)
     register(unit.all quick COMMAND sh -c "echo 'SKIPPED: cmocka is not installed' && exit 77")
 endif()
 
-register(sim.runs quick ALL_CORES COMMAND ${campaign} runs)
+register(sim.runs quick ALL_CORES AREAS ci COMMAND ${campaign} runs)
 foreach(move split etcd)
     register(sim.moves.${move} quick ALL_CORES COMMAND ${campaign} moves ${move})
 endforeach()

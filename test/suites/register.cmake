@@ -8,6 +8,7 @@ list(FILTER engines EXCLUDE REGEX "\\.|^shared$")
 # register(SUITE.NAME LEVEL [ALL_CORES | CLUSTER] [AFTER test...] [AREAS label...] [ENV variable=value...] COMMAND word...)
 #
 # The labels are the suite, the level and the areas. AFTER names builds, which CTest adds to any selection that needs them.
+# The level ci is a part of the level normal.
 function(register name level)
     cmake_parse_arguments(PARSE_ARGV 2 test "ALL_CORES;CLUSTER" "" "AFTER;AREAS;ENV;COMMAND")
     string(REGEX REPLACE " +(--)?" "." name "${name}")
@@ -33,7 +34,8 @@ function(register name level)
         set(resources clusters:${cluster_slots})
     endif()
     add_test(${name} ${suites}/run ${name} ${kind} ${test_COMMAND})
-    set(labels ${suite} ${level} ${test_AREAS})
+    string(REGEX REPLACE "^ci$" "ci;normal" levels ${level})
+    set(labels ${suite} ${levels} ${test_AREAS})
     set_tests_properties(${name} PROPERTIES LABELS "${labels}" RESOURCE_GROUPS ${resources} WORKING_DIRECTORY ${root}
         ENVIRONMENT "${test_ENV}" FIXTURES_REQUIRED "${test_AFTER}" SKIP_RETURN_CODE 77)
     if(test_CLUSTER OR NOT suite MATCHES "^[at]san$") # ctest --timeout is meant for unit tests

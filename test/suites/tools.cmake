@@ -17,9 +17,9 @@ if(failed OR NOT steps)
 endif()
 list(REMOVE_ITEM steps tidy)
 foreach(step ${steps})
-    register(lint.${step} normal ENV SYNOD_LINT_BUILD=${relative_tree} COMMAND script/lint ${step})
+    register(lint.${step} ci ENV SYNOD_LINT_BUILD=${relative_tree} COMMAND script/lint ${step})
 endforeach()
-register(tidy.sources normal ALL_CORES ENV SYNOD_LINT_BUILD=${relative_tree} COMMAND script/lint tidy)
+register(tidy.sources ci ALL_CORES ENV SYNOD_LINT_BUILD=${relative_tree} COMMAND script/lint tidy)
 
 # Under the sanitizers, these take 10 s or more each.
 string(JOIN "|" slowest "explore_test|check.(random|every)_test|sim.(run|elections|move)_test|consensus.(engine|cluster)_test"
@@ -31,7 +31,7 @@ endif()
 foreach(test ${unit_tests})
     string(REPLACE "|" ";" arguments ${test})
     list(POP_FRONT arguments name variable program)
-    set(level normal)
+    set(level ci)
     if(name MATCHES "${slowest}")
         set(level slow)
     endif()
@@ -46,7 +46,7 @@ build_fixture(build.asan normal asan)
 build_fixture(build.tsan nightly tsan synod library_programs ${tsan_programs})
 build_fixture(clang.build nightly clang)
 
-register(asan.system.bad_input_test normal CLUSTER AFTER build.asan
+register(asan.system.bad_input_test ci CLUSTER AFTER build.asan
     COMMAND ${suites}/system ${root}/build/asan bad_input_test --sanitized)
 register(asan.system.library_test normal CLUSTER AFTER build.asan
     COMMAND ${suites}/system ${tree} library_test --parts=promises,hunger --programs=build/asan)
@@ -68,7 +68,7 @@ if(is_nightly)
     set(preset fuzz) # also guided by comparisons, which would slow all other tests
 endif()
 foreach(target ${targets})
-    register(fuzz.${target} normal AFTER build.${preset} COMMAND ${suites}/campaign ${root}/build/${preset} fuzz ${target})
+    register(fuzz.${target} ci AFTER build.${preset} COMMAND ${suites}/campaign ${root}/build/${preset} fuzz ${target})
 endforeach()
 
 if(is_nightly)
@@ -82,6 +82,6 @@ if(is_nightly)
         register("planted ${first}" nightly ALL_CORES AFTER clang.build COMMAND script/planted --no-build ${batch})
     endforeach()
 else()
-    register(sim.traces normal ALL_CORES AFTER build.asan COMMAND ${campaign} traces asan)
+    register(sim.traces ci ALL_CORES AFTER build.asan COMMAND ${campaign} traces asan)
     register(planted.sample normal ALL_CORES COMMAND script/planted --sample 12 --build ${relative_tree} --no-build)
 endif()
