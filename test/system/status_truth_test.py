@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Readiness and the status are true with a missing link, a nearly full disk, stalled retention and wrong clocks."""
+"""Readiness and the status are true with a missing link, a nearly full or slow disk, stalled retention and wrong clocks."""
 import contextlib
 import json
 import os
@@ -11,6 +11,7 @@ import time
 
 import archives
 import cluster
+import etcd_api as api
 import s3_mock
 from outlook_test import logged
 
@@ -92,6 +93,21 @@ def low_disk(run, _):
     made.stop()
 
 
+def slow_disk(run, check):
+    """Its few slow syncs follow many fast ones."""
+    switch = pathlib.Path(run.folder, "slow")
+    made = archives.start_member(run, archives.bad_machine(run, BAD_DISK=str(switch)), name="slow-disk")
+    member, = made.members
+    for seconds in 3, 8:
+        end = time.monotonic() + seconds
+        while time.monotonic() < end:
+            member.api.Put(api.PutRequest(key=b"k"), timeout=60)
+        switch.touch()
+    verdict = document(member)["verdict"]["text"]
+    check("the status reports a disk that became slow 8 s ago", "has a slow disk" in verdict, verdict)
+    made.stop()
+
+
 def stalled_retention(run, _):
     made, server = run.cluster(size=1, name="retention").start(), s3_mock.Server()
     server.users["id"] = "secret", None
@@ -144,7 +160,7 @@ def wrong_clocks(run, check):
 
 def test(run):
     check = cluster.Checks()
-    for part in (readiness, low_disk, stalled_retention, wrong_clocks):
+    for part in (readiness, low_disk, slow_disk, stalled_retention, wrong_clocks):
         part(run, check)
     check.finish()
 
