@@ -324,6 +324,11 @@ struct replica *sim_replica(struct sim *sim, uint32_t index)
     return m->replica;
 }
 
+bool sim_star(const struct sim *sim)
+{
+    return sim->nemesis.star;
+}
+
 bool sim_paused(const struct sim *sim, uint32_t index)
 {
     return sim->members[index].paused;

@@ -310,6 +310,7 @@ void oracle_counts(const struct oracle *o, struct oracle_counts *sum)
     sum->deliveries += o->counts.deliveries;
     sum->slots += o->truth->slot;
     sum->leader_changes += o->counts.leader_changes;
+    sum->star_leader_changes += o->counts.star_leader_changes;
     sum->digests += o->counts.digests;
     sum->releases += o->counts.releases;
 }

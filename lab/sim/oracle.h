@@ -49,6 +49,7 @@ struct oracle_counts {
     uint64_t deliveries;
     uint64_t slots;
     uint64_t leader_changes;
+    uint64_t star_leader_changes; /* those of them while sim_star() holds */
     uint64_t digests;
     uint64_t releases; /* held messages whose claim was checked */
 };

@@ -96,6 +96,7 @@ static void check_ballot(struct member_watch *watch, const struct effect *effect
                  (owner->index != watch->index || owner->incarnation != incarnation);
         other |= effect->to != watch->index + 1;
         o->counts.leader_changes += owner->index == UINT32_MAX;
+        o->counts.star_leader_changes += owner->index == UINT32_MAX && sim_star(o->sim);
         owner->index = watch->index;
         owner->incarnation = incarnation;
     }

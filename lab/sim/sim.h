@@ -59,6 +59,8 @@ bool sim_belongs(const struct sim *sim, uint32_t index);
  * requests to it wait. */
 struct replica *sim_replica(struct sim *sim, uint32_t index);
 bool sim_paused(const struct sim *sim, uint32_t index);
+/* True while the liveness phase leaves the healed members only the links of one of them. */
+bool sim_star(const struct sim *sim);
 /* True while a minority is kept sick. A reconfiguration would then count as a change of leader. */
 bool sim_sick(const struct sim *sim);
 /* True while every quorum needs a slow disk (slow_quorum.c). */

@@ -236,7 +236,7 @@ def interruptions(undo, other):
         undo.shell(command, 1, "damaged, truncated")
     plan.write_bytes(whole)
     other.shell(command.replace(undo.member.endpoint, other.member.endpoint), 1, "the plan is for cluster")
-    undo.shell(command.replace("full/", "empty/"), 1, "another prefix")
+    undo.shell(command.replace("full/", "empty/", 1), 1, "another prefix")
     undo.holds("a refused plan writes nothing", "full/", {})
     undo.shell(command, 0, "25 restored")
     undo.holds("an undo that a full store refused outlasts the compaction", "full/", before)

@@ -28,6 +28,12 @@ static struct sim_options calm(uint16_t engine, uint64_t seed)
     return o;
 }
 
+/* In a star, the leadership should move to the member that reaches the others. */
+static uint64_t changes_of(const struct sim_result *result)
+{
+    return result->oracle_counts.leader_changes - result->oracle_counts.star_leader_changes;
+}
+
 static uint64_t leader_changes(struct sim_options options, uint32_t adaptive)
 {
     struct sim_result result;
@@ -35,7 +41,7 @@ static uint64_t leader_changes(struct sim_options options, uint32_t adaptive)
     sim_run(&options, &result);
     if (result.failed)
         fail_msg("%s: %s", result.oracle, result.violation);
-    return result.oracle_counts.leader_changes;
+    return changes_of(&result);
 }
 
 static void compare(void (*add_fault)(struct sim_options *))
@@ -114,7 +120,7 @@ static void slow_applies_cause_no_election(void **state)
                 continue;
             applies += result.faults;
             /* The revocation of a Mencius owner counts too, although the leader stays. */
-            uint64_t changes = result.oracle_counts.leader_changes;
+            uint64_t changes = changes_of(&result);
             uint64_t revocations = engines_all[e] == &engine_mencius;
             options.slow_apply_ns = 0; /* the first election may be contested in any case */
             if (changes > 1 + revocations &&
