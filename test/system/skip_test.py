@@ -38,7 +38,7 @@ def write(path, text):
 
 def copy_project(run):
     root = os.path.join(run.folder, "project")
-    for stub in ("script/deps", "script/planted", "build/release/synod", "build/quick/synod"):
+    for stub in ("script/deps", "script/planted", "build/release/synod", "build/quick/synod", "build/dev/synod"):
         write(f"{root}/{stub}", "#!/bin/sh\n")
     for path in ("script/test", "CMakePresets.json"):
         shutil.copy(f"{cluster.ROOT}/{path}", f"{root}/{path}")
@@ -88,6 +88,9 @@ def test(run):
     for level, fixed in ("--full", True), ("--nightly", False):
         seeds = re.findall(r", seed (\d+)", "\n".join(script_test(f"{level} -V -R partly")[1]))
         check(f"{level}: the seed is {'fixed' if fixed else 'new'}", len(seeds) == 1 and (seeds[0] == "1") == fixed, str(seeds))
+    write(f"{root}/test/system/runs.txt", "quick fails\nci passes\nnormal partly\n")
+    for arguments, wanted in ("--ci system", "1 passed, 0 failed, 0 skipped"), ("--full system", "2 passed, 1 failed, 1 skipped"):
+        check.equal(arguments, script_test(arguments)[1][-1], wanted)
     write(f"{root}/build/asan", "")  # this tree cannot be built
     status, lines = script_test("fuzz")
     check.equal("a test without its build has failed", (status, lines[-1]), (1, "0 passed, 2 failed, 0 skipped"))
