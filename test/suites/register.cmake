@@ -42,7 +42,7 @@ function(register name level)
         set_tests_properties(${name} PROPERTIES TIMEOUT 604800)
     endif()
 
-    if(level STREQUAL "nightly" AND NOT is_nightly AND NOT suite MATCHES "^(build|clang|tsan)$")
+    if(level STREQUAL "nightly" AND NOT is_nightly AND NOT suite MATCHES "^(build|clang|tsan|fresh)$")
         set_tests_properties(${name} PROPERTIES DISABLED TRUE)
     endif()
     # These suites can reach their nightly time limit. The seed orders their tests, so that it does not always cut the same.

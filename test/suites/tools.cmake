@@ -32,10 +32,12 @@ foreach(test ${unit_tests})
     string(REPLACE "|" ";" arguments ${test})
     list(POP_FRONT arguments name variable program)
     set(level ci)
+    set(area "")
     if(name MATCHES "${slowest}")
         set(level slow)
+        set(area lab) # they run the simulator, the model checker or the history checker
     endif()
-    register(asan.${name} ${level} AFTER build.asan ENV ${asan_environment} ${variable}
+    register(asan.${name} ${level} AFTER build.asan AREAS ${area} ENV ${asan_environment} ${variable}
         COMMAND env -C build/asan/test ./${program} ${arguments})
     if(name MATCHES "^(world|front_etcd|front_http)\\.") # the modules whose tests have threads
         register(tsan.${name} nightly AFTER build.tsan ENV ${variable} COMMAND env -C build/tsan/test ./${program})
@@ -48,7 +50,7 @@ build_fixture(clang.build nightly clang)
 
 register(asan.system.bad_input_test ci CLUSTER AFTER build.asan
     COMMAND ${suites}/system ${root}/build/asan bad_input_test --sanitized)
-register(asan.system.library_test normal CLUSTER AFTER build.asan
+register(asan.system.library_test normal CLUSTER AFTER build.asan AREAS library
     COMMAND ${suites}/system ${tree} library_test --parts=promises,hunger --programs=build/asan)
 register(tsan.system.library_test nightly CLUSTER AFTER build.tsan
     COMMAND ${suites}/system ${tree} library_test --parts=promises --programs=build/tsan)
@@ -70,6 +72,9 @@ endif()
 foreach(target ${targets})
     register(fuzz.${target} ci AFTER build.${preset} COMMAND ${suites}/campaign ${root}/build/${preset} fuzz ${target})
 endforeach()
+
+register(fresh.debian nightly ALL_CORES
+    COMMAND sh -c "[ $(id -u) = 0 ] && exec script/fresh || echo 'SKIPPED: it needs root' && exit 77")
 
 if(is_nightly)
     register(sim.traces normal ALL_CORES AFTER build.asan clang.build COMMAND ${campaign} traces asan clang)

@@ -1,139 +1,201 @@
 #!/usr/bin/python3
-"""script/release resumes, runs the evidence of readiness.md, and is green only if every stage has passed. Its steps are stubs here."""
+"""script/release runs what readiness.md cites, repeats only what a change can affect, and is green only if every stage has passed.
+
+It runs in a copy of the project with the real test runner, in which every test and build is a stub.
+"""
 import os
 import pathlib
 import platform
 import re
 import shutil
 import subprocess
+import sys
 
 import cluster
 from skip_test import write
 
 STUB = """#!/bin/sh
-[ "$1 $2" != "--list --since" ] || exec seq -f CHANGED_%g 100
-[ "$1" != --list ] || { seq -f CHANGED_%g 100; exec seq -f BUG_%g 100; }
-echo "$0 $*" >> build/calls
-echo "$SYNOD_TEST_SEED" >> build/seeds
-[ "$3" != system ] || echo "$5" | tr '|' '\\n' | sed -E 's/^[^ ]+ +//; s/(,all)?[$]$//; s/ +(--)?/./g' | while read -r name; do
-    case $name in "${FAILS:-none}"*) verdict='***Failed' ;; "${SKIPS:-none}"*) verdict='***Skipped' ;; *) verdict='   Passed' ;; esac
-    [ "$name" = "$UNREPORTED" ] || echo "1/1 Test #1: system.$name ...$verdict 0.01 sec"
-done
-case "$*" in *CHANGED_*) set -- CHANGED ;; *BUG_*) set -- OTHER ;; esac
-case "$*" in
-*"${FAILS:-none}"*) echo "1 passed, 1 failed, 0 skipped"; exit 1 ;;
+[ "$1" != --list ] || { [ "${0##*/}" = lint ] || seq -f BUG_%g "$(cat "${0%/*}/../test/planted/count")"; exit; }
+call="${0##*/} $*"
+echo "$call seed=$SYNOD_TEST_SEED" >> "$CALLS"
+case "$call" in
+*"${FAILS:-none}"*) exit 1 ;;
 *"${INTERRUPTS:-none}"*) kill -INT 0 ;;
-*"${SKIPS_PART:-none}"*) echo "skipped system.$SKIPS_PART.real: no library"; echo "2 passed, 0 failed, 1 skipped" ;;
-*"${SKIPS:-none}"*) echo "skipped system.$SKIPS: it needs a tool"; echo "0 passed, 0 failed, 1 skipped" ;;
-*) echo "2 passed, 0 failed, 0 skipped" ;;
+*"${SKIPS:-none}"*) echo "SKIPPED: it needs a tool"; exit 77 ;;
+*"${SKIPS_PART:-none}"*) echo "SKIPPED: no library" ;;
 esac
 """
-RUNS = ["normal one_test", "nightly one_test --more --engine=raft,all", "slow upgrade_test", "nightly package_test", "nightly arm64_test",
-        "slow python_install_test", *(f"nightly old_{number}_test" for number in range(50)),
-        "normal cited_test", "nightly cited_test --real", "normal engines_test", "normal trial_test"]
-READINESS = """All engines pass [kills](../test/system/engines_test.py).
-
-| One | Recommended | [Kills](../test/system/cited_test.py); [upgrades](../test/system/upgrade_test.py) | |
-| Two | Experimental | [Kills](../test/system/trial_test.py) | |
+PROJECT = """cmake_minimum_required(VERSION 3.25)
+project(synod VERSION 0.6.0 LANGUAGES NONE)
+enable_testing()
+add_test(unit.store.one_test ${CMAKE_SOURCE_DIR}/test/suites/run unit.store.one_test compute ${CMAKE_SOURCE_DIR}/test/one_test)
+set_tests_properties(unit.store.one_test PROPERTIES LABELS "unit;quick;store")
+set_property(GLOBAL PROPERTY unit_tests "store.one_test||one_test")
+add_subdirectory(test/suites)
 """
+RUNS = """[faults]
+ci      smoke_test
+normal  kill_test --engine=raft,all
+nightly kill_test --more
+nightly apps_test --user=one
+nightly apps_test --user=two
+nightly apps_test --user=three
+nightly trial_test
+[cli]
+normal  command_test
+[upgrade]
+slow    upgrade_test
+[package]
+nightly arm64_test
+slow    python_install_test --source=wheel
+[old]
+nightly sandbox_test --suite
+""" + "".join(f"nightly old_test --part={number}\n" for number in range(50))
+READINESS = """All engines pass [kills](../test/system/kill_test.py).
+
+| One | Recommended | [Users](../test/system/apps_test.py "--user=one; --user=two"); [a smoke test](../test/system/smoke_test.py) | |
+| Two | Experimental | [A trial](../test/system/trial_test.py) | |
+"""
+AREAS = "*.md test/system/* test/unit/* test/planted/*:\nsrc/cli/*: cli\nsrc/replica/*: faults sim explore tsan upgrade\n"
+ONCE = {"cross", "clang", "planted", "oracles", "arm64"}
+CORE = {"sim", "explore", "tsan", "upgrade"}
+
+
+class Project:
+    def __init__(self, run):
+        self.root = pathlib.Path(run.folder, "project")
+        shutil.copytree(f"{cluster.ROOT}/test/suites", self.root / "test/suites")
+        stubs = "script/planted script/fresh script/package script/lint test/one_test test/suites/system test/suites/campaign"
+        files = dict.fromkeys(stubs.split(), STUB) | {
+            "script/deps": "#!/bin/sh\n", "test/suites/build": '#!/bin/sh\n[ "$1" != dev ] || cmake --preset dev\n',
+            ".gitignore": "/build\n__pycache__\n", "CMakeLists.txt": PROJECT, "test/system/runs.txt": RUNS, "doc/readiness.md": READINESS,
+            "test/areas.txt": AREAS, "test/system/apps_test.py": "import helper\n", "test/planted/count": "100",
+            "src/consensus/raft/raft.c": "", "test/fuzz/one_fuzz.c": "", "build/asan/test/one_test": "#!/bin/sh\n"}
+        for name in ("script/release", "script/release_steps.py", "script/test", ".ci/run", "CMakePresets.json"):
+            files[name] = pathlib.Path(cluster.ROOT, name).read_text()
+        self.commit(files)
+
+    def commit(self, files):
+        for name, text in files.items():
+            write(self.root / name, text)
+        return subprocess.check_output("git init -q && git add -A && git -c user.name=test -c user.email=test@localhost commit -qm x && "
+                                       "git rev-parse --short=8 HEAD", shell=True, cwd=self.root, text=True).strip()
+
+    def run(self, *arguments, program="script/release", **variables):
+        """Returns the exit status and the stages that ran. Sets `text` and `calls`."""
+        calls = self.root / "build/calls"
+        write(calls, "")
+        environment = {name: value for name, value in os.environ.items() if not name.startswith("SYNOD_")}
+        done = subprocess.run(["env", "--default-signal=INT", self.root / program, *arguments], capture_output=True, text=True,
+                              env={**environment, **variables, "CALLS": str(calls)}, check=False, start_new_session=True)
+        self.text, self.calls = done.stdout + done.stderr, calls.read_text()
+        return done.returncode, set(re.findall(r"(?m)^[\d:]+ (\w+): \d+ of", self.text))
+
+    def system_tests(self):
+        return sorted(re.findall(r"(?m)^system \S+/release (.*) seed=", self.calls))
+
+    def samples(self):
+        return {word for word in self.calls.split() if word.startswith(("BUG_", "--part=", "seed="))} - {"seed="}  # CI has none
+
+
+def from_nothing(check, project):
+    project.run(program=".ci/run")
+    status, stages = project.run(FAILS="BUG_", SKIPS="upgrade_test")
+    runs, samples = project.system_tests(), project.samples()
+    check("what .ci/run has passed on this commit is not repeated", "| ci |" in project.text and "smoke_test" not in project.calls,
+          project.calls)
+    cited = "kill_test --engine=raft", "apps_test --user=one", "apps_test --user=two", "trial_test"
+    check.equal("a cited run is in the gate once", [runs.count(run) for run in cited], [1] * 4)
+    others = [line.split(maxsplit=1)[1] for line in RUNS.splitlines() if re.search("old_test|sandbox|--more|three", line)]
+    left = re.search("Left to the nightly run: (.*)", project.text)[1].split()
+    check.equal("5 other runs are sampled, and the table names the rest",
+                sorted((run in runs, run.replace(" --", ".") in left) for run in others), 48 * [(False, True)] + 5 * [(True, False)])
+    check.equal("planted bugs are bounded", project.calls.count("BUG_"), 40)
+    check("a failure names its log", status == 1 and "FAILED: build/gate/planted-" in project.text, project.text)
+    check("a skipped stage is not green", "all tests were skipped" in project.text and "needs a tool" in project.text, project.text)
+    check.equal("only what has not passed runs again", project.run(), (0, {"planted", "upgrade"}))
+    return stages, samples
+
+
+def after_changes(check, project, every, samples):
+    def after(files, **variables):
+        project.commit(files)
+        status, stages = project.run(**variables)
+        return status, stages - {"ci", "build"} if {"ci", "build"} <= stages else f"only {stages}"
+
+    first = re.search(r"\| sim \| (\w+)", project.text)[1]
+    second = project.commit({"src/cli/fix.c": ""})
+    check.equal("a change is not green before it is tested", project.run("--table"), (1, set()))
+    check.equal("a command's fix repeats CI and its area", (project.run(), project.system_tests()),
+                ((0, {"ci", "build", "system"}), ["command_test"]))
+    check("the table has each stage's commits", all(row in project.text for row in (f"| ci | {second} |", f"| sim | {first} |",
+                                                                                   f"| system | {first}, {second} |")), project.text)
+    status, stages = after({"src/replica/fix.c": ""})
+    check.equal("a fix in the replica also repeats the campaigns", (status, stages - {"sampled"}), (0, CORE | {"system", "evidence"}))
+    check.equal("an unclaimed file repeats all but what runs once", after({"src/base/fix.c": "", "test/planted/count": "101"}),
+                (0, every - ONCE - {"ci", "build"}))
+    check.equal("with the same seed and samples", project.samples() - samples, set())
+    page = "<!-- run by: test/system/apps_test.py -->\n\n    synod status\n"
+    check.equal("a changed command on a page repeats its test", after({"README.md": page}), (0, {"evidence"}))
+    check.equal("other text does not", after({"README.md": "Text.\n" + page}), (0, set()))
+    check.equal("a changed unit test repeats", after({"test/unit/store/one_test.c": ""}), (0, {"unit"}))
+    check.equal("a changed module repeats the tests that import it; skipped evidence is not green",
+                after({"test/system/helper.py": ""}, SKIPS_PART="--user=two"), (1, {"evidence"}))
+    check.equal("only that run is repeated", (project.run(), project.system_tests()), ((0, {"evidence"}), ["apps_test --user=two"]))
+    project.run("ci", "--all", SKIPS_PART="smoke_test")
+    check("a skip in CI counts too", "readiness.md was skipped" in project.text, project.text)
+    check.equal("one flag repeats everything, and an experimental row may skip", project.run("--all", SKIPS="trial_test"), (0, every))
+    check("also CI", "smoke_test" in project.calls, project.calls)
+
+
+def failures(check, project, samples):
+    project.run("sampled", "--all", FAILS="old_test")
+    failed = set(project.system_tests())
+    project.commit({"CMakeLists.txt": PROJECT.replace("0.6.0", "0.7.0")})
+    check.equal("a new version repeats what runs once", project.run("sampled", "planted"), (1, {"sampled", "planted"}))
+    check("it draws new samples and a new seed", "seed=700" in project.calls and len(project.samples() - samples) > 10, project.calls)
+    check("which do not hide a failure", {run for run in failed if "old_test" in run} < set(project.system_tests()), project.calls)
+    project.run("sim", INTERRUPTS="leases 0")
+    check("an interrupted stage resumes", "interrupted" in project.text and project.run("sim") and "sim: 2 of 4 steps" in project.text,
+          project.text)
+    project.commit({"test/suites/build": "#!/bin/sh\nexit 1\n"})
+    project.run("system")
+    check("a test that never ran has failed", "FAILED: build/gate/system.log" in project.text, project.text)
+    for name, text, error in (("test/areas.txt", "src/*: typo\n", "names typo"),
+                              ("doc/readiness.md", READINESS.replace("=two", "=four"), "cites apps_test --user=four")):
+        project.commit({name: text})
+        check(f"a mistake in {name} is refused at once", project.run() == (1, set()) and error in project.text, project.text)
+    write(project.root / "new", "")
+    check("uncommitted changes are refused", project.run() == (1, set()) and "uncommitted" in project.text, project.text)
+
+
+def real_areas(check, binary):
+    """This project's own test/areas.txt and doc/readiness.md."""
+    os.chdir(cluster.ROOT)
+    sys.path.insert(0, "script")
+    import release_steps as steps
+
+    listed = steps.listed(os.path.dirname(binary))
+    steps.tests = lambda: listed
+    check("every citation names a run", len(steps.cited()) > 50)
+    sources = [str(path) for path in pathlib.Path("src").rglob("*.c")]
+
+    def without(labels, paths):
+        return [path for path in paths if not (steps.areas(path) >= labels or steps.EVERY_AREA in steps.areas(path))]
+    core = [path for path in sources if re.match(r"src/(consensus|replica|journal|machine|service|store)/", path)]
+    check.equal("the core repeats the simulator, the model checker, TSan and the upgrade test", without(CORE, core), [])
+    threaded = [path for path in sources if re.search(r"pthread_|uv_thread|uv_mutex|uv_queue_work|atomic_", pathlib.Path(path).read_text())]
+    check.equal("threaded code repeats TSan", without({"tsan"}, threaded), [])
 
 
 def test(run):
     if os.geteuid() != 0 or platform.machine() != "x86_64":
         cluster.skip("the gate can be green only as root on x86-64")
-    root, check = pathlib.Path(run.folder, "project"), cluster.Checks()
-    for name, text in {"script/test": STUB, "script/planted": STUB, "script/fresh": STUB, "script/package": STUB,
-                       "script/deps": "#!/bin/sh\n", ".gitignore": "build\n", "test/system/runs.txt": "\n".join(RUNS),
-                       "doc/readiness.md": READINESS, "test/system/cited_test.py": "import helper\n"}.items():
-        write(root / name, text)
-    shutil.copy(f"{cluster.ROOT}/script/release", root / "script")
-
-    def commit():
-        return subprocess.check_output("git init -q && git add -A && git -c user.name=test -c user.email=test@localhost commit -qm x && "
-                                       "git rev-parse --short=8 HEAD", shell=True, cwd=root, text=True).strip()
-
-    def release(*arguments, **variables):
-        write(root / "build/calls", "")
-        done = subprocess.run(["env", "--default-signal=INT", root / "script/release", *arguments], env={**os.environ, **variables},
-                              capture_output=True, text=True, check=False, start_new_session=True)
-        return done.returncode, len((root / "build/calls").read_text().splitlines()), done.stdout + done.stderr
-
-    def selections():
-        calls = (root / "build/calls").read_text()
-        patterns = re.findall(r"system --match (.*)", calls)
-        counts = {line: sum(bool(re.search(pattern, line)) for pattern in patterns) for line in RUNS}
-        return calls, counts
-
-    write(root / "test/system/upgrade_test.py", f'RELEASE = "{commit()}"\n')
-    write(root / "test/system/one_test.py", "")
-    first = commit()
-    status, _, text = release(FAILS="OTHER", SKIPS="package_test")
-    calls, counts = selections()
-    check.equal("script/test runs once, in the fresh install", (calls.count("script/fresh"), calls.count("script/test \n")), (1, 0))
-    check.equal("a changed test runs, but not its line that script/test has", [counts[line] for line in RUNS[:6]], [0, 1, 1, 1, 1, 1])
-    check.equal("5 of the others run, and the table names the rest",
-                sorted((counts[line], line.split()[1] in text) for line in RUNS[6:-4]), 45 * [(0, True)] + 5 * [(1, False)])
-    check.equal("every run of a recommendation's evidence is in the gate", [counts[line] for line in RUNS[-4:]], [1, 1, 1, 0])
-    check.equal("planted bugs are bounded", (calls.count("CHANGED_"), calls.count("BUG_")), (30, 10))
-    check("a failure names its log", status == 1 and "FAILED: build/gate/planted-2.log" in text, text)
-    status, calls, text = release(SKIPS="package_test")
-    check("a skipped stage is not green", (status, calls) == (1, 2) and "not run" in text and "needs a tool" in text, text)
-    check.equal("only what has not passed runs again", release()[:2], (0, 1))
-    for page in ("README.md", "src/README.md", "doc/images/one.png"):
-        write(root / page, "")
-    check("uncommitted changes are refused", "uncommitted" in release()[2])
-    commit()
-    check.equal("a corrected page restarts only the checks of pages", (release()[:2], "lint" in selections()[0]), ((0, 1), True))
-    write(root / "README.md", "<!-- run by: test/system/cited_test.py -->\n\n    synod status\n")
-    commit()
-    check.equal("a changed command also restarts the test that runs it", (release()[:2], selections()[1]["normal cited_test"]), ((0, 2), 1))
-    write(root / "test/system/helper.py", "")
-    second = commit()
-    check.equal("a changed test is not green", release("--table")[:2], (1, 0))
-    status, calls, text = release(SKIPS_PART="cited_test")
-    rows = (f"| evidence | {second}, {first} |", f"| test | {second} |", f"| system | {first} |", f"| asan | {first} |")
-    check("only the stages with that test run again", calls == 4 and all(row in text for row in rows), text)
-    check("skipped evidence is not green, even if the rest has passed", status == 1 and "readiness.md was skipped" in text, text)
-    check.equal("it runs again", release()[:2], (0, 1))
-    write(root / "test/system/helper.py", "changed")
-    commit()
-    check.equal("a test fails in a batch", release("evidence", FAILS="cited_test.real")[:2], (1, 1))
-    status = release("evidence", UNREPORTED="cited_test.real")[0]
-    check.equal("only it runs again, and must be reported", (status, [selections()[1][line] for line in RUNS[-4:]]), (1, [0, 1, 0, 0]))
-    write(root / "test/system/runs.txt", "\n".join(RUNS).replace("nightly cited_test --real", "slow cited_test --real"))
-    commit()
-    check("a failure does not outlive its line", "FAILED" not in release("evidence")[2])
-    write(root / "src/fix.c", "")
-    commit()
-    status, _, text = release("--table", "--keep")
-    check("after a change to the product, no stage stands", status == 1 and "| passed |" not in text, text)
-    check.equal("a stage runs again", release("planted", FAILS="OTHER")[:2], (1, 2))
-    write(root / "src/fix.c", "once more")
-    commit()
-    check.equal("the failed sample runs again, beside the new one", (release()[0], selections()[0].count("BUG_")), (0, 20))
-    write(root / "src/fix.c", "a late one")
-    commit()
-    status, _, text = release("planted", INTERRUPTS="CHANGED")
-    check("an interrupted stage does not show its earlier result", status == 1 and "incomplete: 2 of 2 steps left" in text, text)
-    status, _, text = release("planted", SKIPS="OTHER")
-    check("a step that skipped all its tests is not green", status == 1 and "not run: all tests were skipped in" in text, text)
-    write(root / "test/system/runs.txt", "nightly sandbox_test --suite\nnightly old_0_test\n")
-    commit()
-    status, calls, text = release()
-    check("evidence that no run has is refused at once", (status, calls) == (1, 0) and "cites cited_test" in text, text)
-    write(root / "doc/readiness.md", "")
-    commit()
-    text, calls = release("sampled")[2], selections()[0]
-    check("a test that is too long for the sample is named instead",
-          "old_0_test" in calls and "sandbox_test" not in calls and "system tests: sandbox_test" in text, text)
-    repeats = ["nightly one_test --set=a=b", "nightly one_test --more --real", "slow one_test --more --seconds 9"]
-    write(root / "test/system/runs.txt", "\n".join(RUNS[:2] + repeats))
-    commit()
-    text, calls = release("system")[2], selections()[0]
-    check("a run that repeats a changed test is left to the sample",
-          calls.count("one_test") == 1 and RUNS[1] in calls and all(line.split(maxsplit=1)[1] in text for line in repeats), calls + text)
-    seeds = set((root / "build/seeds").read_text().splitlines())
-    check("neither the date nor a new commit changes the seed of a system test", len(seeds) == 1 and "" not in seeds, str(seeds))
+    project, check = Project(run), cluster.Checks()
+    every, samples = from_nothing(check, project)
+    after_changes(check, project, every, samples)
+    failures(check, project, samples)
+    real_areas(check, run.binary)
     check.finish()
 
 

@@ -1,0 +1,129 @@
+"""The steps of the release gate: which tests exist, which of them doc/readiness.md cites, and which a change can affect."""
+import dataclasses
+import fnmatch
+import functools
+import json
+import pathlib
+import re
+import subprocess
+
+ANY = "any change"  # a label that every change touches
+EVERY_AREA = "every area"  # what a file touches if no area claims it
+AREAS = pathlib.Path("test/areas.txt")
+CITATION = re.compile(r'test/system/(\w+)\.py(?: "([^"]*)")?\)')
+
+
+@dataclasses.dataclass(frozen=True)
+class Step:
+    name: str  # of a CTest test, or a shell command
+    labels: frozenset[str]
+    files: frozenset[str] = frozenset()  # the test's own source
+    run: str = ""  # a system test's program and arguments, as in runs.txt
+
+
+class Stop(Exception):
+    """The gate cannot continue."""
+
+
+def output(*command: str) -> str:
+    return subprocess.run(command, check=True, stdout=subprocess.PIPE, text=True).stdout.strip()
+
+
+@functools.cache
+def imported(module: str) -> list[str] | None:
+    """The modules that a file of test/system imports or starts, or None if there is no such file."""
+    file = pathlib.Path("test/system", module + ".py")
+    if not file.exists():
+        return None
+    text = file.read_text(encoding="utf-8")
+    return re.findall(r"(?m)^ *(?:from|import) (\w+)", text) + re.findall(r'(\w+)\.py"', text)
+
+
+def own_files(name: str, words: list[str]) -> frozenset[str]:
+    files = {f"test/unit/{module}/{stem}.c" for module, stem in re.findall(r"^\w+\.(\w+)\.(\w+)", name)}
+    waiting = [word for word in words if word.isidentifier()]
+    while waiting:
+        module = waiting.pop()
+        if f"test/system/{module}.py" not in files and (modules := imported(module)) is not None:
+            files.add(f"test/system/{module}.py")
+            waiting += modules
+    return frozenset(files)
+
+
+def listed(tree: str) -> dict[str, Step]:
+    listing = output("env", "SYNOD_TEST_LEVEL=nightly", "SYNOD_TEST_ONCE=1", "ctest", "--test-dir", tree, "--show-only=json-v1")
+    found = {}
+    for test in json.loads(listing[listing.index("{"):])["tests"]:
+        name, words = test["name"], test.get("command", [])[3:]  # without the three words of test/suites/run
+        [labels] = [one["value"] for one in test["properties"] if one["name"] == "LABELS"]
+        found[name] = Step(name, frozenset(labels), own_files(name, words), " ".join(words[2:]) if "system" in labels else "")
+    return found
+
+
+@functools.cache
+def tests() -> dict[str, Step]:
+    output("flock", "build/release-build.lock", "cmake", "--preset", "release")
+    return listed("build/release")
+
+
+@functools.cache
+def cited() -> dict[str, bool]:
+    """The runs that doc/readiness.md cites, each with whether a recommendation rests on it.
+
+    A link's title has the arguments of its runs, separated by "; ". A link without one cites the run that has no arguments,
+    or else the file's first.
+    """
+    names = {test.run: test.name for test in tests().values() if test.run}
+    found: dict[str, bool] = {}
+    for line in pathlib.Path("doc/readiness.md").read_text(encoding="utf-8").splitlines():
+        for file, title in CITATION.findall(line):
+            first = next((run for run in (file, *names) if run in names and run.split()[0] == file), file)
+            for run in [f"{file} {arguments}" for arguments in title.split("; ")] if title else [first]:
+                if run not in names:
+                    raise Stop(f"doc/readiness.md cites {run}; add it to test/system/runs.txt, or remove the citation")
+                found[names[run]] = found.get(names[run], False) or not line.startswith("|") or "| Recommended" in line
+    return found
+
+
+@functools.cache
+def claims() -> list[tuple[list[str], list[str]]]:
+    """The patterns and the labels of each line of AREAS."""
+    lines = [line.split(":") for line in AREAS.read_text(encoding="utf-8").splitlines() if line and not line.startswith("#")]
+    known = {label for test in tests().values() for label in test.labels}
+    if unknown := {label for _, labels in lines for label in labels.split()} - known:
+        raise Stop(f"{AREAS} names {', '.join(sorted(unknown))}, which no test has as a label; correct the name")
+    return [(patterns.split(), labels.split()) for patterns, labels in lines]
+
+
+def areas(path: str) -> set[str]:
+    for patterns, labels in claims():
+        if any(fnmatch.fnmatchcase(path, pattern) for pattern in patterns):
+            return set(labels)
+    return {EVERY_AREA}
+
+
+def page_commands(commit: str, page: str) -> set[tuple[str, str]]:
+    """The programs that take commands from a page, and those commands."""
+    text = subprocess.run(["git", "show", f"{commit}:{page}"], capture_output=True, text=True, check=False).stdout
+    blocks = re.findall(r"<!-- run by: (.+) -->\n\n((?:    .*\n)+)", text)
+    return {(program, "".join(commands for programs, commands in blocks if program in programs.split()))
+            for programs, _ in blocks for program in programs.split()}
+
+
+@functools.cache
+def changes(commit: str) -> tuple[set[str], set[str]]:
+    """The labels and the files that have been touched since a commit."""
+    diff = subprocess.run(["git", "diff", "-z", "--name-only", "--no-renames", commit, "HEAD", "--"], capture_output=True, text=True,
+                          check=False)
+    if diff.returncode != 0:  # the commit is no longer in this clone
+        return {EVERY_AREA}, set()
+    files = set(diff.stdout.split("\0")[:-1])
+    labels = {label for path in files for label in (ANY, *areas(path))}
+    for page in [path for path in files if path.endswith(".md")]:
+        files |= {program for program, _ in page_commands(commit, page) ^ page_commands("HEAD", page)}
+    return labels, files
+
+
+def affected(step: Step, commit: str) -> bool:
+    labels, files = changes(commit)
+    return EVERY_AREA in labels or bool(labels & step.labels or files & step.files)
