@@ -151,13 +151,10 @@ def says(check, name, result, code, *words):
 
 
 def times_out(check, name, site, flags, *words):
-    """A short timeout may also end in an election, or before a slow host answers, so this tries again."""
-    end = time.monotonic() + 60
-    while True:
-        code, output = site.apply(*flags, "--timeout", "200ms")
-        if code != 4 or all(word in output for word in words) or time.monotonic() > end:
-            says(check, name, (code, output), 4, *words)
-            return output
+    """The timeout also bounds each call, so it must outlast an election and a slow host's answer."""
+    code, output = site.apply(*flags, "--timeout", "5s")
+    says(check, name, (code, output), 4, *words)
+    return output
 
 
 def before_the_bootstrap(check, site):

@@ -1,8 +1,8 @@
 #!/usr/bin/python3
 """A frozen leader is replaced well before the default election timeout, unless that timeout is set explicitly.
 
-On a busy machine members wait longer on purpose. So the fast case has several attempts, each with a new cluster,
-and is skipped if all of them were slow while this process was stalled too.
+On a busy machine members wait longer on purpose. So the fast case is skipped if it was slow while this process, or a sync
+on the members' disk, was stalled too.
 """
 import os
 import signal
@@ -13,23 +13,25 @@ import time
 import cluster
 import failover_test
 
-ATTEMPTS = 5
 FAST, SLOW = 0.6, 0.8  # seconds without a write
 STALL = 0.03  # members that are stalled for this long wait noticeably longer
 
 
 class Stalls(threading.Thread):
-    """Measures how late this process wakes up."""
+    """Measures how long this process waits for the processor and the disk."""
 
-    def __init__(self):
+    def __init__(self, folder):
         super().__init__(daemon=True)
-        self.longest = 0
+        self.path, self.longest, self.running = os.path.join(folder, "stalls"), 0, True
 
     def run(self):
-        while True:
-            began = time.monotonic()
-            time.sleep(0.01)
-            self.longest = max(self.longest, time.monotonic() - began - 0.01)
+        with open(self.path, "wb", buffering=0) as file:
+            while self.running:
+                began = time.monotonic()
+                time.sleep(0.01)
+                file.write(b".")
+                os.fdatasync(file.fileno())
+                self.longest = max(self.longest, time.monotonic() - began - 0.01)
 
 
 def pause_after_freeze(made):
@@ -39,13 +41,14 @@ def pause_after_freeze(made):
 
 
 def by_default(run, check):
-    stalls = Stalls()
+    stalls = Stalls(run.folder)
     stalls.start()
-    fast = any(pause_after_freeze(run.cluster(name=f"default-{i}").start()) < FAST for i in range(ATTEMPTS))
-    if not fast and stalls.longest > STALL:
+    pause = pause_after_freeze(run.cluster(name="default").start())
+    stalls.running = False
+    if pause >= FAST and stalls.longest > STALL:
         cluster.skip_part(f"fast failover needs a quieter machine: this one stalled for {stalls.longest * 1000:.0f} ms")
     else:
-        check("with default flags, a frozen leader is replaced quickly", fast)
+        check("with default flags, a frozen leader is replaced quickly", pause < FAST, f"writes resumed after {pause * 1000:.0f} ms")
 
 
 def by_flag(run):

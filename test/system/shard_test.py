@@ -186,23 +186,27 @@ def check_all(check, what, one, wanted, *ranges):
 
 
 def while_frozen(run, check, source, target, front, lease):
-    """A freeze lasts 2 s. On a machine that is too slow for that, this tries again."""
     old = source.members[0].api
-
-    def probe():
-        spare = grant(old)
-        put(old, b"app/spare", lease=spare)
-        relay = shards.Relay(run, source, "after", "Freeze")
-        relay.wait(shards.split(run, PREFIX, relay, target, "--local=app", "--local=local/key")).kill()
-        held = front.api.Put.future(api.PutRequest(key=b"app/held"), timeout=60)
-        got = [outcome(old.Put, api.PutRequest(key=b"app/a", lease=lease)), outcome(old.LeaseRevoke, api.LeaseRevokeRequest(ID=spare)),
-               outcome(old.Range, api.RangeRequest(key=b"app/a")), outcome(front.api.Range, api.RangeRequest(key=b"app/a")),
-               outcome(old.Put, api.PutRequest(key=b"other")), shards.renew(old, lease), held.done()]
-        state = shards.states(run, source, target)
-        held.result()
-        return state == (["frozen"], "receiving") and got
-    check.equal("during a freeze, direct writes are refused and a proxy holds them; reads, renewals and other keys continue",
-                cluster.wait_until("probes within one freeze", probe), [MOVING, MOVING, OK, OK, OK, 3600, False])
+    spare = grant(old)
+    put(old, b"app/spare", lease=spare)
+    relay = shards.Relay(run, source, "before", "Freeze")
+    relay.wait(shards.split(run, PREFIX, relay, target, "--local=app", "--local=local/key")).kill()
+    began = time.monotonic()
+    relay.release()
+    held = front.api.Put.future(api.PutRequest(key=b"app/held"), timeout=60)
+    got = cluster.side_by_side([
+        lambda: outcome(old.Put, api.PutRequest(key=b"app/a", lease=lease)),
+        lambda: outcome(old.LeaseRevoke, api.LeaseRevokeRequest(ID=spare)), lambda: outcome(old.Range, api.RangeRequest(key=b"app/a")),
+        lambda: outcome(front.api.Range, api.RangeRequest(key=b"app/a")), lambda: outcome(old.Put, api.PutRequest(key=b"other")),
+        lambda: shards.renew(old, lease), lambda: [move["state"] for move in shards.listed(run, source)["moves"]]])
+    got, took = [*got, held.done()], time.monotonic() - began
+    held.result()
+    if took < 2:
+        check.equal("during a freeze, direct writes are refused and a proxy holds them; reads, renewals and other keys continue",
+                    got, [MOVING, MOVING, OK, OK, OK, 3600, ["frozen"], False])
+    else:
+        cluster.skip_part(f"a freeze lasts 2 s, and this machine needed {took:.1f} s to probe it")
+    check.equal("the target is receiving", shards.states(run, source, target)[1], "receiving")
     new = target.members[0].api
     check_all(check, "a receiving target", new, MOVING, (b"app/a",))
     check.equal("it also refuses grants and compaction", [outcome(new.LeaseGrant, api.LeaseGrantRequest(TTL=60)),
