@@ -80,27 +80,15 @@ def over_json(check, front):
     check("a deadline ends the wait for it", transports.post(front, "lock/lock", lock, {"Grpc-Timeout": "200m"})[0] in (500, 504))
 
 
-def under_load(run, step):
-    """Runs a step that loads the member. On a busy machine, etcd may take over 0.5 s to answer a probe, and the proxy then
-    fails over as documented. So the step gets five attempts with etcd members, and one with Synod members."""
-    for retries in reversed(range(5 if proxy_members.are_etcd(run) else 1)):
-        try:
-            return step()
-        except grpc.RpcError as error:
-            if retries == 0 or "the proxy lost its member" not in error.details():
-                raise
-            cluster.say(f"repeating a step: {error.details()}")
-
-
 def large(run, check, made, front):
     values = {b"large/%02d" % number: os.urandom(1400000) for number in range(20)}
     puts = [api.PutRequest(key=key, value=value) for key, value in values.items()]
-    cluster.side_by_side([lambda put=put: under_load(run, lambda: front.api.Put(put, timeout=100)) for put in puts])
+    cluster.side_by_side([lambda put=put: front.api.Put(put, timeout=100) for put in puts])
     request = api.RangeRequest(key=b"large/", range_end=b"large0")
-    replies = cluster.side_by_side([lambda: under_load(run, lambda: front.api.Range(request, timeout=100))] * 2)
+    replies = cluster.side_by_side([lambda: front.api.Range(request, timeout=100)] * 2)
     check("20 concurrent writes of 1.4 MB come back in one range", all({kv.key: kv.value for kv in r.kvs} == values for r in replies))
     if run.arguments.members != "etcd":  # 3.4 has no RangeStream
-        parts = under_load(run, lambda: list(front.api.RangeStream(request, timeout=100)))
+        parts = list(front.api.RangeStream(request, timeout=100))
         check("and in a range stream", [(kv.key, kv.value) for part in parts for kv in part.range_response.kvs] == list(values.items()))
     for size in (1700000, 8 * MIB):
         request = api.PutRequest(key=b"large/no", value=bytes(size))
@@ -113,7 +101,7 @@ def large(run, check, made, front):
 def many_streams(check, made, front):
     """More watches than one HTTP/2 connection usually allows. Each must be released at the member when its client leaves."""
     cluster.wait_until("earlier watches to end", lambda: sum(made.watches(i) for i in range(3)) == 0)
-    key = b"many/" + os.urandom(8)  # the put of an earlier attempt may still commit
+    key = b"many"
     with contextlib.ExitStack() as stack:
         clients = [stack.enter_context(api.Api(front.endpoint)) for _ in range(15)]
         streams = [proxy_members.watch(client, key) for client in clients for _ in range(80)]
@@ -322,12 +310,15 @@ def test(run):
     made = proxy_members.start(run)
     front = Proxy(run, made.endpoints).start()
     check.equal("it starts with the first endpoint", front.active(), made.endpoints[0])
-    same_answers(run, check, made, front)
-    under_load(run, lambda: many_streams(check, made, front))
-    over_json(check, front)
-    large(run, check, made, front)
-    membership(run, check, made, front)
-    real_clients(run, check, made, front)
+    # On a busy machine, these loads can keep etcd or an old release from answering for 0.5 s. The proxy would then fail over,
+    # as proxy_failover_test.py requires. So only today's members must bear them while it has others to choose from.
+    loaded = front if run.arguments.members == "synod" else Proxy(run, made.endpoints[:1]).start()
+    same_answers(run, check, made, loaded)
+    many_streams(check, made, loaded)
+    over_json(check, loaded)
+    large(run, check, made, loaded)
+    membership(run, check, made, loaded)
+    real_clients(run, check, made, loaded)
     pages(run, check, made, front)
     if run.arguments.members == "synod":
         bad_flags(run, check, made, front)

@@ -79,7 +79,9 @@ class RedisHost:
         self.folder = os.path.join(run.folder, self.name)
         os.makedirs(self.folder)
         name, master = run.arguments.master_name, f"127.0.0.1 {(first or self).client_port}"
-        server = [f"port {self.client_port}", "appendonly yes", "repl-diskless-sync-delay 0", f"replica-priority {index + 1}"]
+        # Only processes are killed, so nothing needs a sync. A slow one would block Redis for longer than the clients wait.
+        server = [f"port {self.client_port}", "appendonly yes", "appendfsync no", 'save ""', "repl-diskless-sync-delay 0",
+                  f"replica-priority {index + 1}"]
         files = {"server": server + ([f"replicaof {master}"] if first else []),
                  "sentinel": [f"port {self.sentinel_port}", f"sentinel monitor {name} {master} 2",
                               f"sentinel down-after-milliseconds {name} 2000", f"sentinel failover-timeout {name} 5000"]}

@@ -5,6 +5,8 @@
 #include "base/support_mem.h"
 #include "net/net.h"
 
+#include <time.h>
+
 struct pair;
 
 struct side {
@@ -48,12 +50,13 @@ int side_say(struct side *side, const char *text);
 void pair_release(struct pair *pair);
 
 extern const struct net_events side_events;
-/* Turns the loop until it holds; fails the test if that takes unreasonably long. */
+/* Turns the loop until it holds. The limit is in processor time, so a busy machine cannot fail it.
+ */
 #define PAIR_UNTIL(pair, condition)                                                                \
     do {                                                                                           \
-        uint64_t began = uv_hrtime();                                                              \
+        clock_t began = clock();                                                                   \
         while (!(condition)) {                                                                     \
-            if (uv_hrtime() - began > UINT64_C(10000000000))                                       \
+            if (clock() - began > 10 * CLOCKS_PER_SEC)                                             \
                 fail_msg("client: %s; server: %s", (pair)->client.why, (pair)->server.why);        \
             (void)uv_run(&(pair)->loop, UV_RUN_NOWAIT);                                            \
         }                                                                                          \
