@@ -30,7 +30,8 @@ from kazoo.exceptions import KazooException
 CHART = Path(cluster.ROOT, "packaging/helm")
 PAGE = Path(cluster.ROOT, "doc/operations/kubernetes.md")
 SMALL = {"requests": {"cpu": "10m", "memory": "50Mi"}}
-ONE_NODE = {"antiAffinity": "preferred", "resources": SMALL, "archive": {"resources": SMALL}, "preStopSeconds": 2}
+ONE_NODE = {"antiAffinity": "preferred", "resources": SMALL, "archive": {"resources": SMALL}, "preStopSeconds": 2,
+            "extraEnvVars": [{"name": "ETCD_FRONT_THREADS", "value": "2"}]}
 UPGRADE = "helm upgrade synod packaging/helm --reuse-values"
 IMAGE, OLD_IMAGE = "localhost/synod:" + yaml.safe_load((CHART / "Chart.yaml").read_text())["appVersion"], "localhost/synod:previous"
 MEMBERS = "-l app.kubernetes.io/component=member"

@@ -45,6 +45,7 @@ printf '%s\n' 'HostKey /etc/ssh/key' 'PermitRootLogin no' 'AuthenticationMethods
     'Subsystem sftp internal-sftp' >etc/ssh/sshd_config
 printf '%s\n' '[Unit]' DefaultDependencies=no Before=basic.target '[Service]' Type=notify RuntimeDirectory=sshd KillMode=process \
     'ExecStart=/usr/sbin/sshd -D' >etc/systemd/system/sshd.service
+printf '%s\n' '[Manager]' DefaultEnvironment=ETCD_FRONT_THREADS=2 >etc/systemd/system.conf
 ln -s ../sshd.service etc/systemd/system/basic.target.wants
 """
 
