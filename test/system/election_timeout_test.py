@@ -7,31 +7,13 @@ on the members' disk, was stalled too.
 import os
 import signal
 import sys
-import threading
-import time
 
 import cluster
 import failover_test
+from stalls import Stalls
 
 FAST, SLOW = 0.6, 0.8  # seconds without a write
 STALL = 0.03  # members that are stalled for this long wait noticeably longer
-
-
-class Stalls(threading.Thread):
-    """Measures how long this process waits for the processor and the disk."""
-
-    def __init__(self, folder):
-        super().__init__(daemon=True)
-        self.path, self.longest, self.running = os.path.join(folder, "stalls"), 0, True
-
-    def run(self):
-        with open(self.path, "wb", buffering=0) as file:
-            while self.running:
-                began = time.monotonic()
-                time.sleep(0.01)
-                file.write(b".")
-                os.fdatasync(file.fileno())
-                self.longest = max(self.longest, time.monotonic() - began - 0.01)
 
 
 def pause_after_freeze(made):
@@ -41,12 +23,12 @@ def pause_after_freeze(made):
 
 
 def by_default(run, check):
-    stalls = Stalls(run.folder)
-    stalls.start()
-    pause = pause_after_freeze(run.cluster(name="default").start())
-    stalls.running = False
+    made = run.cluster(name="default").start()
+    with Stalls(run.folder) as stalls:
+        pause = failover_test.lose_leaders(made, 0, 1)[signal.SIGSTOP][0]
+    made.stop()
     if pause >= FAST and stalls.longest > STALL:
-        cluster.skip_part(f"fast failover needs a quieter machine: this one stalled for {stalls.longest * 1000:.0f} ms")
+        cluster.skip_part(f"fast failover needs a quieter machine: {stalls}")
     else:
         check("with default flags, a frozen leader is replaced quickly", pause < FAST, f"writes resumed after {pause * 1000:.0f} ms")
 

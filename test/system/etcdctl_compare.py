@@ -924,31 +924,15 @@ def align(sides, case):
             f"{sides[1].label} {revisions[1]}"]
 
 
-class Perf(threading.Thread):
-    """etcdctl's own benchmark, a minute long, which knows what it wants to see. It has a cluster of
-    its own, and runs beside the comparison."""
-
-    def __init__(self, run, made):
-        super().__init__(daemon=True)
-        self.run_of_tests, self.made = run, made
-        self.lines = []
-        self.start()
-
-    def run(self):
-        run = self.run_of_tests
-        done = subprocess.run(["etcdctl", "--endpoints", ",".join(self.made.endpoints), "check",
-                               "perf", "--load=s"], capture_output=True, text=True,
-                              env=run.environment(), cwd=run.folder, timeout=300, check=False)
-        self.lines = re.findall(r"(?:PASS|FAIL)[^\r\n]*", done.stdout)  # behind a progress bar
-
-    def problems(self):
-        """When it is over. Which single request was the slowest is this machine's affair, so only
-        the throughput must pass; the rest is told."""
-        self.join()
-        for line in self.lines:
-            cluster.say(f"  {line}")
-        good = any(line.startswith("PASS: Throughput") for line in self.lines)
-        return [] if good else ["-PASS: Throughput"] + [f"+{line}" for line in self.lines]
+def perf_problems(run, made):
+    """etcdctl's own benchmark, a minute long. The slowest request depends on the machine, so only the throughput must pass."""
+    done = subprocess.run(["etcdctl", "--endpoints", ",".join(made.endpoints), "check", "perf", "--load=s"],
+                          capture_output=True, text=True, env=run.environment(), cwd=run.folder, timeout=300, check=False)
+    lines = re.findall(r"(?:PASS|FAIL)[^\r\n]*", done.stdout)  # behind a progress bar
+    for line in lines:
+        cluster.say(f"  {line}")
+    good = any(line.startswith("PASS: Throughput") for line in lines)
+    return [] if good else ["-PASS: Throughput"] + [f"+{line}" for line in lines]
 
 
 def test(run):
@@ -970,7 +954,6 @@ def test(run):
         made.wait_ready()
     for made in sides_made:
         made.make_leader(made.members[0])  # on both: then who leads can be compared too
-    perf = Perf(run, more[0]) if with_perf else None
     sides = [Side(run, sides_made[0], "etcd"), Side(run, sides_made[1], run.system + " (this one)")]
     same, different = 0, []
     cases = [line for line in CASES.strip().splitlines()
@@ -983,11 +966,9 @@ def test(run):
             cluster.say(f"            {line}")
         same += not found
         different += [case] if found else []
-    if perf:
+    if with_perf:
         cluster.say("check perf --load=s")
-        found = perf.problems()
-        if found:  # once more, with nothing beside it
-            found = Perf(run, more[0]).problems()
+        found = perf_problems(run, more[0])
         same += not found
         different += ["check perf"] if found else []
         for line in found:

@@ -19,6 +19,7 @@ import tls_test
 import upgrade_test
 from proxy_failover_test import Renewer
 from shards import MOVED, MOVING, OK, OUTSIDE, get, grant, outcome, put, span
+from stalls import Stalls
 
 from proxy import Proxy
 
@@ -191,21 +192,22 @@ def while_frozen(run, check, source, target, front, lease):
     put(old, b"app/spare", lease=spare)
     relay = shards.Relay(run, source, "before", "Freeze")
     relay.wait(shards.split(run, PREFIX, relay, target, "--local=app", "--local=local/key")).kill()
-    began = time.monotonic()
-    relay.release()
-    held = front.api.Put.future(api.PutRequest(key=b"app/held"), timeout=60)
-    got = cluster.side_by_side([
-        lambda: outcome(old.Put, api.PutRequest(key=b"app/a", lease=lease)),
-        lambda: outcome(old.LeaseRevoke, api.LeaseRevokeRequest(ID=spare)), lambda: outcome(old.Range, api.RangeRequest(key=b"app/a")),
-        lambda: outcome(front.api.Range, api.RangeRequest(key=b"app/a")), lambda: outcome(old.Put, api.PutRequest(key=b"other")),
-        lambda: shards.renew(old, lease), lambda: [move["state"] for move in shards.listed(run, source)["moves"]]])
-    got, took = [*got, held.done()], time.monotonic() - began
+    with Stalls(run.folder) as stalls:
+        began = time.monotonic()
+        relay.release()
+        held = front.api.Put.future(api.PutRequest(key=b"app/held"), timeout=60)
+        got = cluster.side_by_side([
+            lambda: outcome(old.Put, api.PutRequest(key=b"app/a", lease=lease)),
+            lambda: outcome(old.LeaseRevoke, api.LeaseRevokeRequest(ID=spare)), lambda: outcome(old.Range, api.RangeRequest(key=b"app/a")),
+            lambda: outcome(front.api.Range, api.RangeRequest(key=b"app/a")), lambda: outcome(old.Put, api.PutRequest(key=b"other")),
+            lambda: shards.renew(old, lease), lambda: [move["state"] for move in shards.listed(run, source)["moves"]]])
+        got, took = [*got, held.done()], time.monotonic() - began
     held.result()
-    if took < 2:
+    if took >= 2 and stalls.longest > 0.25:
+        cluster.skip_part(f"the freeze ended before the probes did: {stalls}")
+    else:
         check.equal("during a freeze, direct writes are refused and a proxy holds them; reads, renewals and other keys continue",
                     got, [MOVING, MOVING, OK, OK, OK, 3600, ["frozen"], False])
-    else:
-        cluster.skip_part(f"a freeze lasts 2 s, and this machine needed {took:.1f} s to probe it")
     check.equal("the target is receiving", shards.states(run, source, target)[1], "receiving")
     new = target.members[0].api
     check_all(check, "a receiving target", new, MOVING, (b"app/a",))
