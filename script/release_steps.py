@@ -6,6 +6,7 @@ import json
 import pathlib
 import re
 import subprocess
+from collections.abc import Set as AbstractSet
 
 ANY = "any change"  # a label that every change touches
 EVERY_AREA = "every area"  # what a file touches if no area claims it
@@ -16,8 +17,8 @@ CITATION = re.compile(r'test/system/(\w+)\.py(?: "([^"]*)")?\)')
 @dataclasses.dataclass(frozen=True)
 class Step:
     name: str  # of a CTest test, or a shell command
-    labels: frozenset[str]
-    files: frozenset[str] = frozenset()  # the test's own source
+    labels: AbstractSet[str] = frozenset()
+    files: AbstractSet[str] = frozenset()  # the test's own source, and the pages that it reads
     run: str = ""  # a system test's program and arguments, as in runs.txt
 
 
@@ -30,23 +31,18 @@ def output(*command: str) -> str:
 
 
 @functools.cache
-def imported(module: str) -> list[str] | None:
-    """The modules that a file of test/system imports or starts, or None if there is no such file."""
-    file = pathlib.Path("test/system", module + ".py")
-    if not file.exists():
-        return None
-    text = file.read_text(encoding="utf-8")
-    return re.findall(r"(?m)^ *(?:from|import) (\w+)", text) + re.findall(r'(\w+)\.py"', text)
+def named_by(file: str) -> list[str]:
+    """The modules of test/system that a file imports or starts, and the pages that it reads."""
+    text = pathlib.Path(file).read_text(encoding="utf-8") if file.endswith(".py") and pathlib.Path(file).exists() else ""
+    modules = re.findall(r"(?m)^ *(?:from|import) (\w+)", text) + re.findall(r'(\w+)\.py"', text)
+    return [f"test/system/{module}.py" for module in modules] + re.findall(r'"([\w/-]+\.md)"', text)
 
 
 def own_files(name: str, words: list[str]) -> frozenset[str]:
-    files = {f"test/unit/{module}/{stem}.c" for module, stem in re.findall(r"^\w+\.(\w+)\.(\w+)", name)}
-    waiting = [word for word in words if word.isidentifier()]
-    while waiting:
-        module = waiting.pop()
-        if f"test/system/{module}.py" not in files and (modules := imported(module)) is not None:
-            files.add(f"test/system/{module}.py")
-            waiting += modules
+    files = [f"test/unit/{module}/{stem}.c" for module, stem in re.findall(r"^\w+\.(\w+)\.(\w+)", name)]
+    files += [f"test/system/{word}.py" for word in words if word.isidentifier()]
+    for file in files:  # also visits those that it adds
+        files += set(named_by(file)) - set(files)
     return frozenset(files)
 
 
@@ -102,14 +98,6 @@ def areas(path: str) -> set[str]:
     return {EVERY_AREA}
 
 
-def page_commands(commit: str, page: str) -> set[tuple[str, str]]:
-    """The programs that take commands from a page, and those commands."""
-    text = subprocess.run(["git", "show", f"{commit}:{page}"], capture_output=True, text=True, check=False).stdout
-    blocks = re.findall(r"<!-- run by: (.+) -->\n\n((?:    .*\n)+)", text)
-    return {(program, "".join(commands for programs, commands in blocks if program in programs.split()))
-            for programs, _ in blocks for program in programs.split()}
-
-
 @functools.cache
 def changes(commit: str) -> tuple[set[str], set[str]]:
     """The labels and the files that have been touched since a commit."""
@@ -118,10 +106,7 @@ def changes(commit: str) -> tuple[set[str], set[str]]:
     if diff.returncode != 0:  # the commit is no longer in this clone
         return {EVERY_AREA}, set()
     files = set(diff.stdout.split("\0")[:-1])
-    labels = {label for path in files for label in (ANY, *areas(path))}
-    for page in [path for path in files if path.endswith(".md")]:
-        files |= {program for program, _ in page_commands(commit, page) ^ page_commands("HEAD", page)}
-    return labels, files
+    return {label for path in files for label in (ANY, *areas(path))}, files
 
 
 def affected(step: Step, commit: str) -> bool:

@@ -69,7 +69,7 @@ class Project:
         files = dict.fromkeys(stubs.split(), STUB) | {
             "script/deps": "#!/bin/sh\n", "test/suites/build": '#!/bin/sh\n[ "$1" != dev ] || cmake --preset dev\n',
             ".gitignore": "/build\n__pycache__\n", "CMakeLists.txt": PROJECT, "test/system/runs.txt": RUNS, "doc/readiness.md": READINESS,
-            "test/areas.txt": AREAS, "test/system/apps_test.py": "import helper\n", "test/planted/count": "100",
+            "test/areas.txt": AREAS, "test/system/apps_test.py": 'import helper\nPAGE = "doc/apps.md"\n', "test/planted/count": "100",
             "src/consensus/raft/raft.c": "", "test/fuzz/one_fuzz.c": "", "build/asan/test/one_test": "#!/bin/sh\n"}
         for name in ("script/release", "script/release_steps.py", "script/test", ".ci/run", "CMakePresets.json"):
             files[name] = pathlib.Path(cluster.ROOT, name).read_text()
@@ -135,15 +135,15 @@ def after_changes(check, project, every, samples):
     check.equal("an unclaimed file repeats all but what runs once", after({"src/base/fix.c": "", "test/planted/count": "101"}),
                 (0, every - ONCE - {"ci", "build"}))
     check.equal("with the same seed and samples", project.samples() - samples, set())
-    page = "<!-- run by: test/system/apps_test.py -->\n\n    synod status\n"
-    check.equal("a changed command on a page repeats its test", after({"README.md": page}), (0, {"evidence"}))
-    check.equal("other text does not", after({"README.md": "Text.\n" + page}), (0, set()))
+    check.equal("a changed page repeats the tests that read it", after({"doc/apps.md": ""}), (0, {"evidence"}))
+    check.equal("another page does not", after({"README.md": ""}), (0, set()))
     check.equal("a changed unit test repeats", after({"test/unit/store/one_test.c": ""}), (0, {"unit"}))
     check.equal("a changed module repeats the tests that import it; skipped evidence is not green",
                 after({"test/system/helper.py": ""}, SKIPS_PART="--user=two"), (1, {"evidence"}))
     check.equal("only that run is repeated", (project.run(), project.system_tests()), ((0, {"evidence"}), ["apps_test --user=two"]))
     project.run("ci", "--all", SKIPS_PART="smoke_test")
     check("a skip in CI counts too", "readiness.md was skipped" in project.text, project.text)
+    check.equal("and CI then runs again", (project.run(), "smoke_test" in project.calls), ((0, {"ci"}), True))
     check.equal("one flag repeats everything, and an experimental row may skip", project.run("--all", SKIPS="trial_test"), (0, every))
     check("also CI", "smoke_test" in project.calls, project.calls)
 
@@ -158,6 +158,9 @@ def failures(check, project, samples):
     project.run("sim", INTERRUPTS="leases 0")
     check("an interrupted stage resumes", "interrupted" in project.text and project.run("sim") and "sim: 2 of 4 steps" in project.text,
           project.text)
+    project.commit({"test/system/runs.txt": RUNS.replace("=wheel", "=other")})
+    project.run("--table")
+    check("a stage without steps has not passed", re.search(r"\| wheel \|.*not run", project.text), project.text)
     project.commit({"test/suites/build": "#!/bin/sh\nexit 1\n"})
     project.run("system")
     check("a test that never ran has failed", "FAILED: build/gate/system.log" in project.text, project.text)
